@@ -4,14 +4,7 @@
 use std::fmt;
 use std::path::PathBuf;
 
-/// An address to connect to: a host name or an IP literal, and a port.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Hash)]
-pub struct Address {
-    /// A host name or an IP literal.
-    pub host: String,
-    /// The TCP port.
-    pub port: u16,
-}
+pub use squall_base::Address;
 
 /// An address to listen on.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Hash)]
@@ -41,17 +34,6 @@ impl fmt::Display for Endpoint {
         match self {
             Endpoint::Tcp(address) | Endpoint::Tls(address) | Endpoint::MutualTls(address) => address.fmt(f),
             Endpoint::Unix { path, .. } => path.display().fmt(f),
-        }
-    }
-}
-
-impl fmt::Display for Address {
-    /// `host:port`, with brackets around an IPv6 literal.
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if self.host.contains(':') {
-            write!(f, "[{}]:{}", self.host, self.port)
-        } else {
-            write!(f, "{}:{}", self.host, self.port)
         }
     }
 }

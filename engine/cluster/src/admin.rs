@@ -2,11 +2,12 @@
 
 use std::borrow::Cow;
 
+use squall_base::LogLevel;
 use squall_clock::Now;
 
 use crate::cluster::Cluster;
 use crate::durability::SavedState;
-use crate::event::{Event, Severity};
+use crate::event::Event;
 use crate::member::{JoinState, Member};
 use crate::members::Members;
 use crate::slots::SlotSet;
@@ -90,7 +91,7 @@ impl Cluster {
             self.importing.clear();
             self.unconfirmed_owners.clear();
             self.push(Event::StartEmpty);
-            self.log(Severity::Notice, "I replicate nobody, and am an empty primary".to_owned());
+            self.log(LogLevel::Notice, "I replicate nobody, and am an empty primary".to_owned());
         }
         self.finish_command()
     }
@@ -194,7 +195,7 @@ impl Cluster {
         if was_replica {
             self.push(Event::StartEmpty);
         }
-        self.log(Severity::Notice, format!("Cluster reset; I am {}", self.my_id()));
+        self.log(LogLevel::Notice, format!("Cluster reset; I am {}", self.my_id()));
         self.finish_command()
     }
 

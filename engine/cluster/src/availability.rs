@@ -2,10 +2,11 @@
 //! reachable. A primary does not serve right after a start or after a time in the minority, because a replica
 //! may have replaced it meanwhile: it first has to hear from the majority.
 
+use squall_base::LogLevel;
 use squall_clock::{Mono, Nanos};
 
 use crate::cluster::Cluster;
-use crate::event::{Event, Severity};
+use crate::event::Event;
 use crate::probes::ClusterProbe;
 
 /// How long a primary serves no client after a start, at least.
@@ -91,7 +92,7 @@ impl Cluster {
                 self.probe(ClusterProbe::Unavailable);
             }
             let state = if ok { "ok" } else { "fail" };
-            self.log(Severity::Notice, format!("Cluster state changed: {state}"));
+            self.log(LogLevel::Notice, format!("Cluster state changed: {state}"));
             self.push(Event::Availability { ok });
         }
     }

@@ -6,12 +6,13 @@ use std::collections::{BTreeMap, VecDeque};
 use bytes::Bytes;
 use rand_chacha::ChaCha8Rng;
 use rand_core::SeedableRng;
+use squall_base::LogLevel;
 use squall_clock::{Mono, Nanos, Now, soonest};
 
 use crate::availability::Availability;
 use crate::durability::{Deferred, Durability, SavedState};
 use crate::election::{Election, FailoverPause, ManualFailover};
-use crate::event::{Event, ReplicationInfo, Severity};
+use crate::event::{Event, ReplicationInfo};
 use crate::gossip::SparseGossip;
 use crate::links::Links;
 use crate::member::{JoinState, Member};
@@ -85,7 +86,7 @@ impl Cluster {
         let mut me = Member::new(NodeId::random(&mut rng), JoinState::Joined);
         me.shard = Some(ShardId::random(&mut rng));
         let mut cluster = Cluster::with_members(options, rng, Members::new(me), now);
-        cluster.log(Severity::Notice, format!("No cluster configuration found, I'm {}", cluster.my_id()));
+        cluster.log(LogLevel::Notice, format!("No cluster configuration found, I'm {}", cluster.my_id()));
         cluster.durability.save_now();
         cluster.save_if_due(false);
         cluster
@@ -121,7 +122,7 @@ impl Cluster {
         cluster.current_epoch = cluster.current_epoch.max(highest);
         cluster.durability = Durability::new(cluster.state_to_save());
         cluster.is_restarted_primary = cluster.members.me().is_voter();
-        cluster.log(Severity::Notice, format!("Node configuration loaded, I'm {}", cluster.my_id()));
+        cluster.log(LogLevel::Notice, format!("Node configuration loaded, I'm {}", cluster.my_id()));
         let primary = cluster.members.me().primary;
         if let Some(primary) = primary {
             cluster.push_follow(primary, true);
@@ -222,7 +223,7 @@ impl Cluster {
     pub fn persist_failed(&mut self, generation: u64, reason: &str, now: Now) {
         self.now = now;
         self.probe(ClusterProbe::ConfigSaveFailed);
-        self.log(Severity::Warning, format!("Cannot save the cluster configuration: {reason}"));
+        self.log(LogLevel::Warning, format!("Cannot save the cluster configuration: {reason}"));
         self.durability.save_failed(generation, now.mono);
         self.save_if_due(false);
     }
@@ -317,8 +318,8 @@ impl Cluster {
         self.events.push_back(event);
     }
 
-    pub(crate) fn log(&mut self, severity: Severity, message: impl Into<String>) {
-        self.push(Event::Log { severity, message: message.into() });
+    pub(crate) fn log(&mut self, level: LogLevel, message: impl Into<String>) {
+        self.push(Event::Log { level, message: message.into() });
     }
 
     /// The cluster's epoch only grows.

@@ -1,6 +1,7 @@
 //! The output of [`crate::Cluster`]: plain values, polled in order.
 
 use bytes::Bytes;
+use squall_base::LogLevel;
 use squall_clock::Mono;
 
 use crate::slot_migration::job::MigrationOrder;
@@ -11,14 +12,6 @@ use crate::{Epoch, NodeId};
 /// A connection of the cluster bus, inbound or outbound. Ids are never reused.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Hash)]
 pub struct BusLink(pub u64);
-
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub enum Severity {
-    Debug,
-    Verbose,
-    Notice,
-    Warning,
-}
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Event {
@@ -68,7 +61,7 @@ pub enum Event {
     /// A step of an atomic slot migration.
     SlotMigration(MigrationOrder),
     Log {
-        severity: Severity,
+        level: LogLevel,
         message: String,
     },
 }

@@ -54,7 +54,7 @@ pub use admin::OrderResult;
 pub use announced::Announced;
 pub use cluster::Cluster;
 pub use election::FailoverKind;
-pub use event::{BusLink, Event, ReplicationInfo, Severity};
+pub use event::{BusLink, Event, ReplicationInfo};
 pub use identity::{BusSecret, Epoch, JobId, NodeId, ShardId};
 pub use links::{CloseReason, Direction, Link};
 pub use member::{Health, JoinState, Member};

@@ -4,10 +4,11 @@
 use std::collections::BTreeMap;
 
 use bytes::{Bytes, BytesMut};
+use squall_base::LogLevel;
 use squall_clock::{Mono, Nanos, Now};
 
 use crate::cluster::{Cluster, TICK};
-use crate::event::{BusLink, Event, Severity};
+use crate::event::{BusLink, Event};
 use crate::member::{JoinState, Member};
 use crate::wire::{
     Body, HEADER_BYTES, Header, MESSAGE_BYTES_MAX, MessageKind, Published, WireError, decode, encode,
@@ -155,7 +156,7 @@ impl Cluster {
             Some(node) => node.to_string(),
             None => link.peer_host.clone(),
         };
-        self.log(Severity::Warning, format!("Bad message on the cluster bus from {from}: {error}"));
+        self.log(LogLevel::Warning, format!("Bad message on the cluster bus from {from}: {error}"));
         self.close(id);
     }
 

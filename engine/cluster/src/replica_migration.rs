@@ -3,11 +3,11 @@
 
 use std::collections::BTreeMap;
 
+use squall_base::LogLevel;
 use squall_clock::Nanos;
 
 use crate::NodeId;
 use crate::cluster::Cluster;
-use crate::event::Severity;
 use crate::member::Member;
 use crate::probes::ClusterProbe;
 
@@ -67,7 +67,7 @@ impl Cluster {
             .min();
         if let Some(orphan) = orphan {
             self.probe(ClusterProbe::ReplicaMigrated);
-            self.log(Severity::Notice, format!("Migrating to orphaned master {orphan}"));
+            self.log(LogLevel::Notice, format!("Migrating to orphaned master {orphan}"));
             self.follow(orphan);
         }
     }

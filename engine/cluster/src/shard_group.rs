@@ -7,10 +7,10 @@
 //! - `candidate`: a node of a group stands when it leads the group, and never because a primary seems to have failed;
 //! - a node that does not lead claims no new epoch, and continues no slot migration.
 
+use squall_base::LogLevel;
 use squall_clock::Now;
 
 use crate::cluster::Cluster;
-use crate::event::Severity;
 use crate::member::Member;
 use crate::wire::Header;
 use crate::{NodeId, ShardId};
@@ -98,7 +98,7 @@ impl Cluster {
         let owner = self.members.owners().filter(is_of_shard).max_by_key(|node| node.config_epoch);
         match owner.map(|node| node.id) {
             Some(owner) if me.slots.is_empty() && me.primary != Some(owner) => {
-                self.log(Severity::Notice, format!("{owner} is the primary of my group, and I follow it"));
+                self.log(LogLevel::Notice, format!("{owner} is the primary of my group, and I follow it"));
                 self.follow(owner);
                 self.announce_when_durable();
             }
@@ -119,7 +119,7 @@ impl Cluster {
         };
         let replaced: Vec<NodeId> = self.members.peers().filter(is_replaced).map(|node| node.id).collect();
         for id in replaced {
-            self.log(Severity::Notice, format!("{id} has returned under another id, and is forgotten"));
+            self.log(LogLevel::Notice, format!("{id} has returned under another id, and is forgotten"));
             self.forget_member(id, self.now.mono + self.options.blacklist_ttl);
         }
     }

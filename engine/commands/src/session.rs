@@ -223,9 +223,7 @@ impl Session {
 
     /// Whether the client is on the same host: a loopback address or a Unix socket.
     pub fn is_local(&self) -> bool {
-        self.peer_address.starts_with("127.")
-            || self.peer_address.starts_with("[::1]")
-            || self.peer_address.starts_with('/')
+        squall_base::is_local(&self.peer_address)
     }
 
     /// Whether replies are discarded.

@@ -5,6 +5,7 @@
 use std::collections::BTreeMap;
 
 use rand_core::Rng;
+use squall_base::LogLevel;
 use squall_clock::{Mono, Nanos};
 
 use crate::group::{Group, GroupEvent, Replica, Role};
@@ -90,7 +91,7 @@ impl Group {
         }
         self.awaited.clear();
         self.log(
-            true,
+            LogLevel::Warning,
             format!("{by} belongs to a group. GROUP ADD {own} at its primary takes this server in"),
         );
     }
@@ -144,7 +145,7 @@ impl Group {
         let (Some(group), own) = (group, own.clone()) else { return };
         let founds = founders.contains(&(id, self.process));
         self.log(
-            false,
+            LogLevel::Notice,
             match founds {
                 true => format!("This member belongs to the new group {group}, as number {}", id.0),
                 false if id == MemberId(0) => format!("The group {group} takes this server in"),
@@ -225,7 +226,7 @@ impl Group {
         let term = self.end.term.next();
         let record = Record { group: GroupId(high << 64 | low), term, list };
         let id = record.list.at(&own).expect("it is one of them").id;
-        self.log(false, format!("This member founds the group {}", record.group));
+        self.log(LogLevel::Notice, format!("This member founds the group {}", record.group));
         self.join(own, record.clone(), id, false);
         self.change(|stored| (stored.term, stored.vote, stored.founders) = (term, Some(id), founders));
         self.role = Role::Primary(Leading::new(term, false, self.now));

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use rand_chacha::ChaCha8Rng;
 use rand_core::{Rng, SeedableRng};
+use squall_base::LogLevel;
 use squall_clock::{Mono, Nanos, soonest};
 
 use crate::election::Election;
@@ -48,7 +49,7 @@ pub enum GroupEvent {
     /// Requests without an answer will not get one from this member: close their connections.
     CloseUnanswered,
     Log {
-        warning: bool,
+        level: LogLevel,
         message: String,
     },
 }
@@ -185,7 +186,7 @@ impl Group {
     fn restart(&mut self, mut stored: Stored) {
         if let Some(term) = stored.take_back_impossible_term() {
             self.log(
-                true,
+                LogLevel::Warning,
                 format!(
                     "group.conf names the term {}, which no election has reached: this member has no vote until \
                      it has the primary's data",
@@ -206,7 +207,7 @@ impl Group {
         };
         if !is_whole && !stored.is_short {
             self.log(
-                true,
+                LogLevel::Warning,
                 "This member may have lost writes: it has no vote until it has the primary's data".to_owned(),
             );
             stored.is_short = true;
@@ -490,7 +491,7 @@ impl Group {
         self.failed_elections += u32::from(has_failed);
         if was_primary {
             self.log(
-                true,
+                LogLevel::Warning,
                 format!("This member is no longer the primary: the group has reached term {}", self.term().0),
             );
             self.events.push_back(GroupEvent::CloseUnanswered);
@@ -565,11 +566,11 @@ impl Group {
     pub(crate) fn warn_once(&mut self, message: String) {
         if self.last_warning != message {
             self.last_warning.clone_from(&message);
-            self.log(true, message);
+            self.log(LogLevel::Warning, message);
         }
     }
 
-    pub(crate) fn log(&mut self, warning: bool, message: String) {
-        self.events.push_back(GroupEvent::Log { warning, message });
+    pub(crate) fn log(&mut self, level: LogLevel, message: String) {
+        self.events.push_back(GroupEvent::Log { level, message });
     }
 }

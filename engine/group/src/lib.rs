@@ -33,10 +33,11 @@ mod storage;
 mod stored;
 
 pub use group::{Group, GroupEvent, GroupOptions, Service};
-pub use members::{Address, Member, MemberId, MemberList};
+pub use members::{Member, MemberId, MemberList};
 pub use membership::Membership;
 pub use message::{Envelope, Hello, MemberReport, Message, Released, VoteReason};
 pub use record::{GroupId, LogEnd, Record, Term};
 pub use recovery::Past;
+pub use squall_base::Address;
 pub use status::{MemberState, MemberStatus};
 pub use stored::{Kept, Stored};

@@ -3,26 +3,19 @@
 use std::fmt;
 use std::str::FromStr;
 
+use squall_base::Address;
+
 /// The number of a member. It names one copy of the data: a member that loses its data gets another number, and no
 /// number is used twice.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Hash)]
 pub struct MemberId(pub u32);
 
-/// The address under which the other members and the clients reach a member.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Hash)]
-pub struct Address {
-    pub host: String,
-    pub port: u16,
-}
-
 #[derive(Clone, PartialEq, Eq, Debug, Hash)]
 pub struct Member {
     pub id: MemberId,
+    /// Where the other members and the clients reach it.
     pub address: Address,
 }
-
-/// Longer names are none that the network knows.
-const HOST_BYTES_MAX: usize = 255;
 
 /// Numbers beyond this one are refused, so that no later one overflows.
 const NUMBER_MAX: u32 = u32::MAX / 2;
@@ -68,27 +61,6 @@ impl MemberList {
     pub fn without(&self, address: &Address) -> MemberList {
         let members = self.members.iter().filter(|member| member.address != *address).cloned().collect();
         MemberList { members, next: self.next }
-    }
-}
-
-impl fmt::Display for Address {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}:{}", self.host, self.port)
-    }
-}
-
-impl FromStr for Address {
-    type Err = ();
-
-    fn from_str(text: &str) -> Result<Address, ()> {
-        let (host, port) = text.rsplit_once(':').ok_or(())?;
-        let host = host.strip_prefix('[').and_then(|host| host.strip_suffix(']')).unwrap_or(host);
-        let port = port.parse().map_err(|_| ())?;
-        let is_foreign = |letter: char| letter.is_whitespace() || letter.is_control() || letter == ',';
-        if host.is_empty() || host.len() > HOST_BYTES_MAX || port == 0 || host.contains(is_foreign) {
-            return Err(());
-        }
-        Ok(Address { host: host.to_owned(), port })
     }
 }
 

@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
+use squall_base::LogLevel;
 use squall_clock::{Mono, Nanos};
 
 use crate::group::{Group, GroupEvent, Role, Service};
@@ -112,12 +113,15 @@ impl Group {
         if leading.heir.as_ref().is_some_and(|heir| heir.deadline <= now) {
             leading.heir = None;
             leading.lease_until = now;
-            self.log(true, "No member has taken over: this one goes on as the primary".to_owned());
+            self.log(
+                LogLevel::Warning,
+                "No member has taken over: this one goes on as the primary".to_owned(),
+            );
         }
         let Role::Primary(leading) = &mut self.role else { unreachable!("looked at above") };
         if now >= leading.lease_until + timeout && leading.heir.is_none() {
             // Others may hear this member although it does not hear them. As long as it beats, there is no election.
-            self.log(true, "This member has lost the majority of its group".to_owned());
+            self.log(LogLevel::Warning, "This member has lost the majority of its group".to_owned());
             self.step_down();
             self.promise.stands_at = now + self.jitter();
             return;
@@ -193,7 +197,10 @@ impl Group {
             if let Role::Primary(leading) = &mut self.role
                 && std::mem::take(&mut leading.by_all)
             {
-                self.log(false, "All members have elected this one together, and have its data".to_owned());
+                self.log(
+                    LogLevel::Notice,
+                    "All members have elected this one together, and have its data".to_owned(),
+                );
                 self.change(|stored| (stored.is_short, stored.recovers_in) = (false, None));
             }
         }
@@ -259,9 +266,10 @@ impl Group {
         }
         leading.resigns_at = now + RESIGNATION_PERIOD;
         match self.give_up(None, None, now) {
-            Ok(_) => {
-                self.log(true, "This primary's disk takes no writes: another member takes over".to_owned())
-            }
+            Ok(_) => self.log(
+                LogLevel::Warning,
+                "This primary's disk takes no writes: another member takes over".to_owned(),
+            ),
             Err(reason) => {
                 self.warn_once(format!(
                     "This primary's disk takes no writes, and nobody can take over: {reason}"
@@ -305,14 +313,14 @@ impl Group {
     pub(crate) fn place_requested(&mut self, from: MemberId, term: Term) {
         let Some(address) = self.address_of(from).filter(|_| term == self.term()) else { return };
         if let Err(reason) = self.give_up(Some(&address), None, self.now) {
-            self.log(true, format!("{address} cannot take over: {reason}"));
+            self.log(LogLevel::Warning, format!("{address} cannot take over: {reason}"));
         }
     }
 
     pub(crate) fn take_over(&mut self, from: MemberId, released: Released) {
         let follows = matches!(&self.role, Role::Replica(replica) if replica.primary == Some(from));
         if follows && released.term == self.term() {
-            self.log(false, "The primary hands its place over to this member".to_owned());
+            self.log(LogLevel::Notice, "The primary hands its place over to this member".to_owned());
             self.ask_for_votes(VoteReason::Released(released));
         }
     }

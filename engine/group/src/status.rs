@@ -1,6 +1,7 @@
 //! What an operator may know of a group: which members answer, how far they have the stream, whether they vote, and for
 //! whom the group waits. The primary knows it, and its beats tell the others. Each change is one line in the log.
 
+use squall_base::LogLevel;
 use squall_clock::{Mono, Nanos};
 
 use crate::group::{Group, GroupEvent, Replica, Role};
@@ -105,7 +106,7 @@ impl Group {
         let contact = self.contacts.entry(address.clone()).or_insert(first);
         (contact.at, contact.is_short) = (now, is_short);
         if std::mem::take(&mut contact.is_missed) {
-            self.log(false, format!("The member {address} answers again"));
+            self.log(LogLevel::Notice, format!("The member {address} answers again"));
         }
     }
 
@@ -126,7 +127,7 @@ impl Group {
             let never = Contact { at: Mono(0), is_short: true, offset: 0, is_missed: false };
             let contact = self.contacts.entry(address.clone()).or_insert(never);
             if !std::mem::replace(&mut contact.is_missed, true) {
-                self.log(true, format!("The member {address} does not answer"));
+                self.log(LogLevel::Warning, format!("The member {address} does not answer"));
             }
         }
         list.members.iter().filter_map(|member| self.report_of(member)).collect()
@@ -137,7 +138,7 @@ impl Group {
         if self.awaited != awaited && !awaited.is_empty() {
             let names = awaited.iter().map(Address::to_string).collect::<Vec<_>>().join(" and ");
             self.log(
-                true,
+                LogLevel::Warning,
                 match self.group() {
                     Some(_) => format!("The group has no primary, and waits for {names}"),
                     None => format!("This server has no group yet, and waits for {names}"),
@@ -155,10 +156,10 @@ impl Group {
             addresses.filter(|address| other.at(address).is_none()).collect::<Vec<_>>()
         };
         for address in missing_in(&list, before) {
-            self.log(false, format!("{address} is a member of the group now"));
+            self.log(LogLevel::Notice, format!("{address} is a member of the group now"));
         }
         for address in missing_in(before, &list) {
-            self.log(false, format!("{address} is no member of the group any more"));
+            self.log(LogLevel::Notice, format!("{address} is no member of the group any more"));
         }
     }
 
@@ -171,7 +172,7 @@ impl Group {
         let is_removed = !is_listed && !follows;
         if is_removed && !self.is_removed {
             self.log(
-                true,
+                LogLevel::Warning,
                 "This server is no member of its group any more, and serves nobody. GROUP ADD at the primary takes it \
                  in again"
                     .to_owned(),

@@ -168,11 +168,6 @@ pub(crate) fn bus_port(config: &Config) -> u16 {
     config.bus_port().unwrap_or(0)
 }
 
-/// The host of an `address:port`.
-pub(crate) fn host_of(address: &str) -> &str {
-    address.rsplit_once(':').map_or(address, |(host, _)| host).trim_matches(['[', ']'])
-}
-
 impl fmt::Display for ListenAddress {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {

@@ -45,7 +45,7 @@ pub use backlog::Backlog;
 pub use history::{History, Position, ReplId, ReplOffset, last_common_position};
 pub use lag::Lag;
 pub use primary::{
-    Address, EofMark, Framing, OutputLimit, Primary, PrimaryEvent, PrimaryOptions, PsyncReply, ReplconfError,
+    EofMark, Framing, OutputLimit, Primary, PrimaryEvent, PrimaryOptions, PsyncReply, ReplconfError,
     ReplconfReply, ReplicaInfo, ReplicaKey, SyncCounts, SyncRequest, WantedDataset,
 };
 pub use replica::{LinkState, Replica, ReplicaEvent, ReplicaOptions, check_plaintext};

@@ -5,15 +5,15 @@ use std::collections::{BTreeMap, VecDeque};
 use bytes::Bytes;
 use rand_chacha::ChaCha8Rng;
 use rand_core::Rng;
+use squall_base::{Address, LogLevel};
 use squall_clock::{Mono, Nanos, Now};
 
 use crate::clients::Clients;
 use crate::config::Globals;
-use crate::effect::{ConnectionId, Effect, Severity};
+use crate::effect::{ConnectionId, Effect};
 use crate::link::Link;
 use crate::options::{Options, Timings};
 use crate::scripts::Scripts;
-use crate::server::Address;
 use crate::users::Users;
 
 /// After a failed write of the configuration file, how long until the next attempt.
@@ -112,8 +112,8 @@ impl Core {
         self.effects.pop_front()
     }
 
-    pub fn log(&mut self, severity: Severity, message: impl Into<String>) {
-        self.push(Effect::Log { severity, message: message.into() });
+    pub fn log(&mut self, level: LogLevel, message: impl Into<String>) {
+        self.push(Effect::Log { level, message: message.into() });
     }
 
     pub fn next_connection(&mut self) -> ConnectionId {
@@ -149,7 +149,7 @@ impl Core {
     /// Ends the process if a test wants it at this step.
     pub fn crash_if_wanted(&mut self, step: Crash) {
         if self.crashes.contains(&step) {
-            self.log(Severity::Warning, "Sentinel CRASH because of SENTINEL simulate-failure");
+            self.log(LogLevel::Warning, "Sentinel CRASH because of SENTINEL simulate-failure");
             self.push(Effect::Exit { status: SIMULATED_CRASH });
         }
     }
@@ -176,14 +176,14 @@ impl Core {
         match outcome {
             Ok(()) => {
                 self.durability.on_disk = written.unwrap_or_default();
-                self.log(Severity::Debug, "Sentinel new configuration saved on disk");
+                self.log(LogLevel::Debug, "Sentinel new configuration saved on disk");
                 self.release_output();
             }
             Err(reason) => {
                 self.durability.retry_at = Some(self.now.mono + WRITE_RETRY);
                 let message =
                     format!("The configuration file cannot be written: {reason}. Votes wait until it can.");
-                self.log(Severity::Warning, message);
+                self.log(LogLevel::Warning, message);
             }
         }
     }

@@ -1,14 +1,14 @@
 //! Failure detection. A server is subjectively down when it has not answered for `down-after-milliseconds`, and
 //! objectively when `quorum` sentinels say so of a primary.
 
+use squall_base::{Address, LogLevel};
 use squall_clock::Nanos;
 
 use crate::core::Core;
-use crate::effect::Severity;
 use crate::group::Group;
 use crate::link::Request;
 use crate::peer::Peers;
-use crate::server::{Address, Role};
+use crate::server::Role;
 
 /// An answer about the primary counts for this many ask periods.
 const ANSWER_VALID_PERIODS: u64 = 5;
@@ -24,11 +24,11 @@ impl Group {
             match (server.down_since, is_down) {
                 (None, true) => {
                     server.down_since = Some(now);
-                    self.event_of_server(core, Severity::Warning, "+sdown", &address, "");
+                    self.event_of_server(core, LogLevel::Warning, "+sdown", &address, "");
                 }
                 (Some(_), false) => {
                     server.down_since = None;
-                    self.event_of_server(core, Severity::Warning, "-sdown", &address, "");
+                    self.event_of_server(core, LogLevel::Warning, "-sdown", &address, "");
                 }
                 _ => {}
             }
@@ -46,7 +46,7 @@ impl Group {
             if is_down != opinion.down_since.is_some() {
                 opinion.down_since = is_down.then_some(now);
                 let name = if is_down { "+sdown" } else { "-sdown" };
-                self.event_of_peer(core, Severity::Warning, name, &id, peers);
+                self.event_of_peer(core, LogLevel::Warning, name, &id, peers);
             }
         }
     }
@@ -85,11 +85,11 @@ impl Group {
             (None, true) => {
                 self.objectively_down_since = Some(now);
                 let more = format!(" #quorum {count}/{}", self.settings.quorum);
-                self.event_of_primary(core, Severity::Warning, "+odown", &more);
+                self.event_of_primary(core, LogLevel::Warning, "+odown", &more);
             }
             (Some(_), false) => {
                 self.objectively_down_since = None;
-                self.event_of_primary(core, Severity::Warning, "-odown", "");
+                self.event_of_primary(core, LogLevel::Warning, "-odown", "");
             }
             _ => {}
         }

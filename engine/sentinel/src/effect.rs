@@ -1,6 +1,7 @@
 //! What a sentinel asks its driver to do: plain values, polled in order.
 
 use bytes::Bytes;
+use squall_base::LogLevel;
 
 /// A connection in either direction.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Hash)]
@@ -42,7 +43,7 @@ pub enum Effect {
         script: ScriptId,
     },
     Log {
-        severity: Severity,
+        level: LogLevel,
         message: String,
     },
     /// End the process.
@@ -58,13 +59,4 @@ pub enum ScriptEnd {
     Killed,
     /// It could not be started.
     NotStarted,
-}
-
-/// The severity of a log line.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub enum Severity {
-    Debug,
-    Verbose,
-    Notice,
-    Warning,
 }

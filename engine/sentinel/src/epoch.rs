@@ -1,9 +1,10 @@
 //! Epochs number the elections. Each has one more than the one before, so a number that is far away comes from no
 //! election. It is refused: after the last number there is there could be no other failover.
 
+use squall_base::LogLevel;
+
 use crate::config::SentinelConfig;
 use crate::core::Core;
-use crate::effect::Severity;
 
 /// More elections than sentinels hold in a hundred years.
 const EPOCHS_AHEAD_MAX: u64 = 1 << 32;
@@ -18,7 +19,7 @@ impl Core {
             self.refused_epoch = epoch;
             let message =
                 format!("{sender} names the epoch {epoch}, and this sentinel's is {}: ignored", self.epoch);
-            self.log(Severity::Warning, message);
+            self.log(LogLevel::Warning, message);
         }
         is_believed
     }

@@ -1,17 +1,17 @@
 //! Events: a line of the log, a message to subscribers, and for warnings a run of the notification script.
 
+use squall_base::{Address, LogLevel};
+
 use crate::core::Core;
-use crate::effect::Severity;
 use crate::group::Group;
 use crate::peer::Peers;
-use crate::server::Address;
 
 impl Core {
     /// An event about no group. Subscribers get it on the channel of its name.
-    pub fn event(&mut self, severity: Severity, name: &str, text: &str) {
+    pub fn event(&mut self, level: LogLevel, name: &str, text: &str) {
         let line = if text.is_empty() { name.to_owned() } else { format!("{name} {text}") };
-        self.log(severity, line);
-        if severity > Severity::Debug {
+        self.log(level, line);
+        if level > LogLevel::Debug {
             self.publish(name, text);
         }
     }
@@ -19,43 +19,43 @@ impl Core {
 
 impl Group {
     /// An event of this group.
-    pub fn event(&self, core: &mut Core, severity: Severity, name: &str, text: &str) {
-        core.event(severity, name, text);
-        if severity == Severity::Warning && !self.settings.notification_script.is_empty() {
+    pub fn event(&self, core: &mut Core, level: LogLevel, name: &str, text: &str) {
+        core.event(level, name, text);
+        if level == LogLevel::Warning && !self.settings.notification_script.is_empty() {
             let arguments = vec![name.to_owned(), text.to_owned()];
             core.schedule_script(&self.settings.notification_script, arguments);
         }
     }
 
     /// An event about the primary. `more` begins with a blank, or is empty.
-    pub fn event_of_primary(&self, core: &mut Core, severity: Severity, name: &str, more: &str) {
-        let text = format!("master {} {}{more}", self.name, self.shown(core, &self.primary));
-        self.event(core, severity, name, &text);
+    pub fn event_of_primary(&self, core: &mut Core, level: LogLevel, name: &str, more: &str) {
+        let text = format!("master {} {}{more}", self.name, self.shown(core, &self.primary).words());
+        self.event(core, level, name, &text);
     }
 
     /// An event about the primary or a replica.
     pub fn event_of_server(
         &self,
         core: &mut Core,
-        severity: Severity,
+        level: LogLevel,
         name: &str,
         address: &Address,
         more: &str,
     ) {
         if *address == self.primary {
-            return self.event_of_primary(core, severity, name, more);
+            return self.event_of_primary(core, level, name, more);
         }
         let (shown, primary) = (self.shown(core, address), self.shown(core, &self.primary));
         let (host, port) = (&shown.host, shown.port);
-        let text = format!("slave {host}:{port} {shown} @ {} {primary}{more}", self.name);
-        self.event(core, severity, name, &text);
+        let text = format!("slave {host}:{port} {} @ {} {}{more}", shown.words(), self.name, primary.words());
+        self.event(core, level, name, &text);
     }
 
     /// An event about another sentinel.
-    pub fn event_of_peer(&self, core: &mut Core, severity: Severity, name: &str, id: &str, peers: &Peers) {
+    pub fn event_of_peer(&self, core: &mut Core, level: LogLevel, name: &str, id: &str, peers: &Peers) {
         let Some(peer) = peers.get(id) else { return };
         let primary = self.shown(core, &self.primary);
-        let text = format!("sentinel {id} {} @ {} {primary}", peer.address, self.name);
-        self.event(core, severity, name, &text);
+        let text = format!("sentinel {id} {} @ {} {}", peer.address.words(), self.name, primary.words());
+        self.event(core, level, name, &text);
     }
 }

@@ -2,13 +2,14 @@
 
 use std::collections::BTreeMap;
 
+use squall_base::{Address, LogLevel};
 use squall_clock::{Mono, Nanos, Now};
 
 use crate::config::{GroupConfig, Settings};
 use crate::core::Core;
 use crate::failover::Failover;
 use crate::peer::Opinion;
-use crate::server::{Address, Role, Server};
+use crate::server::{Role, Server};
 
 pub(crate) type Groups = BTreeMap<String, Group>;
 
@@ -101,7 +102,7 @@ impl Group {
             return false;
         }
         self.servers.insert(address.clone(), Server::new(address.clone(), Role::Replica, core.now));
-        self.event_of_server(core, crate::Severity::Notice, "+slave", address, "");
+        self.event_of_server(core, LogLevel::Notice, "+slave", address, "");
         core.changed();
         true
     }
@@ -130,11 +131,12 @@ impl Group {
         }
         self.opinions.values_mut().for_each(|opinion| opinion.primary_down = None);
         core.changed();
-        let text = format!("{} {} {}", self.name, self.shown(core, &old), self.shown(core, address));
-        self.event(core, crate::Severity::Warning, "+switch-master", &text);
+        let (from, to) = (self.shown(core, &old), self.shown(core, address));
+        let text = format!("{} {} {}", self.name, from.words(), to.words());
+        self.event(core, LogLevel::Warning, "+switch-master", &text);
         let replicas: Vec<Address> = self.replicas().map(|replica| replica.address.clone()).collect();
         for replica in replicas {
-            self.event_of_server(core, crate::Severity::Notice, "+slave", &replica, "");
+            self.event_of_server(core, LogLevel::Notice, "+slave", &replica, "");
         }
     }
 

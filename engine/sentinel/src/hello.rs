@@ -6,14 +6,14 @@
 //!  \_________ the sender _________/   \______________ the group _______________________/
 //! ```
 
+use squall_base::{Address, LogLevel};
 use squall_clock::Mono;
 
 use crate::core::Core;
-use crate::effect::Severity;
 use crate::group::{Group, Groups};
 use crate::link::{Link, Request};
 use crate::peer::{Opinion, Peers};
-use crate::server::{Address, Role};
+use crate::server::Role;
 
 pub(crate) const CHANNEL: &str = "__sentinel__:hello";
 
@@ -35,11 +35,11 @@ impl Hello {
             return None;
         };
         Some(Hello {
-            sender: Address::parse(host, port)?,
+            sender: Address::from_words(host, port)?,
             id: (!id.is_empty()).then(|| id.to_owned())?,
             epoch: epoch.parse().ok()?,
             group: group.to_owned(),
-            primary: Address::parse(primary_host, primary_port)?,
+            primary: Address::from_words(primary_host, primary_port)?,
             config_epoch: config_epoch.parse().ok()?,
         })
     }
@@ -96,13 +96,13 @@ pub(crate) fn receive(core: &mut Core, groups: &mut Groups, peers: &mut Peers, h
         let old: Vec<String> = old.map(|(id, _)| id.clone()).collect();
         for id in old {
             if group.opinions.remove(&id).is_some() {
-                group.event_of_peer(core, Severity::Notice, "-dup-sentinel", &id, peers);
+                group.event_of_peer(core, LogLevel::Notice, "-dup-sentinel", &id, peers);
             }
         }
         group.opinions.insert(hello.id.clone(), Opinion::new(core.now));
-        group.event_of_peer(core, Severity::Notice, "+sentinel", &hello.id, peers);
+        group.event_of_peer(core, LogLevel::Notice, "+sentinel", &hello.id, peers);
     } else if has_moved {
-        group.event_of_peer(core, Severity::Notice, "+sentinel-address-switch", &hello.id, peers);
+        group.event_of_peer(core, LogLevel::Notice, "+sentinel-address-switch", &hello.id, peers);
     }
     if is_new || has_moved {
         core.changed();
@@ -126,7 +126,7 @@ fn adopt_configuration(core: &mut Core, group: &mut Group, peers: &Peers, hello:
     if is_same {
         return;
     }
-    group.event_of_peer(core, Severity::Warning, "+config-update-from", &hello.id, peers);
+    group.event_of_peer(core, LogLevel::Warning, "+config-update-from", &hello.id, peers);
     let known = group.server_at(&hello.primary).map(|server| server.address.clone());
     let primary = known.unwrap_or_else(|| hello.primary.clone());
     group.run_reconfig_script(core, "observer", "start", &primary);

@@ -44,6 +44,6 @@ mod users;
 mod votes;
 
 pub use config::{ConfigError, SentinelConfig, is_sentinel_line};
-pub use effect::{ConnectionId, Effect, ScriptEnd, ScriptId, Severity};
+pub use effect::{ConnectionId, Effect, ScriptEnd, ScriptId};
 pub use options::{Options, Timings};
 pub use sentinel::Sentinel;

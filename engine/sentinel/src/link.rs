@@ -4,12 +4,12 @@
 use std::collections::VecDeque;
 
 use bytes::BytesMut;
+use squall_base::Address;
 use squall_clock::{Mono, Nanos, Now};
 use squall_resp::encode_command;
 
 use crate::core::{Core, LinkOwner};
 use crate::effect::{ConnectionId, Effect};
-use crate::server::Address;
 
 /// A link with more requests than this gets no others until replies arrive.
 const PENDING_REQUESTS_MAX: usize = 100;

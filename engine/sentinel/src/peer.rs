@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use squall_base::Address;
 use squall_clock::{Mono, Now};
 
 use crate::core::Core;
 use crate::link::{Health, Link};
-use crate::server::Address;
 
 /// The process, by its id.
 #[derive(Clone, Debug)]

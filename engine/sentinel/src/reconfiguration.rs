@@ -1,13 +1,13 @@
 //! What follows from a server's reply to INFO: replicas that were not known, steps of a failover, and orders to servers
 //! whose role is not the one that the group's configuration gives them.
 
+use squall_base::{Address, LogLevel};
 use squall_clock::Nanos;
 
 use crate::core::Core;
-use crate::effect::Severity;
 use crate::failover::Failover;
 use crate::group::Group;
-use crate::server::{Address, Reconfiguration, Role, Server, Stage};
+use crate::server::{Reconfiguration, Role, Server, Stage};
 use crate::server_info::ServerInfo;
 
 /// How many publish periods a server may have a wrong role: a newer configuration may be on its way.
@@ -47,13 +47,13 @@ impl Group {
         let replicas = info.replicas.clone();
         (server.info, server.info_text, server.info_at) = (info, text, Some(now));
         if has_restarted {
-            self.event_of_server(core, Severity::Warning, "+reboot", address, "");
+            self.event_of_server(core, LogLevel::Warning, "+reboot", address, "");
         }
         if has_other_role {
             let is_expected = is_primary == (role == Role::Primary);
             let name = if is_expected { "+role-change" } else { "-role-change" };
             let more = format!(" new reported role is {}", role.word());
-            self.event_of_server(core, Severity::Verbose, name, address, &more);
+            self.event_of_server(core, LogLevel::Verbose, name, address, &more);
         }
         if is_primary && role == Role::Primary {
             for replica in &replicas {
@@ -94,7 +94,7 @@ impl Group {
         {
             let primary = self.primary.clone();
             self.order_role(core, address, Some(&primary));
-            self.event_of_server(core, Severity::Notice, "+convert-to-slave", address, "");
+            self.event_of_server(core, LogLevel::Notice, "+convert-to-slave", address, "");
         }
     }
 
@@ -118,7 +118,7 @@ impl Group {
         if !is_patient && self.primary_is_sane(core) && !self.servers[address].is_down() {
             let primary = self.primary.clone();
             self.order_role(core, address, Some(&primary));
-            self.event_of_server(core, Severity::Notice, "+fix-slave-config", address, "");
+            self.event_of_server(core, LogLevel::Notice, "+fix-slave-config", address, "");
             self.servers.get_mut(address).expect("it was found above").misdirected_since = None;
         }
     }
@@ -137,7 +137,7 @@ impl Group {
         };
         server.reconfiguration = Some(Reconfiguration { stage: next, since: core.now.mono });
         server.info_asked_at = None;
-        self.event_of_server(core, Severity::Notice, name, address, "");
+        self.event_of_server(core, LogLevel::Notice, name, address, "");
     }
 
     /// Whether the primary is up and says that it is one, so that others can be told to follow it.

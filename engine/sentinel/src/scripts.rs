@@ -2,10 +2,11 @@
 
 use std::collections::VecDeque;
 
+use squall_base::LogLevel;
 use squall_clock::{Mono, Nanos};
 
 use crate::core::Core;
-use crate::effect::{Effect, ScriptEnd, ScriptId, Severity};
+use crate::effect::{Effect, ScriptEnd, ScriptId};
 
 const QUEUED_MAX: usize = 256;
 const RUNNING_MAX: usize = 16;
@@ -98,7 +99,7 @@ impl Core {
         let script = self.scripts.queue.remove(at).expect("it was found above");
         if end != ScriptEnd::Exited(0) {
             let text = format!("{} {end:?}", script.path);
-            self.event(Severity::Warning, "-script-error", &text);
+            self.event(LogLevel::Warning, "-script-error", &text);
         }
     }
 }

@@ -3,19 +3,20 @@
 use bytes::{Buf, Bytes, BytesMut};
 use rand_chacha::ChaCha8Rng;
 use rand_core::{Rng, SeedableRng};
+use squall_base::{Address, LogLevel, host_of};
 use squall_clock::{Mono, Nanos, Now, soonest};
 use squall_resp::{Value, decode};
 
 use crate::config::{SentinelConfig, rewritten};
 use crate::core::{Core, LinkOwner};
-use crate::effect::{ConnectionId, Effect, ScriptEnd, ScriptId, Severity};
+use crate::effect::{ConnectionId, Effect, ScriptEnd, ScriptId};
 use crate::epoch;
 use crate::group::{Group, Groups};
 use crate::hello::{self, CHANNEL, Hello};
 use crate::link::{Credentials, Request};
 use crate::options::Options;
 use crate::peer::Peers;
-use crate::server::{Address, Role};
+use crate::server::Role;
 use crate::users::Users;
 
 /// How often the groups are looked at. The random part keeps sentinels from acting at the same moment.
@@ -48,14 +49,14 @@ impl Sentinel {
         let epoch = epochs.max().unwrap_or_default().max(config.epoch);
         let mut core = Core::new(options, users, config.globals, my_id, epoch, rng, now);
         let (mut groups, mut peers) = (Groups::new(), Peers::default());
-        core.log(Severity::Notice, format!("Sentinel ID is {}", core.my_id));
+        core.log(LogLevel::Notice, format!("Sentinel ID is {}", core.my_id));
         for group in config.groups {
             for (id, address) in &group.sentinels {
                 peers.learn(&mut core, id, address);
             }
             let group = Group::new(group, now);
             let more = format!(" quorum {}", group.settings.quorum);
-            group.event_of_primary(&mut core, Severity::Warning, "+monitor", &more);
+            group.event_of_primary(&mut core, LogLevel::Warning, "+monitor", &more);
             groups.insert(group.name.clone(), group);
         }
         if !is_named {
@@ -133,7 +134,7 @@ impl Sentinel {
                     Ok(None) => break,
                     Err(error) => {
                         input.clear();
-                        self.core.log(Severity::Warning, format!("{owner:?} speaks no RESP: {error}"));
+                        self.core.log(LogLevel::Warning, format!("{owner:?} speaks no RESP: {error}"));
                         self.close_link(&owner);
                         break;
                     }
@@ -237,14 +238,14 @@ impl Sentinel {
         self.last_tick = now;
         if self.minds_jump_of_wall_clock() || gap > Nanos::from_millis(self.core.timings.tilt_trigger_ms) {
             self.core.tilt_since = Some(now);
-            self.core.event(Severity::Warning, "+tilt", "#tilt mode entered");
+            self.core.event(LogLevel::Warning, "+tilt", "#tilt mode entered");
         } else if self
             .core
             .tilt_since
             .is_some_and(|since| now.since(since) >= Nanos::from_millis(self.core.timings.tilt_period_ms))
         {
             self.core.tilt_since = None;
-            self.core.event(Severity::Warning, "-tilt", "#tilt mode exited");
+            self.core.event(LogLevel::Warning, "-tilt", "#tilt mode exited");
         }
     }
 
@@ -332,7 +333,7 @@ impl Sentinel {
             let vote = Some((leader.clone(), epoch));
             if opinion.vote != vote {
                 opinion.vote = vote;
-                self.core.log(Severity::Warning, format!("{id} voted for {leader} {epoch}"));
+                self.core.log(LogLevel::Warning, format!("{id} voted for {leader} {epoch}"));
             }
         }
     }
@@ -370,7 +371,7 @@ impl Core {
 
     pub fn login_answered(&mut self, who: &str, value: &Value) {
         if let Value::Error(message) = value {
-            self.log(Severity::Warning, format!("{who} refuses the password: {message}"));
+            self.log(LogLevel::Warning, format!("{who} refuses the password: {message}"));
         }
     }
 }
@@ -460,12 +461,6 @@ fn text_of(value: &Value) -> Option<String> {
         Value::Simple(text) | Value::Verbatim { text, .. } => Some(text.clone()),
         _ => None,
     }
-}
-
-/// The host of `ip:port` or `[ip]:port`.
-fn host_of(address: &str) -> &str {
-    let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
-    host.trim_start_matches('[').trim_end_matches(']')
 }
 
 fn random_id(rng: &mut ChaCha8Rng) -> String {

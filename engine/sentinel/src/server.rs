@@ -1,36 +1,10 @@
 //! A server of a monitored group: its address, its links, and what it has reported.
 
-use std::fmt;
-
+use squall_base::Address;
 use squall_clock::{Mono, Now};
 
 use crate::link::{Health, Link};
 use crate::server_info::ServerInfo;
-
-/// Where a server or a sentinel is reached: a host name or an IP literal, and a port.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Hash)]
-pub(crate) struct Address {
-    pub host: String,
-    pub port: u16,
-}
-
-impl Address {
-    pub fn new(host: impl Into<String>, port: u16) -> Address {
-        Address { host: host.into(), port }
-    }
-
-    /// Both words of an address, as they are in commands and files.
-    pub fn parse(host: &str, port: &str) -> Option<Address> {
-        let port = port.parse().ok().filter(|port| *port != 0)?;
-        (!host.is_empty()).then(|| Address::new(host, port))
-    }
-}
-
-impl fmt::Display for Address {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} {}", self.host, self.port)
-    }
-}
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Role {

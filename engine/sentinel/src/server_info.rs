@@ -1,6 +1,8 @@
 //! What a server's reply to INFO tells a sentinel.
 
-use crate::server::{Address, Role};
+use squall_base::Address;
+
+use crate::server::Role;
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct ServerInfo {
@@ -69,7 +71,7 @@ impl ServerInfo {
             }
         }
         info.offset = replica_offset.unwrap_or(info.offset);
-        info.primary = Address::parse(host, port);
+        info.primary = Address::from_words(host, port);
         info
     }
 }
@@ -83,10 +85,10 @@ fn is_replica_line(name: &str) -> bool {
 fn replica(value: &str) -> Option<Address> {
     let field = |name: &str| value.split(',').find_map(|field| field.strip_prefix(name)?.strip_prefix('='));
     match (field("ip"), field("port")) {
-        (Some(host), Some(port)) => Address::parse(host, port),
+        (Some(host), Some(port)) => Address::from_words(host, port),
         _ => {
             let mut words = value.split(',');
-            Address::parse(words.next()?, words.next()?)
+            Address::from_words(words.next()?, words.next()?)
         }
     }
 }

@@ -4,10 +4,10 @@
 //! A sentinel that has voted does not vote for another one soon afterwards, in a later epoch either. Otherwise two
 //! leaders could be elected in a row while the first one is at work, and promote two replicas.
 
+use squall_base::LogLevel;
 use squall_clock::Nanos;
 
 use crate::core::Core;
-use crate::effect::Severity;
 use crate::group::Group;
 
 impl Core {
@@ -16,7 +16,7 @@ impl Core {
         if epoch > self.epoch {
             self.epoch = epoch;
             self.changed();
-            self.event(Severity::Warning, "+new-epoch", &epoch.to_string());
+            self.event(LogLevel::Warning, "+new-epoch", &epoch.to_string());
         }
     }
 }
@@ -33,7 +33,7 @@ impl Group {
             self.voted_for = Some(candidate.to_owned());
             self.voted_at = Some(core.now.mono);
             core.changed();
-            self.event(core, Severity::Warning, "+vote-for-leader", &format!("{candidate} {epoch}"));
+            self.event(core, LogLevel::Warning, "+vote-for-leader", &format!("{candidate} {epoch}"));
             if candidate != core.my_id {
                 // The other one has time to succeed before this sentinel tries.
                 self.tried_at = Some(core.now.mono + core.random_ms(crate::failover::DELAY_MAX_MS));

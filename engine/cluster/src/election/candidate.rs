@@ -9,11 +9,12 @@
 use std::collections::BTreeSet;
 
 use rand_core::Rng;
+use squall_base::LogLevel;
 use squall_clock::{Mono, Nanos};
 
 use crate::cluster::Cluster;
 use crate::durability::Deferred;
-use crate::event::{Event, Severity};
+use crate::event::Event;
 use crate::member::Member;
 use crate::probes::ClusterProbe;
 use crate::wire::{Body, Header};
@@ -70,7 +71,7 @@ impl Cluster {
             Some(election) if election.has_started() && now < self.next_election_at => return,
             Some(election) if election.has_started() => {
                 self.probe(ClusterProbe::ElectionLost);
-                self.log(Severity::Warning, "Failover attempt expired");
+                self.log(LogLevel::Warning, "Failover attempt expired");
                 self.election = None;
             }
             Some(_) | None => {}
@@ -137,7 +138,7 @@ impl Cluster {
         });
         if !is_immediate {
             self.log(
-                Severity::Notice,
+                LogLevel::Notice,
                 format!(
                     "Start of election delayed for at most {} milliseconds (rank #{rank}, offset {}).",
                     delay.as_millis(),
@@ -225,7 +226,7 @@ impl Cluster {
         };
         self.next_election_at = now + election_timeout;
         self.probe(ClusterProbe::ElectionStarted);
-        self.log(Severity::Notice, format!("Starting a failover election for epoch {epoch}."));
+        self.log(LogLevel::Notice, format!("Starting a failover election for epoch {epoch}."));
         self.durability.defer(Deferred::RequestVotes { epoch });
     }
 
@@ -294,7 +295,7 @@ impl Cluster {
         let votes = election.votes.len();
         if votes >= self.members.quorum() {
             self.probe(ClusterProbe::ElectionWon);
-            self.log(Severity::Notice, "Failover election won: I'm the new master.");
+            self.log(LogLevel::Notice, "Failover election won: I'm the new master.");
             let election = self.election.take().expect("looked at above");
             self.take_over_primary(election.primary, election.epoch.expect("the election has started"));
         }
@@ -325,7 +326,7 @@ impl Cluster {
             return;
         }
         let epoch = self.members.me().config_epoch;
-        self.log(Severity::Notice, format!("configEpoch set to {epoch} after successful failover"));
+        self.log(LogLevel::Notice, format!("configEpoch set to {epoch} after successful failover"));
         self.push(Event::Promote);
         self.announce();
         self.update_availability();

@@ -11,11 +11,12 @@
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
+use squall_base::LogLevel;
 use squall_clock::Mono;
 
 use super::manual_failover_replica::FailoverKind;
 use crate::cluster::Cluster;
-use crate::event::{Event, Severity};
+use crate::event::Event;
 use crate::wire::{Body, GossipKind, Header};
 use crate::{Epoch, NodeId};
 
@@ -59,11 +60,11 @@ impl Cluster {
             return self.pause_for_replica(sender);
         }
         self.log(
-            Severity::Notice,
+            LogLevel::Notice,
             format!("Primary {sender} is about to end, and asks for a manual failover."),
         );
         if let Err(reason) = self.failover(FailoverKind::Coordinated, self.now) {
-            self.log(Severity::Warning, reason);
+            self.log(LogLevel::Warning, reason);
         }
     }
 
@@ -75,7 +76,7 @@ impl Cluster {
         if !is_mine || !self.members.me().is_primary() || is_busy {
             return;
         }
-        self.log(Severity::Notice, format!("Manual failover requested by replica {sender}."));
+        self.log(LogLevel::Notice, format!("Manual failover requested by replica {sender}."));
         self.failover_pause = Some(FailoverPause {
             replica: sender,
             deadline: self.now.mono + self.options.manual_failover_timeout,
@@ -148,7 +149,7 @@ impl Cluster {
     }
 
     fn expire_failover_pause(&mut self) {
-        self.log(Severity::Warning, "Manual failover timed out.");
+        self.log(LogLevel::Warning, "Manual failover timed out.");
         self.end_failover_pause();
     }
 }

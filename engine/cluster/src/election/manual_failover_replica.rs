@@ -2,11 +2,11 @@
 //! writes, applies the stream up to the offset that the primary announces, and then requests votes, so that
 //! no write is lost. FORCE skips the primary's part, TAKEOVER the votes as well.
 
+use squall_base::LogLevel;
 use squall_clock::Mono;
 
 use crate::cluster::Cluster;
 use crate::durability::Deferred;
-use crate::event::Severity;
 use crate::probes::ClusterProbe;
 use crate::wire::{Body, Header};
 
@@ -44,7 +44,7 @@ impl Cluster {
         let is_forced = kind == FailoverKind::Force;
         if kind == FailoverKind::Takeover {
             self.probe(ClusterProbe::ManualFailoverTakeover);
-            self.log(Severity::Notice, "Taking over the master (user request).");
+            self.log(LogLevel::Notice, "Taking over the master (user request).");
             self.current_epoch = self.current_epoch.next();
             self.take_over_primary(primary, self.current_epoch);
         } else if let Some(manual_failover) = self.manual_failover.as_mut() {
@@ -55,7 +55,7 @@ impl Cluster {
             } else {
                 ClusterProbe::ManualFailoverRequested
             });
-            self.log(Severity::Notice, "Manual failover user request accepted.");
+            self.log(LogLevel::Notice, "Manual failover user request accepted.");
             self.manual_failover = Some(ManualFailover {
                 deadline: now.mono + self.options.manual_failover_timeout,
                 primary_offset: None,
@@ -82,7 +82,7 @@ impl Cluster {
         if manual_failover.primary_offset.is_none() {
             manual_failover.primary_offset = Some(header.repl_offset);
             self.log(
-                Severity::Notice,
+                LogLevel::Notice,
                 format!(
                     "Received replication offset for paused master manual failover: {}",
                     header.repl_offset
@@ -98,14 +98,14 @@ impl Cluster {
         let Some(manual_failover) = &mut self.manual_failover else { return };
         if now >= manual_failover.deadline {
             self.probe(ClusterProbe::ManualFailoverExpired);
-            self.log(Severity::Warning, "Manual failover timed out.");
+            self.log(LogLevel::Warning, "Manual failover timed out.");
             self.manual_failover = None;
         } else if !manual_failover.can_start
             && manual_failover.primary_offset.is_some_and(|offset| self.replication.offset >= offset)
         {
             manual_failover.can_start = true;
             self.probe(ClusterProbe::ManualFailoverReady);
-            self.log(Severity::Notice, "All master replication stream processed, manual failover can start.");
+            self.log(LogLevel::Notice, "All master replication stream processed, manual failover can start.");
         }
     }
 

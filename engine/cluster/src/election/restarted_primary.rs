@@ -2,11 +2,11 @@
 //! none. If it served clients, the replicas would have to drop writes that WAIT had confirmed. So it first
 //! waits for the replicas' offsets, and asks a replica that is ahead to take over.
 
+use squall_base::LogLevel;
 use squall_clock::{Mono, Nanos};
 
 use crate::NodeId;
 use crate::cluster::Cluster;
-use crate::event::Severity;
 use crate::member::Member;
 
 /// How long a restarted primary waits for its replicas after it has heard the majority; without a majority no
@@ -41,7 +41,7 @@ impl Cluster {
         }
         if let Some(successor) = self.replica_ahead() {
             self.log(
-                Severity::Notice,
+                LogLevel::Notice,
                 format!("Replica {successor} has writes that this primary lacks: it is to take over."),
             );
             self.start_failover(self.now);

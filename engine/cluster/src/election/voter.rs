@@ -1,11 +1,12 @@
 //! How a primary votes. It votes for a replica of a failed primary, if no other node has claimed the slots
 //! with a newer epoch, and if it has not voted in this epoch. The vote is on disk before it is sent.
 
+use squall_base::LogLevel;
 use squall_clock::Nanos;
 
 use crate::cluster::Cluster;
 use crate::durability::Deferred;
-use crate::event::{Severity, epoch_text};
+use crate::event::epoch_text;
 use crate::member::{Member, Vote};
 use crate::probes::ClusterProbe;
 use crate::wire::{Body, Header};
@@ -27,7 +28,7 @@ impl Cluster {
         match self.vote_refusal(request) {
             Some(reason) => {
                 self.probe(ClusterProbe::VoteRefused);
-                self.log(Severity::Notice, format!("Failover auth denied to {candidate}: {reason}"));
+                self.log(LogLevel::Notice, format!("Failover auth denied to {candidate}: {reason}"));
             }
             None => {
                 let now = self.now.mono;
@@ -42,7 +43,7 @@ impl Cluster {
                 }
                 let epoch = self.current_epoch;
                 self.log(
-                    Severity::Notice,
+                    LogLevel::Notice,
                     format!("Failover auth granted to {candidate} for {}", epoch_text(epoch)),
                 );
                 self.durability.defer(Deferred::SendVote { candidate, epoch });

@@ -6,11 +6,11 @@
 //! refuse them. They have to last for a while, so that a quick restart is no failure, and the majority still
 //! has to agree.
 
+use squall_base::LogLevel;
 use squall_clock::{Mono, Nanos};
 
 use crate::NodeId;
 use crate::cluster::Cluster;
-use crate::event::Severity;
 use crate::member::{Health, Member};
 use crate::probes::ClusterProbe;
 use crate::wire::Body;
@@ -42,7 +42,7 @@ impl Cluster {
         let silent: Vec<NodeId> = healthy.filter(is_silent).map(|node| node.id).collect();
         for id in &silent {
             self.probe(ClusterProbe::Suspected);
-            self.log(Severity::Debug, format!("*** NODE {id} possibly failing"));
+            self.log(LogLevel::Debug, format!("*** NODE {id} possibly failing"));
             self.members.get_mut(*id).expect("listed above").health = Health::Suspected;
         }
         if !silent.is_empty() {
@@ -89,7 +89,7 @@ impl Cluster {
         }
         node.health = Health::Failed { since: now };
         self.probe(ClusterProbe::Failed);
-        self.log(Severity::Notice, format!("Marking node {id} as failing (quorum reached)."));
+        self.log(LogLevel::Notice, format!("Marking node {id} as failing (quorum reached)."));
         self.durability.save_soon();
         self.broadcast(&Body::Fail(id), |_| true);
         self.update_availability();
@@ -107,7 +107,7 @@ impl Cluster {
         }
         node.health = Health::Failed { since: now };
         self.probe(ClusterProbe::FailMessageReceived);
-        self.log(Severity::Notice, format!("FAIL message received from {teller} about {id}"));
+        self.log(LogLevel::Notice, format!("FAIL message received from {teller} about {id}"));
         self.durability.save_soon();
         self.update_availability();
     }
@@ -125,7 +125,7 @@ impl Cluster {
         }
         self.members.get_mut(id).expect("looked up above").health = Health::Ok;
         self.probe(ClusterProbe::FailureCleared);
-        self.log(Severity::Notice, format!("Clear FAIL state for node {id}: it is reachable again"));
+        self.log(LogLevel::Notice, format!("Clear FAIL state for node {id}: it is reachable again"));
         self.durability.save_soon();
         self.update_availability();
     }

@@ -3,11 +3,12 @@
 
 use std::net::IpAddr;
 
+use squall_base::LogLevel;
 use squall_clock::{Mono, Nanos};
 
 use crate::NodeId;
 use crate::cluster::Cluster;
-use crate::event::{BusLink, Severity};
+use crate::event::BusLink;
 use crate::links::Direction;
 use crate::member::{JoinState, Member};
 use crate::probes::ClusterProbe;
@@ -91,7 +92,7 @@ impl Cluster {
         }
         if is_member {
             let theirs = header.sender;
-            self.log(Severity::Debug, format!("{theirs} answers at the address of {id}: dropping the link"));
+            self.log(LogLevel::Debug, format!("{theirs} answers at the address of {id}: dropping the link"));
             let node = self.members.get_mut(id).expect("looked up above");
             node.host.clear();
             node.replaced_by = Some(theirs);
@@ -126,7 +127,7 @@ impl Cluster {
         node.ports = header.ports;
         self.forgotten.remove(&header.sender);
         self.durability.save_soon();
-        self.log(Severity::Notice, format!("Handshake with node {} completed", header.sender));
+        self.log(LogLevel::Notice, format!("Handshake with node {} completed", header.sender));
     }
 
     /// A member names an unknown node. Its id may be damaged by a flipped bit, and no node would ever answer
@@ -199,7 +200,7 @@ impl Cluster {
         node.gossiped_address = None;
         let outbound = node.outbound_link;
         self.probe(ClusterProbe::AddressChanged);
-        self.log(Severity::Notice, format!("Address updated for node {id}"));
+        self.log(LogLevel::Notice, format!("Address updated for node {id}"));
         self.durability.save_soon();
         if bus_moved {
             if let Some(link) = outbound {

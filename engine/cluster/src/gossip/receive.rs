@@ -2,11 +2,12 @@
 //! message that is older than another one of its sender is dropped. From the rest, the sender's facts about
 //! itself are applied first, then its gossip about other nodes.
 
+use squall_base::LogLevel;
 use squall_clock::{Mono, Nanos};
 
 use crate::announced::Announced;
 use crate::cluster::Cluster;
-use crate::event::{BusLink, Event, Severity};
+use crate::event::{BusLink, Event};
 use crate::member::{Health, JoinState, Member};
 use crate::slots::SlotSet;
 use crate::wire::{Body, Extension, GossipEntry, GossipKind, Header, Message, NodeFlags};
@@ -49,7 +50,7 @@ impl Cluster {
             }
             _ if !is_member => {
                 let kind = body.kind().name();
-                self.log(Severity::Debug, format!("Ignoring {kind} from unknown node {}", header.sender));
+                self.log(LogLevel::Debug, format!("Ignoring {kind} from unknown node {}", header.sender));
             }
             Body::Fail(node) => self.handle_fail(header.sender, node),
             Body::Publish(published) => self.push(Event::Published(published)),
@@ -238,7 +239,7 @@ impl Cluster {
             Some(primary) => format!("a replica of {primary}"),
             None => "a primary".to_owned(),
         };
-        self.log(Severity::Notice, format!("Node {named} is now {role}"));
+        self.log(LogLevel::Notice, format!("Node {named} is now {role}"));
         self.durability.save_soon();
         // This primary has a replica now, so replicas may move to it when it loses them.
         if let Some(primary) = header.primary.and_then(|id| self.members.get_mut(id)) {
@@ -276,7 +277,7 @@ impl Cluster {
         if let Some(next) = next.filter(|next| *next != self.my_id())
             && self.members.joined(next).is_some_and(Member::is_primary)
         {
-            self.log(Severity::Notice, format!("My primary follows {next}, and so do I"));
+            self.log(LogLevel::Notice, format!("My primary follows {next}, and so do I"));
             self.follow(next);
         }
     }

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use squall_base::LogLevel;
 use squall_clock::{Mono, Now};
 
 use super::job::{JobState, JobStatus, Operation};
@@ -11,7 +12,6 @@ use super::{
 };
 use crate::cluster::Cluster;
 use crate::durability::Deferred;
-use crate::event::Severity;
 use crate::probes::ClusterProbe;
 use crate::slots::SlotSet;
 use crate::{Epoch, JobId, NodeId};
@@ -127,7 +127,7 @@ impl Cluster {
         let state = if link.is_some() { State::Establishing } else { State::Waiting { until: now.mono } };
         let export = Export { slots, target, link, status, state, last_progress: now.mono };
         self.probe(ClusterProbe::SlotMigrationStarted);
-        self.log(Severity::Notice, format!("Slot migration {name}: {} to {target}", export.slots));
+        self.log(LogLevel::Notice, format!("Slot migration {name}: {} to {target}", export.slots));
         self.slot_migrations.exports.insert(name, export);
         self.poll_exports();
     }
@@ -375,7 +375,7 @@ impl Cluster {
         export.status.retries += 1;
         export.enter(State::Waiting { until: now.mono + RETRY_DELAY }, now);
         self.probe(ClusterProbe::SlotMigrationRetried);
-        self.log(Severity::Notice, format!("Slot migration {name}: {reason}"));
+        self.log(LogLevel::Notice, format!("Slot migration {name}: {reason}"));
     }
 
     /// Ends an attempt in which nothing was granted, or whose grant is void: this node claims the slots again.
@@ -409,7 +409,7 @@ impl Cluster {
             JobState::Cancelled => self.probe(ClusterProbe::SlotMigrationCancelled),
             _ => self.probe(ClusterProbe::SlotMigrationFailed),
         }
-        self.log(Severity::Notice, format!("Slot migration {name}: {} {message}", state.name()));
+        self.log(LogLevel::Notice, format!("Slot migration {name}: {} {message}", state.name()));
         self.slot_migrations.history.keep(export.status);
         self.durability.bump_version();
     }

@@ -1,13 +1,13 @@
 //! The target's side of a migration: it receives a copy of the keys, and takes the slots when they are
 //! granted; or it deletes the copy.
 
+use squall_base::LogLevel;
 use squall_clock::{Mono, Now};
 
 use super::job::{JobState, JobStatus, Operation};
 use super::{Job, MigrationLink, MigrationMessage, MigrationOrder, MigrationRecord, RETRY_DELAY, RecordKind};
 use crate::cluster::Cluster;
 use crate::durability::Deferred;
-use crate::event::Severity;
 use crate::slots::SlotSet;
 use crate::{JobId, NodeId};
 
@@ -344,7 +344,7 @@ impl Cluster {
         if let Some(link) = link {
             self.close_migration_link(link);
         }
-        self.log(Severity::Notice, format!("Slot migration {name}: {reason}"));
+        self.log(LogLevel::Notice, format!("Slot migration {name}: {reason}"));
         match had_keys {
             true => self.push_migration_order(MigrationOrder::DeleteKeys { job: name, slots }),
             false => self.import_keys_deleted(name),
@@ -368,7 +368,7 @@ impl Cluster {
         }
         import.status.enter(state, self.now);
         import.status.message = message.to_owned();
-        self.log(Severity::Notice, format!("Slot migration {name}: {} {message}", state.name()));
+        self.log(LogLevel::Notice, format!("Slot migration {name}: {} {message}", state.name()));
         self.slot_migrations.history.keep(import.status);
         self.durability.bump_version();
     }

@@ -3,9 +3,10 @@
 //! An outdated claim is answered with an UPDATE. Only headers of primaries move slots, and their epoch and
 //! slots are applied together.
 
+use squall_base::LogLevel;
+
 use crate::cluster::Cluster;
 use crate::durability::Deferred;
-use crate::event::Severity;
 use crate::member::Member;
 use crate::probes::ClusterProbe;
 use crate::slots::SlotSet;
@@ -61,7 +62,7 @@ impl Cluster {
         {
             let successor = self.shard_successor(shard_primary).unwrap_or(sender);
             self.log(
-                Severity::Notice,
+                LogLevel::Notice,
                 format!("Configuration change detected. I follow {successor} from now on"),
             );
             self.follow(successor);
@@ -152,7 +153,7 @@ impl Cluster {
         let is_without_slots = self.members.get(shard_primary).is_none_or(|node| node.slots.is_empty());
         let newer = node.config_epoch > self.members.me().config_epoch;
         if same_shard && replaced && is_without_slots && newer && !self.options.allow_replica_migration {
-            self.log(Severity::Notice, format!("{sender} is the primary of my shard, and I follow it"));
+            self.log(LogLevel::Notice, format!("{sender} is the primary of my shard, and I follow it"));
             self.follow(sender);
         }
     }
@@ -203,7 +204,7 @@ impl Cluster {
         self.take_next_epoch();
         let epoch = self.members.me().config_epoch;
         self.log(
-            Severity::Debug,
+            LogLevel::Debug,
             format!("WARNING: configEpoch collision with node {}. configEpoch set to {epoch}", header.sender),
         );
     }

@@ -1,12 +1,12 @@
 //! Moving slots key by key, as ordered by an operator: SETSLOT MIGRATING at the source, IMPORTING at the
 //! target, then NODE at both.
 
+use squall_base::LogLevel;
 use squall_clock::{Mono, Nanos, Now};
 
 use crate::admin::OrderResult;
 use crate::cluster::Cluster;
 use crate::durability::Deferred;
-use crate::event::Severity;
 use crate::probes::ClusterProbe;
 use crate::{Epoch, NodeId, Slot, SlotSet};
 
@@ -278,7 +278,7 @@ impl Cluster {
         let is_without_slots = me.is_primary() && me.slots.is_empty() && self.options.allow_replica_migration;
         if is_without_slots && self.members.get(new_owner).is_some_and(crate::Member::is_primary) {
             self.log(
-                Severity::Notice,
+                LogLevel::Notice,
                 format!("My last slots are given away. I follow {new_owner} from now on"),
             );
             self.follow(new_owner);

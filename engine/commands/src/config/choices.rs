@@ -1,5 +1,7 @@
 //! Enums for parameters whose value is one of a few words.
 
+pub use squall_base::LogLevel;
+
 /// An enum whose variants have the names used in redis.conf.
 pub trait Choice: Copy + PartialEq + 'static {
     const ALL: &'static [(&'static str, Self)];
@@ -103,17 +105,6 @@ choices! {
     CertificateUser { Off = "off", CommonName = "CN", Uri = "URI" }
 
     TlsAuthClients { No = "no", Yes = "yes", Optional = "optional" }
-}
-
-/// The log levels of Redis, shown as `.`, `-`, `*` and `#`.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub enum LogLevel {
-    Debug,
-    Verbose,
-    Notice,
-    Warning,
-    /// Above the level of any message.
-    Nothing,
 }
 
 impl Choice for LogLevel {

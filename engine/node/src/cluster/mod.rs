@@ -22,7 +22,6 @@ use squall_group::GroupId;
 use squall_store::Slot;
 
 use self::set_slot::SetSlotRequests;
-use crate::effect::Effects;
 use crate::participation::Participation;
 use crate::state_file::StateFile;
 
@@ -90,20 +89,4 @@ impl ClusterState {
             told_notes: BTreeMap::new(),
         }
     }
-}
-
-/// The log level of a line from the cluster protocol.
-fn log_level(severity: squall_cluster::Severity) -> squall_commands::node_control::LogLevel {
-    use squall_cluster::Severity;
-    use squall_commands::node_control::LogLevel;
-    match severity {
-        Severity::Debug => LogLevel::Debug,
-        Severity::Verbose => LogLevel::Verbose,
-        Severity::Notice => LogLevel::Notice,
-        Severity::Warning => LogLevel::Warning,
-    }
-}
-
-pub(crate) fn push_log(effects: &mut Effects, severity: squall_cluster::Severity, message: String) {
-    effects.log(log_level(severity), message);
 }

@@ -7,7 +7,7 @@ use squall_clock::{Mono, Nanos, soonest};
 use squall_commands::node_control::GroupChange;
 use squall_commands::node_status::GroupService;
 use squall_commands::session::Peer;
-use squall_commands::{CommandError, CommandResult, Engine, FailoverRequest, LogLevel, Session};
+use squall_commands::{CommandError, CommandResult, Engine, FailoverRequest, Session};
 use squall_group::{Address, Envelope, Group, GroupEvent, Record, Service, Stored, Term};
 use squall_resp::{Args, Reply};
 
@@ -213,9 +213,7 @@ impl Subsystems {
                 self.close_unanswered_clients(engine);
                 self.send_clients_away(engine);
             }
-            GroupEvent::Log { warning, message } => {
-                self.effects.log(if warning { LogLevel::Warning } else { LogLevel::Notice }, message);
-            }
+            GroupEvent::Log { level, message } => self.effects.log(level, message),
         }
     }
 

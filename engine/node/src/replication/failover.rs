@@ -11,10 +11,10 @@
 //! What the target is asked for is thus exactly what it has. An order that fails gives the role back, under a
 //! new replication id, since nobody knows what the other side made of the old one.
 
+use squall_base::Address;
 use squall_clock::{Mono, Nanos};
 use squall_commands::node_control::FailoverRequest;
 use squall_commands::{CommandError, CommandResult, Engine};
-use squall_replication::Address;
 use squall_resp::Reply;
 
 use super::Replication;

@@ -342,9 +342,7 @@ impl PrimaryLink {
                 },
                 ReplicaEvent::FailoverAccepted => return Some(LinkEvent::FailoverAccepted),
                 ReplicaEvent::FailoverRefused(reason) => return Some(LinkEvent::FailoverRefused(reason)),
-                ReplicaEvent::Log { warning, message } => {
-                    effects.log(if warning { LogLevel::Warning } else { LogLevel::Notice }, message);
-                }
+                ReplicaEvent::Log { level, message } => effects.log(level, message),
             }
         }
         self.history.note(self.replica.is_streaming(), engine.data.now.mono);

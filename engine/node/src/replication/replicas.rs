@@ -4,16 +4,16 @@
 
 use std::io::IoSlice;
 
+use squall_base::host_of;
 use squall_clock::{Mono, Nanos};
 use squall_commands::node_status::ReplicationBuffers;
 use squall_commands::session::Peer;
-use squall_commands::{ClientId, CommandError, CommandResult, Engine, LogLevel, Session};
+use squall_commands::{ClientId, CommandError, CommandResult, Engine, Session};
 use squall_replication::{Backlog, PrimaryEvent, PsyncReply, ReplconfReply, ReplicaKey, SyncRequest};
 use squall_resp::{Args, Reply};
 
 use super::{Replication, RoleChange, fresh_id};
 use crate::effect::{Effect, Effects};
-use crate::listeners::host_of;
 use crate::probes::Probe;
 
 impl Replication {
@@ -228,9 +228,7 @@ impl Replication {
                     effects.probe(Probe::ReplicaDropped);
                     effects.push(Effect::CloseClient(ClientId(replica.0)));
                 }
-                PrimaryEvent::Log { warning, message } => {
-                    effects.log(if warning { LogLevel::Warning } else { LogLevel::Notice }, message);
-                }
+                PrimaryEvent::Log { level, message } => effects.log(level, message),
             }
         }
         for key in self.primary.online_replicas() {

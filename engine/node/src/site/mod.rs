@@ -15,7 +15,7 @@ use bytes::BytesMut;
 use rand_core::Rng;
 use squall_clock::{Mono, Nanos, UnixMs};
 use squall_commands::config::Config;
-use squall_commands::{ClientId, Engine, LogLevel};
+use squall_commands::{ClientId, Engine};
 use squall_site::{Action, Connection, Exchange, Ledger, Message, Options, Record, Standing, Writer};
 
 pub(crate) use self::giving::Giving;
@@ -178,9 +178,7 @@ impl SitePrimary {
             match action {
                 Action::Send(connection, message) => self.links.send(engine, effects, connection, &message),
                 Action::Close(connection) => self.links.close(engine, effects, connection),
-                Action::Log { warning, message } => {
-                    effects.log(if warning { LogLevel::Warning } else { LogLevel::Notice }, message)
-                }
+                Action::Log { level, message } => effects.log(level, message),
             }
         }
         let published = engine.data.site.as_mut().map(|site| std::mem::take(&mut site.published));

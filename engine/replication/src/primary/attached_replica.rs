@@ -1,23 +1,16 @@
 //! A replica as seen by its primary: what it announced, the phase of its synchronisation, and what it was
 //! sent and has acknowledged.
 
-use std::fmt;
-
+use squall_base::Address;
 use squall_clock::{Mono, Nanos};
 
 use super::write_throttle::Throttle;
 use crate::{Lag, ReplOffset};
 
-/// A replica's address for clients and for Sentinel.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Address {
-    pub host: String,
-    pub port: u16,
-}
-
 /// A replica in INFO and ROLE.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ReplicaInfo {
+    /// Its address for clients and for Sentinel. The port is zero if it has named none.
     pub address: Address,
     /// `wait_bgsave`, `send_bulk` or `online`.
     pub state: &'static str,
@@ -165,14 +158,5 @@ impl AttachedReplica {
     /// The time since its last acknowledgement.
     pub(super) fn since_acknowledgement(&self, now: Mono) -> Nanos {
         now.since(self.acknowledged_at)
-    }
-}
-
-impl fmt::Display for Address {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.port {
-            0 => write!(f, "{} (port unknown)", self.host),
-            port => write!(f, "{}:{port}", self.host),
-        }
     }
 }

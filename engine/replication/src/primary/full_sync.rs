@@ -12,11 +12,12 @@
 //! waits for the next one, because the stream that it needs begins with its dataset.
 
 use bytes::Bytes;
+use squall_base::{Address, LogLevel};
 use squall_clock::{Mono, Nanos};
 
 use super::attached_replica::{AttachedReplica, Phase};
 use super::write_throttle::Throttle;
-use super::{Address, Primary, ReplconfError, ReplicaKey, SyncRequest};
+use super::{Primary, ReplconfError, ReplicaKey, SyncRequest};
 use crate::{History, Position, ReplId};
 
 /// Forty random bytes that end a dataset of unknown length.
@@ -295,7 +296,7 @@ impl Primary {
         let missed = self.history.offset.bytes_since(wanted.offset);
         let message = format!("replica {} goes on from {wanted}, {missed} bytes behind", replica.address);
         self.counts.partial_accepted += 1;
-        self.log(false, message);
+        self.log(LogLevel::Notice, message);
         PsyncReply::Continue(text)
     }
 
@@ -315,7 +316,7 @@ impl Primary {
             None => "no backlog is kept".to_owned(),
         };
         let message = format!("replica {} cannot go on from {wanted}: {reason}", self.replicas[&key].address);
-        self.log(false, message);
+        self.log(LogLevel::Notice, message);
     }
 
     pub(super) fn wait_for_snapshot(
@@ -336,7 +337,7 @@ impl Primary {
             let seconds = due.since(now).as_secs();
             message += &format!("; others may join it for {seconds} s (repl-diskless-sync-delay)");
         }
-        self.log(false, message);
+        self.log(LogLevel::Notice, message);
     }
 
     fn framing_for(&self, without_keys: bool, valkey_format: bool) -> Framing {

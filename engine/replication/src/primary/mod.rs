@@ -18,6 +18,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::io::IoSlice;
 
 use bytes::Bytes;
+use squall_base::{Address, LogLevel};
 use squall_clock::{Mono, Nanos};
 use squall_resp::Args;
 
@@ -27,7 +28,7 @@ use self::replconf::ReplconfOption;
 use crate::lag::LagTracker;
 use crate::{Backlog, History, Position, ReplId, ReplOffset};
 
-pub use self::attached_replica::{Address, ReplicaInfo};
+pub use self::attached_replica::ReplicaInfo;
 pub use self::full_sync::{EofMark, Framing, PsyncReply, SyncCounts, WantedDataset};
 pub use self::replconf::{ReplconfError, SyncRequest};
 
@@ -86,7 +87,7 @@ pub enum PrimaryEvent {
         reason: String,
     },
     Log {
-        warning: bool,
+        level: LogLevel,
         message: String,
     },
 }
@@ -233,7 +234,10 @@ impl Primary {
         }
         self.without_replicas_since = now;
         self.next_ping = now + self.options.ping_period;
-        self.log(false, format!("history goes on as {} after {}", self.history.id, self.history.offset));
+        self.log(
+            LogLevel::Notice,
+            format!("history goes on as {} after {}", self.history.id, self.history.offset),
+        );
     }
 
     /// The earlier ids of this history, with the offsets up to which they are valid. Replicas that have any of them can
@@ -396,7 +400,7 @@ impl Primary {
             replica.acknowledged_at = now;
             let message =
                 format!("replica {} has the dataset and reads the stream from {start}", replica.address);
-            self.log(false, message);
+            self.log(LogLevel::Notice, message);
             return self.acknowledge(key, applied, durable, now);
         }
         let Phase::Online { sent } = replica.phase else { return };
@@ -435,7 +439,7 @@ impl Primary {
     pub fn connection_closed(&mut self, key: ReplicaKey, now: Mono) {
         self.now = now;
         if let Some(replica) = self.replicas.remove(&key).filter(AttachedReplica::is_attached) {
-            self.log(false, format!("replica {} is gone", replica.address));
+            self.log(LogLevel::Notice, format!("replica {} is gone", replica.address));
             self.after_detaching(now);
         }
     }
@@ -517,7 +521,10 @@ impl Primary {
 
     fn detach(&mut self, key: ReplicaKey, reason: &str) {
         let replica = self.replicas.remove(&key).expect("only an attached replica is detached");
-        self.log(true, format!("closing the connection of replica {}: {reason}", replica.address));
+        self.log(
+            LogLevel::Warning,
+            format!("closing the connection of replica {}: {reason}", replica.address),
+        );
         self.events.push_back(PrimaryEvent::Close { replica: key, reason: reason.to_owned() });
         self.after_detaching(self.now);
     }
@@ -530,8 +537,8 @@ impl Primary {
         self.trim_backlog();
     }
 
-    fn log(&mut self, warning: bool, message: String) {
-        self.events.push_back(PrimaryEvent::Log { warning, message });
+    fn log(&mut self, level: LogLevel, message: String) {
+        self.events.push_back(PrimaryEvent::Log { level, message });
     }
 
     fn send(&mut self, replica: ReplicaKey, bytes: impl Into<Bytes>) {

@@ -13,6 +13,7 @@
 //! Redis and Valkey know none of this, and get the whole dataset.
 
 use bytes::{Bytes, BytesMut};
+use squall_base::LogLevel;
 use squall_clock::Mono;
 
 use super::attached_replica::Phase;
@@ -52,7 +53,7 @@ impl Primary {
         replica.phase = Phase::Rewinding { read: from.offset };
         let message =
             format!("replica {} goes back to {from}, and gets the keys that differ", replica.address);
-        self.log(false, message);
+        self.log(LogLevel::Notice, message);
     }
 
     /// Whether this replica waits for the keys that differ.
@@ -83,7 +84,10 @@ impl Primary {
     /// The keys that differ cannot be told, or are too many: the replica gets the whole dataset.
     pub fn give_up_rewind(&mut self, key: ReplicaKey, reason: &str, now: Mono) {
         self.now = now;
-        self.log(false, format!("replica {} gets the whole dataset: {reason}", self.replicas[&key].address));
+        self.log(
+            LogLevel::Notice,
+            format!("replica {} gets the whole dataset: {reason}", self.replicas[&key].address),
+        );
         let own = self.history.id;
         self.wait_for_snapshot(key, SyncRequest::Psync(None), own, now);
     }

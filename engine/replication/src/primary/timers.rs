@@ -2,6 +2,7 @@
 //! connections, and dropping a backlog that no replica has used for long.
 
 use bytes::Bytes;
+use squall_base::LogLevel;
 use squall_clock::{Mono, Nanos, soonest};
 
 use super::attached_replica::{AttachedReplica, Phase};
@@ -37,7 +38,7 @@ impl Primary {
             self.backlog = None;
             self.history = History { id: own, offset: self.history.offset, secondary: None };
             self.log(
-                false,
+                LogLevel::Notice,
                 "the backlog was given up: no replica for longer than repl-backlog-ttl".to_owned(),
             );
         }

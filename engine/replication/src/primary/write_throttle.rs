@@ -22,9 +22,10 @@
 //! cannot slow its primary's clients down, so there the limit applies as usual; and wherever
 //! `repl-throttle-writes` is off.
 
+use squall_base::Address;
 use squall_clock::{Mono, Nanos};
 
-use super::attached_replica::{Address, AttachedReplica, Phase};
+use super::attached_replica::{AttachedReplica, Phase};
 use super::{Framing, Primary, ReplicaKey};
 
 /// How many bytes a replica has to read within the timeout while clients wait for it.

@@ -28,6 +28,7 @@ mod transfer;
 use std::collections::VecDeque;
 
 use bytes::{Bytes, BytesMut};
+use squall_base::LogLevel;
 use squall_clock::{Mono, Nanos};
 use squall_resp::encode_command;
 
@@ -115,7 +116,7 @@ pub enum ReplicaEvent {
     /// That server refused, and the connection has ended.
     FailoverRefused(String),
     Log {
-        warning: bool,
+        level: LogLevel,
         message: String,
     },
 }
@@ -228,7 +229,10 @@ impl Replica {
 
     pub fn connect_failed(&mut self, reason: &str, now: Mono) {
         assert!(matches!(self.state, State::Connecting { .. }), "a connection was requested");
-        self.log(true, format!("cannot connect to the primary {}: {reason}", self.primary_name()));
+        self.log(
+            LogLevel::Warning,
+            format!("cannot connect to the primary {}: {reason}", self.primary_name()),
+        );
         self.state = State::Idle { retry_at: now + self.options.retry_delay };
     }
 
@@ -257,7 +261,7 @@ impl Replica {
     /// The primary or the network closed the connection.
     pub fn connection_closed(&mut self, now: Mono) {
         let was_streaming = self.is_streaming();
-        self.log(true, format!("the connection to the primary {} is lost", self.primary_name()));
+        self.log(LogLevel::Warning, format!("the connection to the primary {} is lost", self.primary_name()));
         // After a working link the next attempt follows at once; a link that never worked may be refused each time.
         let retry_at = if was_streaming { now } else { now + self.options.retry_delay };
         self.wait_for_retry(retry_at, now);
@@ -321,7 +325,7 @@ impl Replica {
         let (id, next) = (from.id.to_string(), from.offset.next_byte().to_string());
         let mut words = vec![&b"PSYNC"[..], id.as_bytes(), next.as_bytes(), b"REWIND"];
         words.extend(keys);
-        self.log(false, format!("the histories parted at {from}"));
+        self.log(LogLevel::Notice, format!("the histories parted at {from}"));
         self.send_command(&words);
     }
 
@@ -442,7 +446,7 @@ impl Replica {
 
     fn connect(&mut self, now: Mono) {
         self.state = State::Connecting { since: now };
-        self.log(false, format!("connecting to the primary {}", self.primary_name()));
+        self.log(LogLevel::Notice, format!("connecting to the primary {}", self.primary_name()));
         let ReplicaOptions { host, port, .. } = &self.options;
         self.events.push_back(ReplicaEvent::Connect { host: host.clone(), port: *port });
     }
@@ -476,7 +480,7 @@ impl Replica {
             }
             HandshakeReply::OptionAnswered { warning, is_last } => {
                 if let Some(warning) = warning {
-                    self.log(false, warning);
+                    self.log(LogLevel::Notice, warning);
                 }
                 if is_last {
                     self.send_psync();
@@ -485,12 +489,12 @@ impl Replica {
             HandshakeReply::FailoverRefused(reason) => self.refuse_failover(reason, now),
             HandshakeReply::FullResync(position) => {
                 self.accept_failover();
-                self.log(false, format!("the primary sends its dataset of {position}"));
+                self.log(LogLevel::Notice, format!("the primary sends its dataset of {position}"));
                 self.next_keepalive = now + KEEPALIVE_PERIOD;
                 self.state = State::Transfer(Transfer::new(position, false));
             }
             HandshakeReply::Rewind(position) => {
-                self.log(false, format!("the primary sends the keys that differ at {position}"));
+                self.log(LogLevel::Notice, format!("the primary sends the keys that differ at {position}"));
                 self.next_keepalive = now + KEEPALIVE_PERIOD;
                 self.state = State::Transfer(Transfer::new(position, true));
             }
@@ -504,7 +508,7 @@ impl Replica {
                 let new_id = id.filter(|id| *id != position.id && !self.options.renamed_by_stream);
                 position.id = new_id.unwrap_or(position.id);
                 let position = *position;
-                self.log(false, format!("the primary goes on from {position}"));
+                self.log(LogLevel::Notice, format!("the primary goes on from {position}"));
                 self.events.push_back(ReplicaEvent::Continued { id: new_id });
                 self.start_streaming(now);
             }
@@ -578,7 +582,7 @@ impl Replica {
 
     /// Closes the connection; the next attempt follows after `delay`.
     fn disconnect_for(&mut self, reason: &str, delay: Nanos, now: Mono) {
-        self.log(true, format!("leaving the primary {}: {reason}", self.primary_name()));
+        self.log(LogLevel::Warning, format!("leaving the primary {}: {reason}", self.primary_name()));
         self.events.push_back(ReplicaEvent::Disconnect);
         self.wait_for_retry(now + delay, now);
     }
@@ -608,7 +612,7 @@ impl Replica {
         self.events.push_back(ReplicaEvent::Send(bytes.freeze()));
     }
 
-    fn log(&mut self, warning: bool, message: String) {
+    fn log(&mut self, level: LogLevel, message: String) {
         if self.told.contains(&message) {
             return;
         }
@@ -618,7 +622,7 @@ impl Replica {
             }
             self.told.push(message.clone());
         }
-        self.events.push_back(ReplicaEvent::Log { warning, message });
+        self.events.push_back(ReplicaEvent::Log { level, message });
     }
 
     fn primary_name(&self) -> String {

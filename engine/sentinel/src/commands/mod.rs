@@ -9,10 +9,11 @@ mod session;
 mod status;
 
 use bytes::BytesMut;
+use squall_base::{LogLevel, is_local};
 use squall_resp::{Limits, Output, Parsed, Protocol, Reply};
 
 use crate::clients::bytes_of;
-use crate::effect::{ConnectionId, Effect, Severity};
+use crate::effect::{ConnectionId, Effect};
 use crate::hello::{self, CHANNEL, Hello};
 use crate::sentinel::Sentinel;
 
@@ -37,9 +38,8 @@ impl Sentinel {
         let clients = &mut self.core.clients;
         let is_full = clients.sessions.len() >= self.core.options.clients_max;
         clients.open(connection, peer.to_owned(), local.to_owned(), self.core.now.mono);
-        let is_local = peer.starts_with("127.") || peer.starts_with("[::1]") || peer.starts_with('/');
         let is_protected = self.core.options.protected_mode && clients.users.default_needs_no_password();
-        let reason = match (is_full, is_protected && !is_local) {
+        let reason = match (is_full, is_protected && !is_local(peer)) {
             (true, _) => "ERR max number of clients reached",
             (_, true) => PROTECTED,
             _ => return,
@@ -187,7 +187,7 @@ impl Sentinel {
                 Err("ERR syntax error".to_owned())
             }
             "shutdown" => {
-                self.core.log(Severity::Warning, "User requested shutdown...");
+                self.core.log(LogLevel::Warning, "User requested shutdown...");
                 self.core.push(Effect::Exit { status: 0 });
                 Ok(())
             }

@@ -1,17 +1,16 @@
 //! The SENTINEL command.
 
+use squall_base::{Address, LogLevel};
 use squall_store::glob_match;
 
 use super::status::{primary_fields, replica_fields, sentinel_fields, write_fields};
 use super::{Call, Outcome, wrong_arity};
 use crate::config::{GroupConfig, SetError, Settings, is_group_name};
 use crate::core::Crash;
-use crate::effect::Severity;
 use crate::failover::FailoverKind;
 use crate::group::Group;
 use crate::scripts::ScriptState;
 use crate::sentinel::Sentinel;
-use crate::server::Address;
 
 const NO_GROUP: &str = "ERR No such master with that name";
 
@@ -185,7 +184,7 @@ impl Sentinel {
             return Err("ERR The primary is not reachable, so it cannot take part in a coordinated failover"
                 .to_owned());
         }
-        self.core.log(Severity::Warning, format!("Executing user requested FAILOVER of '{}'", group.name));
+        self.core.log(LogLevel::Warning, format!("Executing user requested FAILOVER of '{}'", group.name));
         group.start_failover(&mut self.core, kind);
         call.reply.ok();
         Ok(())
@@ -196,7 +195,7 @@ impl Sentinel {
         let quorum: i64 = quorum.parse().map_err(|_| "ERR Invalid quorum".to_owned())?;
         let quorum = u32::try_from(quorum).ok().filter(|quorum| *quorum > 0);
         let quorum = quorum.ok_or("ERR Quorum must be 1 or greater.")?;
-        let primary = Address::parse(host, port).ok_or("ERR Invalid IP address or port specified")?;
+        let primary = Address::from_words(host, port).ok_or("ERR Invalid IP address or port specified")?;
         if !self.core.globals.resolve_hostnames && host.parse::<std::net::IpAddr>().is_err() {
             return Err("ERR Invalid IP address or hostname specified".to_owned());
         }
@@ -207,7 +206,7 @@ impl Sentinel {
             return Err("ERR Duplicate master name.".to_owned());
         }
         let group = Group::new(GroupConfig::new(name, primary, quorum), self.core.now);
-        group.event_of_primary(&mut self.core, Severity::Warning, "+monitor", &format!(" quorum {quorum}"));
+        group.event_of_primary(&mut self.core, LogLevel::Warning, "+monitor", &format!(" quorum {quorum}"));
         self.groups.insert(name.to_owned(), group);
         self.core.changed();
         call.reply.ok();
@@ -216,7 +215,7 @@ impl Sentinel {
 
     fn remove(&mut self, mut call: Call<'_>) -> Outcome {
         let mut group = self.groups.remove(call.words[2]).ok_or(NO_GROUP)?;
-        group.event_of_primary(&mut self.core, Severity::Warning, "-monitor", "");
+        group.event_of_primary(&mut self.core, LogLevel::Warning, "-monitor", "");
         group.close_links(&mut self.core);
         self.forget_unused_peers();
         self.core.changed();
@@ -229,7 +228,7 @@ impl Sentinel {
         let mut count = 0;
         for group in self.groups.values_mut().filter(|group| glob_match(pattern, group.name.as_bytes())) {
             group.reset(&mut self.core);
-            group.event_of_primary(&mut self.core, Severity::Warning, "+reset-master", "");
+            group.event_of_primary(&mut self.core, LogLevel::Warning, "+reset-master", "");
             count += 1;
         }
         self.forget_unused_peers();
@@ -273,7 +272,7 @@ impl Sentinel {
         let has_other_credentials = group.settings.credentials != settings.credentials;
         group.settings = settings;
         for change in changes {
-            group.event_of_primary(&mut self.core, Severity::Warning, "+set", &change);
+            group.event_of_primary(&mut self.core, LogLevel::Warning, "+set", &change);
         }
         if has_other_credentials {
             group.close_links(&mut self.core);

@@ -21,11 +21,11 @@ mod write;
 
 use std::fmt;
 
+use squall_base::Address;
+
 pub(crate) use parse::is_group_name;
 pub(crate) use settings::{Globals, SetError, Settings};
 pub(crate) use write::rewritten;
-
-use crate::server::Address;
 
 /// A parsed file.
 #[derive(Clone, Debug, Default)]

@@ -1,9 +1,9 @@
 //! Reads the `sentinel` lines of the file, in the forms of all releases since 2.8.
 
+use squall_base::Address;
 use squall_resp::split_line;
 
 use super::{ConfigError, GroupConfig, SentinelConfig, SetError, Settings, is_sentinel_line};
-use crate::server::Address;
 
 impl SentinelConfig {
     /// Reads a file. General parameters are passed over.
@@ -57,7 +57,7 @@ impl SentinelConfig {
         if self.groups.iter().any(|group| group.name == name) {
             return Err(format!("the group '{name}' is monitored twice"));
         }
-        let primary = Address::parse(host, port).ok_or("host and port of the primary are expected")?;
+        let primary = Address::from_words(host, port).ok_or("host and port of the primary are expected")?;
         let quorum = quorum.parse().ok().filter(|quorum| *quorum > 0).ok_or("the quorum is 1 or greater")?;
         self.groups.push(GroupConfig::new(name, primary, quorum));
         Ok(())
@@ -80,7 +80,7 @@ impl SentinelConfig {
         let group = self.groups.iter_mut().find(|group| group.name == name);
         let group = group.ok_or_else(|| format!("no 'sentinel monitor' line names the group '{name}'"))?;
         let address = |host: &str, port: &str| {
-            Address::parse(host, port).ok_or_else(|| "a host and a port are expected".to_owned())
+            Address::from_words(host, port).ok_or_else(|| "a host and a port are expected".to_owned())
         };
         match (directive, values) {
             ("config-epoch", [epoch]) => group.config_epoch = number(epoch)?,

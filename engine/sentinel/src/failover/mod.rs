@@ -10,13 +10,13 @@
 
 mod selection;
 
+use squall_base::{Address, LogLevel};
 use squall_clock::{Mono, Nanos};
 
 use crate::core::{Core, Crash};
-use crate::effect::Severity;
 use crate::group::Group;
 use crate::link::Request;
-use crate::server::{Address, Reconfiguration, Role, Stage};
+use crate::server::{Reconfiguration, Role, Stage};
 
 /// Sentinels begin after a random delay, so that one of them gets all votes.
 pub(crate) const DELAY_MAX_MS: u64 = 1_000;
@@ -79,7 +79,7 @@ impl Group {
                 let seconds = (tried + rest).since(core.now.mono).as_secs();
                 let message =
                     format!("Next failover delay: I will not start a failover for {seconds} seconds");
-                core.log(Severity::Warning, message);
+                core.log(LogLevel::Warning, message);
             }
             return;
         }
@@ -95,8 +95,8 @@ impl Group {
         for opinion in self.opinions.values_mut() {
             opinion.asked_at = None;
         }
-        core.event(Severity::Warning, "+new-epoch", &core.epoch.to_string());
-        self.event_of_primary(core, Severity::Warning, "+try-failover", "");
+        core.event(LogLevel::Warning, "+new-epoch", &core.epoch.to_string());
+        self.event_of_primary(core, LogLevel::Warning, "+try-failover", "");
     }
 
     /// Takes the next step, if it is time.
@@ -110,7 +110,7 @@ impl Group {
                     self.order_primary(core, &["FAILOVER", "ABORT"], Request::Other);
                     self.event_of_server(
                         core,
-                        Severity::Warning,
+                        LogLevel::Warning,
                         "-failover-abort-slave-timeout",
                         &replica,
                         "",
@@ -129,16 +129,16 @@ impl Group {
         let is_leader = failover.kind == FailoverKind::Forced
             || self.leader(core, failover.epoch).is_some_and(|leader| leader == core.my_id);
         if is_leader {
-            self.event_of_primary(core, Severity::Warning, "+elected-leader", "");
+            self.event_of_primary(core, LogLevel::Warning, "+elected-leader", "");
             core.crash_if_wanted(Crash::AfterElection);
-            self.event_of_primary(core, Severity::Warning, "+failover-state-select-slave", "");
+            self.event_of_primary(core, LogLevel::Warning, "+failover-state-select-slave", "");
             // The last reports may be ten seconds old, and do not tell which replica has most.
             self.servers.values_mut().for_each(|server| server.info_asked_at = None);
             return self.enter(core, Step::Selecting);
         }
         let patience = Nanos::from_millis(core.timings.election_timeout_ms).min(self.failover_timeout());
         if core.now.mono.since(failover.since) > patience {
-            self.event_of_primary(core, Severity::Warning, "-failover-abort-not-elected", "");
+            self.event_of_primary(core, LogLevel::Warning, "-failover-abort-not-elected", "");
             self.failover = None;
         }
     }
@@ -149,34 +149,34 @@ impl Group {
             return;
         }
         let Some(replica) = self.best_replica(core, failover.kind == FailoverKind::Automatic) else {
-            self.event_of_primary(core, Severity::Warning, "-failover-abort-no-good-slave", "");
+            self.event_of_primary(core, LogLevel::Warning, "-failover-abort-no-good-slave", "");
             self.explain_missing_candidate(core);
             self.failover = None;
             return;
         };
-        self.event_of_server(core, Severity::Warning, "+selected-slave", &replica, "");
+        self.event_of_server(core, LogLevel::Warning, "+selected-slave", &replica, "");
         if failover.kind == FailoverKind::Coordinated {
             let target = self.shown(core, &replica);
             let (port, timeout) = (target.port.to_string(), self.settings.failover_timeout_ms.to_string());
             let words = ["FAILOVER", "TO", &target.host, &port, "TIMEOUT", &timeout];
             self.order_primary(core, &words, Request::HandOver);
-            self.event_of_server(core, Severity::Notice, "+failover-state-wait-promotion", &replica, "");
+            self.event_of_server(core, LogLevel::Notice, "+failover-state-wait-promotion", &replica, "");
             return self.enter(core, Step::HandingOver(replica));
         }
-        self.event_of_server(core, Severity::Notice, "+failover-state-send-slaveof-noone", &replica, "");
+        self.event_of_server(core, LogLevel::Notice, "+failover-state-send-slaveof-noone", &replica, "");
         self.enter(core, Step::Promoting { replica, is_ordered: false });
     }
 
     fn promote(&mut self, core: &mut Core, since: &Mono, replica: &Address, is_ordered: bool) {
         if core.now.mono.since(*since) > self.failover_timeout() {
-            self.event_of_server(core, Severity::Warning, "-failover-abort-slave-timeout", replica, "");
+            self.event_of_server(core, LogLevel::Warning, "-failover-abort-slave-timeout", replica, "");
             self.failover = None;
             return;
         }
         let is_connected = self.servers.get(replica).is_some_and(|server| server.commands.is_open());
         if !is_ordered && is_connected {
             self.order_role(core, replica, None);
-            self.event_of_server(core, Severity::Notice, "+failover-state-wait-promotion", replica, "");
+            self.event_of_server(core, LogLevel::Notice, "+failover-state-wait-promotion", replica, "");
             self.enter(core, Step::Promoting { replica: replica.clone(), is_ordered: true });
         }
     }
@@ -187,9 +187,9 @@ impl Group {
         let (epoch, is_coordinated) = (failover.epoch, failover.kind == FailoverKind::Coordinated);
         self.config_epoch = epoch;
         core.changed();
-        self.event_of_server(core, Severity::Warning, "+promoted-slave", replica, "");
+        self.event_of_server(core, LogLevel::Warning, "+promoted-slave", replica, "");
         core.crash_if_wanted(Crash::AfterPromotion);
-        self.event_of_primary(core, Severity::Warning, "+failover-state-reconf-slaves", "");
+        self.event_of_primary(core, LogLevel::Warning, "+failover-state-reconf-slaves", "");
         self.run_reconfig_script(core, "leader", "start", replica);
         self.enter(core, Step::Reconfiguring(replica.clone()));
         // The other sentinels are told at once, and the old primary is, if it can still be reached.
@@ -234,12 +234,12 @@ impl Group {
             return;
         }
         if is_over {
-            self.event_of_primary(core, Severity::Warning, "+failover-end-for-timeout", "");
+            self.event_of_primary(core, LogLevel::Warning, "+failover-end-for-timeout", "");
             for replica in &waiting {
                 self.follow_promoted(core, replica, promoted);
             }
         }
-        self.event_of_primary(core, Severity::Warning, "+failover-end", "");
+        self.event_of_primary(core, LogLevel::Warning, "+failover-end", "");
         self.run_reconfig_script(core, "leader", "end", promoted);
         self.switch_primary(core, promoted);
     }
@@ -251,7 +251,7 @@ impl Group {
         self.order_role(core, replica, Some(promoted));
         let server = self.servers.get_mut(replica).expect("it was found above");
         server.reconfiguration = Some(Reconfiguration { stage: Stage::Sent, since: core.now.mono });
-        self.event_of_server(core, Severity::Notice, "+slave-reconf-sent", replica, "");
+        self.event_of_server(core, LogLevel::Notice, "+slave-reconf-sent", replica, "");
     }
 
     /// Whether one of its replicas may be promoted, before a failover that an operator orders.
@@ -298,10 +298,10 @@ impl Group {
     pub fn hand_over_refused(&mut self, core: &mut Core, reason: &str) {
         if let Some(Failover { step: Step::HandingOver(_), .. }) = &self.failover {
             core.log(
-                Severity::Warning,
+                LogLevel::Warning,
                 format!("The primary of {} refuses the failover: {reason}", self.name),
             );
-            self.event_of_primary(core, Severity::Warning, "-failover-abort-master-refused", "");
+            self.event_of_primary(core, LogLevel::Warning, "-failover-abort-master-refused", "");
             self.failover = None;
         }
     }

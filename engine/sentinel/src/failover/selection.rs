@@ -5,12 +5,12 @@
 //! stream for longer than `down-after-milliseconds`, plus one period of INFO, when the primary was heard last. Only an
 //! operator can promote such a replica. A replica that follows a server outside of the group belongs to somebody else.
 
+use squall_base::{Address, LogLevel};
 use squall_clock::Nanos;
 
 use crate::core::Core;
-use crate::effect::Severity;
 use crate::group::Group;
-use crate::server::{Address, Role, Server};
+use crate::server::{Role, Server};
 
 /// A candidate has answered a PING within this many ping periods.
 const SILENT_PERIODS_MAX: u64 = 5;
@@ -42,10 +42,11 @@ impl Group {
             .collect();
         for address in stale {
             core.log(
-                Severity::Warning,
+                LogLevel::Warning,
                 format!(
-                    "{address} is not promoted: it had lost the primary's stream before the primary failed, so writes \
+                    "{} is not promoted: it had lost the primary's stream before the primary failed, so writes \
                      would be lost. 'SENTINEL FAILOVER {}' promotes it nevertheless.",
+                    address.words(),
                     self.name
                 ),
             );

@@ -7,7 +7,7 @@ use std::rc::Rc;
 use squall_clock::{Nanos, Now};
 use squall_net::{Address, Endpoint, Host, Listener, Stream};
 use squall_node::{Config, LogLevel};
-use squall_sentinel::{ConnectionId, Effect, ScriptEnd, ScriptId, Sentinel, Severity};
+use squall_sentinel::{ConnectionId, Effect, ScriptEnd, ScriptId, Sentinel};
 
 use super::connection::{Outgoing, serve};
 use super::{RunScript, file};
@@ -153,25 +153,19 @@ impl<H: Host> Driver<H> {
                     kill.close();
                 }
             }
-            Effect::Log { severity, message } => self.say(now, severity, &message),
+            Effect::Log { level, message } => self.say(now, level, &message),
             Effect::Exit { status } => self.exit(status),
         }
     }
 
-    fn say(&self, now: Now, severity: Severity, message: &str) {
-        let level = match severity {
-            Severity::Debug => LogLevel::Debug,
-            Severity::Verbose => LogLevel::Verbose,
-            Severity::Notice => LogLevel::Notice,
-            Severity::Warning => LogLevel::Warning,
-        };
+    fn say(&self, now: Now, level: LogLevel, message: &str) {
         if level >= self.config.loglevel {
             (self.log)(LogLine { at: now, role: 'X', level, message });
         }
     }
 
     fn fail(&self, message: &str) {
-        self.say(self.host.now(), Severity::Warning, message);
+        self.say(self.host.now(), LogLevel::Warning, message);
         self.exit(1);
     }
 }
@@ -197,7 +191,7 @@ async fn listen_and_run<H: Host>(driver: Rc<Driver<H>>) {
             }
         }
     }
-    driver.say(driver.host.now(), Severity::Notice, "Ready to accept connections");
+    driver.say(driver.host.now(), LogLevel::Notice, "Ready to accept connections");
     driver.is_listening.set(true);
     driver.listening.notify();
     loop {
@@ -219,7 +213,7 @@ async fn reload_certificates<H: Host>(driver: Rc<Driver<H>>) {
         let error = outcome.err().map(|error| error.to_string());
         if let Some(error) = error.as_ref().filter(|_| error != last_error) {
             let message = format!("The certificates cannot be loaded again, and the old ones stay: {error}");
-            driver.say(driver.host.now(), Severity::Warning, &message);
+            driver.say(driver.host.now(), LogLevel::Warning, &message);
         }
         last_error = error;
     }

@@ -1,5 +1,6 @@
 //! Whose connections count: those of one writer of each site that is listed, if its data has the same origin.
 
+use squall_base::LogLevel;
 use squall_clock::{Nanos, Now};
 
 use super::{Action, Connection, Exchange, Peer};
@@ -106,7 +107,11 @@ impl Exchange {
         self.close(connection);
         match owner {
             Some(site) => self.troubled(&site, reason),
-            None => self.tell("a stranger", true, format!("A connection of a site is refused: {reason}")),
+            None => self.tell(
+                "a stranger",
+                LogLevel::Warning,
+                format!("A connection of a site is refused: {reason}"),
+            ),
         }
     }
 
@@ -114,7 +119,11 @@ impl Exchange {
     pub fn troubled(&mut self, site: &str, reason: &str) {
         if let Some(peer) = self.peers.get_mut(site) {
             peer.trouble = Some(reason.to_owned());
-            self.tell(site, true, format!("No writes are exchanged with the site {site}: {reason}"));
+            self.tell(
+                site,
+                LogLevel::Warning,
+                format!("No writes are exchanged with the site {site}: {reason}"),
+            );
         }
     }
 }

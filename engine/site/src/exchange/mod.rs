@@ -17,6 +17,7 @@ mod view;
 
 use std::collections::{BTreeMap, VecDeque};
 
+use squall_base::LogLevel;
 use squall_clock::{Mono, Now};
 
 use self::copies::IncomingCopy;
@@ -49,7 +50,7 @@ pub enum Action {
     /// After what was sent.
     Close(Connection),
     Log {
-        warning: bool,
+        level: LogLevel,
         message: String,
     },
 }
@@ -177,7 +178,7 @@ impl Exchange {
             self.has_broken_copy |= self.copy.take_if(|copy| copy.from == site).is_some();
         }
         if was_connected {
-            self.tell(&site, true, format!("The site {site} is away"));
+            self.tell(&site, LogLevel::Warning, format!("The site {site} is away"));
         }
     }
 
@@ -302,10 +303,10 @@ impl Exchange {
     }
 
     /// Writes a line to the log, unless it is the last one on this subject.
-    fn tell(&mut self, subject: &str, warning: bool, message: String) {
+    fn tell(&mut self, subject: &str, level: LogLevel, message: String) {
         if self.told.get(subject) != Some(&message) {
             self.told.insert(subject.to_owned(), message.clone());
-            self.actions.push_back(Action::Log { warning, message });
+            self.actions.push_back(Action::Log { level, message });
         }
     }
 }

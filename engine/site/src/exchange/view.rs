@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use squall_base::LogLevel;
 use squall_clock::{Nanos, Now};
 
 use super::{Exchange, Peer};
@@ -159,13 +160,17 @@ impl Exchange {
 
     pub(super) fn tell_changes(&mut self, ledger: Option<&Ledger>, now: Now) {
         let standing = self.standing(ledger);
-        self.tell("this site", standing == Standing::Outdated, format!("This site {standing}"));
+        let level = if standing == Standing::Outdated { LogLevel::Warning } else { LogLevel::Notice };
+        self.tell("this site", level, format!("This site {standing}"));
         for PeerView { site, state, clock_offset_ms, .. } in self.peers(ledger, now) {
             if matches!(state, PeerState::Away(_) | PeerState::Refused(_)) {
                 continue;
             }
-            let warning = matches!(state, PeerState::Outdated | PeerState::Parted);
-            self.tell(&site, warning, format!("The site {site} {state}"));
+            let level = match state {
+                PeerState::Outdated | PeerState::Parted => LogLevel::Warning,
+                _ => LogLevel::Notice,
+            };
+            self.tell(&site, level, format!("The site {site} {state}"));
             let subject = format!("clock of {site}");
             if clock_offset_ms.abs() <= CLOCK_OFFSET_MS_MAX / 2 {
                 self.told.remove(&subject);
@@ -178,7 +183,7 @@ impl Exchange {
                     "The clock of the site {site} is {seconds:.0} s {side} this one. Of values that are written at \
                      once, that of the later clock is shown"
                 );
-                self.tell(&subject, true, line);
+                self.tell(&subject, LogLevel::Warning, line);
             }
         }
         let Some(ledger) = ledger else { return };
@@ -189,6 +194,6 @@ impl Exchange {
         } else {
             return drop(self.told.remove("the log"));
         };
-        self.tell("the log", true, line.to_owned());
+        self.tell("the log", LogLevel::Warning, line.to_owned());
     }
 }

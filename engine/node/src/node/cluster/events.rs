@@ -4,7 +4,7 @@
 use squall_cluster::Event;
 use squall_commands::Engine;
 
-use crate::cluster::{AssignedRole, bus, push_log, routes};
+use crate::cluster::{AssignedRole, bus, routes};
 use crate::effect::{Effect, LinkId};
 use crate::node::turn::Subsystems;
 
@@ -82,7 +82,7 @@ impl Subsystems {
             }
             Event::Availability { .. } => {}
             Event::SlotMigration(order) => self.handle_migration_order(engine, order),
-            Event::Log { severity, message } => push_log(&mut self.effects, severity, message),
+            Event::Log { level, message } => self.effects.log(level, message),
         }
     }
 

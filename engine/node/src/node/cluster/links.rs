@@ -3,11 +3,11 @@
 use std::io::ErrorKind;
 
 use bytes::{Bytes, BytesMut};
+use squall_base::host_of;
 use squall_cluster::{BusLink, CloseReason, Cluster};
 use squall_commands::Engine;
 
 use crate::effect::{Effect, LinkId};
-use crate::listeners::host_of;
 use crate::node::turn::Subsystems;
 
 impl Subsystems {
