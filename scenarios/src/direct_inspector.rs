@@ -34,28 +34,28 @@ impl NodeInspector for DirectInspector {
 
 /// `None` until the node has loaded its files.
 pub(crate) fn read_state(node: &Node, clustered: bool) -> Option<NodeState> {
-    let standing = node.standing()?;
+    let status = node.replication_status()?;
     let view = node.cluster().map(|cluster| Arc::new(view_of(cluster)));
     (view.is_some() == clustered).then(|| NodeState {
-        is_primary: standing.is_primary,
-        primary: standing.follows.unwrap_or_default(),
-        link_up: standing.link_is_up,
-        syncing: standing.is_syncing,
-        replid: standing.replid,
-        offset: standing.offset,
-        full_syncs: standing.full_syncs,
-        partial_syncs: standing.partial_syncs,
-        refused_partial_syncs: standing.refused_partial_syncs,
-        backlog_bytes: standing.backlog_bytes,
-        backlog_bytes_max: standing.backlog_bytes_max,
-        replicas: standing.replicas as u64,
+        is_primary: status.is_primary,
+        primary: status.follows.unwrap_or_default(),
+        link_up: status.link_is_up,
+        syncing: status.is_syncing,
+        replid: status.replid,
+        offset: status.offset,
+        full_syncs: status.full_syncs,
+        partial_syncs: status.partial_syncs,
+        refused_partial_syncs: status.refused_partial_syncs,
+        backlog_bytes: status.backlog_bytes,
+        backlog_bytes_max: status.backlog_bytes_max,
+        replicas: status.replicas as u64,
         view,
         site: SiteState::parse(&node.site_info()),
     })
 }
 
 fn memory_of(node: &Node) -> MemorySample {
-    let (held, config) = (node.holdings(), node.config());
+    let (held, config) = (node.memory_usage(), node.config());
     MemorySample {
         dataset: held.dataset,
         dataset_max: config.maxmemory_bytes,
@@ -69,10 +69,10 @@ fn memory_of(node: &Node) -> MemorySample {
 }
 
 fn data_of(node: &Node, name: &str) -> Option<DatasetSample> {
-    let (standing, digest) = (node.standing()?, node.dataset_digest()?);
+    let (status, digest) = (node.replication_status()?, node.dataset_digest()?);
     assert_eq!(node.index_difference(), None, "an index equals one that is built afresh");
     let digest = digest.iter().map(|byte| format!("{byte:02x}")).collect();
-    Some(DatasetSample { node: name.to_owned(), replid: standing.replid, offset: standing.offset, digest })
+    Some(DatasetSample { node: name.to_owned(), replid: status.replid, offset: status.offset, digest })
 }
 
 fn view_of(cluster: &Cluster) -> ClusterView {

@@ -44,7 +44,7 @@ impl Drop for ServerProcess {
         // A panic may leave the node in an inconsistent state, and the run has failed anyway.
         if !std::thread::panicking() {
             let mut probes = self.probes.0.get();
-            probes.join(self.running.inspect(|node| node.marks()));
+            probes.join(self.running.inspect(|node| node.probes()));
             self.probes.0.set(probes);
         }
     }

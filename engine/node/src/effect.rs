@@ -30,7 +30,8 @@ pub enum Effect {
     WakeClient(ClientId),
     /// Close the connection at once, then report `client_closed`.
     CloseClient(ClientId),
-    /// Load the certificates that this configuration names, for all TLS connections from now on, then report `secured`.
+    /// Load the certificates that this configuration names, for all TLS connections from now on, then report
+    /// `certificates_loaded`.
     LoadCertificates(Box<Config>),
     Connect {
         link: LinkId,

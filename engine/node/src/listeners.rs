@@ -142,13 +142,13 @@ pub fn requests(config: &Config) -> Vec<ListenRequest> {
         (&config.bind, bus_port, config.tls_cluster, ListenFor::Bus),
         (&config.metrics_bind, config.metrics_port, false, ListenFor::Metrics),
     ];
-    for (addresses, port, secured, serves) in places {
+    for (addresses, port, tls, serves) in places {
         for address in addresses.iter().filter(|_| port != 0) {
             let (host, optional) = match address.strip_prefix('-') {
                 Some(host) => (host, true),
                 None => (address.as_str(), false),
             };
-            let place = ListenAddress::Tcp { host: host.to_string(), port, tls: secured };
+            let place = ListenAddress::Tcp { host: host.to_string(), port, tls };
             requests.push(request(place, optional, serves));
         }
     }

@@ -47,7 +47,7 @@ marks! {
         ChainServed "chain-served" "a replica served a replica of its own",
         SnapshotReceived "snapshot-received" "a primary's dataset was put in place",
         SnapshotDamaged "snapshot-damaged" "a dataset on its way in was found damaged",
-        SnapshotForeign "snapshot-foreign" "a dataset on its way in was of a lineage that is not wanted",
+        SnapshotForeign "snapshot-foreign" "a dataset on its way in had another dataset id",
         MadeRoom "made-room" "the old dataset went before the primary's was complete",
         SnapshotBroken "snapshot-broken" "the link was lost while a dataset came in",
         StreamBroken "stream-broken" "the link was lost while the stream came in",
@@ -141,7 +141,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn marks_are_told_apart() {
+    fn probes_are_told_apart() {
         let mut marks = Probes::default();
         marks.reach(Probe::Promoted);
         let mut others = Probes::default();

@@ -268,11 +268,11 @@ impl<H: Host> Driver<H> {
                 }
             }
             Effect::UseThreads(_) => unreachable!("`perform_effects` has the node that this needs"),
-            Effect::LoadCertificates(config) => self.host.spawn(tls::secure(self.clone(), config)),
-            Effect::Connect { link, host, port, source, tls: secured } => {
+            Effect::LoadCertificates(config) => self.host.spawn(tls::load_certificates(self.clone(), config)),
+            Effect::Connect { link, host, port, source, tls: uses_tls } => {
                 let notify = Rc::new(Notify::default());
                 self.links.borrow_mut().insert(link, notify.clone());
-                let call = Dial { address: Address { host, port }, source, secured };
+                let call = Dial { address: Address { host, port }, source, uses_tls };
                 self.host.spawn(dial(self.clone(), link, notify, call));
             }
             Effect::WakeLink(id) => {
@@ -318,14 +318,14 @@ impl<H: Host> Driver<H> {
 struct Dial {
     address: Address,
     source: Option<String>,
-    secured: bool,
+    uses_tls: bool,
 }
 
 /// Connects a link, and serves it until either side closes it.
 async fn dial<H: Host>(driver: Rc<Driver<H>>, link: LinkId, notify: Rc<Notify>, call: Dial) {
     let connecting = async {
         let source = call.source.as_deref();
-        match call.secured {
+        match call.uses_tls {
             true => driver.host.connect_tls(&call.address, source).await,
             false => driver.host.connect(&call.address, source).await,
         }

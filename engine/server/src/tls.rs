@@ -8,9 +8,9 @@ use squall_node::config::TlsAuthClients;
 
 use crate::driver::Driver;
 
-pub(crate) async fn secure<H: Host>(driver: Rc<Driver<H>>, config: Box<Config>) {
+pub(crate) async fn load_certificates<H: Host>(driver: Rc<Driver<H>>, config: Box<Config>) {
     let outcome = driver.host.configure_tls(tls_settings(&config)).await.map_err(|error| error.to_string());
-    driver.turn_after_pause(|node, now| node.secured(outcome, now)).await;
+    driver.turn_after_pause(|node, now| node.certificates_loaded(outcome, now)).await;
 }
 
 /// The TLS parameters of a configuration.

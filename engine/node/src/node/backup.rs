@@ -16,7 +16,7 @@ impl Subsystems {
     ) -> CommandResult {
         if order == BackupOrder::Seal {
             // Writes that were sent together with this command belong to the backup.
-            self.finish_batch(engine, Some(session));
+            self.flush_writes(engine, Some(session));
         }
         let (backup, effects, requester) =
             (&mut self.persistence.backup, &mut self.effects, session.requester());

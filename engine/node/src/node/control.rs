@@ -45,7 +45,7 @@ impl ReplicationControl for Subsystems {
         request: FailoverRequest,
         reply: &mut Reply<'_>,
     ) -> CommandResult {
-        self.finish_batch(engine, None);
+        self.flush_writes(engine, None);
         if self.group_state.is_configured() {
             return self.hand_over_group(engine, request, reply);
         }
@@ -90,7 +90,7 @@ impl ReplicationControl for Subsystems {
         args: Args<'_>,
         reply: &mut Reply<'_>,
     ) -> CommandResult {
-        self.finish_batch(engine, Some(session));
+        self.flush_writes(engine, Some(session));
         if self.has_left_primary_to_others() {
             return Err(CommandError::line("NOMASTERLINK This member of the group is not the primary"));
         }
@@ -105,7 +105,7 @@ impl ReplicationControl for Subsystems {
         timeout: Option<Nanos>,
         reply: &mut Reply<'_>,
     ) -> CommandResult {
-        self.finish_batch(engine, Some(session));
+        self.flush_writes(engine, Some(session));
         self.replication.wait(engine, session, replicas, timeout, reply)
     }
 
@@ -117,7 +117,7 @@ impl ReplicationControl for Subsystems {
         timeout: Option<Nanos>,
         reply: &mut Reply<'_>,
     ) -> CommandResult {
-        self.finish_batch(engine, Some(session));
+        self.flush_writes(engine, Some(session));
         self.replication.wait_for_disks(engine, session, wanted, timeout, reply)
     }
 
@@ -215,7 +215,7 @@ impl PersistenceControl for Subsystems {
     }
 
     fn debug_load_aof(&mut self, engine: &mut Engine, session: &mut Session) -> CommandResult {
-        self.finish_batch(engine, Some(session));
+        self.flush_writes(engine, Some(session));
         self.begin_log_reload(engine, session)
     }
 
@@ -362,7 +362,7 @@ impl ProcessControl for Subsystems {
         if self.must_stay(options) {
             return Err(CommandError::line("ERR Errors trying to SHUTDOWN. Check logs."));
         }
-        self.finish_batch(engine, Some(session));
+        self.flush_writes(engine, Some(session));
         session.blocked = Some(BlockedOn::Disk);
         shutdown::begin(engine, self, options, Some(session.id));
         Ok(())
@@ -377,7 +377,7 @@ impl ProcessControl for Subsystems {
     }
 
     fn debug_restart(&mut self, engine: &mut Engine, session: &mut Session, orderly: bool, delay: Nanos) {
-        self.finish_batch(engine, Some(session));
+        self.flush_writes(engine, Some(session));
         shutdown::restart(engine, self, Restart { delay, is_orderly: orderly }, session.id);
     }
 }

@@ -64,7 +64,7 @@ impl Subsystems {
         engine.stats.sample_rates(engine.data.now.mono);
         engine.measure_delay(EXPIRE_CYCLE, |engine| engine.active_expire_step(EXPIRE_ENTRIES_PER_ROUND));
         engine.measure_delay("eviction-cycle", |engine| engine.evict_step(EVICTED_KEYS_PER_ROUND));
-        self.finish_batch(engine, None);
+        self.flush_writes(engine, None);
         self.close_idle_clients(engine);
         self.metrics.close_overdue_readers(&mut self.effects, engine.data.now.mono);
         self.shard_links.close_overdue(engine, &mut self.effects);
@@ -94,7 +94,7 @@ impl Subsystems {
         }
         self.shard_links.send_calls(engine, &mut self.effects);
         if let Some(mut client) = engine.run_search_slice().and_then(|id| engine.clients.take(id)) {
-            self.finish_batch(engine, Some(&mut client.session));
+            self.flush_writes(engine, Some(&mut client.session));
             self.effects.push(Effect::WakeClient(client.session.id));
             requests::close_if_over_limit(engine, self, &mut client);
             engine.clients.put_back(client);

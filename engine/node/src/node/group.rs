@@ -184,7 +184,7 @@ impl Subsystems {
         let now = engine.data.now.mono;
         if changes_role(&event) {
             // What was written before belongs to the old role.
-            self.finish_batch(engine, None);
+            self.flush_writes(engine, None);
         }
         let Some(state) = self.group_state.running_mut() else { return };
         match event {

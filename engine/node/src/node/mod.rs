@@ -99,7 +99,7 @@ impl Node {
 
     /// The certificates of `Effect::LoadCertificates` are in use, or could not be loaded. In that case the old ones
     /// stay.
-    pub fn secured(&mut self, outcome: Result<(), String>, now: Now) {
+    pub fn certificates_loaded(&mut self, outcome: Result<(), String>, now: Now) {
         self.engine.data.now = now;
         self.subsystems.certificates_loaded(&mut self.engine, outcome);
     }
@@ -153,15 +153,15 @@ impl Node {
     }
 
     /// Status of replication, for observers. None until the dataset is loaded, because the role is not known before.
-    pub fn standing(&self) -> Option<ReplicationStatus> {
-        self.subsystems.is_up.then(|| self.subsystems.replication.standing(&self.engine))
+    pub fn replication_status(&self) -> Option<ReplicationStatus> {
+        self.subsystems.is_up.then(|| self.subsystems.replication.status(&self.engine))
     }
 
-    pub fn holdings(&self) -> MemoryUsage {
+    pub fn memory_usage(&self) -> MemoryUsage {
         MemoryUsage::of(&self.engine, self.subsystems.longest_bus_queue_bytes())
     }
 
-    /// Digest of the dataset at the replication offset that `standing` reports. None while the dataset belongs to no
+    /// Digest of the dataset at the replication offset that `replication_status` reports. None while the dataset belongs to no
     /// offset: during a load, and in the middle of a script.
     pub fn dataset_digest(&self) -> Option<squall_store::Digest> {
         let is_whole = !self.engine.data.loading && !self.engine.scripts.is_suspended();
@@ -191,10 +191,10 @@ impl Node {
     }
 
     /// Probes that this node has reached.
-    pub fn marks(&self) -> Probes {
-        let mut marks = self.subsystems.effects.probes;
-        marks.join(Probes::of_cluster(self.subsystems.cluster_probes()));
-        marks
+    pub fn probes(&self) -> Probes {
+        let mut probes = self.subsystems.effects.probes;
+        probes.join(Probes::of_cluster(self.subsystems.cluster_probes()));
+        probes
     }
 
     /// Whether the dataset is being loaded, from disk or from a primary.

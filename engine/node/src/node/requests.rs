@@ -103,7 +103,7 @@ pub(crate) fn data(
     client.session.other_bytes = client.parser.bytes_wanted(client.session.pending_input_bytes)
         + engine.bytes_held_for(&client.session);
     client.session.last_interaction = engine.data.now.mono;
-    subsystems.finish_batch(engine, Some(&mut client.session));
+    subsystems.flush_writes(engine, Some(&mut client.session));
     close_if_over_limit(engine, subsystems, &mut client);
     taken.closes = client.session.close_after_reply && client.output.is_empty();
     let may_be_evicted = may_be_evicted(&client.session);
@@ -118,7 +118,7 @@ pub(crate) fn data(
     }
     if engine.buffers_exceed_maxmemory() {
         engine.evict_step(EVICTED_KEYS_PER_TURN);
-        subsystems.finish_batch(engine, None);
+        subsystems.flush_writes(engine, None);
     }
     taken
 }
@@ -248,7 +248,7 @@ pub(crate) fn output_written(engine: &mut Engine, subsystems: &mut Subsystems, i
         }
         // Writes may have waited for this output to be sent.
         if !subsystems.paused_clients.is_empty() {
-            subsystems.finish_batch(engine, None);
+            subsystems.flush_writes(engine, None);
         }
     }
 }
@@ -380,7 +380,7 @@ fn execute_requests(
                 }
                 subsystems.change_role(engine);
                 if engine.data.propagation.len() > STREAM_BYTES_PER_TURN {
-                    subsystems.finish_batch(engine, Some(&mut client.session));
+                    subsystems.flush_writes(engine, Some(&mut client.session));
                 }
                 if client.session.authenticated != limits.authenticated {
                     limits = limits_of(engine, &client.session);

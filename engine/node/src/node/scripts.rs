@@ -33,7 +33,7 @@ impl Subsystems {
         engine.resume_script(&mut client, self);
         let is_over = !engine.scripts.is_suspended();
         if is_over {
-            self.finish_batch(engine, Some(&mut client.session));
+            self.flush_writes(engine, Some(&mut client.session));
         }
         match (is_orphan, is_over) {
             (true, true) => drop(client),

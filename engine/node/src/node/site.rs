@@ -31,7 +31,7 @@ impl Subsystems {
         } else {
             self.site = Some(Box::new(SitePrimary::begin(engine, None)));
         }
-        self.finish_batch(engine, None);
+        self.flush_writes(engine, None);
     }
 
     fn end_writer(&mut self, engine: &mut Engine) {
@@ -63,7 +63,7 @@ impl Subsystems {
             return self.follow_role_in_site(engine);
         }
         if !engine.data.propagation.is_empty() {
-            self.finish_batch(engine, None);
+            self.flush_writes(engine, None);
         }
         if is_tick || self.group_state.is_configured() {
             self.secure_writes(engine);

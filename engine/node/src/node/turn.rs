@@ -185,14 +185,14 @@ impl Subsystems {
         if let Some(outcome) = self.persistence.take_delayed_load(engine) {
             self.persistence_outcome(engine, outcome);
         }
-        self.finish_batch(engine, None);
+        self.flush_writes(engine, None);
         self.poll_log(engine);
         shutdown::advance(engine, self);
     }
 
     /// Ends a batch of requests: their writes go to the replicas and the append-only file. `session` is the client that
     /// has sent them.
-    pub fn finish_batch(&mut self, engine: &mut Engine, session: Option<&mut Session>) {
+    pub fn flush_writes(&mut self, engine: &mut Engine, session: Option<&mut Session>) {
         engine.tell_others(self);
         if engine.data.site.is_some() {
             engine.data.seal_unit();
@@ -288,7 +288,7 @@ impl Subsystems {
     /// Changes the role if a request has asked for it. The writes of the request belong to the old role.
     pub fn change_role(&mut self, engine: &mut Engine) {
         if self.replication.has_role_change() {
-            self.finish_batch(engine, None);
+            self.flush_writes(engine, None);
             self.replication.change_role(engine, &mut self.persistence, &mut self.effects);
             self.follow_role_in_site(engine);
         }
@@ -370,7 +370,7 @@ impl Subsystems {
             }
             LinkId::Refused => return,
         }
-        self.finish_batch(engine, None);
+        self.flush_writes(engine, None);
         self.change_role(engine);
     }
 
@@ -387,7 +387,7 @@ impl Subsystems {
             LinkId::Member(_) => return self.member_link_data(engine, id, input),
             LinkId::Primary(_) => {
                 self.primary_data(engine, id, input);
-                return self.finish_batch(engine, None);
+                return self.flush_writes(engine, None);
             }
             LinkId::Metrics(_) => return self.metrics_data(engine, id, input),
             LinkId::Site(number) => match &mut self.site {
@@ -396,7 +396,7 @@ impl Subsystems {
             },
             LinkId::Refused => return input.clear(),
         }
-        self.finish_batch(engine, None);
+        self.flush_writes(engine, None);
         self.change_role(engine);
         shutdown::advance(engine, self);
     }
@@ -476,7 +476,7 @@ impl Subsystems {
             Ok(()) => reply.ok(),
             Err(line) => reply.error(line),
         });
-        self.finish_batch(engine, None);
+        self.flush_writes(engine, None);
     }
 
     fn config_rewrite_disk_done(&mut self, engine: &mut Engine, done: DiskDone) {

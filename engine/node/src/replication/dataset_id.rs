@@ -31,7 +31,7 @@ pub(super) struct DatasetId {
 pub(super) struct Guard(Option<Held>);
 
 struct Held {
-    lineage: Option<DatasetId>,
+    dataset_id: Option<DatasetId>,
     history: Option<ReplId>,
     keys: usize,
     /// Members of a group do not choose their primary.
@@ -50,18 +50,23 @@ pub(super) enum Verdict {
 
 impl Guard {
     /// `ordered`: an operator has named this primary.
-    pub fn new(engine: &Engine, lineage: Option<DatasetId>, held: Option<Position>, ordered: bool) -> Guard {
+    pub fn new(
+        engine: &Engine,
+        dataset_id: Option<DatasetId>,
+        held: Option<Position>,
+        ordered: bool,
+    ) -> Guard {
         let keys = engine.data.keyspace.len();
         let is_guarded = keys > 0 && engine.config.replica_keep_dataset && !ordered;
         let is_in_group = !engine.config.group_members.is_empty();
-        Guard(is_guarded.then(|| Held { lineage, history: held.map(|held| held.id), keys, is_in_group }))
+        Guard(is_guarded.then(|| Held { dataset_id, history: held.map(|held| held.id), keys, is_in_group }))
     }
 
     /// Judges a dataset from what has been received of it. Its id precedes the first key.
     pub fn judge(&self, position: Position, read: &Loaded, is_complete: bool) -> Verdict {
         let Some(held) = &self.0 else { return Verdict::Accepted };
-        let theirs = lineage_of(read);
-        match (held.lineage, theirs) {
+        let theirs = dataset_id_of(read);
+        match (held.dataset_id, theirs) {
             (Some(own), Some(theirs)) if theirs.includes(own) => Verdict::Accepted,
             (Some(own), Some(theirs)) => {
                 let why = format!("it is {}, mine is {}", theirs.name, own.name);
@@ -128,7 +133,7 @@ impl Held {
 pub(super) fn of_start(engine: &mut Engine, loaded: Option<&Loaded>) -> Option<DatasetId> {
     let is_primary = engine.config.replicaof.is_none();
     match loaded {
-        Some(loaded) => lineage_of(loaded).or_else(|| is_primary.then(|| derived(loaded)).flatten()),
+        Some(loaded) => dataset_id_of(loaded).or_else(|| is_primary.then(|| derived(loaded)).flatten()),
         None => is_primary.then(|| DatasetId::new(fresh_id(engine))),
     }
 }
@@ -142,7 +147,7 @@ fn derived(loaded: &Loaded) -> Option<DatasetId> {
 }
 
 /// The dataset id of a file, if it has one.
-pub(super) fn lineage_of(read: &Loaded) -> Option<DatasetId> {
+pub(super) fn dataset_id_of(read: &Loaded) -> Option<DatasetId> {
     read.aux.dataset_id.as_deref().and_then(DatasetId::parse)
 }
 
@@ -159,7 +164,7 @@ mod tests {
 
     fn judge(own: Option<u8>, theirs: Option<u8>, same_history: bool, keys: u64, complete: bool) -> Verdict {
         let guard = Guard(Some(Held {
-            lineage: own.map(|own| DatasetId::new(id(own))),
+            dataset_id: own.map(|own| DatasetId::new(id(own))),
             history: Some(id(100)),
             keys: 3,
             is_in_group: false,
@@ -174,7 +179,7 @@ mod tests {
     }
 
     #[test]
-    fn a_known_lineage_decides_before_the_first_key() {
+    fn a_known_dataset_id_decides_before_the_first_key() {
         assert_eq!(judge(Some(1), Some(1), false, 0, false), Verdict::Accepted);
         assert!(refused(judge(Some(1), Some(2), false, 0, false)));
         assert!(refused(judge(Some(1), Some(2), false, 5, true)), "a few keys do not make it the same");
@@ -192,7 +197,7 @@ mod tests {
     }
 
     #[test]
-    fn without_a_lineage_only_an_empty_stranger_is_refused() {
+    fn without_a_dataset_id_only_an_empty_stranger_is_refused() {
         for (own, theirs) in [(None, Some(2)), (Some(1), None), (None, None)] {
             assert_eq!(judge(own, theirs, false, 0, false), Verdict::Undecided);
             assert!(refused(judge(own, theirs, false, 0, true)));

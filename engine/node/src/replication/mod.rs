@@ -285,7 +285,7 @@ impl Replication {
             server_version: REDIS_VERSION.to_owned(),
             created_s: engine.data.now.unix_seconds(),
             used_memory_bytes: engine.process_info.used_memory_bytes,
-            dataset_id: self.dataset_id.map(|lineage| lineage.to_string()),
+            dataset_id: self.dataset_id.map(|dataset_id| dataset_id.to_string()),
             hash_seed: Some(engine.data.keyspace.hash_seed()),
             attachments: engine.attachments(),
             replication: position.map(|position| ReplicationAux {

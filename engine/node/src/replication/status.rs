@@ -105,7 +105,7 @@ impl Replication {
         Some(IncomingSync { since, received_bytes, length_bytes })
     }
 
-    pub fn standing(&self, engine: &Engine) -> ReplicationStatus {
+    pub fn status(&self, engine: &Engine) -> ReplicationStatus {
         let (history, stats) = (self.primary.history(), &engine.stats);
         let link = self.upstream.link().map(|link| &link.replica);
         ReplicationStatus {

@@ -8,7 +8,7 @@ use squall_replication::LinkState;
 use squall_resp::Args;
 
 use super::Replication;
-use super::dataset_id::{Guard, lineage_of};
+use super::dataset_id::{Guard, dataset_id_of};
 use super::incoming_dataset::ReceivedDataset;
 use super::primary_link::{LinkEvent, PrimaryLink};
 use super::rewind::Changes;
@@ -225,7 +225,7 @@ impl Replication {
     ) {
         let ReceivedDataset { position, keyspace, loaded, made_room } = dataset;
         let old = self.dataset_id;
-        self.dataset_id = lineage_of(&loaded).map(|lineage| lineage.replacing(old));
+        self.dataset_id = dataset_id_of(&loaded).map(|dataset_id| dataset_id.replacing(old));
         warn_of_skipped_modules(effects, &loaded.aux);
         let stream_db = loaded.aux.replication.and_then(|aux| aux.stream_db).unwrap_or(0) as usize;
         // A snapshot of the old dataset is aborted.

@@ -147,13 +147,13 @@ fn nobody_is_served_before_the_certificates_are_read() {
     for setting in settings {
         let mut world = World::new(setting);
         assert!(world.disk.log.is_empty(), "{:?}", world.disk.log);
-        world.node.secured(Err("'a.crt': No such file".to_owned()), world.now);
+        world.node.certificates_loaded(Err("'a.crt': No such file".to_owned()), world.now);
         world.settle();
         assert_eq!(world.exit, Some(1), "{setting:?}");
         assert!(world.logs.iter().any(|line| line.contains("'a.crt': No such file")), "{:?}", world.logs);
 
         let mut world = World::new(setting);
-        world.node.secured(Ok(()), world.now);
+        world.node.certificates_loaded(Ok(()), world.now);
         world.settle();
         let client = world.connect();
         assert_eq!(world.call(client, &["PING"]), Value::Simple("PONG".into()));
@@ -407,7 +407,7 @@ fn changes_of_certificates_wait_until_they_are_read() {
         panic!("refused")
     };
     assert!(text_of(busy.as_bytes()).contains("try again"));
-    world.node.secured(Err("'a.crt': No such file".to_owned()), world.now);
+    world.node.certificates_loaded(Err("'a.crt': No such file".to_owned()), world.now);
     world.settle();
     let Some(Value::Error(error)) = world.reply(client) else { panic!("an error") };
     let expected = "ERR CONFIG SET failed (possibly related to argument 'tls-port') - 'a.crt': No such file";
@@ -415,7 +415,7 @@ fn changes_of_certificates_wait_until_they_are_read() {
     assert_eq!((world.node.config().tls_port, world.node.config().maxclients), (0, 10000));
 
     assert_eq!(world.try_call(client, &["CONFIG", "SET", "tls-port", "6380", "maxclients", "77"]), None);
-    world.node.secured(Ok(()), world.now);
+    world.node.certificates_loaded(Ok(()), world.now);
     world.settle();
     assert_eq!(world.reply(client), Some(ok()));
     assert_eq!((world.node.config().tls_port, world.node.config().maxclients), (6380, 77));

@@ -179,7 +179,7 @@ fn a_file_of_users_without_the_default_one_leaves_no_door_open() {
 #[test]
 fn certificates_are_read_again_in_time() {
     let mut world = World::new(&["--tls-port", "6380", "--tls-auto-reload-interval", "60"]);
-    world.node.secured(Ok(()), world.now);
+    world.node.certificates_loaded(Ok(()), world.now);
     world.settle();
     assert_eq!(world.certificates_read, 1);
     world.advance(Nanos::from_secs(59));

@@ -180,10 +180,10 @@ async fn listen_and_run<H: Host>(driver: Rc<Driver<H>>) {
     if driver.config.uses_tls() && driver.config.tls_auto_reload_interval_seconds > 0 {
         driver.host.spawn(reload_certificates(driver.clone()));
     }
-    for (port, is_secured) in [(driver.config.port, false), (driver.config.tls_port, true)] {
+    for (port, uses_tls) in [(driver.config.port, false), (driver.config.tls_port, true)] {
         for bind in driver.config.bind.iter().filter(|_| port != 0) {
             let address = Address { host: bind.trim_start_matches('-').to_owned(), port };
-            let endpoint = if is_secured { Endpoint::Tls(address) } else { Endpoint::Tcp(address) };
+            let endpoint = if uses_tls { Endpoint::Tls(address) } else { Endpoint::Tcp(address) };
             match driver.host.listen(&endpoint, driver.config.tcp_backlog).await {
                 Ok(listener) => driver.host.spawn(accept_all(driver.clone(), listener)),
                 Err(_) if bind.starts_with('-') => {}

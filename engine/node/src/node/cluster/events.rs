@@ -63,7 +63,7 @@ impl Subsystems {
             Event::PauseWrites => {
                 self.replication.hand_over_shard(engine, true);
                 // The offset that the replica is told includes everything before the pause.
-                self.finish_batch(engine, None);
+                self.flush_writes(engine, None);
                 let offset = self.replication.offset();
                 if let Some(cluster_state) = self.cluster_state.running_mut() {
                     cluster_state.cluster.writes_paused(offset, engine.data.now);
@@ -71,14 +71,14 @@ impl Subsystems {
             }
             Event::ResumeWrites => {
                 self.replication.hand_over_shard(engine, false);
-                self.finish_batch(engine, None);
+                self.flush_writes(engine, None);
             }
             Event::Published(published) => {
                 match published.sharded {
                     true => engine.publish_to_shard(&published.channel, &published.message),
                     false => engine.publish(&published.channel, &published.message),
                 };
-                self.finish_batch(engine, None);
+                self.flush_writes(engine, None);
             }
             Event::Availability { .. } => {}
             Event::SlotMigration(order) => self.handle_migration_order(engine, order),

@@ -67,7 +67,7 @@ impl Subsystems {
         let is_complete = message == MigrationMessage::Complete;
         if is_complete {
             // The last changes are sent before this message.
-            self.finish_batch(engine, None);
+            self.flush_writes(engine, None);
         }
         let Some(bridge) = self.slot_migrator.bridges.get_mut(&link) else { return Ok(()) };
         bridge.copier.take_if(|_| is_complete);
@@ -198,7 +198,7 @@ impl Subsystems {
         let read = bridge.read(engine, self);
         self.slot_migrator.bridges.insert(link, bridge);
         // The copier has to see all changes so far, and a flush has to end the attempt before anything is granted.
-        self.finish_batch(engine, None);
+        self.flush_writes(engine, None);
         self.poll_cluster(engine);
         read?;
         while let Some(action) =

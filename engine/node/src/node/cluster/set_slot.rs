@@ -164,7 +164,7 @@ impl Subsystems {
         let words = ["CLUSTER", "SETSLOT", &slot, word].into_iter().chain(node.as_deref());
         let words: Vec<&[u8]> = words.map(str::as_bytes).collect();
         engine.propagate_own_command(&words);
-        self.finish_batch(engine, None);
+        self.flush_writes(engine, None);
         self.replication.ask_replicas();
     }
 }

@@ -31,7 +31,7 @@ impl Subsystems {
 
     /// Everything before this moment belongs to the copy.
     pub(super) fn prepare_copy(&mut self, engine: &mut Engine) {
-        self.finish_batch(engine, None);
+        self.flush_writes(engine, None);
         self.slot_migrator.stream_db = engine.data.propagation.stream_database().unwrap_or(0);
     }
 
@@ -75,7 +75,7 @@ impl Subsystems {
             let Some(slot) = slots.last().copied() else {
                 let job = *job;
                 self.slot_migrator.clearing.pop_front();
-                self.finish_batch(engine, None);
+                self.flush_writes(engine, None);
                 self.tell_cluster(engine, |cluster, now| cluster.migration_keys_deleted(job, now));
                 continue;
             };
@@ -126,7 +126,7 @@ impl Subsystems {
             Some(LinkEnd::Dialled(id)) => {
                 if *words == MigrationMessage::Complete {
                     // The last changes are sent before this message.
-                    self.finish_batch(engine, None);
+                    self.flush_writes(engine, None);
                 }
                 if let Some(outgoing) = self.slot_migrator.outgoing.get_mut(&id)
                     && let Some(output) = self.effects.links.output_mut(id)
@@ -209,7 +209,7 @@ impl Subsystems {
             return;
         }
         // The copier has to see all changes so far.
-        self.finish_batch(engine, None);
+        self.flush_writes(engine, None);
         let mut copied = Vec::new();
         for (id, outgoing) in &mut self.slot_migrator.outgoing {
             let Some(output) = self.effects.links.output_mut(*id) else { continue };
@@ -395,7 +395,7 @@ impl Subsystems {
         let words = ["CLUSTER", "SYNCSLOTS", "NOTE", &job_text].into_iter().chain(rest.split(' '));
         let words: Vec<&[u8]> = words.map(str::as_bytes).collect();
         engine.propagate_own_command(&words);
-        self.finish_batch(engine, None);
+        self.flush_writes(engine, None);
         let (offset, log) = (self.replication.offset(), self.persistence.log.position());
         self.slot_migrator.recording.push(Recording { job, offset, log });
         self.replication.ask_replicas();

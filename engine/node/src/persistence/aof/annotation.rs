@@ -22,7 +22,7 @@ use squall_store::rdb::crc64;
 /// The content of a line.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Annotation {
-    Lineage(Option<ReplId>),
+    DatasetId(Option<ReplId>),
     Synced(u64),
     History(Option<ReplId>),
     Offset {
@@ -52,10 +52,10 @@ impl Annotation {
         if let Some(id) = line.strip_prefix(b"#ID:") {
             return id_or_none(id).map(Annotation::History);
         }
-        if let Some(lineage) = line.strip_prefix(b"#LINEAGE:") {
+        if let Some(dataset_id) = line.strip_prefix(b"#LINEAGE:") {
             // The id of the dataset that this one has replaced may follow.
-            let name = lineage.split(|&byte| byte == b' ').next().unwrap_or_default();
-            return id_or_none(name).map(Annotation::Lineage);
+            let name = dataset_id.split(|&byte| byte == b' ').next().unwrap_or_default();
+            return id_or_none(name).map(Annotation::DatasetId);
         }
         if let Some(seconds) = line.strip_prefix(b"#TS:") {
             return std::str::from_utf8(seconds).ok()?.parse().ok().map(|at| Annotation::Time(Some(at)));
@@ -90,8 +90,8 @@ pub(crate) fn put_time(log: &mut BytesMut, unix_seconds: Option<u64>) {
     }
 }
 
-pub(crate) fn put_lineage(log: &mut BytesMut, lineage: &str) {
-    log.extend_from_slice(format!("#LINEAGE:{lineage}\r\n").as_bytes());
+pub(crate) fn put_dataset_id(log: &mut BytesMut, dataset_id: &str) {
+    log.extend_from_slice(format!("#LINEAGE:{dataset_id}\r\n").as_bytes());
 }
 
 pub(crate) fn put_history(log: &mut BytesMut, id: Option<ReplId>) {

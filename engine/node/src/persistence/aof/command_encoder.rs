@@ -10,7 +10,7 @@ use squall_store::rdb::{
     Attachments, Aux, LoadOptions, Loader, Loading, RdbError, ReplicationAux, VersionSeries,
 };
 
-use super::annotation::{begin_group, end_group, put_history, put_lineage};
+use super::annotation::{begin_group, end_group, put_dataset_id, put_history};
 use crate::key_copy::{Form, put_entry};
 
 /// Turns pieces of a snapshot into commands.
@@ -30,8 +30,8 @@ impl CommandEncoder {
     /// `entries` is an empty keyspace with the settings of the dataset's.
     pub fn beginning(entries: Keyspace, aux: &Aux) -> CommandEncoder {
         let mut commands = BytesMut::new();
-        if let Some(lineage) = aux.dataset_id.as_deref() {
-            put_lineage(&mut commands, lineage);
+        if let Some(dataset_id) = aux.dataset_id.as_deref() {
+            put_dataset_id(&mut commands, dataset_id);
         }
         put_attachments(&aux.attachments, &mut commands);
         let options =

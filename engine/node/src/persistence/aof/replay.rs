@@ -179,8 +179,8 @@ impl Replay {
     ) -> Result<(), String> {
         match item {
             Item::Other | Item::Synced(_) | Item::Time(_) => {}
-            Item::Lineage(lineage) => {
-                self.base.dataset_id = Some(lineage.map_or(NO_DATASET_ID.to_owned(), |id| id.to_string()));
+            Item::DatasetId(dataset_id) => {
+                self.base.dataset_id = Some(dataset_id.map_or(NO_DATASET_ID.to_owned(), |id| id.to_string()));
             }
             Item::History(id) => {
                 self.history = id;

@@ -35,7 +35,7 @@ struct Group {
 pub(crate) enum Item {
     /// `Scanner::args` returns it, until `pass` is called.
     Command,
-    Lineage(Option<ReplId>),
+    DatasetId(Option<ReplId>),
     /// A group starts. This many bytes of the file were durable when it was written.
     Synced(u64),
     History(Option<ReplId>),
@@ -191,7 +191,7 @@ impl Scanner {
         let item = match Annotation::parse(line) {
             Annotation::Other => Item::Other,
             Annotation::Time(seconds) => Item::Time(seconds),
-            Annotation::Lineage(lineage) => Item::Lineage(lineage),
+            Annotation::DatasetId(dataset_id) => Item::DatasetId(dataset_id),
             Annotation::Synced(synced_bytes) => match self.group {
                 Some(group) => return Err(Damage { offset: group.start, what: Fault::Checksum }),
                 None => Item::Synced(synced_bytes),
