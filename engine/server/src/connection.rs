@@ -2,9 +2,9 @@
 //! writes the output, after the other connections with input have had their turn. A batch of requests therefore takes
 //! two system calls and no other task. Output of other turns is announced with a notification.
 //!
-//! Clients on a worker (`io-threads`) have another machine, `workers/connection.rs`: their input and output travel in
-//! batches. Here the socket takes output straight from the node, without a copy, and links and replicas are served in the
-//! same way.
+//! Clients on a worker (`io-threads`) are served by `workers/connection.rs`, since their input and output travel in
+//! batches. Here the socket takes output straight from the node, without a copy, as links and replicas need it. Both
+//! read and write through [`crate::socket`].
 
 use std::future::Future;
 use std::io::{self, IoSlice};
@@ -13,25 +13,18 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
-use bytes::{BufMut, BytesMut};
+use bytes::BytesMut;
 use squall_clock::Now;
 use squall_net::{Host, Stream};
 use squall_node::{ClientId, LinkId, Node};
-use tokio::io::AsyncWrite;
-use tokio_util::io::poll_read_buf;
 
 use crate::bus_watchdog::SharedWriter;
 use crate::driver::Driver;
 use crate::notify::Notify;
+use crate::socket::{self, BUFFERED_INPUT_BYTES_MAX, Sent, Unsent};
 
 /// The most that one read takes. A connection with more input waits until the others have had their turn.
 const READ_BYTES_MAX: usize = 32 * 1024;
-/// How much is read ahead from a client that has to wait. Reading is how the end of a connection is noticed.
-pub(crate) const BUFFERED_INPUT_BYTES_MAX: usize = 64 * 1024;
-/// The most that one turn writes.
-pub(crate) const WRITE_BYTES_MAX: usize = 1024 * 1024;
-/// Slices in one write.
-pub(crate) const WRITE_SLICES_MAX: usize = 16;
 
 /// If a request has caused more than this many effects, its reply leaves before the output of other connections.
 const AUDIENCE_MAX: usize = 64;
@@ -74,9 +67,13 @@ enum SendWhen {
 enum Interrupt {
     /// Nothing to do until the stream or a notification wakes the task.
     Idle,
-    Ended(String),
-    /// The TLS handshake has failed.
-    Refused(String),
+    Ended(io::Error),
+}
+
+impl From<io::Error> for Interrupt {
+    fn from(error: io::Error) -> Interrupt {
+        Interrupt::Ended(error)
+    }
 }
 
 impl<H: Host> Connection<H> {
@@ -86,13 +83,12 @@ impl<H: Host> Connection<H> {
         notify: Rc<Notify>,
         stream: H::Stream,
     ) -> Connection<H> {
-        let held = BytesMut::new();
         Connection {
             driver,
             kind,
             notify,
             stream,
-            buffered_input: held,
+            buffered_input: BytesMut::new(),
             accepts_input: true,
             has_output: true,
             is_certificate_known: false,
@@ -120,13 +116,13 @@ impl<H: Host> Connection<H> {
             self.exchange_buffered(cx, SendWhen::Now)?;
         }
         loop {
-            let owed = self.has_output;
+            let had_output = self.has_output;
             if self.read(cx)? {
                 // The read was as large as allowed, so the other connections are next.
                 self.yield_to_others(cx);
                 return Ok(());
             }
-            if self.has_output && !owed {
+            if self.has_output && !had_output {
                 // The output is sent by the scheduled poll, before a read that may find the end of the connection.
                 return Ok(());
             }
@@ -145,7 +141,9 @@ impl<H: Host> Connection<H> {
         }
         let driver = self.driver.clone();
         let mut scratch = driver.read_buffer.borrow_mut();
-        let count = receive(&mut self.stream, cx, &mut scratch)?;
+        scratch.reserve(READ_BYTES_MAX);
+        let count =
+            socket::receive(&mut self.stream, cx, &mut scratch, READ_BYTES_MAX)?.ok_or(Interrupt::Idle)?;
         if !self.is_certificate_known {
             self.report_certificate();
         }
@@ -178,10 +176,10 @@ impl<H: Host> Connection<H> {
     }
 
     fn exchange_buffered(&mut self, cx: &mut Context<'_>, sending: SendWhen) -> Result<(), Interrupt> {
-        let mut held = std::mem::take(&mut self.buffered_input);
-        let outcome = self.exchange(cx, &mut held, sending);
-        if !held.is_empty() {
-            self.buffer(held);
+        let mut input = std::mem::take(&mut self.buffered_input);
+        let outcome = self.exchange(cx, &mut input, sending);
+        if !input.is_empty() {
+            self.buffer(input);
         }
         outcome
     }
@@ -260,44 +258,16 @@ impl<H: Host> Connection<H> {
 
     /// Sends output until there is none, the turn is used up, or the socket is full. Returns whether some may be left.
     fn send(&mut self, cx: &mut Context<'_>, node: &mut Node, now: Now) -> Result<bool, Interrupt> {
-        let mut sent = 0;
-        loop {
-            if sent >= WRITE_BYTES_MAX {
-                self.yield_to_others(cx);
-                return Ok(true);
-            }
-            let mut slices = [IoSlice::new(&[]); WRITE_SLICES_MAX];
-            let filled = self.kind.output_slices(node, &mut slices);
-            let stream = Pin::new(&mut self.stream);
-            let written = match &slices[..filled] {
-                // TLS may hold sent data back until the socket has room.
-                [] => match stream.poll_flush(cx) {
-                    Poll::Ready(Ok(())) => return Ok(false),
-                    Poll::Ready(Err(error)) => return Err(interrupt_for(error)),
-                    Poll::Pending => return Ok(true),
-                },
-                [one] => stream.poll_write(cx, one),
-                several => stream.poll_write_vectored(cx, several),
-            };
-            match written {
-                Poll::Ready(Ok(count)) if count > 0 => {
-                    self.kind.output_written(node, count, now);
-                    sent += count;
-                }
-                Poll::Ready(Ok(_)) => return Err(interrupt_for(io::ErrorKind::WriteZero.into())),
-                Poll::Ready(Err(error)) => return Err(interrupt_for(error)),
-                Poll::Pending => return Ok(true),
-            }
+        let sent = socket::send(&mut self.stream, cx, &mut NodeOutput { kind: self.kind, node, now })?;
+        if sent == Sent::TurnIsOver {
+            self.yield_to_others(cx);
         }
+        Ok(sent != Sent::All)
     }
 
     /// The node may have closed the connection.
     fn check_open(&self) -> Result<(), Interrupt> {
-        if self.notify.is_closed() {
-            Err(Interrupt::Ended("closed by this server".to_owned()))
-        } else {
-            Ok(())
-        }
+        if self.notify.is_closed() { Err(io::Error::other("closed by this server").into()) } else { Ok(()) }
     }
 }
 
@@ -308,12 +278,13 @@ impl<H: Host> Future for Connection<H> {
         let connection = self.get_mut();
         match connection.serve(cx) {
             Ok(()) | Err(Interrupt::Idle) => Poll::Pending,
-            Err(Interrupt::Ended(reason)) => {
-                connection.driver.connection_closed(connection.kind, &io::Error::other(reason));
-                Poll::Ready(())
-            }
-            Err(Interrupt::Refused(reason)) => {
-                connection.driver.connection_refused(connection.kind, &reason);
+            Err(Interrupt::Ended(error)) => {
+                let (driver, kind) = (&connection.driver, connection.kind);
+                if let (ConnectionKind::Client(id), Some(reason)) = (kind, socket::refusal(&error)) {
+                    driver.turn(|node, now| node.client_refused(id, &reason, now));
+                }
+                // The kind of an error tells the cluster why a connection was not opened, and this one was.
+                driver.connection_closed(kind, &io::Error::other(error));
                 Poll::Ready(())
             }
         }
@@ -348,33 +319,24 @@ impl ConnectionKind {
             ConnectionKind::Link(id) => node.link_output_slices(id, slices),
         }
     }
+}
 
-    fn output_written(self, node: &mut Node, count: usize, now: Now) {
-        match self {
-            ConnectionKind::Client(id) => node.output_written(id, count, now),
-            ConnectionKind::Link(id) => node.link_output_written(id, count, now),
+/// What the node has for one connection.
+struct NodeOutput<'n> {
+    kind: ConnectionKind,
+    node: &'n mut Node,
+    now: Now,
+}
+
+impl Unsent for NodeOutput<'_> {
+    fn slices<'a>(&'a self, slices: &mut [IoSlice<'a>]) -> usize {
+        self.kind.output_slices(self.node, slices)
+    }
+
+    fn advance(&mut self, count: usize) {
+        match self.kind {
+            ConnectionKind::Client(id) => self.node.output_written(id, count, self.now),
+            ConnectionKind::Link(id) => self.node.link_output_written(id, count, self.now),
         }
-    }
-}
-
-/// Appends received bytes to `buffer`. The end of the stream and errors end the connection.
-fn receive(
-    stream: &mut (impl squall_net::Stream + ?Sized),
-    cx: &mut Context<'_>,
-    buffer: &mut BytesMut,
-) -> Result<usize, Interrupt> {
-    buffer.reserve(READ_BYTES_MAX);
-    match poll_read_buf(Pin::new(stream), cx, &mut buffer.limit(READ_BYTES_MAX)) {
-        Poll::Ready(Ok(0)) => Err(Interrupt::Ended("closed by the peer".to_owned())),
-        Poll::Ready(Ok(count)) => Ok(count),
-        Poll::Ready(Err(error)) => Err(interrupt_for(error)),
-        Poll::Pending => Err(Interrupt::Idle),
-    }
-}
-
-fn interrupt_for(error: io::Error) -> Interrupt {
-    match error.kind() {
-        io::ErrorKind::PermissionDenied => Interrupt::Refused(error.to_string()),
-        _ => Interrupt::Ended(error.to_string()),
     }
 }

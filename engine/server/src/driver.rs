@@ -232,14 +232,6 @@ impl<H: Host> Driver<H> {
         );
     }
 
-    /// The TLS handshake has failed: the node logs it.
-    pub fn connection_refused(self: &Rc<Self>, kind: ConnectionKind, reason: &str) {
-        if let ConnectionKind::Client(id) = kind {
-            self.turn(|node, now| node.client_refused(id, reason, now));
-        }
-        self.connection_closed(kind, &io::Error::other(reason));
-    }
-
     /// The connection has ended. The node is told, unless it closed the link itself.
     pub fn connection_closed(self: &Rc<Self>, kind: ConnectionKind, reason: &io::Error) {
         match kind {

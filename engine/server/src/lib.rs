@@ -17,6 +17,7 @@ mod driver;
 mod listeners;
 mod notify;
 pub mod sentinel;
+mod socket;
 mod timer;
 mod tls;
 mod workers;

@@ -4,16 +4,14 @@
 //! requests and replies needs no numbers, and one client cannot fill the command thread's queue.
 
 use std::io::{self, IoSlice};
-use std::pin::Pin;
-use std::task::{Context, Poll, Waker};
+use std::task::{Context, Waker};
 
-use bytes::{Buf, BufMut, BytesMut};
+use bytes::{Buf, BytesMut};
 use squall_net::{DetachedStream, Stream};
 use squall_node::{ClientId, Output, OutputBatch};
-use tokio_util::io::poll_read_buf;
 
 use super::batch::{Batch, Entry, Input, Transfer};
-use crate::connection::{BUFFERED_INPUT_BYTES_MAX, WRITE_BYTES_MAX, WRITE_SLICES_MAX};
+use crate::socket::{self, BUFFERED_INPUT_BYTES_MAX, Sent};
 
 /// The most that one client adds to the shared input of a batch.
 const SHARED_READ_BYTES_MAX: usize = 16 * 1024;
@@ -144,11 +142,8 @@ impl<S: Stream> Connection<S> {
             // The usual case: a short output that leaves without another copy.
             Some(bytes) => {
                 let context = &mut Context::from_waker(&self.waker);
-                let sent = match Pin::new(&mut self.stream).poll_write(context, bytes) {
-                    Poll::Ready(written) => count_written(written)?,
-                    Poll::Pending => 0,
-                };
-                self.output.extend(&bytes[sent..]);
+                let sent = socket::write(&mut self.stream, context, &[IoSlice::new(bytes)])?;
+                self.output.extend(&bytes[sent.unwrap_or(0)..]);
             }
         }
         Ok(())
@@ -198,28 +193,10 @@ impl<S: Stream> Connection<S> {
 
     fn send(&mut self) -> Result<(), End> {
         let context = &mut Context::from_waker(&self.waker);
-        let mut sent = 0;
-        while !self.output.is_empty() {
-            if sent >= WRITE_BYTES_MAX {
-                // The other connections are next.
-                self.waker.wake_by_ref();
-                return Ok(());
-            }
-            let mut slices = [IoSlice::new(&[]); WRITE_SLICES_MAX];
-            let filled = self.output.slices(&mut slices);
-            match Pin::new(&mut self.stream).poll_write_vectored(context, &slices[..filled]) {
-                Poll::Ready(written) => {
-                    let count = count_written(written)?;
-                    self.output.advance(count);
-                    sent += count;
-                }
-                Poll::Pending => return Ok(()),
-            }
-        }
-        // TLS may hold sent data back until the socket has room.
-        if let Poll::Ready(flushed) = Pin::new(&mut self.stream).poll_flush(context) {
-            flushed.map_err(end_for)?;
-            self.is_flushed = true;
+        match socket::send(&mut self.stream, context, &mut self.output)? {
+            Sent::All => self.is_flushed = true,
+            Sent::StreamIsFull => {}
+            Sent::TurnIsOver => self.waker.wake_by_ref(),
         }
         Ok(())
     }
@@ -273,26 +250,12 @@ impl<S: Stream> Connection<S> {
     /// Appends what has arrived to `buffer`. `None`: nothing has.
     fn read(&mut self, buffer: &mut BytesMut, bytes_max: usize) -> Result<Option<usize>, End> {
         let context = &mut Context::from_waker(&self.waker);
-        match poll_read_buf(Pin::new(&mut self.stream), context, &mut buffer.limit(bytes_max)) {
-            Poll::Ready(Ok(0)) => Err(End::Closed),
-            Poll::Ready(Ok(count)) => Ok(Some(count)),
-            Poll::Ready(Err(error)) => Err(end_for(error)),
-            Poll::Pending => Ok(None),
-        }
+        Ok(socket::receive(&mut self.stream, context, buffer, bytes_max)?)
     }
 }
 
-fn count_written(written: io::Result<usize>) -> Result<usize, End> {
-    match written {
-        Ok(0) => Err(End::Closed),
-        Ok(count) => Ok(count),
-        Err(error) => Err(end_for(error)),
-    }
-}
-
-fn end_for(error: io::Error) -> End {
-    match error.kind() {
-        io::ErrorKind::PermissionDenied => End::Refused(error.to_string()),
-        _ => End::Closed,
+impl From<io::Error> for End {
+    fn from(error: io::Error) -> End {
+        socket::refusal(&error).map_or(End::Closed, End::Refused)
     }
 }
