@@ -26,6 +26,7 @@ use crate::pubsub::Subscriptions;
 use crate::scripts::Scripts;
 use crate::search::SearchTasks;
 use crate::session::{ClientId, Session};
+use crate::slow_reads::SlowReads;
 use crate::stats::Stats;
 use crate::stopwatch::Stopwatch;
 use crate::table::CommandTable;
@@ -44,6 +45,7 @@ pub struct Engine {
     pub subscriptions: Subscriptions,
     pub scripts: Scripts,
     pub search_tasks: SearchTasks,
+    pub(crate) slow_reads: SlowReads,
     pub acl: Acl,
     pub(crate) eviction: EvictionState,
     pub table: &'static CommandTable,
@@ -104,6 +106,7 @@ impl Engine {
             subscriptions: Subscriptions::default(),
             scripts: Scripts::default(),
             search_tasks: SearchTasks::default(),
+            slow_reads: SlowReads::default(),
             acl,
             command_renames,
             eviction: EvictionState::default(),
@@ -224,6 +227,7 @@ impl Engine {
         self.data.blocked_clients.forget(id);
         self.data.tracking.forget(id);
         self.cancel_search_task(id);
+        self.slow_reads.forget(id);
         self.monitors.retain(|&monitor| monitor != id);
     }
 }

@@ -25,8 +25,10 @@ impl Engine {
                 let (db, command) = (session.db, row.id);
                 let mut context = DataContext { data: &mut self.data, db, args, reply, command, blocking };
                 let result = run(&mut context);
-                if context.blocking == Blocking::Waits {
-                    session.blocked = Some(BlockedOn::Keys);
+                match context.blocking {
+                    Blocking::Denied | Blocking::Allowed => {}
+                    Blocking::Waits => session.blocked = Some(BlockedOn::Keys),
+                    Blocking::Reads(write) => self.start_slow_read(session, output, write),
                 }
                 result
             }

@@ -58,6 +58,7 @@ pub mod search;
 pub mod session;
 pub mod sets;
 pub mod sites;
+pub mod slow_reads;
 pub mod sorted_sets;
 pub mod stats;
 mod stopwatch;

@@ -17,6 +17,8 @@ pub enum BlockedOn {
     Script,
     /// A query that runs in slices, or waits for other nodes of the cluster.
     Search,
+    /// A read that runs on another thread.
+    SlowRead,
     /// `SAVE`, `SHUTDOWN`, `CONFIG REWRITE`: until the disk operation completes.
     Disk,
     /// BLPOP, XREAD BLOCK and the like. [`crate::blocking::BlockedClients`] has the keys.

@@ -40,6 +40,8 @@ pub struct Stats {
     pub writes_processed: u64,
     /// What I/O threads have read and written of that, by their number. The first entry stays zero.
     pub io_threads: Vec<IoThreadStats>,
+    /// Reads whose reply another thread has written.
+    pub slow_reads: u64,
     pub evicted_clients: u64,
     pub expire_cycle_time_caps: u64,
     pub query_buffer_disconnections: u64,
@@ -81,6 +83,7 @@ impl Stats {
             reads_processed: 0,
             writes_processed: 0,
             io_threads: Vec::new(),
+            slow_reads: 0,
             evicted_clients: 0,
             expire_cycle_time_caps: 0,
             query_buffer_disconnections: 0,

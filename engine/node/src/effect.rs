@@ -26,6 +26,8 @@ pub enum Effect {
     Listen(Vec<ListenRequest>),
     /// Serve clients with this many threads, one of which calls the node.
     UseThreads(usize),
+    /// Run on other threads what `take_slow_read` gives, and report `slow_read_done` for each.
+    RunSlowReads,
     /// The client has output to send, or the node accepts input again that the driver has buffered.
     WakeClient(ClientId),
     /// Close the connection at once, then report `client_closed`.

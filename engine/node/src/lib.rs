@@ -50,6 +50,7 @@ mod tls;
 pub use squall_commands::ClientId;
 pub use squall_commands::config::{self, Config};
 pub use squall_commands::node_control::{LogLevel, ProcessInfo};
+pub use squall_commands::slow_reads::{FinishedRead, SlowRead};
 pub use squall_commands::{REDIS_VERSION, SQUALL_VERSION};
 pub use squall_resp::{Output, OutputBatch, OutputPosition};
 

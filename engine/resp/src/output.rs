@@ -89,6 +89,12 @@ impl Output {
         }
     }
 
+    /// Appends all that waits in `other`. Long blocks are not copied.
+    pub fn append(&mut self, mut other: Output) {
+        other.queue_tail();
+        other.queue.into_iter().for_each(|block| self.push_bytes(block));
+    }
+
     /// Fills `slices` with the bytes to send next; returns how many slices it used.
     pub fn slices<'a>(&'a self, slices: &mut [IoSlice<'a>]) -> usize {
         let tail = &self.tail[self.tail_sent..];

@@ -139,6 +139,7 @@ impl<H: Host> Driver<H> {
             match effect {
                 Effect::CloseClient(id) if self.workers.close(id) => node.client_closed(id, now),
                 Effect::UseThreads(threads) => workers::resize(self, node, threads, now),
+                Effect::RunSlowReads => workers::run_slow_reads(self, node),
                 effect => self.perform(effect, now),
             }
         }
@@ -259,7 +260,9 @@ impl<H: Host> Driver<H> {
                     notify.close();
                 }
             }
-            Effect::UseThreads(_) => unreachable!("`perform_effects` has the node that this needs"),
+            Effect::UseThreads(_) | Effect::RunSlowReads => {
+                unreachable!("`perform_effects` has the node that this needs")
+            }
             Effect::LoadCertificates(config) => self.host.spawn(tls::load_certificates(self.clone(), config)),
             Effect::Connect { link, host, port, source, tls: uses_tls } => {
                 let notify = Rc::new(Notify::default());

@@ -91,6 +91,7 @@ pub use slot::{SLOT_COUNT, Slot, slot_of};
 pub use snapshot::{SnapshotOptions, SnapshotRunning, SnapshotState};
 pub use stream::Stream;
 pub use vector_set::{
-    Added, Match, Projection, Quantization, Search, StoredVector, UnitVector, VectorSet, VectorSetOptions,
+    Added, Match, Projection, Quantization, Search, Searchable, StoredVector, UnitVector, VectorSet,
+    VectorSetOptions,
 };
 pub use zset::{ZSet, ZSetIter};

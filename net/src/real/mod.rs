@@ -26,8 +26,9 @@ pub use stream::RealStream;
 use crate::{Address, DetachedStream, Endpoint, Host, TlsSettings};
 use tls::{SharedTlsConfigs, TlsConfigs};
 
-/// Threads that wait for the disk and for name resolution, or compute. A server has only a few disk queues.
-const BLOCKING_THREADS_MAX: usize = 8;
+/// Threads that wait for the disk and for name resolution, or compute. A server has only a few disk queues, and as many
+/// slow reads as `io-threads` says. A thread exists only while there is work for it.
+const BLOCKING_THREADS_MAX: usize = 8 + 128;
 
 /// The wall clock is read again after this time; in between, the monotonic clock advances it. Each request asks for
 /// the time, so reading it must be cheap. A change of the system's clock takes effect within this time.

@@ -94,6 +94,9 @@ fn configuration(rng: &mut ChaCha8Rng, names: &[String], keeps_all: bool) -> BTr
     ];
     let mut drawn = BTreeMap::new();
     draw_each(rng, &choices, 0.3, &mut drawn);
+    if drawn.contains_key("io-threads") {
+        drawn.insert("slow-read-min-elements".to_owned(), Setting::Number(1));
+    }
     drawn.insert("group-members".to_owned(), text(&members.join(" ")));
     let logs = chance(rng, 0.6);
     if keeps_all || logs {

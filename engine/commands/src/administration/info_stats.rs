@@ -89,6 +89,7 @@ pub(super) fn stats_section(source: &InfoSource<'_>, text: &mut String) {
     let threaded = stats.io_threaded();
     fields.add("io_threaded_reads_processed", threaded.reads);
     fields.add("io_threaded_writes_processed", threaded.writes);
+    fields.add("io_threaded_slow_reads", stats.slow_reads);
     fields.add("client_query_buffer_limit_disconnections", stats.query_buffer_disconnections);
     fields.add("client_output_buffer_limit_disconnections", stats.output_buffer_disconnections);
     // Output buffers have no fixed size.

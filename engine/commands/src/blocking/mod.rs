@@ -41,7 +41,7 @@ impl DataContext<'_> {
         wait: KeyWait,
         request: OwnedArgs,
     ) -> bool {
-        if self.blocking == Blocking::Denied {
+        if matches!(self.blocking, Blocking::Denied) {
             return false;
         }
         self.blocking = Blocking::Waits;

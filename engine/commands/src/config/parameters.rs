@@ -113,6 +113,8 @@ parameters! {
     syslog_ident: String = "redis".into(), "syslog-ident", Text, Immutable;
     syslog_facility: SyslogFacility = SyslogFacility::Local0, "syslog-facility", OneOf, Immutable;
     io_threads: u32 = 1, "io-threads", Integer::within(1, 128);
+    slow_read_elements_min: u32 = 5_000, "slow-read-min-elements", Integer::from(1);
+    disable_thp: bool = true, "disable-thp", YesNo, Immutable;
     shutdown_timeout_seconds: u64 = 10, "shutdown-timeout", COUNT;
     shutdown_on_sigint: ShutdownWish = ShutdownWish::default(), "shutdown-on-sigint", ShutdownWords;
     shutdown_on_sigterm: ShutdownWish = ShutdownWish::default(), "shutdown-on-sigterm", ShutdownWords;

@@ -67,7 +67,6 @@ stored_parameters! {
     "the server does not change its CPU affinity, OOM score or process title" {
         "set-proc-title": bool = true, YesNo, Immutable;
         "proc-title-template": String = "{title} {listen-addr} {server-mode}".into(), Text;
-        "disable-thp": bool = true, YesNo, Immutable;
         "oom-score-adj": OomScoreAdjust = OomScoreAdjust::No, OneOf;
         "oom-score-adj-values": [i32; 3] = [0, 200, 800], OomScores;
         "server-cpulist" ("server_cpulist"): String = String::new(), Text, Immutable;

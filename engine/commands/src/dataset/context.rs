@@ -20,13 +20,32 @@ pub struct DataContext<'a> {
 }
 
 /// Whether a command that finds no data may wait for it, and whether it does.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Blocking {
     /// Within a transaction or a script, and on the link from the primary.
     Denied,
     Allowed,
     /// The client waits. The command has not replied.
     Waits,
+    /// Another thread may write the reply.
+    Reads(SlowReply),
+}
+
+/// Writes a reply from values of its own.
+pub(crate) type SlowReply = Box<dyn FnOnce(&mut Reply<'_>) + Send>;
+
+/// From how many elements on a read is worth another thread.
+#[derive(Clone, Copy)]
+pub(crate) struct SlowFrom(usize);
+
+impl SlowFrom {
+    /// A clone visits one part for about a hundred elements, and has to cost much less than the read.
+    const CLONED_PER_READ_MAX: usize = 16;
+
+    /// Whether it is slow to visit `count` elements of a collection that has `len`.
+    #[inline]
+    pub fn is_slow(self, count: usize, len: usize) -> bool {
+        count >= self.0 && count >= len / Self::CLONED_PER_READ_MAX
+    }
 }
 
 impl<'a> DataContext<'a> {
@@ -39,6 +58,19 @@ impl<'a> DataContext<'a> {
     /// zeros.
     pub fn integer(&self, index: usize) -> Result<i64, CommandError> {
         squall_store::parse_i64(self.arg(index)).ok_or(CommandError::NotAnInteger)
+    }
+
+    /// Which reads go to [`DataContext::reply_slowly`]: none without other threads, or where the client cannot wait.
+    #[inline]
+    pub(crate) fn slow_from(&self) -> SlowFrom {
+        let config = &self.data.config;
+        let has_threads = config.io_threads > 1 && matches!(self.blocking, Blocking::Allowed);
+        SlowFrom(if has_threads { config.slow_read_elements_min as usize } else { usize::MAX })
+    }
+
+    /// Leaves the reply to another thread, if [`DataContext::slow_from`] has allowed it.
+    pub(crate) fn reply_slowly(&mut self, write: impl FnOnce(&mut Reply<'_>) + Send + 'static) {
+        self.blocking = Blocking::Reads(Box::new(write));
     }
 
     /// Whether a key with this expiry time is deleted instead of stored. Replicas keep it until their primary

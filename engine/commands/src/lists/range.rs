@@ -1,5 +1,6 @@
 //! LRANGE, LTRIM.
 
+use squall_resp::Reply;
 use squall_store::List;
 
 use super::{range_of, reply_item};
@@ -8,14 +9,24 @@ use crate::{CommandResult, DataContext};
 
 pub(super) fn lrange(context: &mut DataContext<'_>) -> CommandResult {
     let (start, stop) = (context.integer(2)?, context.integer(3)?);
+    let slow_from = context.slow_from();
     let Some(list) = context.data.read::<List>(context.db, context.args.at(1))? else {
         context.reply.array(0);
         return Ok(());
     };
     let (first, count) = range_of(start, stop, list.len());
-    context.reply.array(count);
-    list.iter_from(first).take(count).for_each(|item| reply_item(&mut context.reply, item));
+    if slow_from.is_slow(count, list.len()) {
+        let list = list.clone();
+        context.reply_slowly(move |reply| reply_elements(reply, &list, first, count));
+    } else {
+        reply_elements(&mut context.reply, list, first, count);
+    }
     Ok(())
+}
+
+fn reply_elements(reply: &mut Reply<'_>, list: &List, first: usize, count: usize) {
+    reply.array(count);
+    list.iter_from(first).take(count).for_each(|item| reply_item(reply, item));
 }
 
 pub(super) fn ltrim(context: &mut DataContext<'_>) -> CommandResult {

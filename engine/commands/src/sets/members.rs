@@ -1,6 +1,7 @@
 //! Commands on named members: SADD, SREM, SMOVE, SISMEMBER, SMISMEMBER. On all members: SCARD, SMEMBERS,
 //! SSCAN.
 
+use squall_resp::Reply;
 use squall_store::listpack::Item;
 use squall_store::{ExpiringCollection, Set, glob_match};
 
@@ -92,13 +93,24 @@ pub(super) fn scard(context: &mut DataContext<'_>) -> CommandResult {
 }
 
 pub(super) fn smembers(context: &mut DataContext<'_>) -> CommandResult {
+    let slow_from = context.slow_from();
     let Some(set) = context.data.read_set(context.db, context.args.at(1))? else {
         context.reply.set(0);
         return Ok(());
     };
-    context.reply.set(set.len());
-    set.members().iter().for_each(|member| reply_item(&mut context.reply, member));
+    let members = set.members();
+    if slow_from.is_slow(members.len(), members.len()) {
+        let members = members.into_owned();
+        context.reply_slowly(move |reply| reply_set(reply, &members));
+    } else {
+        reply_set(&mut context.reply, &members);
+    }
     Ok(())
+}
+
+pub(super) fn reply_set(reply: &mut Reply<'_>, set: &Set) {
+    reply.set(set.len());
+    set.iter().for_each(|member| reply_item(reply, member));
 }
 
 pub(super) fn sscan(context: &mut DataContext<'_>) -> CommandResult {

@@ -3,8 +3,8 @@
 use squall_store::listpack::Item;
 use squall_store::{EncodingLimits, Set, parse_i64};
 
+use super::members::reply_set;
 use crate::config::EventClass;
-use crate::lists::reply_item;
 use crate::{CommandError, CommandResult, DataContext};
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -39,30 +39,35 @@ pub(super) fn sdiffstore(context: &mut DataContext<'_>) -> CommandResult {
 }
 
 fn reply_result(context: &mut DataContext<'_>, operation: Operation) -> CommandResult {
-    let result = compute(context, 1..context.args.len(), operation)?;
-    context.reply.set(result.len());
-    result.iter().for_each(|member| reply_item(&mut context.reply, member));
+    let sets = frozen_sets(context, 1..context.args.len())?;
+    let lengths = sets.iter().map(Set::len);
+    let visited = match operation {
+        Operation::Union => lengths.sum(),
+        Operation::Intersection => lengths.min().unwrap_or(0),
+        Operation::Difference => sets[0].len(),
+    };
+    let limits = context.data.keyspace.limits();
+    if context.slow_from().is_slow(visited, visited) {
+        let limits = limits.clone();
+        context.reply_slowly(move |reply| reply_set(reply, &compute(&sets, operation, &limits)));
+    } else {
+        reply_set(&mut context.reply, &compute(&sets, operation, limits));
+    }
     Ok(())
 }
 
 fn store_result(context: &mut DataContext<'_>, operation: Operation, event: &'static str) -> CommandResult {
-    let result = compute(context, 2..context.args.len(), operation)?;
+    let sets = frozen_sets(context, 2..context.args.len())?;
+    let result = compute(&sets, operation, context.data.keyspace.limits());
     let (db, key, len) = (context.db, context.arg(1), result.len());
     context.data.store_result(db, key, result, EventClass::Set, event);
     context.reply.integer(len as i64);
     Ok(())
 }
 
-/// Computes the result for the given keys. A missing key is an empty set.
-fn compute(
-    context: &mut DataContext<'_>,
-    keys: std::ops::Range<usize>,
-    operation: Operation,
-) -> Result<Set, CommandError> {
-    let sets = frozen_sets(context, keys)?;
-    let limits = context.data.keyspace.limits();
+fn compute(sets: &[Set], operation: Operation, limits: &EncodingLimits) -> Set {
     let (first, others) = sets.split_first().expect("there is at least one key");
-    Ok(match operation {
+    match operation {
         Operation::Union => {
             let mut union = first.clone();
             for set in others {
@@ -72,7 +77,7 @@ fn compute(
         }
         Operation::Intersection => {
             let mut intersection = Set::default();
-            for_each_common(&sets, |member| {
+            for_each_common(sets, |member| {
                 intersection.add(member, limits);
                 true
             });
@@ -89,10 +94,10 @@ fn compute(
             }
             difference
         }
-    })
+    }
 }
 
-/// Snapshots of the sets at the given keys. Taking them is cheap.
+/// Snapshots of the sets at the given keys. Taking them is cheap. A missing key is an empty set.
 fn frozen_sets(
     context: &mut DataContext<'_>,
     keys: std::ops::Range<usize>,

@@ -87,13 +87,17 @@ fn count(context: &mut DataContext<'_>, by: RangeBy) -> CommandResult {
 
 fn reply_range(context: &mut DataContext<'_>, form: RangeForm) -> CommandResult {
     let query = Query::parse(context.args.skip(2), form)?;
-    let key = context.args.at(1);
-    match context.data.read::<ZSet>(context.db, key)? {
-        None => context.reply.array(0),
-        Some(zset) => {
-            let members = zset.range(query.ranks(zset), query.backwards);
-            reply_members(&mut context.reply, members, query.with_scores);
-        }
+    let (backwards, with_scores, slow_from) = (query.backwards, query.with_scores, context.slow_from());
+    let Some(zset) = context.data.read::<ZSet>(context.db, context.args.at(1))? else {
+        context.reply.array(0);
+        return Ok(());
+    };
+    let ranks = query.ranks(zset);
+    if slow_from.is_slow(ranks.len(), zset.len()) {
+        let zset = zset.clone();
+        context.reply_slowly(move |reply| reply_members(reply, zset.range(ranks, backwards), with_scores));
+    } else {
+        reply_members(&mut context.reply, zset.range(ranks, backwards), with_scores);
     }
     Ok(())
 }

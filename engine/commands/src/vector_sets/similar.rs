@@ -1,7 +1,7 @@
 //! VSIM: the elements that are most similar to a vector or to an element.
 
 use squall_resp::{Args, Reply};
-use squall_store::{Match, Search, UnitVector, VectorSet};
+use squall_store::{Match, Search, Searchable, UnitVector, VectorSet};
 
 use super::add::{check_input, wrong_dimension};
 use super::check_arity;
@@ -27,20 +27,31 @@ struct SimilarOptions {
     filter: Option<Filter>,
     visits_max: Option<usize>,
     exhaustive: bool,
+    may_use_thread: bool,
 }
 
 pub(super) fn vsim(context: &mut DataContext<'_>) -> CommandResult {
     check_arity(context, 4..=usize::MAX)?;
-    let (db, key, args) = (context.db, context.arg(1), context.args);
+    let (db, key, args, slow_from) = (context.db, context.arg(1), context.args, context.slow_from());
     let Some(set) = context.data.read::<VectorSet>(db, key)? else {
         context.reply.array(0);
         return Ok(());
     };
     let (vector, next) = wanted_vector(set, args)?;
     let options = SimilarOptions::parse(args.skip(next))?;
+    let (cost, set) = (options.cost(set), set.searchable());
+    if options.may_use_thread && slow_from.is_slow(cost, cost) {
+        context.reply_slowly(move |reply| reply_similar(reply, &set, &vector, &options));
+    } else {
+        reply_similar(&mut context.reply, &set, &vector, &options);
+    }
+    Ok(())
+}
+
+fn reply_similar(reply: &mut Reply<'_>, set: &Searchable, vector: &UnitVector, options: &SimilarOptions) {
     let filter = options.filter.as_ref().map(|filter| |attributes: &[u8]| filter.accepts(attributes));
     let found = set.search(&Search {
-        vector: &vector,
+        vector,
         count: options.count,
         kept: options.candidates,
         exhaustive: options.exhaustive,
@@ -48,8 +59,7 @@ pub(super) fn vsim(context: &mut DataContext<'_>) -> CommandResult {
         visits_max: options.visits_max.unwrap_or(options.count.saturating_mul(VISITS_PER_RESULT)),
     });
     let near = found.partition_point(|found| 1.0 - found.similarity <= options.epsilon);
-    reply_matches(&mut context.reply, &found[..near], &options);
-    Ok(())
+    reply_matches(reply, &found[..near], options);
 }
 
 /// The vector to search for, and the index of the next argument.
@@ -91,6 +101,15 @@ fn reply_matches(reply: &mut Reply<'_>, matches: &[Match<'_>], options: &Similar
 }
 
 impl SimilarOptions {
+    /// About how many elements of a range take as long as this search.
+    fn cost(&self, set: &VectorSet) -> usize {
+        const DIMENSIONS_PER_ELEMENT: usize = 64;
+        let followed = self.candidates.max(self.count).saturating_mul(set.links_max());
+        let compared =
+            if self.exhaustive || self.filter.is_some() { set.len() } else { followed.min(set.len()) };
+        compared * (2 + set.dim() / DIMENSIONS_PER_ELEMENT)
+    }
+
     fn parse(args: Args<'_>) -> Result<SimilarOptions, CommandError> {
         let mut options = SimilarOptions {
             with_scores: false,
@@ -101,6 +120,7 @@ impl SimilarOptions {
             filter: None,
             visits_max: None,
             exhaustive: false,
+            may_use_thread: true,
         };
         let syntax = || CommandError::line("ERR syntax error in VSIM command");
         let mut words = args.iter();
@@ -110,8 +130,7 @@ impl SimilarOptions {
                 b"WITHSCORES" => options.with_scores = true,
                 b"WITHATTRIBS" => options.with_attributes = true,
                 b"TRUTH" => options.exhaustive = true,
-                // Searches always run in the thread of the commands.
-                b"NOTHREAD" => {}
+                b"NOTHREAD" => options.may_use_thread = false,
                 b"COUNT" => options.count = positive(value()?, "ERR invalid COUNT")?,
                 b"EF" => options.candidates = positive(value()?, "ERR invalid EF")?,
                 b"FILTER-EF" => options.visits_max = Some(positive(value()?, "ERR invalid FILTER-EF")?),

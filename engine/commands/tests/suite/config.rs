@@ -8,7 +8,8 @@ use squall_commands::config::{Config, Parameter, Property};
 
 const FACTS: &str = include_str!("facts/config-redis-8.10.txt");
 /// Parameters that only Squall has.
-const OWN: [(&str, &str); 17] = [
+const OWN: [(&str, &str); 18] = [
+    ("slow-read-min-elements", "5000"),
     ("repl-rewind", "yes"),
     ("cluster-accept-bus-secret", "no"),
     ("repl-throttle-writes", "yes"),

@@ -93,11 +93,8 @@ impl Subsystems {
             engine.data.index_slice();
         }
         self.shard_links.send_calls(engine, &mut self.effects);
-        if let Some(mut client) = engine.run_search_slice().and_then(|id| engine.clients.take(id)) {
-            self.flush_writes(engine, Some(&mut client.session));
-            self.effects.push(Effect::WakeClient(client.session.id));
-            requests::close_if_over_limit(engine, self, &mut client);
-            engine.clients.put_back(client);
+        if let Some(id) = engine.run_search_slice() {
+            self.release_late_reply(engine, id);
         }
     }
 

@@ -7,7 +7,7 @@ use squall_clock::{Mono, Nanos, soonest};
 use squall_commands::node_control::GroupChange;
 use squall_commands::node_status::GroupService;
 use squall_commands::session::Peer;
-use squall_commands::{CommandError, CommandResult, Engine, FailoverRequest, Session};
+use squall_commands::{BlockedOn, CommandError, CommandResult, Engine, FailoverRequest, Session};
 use squall_group::{Address, Envelope, Group, GroupEvent, Record, Service, Stored, Term};
 use squall_resp::{Args, Reply};
 
@@ -355,7 +355,7 @@ impl Subsystems {
             let knows_replicas = session.read_only || session.supports_redirect;
             if session.peer != Peer::Client
                 || session.is_subscribed
-                || session.blocked.is_some()
+                || !matches!(session.blocked, None | Some(BlockedOn::SlowRead | BlockedOn::Search))
                 || session.close_after_reply
                 || knows_replicas
             {

@@ -28,6 +28,7 @@ use squall_clock::{Mono, Now};
 use squall_cluster::Cluster;
 use squall_commands::config::{CertificateUser, Config};
 use squall_commands::node_control::{NodeSection, ProcessControl, ProcessInfo};
+use squall_commands::slow_reads::{FinishedRead, SlowRead};
 use squall_commands::{ClientId, Engine};
 use squall_resp::OutputBatch;
 
@@ -83,6 +84,9 @@ impl Node {
             // The group has to commit what has come from other sites.
             self.subsystems.end_group_turn(&mut self.engine);
             self.subsystems.follow_role_in_site(&mut self.engine);
+        }
+        if self.engine.may_start_slow_read() {
+            self.subsystems.effects.push(Effect::RunSlowReads);
         }
         self.engine.end_turn(began);
         outcome
@@ -247,6 +251,19 @@ impl Node {
     /// Clients will be served one after the other: reads ahead what their requests need.
     pub fn look_ahead<'i>(&mut self, inputs: impl Iterator<Item = (ClientId, &'i [u8])> + Clone) {
         self.subsystems.prefetcher.prefetch_for_clients(&self.engine, inputs);
+    }
+
+    /// After `Effect::RunSlowReads`: the next read that may begin.
+    pub fn take_slow_read(&mut self) -> Option<SlowRead> {
+        self.engine.take_slow_read()
+    }
+
+    pub fn slow_read_done(&mut self, finished: FinishedRead, now: Now) {
+        self.turn(now, |engine, subsystems| {
+            if let Some(id) = engine.finish_slow_read(finished) {
+                subsystems.release_late_reply(engine, id);
+            }
+        });
     }
 
     /// The driver could not start as many threads as `Effect::UseThreads` asked for.

@@ -292,6 +292,15 @@ fn close_for_unread_output(engine: &mut Engine, subsystems: &mut Subsystems, cli
 }
 
 impl Subsystems {
+    /// A blocked client has got its reply in a later turn than that of its request.
+    pub fn release_late_reply(&mut self, engine: &mut Engine, id: ClientId) {
+        let Some(mut client) = engine.clients.take(id) else { return };
+        self.flush_writes(engine, Some(&mut client.session));
+        self.effects.push(Effect::WakeClient(id));
+        close_if_over_limit(engine, self, &mut client);
+        engine.clients.put_back(client);
+    }
+
     /// Closes clients whose writes cannot be logged. An error would claim that nothing has happened, but the command
     /// has been executed and may still be logged.
     pub fn close_unlogged_clients(&mut self) {

@@ -24,3 +24,4 @@ mod scripts;
 mod settings;
 mod sites;
 mod slot_orders;
+mod slow_reads;

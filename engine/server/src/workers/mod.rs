@@ -61,6 +61,19 @@ pub(crate) fn resize<H: Host>(driver: &Rc<Driver<H>>, node: &mut Node, threads: 
     workers.use_first(threads - 1);
 }
 
+/// Slow reads get threads apart from the workers, whose clients would have to wait for them.
+pub(crate) fn run_slow_reads<H: Host>(driver: &Rc<Driver<H>>, node: &mut Node) {
+    while let Some(read) = node.take_slow_read() {
+        let (running, owner) = (driver.host.offload(move || read.run()), driver.clone());
+        driver.host.spawn(async move {
+            // It fails only while the process ends.
+            if let Ok(finished) = running.await {
+                owner.turn_after_pause(|node, now| node.slow_read_done(finished, now)).await;
+            }
+        });
+    }
+}
+
 /// A new client, for the worker that has the fewest.
 pub(crate) fn open_client<H: Host>(driver: &Rc<Driver<H>>, stream: H::Stream) {
     let (peer, local) = (stream.peer(), stream.local());

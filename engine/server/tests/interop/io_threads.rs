@@ -175,3 +175,29 @@ fn redis_benchmark_runs_with_io_threads() {
     let report = words("redis-benchmark", &arguments, b"");
     assert_eq!(report.matches("requests per second").count(), 4, "{report}");
 }
+
+/// The writer turns the list round, so each state of it is a run of consecutive numbers.
+#[test]
+fn long_ranges_are_read_whole_on_other_threads_while_the_list_changes() {
+    const LEN: usize = 6_000;
+    let server = Server::squall(&THREADS);
+    let mut writer = server.client();
+    let numbers = (0..LEN).map(|number| number.to_string());
+    writer.done(&["RPUSH".to_owned(), "list".to_owned()].into_iter().chain(numbers).collect::<Vec<_>>());
+    let read = |mut client: Client| {
+        for _ in 0..20 {
+            let Value::Array(items) = client.done(&["LRANGE", "list", "0", "-1"]) else { panic!("a list") };
+            let Value::Bulk(first) = &items[0] else { panic!("a text") };
+            let first: usize = String::from_utf8_lossy(first).parse().expect("a number");
+            let expected = (first..first + LEN).map(|number| Value::Bulk((number % LEN).to_string().into()));
+            assert!(items.into_iter().eq(expected));
+        }
+    };
+    let readers: Vec<_> =
+        (0..4).map(|_| server.client()).map(|client| thread::spawn(move || read(client))).collect();
+    while !readers.iter().all(thread::JoinHandle::is_finished) {
+        writer.done(&["LMOVE", "list", "list", "LEFT", "RIGHT"]);
+    }
+    readers.into_iter().for_each(|reader| reader.join().expect("each reply is one state of the list"));
+    assert_eq!(writer.info("io_threaded_slow_reads"), Some("80".into()));
+}

@@ -310,3 +310,17 @@ fn has_read_all(port: u16) -> bool {
         connections.filter(|fields| fields[1].ends_with(&server_end) && fields[3] == "01").peekable();
     ours.peek().is_some() && ours.all(|fields| fields[4].ends_with(":00000000"))
 }
+
+#[test]
+fn memory_is_advised_to_be_huge_pages_only_if_that_is_asked_for() {
+    if !std::path::Path::new("/sys/kernel/mm/transparent_hugepage").exists() {
+        return eprintln!("skipped: this kernel has no huge pages");
+    }
+    let asks_for_huge_pages = |options: &[&str]| {
+        let server = Server::squall(options);
+        let maps = std::fs::read_to_string(format!("/proc/{}/smaps", server.process_id())).expect("it runs");
+        maps.lines().any(|line| line.starts_with("VmFlags:") && line.split(' ').any(|flag| flag == "hg"))
+    };
+    assert!(asks_for_huge_pages(&["--disable-thp", "no"]));
+    assert!(!asks_for_huge_pages(&[]));
+}

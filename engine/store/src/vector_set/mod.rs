@@ -11,11 +11,13 @@ mod projection;
 pub(crate) mod rdb;
 mod search;
 
+use std::sync::Arc;
+
 use bytes::BytesMut;
 use rand_core::Rng;
 
 use crate::digest::Mixer;
-use crate::hnsw::{Candidate, Chunked, Graph, Vectors};
+use crate::hnsw::{Chunked, Graph, Vectors};
 use crate::limits::EncodingLimits;
 use crate::module::{ModuleType, ModuleValue};
 use crate::sampling::{below, sample};
@@ -25,15 +27,16 @@ use format::{Format, Rows, codes, range, uid};
 pub use format::{Quantization, UnitVector};
 use names::Names;
 pub use projection::Projection;
-pub use search::Search;
+use search::matched;
+pub use search::{Search, Searchable};
 
 const CHUNK_VECTORS_MAX: usize = 1024;
 
 /// A set of elements with vectors.
 #[derive(Clone)]
 pub struct VectorSet {
-    rows: Rows,
-    graph: Graph<Element>,
+    rows: Arc<Rows>,
+    graph: Arc<Graph<Element>>,
     projection: Option<Projection>,
     names: Names,
     uid_max: u64,
@@ -84,8 +87,8 @@ impl VectorSet {
         let VectorSetOptions { dim, quantization, links_max, projection } = options;
         let format = Format { dim, quantization };
         VectorSet {
-            rows: Rows { format, cells: Chunked::of_width(format.row_bytes(), CHUNK_VECTORS_MAX) },
-            graph: Graph::empty(links_max),
+            rows: Arc::new(Rows { format, cells: Chunked::of_width(format.row_bytes(), CHUNK_VECTORS_MAX) }),
+            graph: Arc::new(Graph::empty(links_max)),
             projection,
             names: Names::empty(hasher),
             uid_max: 0,
@@ -180,8 +183,8 @@ impl VectorSet {
             let moved = self.element(last).name().to_vec();
             self.names.set(&moved, number);
         }
-        self.graph.swap_remove(&self.rows, number);
-        self.rows.cells.swap_remove(number);
+        Arc::make_mut(&mut self.graph).swap_remove(&*self.rows, number);
+        Arc::make_mut(&mut self.rows).cells.swap_remove(number);
         true
     }
 
@@ -203,7 +206,7 @@ impl VectorSet {
     /// Empty attributes remove those that there are. Returns false if the element does not exist.
     pub fn set_attributes(&mut self, name: &[u8], attributes: &[u8]) -> bool {
         let Some(number) = self.names.find(name) else { return false };
-        let element = self.graph.data_mut(number);
+        let element = Arc::make_mut(&mut self.graph).data_mut(number);
         let (bytes, had_some) = (element.heap_bytes(), element.attributes().is_some());
         element.set_attributes(attributes);
         let bytes_now = element.heap_bytes();
@@ -217,7 +220,7 @@ impl VectorSet {
     pub fn neighbours(&self, name: &[u8]) -> Option<Vec<Vec<Match<'_>>>> {
         let number = self.names.find(name)?;
         let vector = self.rows.vector(number);
-        let matched = |linked: &u32| self.matched(&self.rows.candidate(vector, *linked));
+        let matched = |linked: &u32| matched(&self.graph, &self.rows.candidate(vector, *linked));
         let level = |level| self.graph.links(number, level).iter().map(matched).collect();
         Some((0..=self.graph.level(number)).rev().map(level).collect())
     }
@@ -245,7 +248,7 @@ impl VectorSet {
         let row = self.rows.format.encode(self.uid_max + 1, vector);
         let level = self.graph.drawn_level(name);
         let number = self.push_unlinked(row, Element::new(name, attributes, vector.length), level);
-        self.graph.link_new(&self.rows, number, kept);
+        Arc::make_mut(&mut self.graph).link_new(&*self.rows, number, kept);
     }
 
     /// Adds an element without links, at which no search begins.
@@ -254,14 +257,8 @@ impl VectorSet {
         self.attributes_len += usize::from(element.attributes().is_some());
         self.element_bytes += element.heap_bytes();
         self.names.set(element.name(), self.len() as u32);
-        self.rows.cells.push(row);
-        self.graph.push(element, level)
-    }
-
-    fn matched(&self, candidate: &Candidate) -> Match<'_> {
-        let element = self.element(candidate.node);
-        let similarity = 1.0 - f64::from(candidate.distance) / 2.0;
-        Match { name: element.name(), similarity, attributes: element.attributes() }
+        Arc::make_mut(&mut self.rows).cells.push(row);
+        Arc::make_mut(&mut self.graph).push(element, level)
     }
 
     fn stored(&self, number: u32) -> StoredVector<'_> {
@@ -282,6 +279,8 @@ impl ModuleValue for VectorSet {
 
     fn heap_bytes(&self) -> usize {
         size_of::<VectorSet>()
+            + size_of::<Rows>()
+            + size_of::<Graph<Element>>()
             + self.projection.as_ref().map_or(0, Projection::heap_bytes)
             + self.rows.cells.heap_bytes()
             + self.graph.heap_bytes()
@@ -294,7 +293,9 @@ impl ModuleValue for VectorSet {
     }
 
     fn free_part(&mut self) -> bool {
-        self.graph.free_part() || self.rows.cells.pop_chunk() || self.names.free_part()
+        Arc::make_mut(&mut self.graph).free_part()
+            || Arc::make_mut(&mut self.rows).cells.pop_chunk()
+            || self.names.free_part()
     }
 
     fn put_piece(&self, number: usize, out: &mut BytesMut, compress_strings: bool) -> bool {

@@ -11,6 +11,8 @@
 //!
 //! The two ends of a link are both written. It is made when the second one is read.
 
+use std::sync::Arc;
+
 use bytes::{BufMut, Bytes, BytesMut};
 use foldhash::fast::FixedState;
 use hashbrown::HashMap;
@@ -213,12 +215,12 @@ impl VectorSetReader {
                     && has_room(*linked)
                     && !set.graph.links(element, level).contains(linked)
                 {
-                    set.graph.link(element, *linked, level);
+                    Arc::make_mut(&mut set.graph).link(element, *linked, level);
                 }
             }
             rest = if level_and_flags & NAMES_FARTHEST != 0 { after.get(1..)? } else { after };
         }
-        set.graph.add_rank(&set.rows, element);
+        Arc::make_mut(&mut set.graph).add_rank(&*set.rows, element);
         rest.is_empty().then_some(())
     }
 }

@@ -1,7 +1,11 @@
 //! Searching for the elements that are nearest to a vector.
 
+use std::sync::Arc;
+
+use super::element::Element;
+use super::format::Rows;
 use super::{Match, UnitVector, VectorSet};
-use crate::hnsw::Query;
+use crate::hnsw::{Candidate, Graph, Query};
 
 /// Whether an element with these attributes is wanted.
 type Filter<'a> = dyn Fn(&[u8]) -> bool + 'a;
@@ -21,19 +25,37 @@ pub struct Search<'a> {
     pub visits_max: usize,
 }
 
+/// What a search reads of a set, as it was at one moment. Taking it costs the same for any size.
+pub struct Searchable {
+    rows: Arc<Rows>,
+    graph: Arc<Graph<Element>>,
+}
+
 impl VectorSet {
+    pub fn searchable(&self) -> Searchable {
+        Searchable { rows: Arc::clone(&self.rows), graph: Arc::clone(&self.graph) }
+    }
+}
+
+impl Searchable {
     /// The nearest elements, the nearest first.
     pub fn search(&self, search: &Search<'_>) -> Vec<Match<'_>> {
         let Search { count, kept, exhaustive, .. } = *search;
         let vector = self.rows.format.encode(0, search.vector);
         let query = Query { vector: &vector, count, kept, exhaustive };
         let found = match search.filter {
-            None => self.graph.search(&self.rows, &query),
+            None => self.graph.search(&*self.rows, &query),
             Some(filter) => {
-                let accepts = |number| self.element(number).attributes().is_some_and(filter);
-                self.graph.search_accepted(&self.rows, &query, search.visits_max, accepts)
+                let accepts = |number| self.graph.data(number).attributes().is_some_and(filter);
+                self.graph.search_accepted(&*self.rows, &query, search.visits_max, accepts)
             }
         };
-        found.iter().map(|candidate| self.matched(candidate)).collect()
+        found.iter().map(|candidate| matched(&self.graph, candidate)).collect()
     }
+}
+
+pub(super) fn matched<'g>(graph: &'g Graph<Element>, candidate: &Candidate) -> Match<'g> {
+    let element = graph.data(candidate.node);
+    let similarity = 1.0 - f64::from(candidate.distance) / 2.0;
+    Match { name: element.name(), similarity, attributes: element.attributes() }
 }

@@ -139,7 +139,8 @@ fn check(set: &VectorSet, model: &Model, quantization: Quantization) {
     let wanted = vector(77);
     let search =
         Search { vector: &unit(&wanted), count: 5, kept: 5, exhaustive: true, filter: None, visits_max: 0 };
-    let found = set.search(&search);
+    let searchable = set.searchable();
+    let found = searchable.search(&search);
     assert_eq!(found.len(), model.len().min(5));
     if quantization == Quantization::None {
         let mut expected: Vec<f64> = model.values().map(|(vector, _)| cosine(&wanted, vector)).collect();
@@ -197,7 +198,7 @@ fn recall(set: &VectorSet, rng: &mut ChaCha8Rng) -> f64 {
         let search = |exhaustive| {
             let search =
                 Search { vector: &vector, count: 10, kept: 40, exhaustive, filter: None, visits_max: 0 };
-            set.search(&search).iter().map(|found| found.name.to_vec()).collect::<BTreeSet<_>>()
+            set.searchable().search(&search).iter().map(|found| found.name.to_vec()).collect::<BTreeSet<_>>()
         };
         found += search(true).intersection(&search(false)).count();
     }

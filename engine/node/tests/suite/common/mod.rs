@@ -216,7 +216,7 @@ impl World {
             Effect::Listen(requests) => self.listen(&requests),
             Effect::LoadCertificates(_) => self.certificates_read += 1,
             Effect::Connect { link, .. } => self.links.push(link),
-            Effect::Stall(_) | Effect::UseThreads(_) => {}
+            Effect::Stall(_) | Effect::UseThreads(_) | Effect::RunSlowReads => {}
             Effect::WakeLink(_) | Effect::CloseLink(_) => {}
         }
     }

@@ -435,6 +435,7 @@ impl Mesh {
             | Effect::Listen(_)
             | Effect::Stall(_)
             | Effect::UseThreads(_)
+            | Effect::RunSlowReads
             | Effect::LoadCertificates(_) => {}
         }
     }

@@ -104,6 +104,9 @@ fn exit_code(passed: Result<bool, String>) -> ExitCode {
 
 /// Runs a server to its end, and returns the exit status.
 fn serve(config: &mut Config, launch: &Launch) -> Result<i32, String> {
+    if !config.disable_thp {
+        relaunch::use_huge_pages(launch).map_err(|error| format!("can't start with huge pages: {error}"))?;
+    }
     if daemon::goes_into_background(config)
         && let Some(status) = daemon::detach(launch)?
     {

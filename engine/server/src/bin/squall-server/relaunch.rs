@@ -5,6 +5,8 @@
 //! ```text
 //! role 0 number-of-arguments 0 argument 0 argument 0 ... what the old process got on its standard input
 //! ```
+//!
+//! It also starts again for huge pages, since the allocator reads its options from the environment before `main`.
 #![allow(clippy::disallowed_methods, reason = "a process has arguments and an environment of its own")]
 
 use std::io::{self, Read, Write};
@@ -16,6 +18,9 @@ use squall_node::config::shown_arguments;
 /// Names the process that has written the arguments into the pipe. A process that only inherits the variable is neither
 /// that process nor its child.
 pub const SENDER: &str = "SQUALL_ARGUMENTS_FROM";
+
+/// jemalloc's options, with the prefix that it is built with.
+const ALLOCATOR_OPTIONS: &str = "_RJEM_MALLOC_CONF";
 
 /// What this process was started with.
 pub struct Launch {
@@ -53,13 +58,23 @@ pub fn read() -> Result<Launch, String> {
             launch.standard_input = Some(text);
         }
         // Where a program can't be started, the server works all the same.
-        let _ = succeed(&launch);
+        let _ = command(&launch).and_then(|command| succeed(command, &launch));
     }
     Ok(launch)
 }
 
+/// `disable-thp no`: begins anew with an allocator that asks for huge pages. Returns if the allocator has options already.
+pub fn use_huge_pages(launch: &Launch) -> io::Result<()> {
+    if std::env::var_os(ALLOCATOR_OPTIONS).is_some() {
+        return Ok(());
+    }
+    let mut command = command(launch)?;
+    command.env(ALLOCATOR_OPTIONS, "thp:always");
+    succeed(command, launch)
+}
+
 /// Replaces this process. Returns only if that is not possible.
-fn succeed(launch: &Launch) -> io::Result<()> {
+fn succeed(mut command: Command, launch: &Launch) -> io::Result<()> {
     let (reader, mut writer) = io::pipe()?;
     let letter = letter(launch, Role::Successor);
     // Nobody reads while this process writes.
@@ -67,7 +82,7 @@ fn succeed(launch: &Launch) -> io::Result<()> {
         rustix::pipe::fcntl_setpipe_size(&writer, letter.len())?;
     }
     writer.write_all(&letter)?;
-    Err(command(launch)?.stdin(reader).exec())
+    Err(command.stdin(reader).exec())
 }
 
 /// Starts the process that serves in the background. Its complaints arrive at its standard error.
