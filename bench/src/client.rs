@@ -67,6 +67,21 @@ impl Client {
         Ok(replies)
     }
 
+    /// Sends a request each millisecond until `is_over`, and returns the 99th percentile of their latency. A request that is
+    /// late counts from the time at which it was due.
+    pub fn p99_ms_of(&mut self, words: &[&str], is_over: impl Fn() -> bool) -> Result<f64, Failure> {
+        const INTERVAL: Duration = Duration::from_millis(1);
+        let mut waits = Vec::new();
+        while waits.is_empty() || !is_over() {
+            std::thread::sleep(INTERVAL);
+            let began = Instant::now();
+            self.call(words)?;
+            waits.extend(std::iter::successors(Some(began.elapsed()), |wait| wait.checked_sub(INTERVAL)));
+        }
+        waits.sort();
+        Ok(waits[waits.len() * 99 / 100].as_secs_f64() * 1e3)
+    }
+
     /// Returns a field of INFO.
     pub fn info(&mut self, section: &str, field: &str) -> Result<String, Failure> {
         let text = match self.call(&["INFO", section])? {

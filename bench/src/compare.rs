@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use rustix::thread::{CpuSet, sched_setaffinity};
 
 use crate::interrupt::Interrupt;
@@ -24,6 +25,9 @@ pub fn compare(options: &CompareOptions) -> Result<(), Failure> {
         return Err("--vectors must be at least --rounds, since each round adds some".into());
     }
     pin_to_core(options.load_core)?;
+    // Some parts have thousands of connections.
+    let files_max = getrlimit(Resource::Nofile).maximum;
+    setrlimit(Resource::Nofile, Rlimit { current: files_max, maximum: files_max })?;
     let comparison = Comparison { servers: programs, options, interrupt: Interrupt::watch()? };
     let mut measured = BTreeMap::new();
     for part in &options.parts {

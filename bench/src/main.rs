@@ -63,7 +63,7 @@ enum Action {
 #[command(verbatim_doc_comment)]
 pub struct CompareOptions {
     /// Parts to measure
-    #[arg(long, value_name = "PART,...", value_delimiter = ',', value_enum, default_values_t = <Part as clap::ValueEnum>::value_variants().iter().copied().filter(|part| *part != Part::Search))]
+    #[arg(long, value_name = "PART,...", value_delimiter = ',', value_enum, default_values_t = <Part as clap::ValueEnum>::value_variants().iter().copied().filter(|part| part.is_default()))]
     parts: Vec<Part>,
     /// A server to compare with: a program on the PATH or a path; may be repeated
     #[arg(long = "peer", value_name = "PROGRAM", default_value = "redis-server")]

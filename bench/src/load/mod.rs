@@ -23,6 +23,7 @@ use crate::process;
 use crate::tls::Tls;
 use replies::ReplyCounter;
 use requests::Batch;
+pub use requests::LARGE_NUMBERS;
 
 /// The maximum time without any reply.
 const SILENCE_MAX: Timespec = Timespec { tv_sec: 10, tv_nsec: 0 };
@@ -32,6 +33,7 @@ const EVENTS_MAX: usize = 64;
 /// The requests of a load.
 pub struct Load<'a> {
     /// `__rand_int__` in a word stands for twelve digits: a random number below a million for each request.
+    /// `__rand_big__` is one below [`LARGE_NUMBERS`].
     pub command: &'a [&'a str],
     /// Requests in a batch.
     pub pipeline: u32,

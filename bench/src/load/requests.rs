@@ -5,17 +5,17 @@ use rand_chacha::ChaCha8Rng;
 use rand_core::{Rng, SeedableRng};
 use squall_resp::encode_command;
 
-/// Stands for a random number, as in redis-benchmark.
-const PLACEHOLDER: &str = "__rand_int__";
-/// The number of different random numbers. Each is written with as many digits as the placeholder has letters.
-const NUMBERS: u32 = 1_000_000;
+/// Words that stand for a random number, the first as in redis-benchmark, and how many different numbers they have. Each
+/// number is written with as many digits as the word has letters.
+const PLACEHOLDERS: [(&str, u32); 2] = [("__rand_int__", 1_000_000), ("__rand_big__", LARGE_NUMBERS)];
+pub const LARGE_NUMBERS: u32 = 10_000_000;
 
 /// One command many times, each with random numbers of its own.
 pub(super) struct Batch {
     bytes: Vec<u8>,
     requests: usize,
-    /// The positions behind each number.
-    ends: Vec<usize>,
+    /// The positions behind each number, and how many different numbers it has.
+    ends: Vec<(usize, u32)>,
     rng: ChaCha8Rng,
 }
 
@@ -25,9 +25,13 @@ impl Batch {
         for _ in 0..requests {
             encode_command(&mut bytes, command.iter().map(|word| word.as_bytes()));
         }
-        let text = String::from_utf8(bytes.to_vec()).expect("words are text");
-        let ends = text.match_indices(PLACEHOLDER).map(|(at, _)| at + PLACEHOLDER.len()).collect();
-        let bytes = text.replace(PLACEHOLDER, &"0".repeat(PLACEHOLDER.len())).into_bytes();
+        let mut text = String::from_utf8(bytes.to_vec()).expect("words are text");
+        let mut ends = Vec::new();
+        for (word, numbers) in PLACEHOLDERS {
+            ends.extend(text.match_indices(word).map(|(at, _)| (at + word.len(), numbers)));
+            text = text.replace(word, &"0".repeat(word.len()));
+        }
+        let bytes = text.into_bytes();
         Batch { bytes, requests, ends, rng: ChaCha8Rng::seed_from_u64(1) }
     }
 
@@ -37,10 +41,10 @@ impl Batch {
 
     /// Chooses new random numbers, and returns the bytes to send.
     pub fn draw(&mut self) -> &[u8] {
-        for &end in &self.ends {
+        for &(end, numbers) in &self.ends {
             // Almost uniform, as the range is small compared to that of the generator.
-            let mut number = self.rng.next_u64() % u64::from(NUMBERS);
-            for digit in self.bytes[..end].iter_mut().rev().take(NUMBERS.ilog10() as usize) {
+            let mut number = self.rng.next_u64() % u64::from(numbers);
+            for digit in self.bytes[..end].iter_mut().rev().take(numbers.ilog10() as usize) {
                 *digit = b'0' + (number % 10) as u8;
                 number /= 10;
             }

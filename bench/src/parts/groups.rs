@@ -3,12 +3,12 @@
 
 use std::time::Duration;
 
-use super::Comparison;
 use super::commands::SET;
+use super::{Comparison, take_turns};
 use crate::Failure;
 use crate::client::Client;
 use crate::figures::{Goal, Row, Table};
-use crate::launch::{Server, StartOptions, free_ports};
+use crate::launch::{Server, free_ports};
 use crate::load::{self, Load, LoadResult};
 
 /// What is compared, in place of programs.
@@ -26,28 +26,28 @@ struct Replicated(Vec<Server>);
 pub fn measure(comparison: &Comparison<'_>) -> Result<Vec<Table>, Failure> {
     let (options, interrupt) = (comparison.options, &comparison.interrupt);
     let sides = [group(comparison)?, asynchronous(comparison)?];
-    let (mut times, mut latencies) = (Vec::new(), Vec::new());
+    let (mut times, mut latencies, mut tails) = (Vec::new(), Vec::new(), Vec::new());
     for &pipeline in &options.pipelines {
         let requests = options.requests * u64::from((pipeline / 2).max(1));
         let load = Load { command: SET, pipeline, clients: options.clients, requests, tls: None };
-        let mut rounds: [Vec<LoadResult>; 2] = Default::default();
-        for round in 0..options.rounds {
-            for side in [round % 2, (round + 1) % 2] {
-                rounds[side].push(load::run(&load, &sides[side].0[0], interrupt)?);
-            }
-        }
+        let rounds = take_turns(options.rounds, 2, |side| load::run(&load, &sides[side].0[0], interrupt))?;
         eprintln!("writes with a pipeline of {pipeline} done");
         let figures = |figure: fn(&LoadResult) -> f64| {
-            rounds.each_ref().map(|results| results.iter().map(figure).collect::<Vec<_>>())
+            rounds.iter().map(|results| results.iter().map(figure).collect()).collect::<Vec<_>>()
         };
         let labels = [pipeline.to_string()];
         let labels = labels.each_ref().map(String::as_str);
         let goal = (pipeline == GOAL_PIPELINE).then_some(Goal::RatioAtMost(TIME_RATIO_MAX));
         times.push(Row::new(&labels, &figures(|result| 1e6 / result.requests_per_second)).with_goal(goal));
         latencies.push(Row::new(&labels, &figures(|result| result.p50_ms)));
+        tails.push(Row::new(&labels, &figures(|result| result.p99_ms)));
     }
     let table = |title: &str, rows| Table { title: title.to_owned(), labels: vec!["pipeline"], rows };
-    Ok(vec![table("Time per write, µs (less is better)", times), table("Latency p50, ms", latencies)])
+    Ok(vec![
+        table("Time per write, µs (less is better)", times),
+        table("Latency p50, ms", latencies),
+        table("Latency p99, ms", tails),
+    ])
 }
 
 fn group(comparison: &Comparison<'_>) -> Result<Replicated, Failure> {
@@ -55,7 +55,7 @@ fn group(comparison: &Comparison<'_>) -> Result<Replicated, Failure> {
     let members: Vec<String> = ports.iter().map(|port| format!("127.0.0.1:{port}")).collect();
     let arguments: Vec<&str> =
         ["--group-members"].into_iter().chain(members.iter().map(String::as_str)).collect();
-    let start = |port: &u16| start(comparison, *port, &arguments);
+    let start = |port: &u16| comparison.start_squall_at(*port, &arguments);
     let mut servers: Vec<Server> = ports.iter().map(start).collect::<Result<_, _>>()?;
     for _ in 0..START_TRIES {
         let takes_writes =
@@ -73,24 +73,13 @@ fn asynchronous(comparison: &Comparison<'_>) -> Result<Replicated, Failure> {
     let ports = free_ports(SERVERS)?;
     let primary = ports[0].to_string();
     let replica = ["--replicaof", "127.0.0.1", &primary];
-    let mut servers = vec![start(comparison, ports[0], &[])?];
+    let mut servers = vec![comparison.start_squall_at(ports[0], &[])?];
     for port in &ports[1..] {
-        servers.push(start(comparison, *port, &replica)?);
+        servers.push(comparison.start_squall_at(*port, &replica)?);
     }
     let mut client = Client::connect(ports[0])?;
     client.call(SET)?;
     // Both replicas follow the stream from then on.
     client.call(&["WAIT", "2", "10000"])?;
     Ok(Replicated(servers))
-}
-
-fn start(comparison: &Comparison<'_>, port: u16, arguments: &[&str]) -> Result<Server, Failure> {
-    let options = comparison.options;
-    let setting = StartOptions {
-        core: options.server_core,
-        second_core: Some(options.load_core),
-        directory: None,
-        arguments,
-    };
-    Server::start_at(port, &comparison.servers[0], &setting, &comparison.interrupt)
 }

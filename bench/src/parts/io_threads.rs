@@ -8,7 +8,7 @@ use super::commands::SET;
 use crate::Failure;
 use crate::client::Client;
 use crate::figures::{Goal, Row, Table};
-use crate::launch::{Server, ServerProgram, StartOptions};
+use crate::launch::{Server, ServerProgram};
 use crate::load::{self, Load, LoadResult};
 use crate::tls::Tls;
 
@@ -28,17 +28,21 @@ pub enum Transport {
 
 type Figure = fn(&LoadResult) -> f64;
 
-const FIGURES: [(&str, Figure); 3] = [
+const FIGURES: [(&str, Figure); 4] = [
     ("CPU time of the thread that executes commands, per request, µs", |result| {
         result.command_us_per_request
     }),
     ("CPU time of all threads, per request, µs", |result| result.cpu_us_per_request),
     ("Requests per second on two cores, with the load", |result| result.requests_per_second),
+    ("Latency p99 on two cores, with the load, ms", |result| result.p99_ms),
 ];
+
+/// The labels of a row, the results of its rounds by server, and the goal for the command thread.
+pub type Case = (Vec<String>, Vec<Vec<LoadResult>>, Option<Goal>);
 
 pub fn measure(comparison: &Comparison<'_>, transports: &[Transport]) -> Result<Vec<Table>, Failure> {
     let (options, interrupt) = (comparison.options, &comparison.interrupt);
-    let mut rows: [Vec<Row>; FIGURES.len()] = Default::default();
+    let mut measured: Vec<Case> = Vec::new();
     for threads in THREADS {
         let start = |program| start(comparison, program, threads, transports.contains(&Transport::Tls));
         let servers: Vec<(Server, Option<Tls>)> =
@@ -51,37 +55,35 @@ pub fn measure(comparison: &Comparison<'_>, transports: &[Transport]) -> Result<
         });
         for (pipeline, (test, command), transport) in cases {
             let requests = options.requests * u64::from((pipeline / 2).max(1));
-            let mut rounds = FIGURES.map(|_| comparison.empty_rounds());
-            for round in 0..options.rounds {
-                for server in comparison.server_order(round) {
-                    let (server_process, tls) = &servers[server];
-                    let tls = tls.as_ref().filter(|_| transport == Transport::Tls);
-                    let load = Load { command, pipeline, clients: CLIENTS, requests, tls };
-                    let result = load::run(&load, server_process, interrupt)?;
-                    for (values, (_, figure)) in rounds.iter_mut().zip(FIGURES) {
-                        values[server].push(figure(&result));
-                    }
-                }
-            }
+            let rounds = comparison.take_turns(|at| {
+                let (server, tls) = &servers[at];
+                let tls = tls.as_ref().filter(|_| transport == Transport::Tls);
+                load::run(&Load { command, pipeline, clients: CLIENTS, requests, tls }, server, interrupt)
+            })?;
             let name = match transport {
                 Transport::Tcp => test.to_owned(),
                 Transport::Tls => format!("{test} over TLS"),
             };
             eprintln!("{name} with a pipeline of {pipeline} and {threads} threads done");
-            let labels = [threads, &name, &pipeline.to_string()];
-            for (index, (rows, values)) in rows.iter_mut().zip(&rounds).enumerate() {
-                let goal =
-                    (index == 0 && threads != "1").then_some(Goal::RatioAtMost(COMMAND_THREAD_RATIO_MAX));
-                rows.push(Row::new(&labels, values).with_goal(goal));
-            }
+            let goal = (threads != "1").then_some(Goal::RatioAtMost(COMMAND_THREAD_RATIO_MAX));
+            measured.push((vec![threads.to_owned(), name, pipeline.to_string()], rounds, goal));
         }
     }
-    let table = |((title, _), rows): ((&str, Figure), Vec<Row>)| Table {
-        title: title.to_owned(),
-        labels: vec!["threads", "test", "pipeline"],
-        rows,
+    Ok(tables_of(&["threads", "test", "pipeline"], &measured))
+}
+
+/// A table for each figure, with a row for each case.
+pub fn tables_of(labels: &[&'static str], cases: &[Case]) -> Vec<Table> {
+    let table = |(index, (title, figure)): (usize, (&str, Figure))| {
+        let row = |(labels, results, goal): &Case| {
+            let rounds: Vec<Vec<f64>> =
+                results.iter().map(|results| results.iter().map(figure).collect()).collect();
+            let labels: Vec<&str> = labels.iter().map(String::as_str).collect();
+            Row::new(&labels, &rounds).with_goal(goal.filter(|_| index == 0))
+        };
+        Table { title: title.to_owned(), labels: labels.to_vec(), rows: cases.iter().map(row).collect() }
     };
-    Ok(FIGURES.into_iter().zip(rows).map(table).collect())
+    FIGURES.into_iter().enumerate().map(table).collect()
 }
 
 /// Starts a server that listens for TLS as well, if the load needs it.
@@ -95,11 +97,5 @@ fn start(
     let of_tls = tls.as_ref().map(Tls::arguments).unwrap_or_default();
     let arguments: Vec<&str> =
         ["--io-threads", threads].into_iter().chain(of_tls.iter().map(String::as_str)).collect();
-    let options = StartOptions {
-        core: comparison.options.server_core,
-        second_core: Some(comparison.options.load_core),
-        directory: None,
-        arguments: &arguments,
-    };
-    Ok((Server::start_with(program, &options, &comparison.interrupt)?, tls))
+    Ok((comparison.start_on_both_cores(program, &arguments)?, tls))
 }

@@ -6,10 +6,14 @@ mod commands;
 mod dataset;
 mod groups;
 mod io_threads;
+mod large_dataset;
 mod memory;
 mod scripts;
 mod search;
+mod series_and_filters;
+mod sites;
 mod snapshot;
+mod tails;
 mod vectors;
 
 use std::time::Duration;
@@ -19,7 +23,7 @@ use clap::ValueEnum;
 use crate::client::Client;
 use crate::figures::{Goal, Row, Table};
 use crate::interrupt::Interrupt;
-use crate::launch::{Server, ServerProgram};
+use crate::launch::{Server, ServerProgram, StartOptions};
 use crate::{CompareOptions, Failure, process};
 use io_threads::Transport;
 
@@ -35,6 +39,8 @@ pub struct Comparison<'a> {
 pub enum Part {
     /// CPU time, throughput and latency of single commands
     Commands,
+    /// The latency of the unluckiest clients
+    Tails,
     /// Memory of connections, keys, and collections of each type
     Memory,
     /// Saving, loading and replicating a million keys
@@ -49,14 +55,20 @@ pub enum Part {
     IoThreads,
     /// The same over TCP and TLS
     IoThreadsTls,
+    /// The same for random keys among ten million, with and without huge pages
+    LargeDataset,
     /// CPU time, accuracy and memory of vector sets
     Vectors,
     /// Writes to a group, beside writes to a primary with asynchronous replicas
     Groups,
+    /// Writes to a site, beside writes to a primary with a replica
+    Sites,
     /// CPU time of scripts, of the commands that they call, and of cjson and cmsgpack
     Scripts,
     /// Queries, indexes and JSON documents. The peer needs the modules for them, as Redis Stack has
     Search,
+    /// Time series and Bloom filters. The peer needs modules for them, too
+    SeriesAndFilters,
 }
 
 impl Part {
@@ -65,11 +77,16 @@ impl Part {
         self.to_possible_value().expect("no part is hidden").get_name().to_owned()
     }
 
+    /// Whether it is measured without being named.
+    pub fn is_default(self) -> bool {
+        !matches!(self, Part::Search | Part::SeriesAndFilters)
+    }
+
     /// The number of connections of its load.
     pub fn clients(self, options: &CompareOptions) -> u32 {
         match self {
-            Part::IoThreads | Part::IoThreadsTls => io_threads::CLIENTS,
-            Part::Vectors | Part::Scripts | Part::Search => 1,
+            Part::IoThreads | Part::IoThreadsTls | Part::LargeDataset => io_threads::CLIENTS,
+            Part::Vectors | Part::Scripts | Part::Search | Part::SeriesAndFilters => 1,
             _ => options.clients,
         }
     }
@@ -77,7 +94,7 @@ impl Part {
     /// The programs that take part.
     pub fn servers<'a>(self, comparison: &'a Comparison<'_>) -> &'a [ServerProgram] {
         match self {
-            Part::Groups => &comparison.servers[..1],
+            Part::Groups | Part::Sites => &comparison.servers[..1],
             _ => &comparison.servers,
         }
     }
@@ -86,6 +103,7 @@ impl Part {
     pub fn columns(self, comparison: &Comparison<'_>) -> Vec<String> {
         match self {
             Part::Groups => groups::COLUMNS.map(str::to_owned).to_vec(),
+            Part::Sites => sites::COLUMNS.map(str::to_owned).to_vec(),
             _ => self.servers(comparison).iter().map(|one| one.name.clone()).collect(),
         }
     }
@@ -104,6 +122,10 @@ impl Part {
             Part::Groups => groups::measure(comparison),
             Part::Scripts => scripts::measure(comparison),
             Part::Search => search::measure(comparison),
+            Part::Tails => tails::measure(comparison),
+            Part::LargeDataset => large_dataset::measure(comparison),
+            Part::Sites => sites::measure(comparison),
+            Part::SeriesAndFilters => series_and_filters::measure(comparison),
         }
     }
 }
@@ -114,7 +136,40 @@ fn cpu_time_of(server: &Server, work: impl FnOnce() -> Result<(), Failure>) -> R
     Ok(process::cpu_time(server.pid())?.total.saturating_sub(before))
 }
 
+/// The results of all rounds, by side. The side that begins a round changes, so that none has an advantage.
+fn take_turns<T>(
+    rounds: usize,
+    sides: usize,
+    mut play: impl FnMut(usize) -> Result<T, Failure>,
+) -> Result<Vec<Vec<T>>, Failure> {
+    let mut results: Vec<Vec<T>> = (0..sides).map(|_| Vec::new()).collect();
+    for side in (0..rounds).flat_map(|round| (0..sides).map(move |turn| (turn + round) % sides)) {
+        results[side].push(play(side)?);
+    }
+    Ok(results)
+}
+
 impl Comparison<'_> {
+    /// The results of all rounds, by server.
+    fn take_turns<T>(&self, play: impl FnMut(usize) -> Result<T, Failure>) -> Result<Vec<Vec<T>>, Failure> {
+        take_turns(self.options.rounds, self.servers.len(), play)
+    }
+
+    /// For a server with threads, which shares the load's core as well.
+    fn start_on_both_cores(&self, program: &ServerProgram, arguments: &[&str]) -> Result<Server, Failure> {
+        Server::start_with(program, &self.both_cores(arguments), &self.interrupt)
+    }
+
+    /// For one of several servers that work together, on both cores.
+    fn start_squall_at(&self, port: u16, arguments: &[&str]) -> Result<Server, Failure> {
+        Server::start_at(port, &self.servers[0], &self.both_cores(arguments), &self.interrupt)
+    }
+
+    fn both_cores<'a>(&self, arguments: &'a [&'a str]) -> StartOptions<'a> {
+        let (core, second_core) = (self.options.server_core, Some(self.options.load_core));
+        StartOptions { core, second_core, directory: None, arguments }
+    }
+
     /// All servers side by side, with a client for each.
     fn start_all(&self) -> Result<(Vec<Server>, Vec<Client>), Failure> {
         let start = |program| Server::start(program, self.options.server_core, &self.interrupt);
@@ -133,12 +188,11 @@ impl Comparison<'_> {
         requests: &[Vec<String>],
         operations: usize,
     ) -> Result<Row, Failure> {
-        let mut rounds = self.empty_rounds();
-        for at in (0..self.options.rounds).flat_map(|round| self.server_order(round)) {
+        let rounds = self.take_turns(|at| {
             let time =
                 cpu_time_of(&servers[at], || clients[at].exchange(requests, &self.interrupt).map(drop))?;
-            rounds[at].push(time.as_secs_f64() * 1e6 / operations as f64);
-        }
+            Ok(time.as_secs_f64() * 1e6 / operations as f64)
+        })?;
         eprintln!("{name}: done");
         Ok(Row::new(&[name], &rounds))
     }
