@@ -129,38 +129,6 @@ pub struct OwnedArgs {
     ranges: Vec<ArgRange>,
 }
 
-/// Puts arguments together one by one.
-#[derive(Default)]
-pub struct ArgsBuilder {
-    args: OwnedArgs,
-    is_too_long: bool,
-}
-
-impl ArgsBuilder {
-    /// Begins anew in the memory of earlier arguments.
-    pub fn reusing(mut args: OwnedArgs) -> ArgsBuilder {
-        args.buffer.clear();
-        args.ranges.clear();
-        ArgsBuilder { args, is_too_long: false }
-    }
-
-    pub fn push(&mut self, arg: &[u8]) {
-        let OwnedArgs { buffer, ranges } = &mut self.args;
-        match (u32::try_from(buffer.len()), u32::try_from(buffer.len() + arg.len())) {
-            (Ok(start), Ok(end)) if !self.is_too_long => {
-                ranges.push(ArgRange { start, len: end - start });
-                buffer.extend_from_slice(arg);
-            }
-            _ => self.is_too_long = true,
-        }
-    }
-
-    /// `None` if the arguments have 4 GiB or more.
-    pub fn finish(self) -> Option<OwnedArgs> {
-        (!self.is_too_long).then_some(self.args)
-    }
-}
-
 impl OwnedArgs {
     pub fn from_args(args: Args<'_>) -> OwnedArgs {
         OwnedArgs::collect(args.iter())
@@ -172,6 +140,29 @@ impl OwnedArgs {
 
     pub fn as_args(&self) -> Args<'_> {
         Args { buffer: &self.buffer, ranges: &self.ranges }
+    }
+
+    /// Replaces the arguments, in the memory of the old ones.
+    pub fn copy_from(&mut self, args: Args<'_>) {
+        self.clear();
+        assert!(args.iter().all(|arg| self.push(arg)), "the arguments of one command have less than 4 GiB");
+    }
+
+    /// Drops the arguments, and keeps their memory for the next ones.
+    pub fn clear(&mut self) {
+        self.buffer.clear();
+        self.ranges.clear();
+    }
+
+    /// False, and nothing is added, if the arguments would have 4 GiB or more.
+    #[inline]
+    #[must_use]
+    pub fn push(&mut self, arg: &[u8]) -> bool {
+        let Ok(end) = u32::try_from(self.buffer.len() + arg.len()) else { return false };
+        let start = self.buffer.len() as u32;
+        self.ranges.push(ArgRange { start, len: end - start });
+        self.buffer.extend_from_slice(arg);
+        true
     }
 
     /// Total length of all arguments.

@@ -20,7 +20,7 @@ mod reply;
 mod request;
 mod value;
 
-pub use args::{ArgRange, Args, ArgsBuilder, ArgsIter, OwnedArgs};
+pub use args::{ArgRange, Args, ArgsIter, OwnedArgs};
 pub use double::DoubleText;
 pub use encode::encode_command;
 pub use inline::{UnbalancedQuotes, split_line};

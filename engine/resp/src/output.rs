@@ -103,6 +103,18 @@ impl Output {
         slices.iter_mut().zip(blocks).map(|(slice, block)| *slice = IoSlice::new(block)).count()
     }
 
+    /// All waiting bytes in one piece. Only a long output is copied for that.
+    #[inline]
+    pub fn contiguous(&mut self) -> &[u8] {
+        if !self.queue.is_empty() {
+            let mut bytes = Vec::with_capacity(self.len());
+            self.copy_to(&mut bytes);
+            self.clear();
+            self.tail = bytes;
+        }
+        &self.tail[self.tail_sent..]
+    }
+
     /// Appends all waiting bytes to `bytes`.
     pub fn copy_to(&self, bytes: &mut Vec<u8>) {
         self.queue.iter().for_each(|block| bytes.extend_from_slice(block));

@@ -88,7 +88,7 @@ impl Library {
         let mut coroutine = ScriptCoroutine::new(vm, main, None, Protocol::Resp2, 0.0);
         let (mut slices, mut answer) = (0, None);
         let ended = loop {
-            match coroutine.resume(answer.take()) {
+            match coroutine.resume_without_commands(answer.take()) {
                 Step::Ended(ended) => break ended,
                 Step::Asks(ScriptRequest::Pause) if slices == LOAD_SLICES_MAX => {
                     answer = Some(EngineResponse::Kill("ERR FUNCTION LOAD timeout"));

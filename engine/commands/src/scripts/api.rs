@@ -4,7 +4,7 @@ use std::rc::Rc;
 
 use mlua::{Lua, MultiValue, Table, Value};
 use squall_lua::{Item, Stack};
-use squall_resp::{ArgsBuilder, OwnedArgs, Protocol};
+use squall_resp::{OwnedArgs, Protocol};
 
 use super::errors::{self, LuaError};
 use super::from_reply;
@@ -20,8 +20,8 @@ const LOG_LEVELS: [(&str, LogLevel); 4] = [
     ("LOG_NOTICE", LogLevel::Notice),
     ("LOG_WARNING", LogLevel::Warning),
 ];
-/// The buffers of a larger call are not kept for the next one.
-const SPARE_BYTES_MAX: usize = 64 << 10;
+/// The buffer of a larger request is not kept for the next one.
+pub(super) const SPARE_BYTES_MAX: usize = 64 << 10;
 const REPL_AOF: i64 = 1;
 const REPL_REPLICA: i64 = 2;
 const REPL_ALL: i64 = REPL_AOF | REPL_REPLICA;
@@ -95,41 +95,49 @@ pub(crate) fn call(
     raises: bool,
     suspend: impl FnOnce(),
 ) -> mlua::Result<usize> {
-    let mut call = channel.spare_call.take().unwrap_or_default();
-    let request = request(stack, std::mem::take(&mut call.request));
+    let mut call = channel.call.borrow_mut();
+    let read = read_request(stack, &mut call.request);
+    (call.protocol, call.recorded) = (channel.protocol.get(), channel.recorded.get());
+    drop(call);
     stack.truncate(0);
-    call.request = match request {
-        Ok(request) => request,
+    match read {
+        Ok(()) => channel.check_alive()?,
         Err(line) if raises => return Err(LuaError::line(line).into()),
         Err(line) => return from_reply::push_record(stack, &[("err", Item::String(line))]).map(|()| 1),
+    }
+    channel.is_calling.set(true);
+    suspend();
+    let mut call = channel.call.borrow_mut();
+    let reply = call.reply.contiguous();
+    let pushed = match reply.strip_prefix(b"-") {
+        Some(line) if raises => Err(LuaError::line(line.strip_suffix(b"\r\n").unwrap_or(line)).into()),
+        _ => from_reply::push_reply(stack, reply),
     };
-    (call.protocol, call.recorded) = (channel.protocol.get(), channel.recorded.get());
-    let asked = channel.ask_by(ScriptRequest::Call(call), suspend)?;
-    let EngineResponse::Reply(call) = asked else { unreachable!("a call has a reply") };
-    if raises && let Some(line) = call.reply.strip_prefix(b"-") {
-        return Err(LuaError::line(line.strip_suffix(b"\r\n").unwrap_or(line)).into());
+    call.reply.clear();
+    if call.request.bytes_len() > SPARE_BYTES_MAX {
+        call.request = OwnedArgs::default();
     }
-    from_reply::push_reply(stack, &call.reply)?;
-    if call.request.bytes_len() + call.reply.len() <= SPARE_BYTES_MAX {
-        channel.spare_call.set(Some(call));
-    }
-    Ok(1)
+    pushed.map(|()| 1)
 }
 
-/// Converts the arguments to a request, in the memory of an earlier one. Only strings and numbers are allowed.
-fn request(stack: &Stack<'_>, earlier: OwnedArgs) -> Result<OwnedArgs, &'static [u8]> {
+/// Replaces `request` by the arguments. Only strings and numbers are allowed.
+#[inline]
+fn read_request(stack: &Stack<'_>, request: &mut OwnedArgs) -> Result<(), &'static [u8]> {
     if stack.top() == 0 {
         return Err(b"ERR Please specify at least one argument for this redis lib call");
     }
-    let mut request = ArgsBuilder::reusing(earlier);
+    request.clear();
     for place in 1..=stack.top() {
-        match stack.get(place) {
-            Item::String(text) => request.push(text),
-            Item::Number(number) => with_argument(number, |text| request.push(text.as_bytes())),
-            _ => return Err(b"ERR Lua redis lib command arguments must be strings or integers"),
-        }
+        let fault: &[u8] = match stack.get(place) {
+            Item::String(text) if request.push(text) => continue,
+            Item::Number(number) if with_argument(number, |text| request.push(text.as_bytes())) => continue,
+            Item::String(_) | Item::Number(_) => b"ERR Lua redis lib command arguments are too long",
+            _ => b"ERR Lua redis lib command arguments must be strings or integers",
+        };
+        *request = OwnedArgs::default();
+        return Err(fault);
     }
-    request.finish().ok_or(b"ERR Lua redis lib command arguments are too long")
+    Ok(())
 }
 
 /// `redis.error_reply(text)`. Adds the code `ERR` if the text has none, and trims line breaks.
@@ -228,15 +236,16 @@ pub(super) fn check_permission(
     channel: &ScriptChannel,
     suspend: impl FnOnce(),
 ) -> mlua::Result<usize> {
-    let request = match stack.top() == 0 {
+    let mut request = OwnedArgs::default();
+    let read = match stack.top() == 0 {
         true => {
             Err(b"ERR Please specify at least one argument for this redis.acl_check_cmd() call".as_slice())
         }
-        false => request(stack, OwnedArgs::default()).map_err(|_| {
+        false => read_request(stack, &mut request).map_err(|_| {
             b"ERR redis.acl_check_cmd() command arguments must be strings or integers".as_slice()
         }),
     };
-    let request = request.map_err(LuaError::line)?;
+    read.map_err(LuaError::line)?;
     match channel.ask_by(ScriptRequest::Permission(request), suspend)? {
         EngineResponse::Permission(Some(allowed)) => stack.push(Item::Boolean(allowed)).map(|()| 1),
         EngineResponse::Permission(None) => {

@@ -8,15 +8,15 @@ use corosensei::stack::DefaultStack;
 use corosensei::{Coroutine, CoroutineResult, Yielder};
 use mlua::{Function, Lua, Value};
 use squall_lua::{Item, Stack, scoped};
-use squall_resp::{Output, OwnedArgs, Protocol, Reply};
+use squall_resp::{OwnedArgs, Protocol, Reply};
 
 use super::api;
 use super::errors::{self, Failure};
 use super::to_reply::{self, Reader};
-use super::vm::{EngineResponse, ScriptChannel, ScriptRequest, Vm};
+use super::vm::{EngineResponse, ScriptCall, ScriptChannel, ScriptRequest, Vm};
 
-/// The reply of a script, or the reason for its failure.
-pub(crate) type Ended = Result<Vec<u8>, Failure>;
+/// Whether a script has failed. If not, [`ScriptChannel::reply`] has its reply.
+pub(crate) type Ended = Result<(), Failure>;
 
 /// Stack size of a script. Only used pages take memory. It must be large enough for 200 nested calls through
 /// C, for the deepest reply, and for the recursion of the longest pattern.
@@ -134,9 +134,11 @@ pub(super) fn push_arguments(stack: &mut Stack<'_>, channel: &ScriptChannel) -> 
 /// For `prelude.lua`: makes the reply of the script's result.
 pub(super) fn finish(stack: &mut Stack<'_>, channel: &ScriptChannel) -> mlua::Result<usize> {
     let client = channel.job.borrow().as_ref().map_or(Protocol::Resp2, |job| job.client);
-    let (mut output, reader) = (Output::new(), Reader { client, script: channel.protocol.get() });
+    let (mut output, reader) =
+        (channel.reply.borrow_mut(), Reader { client, script: channel.protocol.get() });
+    output.clear();
     to_reply::write(stack, &mut Reply::new(&mut output, client), 1, reader)?;
-    *channel.ended.borrow_mut() = Some(Ok(to_reply::bytes_of(&output)));
+    *channel.ended.borrow_mut() = Some(Ok(()));
     Ok(0)
 }
 
@@ -177,19 +179,36 @@ impl ScriptCoroutine {
         ScriptCoroutine { runner, home: vm.runner.clone(), channel }
     }
 
-    /// Resumes the script. `answer` is the response to its last request, or `None` at the start.
+    /// Resumes the script. `answer` is the response to its last request, or `None` at the start. `execute` gives each of its
+    /// commands a reply.
     #[inline]
-    pub fn resume(&mut self, answer: Option<EngineResponse>) -> Step {
+    pub fn resume(
+        &mut self,
+        answer: Option<EngineResponse>,
+        mut execute: impl FnMut(&mut ScriptCall),
+    ) -> Step {
         *self.channel.answer.borrow_mut() = answer;
         let runner = self.runner.as_mut().expect("the script has not been retired");
-        match runner.0.resume(()) {
-            // The hook may end a slice between `finish` and the end of the prelude.
-            CoroutineResult::Yield(()) => match self.channel.ask.take() {
-                Some(request) => Step::Asks(request),
-                None => Step::Ended(self.channel.ended.take().expect("a script without a request has ended")),
-            },
-            CoroutineResult::Return(_) => unreachable!("a runner ends when it has no job"),
+        loop {
+            let resumed = runner.0.resume(());
+            assert!(matches!(resumed, CoroutineResult::Yield(())), "a runner ends when it has no job");
+            if !self.channel.is_calling.take() {
+                break;
+            }
+            execute(&mut self.channel.call.borrow_mut());
         }
+        // The hook may end a slice between `finish` and the end of the prelude.
+        match self.channel.ask.take() {
+            Some(request) => Step::Asks(request),
+            None => Step::Ended(self.channel.ended.take().expect("a script without a request has ended")),
+        }
+    }
+
+    /// [`ScriptCoroutine::resume`] for a library that is being loaded, or a script that was killed.
+    pub fn resume_without_commands(&mut self, answer: Option<EngineResponse>) -> Step {
+        self.resume(answer, |call| {
+            Reply::new(&mut call.reply, Protocol::Resp2).error("ERR no command can be called here")
+        })
     }
 
     /// Ends the script and cleans the VM up for the next one.
@@ -209,7 +228,7 @@ impl Drop for ScriptCoroutine {
         let is_running = self.channel.suspend.borrow().is_some();
         if is_running {
             self.channel.killed.set(Some(GONE));
-            while let Step::Asks(_) = self.resume(Some(EngineResponse::Kill(GONE))) {}
+            while let Step::Asks(_) = self.resume_without_commands(Some(EngineResponse::Kill(GONE))) {}
         }
         *self.home.borrow_mut() = self.runner.take();
     }

@@ -7,6 +7,7 @@ use crate::{CommandError, CommandResult, Context};
 
 const NO_SCRIPT: CommandError =
     CommandError::Line(std::borrow::Cow::Borrowed("NOSCRIPT No matching script. Please use EVAL."));
+const NO_NUMBER: &str = "ERR value is not an integer or out of range";
 pub(crate) const UNKILLABLE: &str = "UNKILLABLE Sorry the script already executed write commands against the dataset. \
 You can either wait the script termination or kill the server in a hard way using the SHUTDOWN NOSAVE command.";
 pub(crate) const NOT_BUSY: &str = "NOTBUSY No scripts in execution right now.";
@@ -27,8 +28,9 @@ impl Scripts {
             CommandError::Bytes([b"ERR Error compiling script (new function): ", message.as_slice()].concat())
         })?;
         let one_line = !text.contains(&b'\n');
+        let name = digest.to_string().into();
         self.cached
-            .insert(digest, Script { text: text.to_vec(), function, flags, one_line, is_loaded: kept });
+            .insert(digest, Script { name, text: text.to_vec(), function, flags, one_line, is_loaded: kept });
         if !kept {
             self.eval_only.push_back(digest);
         }
@@ -49,26 +51,24 @@ impl Scripts {
 }
 
 pub(super) fn eval(context: &mut Context<'_>) -> CommandResult {
-    let keys = keys_len(context, "ERR value is not an integer or out of range")?;
+    // A request with a wrong number of keys caches no script.
+    keys_len(context, NO_NUMBER)?;
     let digest = context.engine.scripts.cache_script(context.arg(1), false)?;
-    run(context, digest, keys)
+    run(context, digest)
 }
 
 pub(super) fn evalsha(context: &mut Context<'_>) -> CommandResult {
-    let digest = ScriptDigest::parse(context.arg(1))
-        .filter(|digest| context.engine.scripts.cached.contains_key(digest));
-    let digest = digest.ok_or(NO_SCRIPT)?;
-    let keys = keys_len(context, "ERR value is not an integer or out of range")?;
-    run(context, digest, keys)
+    run(context, ScriptDigest::parse(context.arg(1)).ok_or(NO_SCRIPT)?)
 }
 
-fn run(context: &mut Context<'_>, digest: ScriptDigest, keys: usize) -> CommandResult {
+fn run(context: &mut Context<'_>, digest: ScriptDigest) -> CommandResult {
     let read_only = context.arg(0).last_chunk::<3>().is_some_and(|end| end.eq_ignore_ascii_case(b"_ro"));
-    let script = &context.engine.scripts.cached[&digest];
-    let (function, one_line) = (script.function.clone(), script.one_line);
+    let script = context.engine.scripts.cached.get(&digest).ok_or(NO_SCRIPT)?;
+    let keys = keys_len(context, NO_NUMBER)?;
+    let (name, function, one_line) = (script.name.clone(), script.function.clone(), script.one_line);
     let flags = script.flags.check(context.engine, read_only)?;
     context.engine.scripts.eval_vm().channel.one_line.set(one_line);
-    ScriptSpec { vm_kind: VmKind::Eval, name: digest.to_string(), flags }.run(context, function, keys)
+    ScriptSpec { vm_kind: VmKind::Eval, name, flags }.run(context, function, keys)
 }
 
 pub(super) fn load(context: &mut Context<'_>) -> CommandResult {

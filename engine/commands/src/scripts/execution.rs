@@ -15,7 +15,9 @@ use squall_clock::{Nanos, Now};
 use squall_resp::{Args, Output, OwnedArgs, Protocol, Reply};
 use squall_store::Slot;
 
-use super::coroutine::{Ended, ScriptCoroutine, Step};
+use super::api::SPARE_BYTES_MAX;
+use super::coroutine::{ScriptCoroutine, Step};
+use super::errors::Failure;
 use super::vm::{EngineResponse, ScriptCall, ScriptRequest, VmKind};
 use super::{Scripts, flags};
 use crate::clients::Client;
@@ -36,7 +38,7 @@ pub(crate) struct ActiveScript {
     pub client: ClientId,
     pub vm_kind: VmKind,
     /// The script's digest, or the function's name.
-    pub name: String,
+    pub name: Rc<str>,
     /// The command that started it, for FUNCTION STATS.
     pub command: Rc<OwnedArgs>,
     pub started: Now,
@@ -66,7 +68,7 @@ pub(crate) struct ActiveScript {
 /// What `start_script` needs to know of a script.
 pub(crate) struct ScriptSpec {
     pub vm_kind: VmKind,
-    pub name: String,
+    pub name: Rc<str>,
     pub flags: flags::ScriptFlags,
 }
 
@@ -75,7 +77,9 @@ impl ScriptSpec {
     pub fn run(self, context: &mut Context<'_>, function: mlua::Function, keys: usize) -> CommandResult {
         let Context { engine, session, reply, args, node } = context;
         let clock_s = engine.data.now.mono.since(engine.started.mono).as_micros() as f64 / 1e6;
-        let (vm, command) = (engine.scripts.vm(self.vm_kind), Rc::new(OwnedArgs::from_args(*args)));
+        let mut command = engine.scripts.spare_command.take().unwrap_or_default();
+        Rc::make_mut(&mut command).copy_from(*args);
+        let vm = engine.scripts.vm(self.vm_kind);
         let coroutine =
             ScriptCoroutine::new(vm, function, Some((Rc::clone(&command), keys)), session.protocol, clock_s);
         engine.start_script(session, reply, command, *node, self, coroutine)
@@ -224,7 +228,9 @@ impl Engine {
         let turn = std::mem::replace(&mut self.data.now, script.started);
         script.last_slice = turn;
         let ended = loop {
-            match coroutine.resume(answer.take()) {
+            match coroutine
+                .resume(answer.take(), |call| self.call_for_script(&mut script, session, node, call))
+            {
                 Step::Ended(ended) => break Some(ended),
                 Step::Asks(ScriptRequest::Pause) => {
                     let may_suspend = !session.is_primary_link() && !self.data.loading;
@@ -240,17 +246,21 @@ impl Engine {
                 Step::Asks(ScriptRequest::Permission(request)) => {
                     answer = Some(EngineResponse::Permission(self.may_execute(session, request.as_args())));
                 }
-                Step::Asks(ScriptRequest::Call(mut call)) => {
-                    self.call_for_script(&mut script, session, node, &mut call);
-                    answer = Some(EngineResponse::Reply(call));
-                }
             }
         };
         self.data.now = turn;
         match ended {
             Some(ended) => {
-                coroutine.retire(self.scripts.vm(script.vm_kind));
-                reply_or_error(ended, &script, reply)
+                let vm = self.scripts.vm(script.vm_kind);
+                coroutine.retire(vm);
+                let mut output = vm.channel.reply.borrow_mut();
+                let result = reply_or_error(ended.map(|()| output.contiguous()), &script.name, reply);
+                output.clear();
+                drop(output);
+                if script.command.bytes_len() <= SPARE_BYTES_MAX {
+                    self.scripts.spare_command = Some(script.command);
+                }
+                result
             }
             None => {
                 script.suspended = true;
@@ -271,13 +281,11 @@ impl Engine {
         node: &mut dyn NodeControl,
         call: &mut ScriptCall,
     ) {
-        let output = &mut call.output;
-        let request = std::mem::take(&mut call.request);
-        // A disabled command leaves no words, and is unknown.
-        let request = match self.command_renames.is_empty() {
-            true => request,
-            false => self.command_renames.with_original_name(request).unwrap_or_default(),
-        };
+        let ScriptCall { request, reply: output, .. } = call;
+        if !self.command_renames.is_empty() {
+            // A disabled command leaves no words, and is unknown.
+            *request = self.command_renames.with_original_name(std::mem::take(request)).unwrap_or_default();
+        }
         let args = request.as_args();
         let allowed = self.check_script_call(script, session, args);
         match allowed.and_then(|row| self.check_script_keys(script, session, row, args).map(|()| row)) {
@@ -309,10 +317,6 @@ impl Engine {
                 (session.db, session.protocol, session.deny_blocking) = callers;
             }
         }
-        call.reply.clear();
-        output.copy_to(&mut call.reply);
-        output.clear();
-        call.request = request;
     }
 
     /// Checks whether a script may call a command. The order of the checks is that of Redis.
@@ -421,15 +425,15 @@ fn non_local_key_error(error: &[u8]) -> &'static str {
 }
 
 /// Writes the reply of a script. Returns an error for the caller to write and count.
-fn reply_or_error(ended: Ended, script: &ActiveScript, reply: &mut Reply<'_>) -> CommandResult {
+fn reply_or_error(ended: Result<&[u8], Failure>, name: &str, reply: &mut Reply<'_>) -> CommandResult {
     match ended {
         Ok(bytes) => match bytes.strip_prefix(b"-") {
             Some(line) => Err(CommandError::Bytes(line.strip_suffix(b"\r\n").unwrap_or(line).to_vec())),
             None => {
-                reply.raw(&bytes);
+                reply.raw(bytes);
                 Ok(())
             }
         },
-        Err(failure) => Err(CommandError::Bytes(failure.error_line(&script.name))),
+        Err(failure) => Err(CommandError::Bytes(failure.error_line(name))),
     }
 }

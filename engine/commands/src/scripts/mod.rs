@@ -32,9 +32,10 @@ pub(crate) mod vm;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
+use std::rc::Rc;
 
 use mlua::Function;
-use squall_resp::Args;
+use squall_resp::{Args, OwnedArgs};
 
 use crate::functions::Libraries;
 use crate::process_info::ProcessInfo;
@@ -180,15 +181,13 @@ impl ScriptDigest {
 
     /// Parses 40 hexadecimal digits in upper or lower case.
     pub fn parse(text: &[u8]) -> Option<ScriptDigest> {
-        let mut bytes = [0; 20];
-        if text.len() != 40 {
-            return None;
-        }
-        for (byte, pair) in bytes.iter_mut().zip(text.chunks(2)) {
-            let digit = |letter: u8| char::from(letter).to_digit(16);
-            *byte = (digit(pair[0])? << 4 | digit(pair[1])?) as u8;
-        }
-        Some(ScriptDigest(bytes))
+        let text: &[u8; 40] = text.try_into().ok()?;
+        // Without a branch for each digit, which no processor could predict.
+        let is_valid = text.iter().fold(true, |is_valid, digit| is_valid & digit.is_ascii_hexdigit());
+        let value = |digit: u8| (digit & 0xf) + 9 * (digit >> 6);
+        is_valid.then(|| {
+            ScriptDigest(std::array::from_fn(|at| value(text[2 * at]) << 4 | value(text[2 * at + 1])))
+        })
     }
 }
 
@@ -202,6 +201,8 @@ impl fmt::Display for ScriptDigest {
 
 /// A cached script.
 pub(crate) struct Script {
+    /// Its digest, as errors name it.
+    name: Rc<str>,
     text: Vec<u8>,
     function: Function,
     flags: ScriptFlags,
@@ -225,6 +226,8 @@ pub struct Scripts {
     pub(crate) libraries: Libraries,
     pub(crate) active: Option<ActiveScript>,
     pub(crate) coroutine: Option<ScriptCoroutine>,
+    /// The command of the last script. The next one uses its memory.
+    spare_command: Option<Rc<OwnedArgs>>,
     /// DEBUG SET-DISABLE-DENY-SCRIPTS: scripts may call commands that are not made for them.
     pub(crate) may_call_any: bool,
 }

@@ -58,7 +58,7 @@ fn plain(digits: &str, exponent: i32) -> String {
 }
 
 /// Formats a number as a command argument: integral numbers as integers, others with full precision.
-pub(crate) fn with_argument(number: f64, take: impl FnOnce(&str)) {
+pub(crate) fn with_argument<R>(number: f64, take: impl FnOnce(&str) -> R) -> R {
     let whole = number as i64;
     if whole as f64 == number && !(number == 0.0 && number.is_sign_negative()) && number.abs() < 9.2e18 {
         return take(itoa::Buffer::new().format(whole));

@@ -8,6 +8,8 @@ use super::table_order::Keys;
 /// A table above this place of Lua's stack is not followed. Each array within another takes one place, as in Redis.
 const PLACE_MAX: usize = 7_995;
 
+const RESERVED: [&str; 7] = ["err", "ok", "double", "map", "set", "big_number", "verbatim_string"];
+
 const TOO_DEEP: &str = "ERR reached lua stack limit";
 
 /// The client's protocol, and the protocol that the script selected with `redis.setresp`, which determines
@@ -46,7 +48,8 @@ fn write_table(
     reader: Reader,
 ) -> mlua::Result<()> {
     let top = stack.top();
-    for name in ["err", "ok", "double", "map", "set", "big_number", "verbatim_string"] {
+    let names = if is_short_list(stack, table)? { &[] } else { &RESERVED[..] };
+    for name in names {
         let is_written =
             stack.push_field(table, name)? != Item::Nil && write_reserved(stack, reply, name, reader)?;
         stack.truncate(top);
@@ -65,6 +68,17 @@ fn write_table(
     stack.pop();
     reply.set_length(length, count as usize);
     Ok(())
+}
+
+/// Looking at a few keys is quicker than asking for each reserved name.
+fn is_short_list(stack: &mut Stack<'_>, table: usize) -> mlua::Result<bool> {
+    let (mut seen, mut is_short_list) = (0, true);
+    stack.walk(table, |stack, key| {
+        seen += 1;
+        is_short_list = seen <= RESERVED.len() && matches!(stack.get(key), Item::Number(_));
+        Ok(is_short_list)
+    })?;
+    Ok(is_short_list)
 }
 
 /// The value of the field is on top of the stack. False if it has the wrong type.

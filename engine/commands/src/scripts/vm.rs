@@ -35,9 +35,8 @@ const INSTRUCTIONS_PER_SLICE: u32 = 100_000;
 /// Maximum length of a pattern, since each item may need a stack frame.
 const PATTERN_BYTES_MAX: usize = 16 << 10;
 
-/// What a script requests from the engine.
+/// What a script requests from the engine, besides commands.
 pub(crate) enum ScriptRequest {
-    Call(Box<ScriptCall>),
     /// `redis.acl_check_cmd`
     Permission(OwnedArgs),
     Log(LogLevel, Vec<u8>),
@@ -52,14 +51,11 @@ pub(crate) struct ScriptCall {
     pub protocol: Protocol,
     /// Whether the effects are propagated.
     pub recorded: bool,
-    /// Where the command writes its reply, and the same in one piece.
-    pub output: Output,
-    pub reply: Vec<u8>,
+    pub reply: Output,
 }
 
 /// The engine's response to a request.
 pub(crate) enum EngineResponse {
-    Reply(Box<ScriptCall>),
     /// Whether the user may execute the command. `None` if it does not exist.
     Permission(Option<bool>),
     GoOn,
@@ -73,8 +69,12 @@ pub(crate) struct ScriptChannel {
     pub job: RefCell<Option<Job>>,
     /// The outcome of the script that has ended.
     pub ended: RefCell<Option<Ended>>,
-    /// The last call, whose buffers the next one uses.
-    pub spare_call: Cell<Option<Box<ScriptCall>>>,
+    /// Its reply, if it has not failed.
+    pub reply: RefCell<Output>,
+    /// The latest call. The next one uses its buffers.
+    pub call: RefCell<ScriptCall>,
+    /// The script is suspended until `call` has its reply.
+    pub is_calling: Cell<bool>,
     pub ask: RefCell<Option<ScriptRequest>>,
     pub answer: RefCell<Option<EngineResponse>>,
     /// Suspends the running script. `None` while no script runs.
@@ -103,36 +103,28 @@ pub(crate) struct ScriptChannel {
 impl ScriptChannel {
     /// Suspends the script until the engine has handled the request.
     pub fn ask(&self, ask: ScriptRequest) -> mlua::Result<EngineResponse> {
-        self.leave_request(ask)?;
-        self.suspend_script()?;
+        self.check_alive()?;
+        *self.ask.borrow_mut() = Some(ask);
+        let suspend = self.suspend.borrow().clone();
+        // Only a running script can get here, except for a coroutine left over from an earlier one.
+        suspend.ok_or_else(|| LuaError::line(b"ERR no script is running"))?.call::<()>(())?;
         self.take_response()
     }
 
-    /// Suspends the script where only Lua's stack leads to its coroutine.
-    fn suspend_script(&self) -> mlua::Result<()> {
-        let suspend = self.suspend.borrow().clone();
-        // Only a running script can get here, except for a coroutine left over from an earlier one.
-        suspend.ok_or_else(|| LuaError::line(b"ERR no script is running"))?.call(())
-    }
-
-    /// [`ScriptChannel::ask`] where the caller can suspend the script itself, which is quicker.
-    #[inline]
+    /// [`ScriptChannel::ask`] for a function on Lua's stack, which suspends the script itself.
     pub fn ask_by(&self, ask: ScriptRequest, suspend: impl FnOnce()) -> mlua::Result<EngineResponse> {
-        self.leave_request(ask)?;
+        self.check_alive()?;
+        *self.ask.borrow_mut() = Some(ask);
         suspend();
         self.take_response()
     }
 
+    /// Fails if the script was killed.
     #[inline]
-    fn leave_request(&self, ask: ScriptRequest) -> mlua::Result<()> {
-        if let Some(reason) = self.killed.get() {
-            return Err(LuaError::line(reason.as_bytes()).into());
-        }
-        *self.ask.borrow_mut() = Some(ask);
-        Ok(())
+    pub fn check_alive(&self) -> mlua::Result<()> {
+        self.killed.get().map_or(Ok(()), |reason| Err(LuaError::line(reason.as_bytes()).into()))
     }
 
-    #[inline]
     fn take_response(&self) -> mlua::Result<EngineResponse> {
         match self.answer.borrow_mut().take().expect("a resumed script has a response") {
             EngineResponse::Kill(reason) => {
@@ -198,7 +190,9 @@ impl Vm {
         let channel = Rc::new(ScriptChannel {
             job: RefCell::new(None),
             ended: RefCell::new(None),
-            spare_call: Cell::new(None),
+            reply: RefCell::default(),
+            call: RefCell::default(),
+            is_calling: Cell::new(false),
             ask: RefCell::new(None),
             answer: RefCell::new(None),
             suspend: RefCell::new(None),

@@ -45,6 +45,7 @@ struct Parser<'a, 'c> {
 }
 
 impl<'a> Parser<'a, '_> {
+    #[inline(always)]
     fn value(&mut self, found: Placed<'a>) -> mlua::Result<()> {
         match found.1 {
             Found::String(text) => self.stack.push(Item::String(&text)),
@@ -58,6 +59,7 @@ impl<'a> Parser<'a, '_> {
         }
     }
 
+    #[inline(never)]
     fn object(&mut self) -> mlua::Result<()> {
         self.descend()?;
         // More room would change the order of the fields.
@@ -93,6 +95,7 @@ impl<'a> Parser<'a, '_> {
         }
     }
 
+    #[inline(never)]
     fn list(&mut self) -> mlua::Result<()> {
         self.descend()?;
         let mut list = List::begin(self.stack);
@@ -135,6 +138,8 @@ impl<'a> Parser<'a, '_> {
         Ok(())
     }
 
+    /// Inlined, so that what it has found stays in registers.
+    #[inline(always)]
     fn next(&mut self) -> Placed<'a> {
         let token = self.reader.token();
         let found = match token {
@@ -152,6 +157,7 @@ impl<'a> Parser<'a, '_> {
     }
 
     /// What the original library accepts beyond JSON, or refuses in its own words.
+    #[cold]
     fn unknown(&mut self) -> Placed<'a> {
         let (start, rest) = (self.reader.position(), self.reader.rest());
         match rest[0] {
@@ -167,6 +173,7 @@ impl<'a> Parser<'a, '_> {
     }
 
     /// `at`: the position in the latest string.
+    #[cold]
     fn wrong_escape(&self, (at, fault): (usize, EscapeFault)) -> Placed<'a> {
         let what = match fault {
             EscapeFault::Letter => "invalid escape code",
@@ -202,6 +209,7 @@ impl<'a> Parser<'a, '_> {
         }
     }
 
+    #[cold]
     fn unexpected(&self, expected: &str, found: &Placed) -> mlua::Error {
         let name = match &found.1 {
             Found::String(_) => "T_STRING",
