@@ -176,6 +176,7 @@ pub const BUILTIN_SCENARIOS: &[BuiltinScenario] = entries![
     "site-deletes-go-in-circles",
     "site-numbers-used-twice",
     "site-away-longer-than-memory",
+    "site-copy-beside-a-far-site",
     "site-restored-from-a-backup",
     "site-session-is-prolonged-elsewhere",
     "site-dataset-with-gaps",

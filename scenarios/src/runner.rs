@@ -51,8 +51,9 @@ impl RunOptions {
 
 /// The nodes must be in sync within this time after their start.
 const SYNC_TIMEOUT: Nanos = Nanos::from_secs(60);
-/// Replicas must catch up within this time after the clients have stopped.
-const CATCH_UP_TIMEOUT: Nanos = Nanos::from_secs(60);
+/// Replicas must catch up within this time after the clients have stopped. A site waits a minute for a replica that has
+/// left its address, and keeps its log so long.
+const CATCH_UP_TIMEOUT: Nanos = Nanos::from_secs(90);
 /// Clients must finish their last operation within this time.
 const CLIENTS_FINISH_TIMEOUT: Nanos = Nanos::from_secs(300);
 

@@ -4,11 +4,15 @@
 use std::collections::VecDeque;
 
 use bytes::Bytes;
+use squall_clock::{Mono, Nanos};
 
 use super::{Action, Connection, Exchange, Peer};
 use crate::ledger::Ledger;
 use crate::message::{Message, Status};
 use crate::record::Record;
+
+/// How long a site may take to connect, before its log is given up on.
+const CONNECTING_TIME: Nanos = Nanos::from_secs(5);
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct IncomingCopy {
@@ -58,8 +62,18 @@ impl Exchange {
             || status.dropped.beyond(&ledger.seen).iter().any(|(writer, number)| !is_logged(writer, number))
     }
 
-    pub(super) fn ask_for_copy(&mut self, ledger: Option<&Ledger>) {
-        if self.copy.is_some() || !self.may_write(ledger) && !self.unaware_sites().is_empty() {
+    /// Whether a site is about to connect, whose log may make a copy needless. Each copy ends all connections, so a site
+    /// that did not wait would take the dataset of its nearest peer over and over.
+    fn awaits_a_log(&self, now: Mono) -> bool {
+        let is_recent =
+            |peer: &Peer| peer.heard_at.or(self.began).is_some_and(|at| now < at + CONNECTING_TIME);
+        self.peers.values().any(|peer| peer.connected().is_none() && is_recent(peer))
+    }
+
+    pub(super) fn ask_for_copy(&mut self, ledger: Option<&Ledger>, now: Mono) {
+        let waits =
+            if self.may_write(ledger) { self.awaits_a_log(now) } else { !self.unaware_sites().is_empty() };
+        if self.copy.is_some() || waits {
             return;
         }
         for site in self.options.peers.clone() {

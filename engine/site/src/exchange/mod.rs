@@ -74,6 +74,8 @@ pub struct Exchange {
     /// Parts of a copy were recorded whose end will not come.
     has_broken_copy: bool,
     may_settle: bool,
+    /// The first tick.
+    began: Option<Mono>,
     /// The last line of the log on each subject, so that none is repeated.
     told: BTreeMap<String, String>,
 }
@@ -132,6 +134,7 @@ impl Exchange {
             copy: None,
             has_broken_copy: false,
             may_settle: false,
+            began: None,
             told: BTreeMap::new(),
         }
     }
@@ -224,7 +227,8 @@ impl Exchange {
         if let Some(ledger) = ledger {
             self.take_reports(ledger);
         }
-        self.ask_for_copy(ledger);
+        self.began.get_or_insert(now.mono);
+        self.ask_for_copy(ledger, now.mono);
         self.tell_changes(ledger, now);
         self.send_statuses(ledger, now);
     }
