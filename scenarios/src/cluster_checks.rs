@@ -85,7 +85,7 @@ impl ClusterChecks {
                 .collect(),
             cycles: round.into_iter().map(|node| format!("{node} saw replicas follow replicas")).collect(),
             false_suspicions: false_suspicions(&views, record)
-                .map(|id| format!("{} was taken for dead when the cluster had recovered", name(id)))
+                .map(|id| format!("{} counted as failing when the cluster had recovered", name(id)))
                 .collect(),
             members: at_rest.as_ref().map_or(0, |rest| rest.members.len() as u64),
             idle_primaries: at_rest.as_ref().map_or(0, FinalMembership::idle_primaries),
@@ -185,18 +185,21 @@ fn views(record: &RunRecord) -> Vec<ObservedView> {
 const RECONNECTION: Nanos = Nanos::from_secs(2);
 
 /// Nodes that were suspected after all nodes had agreed. From then on no fault is active. Only a ping that has waited since the
-/// last fault may still run out.
+/// last fault may still run out. And a FAIL may still arrive that was sent into a cut, for as long again as the cut has lasted.
+/// That does no harm to a replica.
 fn false_suspicions<'v>(views: &'v [ObservedView], record: &RunRecord) -> impl Iterator<Item = &'v str> {
     let reconnected =
         record.injected_faults.iter().filter_map(|fault| fault.until).max().map(|end| end + RECONNECTION);
+    let faults = record.injected_faults.iter();
+    let delivered =
+        faults.filter_map(|fault| fault.until.map(|end| end + end.since(fault.from) + RECONNECTION)).max();
     let later = views.iter().filter(|observed| record.recovered.is_some_and(|at| observed.at > at));
     let silent = later.flat_map(|observed| {
         let is_connected = reconnected.is_none_or(|at| observed.at > at);
-        observed
-            .view
-            .members
-            .iter()
-            .filter(move |(_, member)| member.is_failed || member.is_suspected && is_connected)
+        let is_delivered = delivered.is_none_or(|at| observed.at > at);
+        observed.view.members.iter().filter(move |(_, member)| {
+            member.is_failed && (member.is_primary || is_delivered) || member.is_suspected && is_connected
+        })
     });
     silent.map(|(id, _)| id.as_str()).collect::<BTreeSet<_>>().into_iter()
 }

@@ -64,7 +64,7 @@ pub fn agree_on_views(states: &[&(String, NodeState)]) -> Result<(), String> {
         }
         first.get_or_insert(view);
     }
-    let first = first.ok_or("nobody knows anybody")?;
+    let first = first.ok_or("no node has joined the cluster")?;
     let observed = ObservedView { at: squall_clock::Mono(0), node: String::new(), view: first.clone() };
     replicas_of_replicas(&[observed])
         .is_empty()
@@ -76,7 +76,7 @@ pub fn agree_on_views(states: &[&(String, NodeState)]) -> Result<(), String> {
 fn view_problem(view: &ClusterView, state: &NodeState) -> Option<String> {
     let known = || view.members.values().filter(|member| !member.is_unconfirmed);
     if let Some(member) = known().find(|member| member.is_failed || member.is_suspected) {
-        return Some(format!("takes {} for dead", member.address));
+        return Some(format!("marks {} as failed", member.address));
     }
     if view.own_member().is_primary != state.is_primary {
         return Some("has not taken up its role".to_owned());

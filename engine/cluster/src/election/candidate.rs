@@ -209,7 +209,7 @@ impl Cluster {
         let timeout = self.options.node_timeout;
         self.current_epoch = self.current_epoch.next();
         let primary = self.election.as_ref().expect("an election was scheduled").primary;
-        if self.is_taking_slots(primary) {
+        if std::mem::take(&mut self.slot_migrations.has_seen_taking) || self.is_taking_slots(primary) {
             // The primary may have used the next epoch for these slots without having announced it.
             self.current_epoch = self.current_epoch.next();
         }
@@ -251,11 +251,7 @@ impl Cluster {
         let Some(election) = self.election.clone().filter(|election| election.epoch == Some(epoch)) else {
             return;
         };
-        // No FAIL for a primary that has answered this node since: other nodes have cleared its failure, and
-        // each candidate would mark it failed again. A failure read from nodes.conf is too old to be sent.
-        let answered = self.members.get(election.primary).and_then(|node| node.pong_received);
-        let is_current = |since| answered <= Some(since) && since > self.started;
-        if self.recently_failed_at(election.primary).is_some_and(is_current) {
+        if self.has_current_failure(election.primary) {
             self.broadcast(&Body::Fail(election.primary), |_| true);
         }
         self.broadcast(&Body::VoteRequest, |_| true);

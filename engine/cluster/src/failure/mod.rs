@@ -145,8 +145,8 @@ impl Cluster {
         if first != Some(self.my_id()) {
             return;
         }
-        let is_recent = |node: &&Member| !node.slots.is_empty() && self.recently_failed_at(node.id).is_some();
-        let failed: Vec<NodeId> = self.members.peers().filter(is_recent).map(|node| node.id).collect();
+        let is_current = |node: &&Member| !node.slots.is_empty() && self.has_current_failure(node.id);
+        let failed: Vec<NodeId> = self.members.peers().filter(is_current).map(|node| node.id).collect();
         failed.into_iter().for_each(|id| self.broadcast(&Body::Fail(id), |_| true));
     }
 
@@ -154,10 +154,16 @@ impl Cluster {
         Nanos(self.options.node_timeout.0.saturating_mul(REPORT_VALIDITY_NODE_TIMEOUTS))
     }
 
-    /// When the node was found failed, unless that was long ago: other nodes may already know that an old
-    /// failure is over.
-    pub(crate) fn recently_failed_at(&self, id: NodeId) -> Option<Mono> {
-        self.failed_since(id).filter(|since| self.now.mono.since(*since) <= self.report_validity())
+    /// Whether FAIL may be sent again for the node. Other nodes may know that an old failure is over, or one of a node that
+    /// has answered since. They would mark the node failed anew, and repeat that in their turn. A failure read from
+    /// nodes.conf is old.
+    pub(crate) fn has_current_failure(&self, id: NodeId) -> bool {
+        let answered = self.members.get(id).and_then(|node| node.pong_received);
+        self.failed_since(id).is_some_and(|since| {
+            answered <= Some(since)
+                && since > self.started
+                && self.now.mono.since(since) <= self.report_validity()
+        })
     }
 
     /// When the node was found failed.

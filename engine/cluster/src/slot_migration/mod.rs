@@ -70,6 +70,8 @@ pub(crate) struct SlotMigrations {
     imports: BTreeMap<JobId, Import>,
     /// The records in this shard's replication stream, for the case that this node becomes its primary.
     records: BTreeMap<JobId, MigrationRecord>,
+    /// The primary has taken slots since the last election. The end of its record can overtake the news of its epoch.
+    pub has_seen_taking: bool,
     links: BTreeMap<MigrationLink, Option<JobId>>,
     last_link: u64,
     history: History,
@@ -169,6 +171,7 @@ impl Cluster {
         // A slot that moves as a whole had an owner before: an earlier SETSLOT is settled.
         let is_moving = |slot: &crate::Slot| records.values().any(|record| record.slots.contains(*slot));
         self.unconfirmed_owners.retain(|slot, _| !is_moving(slot));
+        self.slot_migrations.has_seen_taking |= self.slot_migrations.is_about_to_take_slots();
         self.slot_migrations.records = records;
         self.durability.bump_version();
     }

@@ -192,3 +192,22 @@ proptest! {
         }
     }
 }
+
+/// Two nodes that repeat FAIL would renew it for each other without an end.
+#[test]
+fn fail_is_not_repeated_for_a_primary_that_answers_again() {
+    let mut world = World::empty(3, 6);
+    world.options.no_failover = true;
+    world.start_from_nodes_conf(3);
+    world.run_ms(3_000);
+    let primary = world.node_id(0);
+    let is_failed = |world: &World| world.cluster(1).member(primary).is_some_and(|node| node.is_failed());
+    world.kill(0);
+    world.run_until("the primary has failed", 60_000, is_failed);
+    world.start(0);
+    world.run_ms(1_200);
+    assert!(is_failed(&world), "its replica could still take over");
+    world.settings.keeps_transcript = true;
+    world.run_ms(5_000);
+    assert_eq!(world.transcript.iter().find(|line| line.contains(" FAIL")), None);
+}

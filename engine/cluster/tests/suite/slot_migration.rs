@@ -53,6 +53,20 @@ fn slots_move_as_a_whole() {
     world.check_invariants();
 }
 
+/// The replication stream can say that the migration is over before the bus tells under which epoch.
+#[test]
+fn a_replica_leaves_out_the_epoch_that_its_primary_may_have_taken_for_slots() {
+    const REPLICA: usize = 4;
+    let mut world = world_with_data(1);
+    start_migration(&mut world);
+    world.run_until("it is done", 2_000, |world| state(world, SOURCE) == Some(JobState::Success));
+    world.run_until("all nodes agree", 2_000, World::has_converged);
+    let before = world.cluster(REPLICA).current_epoch();
+    world.run_command(REPLICA, |cluster, now| cluster.failover(FailoverKind::Force, now).unwrap());
+    world.run_until("the replica has won", 2_000, |world| world.cluster(REPLICA).myself().is_primary());
+    assert_eq!(world.cluster(REPLICA).myself().config_epoch.0, before.0 + 2);
+}
+
 #[test]
 fn messages_of_a_migration() {
     let mut world = world_with_data(1);
