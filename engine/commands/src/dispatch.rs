@@ -92,8 +92,8 @@ impl Engine {
     /// called after each command, and after changes that no command has made.
     #[inline]
     pub fn tell_others(&mut self, node: &mut dyn NodeControl) {
-        // What a suspended script has done so far is not for others yet.
-        if self.data.blocked_clients.has_ready_keys() && !self.scripts.is_suspended() {
+        // What a suspended script has done so far is not for others yet. What a load pushes may have been popped long ago.
+        if self.data.blocked_clients.has_ready_keys() && !self.scripts.is_suspended() && !self.data.loading {
             self.serve_blocked_clients(node);
         }
         if self.data.tracking.has_broadcasts() {

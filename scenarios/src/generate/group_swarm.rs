@@ -45,6 +45,10 @@ pub fn draw(seed: u64) -> Scenario {
     let may_lose = losses.is_some();
     if let Some(losses) = losses {
         (faults, operator) = losses;
+        // A template's clients know only the members that its own faults can make the primary.
+        for known in clients.iter_mut().map(|group| &mut group.work.write_to) {
+            known.extend(names.iter().filter(|name| !known.contains(name)).cloned().collect::<Vec<_>>());
+        }
         server.retain(|name, _| !name.starts_with("append"));
     }
     faults.sort_by_key(|step| step.at);

@@ -179,6 +179,20 @@ fn the_log_can_be_read_again_while_the_server_lives() {
     assert!(matches!(none.call(client, &["DEBUG", "LOADAOF"]), Value::Error(_)), "there is no log");
 }
 
+#[test]
+fn a_client_that_waits_gets_no_job_of_the_past_from_a_reload() {
+    let mut world = World::new(&["--appendonly", "yes", "--enable-debug-command", "yes"]);
+    let (client, worker) = (world.connect(), world.connect());
+    world.call(client, &["RPUSH", "jobs", "done"]);
+    world.call(client, &["LPOP", "jobs"]);
+    assert_eq!(world.try_call(worker, &["BLPOP", "jobs", "0"]), None);
+    world.send(client, b"DEBUG LOADAOF\r\n");
+    world.advance(Nanos::from_secs(1));
+    assert_eq!((world.reply(client), world.reply(worker)), (Some(ok()), None));
+    world.call(client, &["RPUSH", "jobs", "new"]);
+    assert_eq!(world.received(worker), b"*2\r\n$4\r\njobs\r\n$3\r\nnew\r\n");
+}
+
 /// The replicas would keep the newer dataset, at the same offset.
 #[test]
 fn an_older_file_is_not_read_beside_replicas() {
