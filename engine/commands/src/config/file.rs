@@ -237,7 +237,13 @@ impl Loader {
             }
             b"rename-command" => return self.rename(words).map_err(|message| location.error(message)),
             b"user" => {
-                let line = words.join(&b' ');
+                let (line, name) =
+                    (words.join(&b' '), words.first().map(|name| String::from_utf8_lossy(name)));
+                if let Some(name) =
+                    name.filter(|name| self.config.users.iter().any(|it| it.split(' ').next() == Some(name)))
+                {
+                    self.note_ignored(&format!("user {name}"), "a later line for this user replaces it");
+                }
                 self.config.users.push(String::from_utf8_lossy(&line).into_owned());
                 return Acl::from_config(&self.config).map(drop).map_err(|message| {
                     self.config.users.pop();
