@@ -28,7 +28,7 @@ pub enum Dispatched {
     /// Answered, rejected, queued, or blocked (see `session.blocked`).
     Done,
     /// CLIENT PAUSE or the node holds the request back. It had no effect and has to be dispatched again when
-    /// `engine.data.write_holds.pause` and `engine.data.write_holds.by_node` are over.
+    /// `engine.data.write_holds` are over.
     Postponed,
 }
 
@@ -382,7 +382,7 @@ impl Engine {
         require(self.routing.is_some() || !self.migrating_keys.is_empty(), Preconditions::ROUTED);
         require(self.data.loading, Preconditions::NOT_WHILE_LOADING);
         require(
-            self.data.write_holds.pause.is_some()
+            self.data.write_holds.is_paused(self.data.now.mono)
                 || self.scripts.is_suspended()
                 || self.acl.has_restrictions(),
             Preconditions::ANY,
@@ -560,19 +560,15 @@ impl Engine {
 
     /// CLIENT PAUSE holds back all commands or only writes, but never those of replicas or of the primary.
     fn is_held_by_client_pause(&self, row: &Row, session: &Session, args: Args<'_>) -> bool {
-        match self.data.write_holds.pause {
-            Some(pause)
-                if self.data.now.mono < pause.until
-                    && !session.is_replica()
-                    && !session.is_primary_link() =>
-            {
-                // PFCOUNT may store the count, and messages are replicated.
-                (pause.includes_reads && row.full_name != "client|unpause")
-                    || matches!(row.full_name.as_str(), "pfcount" | "publish" | "spublish")
-                    || self.may_write(row, session, args)
-            }
-            _ => false,
+        let (holds, now) = (&self.data.write_holds, self.data.now.mono);
+        if !holds.is_paused(now) || session.is_replica() || session.is_primary_link() {
+            return false;
         }
+        let includes_reads = holds.pause.is_some_and(|pause| pause.includes_reads && now < pause.until);
+        // PFCOUNT may store the count, and messages are replicated.
+        (includes_reads && row.full_name != "client|unpause")
+            || matches!(row.full_name.as_str(), "pfcount" | "publish" | "spublish")
+            || self.may_write(row, session, args)
     }
 
     /// The error for a request that the command table does not accept.

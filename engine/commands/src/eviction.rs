@@ -114,7 +114,7 @@ impl Engine {
     }
 
     fn try_to_evict(&mut self, budget: usize) -> EvictionOutcome {
-        let is_paused = self.data.write_holds.pause.is_some_and(|pause| self.data.now.mono < pause.until);
+        let is_paused = self.data.write_holds.is_paused(self.data.now.mono);
         let hands_over = self.data.write_holds.by_group;
         let site_waits = self.data.site.as_ref().is_some_and(|site| !site.may_write());
         let may_delete = !is_paused && !hands_over && !site_waits && !self.data.loading;

@@ -147,6 +147,9 @@ fn server_section(source: &InfoSource<'_>, text: &mut String) {
     if !config.availability_zone.is_empty() {
         InfoFields(text).add("availability_zone", config.availability_zone.as_str());
     }
+    if let Some(deadline) = engine.data.write_holds.by_shutdown {
+        InfoFields(text).add("shutdown_in_milliseconds", deadline.since(engine.data.now.mono).as_millis());
+    }
     listeners(config, text);
 }
 

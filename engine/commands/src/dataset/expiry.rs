@@ -69,7 +69,7 @@ impl Dataset {
             && self.site.is_none()
             && !self.write_holds.by_node
             && !self.write_holds.by_group
-            && self.write_holds.pause.is_none_or(|pause| self.now.mono >= pause.until)
+            && !self.write_holds.is_paused(self.now.mono)
     }
 
     /// Deletes expired keys that no command accesses, examining about `budget` entries. Returns true if no

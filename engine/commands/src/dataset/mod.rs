@@ -107,6 +107,15 @@ pub struct WriteHolds {
     pub by_node: bool,
     /// This primary of a group has not heard from the others for a moment.
     pub by_group: bool,
+    /// A shutdown waits for the replicas, at most until then.
+    pub by_shutdown: Option<Mono>,
+}
+
+impl WriteHolds {
+    /// Whether writes are paused, by a client or by a shutdown.
+    pub fn is_paused(&self, now: Mono) -> bool {
+        self.pause.is_some_and(|pause| now < pause.until) || self.by_shutdown.is_some()
+    }
 }
 
 /// `CLIENT PAUSE`: its end, and whether it holds back reads as well as writes.

@@ -457,7 +457,10 @@ fn may_execute(engine: &Engine, subsystems: &Subsystems, session: &Session) -> b
     session.blocked.is_none()
         && !subsystems.is_held_by_script(engine)
         && !session.close_after_reply
-        && (subsystems.shutdown.is_none() || session.is_served_to_the_end())
+        && subsystems
+            .shutdown
+            .as_ref()
+            .is_none_or(|shutdown| shutdown.serves_reads() || session.is_served_to_the_end())
         && !subsystems.paused_clients.contains(&session.id)
         && !subsystems.effects.gate.holds(session)
 }

@@ -1,7 +1,7 @@
 //! Shutdown, in order: no new requests; the primary of a group gives its place to another member; replicas get
-//! `shutdown-timeout` to catch up; with FAILOVER a replica takes over this primary's slots; the dataset is saved if
-//! wanted; the append-only file is synced; the process exits. Without FORCE the shutdown is cancelled if the save
-//! fails, and with SAFE if slots would be left without a server.
+//! `shutdown-timeout` to catch up, and meanwhile only writes wait; with FAILOVER a replica takes over this primary's
+//! slots; the dataset is saved if wanted; the append-only file is synced; the process exits. Without FORCE the shutdown
+//! is cancelled if the save fails, and with SAFE if slots would be left without a server.
 
 use squall_clock::{Mono, Nanos};
 use squall_commands::config::ShutdownWish;
@@ -24,8 +24,8 @@ const RESTART_STATUS: i32 = 75;
 
 pub(crate) struct Shutdown {
     options: ShutdownOptions,
-    /// The client that sent SHUTDOWN, which is told if it fails. None for a signal.
-    client: Option<ClientId>,
+    /// The clients that sent SHUTDOWN, which are told if it fails.
+    clients: Vec<ClientId>,
     restart: Option<Restart>,
     stage: Stage,
     /// The final snapshot has been written.
@@ -54,6 +54,13 @@ enum Stage {
     Exiting,
 }
 
+impl Shutdown {
+    /// Whether clients are served, but for their writes. So SHUTDOWN ABORT and health checks get through.
+    pub fn serves_reads(&self) -> bool {
+        matches!(self.stage, Stage::WaitingForReplicas { .. })
+    }
+}
+
 /// Starts a shutdown. One that is under way starts again with the new options.
 pub(crate) fn begin(
     engine: &mut Engine,
@@ -62,8 +69,10 @@ pub(crate) fn begin(
     client: Option<ClientId>,
 ) {
     subsystems.effects.warning("User requested shutdown...");
+    let earlier = subsystems.shutdown.take().into_iter().flat_map(|shutdown| shutdown.clients);
+    let clients = earlier.chain(client).collect();
     subsystems.shutdown =
-        Some(Shutdown { options, client, restart: None, stage: Stage::Asked, is_saved: false });
+        Some(Shutdown { options, clients, restart: None, stage: Stage::Asked, is_saved: false });
     if client.is_none() {
         advance(engine, subsystems);
     }
@@ -92,13 +101,22 @@ pub(crate) fn advance(engine: &mut Engine, subsystems: &mut Subsystems) {
         Stage::Asked | Stage::LeavingPrimaryToOthers { .. } => {
             let patience = if options.now { 0 } else { engine.config.shutdown_timeout_seconds };
             subsystems.replication.ask_replicas();
-            set_stage(subsystems, Stage::WaitingForReplicas { deadline: now + Nanos::from_secs(patience) });
+            let deadline = now + Nanos::from_secs(patience);
+            set_stage(subsystems, Stage::WaitingForReplicas { deadline });
+            engine.data.write_holds.by_shutdown = Some(deadline);
             advance(engine, subsystems);
+            if engine.data.write_holds.by_shutdown.is_some() {
+                subsystems
+                    .effects
+                    .notice("The shutdown waits for the replicas to catch up. Writes are paused.");
+                subsystems.wake_all_clients(engine);
+            }
         }
         Stage::WaitingForReplicas { deadline } => {
             if now < deadline && !subsystems.replication.replicas_are_in_step(engine) {
                 return;
             }
+            engine.data.write_holds.by_shutdown = None;
             if !options.failover
                 || !subsystems.serves_slots()
                 || subsystems.group_state.is_configured()
@@ -171,27 +189,29 @@ pub(crate) fn saved(engine: &mut Engine, subsystems: &mut Subsystems, result: Re
     sync_log(engine, subsystems);
 }
 
-/// Cancels the shutdown.
 fn refuse(engine: &mut Engine, subsystems: &mut Subsystems, reason: &str) {
     subsystems.effects.warning(format!("Can't exit: {reason}"));
-    let client = subsystems.shutdown.take().and_then(|shutdown| shutdown.client);
-    if let Some(id) = client {
-        let line = "ERR Errors trying to SHUTDOWN. Check logs.";
-        subsystems.answer(engine, id, |reply| reply.error(line));
-    }
-    subsystems.wake_all_clients(engine);
+    cancel(engine, subsystems);
 }
 
 /// `SHUTDOWN ABORT`. False if there was no shutdown.
 pub(crate) fn abort(engine: &mut Engine, subsystems: &mut Subsystems) -> bool {
-    let Some(shutdown) = subsystems.shutdown.take() else { return false };
+    let Some(shutdown) = &subsystems.shutdown else { return false };
+    if shutdown.stage == Stage::Saving {
+        subsystems.persistence.abort_saving(engine, &mut subsystems.effects);
+    }
     subsystems.effects.notice("Shutdown manually aborted.");
-    subsystems.persistence.abort_saving(engine, &mut subsystems.effects);
-    if let Some(id) = shutdown.client {
+    cancel(engine, subsystems);
+    true
+}
+
+fn cancel(engine: &mut Engine, subsystems: &mut Subsystems) {
+    for id in subsystems.shutdown.take().into_iter().flat_map(|shutdown| shutdown.clients) {
         subsystems.answer(engine, id, |reply| reply.error("ERR Errors trying to SHUTDOWN. Check logs."));
     }
+    engine.data.write_holds.by_shutdown = None;
+    subsystems.wake_paused_clients(engine);
     subsystems.wake_all_clients(engine);
-    true
 }
 
 impl Subsystems {

@@ -211,6 +211,7 @@ impl Subsystems {
     pub fn wake_paused_clients(&mut self, engine: &Engine) {
         if !self.paused_clients.is_empty()
             && engine.data.write_holds.pause.is_none()
+            && engine.data.write_holds.by_shutdown.is_none()
             && engine.node_status.group != Some(GroupService::Waits)
             && !engine.data.write_holds.by_node
             && engine.migrating_keys.is_empty()

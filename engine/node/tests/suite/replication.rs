@@ -464,6 +464,24 @@ fn a_shutdown_waits_for_the_replicas() {
 }
 
 #[test]
+fn a_shutdown_that_waits_serves_reads_holds_writes_and_can_be_aborted() {
+    let mut mesh = pair(&[]);
+    mesh.wires.values_mut().for_each(|wire| wire.stalled = true);
+    mesh.call(A, &["SET", "k", "last"]);
+    assert_eq!(mesh.try_call(A, &["SHUTDOWN", "NOSAVE"]), None);
+    mesh.run(seconds(1));
+    mesh.another_client(A);
+    assert_eq!(mesh.try_call(A, &["SET", "k", "too late"]), None);
+    mesh.another_client(A);
+    assert_eq!(mesh.text(A, &["GET", "k"]), "last");
+    assert_eq!(mesh.info(A, "shutdown_in_milliseconds"), "9000");
+    assert_eq!(mesh.text(A, &["SHUTDOWN", "ABORT"]), "OK");
+    mesh.call(A, &["SET", "k", "later"]);
+    mesh.run(seconds(20));
+    assert!(!mesh.has_logged(A, "exit 0"));
+}
+
+#[test]
 fn a_replica_that_lies_about_its_offset_is_disconnected() {
     let mut mesh = pair(&[]);
     mesh.call(A, &["SET", "k", "1"]);
