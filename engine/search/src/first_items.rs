@@ -24,6 +24,12 @@ impl<'m, T, C: Fn(&T, &T) -> Ordering> FirstItems<'m, T, C> {
         self.count > 0 && (!self.is_full || (self.compare)(item, &self.items[self.count - 1]).is_lt())
     }
 
+    /// The item that a new one has to come before, once there are enough.
+    #[inline]
+    pub fn last(&self) -> Option<&T> {
+        self.items.get(self.count.checked_sub(1)?).filter(|_| self.is_full)
+    }
+
     pub fn push(&mut self, item: T) {
         /// So few items are kept in order all the time.
         const FEW: usize = 64;

@@ -35,6 +35,19 @@ impl<T: Clone> Cells<T> {
         self.chunks.get(number as usize / CHUNK)?.get(number as usize % CHUNK)
     }
 
+    /// Copies the cells with these numbers. The loop has no other work, so the processor fetches many of them at once.
+    #[inline]
+    pub fn gather(&self, numbers: &[u32], absent: T, into: &mut [T]) {
+        let (mut chunk, mut cells) = (usize::MAX, &[][..]);
+        for (number, place) in numbers.iter().zip(into) {
+            if chunk != *number as usize / CHUNK {
+                chunk = *number as usize / CHUNK;
+                cells = self.chunks.get(chunk).map_or(&[], |cells| cells);
+            }
+            *place = cells.get(*number as usize % CHUNK).unwrap_or(&absent).clone();
+        }
+    }
+
     /// Returns the number of the cell.
     pub fn push(&mut self, cell: T) -> u32 {
         if self.len.is_multiple_of(CHUNK) {

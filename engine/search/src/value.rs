@@ -8,8 +8,8 @@ use squall_clock::UnixMs;
 use squall_store::Db;
 use squall_store::document::{JsonValue, Number, View, print};
 
-use crate::index::{DocumentView, FieldValues, number_of};
-use crate::schema::{DocumentKind, Source};
+use crate::index::{Column, DocumentView, FieldValues, number_of};
+use crate::schema::{DocumentKind, FieldKind, Source};
 use crate::view::IndexView;
 
 /// What documents are sorted by.
@@ -115,7 +115,17 @@ fn json_text(value: JsonValue<'_>) -> Option<Cow<'_, [u8]>> {
     })
 }
 
-impl IndexView<'_> {
+impl<'v> IndexView<'v> {
+    /// The values of a numeric field, if the index has them.
+    pub(crate) fn sorted_numbers(&self, field: usize) -> Option<&'v Column<u64>> {
+        let definition = &self.index.definition.fields[field];
+        let is_kept = !definition.is_unindexed || definition.is_sortable;
+        match (&definition.kind, &self.index.fields[field].values) {
+            (FieldKind::Numeric, FieldValues::Numbers(numbers)) if is_kept => Some(&numbers.values),
+            _ => None,
+        }
+    }
+
     /// What a document is sorted by, in a field of the schema.
     pub fn sort_key(&self, field: usize, document: u32) -> SortKey {
         let index = &self.index.fields[field];
@@ -123,12 +133,9 @@ impl IndexView<'_> {
             return sorted.get(document).map_or(SortKey::Missing, |text| SortKey::Text(text.to_vec()));
         }
         let definition = &self.index.definition.fields[field];
-        let is_numeric = matches!(definition.kind, crate::schema::FieldKind::Numeric);
-        if let (true, FieldValues::Numbers(numbers)) = (is_numeric, &index.values)
-            && (!definition.is_unindexed || definition.is_sortable)
-        {
+        let is_numeric = matches!(definition.kind, FieldKind::Numeric);
+        if let Some(numbers) = self.sorted_numbers(field) {
             return numbers
-                .values
                 .get(document)
                 .first()
                 .map_or(SortKey::Missing, |key| SortKey::Number(number_of(*key)));

@@ -15,7 +15,7 @@ const GROUP_STEPS: usize = 40;
 #[derive(Serialize, Deserialize)]
 pub struct Group {
     values: Vec<Value>,
-    states: Vec<State>,
+    pub(super) states: Vec<State>,
 }
 
 pub struct Groups<'g> {
@@ -41,6 +41,13 @@ impl<'g> Groups<'g> {
         for (reducer, state) in self.reducers.iter().zip(&mut self.all[place].states) {
             reducer.add(state, row, self.meter);
         }
+    }
+
+    /// Gives a number to one reducer of a group.
+    pub fn add_number(&mut self, place: usize, reducer: usize, number: f64) {
+        let state = &mut self.all[place].states[reducer];
+        self.meter.spend(if matches!(state, State::Extreme(_) | State::Moments { .. }) { 1 } else { 20 });
+        self.reducers[reducer].add_value(state, &Value::Number(number), &Value::Missing);
     }
 
     /// Adds the groups of a shard.
@@ -71,7 +78,7 @@ impl<'g> Groups<'g> {
     }
 
     #[inline]
-    fn place_of<'v>(&mut self, values: impl Iterator<Item = &'v Value> + Clone) -> usize {
+    pub fn place_of<'v>(&mut self, values: impl Iterator<Item = &'v Value> + Clone) -> usize {
         self.key.clear();
         values.clone().for_each(|value| value.append_hash_key(&mut self.key));
         if let Some(place) = self.places.get(&self.key) {

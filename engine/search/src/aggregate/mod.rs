@@ -1,8 +1,9 @@
 //! Aggregations: documents become rows, which pass through a chain of steps.
 //!
 //! `steps.rs` reads the steps and knows the columns between them, `rows.rs` makes rows of documents, `run.rs` executes the
-//! steps, `groups.rs` and `reducers.rs` make one row of many, and `expression/` computes.
+//! steps, `groups.rs`, `columns.rs` and `reducers.rs` make one row of many, and `expression/` computes.
 
+mod columns;
 mod expression;
 mod groups;
 mod reducers;

@@ -16,7 +16,7 @@ const SAMPLE_MAX: usize = 1000;
 pub struct Reducer {
     kind: Kind,
     /// The column that it reads.
-    column: usize,
+    pub column: usize,
 }
 
 #[derive(Debug)]
@@ -173,7 +173,7 @@ impl Reducer {
     }
 
     /// `key`: what FIRST_VALUE sorts by.
-    fn add_value(&self, state: &mut State, value: &Value, key: &Value) {
+    pub fn add_value(&self, state: &mut State, value: &Value, key: &Value) {
         match state {
             State::Sum { count, sum } => {
                 let Some(number) = value.number() else { return };

@@ -9,6 +9,7 @@ use std::cmp::Ordering;
 use serde::{Deserialize, Serialize};
 
 use super::Value;
+use super::columns::ColumnGroups;
 use super::groups::{Group, Groups};
 use super::rows::{Loader, Row, Rows};
 use super::steps::{Loaded, Step, Steps};
@@ -56,8 +57,12 @@ impl Steps {
         match late.first().filter(|_| nearest.is_none()) {
             Some(Step::Group { by, reducers }) => {
                 let mut groups = Groups::new(by, reducers, view.meter);
-                part.found =
-                    self.each_row(view, &mut matches, early, usize::MAX, |(_, row)| groups.add(row))?;
+                part.found = match ColumnGroups::new(*view, early, by, reducers) {
+                    Some(columns) => columns.add_all(&mut matches, &mut groups),
+                    None => {
+                        self.each_row(view, &mut matches, early, usize::MAX, |(_, row)| groups.add(row))?
+                    }
+                };
                 part.groups = groups.all;
             }
             Some(Step::Sort { by, max }) => {
@@ -120,7 +125,7 @@ impl Steps {
             wanted -= 1;
             take(&mut row);
         }
-        Ok(count + matches.count())
+        Ok(count + matches.count_rest())
     }
 
     fn loader<'l>(&self, view: &'l IndexView<'l>, distances: &'l Distances, found: Match) -> Loader<'l> {

@@ -4,6 +4,8 @@ use std::cmp::Ordering;
 
 use super::matches::{Distances, Match, Matches};
 use crate::first_items::FirstItems;
+use crate::index::number_of;
+use crate::postings::BLOCK;
 use crate::value::SortKey;
 use crate::view::IndexView;
 
@@ -65,31 +67,52 @@ impl IndexView<'_> {
         let mut first =
             FirstItems::new(count, self.meter, |one: &Hit, other: &Hit| order.compare_hits(one, other));
         let (mut total, mut score_max) = (0, 0.0_f64);
-        while let Some(found) = matches.next() {
-            total += 1;
-            score_max = score_max.max(found.score);
-            let key = match order {
-                _ if count == 0 => continue,
-                Order::Score => SortKey::Missing,
-                Order::Field(field, _) => {
-                    self.meter.spend(2);
-                    self.sort_key(*field, found.document)
+        let distances = std::mem::take(&mut matches.distances);
+        let numbers = if let Order::Field(field, _) = order { self.sorted_numbers(*field) } else { None };
+        let mut keys = [0; BLOCK];
+        while let Some(batch) = matches.next_batch() {
+            total += batch.documents().len();
+            if let Some(numbers) = numbers {
+                self.meter.spend(batch.documents().len() / 2);
+                numbers.gather_first(batch.documents(), &mut keys);
+            }
+            for (at, (&score, &key)) in batch.scores().iter().zip(&keys).enumerate() {
+                if score > score_max {
+                    score_max = score;
                 }
-                Order::Distance(name, _) => {
-                    matches.distances.get(name, found.document).map_or(SortKey::Missing, SortKey::Number)
+                // One comparison of numbers rules out most documents.
+                let is_beaten = first.last().is_some_and(|last: &Hit| match (order, &last.key) {
+                    (Order::Score, _) => score <= last.found.score,
+                    (Order::Field(_, is_descending), SortKey::Number(bar)) if numbers.is_some() => {
+                        if *is_descending {
+                            number_of(key) < *bar
+                        } else {
+                            number_of(key) > *bar
+                        }
+                    }
+                    _ => false,
+                });
+                if is_beaten || count == 0 {
+                    continue;
                 }
-            };
-            let hit = Hit { found, key };
-            if first.wants(&hit) {
-                first.push(hit);
+                let found = batch.get(at);
+                let hit = Hit { found, key: self.key_in(order, &distances, found.document) };
+                if first.wants(&hit) {
+                    first.push(hit);
+                }
             }
         }
-        Found {
-            total,
-            hits: first.finish(),
-            score_max,
-            distances: matches.distances,
-            is_partial: matches.is_partial,
+        Found { total, hits: first.finish(), score_max, distances, is_partial: matches.is_partial }
+    }
+
+    fn key_in(&self, order: &Order, distances: &Distances, document: u32) -> SortKey {
+        self.meter.spend(2);
+        match order {
+            Order::Score => SortKey::Missing,
+            Order::Field(field, _) => self.sort_key(*field, document),
+            Order::Distance(name, _) => {
+                distances.get(name, document).map_or(SortKey::Missing, SortKey::Number)
+            }
         }
     }
 }

@@ -1,12 +1,12 @@
 //! Goes through the documents that fit, in the order of their numbers.
 
-use super::proximity::{are_near, distance};
+use super::every::Every;
+use super::proximity::distance;
 use super::score::Scoring;
 use super::word::WordMatcher;
-use crate::geo::Place;
-use crate::index::{Index, Numbers, placed_words};
+use crate::index::{Index, PlacedWord, Weights, placed_words};
 use crate::meter::Meter;
-use crate::postings::{Cursor, END};
+use crate::postings::{BLOCK, Cursor, END};
 
 /// The work of finding the places of words in one document.
 pub const PLACES_STEPS: usize = 60;
@@ -23,7 +23,11 @@ pub enum Matcher<'i> {
     Tag(Box<Cursor<'i>>, &'i Index, usize),
     List(List<'i>),
     Every(Box<Every<'i>>),
-    Any(Vec<Matcher<'i>>, &'i Meter<'i>),
+    Any {
+        parts: Vec<Matcher<'i>>,
+        meter: &'i Meter<'i>,
+        document: u32,
+    },
     Not {
         index: &'i Index,
         meter: &'i Meter<'i>,
@@ -48,42 +52,6 @@ pub struct List<'i> {
     pub terms: Vec<(u32, u128)>,
 }
 
-/// Documents that fit all parts.
-pub struct Every<'i> {
-    pub index: &'i Index,
-    pub meter: &'i Meter<'i>,
-    /// The rarest first.
-    pub parts: Vec<Matcher<'i>>,
-    /// What is only looked at where all parts fit.
-    pub tests: Vec<Test<'i>>,
-    pub document: u32,
-    pub weight: f64,
-    /// How near the words have to be, and whether in their order. `order` has the parts as the query has them.
-    pub nearness: Option<(usize, bool)>,
-    pub order: Vec<usize>,
-}
-
-/// Whether a document's number or place is in a range.
-pub struct Test<'i> {
-    pub numbers: &'i Numbers,
-    pub from: u64,
-    pub to: u64,
-    /// For places: the middle, and how far they may be, in metres.
-    pub circle: Option<(Place, f64)>,
-}
-
-impl Test<'_> {
-    pub fn accepts(&self, document: u32) -> bool {
-        self.numbers.values.get(document).iter().any(|key| self.accepts_key(*key))
-    }
-
-    pub fn accepts_key(&self, key: u64) -> bool {
-        let is_in_circle =
-            |(middle, radius): &(Place, f64)| Place::of_key(key).distance_m(*middle) <= *radius;
-        (self.from..=self.to).contains(&key) && self.circle.as_ref().is_none_or(is_in_circle)
-    }
-}
-
 fn next_live(index: &Index, from: u32) -> u32 {
     (from..index.documents.end()).find(|document| index.documents.is_live(*document)).unwrap_or(END)
 }
@@ -98,6 +66,10 @@ impl<'i> Matcher<'i> {
         Matcher::Not { index, meter, part: Box::new(part), document }
     }
 
+    pub fn any(parts: Vec<Matcher<'i>>, meter: &'i Meter<'i>) -> Matcher<'i> {
+        Matcher::Any { document: parts.iter().map(Matcher::document).min().unwrap_or(END), parts, meter }
+    }
+
     pub fn optional(index: &'i Index, part: Matcher<'i>) -> Matcher<'i> {
         Matcher::Optional { index, part: Box::new(part), document: next_live(index, 0) }
     }
@@ -108,13 +80,43 @@ impl<'i> Matcher<'i> {
         match self {
             Matcher::Nothing => END,
             Matcher::All { document, .. }
+            | Matcher::Any { document, .. }
             | Matcher::Not { document, .. }
             | Matcher::Optional { document, .. } => *document,
             Matcher::Word(word, _) => word.document,
             Matcher::Tag(cursor, ..) => cursor.document(),
             Matcher::List(list) => list.documents.get(list.at).copied().unwrap_or(END),
             Matcher::Every(every) => every.document,
-            Matcher::Any(parts, _) => parts.iter().map(Matcher::document).min().unwrap_or(END),
+        }
+    }
+
+    /// The current document and those that are known to follow, at most a block. Empty at the end.
+    #[inline]
+    pub fn block_ahead(&self) -> &[u32] {
+        let ahead = match self {
+            Matcher::Word(word, _) => word.ahead(),
+            Matcher::Tag(cursor, ..) => cursor.ahead(),
+            Matcher::List(list) => &list.documents[list.at..],
+            Matcher::Every(every) => every.ahead(),
+            Matcher::All { document, .. }
+            | Matcher::Any { document, .. }
+            | Matcher::Not { document, .. }
+            | Matcher::Optional { document, .. }
+                if *document != END =>
+            {
+                std::slice::from_ref(document)
+            }
+            _ => &[],
+        };
+        &ahead[..ahead.len().min(BLOCK)]
+    }
+
+    /// Whether [`Matcher::block_ahead`] mostly has many documents.
+    pub fn has_blocks(&self) -> bool {
+        match self {
+            Matcher::Word(..) | Matcher::Tag(..) | Matcher::List(_) => true,
+            Matcher::Every(every) => every.has_blocks(),
+            _ => false,
         }
     }
 
@@ -128,14 +130,15 @@ impl<'i> Matcher<'i> {
             Matcher::All { index, document } => *document = next_live(index, target),
             Matcher::Word(word, _) => word.seek(target),
             Matcher::Tag(cursor, ..) => cursor.seek(target),
-            Matcher::List(list) => {
-                let rest = &list.documents[list.at..];
-                // Most steps are short.
-                let near = rest.iter().take(8).position(|document| *document >= target);
-                list.at += near.unwrap_or_else(|| rest.partition_point(|document| *document < target));
-            }
+            Matcher::List(list) => list.at += super::count_before(&list.documents[list.at..], target),
             Matcher::Every(every) => every.seek(target),
-            Matcher::Any(parts, meter) => meter.each(2, parts).for_each(|part| part.seek(target)),
+            Matcher::Any { parts, meter, document } => {
+                *document = END;
+                for part in meter.each(2, parts) {
+                    part.seek(target);
+                    *document = part.document().min(*document);
+                }
+            }
             Matcher::Not { index, meter, part, document } => {
                 *document = next_without(index, meter, part, target)
             }
@@ -157,7 +160,7 @@ impl<'i> Matcher<'i> {
             Matcher::Tag(_, _, len) => *len,
             Matcher::List(list) => list.documents.len(),
             Matcher::Every(every) => every.parts.first().map_or(0, Matcher::estimate),
-            Matcher::Any(parts, _) => parts.iter().map(Matcher::estimate).sum(),
+            Matcher::Any { parts, .. } => parts.iter().map(Matcher::estimate).sum(),
         }
     }
 
@@ -168,7 +171,7 @@ impl<'i> Matcher<'i> {
         }
         match self {
             Matcher::Nothing | Matcher::Not { .. } => 0.0,
-            Matcher::Word(word, weight) => weight * word.score(scoring),
+            Matcher::Word(word, weight) => weight * word.current_score(scoring),
             Matcher::All { index, .. } | Matcher::Tag(_, index, _) => {
                 scoring.of_other(index.documents.weights(document))
             }
@@ -182,7 +185,7 @@ impl<'i> Matcher<'i> {
                     every.tests.len() as f64 * scoring.of_other(every.index.documents.weights(document));
                 every.weight * (parts + tests)
             }
-            Matcher::Any(parts, _) => {
+            Matcher::Any { parts, .. } => {
                 let scores = parts.iter().map(|part| part.score(document, scoring));
                 match scoring.scorer {
                     super::Scorer::DisMax => scores.fold(0.0, f64::max),
@@ -193,19 +196,39 @@ impl<'i> Matcher<'i> {
         }
     }
 
+    /// What a part without others in it adds to the scores of its next documents.
+    pub fn score_ahead(&self, scoring: &Scoring, weights: &[Weights], scores: &mut [f64]) {
+        match self {
+            Matcher::Word(word, weight) => {
+                word.score(scoring, weights, scores);
+                scores.iter_mut().for_each(|score| *score *= weight);
+            }
+            Matcher::List(list) if !list.scores.is_empty() => {
+                scores
+                    .iter_mut()
+                    .zip(&list.scores[list.at..])
+                    .for_each(|(score, own)| *score = f64::from(*own));
+            }
+            _ => {
+                scores.iter_mut().zip(weights).for_each(|(score, weights)| *score = scoring.of_other(weights))
+            }
+        }
+    }
+
     /// One line for each part that adds to the score of `document`.
     pub fn explain(&self, index: &Index, document: u32, scoring: &Scoring, lines: &mut Vec<String>) {
         let score = self.score(document, scoring);
         let parts = match self {
             _ if score == 0.0 => return,
             Matcher::Every(every) if every.weight == 1.0 && every.tests.is_empty() => &every.parts,
-            Matcher::Any(parts, _) => parts,
+            Matcher::Any { parts, .. } => parts,
             _ => {
                 let mut terms = Vec::new();
                 self.terms(document, &mut terms);
-                let words = placed_words(&index.documents.get(document).words);
-                let described = terms.iter().filter_map(|(term, _)| {
-                    let count = words.iter().filter(|word| word.term == *term).count();
+                let words = placed_words(index.documents.words(document));
+                let described = terms.iter().filter_map(|(term, fields)| {
+                    let counts = |word: &&PlacedWord| word.term == *term && fields & 1 << word.field != 0;
+                    let count = words.iter().filter(counts).count();
                     let term = (count > 0).then(|| index.dictionary.term(*term))?;
                     let (text, having) = (String::from_utf8_lossy(&term.text), term.postings.len());
                     Some(format!(
@@ -230,7 +253,7 @@ impl<'i> Matcher<'i> {
             Matcher::Word(word, _) => terms.extend(word.terms()),
             Matcher::List(list) => terms.extend(&list.terms),
             Matcher::Every(every) => every.parts.iter().for_each(|part| part.terms(document, terms)),
-            Matcher::Any(parts, _) => parts.iter().for_each(|part| part.terms(document, terms)),
+            Matcher::Any { parts, .. } => parts.iter().for_each(|part| part.terms(document, terms)),
             Matcher::Optional { part, .. } => part.terms(document, terms),
             _ => {}
         }
@@ -240,7 +263,7 @@ impl<'i> Matcher<'i> {
     pub fn distance(&self, index: &Index, document: u32) -> usize {
         match self {
             Matcher::Every(every) => distance(&places(index, document, every.parts_in_order())),
-            Matcher::Any(parts, _) => distance(&places(index, document, parts.iter())),
+            Matcher::Any { parts, .. } => distance(&places(index, document, parts.iter())),
             _ => 1,
         }
     }
@@ -248,7 +271,7 @@ impl<'i> Matcher<'i> {
 
 fn next_without(index: &Index, meter: &Meter<'_>, part: &mut Matcher<'_>, target: u32) -> u32 {
     let mut document = next_live(index, target);
-    while document != END {
+    while document != END && !meter.has_timed_out() {
         meter.spend(2);
         part.seek(document);
         if part.document() != document {
@@ -259,50 +282,13 @@ fn next_without(index: &Index, meter: &Meter<'_>, part: &mut Matcher<'_>, target
     document
 }
 
-impl<'i> Every<'i> {
-    pub fn seek(&mut self, mut target: u32) {
-        'candidates: while target != END {
-            self.meter.spend(2 * (self.parts.len() + self.tests.len()));
-            for part in &mut self.parts {
-                part.seek(target);
-                let reached = part.document();
-                if reached != target {
-                    target = reached;
-                    continue 'candidates;
-                }
-            }
-            if self.tests.iter().all(|test| test.accepts(target)) && self.is_near(target) {
-                break;
-            }
-            target += 1;
-        }
-        self.document = target;
-    }
-
-    fn is_near(&self, document: u32) -> bool {
-        match self.nearness {
-            None => true,
-            Some((slop, in_order)) => {
-                self.meter.spend(PLACES_STEPS);
-                let places = places(self.index, document, self.parts_in_order());
-                places.len() < 2 || are_near(&places, slop, in_order)
-            }
-        }
-    }
-
-    /// As the query has them.
-    fn parts_in_order(&self) -> impl Iterator<Item = &Matcher<'i>> {
-        self.order.iter().map(|part| &self.parts[*part])
-    }
-}
-
 /// For each part with words, where the document has them.
-fn places<'m, 'i: 'm>(
+pub fn places<'m, 'i: 'm>(
     index: &Index,
     document: u32,
     parts: impl Iterator<Item = &'m Matcher<'i>>,
 ) -> Vec<Vec<u32>> {
-    let words = placed_words(&index.documents.get(document).words);
+    let words = placed_words(index.documents.words(document));
     let mut all = Vec::new();
     for part in parts {
         let mut terms = Vec::new();

@@ -1,12 +1,13 @@
-//! The documents that fit a query, one after the other.
+//! The documents that fit a query, in batches or one after the other.
 
 use super::document_set::DocumentSet;
 use super::matcher::{Matcher, PLACES_STEPS};
 use super::plan::{Limits, Planner, query_vector};
 use super::score::{Scorer, Scoring};
 use crate::error::Result;
+use crate::index::Weights;
 use crate::meter::Meter;
-use crate::postings::END;
+use crate::postings::{BLOCK, END};
 use crate::query::{Nearest, Node, Query, Wanted};
 use crate::text::Language;
 use crate::vectors::Neighbour;
@@ -65,6 +66,43 @@ pub struct Match {
     pub distance: f64,
 }
 
+/// Some documents that fit, with their scores and distances side by side.
+pub struct Batch {
+    len: usize,
+    documents: [u32; BLOCK],
+    scores: [f64; BLOCK],
+    distances: [f64; BLOCK],
+    /// Room for what scores are made of.
+    weights: [Weights; BLOCK],
+}
+
+impl Batch {
+    fn new() -> Box<Batch> {
+        let (zeros, weights) = ([0.0; BLOCK], [Weights::default(); BLOCK]);
+        Box::new(Batch { len: 0, documents: [0; BLOCK], scores: zeros, distances: zeros, weights })
+    }
+
+    pub fn documents(&self) -> &[u32] {
+        &self.documents[..self.len]
+    }
+
+    pub fn scores(&self) -> &[f64] {
+        &self.scores[..self.len]
+    }
+
+    #[inline]
+    pub fn get(&self, at: usize) -> Match {
+        Match { document: self.documents[at], score: self.scores[at], distance: self.distances[at] }
+    }
+
+    fn push(&mut self, found: Match) {
+        let at = self.len;
+        (self.documents[at], self.scores[at], self.distances[at]) =
+            (found.document, found.score, found.distance);
+        self.len += 1;
+    }
+}
+
 /// All documents that fit, in the order of their numbers, or the nearest first.
 pub struct Matches<'v> {
     view: IndexView<'v>,
@@ -73,6 +111,9 @@ pub struct Matches<'v> {
     nearest: Option<std::vec::IntoIter<Match>>,
     scoring: Scoring,
     needs_scores: bool,
+    batch: Box<Batch>,
+    /// How many documents of the batch the caller has.
+    taken: usize,
     pub distances: Distances,
     /// Whether the timeout has ended the search.
     pub is_partial: bool,
@@ -143,6 +184,8 @@ impl<'v> IndexView<'v> {
             nearest: None,
             scoring,
             needs_scores,
+            batch: Batch::new(),
+            taken: 0,
             distances,
             is_partial: false,
         })
@@ -171,26 +214,88 @@ impl Iterator for Matches<'_> {
 
     #[inline]
     fn next(&mut self) -> Option<Match> {
-        if let Some(nearest) = &mut self.nearest {
-            return nearest.next();
+        if self.taken == self.batch.len {
+            self.next_batch()?;
+            self.taken = 0;
         }
-        loop {
-            self.is_partial = self.view.meter.has_timed_out();
-            let document = self.matcher.document();
-            if document == END || self.is_partial {
-                return None;
-            }
-            self.view.meter.spend(1);
-            let score = if self.needs_scores { self.score(document) } else { 0.0 };
-            self.matcher.seek(document + 1);
-            if self.view.counts(document) {
-                return Some(Match { document, score, distance: 0.0 });
-            }
-        }
+        self.taken += 1;
+        Some(self.batch.get(self.taken - 1))
     }
 }
 
 impl Matches<'_> {
+    /// How many documents are left. They are passed over.
+    pub fn count_rest(&mut self) -> usize {
+        self.needs_scores = false;
+        self.batch.len - self.taken
+            + std::iter::from_fn(|| self.next_batch().map(|batch| batch.len)).sum::<usize>()
+    }
+
+    /// The next documents, at least one. It is not to be mixed with [`Matches::next`].
+    pub fn next_batch(&mut self) -> Option<&Batch> {
+        (self.batch.len, self.taken) = (0, 0);
+        if let Some(nearest) = &mut self.nearest {
+            nearest.take(BLOCK).for_each(|found| self.batch.push(found));
+        }
+        while self.batch.len == 0 && self.nearest.is_none() {
+            self.is_partial = self.view.meter.has_timed_out();
+            if self.is_partial || self.matcher.document() == END {
+                break;
+            }
+            self.fill();
+            if self.view.filter.is_some() {
+                for at in 0..std::mem::take(&mut self.batch.len) {
+                    let found = self.batch.get(at);
+                    if self.view.counts(found.document) {
+                        self.batch.push(found);
+                    }
+                }
+            }
+        }
+        self.taken = self.batch.len;
+        (self.batch.len > 0).then_some(&self.batch)
+    }
+
+    fn fill(&mut self) {
+        let (documents, batch) = (&self.view.index.documents, &mut *self.batch);
+        let is_taken_at_once = match &self.matcher {
+            Matcher::All { .. } => true,
+            Matcher::Every(_) if self.needs_scores => false,
+            matcher => matcher.has_blocks(),
+        };
+        if !is_taken_at_once {
+            return self.fill_one_by_one();
+        }
+        batch.len = match &self.matcher {
+            Matcher::All { document, .. } => documents.live_from(*document, &mut batch.documents),
+            matcher => {
+                let ahead = matcher.block_ahead();
+                batch.documents[..ahead.len()].copy_from_slice(ahead);
+                ahead.len()
+            }
+        };
+        let (found, scores) = (&batch.documents[..batch.len], &mut batch.scores[..batch.len]);
+        self.view.meter.spend(if self.needs_scores { 2 + 3 * found.len() / 2 } else { 2 + found.len() / 8 });
+        if self.needs_scores {
+            documents.gather_weights(found, &mut batch.weights);
+            self.matcher.score_ahead(&self.scoring, &batch.weights, scores);
+            for (score, weights) in scores.iter_mut().zip(&batch.weights) {
+                *score = self.scoring.total(*score, 1, weights);
+            }
+        }
+        self.matcher.seek(found[found.len() - 1] + 1);
+    }
+
+    fn fill_one_by_one(&mut self) {
+        while self.batch.len < BLOCK && self.matcher.document() != END && !self.view.meter.has_timed_out() {
+            let document = self.matcher.document();
+            self.view.meter.spend(1);
+            let score = if self.needs_scores { self.score(document) } else { 0.0 };
+            self.batch.push(Match { document, score, distance: 0.0 });
+            self.matcher.seek(document + 1);
+        }
+    }
+
     /// Stops at each of these documents that fits. `visit` gets its place among them, too.
     fn visit(mut self, documents: Vec<u32>, mut visit: impl FnMut(&Self, usize, u32)) {
         let mut in_order: Vec<(u32, usize)> = documents.into_iter().zip(0..).collect();

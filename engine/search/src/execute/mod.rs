@@ -1,10 +1,13 @@
 //! Finding the documents that fit a query.
 //!
-//! `plan.rs` makes a matcher of a query's tree, `matcher.rs` and `word.rs` go through the documents in the order of their
-//! numbers, `score.rs` rates them, `matches.rs` gives them one by one, and `best.rs` keeps the best.
+//! `plan.rs` makes a matcher of a query's tree. `matcher.rs`, `word.rs` and `every.rs` go through the documents in the order of
+//! their numbers, `score.rs` rates them, `matches.rs` gives them in batches, and `best.rs` keeps the best.
+//!
+//! A matcher shows the documents that it has at hand, mostly the rest of a block. Short loops over these do most of the work.
 
 mod best;
 mod document_set;
+mod every;
 mod matcher;
 mod matches;
 mod plan;
@@ -13,6 +16,14 @@ mod score;
 mod word;
 
 pub use best::{Found, Hit, Order};
-pub use matches::{Distances, Match, Matches, Request};
+pub use matches::{Batch, Distances, Match, Matches, Request};
 pub use plan::Limits;
 pub use score::{Scorer, Scoring};
+
+/// How many of these ordered documents are before `target`.
+#[inline]
+fn count_before(documents: &[u32], target: u32) -> usize {
+    // Most steps are short.
+    let near = documents.iter().take(4).position(|document| *document >= target);
+    near.unwrap_or_else(|| documents.partition_point(|document| *document < target))
+}

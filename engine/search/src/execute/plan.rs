@@ -1,14 +1,15 @@
 //! From a query's tree to a matcher: which lists to go through, the shortest first, and what is cheaper to look up.
 
 use super::document_set::DocumentSet;
-use super::matcher::{Every, List, Matcher, PLACES_STEPS, Test};
+use super::every::{Every, Test};
+use super::matcher::{List, Matcher, PLACES_STEPS};
 use super::matches::{Distances, Request};
 use super::score::Scoring;
 use super::word::{Wanted, WordMatcher};
 use crate::error::{Result, SearchError};
-use crate::index::{FieldValues, Index, Tag, key_of};
+use crate::index::{FieldValues, Index, Tag, Weights, key_of};
 use crate::meter::Meter;
-use crate::postings::{Cursor, END, Postings, put_varint};
+use crate::postings::{BLOCK, Cursor, END, Postings, put_varint};
 use crate::query::{Nearest, Node, Pattern, Range, Tree, Wanted as WantedVectors};
 use crate::schema::FieldKind;
 use crate::text::{DISTANCE_STEPS, distance_within, fits_wildcard};
@@ -60,7 +61,7 @@ impl<'i> Planner<'i, '_> {
                 for synonym in self.index.synonyms.of(&word.text).filter(|_| word.is_expanded) {
                     any.push(self.word(synonym, false, fields, weight));
                 }
-                return Ok(if any.len() == 1 { any.remove(0) } else { Matcher::Any(any, self.meter) });
+                return Ok(if any.len() == 1 { any.remove(0) } else { Matcher::any(any, self.meter) });
             }
             Node::Pattern(pattern) => self.pattern(pattern, fields),
             Node::Phrase(words) => self.phrase(words, fields),
@@ -82,7 +83,7 @@ impl<'i> Planner<'i, '_> {
                 None => Matcher::Nothing,
             },
             Node::And(parts) => return self.every(parts, tree, fields),
-            Node::Or(parts) => Matcher::Any(
+            Node::Or(parts) => Matcher::any(
                 parts.iter().map(|part| self.plan(part, fields)).collect::<Result<_>>()?,
                 self.meter,
             ),
@@ -108,7 +109,7 @@ impl<'i> Planner<'i, '_> {
 
     fn word(&self, text: &[u8], is_expanded: bool, fields: u128, weight: f64) -> Matcher<'i> {
         let wanted = Wanted { text, is_expanded, language: self.request.language, fields };
-        Matcher::Word(Box::new(WordMatcher::new(self.index, &wanted, &self.scoring)), weight)
+        Matcher::Word(Box::new(WordMatcher::new(self.index, self.meter, &wanted, &self.scoring)), weight)
     }
 
     fn every(&mut self, parts: &[Tree], tree: &Tree, fields: u128) -> Result<Matcher<'i>> {
@@ -145,23 +146,7 @@ impl<'i> Planner<'i, '_> {
         weight: f64,
         nearness: Option<(usize, bool)>,
     ) -> Matcher<'i> {
-        let mut numbered: Vec<(usize, Matcher<'i>)> = parts.into_iter().enumerate().collect();
-        numbered.sort_by_key(|(_, part)| part.estimate());
-        let mut order = vec![0; numbered.len()];
-        numbered.iter().enumerate().for_each(|(place, (number, _))| order[*number] = place);
-        let parts = numbered.into_iter().map(|(_, part)| part).collect();
-        let mut every = Every {
-            index: self.index,
-            meter: self.meter,
-            parts,
-            tests,
-            document: 0,
-            weight,
-            nearness,
-            order,
-        };
-        every.seek(0);
-        Matcher::Every(Box::new(every))
+        Matcher::Every(Box::new(Every::new((self.index, self.meter), parts, tests, weight, nearness)))
     }
 
     /// The words that a pattern stands for.
@@ -186,54 +171,95 @@ impl<'i> Planner<'i, '_> {
                 of_all(&|word| distance_within(word, text, *distance).is_some())
             }
         };
-        let patterns = &self.index.patterns;
         let mut found: Vec<(u32, f32)> = Vec::new();
         for term in &terms {
-            let postings = &dictionary.term(*term).postings;
-            let rarity = self.scoring.rarity(postings.len());
-            let in_fields = self
-                .meter
-                .each(2, postings.iter())
-                .filter(|(_, code)| patterns.get(*code).fields & fields != 0);
-            found.extend(in_fields.map(|(document, code)| {
-                let frequency = f64::from(patterns.get(code).frequency);
-                let weights = self.index.documents.weights(document);
-                (document, self.scoring.of_word(rarity, frequency, weights) as f32)
-            }));
+            let (postings, start) = (&dictionary.term(*term).postings, found.len());
+            self.append_frequencies(postings, fields, &mut found);
+            self.rate(self.scoring.rarity(postings.len()), &mut found[start..]);
         }
-        let set = DocumentSet::of(self.index.documents.end(), found.iter().map(|(document, _)| *document));
+        Matcher::List(self.summed(found, terms, fields))
+    }
+
+    /// Appends the documents that have a word in these fields, and how often they have it.
+    fn append_frequencies(&self, postings: &Postings, fields: u128, found: &mut Vec<(u32, f32)>) {
+        let (mut cursor, patterns) = (Cursor::new(postings), &*self.index.patterns);
+        while cursor.document() != END {
+            let documents = cursor.ahead();
+            for (place, document) in documents.iter().enumerate() {
+                let pattern = patterns.get(cursor.code_ahead(place));
+                if pattern.fields & fields != 0 {
+                    found.push((*document, pattern.frequency));
+                }
+            }
+            self.meter.spend(documents.len());
+            cursor.pass(documents.len());
+        }
+    }
+
+    /// Replaces the frequencies of a word by what they add to scores.
+    fn rate(&self, rarity: f64, found: &mut [(u32, f32)]) {
+        let (mut documents, mut weights) = ([0; BLOCK], [Weights::default(); BLOCK]);
+        for block in found.chunks_mut(BLOCK) {
+            self.meter.spend(block.len());
+            documents.iter_mut().zip(&*block).for_each(|(place, (document, _))| *place = *document);
+            self.index.documents.gather_weights(&documents[..block.len()], &mut weights);
+            for ((_, value), weights) in block.iter_mut().zip(&weights) {
+                *value = self.scoring.of_word(rarity, f64::from(*value), weights) as f32;
+            }
+        }
+    }
+
+    /// Each document once, with the sum of its values as its score.
+    fn summed(&self, found: Vec<(u32, f32)>, terms: Vec<u32>, fields: u128) -> List<'i> {
+        let all = self.meter.each(1, &found).map(|(document, _)| *document);
+        let set = DocumentSet::of(self.index.documents.end(), all);
         let (documents, place_of) = set.in_order(self.meter);
         let mut scores = vec![0.0; documents.len()];
         self.meter.each(1, found).for_each(|(document, score)| scores[place_of(document)] += score);
         let terms = terms.into_iter().map(|term| (term, fields)).collect();
-        Matcher::List(List { index: self.index, documents, scores, at: 0, terms })
+        List { index: self.index, documents, scores, at: 0, terms }
     }
 
     fn phrase(&self, words: &[Vec<u8>], fields: u128) -> Matcher<'i> {
         if let [word] = words {
             return self.word(word, false, fields, 1.0);
         }
-        let terms: Option<Vec<u32>> = words.iter().map(|word| self.index.dictionary.find(word)).collect();
+        let terms: Option<Vec<u32>> =
+            self.meter.each(20, words).map(|word| self.index.dictionary.find(word)).collect();
         let Some(terms) = terms.filter(|terms| !terms.is_empty()) else { return Matcher::Nothing };
-        let parts = words.iter().map(|word| self.word(word, false, fields, 1.0)).collect();
+        let with_all_words = || {
+            let words = self.meter.each(PART_STEPS, words).take_while(|_| !self.meter.has_timed_out());
+            let parts: Vec<_> = words.map(|word| self.word(word, false, fields, 1.0)).collect();
+            if parts.is_empty() { Matcher::Nothing } else { self.joined(parts, Vec::new(), 1.0, None) }
+        };
         // Most documents with the words do not have them side by side: their bytes tell faster than their places.
         let mut phrase = Vec::new();
         terms.iter().for_each(|term| put_varint(&mut phrase, u64::from(*term)));
-        let mut all = self.joined(parts, Vec::new(), 1.0, None);
-        let (mut documents, mut scores) = (Vec::new(), Vec::new());
         let finder = memchr::memmem::Finder::new(&phrase);
-        let has_phrase = |document: u32| {
-            self.meter.spend(15);
-            let words = &self.index.documents.get(document).words;
-            finder.find(words).is_some()
+        let has_phrase = |document: &u32| {
+            let words = self.index.documents.words(*document);
+            self.meter.spend(6 + words.len() / 64);
+            finder.find(words).is_some() && self.has_words_in_order(*document, &terms, fields)
         };
+        let (mut all, mut documents, mut candidates) = (with_all_words(), Vec::new(), Vec::new());
         while all.document() != END {
-            let document = all.document();
-            if has_phrase(document) && self.has_words_in_order(document, &terms, fields) {
-                documents.push(document);
-                scores.push(all.score(document, &self.scoring) as f32);
+            candidates.clear();
+            while candidates.len() < BLOCK / 2
+                && let Some(last) = all.block_ahead().last()
+            {
+                candidates.extend_from_slice(all.block_ahead());
+                all.seek(last + 1);
             }
-            all.seek(document + 1);
+            self.index.documents.prefetch_words(&candidates);
+            documents.extend(candidates.iter().copied().filter(has_phrase));
+        }
+        let mut scores = Vec::new();
+        if self.request.needs_scores && !documents.is_empty() {
+            let mut all = with_all_words();
+            for document in &documents {
+                all.seek(*document);
+                scores.push(all.score(*document, &self.scoring) as f32);
+            }
         }
         let terms = terms.into_iter().map(|term| (term, fields)).collect();
         Matcher::List(List { index: self.index, documents, scores, at: 0, terms })
@@ -241,7 +267,7 @@ impl<'i> Planner<'i, '_> {
 
     fn has_words_in_order(&self, document: u32, terms: &[u32], fields: u128) -> bool {
         self.meter.spend(PLACES_STEPS);
-        let words = crate::index::placed_words(&self.index.documents.get(document).words);
+        let words = crate::index::placed_words(self.index.documents.words(document));
         let fits = |(word, term): (&crate::index::PlacedWord, &u32)| {
             word.term == *term && fields & 1 << word.field != 0
         };
@@ -338,8 +364,7 @@ impl<'i> Planner<'i, '_> {
     }
 
     fn list_of(&self, test: &Test<'i>) -> Matcher<'i> {
-        let steps = if test.circle.is_some() { 10 } else { 1 };
-        let entries = self.meter.each(steps, test.numbers.range(test.from, test.to));
+        let entries = self.meter.each(test.steps(), test.numbers.range(test.from, test.to));
         let accepted = entries.filter(|(key, _)| test.circle.is_none() || test.accepts_key(*key));
         self.list(accepted.map(|(_, document)| document).collect())
     }

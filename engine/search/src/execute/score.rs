@@ -101,6 +101,7 @@ impl Scoring {
     }
 
     /// What a part adds that is no word, such as a tag.
+    #[inline]
     pub fn of_other(&self, weights: &Weights) -> f64 {
         match self.scorer {
             Scorer::Tfidf | Scorer::TfidfDocNorm | Scorer::DisMax => self.of_word(1.0, 1.0, weights),
@@ -113,6 +114,7 @@ impl Scoring {
     }
 
     /// The score of a document, whose parts have this sum.
+    #[inline]
     pub fn total(&self, sum: f64, distance: usize, weights: &Weights) -> f64 {
         const TANH_FACTOR: f64 = 4.0;
         let own = f64::from(weights.score);
@@ -120,7 +122,8 @@ impl Scoring {
             Scorer::DocScore => own,
             Scorer::DisMax | Scorer::Hamming => sum,
             Scorer::Bm25StdTanh => libm::tanh(sum * own / TANH_FACTOR),
-            _ => sum * own / distance.max(1) as f64,
+            _ if distance <= 1 => sum * own,
+            _ => sum * own / distance as f64,
         }
     }
 }

@@ -2,26 +2,26 @@
 //! together, and the stem itself.
 
 use super::score::Scoring;
-use crate::index::Index;
+use crate::index::{Index, Weights};
+use crate::meter::Meter;
 use crate::postings::{Cursor, END, Postings};
 use crate::text::Language;
 
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Kind {
-    /// The word as it was asked for; it may be an inflected form itself.
-    Exact {
-        is_inflected: bool,
-    },
-    Inflected,
-    Stem,
-}
+/// How often a document has each of the three terms.
+type Frequencies = [f32; 3];
+
+/// For which of the terms a form counts. The word as it was asked for may be an inflected form itself.
+const EXACT: Frequencies = [1.0, 0.0, 0.0];
+const EXACT_AND_INFLECTED: Frequencies = [1.0, 1.0, 0.0];
+const INFLECTED: Frequencies = [0.0, 1.0, 0.0];
+const STEM: Frequencies = [0.0, 0.0, 1.0];
 
 /// Documents in another language are found by their stems, whatever their words are.
 const NO_TERM: u32 = u32::MAX;
 
 struct Form<'i> {
     term: u32,
-    kind: Kind,
+    shares: Frequencies,
     cursor: Cursor<'i>,
     /// The text fields in which it counts, one bit each.
     fields: u128,
@@ -29,11 +29,23 @@ struct Form<'i> {
 
 pub struct WordMatcher<'i> {
     index: &'i Index,
+    meter: &'i Meter<'i>,
     forms: Vec<Form<'i>>,
+    /// `None` for one form in all fields: its list is the answer.
+    merged: Option<Merged>,
     pub document: u32,
-    /// By kind.
     rarities: [f64; 3],
     len: usize,
+}
+
+/// The next documents with any of the forms. All cursors are behind them.
+#[derive(Default)]
+struct Merged {
+    documents: Vec<u32>,
+    frequencies: Vec<Frequencies>,
+    at: usize,
+    /// Room for the entries of all forms.
+    entries: Vec<(u32, Frequencies)>,
 }
 
 /// What to look for.
@@ -45,107 +57,170 @@ pub struct Wanted<'a> {
 }
 
 impl Form<'_> {
-    /// Passes over documents that have the word in other fields.
     #[inline]
-    fn settle(&mut self, index: &Index) {
-        if self.fields == u128::MAX {
-            return;
-        }
-        while self.cursor.document() != END
-            && index.patterns.get(self.cursor.code()).fields & self.fields == 0
-        {
-            self.cursor.advance();
-        }
+    fn frequencies(&self, frequency: f32) -> Frequencies {
+        self.shares.map(|share| if share == 0.0 { 0.0 } else { frequency })
     }
 }
 
 impl<'i> WordMatcher<'i> {
-    pub fn new(index: &'i Index, wanted: &Wanted<'_>, scoring: &Scoring) -> WordMatcher<'i> {
-        let dictionary = &index.dictionary;
-        let mut matcher = WordMatcher { index, forms: Vec::new(), document: END, rarities: [0.0; 3], len: 0 };
+    pub fn new(index: &'i Index, meter: &'i Meter<'i>, wanted: &Wanted<'_>, scoring: &Scoring) -> Self {
+        let (dictionary, forms, rarities) = (&index.dictionary, Vec::new(), [0.0; 3]);
+        let mut matcher = WordMatcher { index, meter, forms, merged: None, document: END, rarities, len: 0 };
         let exact = dictionary.find(wanted.text);
         let stem = wanted.is_expanded.then(|| wanted.language.stem(wanted.text));
         if let Some(term) = exact {
             let is_inflected = stem.as_ref().is_some_and(|stem| stem != wanted.text);
             matcher.rarities[0] = scoring.rarity(dictionary.term(term).postings.len());
-            matcher.add(term, Kind::Exact { is_inflected }, wanted.fields);
+            matcher.add(term, if is_inflected { EXACT_AND_INFLECTED } else { EXACT }, wanted.fields);
         }
         if let Some(group) = stem.as_ref().and_then(|stem| dictionary.find_stem(stem)) {
             let group = dictionary.stem(group);
-            matcher.rarities[1] = scoring.rarity(group.documents as usize + group.foreign.len());
+            let foreign = group.foreign.as_deref();
+            matcher.rarities[1] = scoring.rarity(group.documents as usize + foreign.map_or(0, Postings::len));
             let stemmed = index.stemmed_fields();
             let all_fields = index.definition.text_fields().fold(0, |all, (_, text)| all | 1 << text.number);
             let fields = if stemmed == all_fields { wanted.fields } else { wanted.fields & stemmed };
             for &term in group.terms.iter().filter(|term| Some(**term) != exact) {
-                let is_stem = *dictionary.term(term).text == *group.text;
-                if is_stem {
+                if *dictionary.term(term).text == *group.text {
                     matcher.rarities[2] = scoring.rarity(dictionary.term(term).postings.len());
+                    // The stem is found in fields without stems, too.
+                    matcher.add(term, STEM, wanted.fields);
+                } else {
+                    matcher.add(term, INFLECTED, fields);
                 }
-                // The stem is found in fields without stems, too.
-                let (kind, fields) =
-                    if is_stem { (Kind::Stem, wanted.fields) } else { (Kind::Inflected, fields) };
-                matcher.add(term, kind, fields);
             }
-            if !group.foreign.is_empty() {
-                matcher.add_list(NO_TERM, &group.foreign, Kind::Inflected, fields);
+            if let Some(foreign) = foreign {
+                matcher.add_list(NO_TERM, foreign, INFLECTED, fields);
             }
         }
-        matcher.document = matcher.forms.iter().map(|form| form.cursor.document()).min().unwrap_or(END);
+        match &matcher.forms[..] {
+            [form] if form.fields == u128::MAX => matcher.document = form.cursor.document(),
+            _ => matcher.merge_from(0),
+        }
         matcher
     }
 
-    fn add(&mut self, term: u32, kind: Kind, fields: u128) {
-        self.add_list(term, &self.index.dictionary.term(term).postings, kind, fields);
+    fn add(&mut self, term: u32, shares: Frequencies, fields: u128) {
+        self.add_list(term, &self.index.dictionary.term(term).postings, shares, fields);
     }
 
-    fn add_list(&mut self, term: u32, postings: &'i Postings, kind: Kind, fields: u128) {
-        let mut form = Form { term, kind, cursor: Cursor::new(postings), fields };
-        form.settle(self.index);
+    fn add_list(&mut self, term: u32, postings: &'i Postings, shares: Frequencies, fields: u128) {
         self.len += postings.len();
-        self.forms.push(form);
+        self.forms.push(Form { term, shares, cursor: Cursor::new(postings), fields });
     }
 
     pub fn estimate(&self) -> usize {
         self.len
     }
 
+    /// The current document and some that follow.
     #[inline]
-    pub fn seek(&mut self, document: u32) {
-        if self.document >= document {
+    pub fn ahead(&self) -> &[u32] {
+        match &self.merged {
+            Some(merged) => &merged.documents[merged.at..],
+            None => self.forms[0].cursor.ahead(),
+        }
+    }
+
+    /// Passes over the first `count` documents of [`WordMatcher::ahead`].
+    #[inline]
+    pub fn pass(&mut self, count: usize) {
+        let Some(merged) = &mut self.merged else {
+            self.forms[0].cursor.pass(count);
+            self.document = self.forms[0].cursor.document();
+            return;
+        };
+        merged.at += count;
+        match merged.documents.get(merged.at) {
+            Some(document) => self.document = *document,
+            None => self.merge_from(0),
+        }
+    }
+
+    /// Moves to the first document that is not before this one, which is behind the current one.
+    #[inline]
+    pub fn seek(&mut self, target: u32) {
+        if self.merged.is_none() {
+            self.forms[0].cursor.seek(target);
+            self.document = self.forms[0].cursor.document();
             return;
         }
-        self.document = END;
-        for form in &mut self.forms {
-            if form.cursor.document() < document {
-                form.cursor.seek(document);
-                form.settle(self.index);
-            }
-            self.document = self.document.min(form.cursor.document());
+        match super::count_before(self.ahead(), target) {
+            count if count < self.ahead().len() => self.pass(count),
+            _ => self.merge_from(target),
         }
     }
 
-    /// What the word adds to the score of the current document.
-    pub fn score(&self, scoring: &Scoring) -> f64 {
-        let mut frequencies = [0.0; 3];
-        for form in self.forms.iter().filter(|form| form.cursor.document() == self.document) {
-            let frequency = f64::from(self.index.patterns.get(form.cursor.code()).frequency);
-            match form.kind {
-                Kind::Exact { is_inflected } => {
-                    frequencies[0] += frequency;
-                    frequencies[1] += if is_inflected { frequency } else { 0.0 };
+    /// Merges what the cursors have from `target` on, until the first of their blocks ends.
+    fn merge_from(&mut self, target: u32) {
+        let (merged, patterns) = (self.merged.get_or_insert_default(), &self.index.patterns);
+        self.forms.iter_mut().for_each(|form| form.cursor.seek(target));
+        merged.entries.clear();
+        while merged.entries.is_empty()
+            && let Some(last) = self.forms.iter().filter_map(|form| form.cursor.ahead().last().copied()).min()
+        {
+            for form in &mut self.forms {
+                let documents = form.cursor.ahead();
+                let count = documents.partition_point(|document| *document <= last);
+                for (place, document) in documents[..count].iter().enumerate() {
+                    let pattern = patterns.get(form.cursor.code_ahead(place));
+                    if pattern.fields & form.fields != 0 {
+                        merged.entries.push((*document, form.frequencies(pattern.frequency)));
+                    }
                 }
-                Kind::Inflected => frequencies[1] += frequency,
-                Kind::Stem => frequencies[2] += frequency,
+                form.cursor.pass(count);
+                self.meter.spend(1 + count);
             }
         }
-        let weights = self.index.documents.weights(self.document);
-        let parts = frequencies.into_iter().zip(self.rarities).filter(|(frequency, _)| *frequency > 0.0);
-        parts.map(|(frequency, rarity)| scoring.of_word(rarity, frequency, weights)).sum()
+        // This sort merges the runs that it finds.
+        merged.entries.sort_by_key(|(document, _)| *document);
+        merged.documents.clear();
+        merged.frequencies.clear();
+        for entries in merged.entries.chunk_by(|one, other| one.0 == other.0) {
+            merged.documents.push(entries[0].0);
+            let add =
+                |sum: Frequencies, (_, more): &(u32, Frequencies)| [0, 1, 2].map(|at| sum[at] + more[at]);
+            merged.frequencies.push(entries[1..].iter().fold(entries[0].1, add));
+        }
+        merged.at = 0;
+        self.document = merged.documents.first().copied().unwrap_or(END);
     }
 
-    /// The forms that the current document has, with the fields in which they count.
+    /// What the word adds to the scores of the first documents of [`WordMatcher::ahead`].
+    #[inline]
+    pub fn score(&self, scoring: &Scoring, weights: &[Weights], scores: &mut [f64]) {
+        let score_of = |frequencies: Frequencies, weights| {
+            let mut sum = 0.0;
+            for (frequency, rarity) in frequencies.into_iter().zip(self.rarities) {
+                if frequency > 0.0 {
+                    sum += scoring.of_word(rarity, f64::from(frequency), weights);
+                }
+            }
+            sum
+        };
+        let places = scores.iter_mut().zip(weights);
+        if let Some(merged) = &self.merged {
+            for ((score, weights), frequencies) in places.zip(&merged.frequencies[merged.at..]) {
+                *score = score_of(*frequencies, weights);
+            }
+            return;
+        }
+        let (form, patterns) = (&self.forms[0], &*self.index.patterns);
+        for (place, (score, weights)) in places.enumerate() {
+            *score =
+                score_of(form.frequencies(patterns.get(form.cursor.code_ahead(place)).frequency), weights);
+        }
+    }
+
+    pub fn current_score(&self, scoring: &Scoring) -> f64 {
+        let mut score = [0.0];
+        self.score(scoring, &[*self.index.documents.weights(self.document)], &mut score);
+        score[0]
+    }
+
+    /// The forms, with the fields in which they count.
     pub fn terms(&self) -> impl Iterator<Item = (u32, u128)> + '_ {
-        let here = self.forms.iter().filter(|form| form.cursor.document() == self.document);
-        here.map(|form| (form.term, form.fields))
+        self.forms.iter().map(|form| (form.term, form.fields))
     }
 }

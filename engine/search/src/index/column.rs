@@ -1,6 +1,6 @@
 //! What queries read of many documents, by document number: close together, and nothing else beside it.
 
-use crate::shared::Cells;
+use crate::shared::{ByHash, Cells};
 
 /// A value with two patterns that never occur: for no value, and for several.
 pub trait Cell: Copy + PartialEq {
@@ -43,6 +43,20 @@ impl<T: Cell> Column<T> {
         }
     }
 
+    /// The first value of each document, or [`Cell::NONE`].
+    pub fn gather_first(&self, documents: &[u32], into: &mut [T]) {
+        self.gather(documents, into);
+        if self.many_bytes > 0 {
+            let several = into.iter_mut().zip(documents).filter(|(cell, _)| **cell == T::MANY);
+            several.for_each(|(cell, document)| *cell = self.many[*document][0]);
+        }
+    }
+
+    /// The only value of each document, [`Cell::NONE`] or [`Cell::MANY`].
+    pub fn gather(&self, documents: &[u32], into: &mut [T]) {
+        self.cells.gather(documents, T::NONE, into);
+    }
+
     pub fn set(&mut self, document: u32, values: &[T]) {
         if self.get(document) == values {
             return;
@@ -70,32 +84,70 @@ impl<T: Cell> Column<T> {
     }
 }
 
-/// Texts to sort by.
-#[derive(Clone, Default, Debug)]
+/// Texts to sort and group by. Equal texts are kept once, under a number.
+#[derive(Clone, Default)]
 pub struct TextColumn {
-    cells: Cells<Option<Box<[u8]>>>,
+    pub numbers: Column<u32>,
+    texts: Cells<CountedText>,
+    by_text: ByHash,
+    free: Cells<u32>,
     text_bytes: usize,
+}
+
+#[derive(Clone, Default)]
+struct CountedText {
+    text: Box<[u8]>,
+    documents: u32,
 }
 
 impl TextColumn {
     pub fn get(&self, document: u32) -> Option<&[u8]> {
-        self.cells.get(document)?.as_deref()
+        self.numbers.get(document).first().map(|number| &*self.texts[*number].text)
+    }
+
+    /// One more than the highest number of a text.
+    pub fn end(&self) -> usize {
+        self.texts.len()
     }
 
     pub fn set(&mut self, document: u32, text: Option<&[u8]>) {
         if self.get(document) == text {
             return;
         }
-        self.text_bytes += text.map_or(0, <[u8]>::len);
-        let before = std::mem::replace(self.cells.reach(document, None), text.map(Box::from));
-        self.text_bytes -= before.map_or(0, |text| text.len());
+        if let Some(before) = self.numbers.get(document).first() {
+            self.release(*before);
+        }
+        let number = text.map(|text| self.hold(text));
+        self.numbers.set(document, number.as_slice());
+    }
+
+    fn hold(&mut self, text: &[u8]) -> u32 {
+        if let Some(number) = self.by_text.find(text, |number| &self.texts[number].text) {
+            self.texts[number].documents += 1;
+            return number;
+        }
+        let number = self.texts.place(self.free.pop(), CountedText { text: text.into(), documents: 1 });
+        self.by_text.insert(number, |number| &self.texts[number].text);
+        self.text_bytes += text.len();
+        number
+    }
+
+    fn release(&mut self, number: u32) {
+        self.texts[number].documents -= 1;
+        if self.texts[number].documents == 0 {
+            let CountedText { text, .. } = std::mem::take(&mut self.texts[number]);
+            self.by_text.remove(number, &text);
+            self.text_bytes -= text.len();
+            self.free.push(number);
+        }
     }
 
     pub fn heap_bytes(&self) -> usize {
-        self.cells.len() * size_of::<Option<Box<[u8]>>>() + self.text_bytes
+        let each = size_of::<CountedText>() + 2 * size_of::<u32>();
+        self.numbers.heap_bytes() + self.texts.len() * each + self.text_bytes
     }
 
     pub(super) fn free_part(&mut self) -> bool {
-        self.cells.free_part()
+        self.texts.free_part()
     }
 }

@@ -29,7 +29,7 @@ impl Index {
             lines.push(format!(
                 "word {word} of {stem_text} ({} inflected; foreign {}): {}",
                 stem.documents,
-                keys(&stem.foreign),
+                stem.foreign.as_deref().map(keys).unwrap_or_default(),
                 found.join(" ")
             ));
         }
@@ -59,7 +59,7 @@ impl Index {
 
     fn described(&self, document: u32) -> String {
         let mut text = format!("{:?}", self.documents.weights(document));
-        for word in placed_words(&self.documents.get(document).words) {
+        for word in placed_words(self.documents.words(document)) {
             let term = self.dictionary.term(word.term);
             let _ = write!(text, " {}@{}", String::from_utf8_lossy(&term.text), word.field);
         }

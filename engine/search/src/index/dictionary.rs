@@ -23,7 +23,7 @@ pub struct Stem {
     /// How many documents have an inflected form.
     pub documents: u32,
     /// Documents in another language than the index's, whose words have this stem there.
-    pub foreign: Postings,
+    pub foreign: Option<Box<Postings>>,
 }
 
 #[derive(Clone, Default)]
@@ -89,6 +89,8 @@ impl Dictionary {
         self.text_bytes += word.len();
         self.by_text.insert(number, |term| &self.terms[term].text);
         self.ordered.insert(number, |term| &self.terms[term].text);
+        // Most stems have one word.
+        self.stem_mut(stem).terms.reserve_exact(1);
         self.stem_mut(stem).terms.push(number);
         number
     }
@@ -97,7 +99,7 @@ impl Dictionary {
         if let Some(stem) = self.find_stem(text) {
             return stem;
         }
-        let stem = Stem { text: text.into(), terms: Vec::new(), documents: 0, foreign: Postings::default() };
+        let stem = Stem { text: text.into(), terms: Vec::new(), documents: 0, foreign: None };
         let number = self.stems.place(self.free_stems.pop(), Arc::new(stem));
         self.text_bytes += text.len();
         self.by_stem.insert(number, |stem| &self.stems[stem].text);
@@ -123,7 +125,7 @@ impl Dictionary {
 
     pub fn reclaim_stem(&mut self, number: u32) {
         let stem = self.stem_mut(number);
-        if !stem.terms.is_empty() || !stem.foreign.is_empty() || stem.text.is_empty() {
+        if !stem.terms.is_empty() || stem.foreign.is_some() || stem.text.is_empty() {
             return;
         }
         let text = std::mem::take(&mut stem.text);

@@ -1,6 +1,8 @@
 //! The documents of an index. Each has a number, which stays with its key until the key goes.
 
+use crate::postings::{put_varint, take_varint};
 use crate::shared::{ByHash, Cells};
+use crate::text::Language;
 
 /// What queries read of every document that they find.
 #[derive(Clone, Copy, Default, Debug)]
@@ -12,14 +14,27 @@ pub struct Weights {
     pub score: f32,
 }
 
+/// What is kept of a document, in one allocation: the number of its language, the length of its key, the key, and the words.
+/// Empty if the document's number is free.
 #[derive(Clone, Default)]
-pub struct Document {
-    /// Empty if the number is free.
-    pub key: Option<Box<[u8]>>,
-    /// For each text field that has words its number and their count; a zero byte; the words' numbers in order.
-    pub words: Box<[u8]>,
-    /// The language, if it is not the index's.
-    pub language: Option<crate::text::Language>,
+struct Document(Box<[u8]>);
+
+impl Document {
+    fn new(key: &[u8], words: &[u8], language: Language) -> Document {
+        let mut head = vec![language.0];
+        put_varint(&mut head, key.len() as u64);
+        Document([&head, key, words].concat().into())
+    }
+
+    #[inline]
+    fn key_and_words(&self) -> (&[u8], &[u8]) {
+        if self.0.is_empty() {
+            return (&[], &[]);
+        }
+        let mut at = 1;
+        let len = take_varint(&self.0, &mut at);
+        self.0[at..].split_at(len as usize)
+    }
 }
 
 #[derive(Clone, Default)]
@@ -48,27 +63,55 @@ impl Documents {
         self.all.len() * each + self.bytes
     }
 
+    /// For each text field that has words its number and their count; a zero byte; the words' numbers in order.
     #[inline]
-    pub fn get(&self, number: u32) -> &Document {
-        &self.all[number]
+    pub fn words(&self, number: u32) -> &[u8] {
+        self.all[number].key_and_words().1
+    }
+
+    /// Lets the processor fetch the words of these documents together. One after the other, each would be a wait of its own.
+    pub fn prefetch_words(&self, numbers: &[u32]) {
+        let ends = |number: &u32| {
+            let bytes = &self.all[*number].0;
+            bytes.first().unwrap_or(&0) ^ bytes.last().unwrap_or(&0)
+        };
+        std::hint::black_box(numbers.iter().map(ends).fold(0, |all, byte| all ^ byte));
+    }
+
+    /// The language of a document that exists.
+    pub fn language(&self, number: u32) -> Language {
+        Language(self.all[number].0[0])
+    }
+
+    /// Writes the documents from this number on, as many as there is room for. Returns how many they are.
+    pub fn live_from(&self, from: u32, into: &mut [u32]) -> usize {
+        if self.free.len() == 0 {
+            return into.iter_mut().zip(from..self.end()).map(|(place, number)| *place = number).count();
+        }
+        let live = (from..self.end()).filter(|number| self.is_live(*number));
+        into.iter_mut().zip(live).map(|(place, number)| *place = number).count()
     }
 
     #[inline]
     pub fn is_live(&self, number: u32) -> bool {
         match self.free.len() {
             0 => number < self.end(),
-            _ => self.all.get(number).is_some_and(|document| document.key.is_some()),
+            _ => self.all.get(number).is_some_and(|document| !document.0.is_empty()),
         }
     }
 
     /// The key of a document that exists.
     pub fn key(&self, number: u32) -> &[u8] {
-        self.get(number).key.as_deref().unwrap_or_default()
+        self.all[number].key_and_words().0
     }
 
     #[inline]
     pub fn weights(&self, number: u32) -> &Weights {
         &self.weights[number]
+    }
+
+    pub fn gather_weights(&self, numbers: &[u32], into: &mut [Weights]) {
+        self.weights.gather(numbers, Weights::default(), into);
     }
 
     pub fn average_length(&self) -> f64 {
@@ -93,10 +136,10 @@ impl Documents {
         const KEPT_FREE: usize = 64;
         let is_sparse = self.free.len() > KEPT_FREE && self.free.len() > self.len();
         let free = if is_sparse { self.free.pop() } else { None };
-        let number = self.all.place(free, Document { key: Some(key.into()), ..Document::default() });
+        let number = self.all.place(free, Document::new(key, &[], Language::ENGLISH));
         self.weights.place(free, Weights::default());
-        self.bytes += key.len();
-        self.by_key.insert(number, |number| self.all[number].key.as_deref().unwrap_or_default());
+        self.bytes += self.all[number].0.len();
+        self.by_key.insert(number, |number| self.all[number].key_and_words().0);
         number
     }
 
@@ -105,10 +148,10 @@ impl Documents {
         self.length_sum += f64::from(weights.length) - f64::from(before.length);
     }
 
-    pub fn set_words(&mut self, number: u32, words: Box<[u8]>, language: Option<crate::text::Language>) {
-        let document = &mut self.all[number];
-        self.bytes = self.bytes + words.len() - document.words.len();
-        (document.words, document.language) = (words, language);
+    pub fn set_words(&mut self, number: u32, words: &[u8], language: Language) {
+        let document = Document::new(self.key(number), words, language);
+        self.bytes = self.bytes + document.0.len() - self.all[number].0.len();
+        self.all[number] = document;
     }
 
     pub(super) fn free_part(&mut self) -> bool {
@@ -118,9 +161,9 @@ impl Documents {
     /// Forgets a document, which must have no words any more.
     pub fn remove(&mut self, number: u32) {
         self.set_weights(number, Weights::default());
-        let key = self.all[number].key.take().unwrap_or_default();
-        self.bytes -= key.len();
-        self.by_key.remove(number, &key);
+        let document = std::mem::take(&mut self.all[number]);
+        self.bytes -= document.0.len();
+        self.by_key.remove(number, document.key_and_words().0);
         self.free.push(number);
         if self.len() == 0 {
             *self = Documents::default();

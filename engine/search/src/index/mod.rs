@@ -21,7 +21,7 @@ use std::sync::Arc;
 use squall_clock::UnixMs;
 use squall_store::Entry;
 
-pub use column::{Column, TextColumn};
+pub use column::{Cell, Column, TextColumn};
 pub use content::{Content, DocumentView, Fault, Values, bytes_of};
 pub use dictionary::Dictionary;
 pub use documents::{Documents, Weights};

@@ -8,6 +8,8 @@ use super::column::Column;
 
 /// Entries that lie together.
 const BLOCK: usize = 512;
+/// A full block gets room for so many more.
+const GROWTH: usize = 64;
 
 /// The integer with the same order among others.
 #[inline]
@@ -55,8 +57,8 @@ impl Numbers {
     }
 
     pub fn heap_bytes(&self) -> usize {
-        // Blocks are between half full and full.
-        self.values.heap_bytes() + self.len * 16
+        // Twelve bytes an entry, and the room that blocks have.
+        self.values.heap_bytes() + self.len * 14
     }
 
     /// Replaces the values of a document. `keys` are in order, and different.
@@ -85,6 +87,10 @@ impl Numbers {
         let number = self.block_of((key, document)).min(self.blocks.len() - 1);
         let block = Arc::make_mut(&mut self.blocks[number]);
         let at = block.place_of(key, document);
+        if block.keys.len() == block.keys.capacity() {
+            block.keys.reserve_exact(GROWTH);
+            block.documents.reserve_exact(GROWTH);
+        }
         block.keys.insert(at, key);
         block.documents.insert(at, document);
         self.len += 1;
@@ -92,6 +98,8 @@ impl Numbers {
             let half = BLOCK / 2;
             let rest =
                 NumberBlock { keys: block.keys.split_off(half), documents: block.documents.split_off(half) };
+            block.keys.shrink_to_fit();
+            block.documents.shrink_to_fit();
             self.blocks.insert(number + 1, Arc::new(rest));
         }
     }

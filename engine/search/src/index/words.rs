@@ -23,15 +23,12 @@ impl Index {
 
     /// Replaces the words of a document.
     pub(super) fn set_words(&mut self, number: u32, values: &[Values<'_>], language: Language) {
-        let (old_words, old_language) = {
-            let document = self.documents.get(number);
-            (document.words.clone(), document.language.unwrap_or(self.definition.language))
-        };
         let words = self.words_of(values);
-        if *words == *old_words && language == old_language {
+        let (old_words, old_language) = (self.documents.words(number), self.documents.language(number));
+        if words == old_words && language == old_language {
             return;
         }
-        let (old, new) = (counts(&old_words), counts(&words));
+        let (old, new) = (counts(old_words), counts(&words));
         self.change_stems(number, &old, old_language, false);
         self.change_stems(number, &new, language, true);
         let mut weights = Weights { score: self.documents.weights(number).score, ..Weights::default() };
@@ -51,8 +48,7 @@ impl Index {
                 self.postings_bytes -= self.dictionary.reclaim(*term) as isize;
             }
         }
-        let foreign = (language != self.definition.language).then_some(language);
-        self.documents.set_words(number, words.into(), foreign);
+        self.documents.set_words(number, &words, language);
         self.documents.set_weights(number, weights);
     }
 
@@ -122,11 +118,15 @@ impl Index {
         }
         for (stem, fields) in stems {
             let code = self.code_of(&fields.into_iter().collect::<Vec<_>>());
-            let foreign = &mut self.dictionary.stem_mut(stem).foreign;
+            let foreign = self.dictionary.stem_mut(stem).foreign.get_or_insert_default();
             if is_added {
                 self.postings_bytes += foreign.insert(number, code);
             } else {
                 self.postings_bytes += foreign.remove(number);
+                if foreign.is_empty() {
+                    self.postings_bytes -= foreign.heap_bytes() as isize;
+                    self.dictionary.stem_mut(stem).foreign = None;
+                }
                 self.dictionary.reclaim_stem(stem);
             }
         }

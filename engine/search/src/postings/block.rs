@@ -82,29 +82,49 @@ impl Block {
     }
 
     pub fn decode(&self, documents: &mut [u32], codes: &mut [u32]) -> usize {
-        let (count, width) = (usize::from(self.count), u32::from(self.distance_bits));
-        let mut document = self.first;
-        for (number, place) in documents[..count].iter_mut().enumerate() {
-            document += bits(&self.bytes, number * width as usize, width);
-            *place = document;
+        let count = self.decode_documents(documents);
+        codes[..count].iter_mut().enumerate().for_each(|(at, code)| *code = self.code(at));
+        count
+    }
+
+    /// `documents` has room for a full block.
+    pub fn decode_documents(&self, documents: &mut [u32]) -> usize {
+        match self.distance_bits {
+            0..=7 => self.decode_in_groups::<8>(documents),
+            8..=14 => self.decode_in_groups::<4>(documents),
+            _ => self.decode_in_groups::<1>(documents),
         }
-        let (start, width) = (count * width as usize, u32::from(self.code_bits));
-        if width == 0 {
-            codes[..count].fill(super::PLAIN);
-        } else {
-            for (number, place) in codes[..count].iter_mut().enumerate() {
-                *place = bits(&self.bytes, start + number * width as usize, width);
+        usize::from(self.count)
+    }
+
+    /// `GROUP` distances fit into one word. The last group may write numbers without a meaning behind the last document.
+    fn decode_in_groups<const GROUP: usize>(&self, documents: &mut [u32]) {
+        let (bytes, width) = (&*self.bytes, usize::from(self.distance_bits));
+        let groups = documents.as_chunks_mut::<GROUP>().0;
+        let (mut document, mask) = (self.first, (1 << width) - 1);
+        for (number, group) in groups[..usize::from(self.count).div_ceil(GROUP)].iter_mut().enumerate() {
+            let mut word = word_at(bytes, number * GROUP * width);
+            for place in group {
+                document = document.wrapping_add((word & mask) as u32);
+                *place = document;
+                word >>= width;
             }
         }
-        count
+    }
+
+    #[inline]
+    pub fn code(&self, at: usize) -> u32 {
+        let (start, width) = (usize::from(self.count) * usize::from(self.distance_bits), self.code_bits);
+        (word_at(&self.bytes, start + at * usize::from(width)) & ((1 << width) - 1)) as u32
     }
 }
 
+/// At least 57 bits, from the one with this number on.
 #[inline]
-fn bits(bytes: &[u8], at: usize, width: u32) -> u32 {
+fn word_at(bytes: &[u8], at: usize) -> u64 {
     let mut word = [0; 8];
     word.copy_from_slice(&bytes[at >> 3..][..8]);
-    ((u64::from_le_bytes(word) >> (at & 7)) & ((1 << width) - 1)) as u32
+    u64::from_le_bytes(word) >> (at & 7)
 }
 
 /// Appends numbers of a few bits each.

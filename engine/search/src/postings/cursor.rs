@@ -1,7 +1,7 @@
-//! A place in a list of documents, with its block decoded.
+//! A place in a list of documents, with the documents of its block decoded.
 
 use super::Postings;
-use super::block::BLOCK;
+use super::block::{BLOCK, Block};
 
 /// The document after the last one.
 pub const END: u32 = u32::MAX;
@@ -13,7 +13,9 @@ pub struct Cursor<'p> {
     count: usize,
     block: usize,
     documents: [u32; BLOCK],
-    codes: [u32; BLOCK],
+    /// Most codes are never asked for, so those of a block stay packed.
+    packed: Option<&'p Block>,
+    tail_codes: [u32; BLOCK],
 }
 
 impl<'p> Cursor<'p> {
@@ -25,7 +27,8 @@ impl<'p> Cursor<'p> {
             count: 0,
             block: 0,
             documents: [0; BLOCK],
-            codes: [0; BLOCK],
+            packed: None,
+            tail_codes: [0; BLOCK],
         };
         cursor.enter();
         cursor
@@ -39,16 +42,32 @@ impl<'p> Cursor<'p> {
     /// The code of the current document. Not to be asked at the end.
     #[inline]
     pub fn code(&self) -> u32 {
-        self.codes[self.at.min(BLOCK - 1)]
+        self.code_ahead(0)
+    }
+
+    /// The current document and the rest of its block. Empty at the end.
+    #[inline]
+    pub fn ahead(&self) -> &[u32] {
+        &self.documents[self.at.min(self.count)..self.count]
+    }
+
+    /// The code of a document by its place in [`Cursor::ahead`].
+    #[inline]
+    pub fn code_ahead(&self, place: usize) -> u32 {
+        match self.packed {
+            Some(block) => block.code(self.at + place),
+            None => self.tail_codes[(self.at + place).min(BLOCK - 1)],
+        }
     }
 
     fn enter(&mut self) {
         self.at = 0;
         let blocks = &self.postings.blocks;
-        self.count = match blocks.get(self.block) {
-            Some(block) => block.decode(&mut self.documents, &mut self.codes),
+        self.packed = blocks.get(self.block);
+        self.count = match self.packed {
+            Some(block) => block.decode_documents(&mut self.documents),
             None if self.block == blocks.len() => {
-                self.postings.decode_tail(&mut self.documents, &mut self.codes)
+                self.postings.decode_tail(&mut self.documents, &mut self.tail_codes)
             }
             None => 0,
         };
@@ -57,7 +76,13 @@ impl<'p> Cursor<'p> {
 
     #[inline]
     pub fn advance(&mut self) {
-        self.at += 1;
+        self.pass(1);
+    }
+
+    /// Passes over the first `count` documents of [`Cursor::ahead`].
+    #[inline]
+    pub fn pass(&mut self, count: usize) {
+        self.at += count;
         if self.at < self.count {
             self.document = self.documents[self.at];
         } else if self.document != END {

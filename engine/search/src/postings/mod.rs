@@ -7,7 +7,8 @@
 mod block;
 mod cursor;
 
-use block::{BLOCK, Block, Entries};
+pub use block::BLOCK;
+use block::{Block, Entries};
 pub use cursor::{Cursor, END};
 
 /// The code that needs no byte in a tail. Frequent codes should be low.
@@ -65,8 +66,8 @@ impl Postings {
     pub fn iter(&self) -> impl Iterator<Item = (u32, u32)> + '_ {
         let mut cursor = Cursor::new(self);
         std::iter::from_fn(move || {
-            let entry = (cursor.document(), cursor.code());
-            (entry.0 != END).then(|| {
+            (cursor.document() != END).then(|| {
+                let entry = (cursor.document(), cursor.code());
                 cursor.advance();
                 entry
             })

@@ -217,3 +217,29 @@ fn a_query_finds_what_a_scan_finds_and_an_index_equals_a_fresh_one() {
         assert_eq!(store.index("followed").contents(), store.index("fresh").contents(), "seed {seed}");
     }
 }
+
+/// Lists of many blocks, some of them split or thinned out.
+#[test]
+fn a_query_over_thousands_of_documents_finds_what_a_scan_finds() {
+    let rng = &mut ChaCha8Rng::seed_from_u64(1);
+    let (mut store, mut models) = (Store::new(), BTreeMap::new());
+    store.create(&definition("i", false));
+    for round in 0..6000 {
+        let key = format!("d{}", below(rng, 3000));
+        if round % 7 == 0 {
+            store.delete(&key);
+            models.remove(&key);
+        } else {
+            let model = Model::draw(rng);
+            model.write(&mut store, &key, false);
+            models.insert(key, model);
+        }
+        store.catch_up();
+    }
+    for _ in 0..300 {
+        let condition = Condition::draw(rng, 3);
+        let expected = models.iter().filter(|(_, model)| condition.accepts(model, false)).map(|(key, _)| key);
+        let found = store.found("i", &condition.text(), 2).expect("the query is valid");
+        assert!(found.iter().eq(expected), "{}", condition.text());
+    }
+}

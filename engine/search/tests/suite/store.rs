@@ -98,13 +98,18 @@ impl Store {
         parameters: &Parameters,
         scorer: Scorer,
     ) -> Result<Found> {
+        self.with_view(name, |view| {
+            let query =
+                Query::parse(view.index, query.as_bytes(), parameters, dialect, ReadOptions::default())?;
+            let request = Request::new(Language::ENGLISH, scorer, Limits::default());
+            Ok(view.best(view.matches(&query, &request)?, &Order::Score, 10_000))
+        })
+    }
+
+    pub fn with_view<R>(&mut self, name: &str, read: impl FnOnce(IndexView<'_>) -> R) -> R {
         self.catch_up();
-        let index = self.index(name);
-        let query = Query::parse(index, query.as_bytes(), parameters, dialect, ReadOptions::default())?;
-        let request = Request::new(Language::ENGLISH, scorer, Limits::default());
         let (meter, load) =
             (Meter::new(0, &|| {}), |key: &[u8]| StoredDocument::of(self.keys.db(0).lookup(key)?));
-        let view = IndexView { index, meter: &meter, now: self.now, load: &load, filter: None };
-        Ok(view.best(view.matches(&query, &request)?, &Order::Score, 1000))
+        read(IndexView { index: self.index(name), meter: &meter, now: self.now, load: &load, filter: None })
     }
 }
