@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use crate::index::Index;
 use crate::query::{Node, Pattern, Query, Tree};
-use crate::text::{Language, Token, distance_within, fits_wildcard, tokens};
+use crate::text::{Language, SOUNDED_BYTES_MIN, Sound, Token, distance_within, fits_wildcard, tokens};
 
 /// Found words that are so near to each other are shown together.
 const JOINED_WORDS: usize = 10;
@@ -15,6 +15,7 @@ pub struct SoughtWords {
     words: BTreeSet<Vec<u8>>,
     /// Stems of words of which every form is sought.
     stems: BTreeSet<Vec<u8>>,
+    sounds: BTreeSet<Sound>,
     patterns: Vec<Pattern>,
 }
 
@@ -38,8 +39,8 @@ impl Default for Summary {
 
 impl SoughtWords {
     pub fn of(index: &Index, query: &Query, language: Language) -> SoughtWords {
-        let mut sought =
-            SoughtWords { language, words: BTreeSet::new(), stems: BTreeSet::new(), patterns: Vec::new() };
+        let (words, stems, sounds, patterns) = Default::default();
+        let mut sought = SoughtWords { language, words, stems, sounds, patterns };
         sought.add(&query.root, index);
         sought
     }
@@ -51,6 +52,7 @@ impl SoughtWords {
                     self.stems.insert(self.language.stem(&word.text));
                     self.words.extend(index.synonyms.of(&word.text).map(<[u8]>::to_vec));
                 }
+                self.sounds.extend(word.sound);
                 self.words.insert(word.text.clone());
             }
             Node::Phrase(words) => self.words.extend(words.iter().cloned()),
@@ -73,6 +75,9 @@ impl SoughtWords {
         self.words.contains(word)
             || self.patterns.iter().any(fits)
             || (!self.stems.is_empty() && self.stems.contains(&self.language.stem(word)))
+            || (!self.sounds.is_empty()
+                && word.len() >= SOUNDED_BYTES_MIN
+                && Sound::of(word).is_some_and(|sound| self.sounds.contains(&sound)))
     }
 
     /// The text with marks around the words.

@@ -273,3 +273,13 @@ fn what_is_not_indexed_is_not_found() {
     assert_eq!(found(&mut world, client, "'shoe (@n:[1 1])=>{$weight: 2}' DIALECT 2"), ["d:1"]);
     assert_eq!(world.ask(client, r#"FT.SEARCH i '"the shoe"'"#), "-Syntax error at offset 1 near the\r\n");
 }
+
+#[test]
+fn words_that_sound_alike_are_explained_and_marked() {
+    let (mut world, client) = world();
+    world.ask(client, "FT.ALTER i SCHEMA ADD name TEXT PHONETIC dm:en");
+    world.ask(client, "HSET d:1 name 'John Smith'");
+    assert!(world.ask(client, "FT.EXPLAIN i jon").contains("  jon\n  <JN(expanded)\n"));
+    assert!(world.ask(client, "FT.SEARCH i jon HIGHLIGHT").contains("<b>John</b> Smith"));
+    assert_eq!(world.ask(client, "FT.SEARCH i jon VERBATIM"), "*1\r\n:0\r\n");
+}

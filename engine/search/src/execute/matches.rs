@@ -171,7 +171,7 @@ impl<'v> IndexView<'v> {
         let (index, meter) = (self.index, self.meter);
         let scoring = Scoring::new(request.scorer, index);
         let mut planner = Planner { index, meter, request, scoring, distances: Distances::default() };
-        let fields = request.in_fields.as_ref().map_or(u128::MAX, |names| planner.fields_of(names));
+        let fields = request.in_fields.as_ref().map_or(u128::MAX, |names| index.text_fields_of(names));
         let mut matcher = planner.plan(&query.root, fields)?;
         if let Some(keys) = &request.in_keys {
             let documents = meter.each(20, keys).filter_map(|key| index.documents.find(key)).collect();

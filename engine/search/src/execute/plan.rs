@@ -12,7 +12,7 @@ use crate::meter::Meter;
 use crate::postings::{BLOCK, Cursor, END, Postings, put_varint};
 use crate::query::{Nearest, Node, Pattern, Range, Tree, Wanted as WantedVectors};
 use crate::schema::FieldKind;
-use crate::text::{DISTANCE_STEPS, distance_within, fits_wildcard};
+use crate::text::{DISTANCE_STEPS, Sound, distance_within, fits_wildcard};
 use crate::vectors::elements_of;
 
 /// What the configuration limits.
@@ -51,7 +51,8 @@ impl<'i> Planner<'i, '_> {
         if self.meter.has_timed_out() {
             return Ok(Matcher::Nothing);
         }
-        let fields = if tree.fields.is_empty() { fields } else { fields & self.fields_of(&tree.fields) };
+        let fields =
+            if tree.fields.is_empty() { fields } else { fields & self.index.text_fields_of(&tree.fields) };
         let weight = tree.attributes.weight;
         let matcher = match &tree.node {
             Node::Empty => Matcher::Nothing,
@@ -61,6 +62,7 @@ impl<'i> Planner<'i, '_> {
                 for synonym in self.index.synonyms.of(&word.text).filter(|_| word.is_expanded) {
                     any.push(self.word(synonym, false, fields, weight));
                 }
+                any.extend(word.sound.map(|sound| self.sounding(sound, fields, weight)));
                 return Ok(if any.len() == 1 { any.remove(0) } else { Matcher::any(any, self.meter) });
             }
             Node::Pattern(pattern) => self.pattern(pattern, fields),
@@ -94,17 +96,6 @@ impl<'i> Planner<'i, '_> {
             return Ok(matcher);
         }
         Ok(self.joined(vec![matcher], Vec::new(), weight, None))
-    }
-
-    pub fn fields_of(&self, names: &[Vec<u8>]) -> u128 {
-        let definition = &self.index.definition;
-        let numbers = names.iter().filter_map(|name| definition.field(name)).filter_map(|field| {
-            match &definition.fields[field].kind {
-                FieldKind::Text(text) => Some(text.number),
-                _ => None,
-            }
-        });
-        numbers.fold(0, |fields, number| fields | 1 << number)
     }
 
     fn word(&self, text: &[u8], is_expanded: bool, fields: u128, weight: f64) -> Matcher<'i> {
@@ -178,6 +169,23 @@ impl<'i> Planner<'i, '_> {
             self.rate(self.scoring.rarity(postings.len()), &mut found[start..]);
         }
         Matcher::List(self.summed(found, terms, fields))
+    }
+
+    /// The words with a sound. For scores they are one word.
+    fn sounding(&self, sound: Sound, fields: u128, weight: f64) -> Matcher<'i> {
+        let (dictionary, fields) = (&self.index.dictionary, fields & self.index.phonetic_fields());
+        let terms: Vec<u32> = self.meter.each(20, dictionary.with_sound(sound)).collect();
+        let mut found = Vec::new();
+        terms
+            .iter()
+            .for_each(|term| self.append_frequencies(&dictionary.term(*term).postings, fields, &mut found));
+        let mut list = self.summed(found, terms, fields);
+        let rarity = self.scoring.rarity(list.documents.len());
+        for (document, value) in self.meter.each(2, &list.documents).zip(&mut list.scores) {
+            let weights = self.index.documents.weights(*document);
+            *value = (weight * self.scoring.of_word(rarity, f64::from(*value), weights)) as f32;
+        }
+        Matcher::List(list)
     }
 
     /// Appends the documents that have a word in these fields, and how often they have it.

@@ -1,10 +1,12 @@
-//! The words of an index: each with the documents that have it, in a table, in order, and by stem.
+//! The words of an index: each with the documents that have it, in a table, in order, by stem and by sound.
 
 use std::sync::Arc;
 
 use crate::postings::Postings;
 use crate::shared::{ByHash, Cells, InOrder};
-use crate::text::Language;
+use crate::text::{Language, SOUNDED_BYTES_MIN, Sound};
+
+const NO_SOUND: [u8; 8] = [0; 8];
 
 #[derive(Clone)]
 pub struct Term {
@@ -12,6 +14,8 @@ pub struct Term {
     pub stem: u32,
     /// Whether the word is another form of its stem.
     pub is_inflected: bool,
+    /// Its sound and then its number, once a field with PHONETIC has had it. Otherwise zeros.
+    sound_key: [u8; 8],
     pub postings: Postings,
 }
 
@@ -35,6 +39,7 @@ pub struct Dictionary {
     free_terms: Cells<u32>,
     free_stems: Cells<u32>,
     ordered: InOrder,
+    by_sound: InOrder,
     text_bytes: usize,
 }
 
@@ -83,8 +88,8 @@ impl Dictionary {
         }
         let stem_text = language.stem(word);
         let stem = self.stem_or_added(&stem_text);
-        let term =
-            Term { text: word.into(), stem, is_inflected: stem_text != word, postings: Postings::default() };
+        let (is_inflected, postings) = (stem_text != word, Postings::default());
+        let term = Term { text: word.into(), stem, is_inflected, sound_key: NO_SOUND, postings };
         let number = self.terms.place(self.free_terms.pop(), Arc::new(term));
         self.text_bytes += word.len();
         self.by_text.insert(number, |term| &self.terms[term].text);
@@ -93,6 +98,22 @@ impl Dictionary {
         self.stem_mut(stem).terms.reserve_exact(1);
         self.stem_mut(stem).terms.push(number);
         number
+    }
+
+    /// Lets a word be found by its sound.
+    pub fn add_sound(&mut self, number: u32) {
+        let term = self.term(number);
+        if term.sound_key != NO_SOUND || term.text.len() < SOUNDED_BYTES_MIN {
+            return;
+        }
+        let Some(Sound(sound)) = Sound::of(&term.text) else { return };
+        self.term_mut(number).sound_key.copy_from_slice(&[sound, number.to_be_bytes()].concat());
+        self.by_sound.insert(number, |term| &self.terms[term].sound_key);
+    }
+
+    pub fn with_sound(&self, Sound(sound): Sound) -> impl Iterator<Item = u32> + '_ {
+        let from = self.by_sound.place_of(&sound, |term| &self.terms[term].sound_key);
+        self.by_sound.iter_from(from).take_while(move |term| self.term(*term).sound_key.starts_with(&sound))
     }
 
     pub fn stem_or_added(&mut self, text: &[u8]) -> u32 {
@@ -112,6 +133,9 @@ impl Dictionary {
             return 0;
         }
         self.ordered.remove(number, |term| &self.terms[term].text);
+        if self.term(number).sound_key != NO_SOUND {
+            self.by_sound.remove(number, |term| &self.terms[term].sound_key);
+        }
         let term = self.term_mut(number);
         let (text, stem) = (std::mem::take(&mut term.text), term.stem);
         let postings = std::mem::take(&mut term.postings);

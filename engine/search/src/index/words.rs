@@ -73,6 +73,9 @@ impl Index {
             for token in texts.iter().flat_map(|text| tokens(text)) {
                 if !self.is_stop_word(&token.word) {
                     let term = self.dictionary.term_or_added(&token.word, self.definition.language);
+                    if options.phonetic.is_some() {
+                        self.dictionary.add_sound(term);
+                    }
                     put_varint(&mut body, u64::from(term));
                     count += 1;
                 }
@@ -130,6 +133,18 @@ impl Index {
                 self.dictionary.reclaim_stem(stem);
             }
         }
+    }
+
+    /// The text fields with PHONETIC, one bit each.
+    pub fn phonetic_fields(&self) -> u128 {
+        let phonetic = self.definition.text_fields().filter(|(_, text)| text.phonetic.is_some());
+        phonetic.fold(0, |fields, (_, text)| fields | 1 << text.number)
+    }
+
+    /// The text fields with these names, one bit each.
+    pub fn text_fields_of(&self, names: &[Vec<u8>]) -> u128 {
+        let named = self.definition.text_fields().filter(|(field, _)| names.contains(&field.name));
+        named.fold(0, |fields, (_, text)| fields | 1 << text.number)
     }
 
     /// The text fields whose words have stems, one bit each.

@@ -57,11 +57,10 @@ impl Parser<'_> {
                     attributes.in_order = boolean(&value);
                     attributes.in_order.is_some()
                 }
-                b"phonetic" => match boolean(&value) {
-                    Some(_) if self.has_phonetic_field() => true,
-                    Some(_) => return Err(SearchError::new("field does not support phonetics")),
-                    None => false,
-                },
+                b"phonetic" => {
+                    attributes.phonetic = boolean(&value);
+                    attributes.phonetic.is_some()
+                }
                 _ => return Err(SearchError::about("Invalid attribute ", &name, "")),
             };
             if !is_known {
@@ -69,10 +68,6 @@ impl Parser<'_> {
             }
         }
         Ok(())
-    }
-
-    fn has_phonetic_field(&self) -> bool {
-        self.index.definition.text_fields().any(|(_, text)| text.phonetic.is_some())
     }
 }
 

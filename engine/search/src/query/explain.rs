@@ -117,6 +117,9 @@ impl Printer<'_> {
         let stem_text = String::from_utf8_lossy(&stem).into_owned();
         self.group(&format!("{fields}UNION {{"), "", |printer| {
             printer.line(&format!("{fields}{text}"));
+            if let Some(sound) = word.sound {
+                printer.line(&format!("{fields}<{}(expanded)", sound.code()));
+            }
             printer.line(&format!("{fields}+{stem_text}(expanded)"));
             if stem != word.text {
                 printer.line(&format!("{fields}{stem_text}(expanded)"));
@@ -127,7 +130,7 @@ impl Printer<'_> {
 
 impl Attributes {
     fn described(&self) -> String {
-        if *self == Attributes::default() {
+        if *self == (Attributes { phonetic: self.phonetic, ..Attributes::default() }) {
             return String::new();
         }
         let mut text = " => {".to_owned();

@@ -15,7 +15,9 @@ use std::collections::BTreeMap;
 
 use crate::error::{Result, SearchError};
 use crate::geo::Place;
+use crate::index::Index;
 use crate::shapes::{Relation, Shape};
+use crate::text::Sound;
 
 pub use nearest::{Nearest, Wanted};
 pub use parser::ReadOptions;
@@ -103,6 +105,8 @@ pub struct Word {
     pub text: Vec<u8>,
     /// Whether other forms of the word are searched for, too.
     pub is_expanded: bool,
+    /// Its sound, if words that sound alike are searched for, too.
+    pub sound: Option<Sound>,
 }
 
 /// What a word or a tag may look like.
@@ -140,17 +144,54 @@ pub struct Attributes {
     /// How many other words may lie between the words.
     pub slop: Option<usize>,
     pub in_order: Option<bool>,
+    /// Whether a word finds those that sound alike.
+    pub phonetic: Option<bool>,
 }
 
 impl Default for Attributes {
     fn default() -> Attributes {
-        Attributes { weight: 1.0, slop: None, in_order: None }
+        Attributes { weight: 1.0, slop: None, in_order: None, phonetic: None }
     }
 }
 
 impl Tree {
     pub fn new(node: Node) -> Tree {
         Tree { node, fields: Vec::new(), attributes: Attributes::default() }
+    }
+
+    pub fn parts(&self) -> &[Tree] {
+        match &self.node {
+            Node::And(parts) | Node::Or(parts) => parts,
+            Node::Not(part) | Node::Optional(part) => std::slice::from_ref(part),
+            _ => &[],
+        }
+    }
+
+    fn parts_mut(&mut self) -> &mut [Tree] {
+        match &mut self.node {
+            Node::And(parts) | Node::Or(parts) => parts,
+            Node::Not(part) | Node::Optional(part) => std::slice::from_mut(part),
+            _ => &mut [],
+        }
+    }
+
+    /// Gives sounds to the words that are searched for in a field with PHONETIC. `phonetic`: those of these fields that the
+    /// trees around this one leave.
+    fn add_sounds(&mut self, index: &Index, mut phonetic: u128) -> Result<()> {
+        if phonetic != 0 && !self.fields.is_empty() {
+            phonetic &= index.text_fields_of(&self.fields);
+        }
+        if phonetic == 0 && self.attributes.phonetic.is_some() {
+            return Err(SearchError::new("field does not support phonetics"));
+        }
+        if let Node::Word(word) = &mut self.node
+            && phonetic != 0
+            && word.is_expanded
+            && self.attributes.phonetic != Some(false)
+        {
+            word.sound = Sound::of(&word.text);
+        }
+        self.parts_mut().iter_mut().try_for_each(|part| part.add_sounds(index, phonetic))
     }
 
     /// Whether it gives documents different scores.

@@ -75,7 +75,8 @@ impl Query {
         if parser.kind() != Kind::End {
             return Err(parser.fault());
         }
-        let root = if nearest.is_some() { root.unexpanded() } else { root };
+        let mut root = if nearest.is_some() { root.unexpanded() } else { root };
+        root.add_sounds(index, index.phonetic_fields())?;
         Ok(Query { root, nearest })
     }
 }

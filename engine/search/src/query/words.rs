@@ -53,7 +53,7 @@ impl Parser<'_> {
             return Tree::new(Node::Empty);
         }
         let is_expanded = !is_number && !self.is_verbatim;
-        Tree::new(Node::Word(Word { text, is_expanded }))
+        Tree::new(Node::Word(Word { text, is_expanded, sound: None }))
     }
 
     fn fuzzy(&mut self) -> Result<Tree> {

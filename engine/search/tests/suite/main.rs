@@ -3,5 +3,6 @@
 mod long_lists;
 mod model;
 mod queries;
+mod sounds;
 mod store;
 mod vectors;
