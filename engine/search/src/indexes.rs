@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use foldhash::fast::FixedState;
 use hashbrown::HashMap;
-use squall_clock::UnixMs;
+use squall_clock::{Mono, UnixMs};
 use squall_store::{Cursor, Entry};
 
 use crate::error::{Result, SearchError};
@@ -40,6 +40,8 @@ pub struct HeldIndex {
     pub index: Arc<Index>,
     walk: Option<Walk>,
     pub uses: u64,
+    /// The first call of [`Indexes::unused`] after its last use.
+    idle_since: Option<Mono>,
 }
 
 /// The walk over all keys with which an index begins.
@@ -133,9 +135,28 @@ impl Indexes {
         self.by_name.get(self.resolved(name))
     }
 
+    /// The index counts as used.
     pub fn get_mut(&mut self, name: &[u8]) -> Option<&mut HeldIndex> {
         let name = self.resolved(name).to_vec();
-        self.by_name.get_mut(&name)
+        let held = self.by_name.get_mut(&name)?;
+        held.idle_since = None;
+        Some(held)
+    }
+
+    /// The temporary indexes that nobody has used for their time. It is to be called often, since a use notes no time.
+    pub fn unused(&mut self, now: Mono) -> Vec<Vec<u8>> {
+        let is_unused = |held: &mut HeldIndex| {
+            let Some(seconds) = held.index.definition.temporary_s.filter(|_| held.walk.is_none()) else {
+                return false;
+            };
+            now.0.saturating_sub(held.idle_since.get_or_insert(now).0) / 1_000_000_000 >= seconds
+        };
+        self.by_name.iter_mut().filter_map(|(name, held)| is_unused(held).then(|| name.clone())).collect()
+    }
+
+    /// Lets the time of all temporary indexes begin again.
+    pub fn use_all(&mut self) {
+        self.by_name.values_mut().for_each(|held| held.idle_since = None);
     }
 
     /// Memory on the heap.
@@ -149,7 +170,7 @@ impl Indexes {
         }
         let definition = Definition::parse(command)?;
         let walk = (!definition.skips_initial_scan).then(Walk::default);
-        let held = HeldIndex { index: Arc::new(Index::new(definition)), walk, uses: 0 };
+        let held = HeldIndex { index: Arc::new(Index::new(definition)), walk, uses: 0, idle_since: None };
         self.by_name.insert(held.index.definition.name.clone(), held);
         Ok(())
     }
@@ -192,9 +213,10 @@ impl Indexes {
 
     /// Lets `alias` stand for an index. `replaces`: also if it stands for another one.
     pub fn add_alias(&mut self, alias: &[u8], name: &[u8], replaces: bool) -> Result<()> {
-        if !self.by_name.contains_key(name) {
+        let Some(held) = self.by_name.get_mut(name) else {
             return Err(SearchError::new("Unknown index name (or name is an alias itself)"));
-        }
+        };
+        held.idle_since = None;
         if !replaces && self.aliases.contains_key(alias) {
             return Err(SearchError::new("Alias already exists"));
         }

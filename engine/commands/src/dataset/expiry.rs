@@ -79,6 +79,7 @@ impl Dataset {
             return true;
         }
         self.expire_local_keys(budget);
+        self.drop_unused_indexes();
         if !self.may_delete_expired() {
             return true;
         }

@@ -1,16 +1,23 @@
-//! FT.CREATE, FT.ALTER, FT.DROPINDEX, FT._LIST, and aliases.
+//! FT.CREATE, FT.ALTER, FT.DROPINDEX, FT._LIST, aliases, and the end of temporary indexes.
 
-use squall_search::SearchError;
+use squall_search::schema::Definition;
+use squall_search::{Index, SearchError};
 
 use super::follow::INDEXED_DB;
 use super::{check_arity, check_permission, words};
 use crate::dataset::removal::Removal;
-use crate::{CommandError, CommandResult, Context};
+use crate::{CommandError, CommandResult, Context, Dataset, Role};
 
 pub(super) fn create(context: &mut Context<'_>) -> CommandResult {
     check_arity(context, 5, usize::MAX)?;
     if context.session.db != INDEXED_DB {
         return Err(CommandError::line("Cannot create index on db != 0"));
+    }
+    // A temporary index deletes its documents in the end.
+    if let Ok(Definition { temporary_s: Some(_), prefixes, .. }) = Definition::parse(&words_of(context.args))
+        && !context.engine.may_use_prefixes(context.session, context.args, &prefixes, true)
+    {
+        return Err(CommandError::line("NOPERM User may not delete the documents of a temporary index"));
     }
     let data = &mut context.engine.data;
     data.indexes.create(&words_of(context.args))?;
@@ -44,11 +51,16 @@ pub(super) fn alter(context: &mut Context<'_>) -> CommandResult {
     Ok(())
 }
 
-/// `FT.DROPINDEX index [DD]`. With DD its documents are deleted, too.
+/// `FT.DROPINDEX index [DD]`. With DD its documents are deleted, too, and those of a temporary index always.
 pub(super) fn drop_index(context: &mut Context<'_>) -> CommandResult {
     check_arity(context, 2, 3)?;
-    let deletes_documents = context.args.get(2).is_some_and(|word| word.eq_ignore_ascii_case(b"DD"));
-    remove(context, deletes_documents)
+    let data = &context.engine.data;
+    let is_temporary =
+        data.indexes.get(context.arg(1)).is_some_and(|held| held.index.definition.temporary_s.is_some());
+    // In the stream of a primary and in the log, the deletions follow.
+    let is_first = !context.session.is_primary_link();
+    let says_so = context.args.get(2).is_some_and(|word| word.eq_ignore_ascii_case(b"DD"));
+    remove(context, says_so || is_temporary && is_first)
 }
 
 /// FT.DROP, which deletes the documents unless KEEPDOCS is said.
@@ -82,17 +94,45 @@ fn remove(context: &mut Context<'_>, deletes_documents: bool) -> CommandResult {
     if deletes_documents {
         // A replica may not have indexed all of them yet, so it gets their names.
         data.propagation.replace(&[b"FT.DROPINDEX", name]);
-        let documents = &index.documents;
-        for document in (0..documents.end()).filter(|document| documents.is_live(*document)) {
-            let key = documents.key(document);
-            if data.remove(INDEXED_DB, key, Removal::Command) {
-                data.propagation.add(INDEXED_DB, &[b"DEL", key]);
-                data.notify(crate::config::EventClass::Generic, "del", INDEXED_DB, key);
-            }
-        }
+        data.delete_documents(&index);
     }
     context.reply.ok();
     Ok(())
+}
+
+impl Dataset {
+    fn delete_documents(&mut self, index: &Index) {
+        let documents = &index.documents;
+        for document in (0..documents.end()).filter(|document| documents.is_live(*document)) {
+            let key = documents.key(document);
+            if !self.is_in_hidden_slot(key) && self.remove(INDEXED_DB, key, Removal::Command) {
+                self.propagation.add(INDEXED_DB, &[b"DEL", key]);
+                self.notify(crate::config::EventClass::Generic, "del", INDEXED_DB, key);
+            }
+        }
+    }
+
+    /// Drops the temporary indexes whose time has passed, with their documents. As with keys, only a primary does.
+    pub(crate) fn drop_unused_indexes(&mut self) {
+        if self.role != Role::Primary || self.loading {
+            // This node does not see what the clients of its primary use.
+            return self.indexes.use_all();
+        }
+        let unused = self.indexes.unused(self.now.mono);
+        if unused.is_empty() || !self.may_delete_expired() {
+            return;
+        }
+        self.propagation.set_muted(false);
+        for name in unused {
+            self.catch_up_indexes();
+            let index = self.indexes.remove(&name).expect("it was just named");
+            self.cursors.forget_index(&name);
+            self.dirty += 1;
+            self.propagation.add(INDEXED_DB, &[b"FT.DROPINDEX", &name]);
+            self.delete_documents(&index);
+        }
+        self.propagation.finish_request();
+    }
 }
 
 pub(super) fn list(context: &mut Context<'_>) -> CommandResult {

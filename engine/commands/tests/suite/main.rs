@@ -31,6 +31,7 @@ mod scripts;
 mod search;
 mod search_shards;
 mod search_slices;
+mod search_temporary;
 mod sessions;
 mod set_members;
 mod sorted_sets;

@@ -99,6 +99,8 @@ impl Definition {
                 let stop_words = words.list("STOPWORDS")?.iter();
                 self.stop_words = Some(stop_words.map(|word| word.to_ascii_lowercase()).collect());
             }
+            // RediSearch's word for an index that stays.
+            b"TEMPORARY" if words.take("-1") => self.temporary_s = None,
             b"TEMPORARY" => self.temporary_s = Some(words.count("TEMPORARY")? as u64),
             b"SKIPINITIALSCAN" => self.skips_initial_scan = true,
             other => {
