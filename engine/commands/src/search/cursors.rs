@@ -1,4 +1,4 @@
-//! Results that a client reads in parts: `FT.AGGREGATE … WITHCURSOR`, FT.CURSOR READ and DEL.
+//! Results that a client reads in parts: WITHCURSOR of FT.AGGREGATE and FT.HYBRID, FT.CURSOR READ and DEL.
 
 use std::collections::BTreeMap;
 
@@ -77,20 +77,44 @@ impl Dataset {
         rows: Rows,
         options: CursorOptions,
     ) -> Result<()> {
-        self.cursors.drop_expired(self.now.mono);
-        if self.cursors.counts(&index).1 >= CURSORS_MAX {
-            return Err(SearchError::new("Too many cursors allocated for index"));
-        }
-        let expires = self.now.mono;
-        let cursor = Cursor { index, rows, options, expires };
-        let id = loop {
-            let id = u64::from(self.rng.next_u32() >> 1);
-            if id != 0 && !self.cursors.0.contains_key(&id) {
-                break id;
-            }
-        };
+        self.check_cursor_room(&index, 1)?;
+        let (id, cursor) = self.new_cursor(index, rows, options);
         self.advance_cursor(reply, id, cursor, options.count);
         Ok(())
+    }
+
+    /// Keeps all rows of several results. Returns the ids of their cursors.
+    pub(super) fn open_cursors(
+        &mut self,
+        index: &[u8],
+        results: Vec<Rows>,
+        options: CursorOptions,
+    ) -> Result<Vec<u64>> {
+        self.check_cursor_room(index, results.len())?;
+        let open = |rows| {
+            let (id, cursor) = self.new_cursor(index.to_vec(), rows, options);
+            self.cursors.0.insert(id, cursor);
+            id
+        };
+        Ok(results.into_iter().map(open).collect())
+    }
+
+    fn check_cursor_room(&mut self, index: &[u8], count: usize) -> Result<()> {
+        self.cursors.drop_expired(self.now.mono);
+        match self.cursors.counts(index).1 + count > CURSORS_MAX {
+            true => Err(SearchError::new("Too many cursors allocated for index")),
+            false => Ok(()),
+        }
+    }
+
+    fn new_cursor(&mut self, index: Vec<u8>, rows: Rows, options: CursorOptions) -> (u64, Cursor) {
+        let expires = self.now.mono + squall_clock::Nanos::from_millis(options.idle_max_ms);
+        loop {
+            let id = u64::from(self.rng.next_u32() >> 1);
+            if id != 0 && !self.cursors.0.contains_key(&id) {
+                return (id, Cursor { index, rows, options, expires });
+            }
+        }
     }
 
     /// Replies with the next rows. The cursor ends with the last one.
@@ -131,6 +155,8 @@ pub(super) fn cursor(context: &mut Context<'_>) -> CommandResult {
                 _ => return Err(CommandError::line("Unknown argument")),
             };
             let cursor = data.cursors.0.remove(&id).ok_or(CommandError::line("Cursor not found"))?;
+            // Reading is a use of a temporary index.
+            data.indexes.get_mut(&cursor.index);
             let count = count.unwrap_or(cursor.options.count);
             data.advance_cursor(&mut context.reply, id, cursor, count);
         }

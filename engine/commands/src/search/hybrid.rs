@@ -2,9 +2,12 @@
 //!
 //! ```text
 //! FT.HYBRID index SEARCH query [SCORER scorer] [YIELD_SCORE_AS name]
-//!     VSIM @field $vector [KNN n [K k] [EF_RUNTIME n]] [RANGE n RADIUS r] [FILTER query] [YIELD_SCORE_AS name]
+//!     VSIM @field $vector [KNN n [K k] [EF_RUNTIME n]] [RANGE n RADIUS r] [FILTER [n] query] [YIELD_SCORE_AS name]
 //!     [COMBINE RRF n [CONSTANT c] [WINDOW w] | LINEAR n [ALPHA a] [BETA b] [WINDOW w]] steps of FT.AGGREGATE …
+//!     [WITHCURSOR [COUNT count] [MAXIDLE ms]]
 //! ```
+//!
+//! With WITHCURSOR nothing is combined: the reply names a cursor for each of the two ways.
 
 use std::collections::BTreeMap;
 
@@ -17,6 +20,7 @@ use squall_search::schema::Metric;
 use squall_search::{Index, Meter, Result, SearchError, SortKey, Words};
 
 use super::aggregate::reply_values;
+use super::cursors::CursorOptions;
 use super::options::{default_request, fail_if_partial, limit, parameters, scorer};
 use super::question::{Question, Replier, Shard, ask};
 use super::{check_arity, no_such_index};
@@ -32,7 +36,15 @@ pub(super) struct Hybrid {
     by_vector: Query,
     metric: Metric,
     steps: Steps,
+    index: Vec<u8>,
+    options: HybridOptions,
+}
+
+/// What is said beside the steps.
+struct HybridOptions {
+    parameters: Parameters,
     timeout_ms: u64,
+    cursor: Option<CursorOptions>,
 }
 
 /// A document that is among a shard's best in one of the two ways.
@@ -143,7 +155,7 @@ impl Clauses {
                 let radius = radius.ok_or_else(|| SearchError::new("Missing required argument RADIUS"))?;
                 self.wanted = VectorsWanted::Within(radius);
             } else if self.filter.is_none() && words.take("FILTER") {
-                self.filter = Some(words.text("FILTER")?.to_vec());
+                self.filter = Some(read_filter(words)?.to_vec());
             } else if words.take("YIELD_SCORE_AS") {
                 self.vector_score = Some(words.text("YIELD_SCORE_AS")?.to_vec());
             } else {
@@ -230,6 +242,23 @@ impl Clauses {
     }
 }
 
+/// `query`, or `count query [POLICY policy] [BATCH_SIZE size]`. The better policy is chosen while the search runs.
+fn read_filter<'a>(words: &mut Words<'a>) -> Result<&'a [u8]> {
+    if words.peek().and_then(squall_store::parse_i64).is_none() {
+        return words.text("FILTER");
+    }
+    let mut options = Words::new(words.list("FILTER")?);
+    let query = options.text("FILTER")?;
+    while let Some(option) = options.word() {
+        match option.to_ascii_uppercase().as_slice() {
+            b"POLICY" => drop(options.text("POLICY")?),
+            b"BATCH_SIZE" => drop(options.positive("BATCH_SIZE")?),
+            _ => return Err(SearchError::about("Unknown argument `", option, "` in FILTER")),
+        }
+    }
+    Ok(query)
+}
+
 /// A name as a query has it, whatever it consists of.
 fn escaped(name: &[u8]) -> Vec<u8> {
     let mut text = Vec::with_capacity(name.len());
@@ -256,22 +285,23 @@ impl Question for Hybrid {
         let mut words = Words::new(arguments);
         let clauses = Clauses::parse(index, &mut words, config)?;
         let names = clauses.score_names().into_iter().flatten().map(<[u8]>::to_vec).collect();
-        let (pipeline, parameters, timeout_ms) =
-            read(Pipeline::new(index, names), &arguments[words.position()..], config)?;
-        let query = |text: &[u8]| Query::parse(index, text, &parameters, DIALECT, ReadOptions::default());
+        let (pipeline, options) = read(Pipeline::new(index, names), &arguments[words.position()..], config)?;
+        let query =
+            |text: &[u8]| Query::parse(index, text, &options.parameters, DIALECT, ReadOptions::default());
         let (by_text, by_vector) = (query(&clauses.text)?, query(&clauses.vector_query())?);
         Ok(Hybrid {
             by_text,
             by_vector,
             metric: clauses.metric(index),
             steps: pipeline.finish(DIALECT),
-            timeout_ms,
+            index: index.definition.name.clone(),
+            options,
             clauses,
         })
     }
 
     fn timeout_ms(&self) -> u64 {
-        self.timeout_ms
+        self.options.timeout_ms
     }
 
     fn part(&self, shard: &Shard<'_>) -> Result<Self::Part> {
@@ -299,14 +329,38 @@ impl Question for Hybrid {
         let is_partial = parts.iter().any(|(_, is_partial)| *is_partial);
         fail_if_partial(is_partial, to.config)?;
         let candidates = parts.into_iter().flat_map(|(candidates, _)| candidates).collect();
-        let row = |(score, Candidate { scores: [text, vector], mut row })| {
-            let way = |name: &[u8]| self.clauses.score_names().iter().position(|known| *known == Some(name));
-            self.steps.rate(&mut row, score, |name| [text, vector, Some(score)][way(name)?]);
-            row
+        let rated = self.clauses.combine(candidates, to.meter);
+        let Some(cursor) = self.options.cursor else {
+            let rows = rated.iter().map(|(score, candidate)| self.rated_row(candidate, *score)).collect();
+            reply_rows(to, Rows { is_partial, ..self.steps.run_on(rows, to.meter)? });
+            return Ok(());
         };
-        let rows = self.clauses.combine(candidates, to.meter).into_iter().map(row).collect();
-        reply_rows(to, Rows { is_partial, ..self.steps.run_on(rows, to.meter)? });
-        Ok(())
+        let results = [0, 1].into_iter().map(|way| {
+            let mut found: Vec<_> =
+                rated.iter().filter_map(|(_, one)| Some((one.scores[way]?, one))).collect();
+            to.meter.sort(&mut found, &|one, other| other.0.total_cmp(&one.0));
+            let rows = found.into_iter().map(|(score, candidate)| self.rated_row(candidate, score)).collect();
+            Ok(Rows { is_partial, ..self.steps.run_on(rows, to.meter)? })
+        });
+        let (results, index) = (results.collect::<Result<_>>()?, self.index.clone());
+        to.task.reply_with_engine(to.reply, move |engine, reply| {
+            let ids = engine.data.open_cursors(&index, results, cursor)?;
+            reply.map(ids.len());
+            for (way, id) in ["SEARCH", "VSIM"].into_iter().zip(ids) {
+                reply.bulk_str(way);
+                reply.integer(id as i64);
+            }
+            Ok(())
+        })
+    }
+}
+
+impl Hybrid {
+    fn rated_row(&self, candidate: &Candidate, score: f64) -> Row {
+        let (mut row, [text, vector]) = (candidate.row.clone(), candidate.scores);
+        let way = |name: &[u8]| self.clauses.score_names().iter().position(|known| *known == Some(name));
+        self.steps.rate(&mut row, score, |name| [text, vector, Some(score)][way(name)?]);
+        row
     }
 }
 
@@ -315,8 +369,9 @@ fn read<'i>(
     mut pipeline: Pipeline<'i>,
     steps: &[&[u8]],
     config: &Config,
-) -> Result<(Pipeline<'i>, Parameters, u64)> {
-    let (mut parameters_given, mut timeout_ms) = (Parameters::new(), config.search_timeout_ms);
+) -> Result<(Pipeline<'i>, HybridOptions)> {
+    let mut options =
+        HybridOptions { parameters: Parameters::new(), timeout_ms: config.search_timeout_ms, cursor: None };
     let (mut loads, mut is_limited) = (false, false);
     let mut words = Words::new(steps);
     while let Some(word) = words.word() {
@@ -330,8 +385,11 @@ fn read<'i>(
                 pipeline.limit(offset, count);
                 is_limited = true;
             }
-            b"PARAMS" => parameters_given = parameters(&mut words)?,
-            b"TIMEOUT" => timeout_ms = words.count("TIMEOUT")? as u64,
+            b"PARAMS" => options.parameters = parameters(&mut words)?,
+            b"TIMEOUT" => options.timeout_ms = words.count("TIMEOUT")? as u64,
+            b"WITHCURSOR" => {
+                options.cursor = Some(CursorOptions::parse(&mut words, config.search_cursor_idle_max_ms)?)
+            }
             b"NOSORT" => {}
             b"FORMAT" | b"DIALECT" => drop(words.text("FORMAT")?),
             _ => return Err(SearchError::about("Unknown argument `", word, "`")),
@@ -340,10 +398,10 @@ fn read<'i>(
     if !loads {
         pipeline.add_keys_and_scores();
     }
-    if !is_limited {
+    if !is_limited && options.cursor.is_none() {
         pipeline.limit(0, SHOWN_DEFAULT);
     }
-    Ok((pipeline, parameters_given, timeout_ms))
+    Ok((pipeline, options))
 }
 
 /// The same in both protocols: pairs of names and values.

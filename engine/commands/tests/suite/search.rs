@@ -207,6 +207,7 @@ fn words_and_a_vector_rate_documents_together() {
     }
     for (options, keys) in [
         ("", &["d:1", "d:2", "d:3"] as &[&str]),
+        ("FILTER 3 blue POLICY BATCHES COMBINE LINEAR 4 ALPHA 0 BETA 1", &["d:3", "d:1", "d:2"]),
         ("KNN 2 K 1", &["d:1", "d:2"]),
         ("KNN 2 K 1 FILTER blue COMBINE LINEAR 4 ALPHA 0 BETA 1", &["d:3", "d:1", "d:2"]),
     ] {
@@ -282,4 +283,24 @@ fn words_that_sound_alike_are_explained_and_marked() {
     assert!(world.ask(client, "FT.EXPLAIN i jon").contains("  jon\n  <JN(expanded)\n"));
     assert!(world.ask(client, "FT.SEARCH i jon HIGHLIGHT").contains("<b>John</b> Smith"));
     assert_eq!(world.ask(client, "FT.SEARCH i jon VERBATIM"), "*1\r\n:0\r\n");
+}
+
+#[test]
+fn a_hybrid_query_has_a_cursor_for_each_way() {
+    let (mut world, client) = world();
+    world.ask(client, "FT.CREATE h SCHEMA t TEXT v VECTOR FLAT 6 TYPE FLOAT32 DIM 1 DISTANCE_METRIC L2");
+    for request in ["HSET d:1 t 'red x y' v aaaa", "HSET d:2 t red v zaaa", "HSET d:3 t blue v caaa"] {
+        world.ask(client, request);
+    }
+    let reply = world.ask(client, "FT.HYBRID h SEARCH red VSIM @v $q PARAMS 2 q aaaa WITHCURSOR COUNT 2");
+    let lines: Vec<&str> = reply.split("\r\n").collect();
+    assert_eq!([lines[2], lines[5]], ["SEARCH", "VSIM"]);
+    let [by_text, by_vector] = [&lines[3][1..], &lines[6][1..]];
+    for (id, keys, is_last) in
+        [(by_text, "d:2d:1", true), (by_vector, "d:1d:3", false), (by_vector, "d:2", true)]
+    {
+        let reply = world.ask(client, &format!("FT.CURSOR READ h {id}"));
+        assert_eq!(reply.split("\r\n").filter(|line| line.starts_with("d:")).collect::<String>(), keys);
+        assert_eq!(reply.ends_with("\r\n:0\r\n"), is_last, "{reply}");
+    }
 }
