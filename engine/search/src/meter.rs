@@ -11,6 +11,7 @@ pub const SLICE_STEPS: usize = STEPS_PER_MS / 5;
 pub struct Meter<'m> {
     left_in_slice: Cell<usize>,
     left_until_timeout: Cell<usize>,
+    spent_in_slices: Cell<usize>,
     pause: &'m dyn Fn(),
 }
 
@@ -21,7 +22,12 @@ impl<'m> Meter<'m> {
             Ok(0) | Err(_) => usize::MAX,
             Ok(ms) => ms.saturating_mul(STEPS_PER_MS),
         };
-        Meter { left_in_slice: Cell::new(SLICE_STEPS), left_until_timeout: Cell::new(steps), pause }
+        Meter {
+            left_in_slice: Cell::new(SLICE_STEPS),
+            left_until_timeout: Cell::new(steps),
+            spent_in_slices: Cell::new(0),
+            pause,
+        }
     }
 
     #[inline]
@@ -36,7 +42,13 @@ impl<'m> Meter<'m> {
     fn end_slice(&self, steps: usize) {
         let spent = SLICE_STEPS - self.left_in_slice.replace(SLICE_STEPS) + steps;
         self.left_until_timeout.set(self.left_until_timeout.get().saturating_sub(spent));
+        self.spent_in_slices.set(self.spent_in_slices.get().saturating_add(spent));
         (self.pause)();
+    }
+
+    /// The steps so far.
+    pub fn spent(&self) -> usize {
+        self.spent_in_slices.get().saturating_add(SLICE_STEPS - self.left_in_slice.get())
     }
 
     #[inline]

@@ -17,7 +17,7 @@ use crate::{CommandResult, Context};
 pub(super) struct Aggregation {
     index: Vec<u8>,
     pub query: Query,
-    request: Request,
+    pub request: Request,
     steps: Steps,
     options: AggregateOptions,
 }

@@ -3,8 +3,9 @@
 use serde::{Deserialize, Serialize};
 use squall_resp::Reply;
 use squall_search::aggregate::Part;
-use squall_search::query::{Node, Pattern, Tree};
-use squall_search::{Index, SearchError, Words};
+use squall_search::execute::{Measured, Request};
+use squall_search::query::{Node, Pattern, Query, Tree};
+use squall_search::{Index, STEPS_PER_MS, SearchError, Words};
 
 use super::aggregate::Aggregation;
 use super::find::{Best, Search};
@@ -38,8 +39,8 @@ pub(super) fn explain_lines(context: &mut Context<'_>) -> CommandResult {
     Ok(())
 }
 
-/// `FT.PROFILE index SEARCH | AGGREGATE [LIMITED] QUERY query …`: the reply of the query, and the parts that it went
-/// through. Times are zero, since queries read no clock.
+/// `FT.PROFILE index SEARCH | AGGREGATE [LIMITED] QUERY query …`: the reply of the query, and what its parts find and
+/// cost. Times are counted steps, since queries read no clock.
 pub(super) fn profile(context: &mut Context<'_>) -> CommandResult {
     check_arity(context, 5, usize::MAX)?;
     ask::<Profile>(context, no_such_index(context.arg(1)))
@@ -53,16 +54,19 @@ pub(super) enum Profile {
 /// What a shard has looked at.
 #[derive(Serialize, Deserialize)]
 pub(super) struct ShardProfile {
-    found: usize,
-    /// For each word of the query, how many documents have it.
-    sizes: Vec<usize>,
+    steps: usize,
+    /// The query's tree, each part before those in it. The timeout may have ended the list.
+    parts: Vec<Measured>,
+    /// What documents pass through, by name.
+    stages: Vec<(String, Measured)>,
+    has_timed_out: bool,
 }
 
 impl Profile {
-    fn root(&self) -> &Tree {
+    fn query(&self) -> (&Query, &Request) {
         match self {
-            Profile::Search(search) => &search.query.root,
-            Profile::Aggregation(aggregation) => &aggregation.query.root,
+            Profile::Search(search) => (&search.query, &search.options.request),
+            Profile::Aggregation(aggregation) => (&aggregation.query, &aggregation.request),
         }
     }
 }
@@ -70,7 +74,8 @@ impl Profile {
 impl Question for Profile {
     /// The half that belongs to the other kind of query is empty.
     type Part = (ShardProfile, (Best, Part));
-    const NAME: &'static [u8] = b"PROFILE";
+    /// Older nodes call it `PROFILE`, and their parts have no measures.
+    const NAME: &'static [u8] = b"MEASURED-PROFILE";
 
     fn read(index: &Index, arguments: &[&[u8]], config: &Config) -> Result<Profile, SearchError> {
         let mut words = Words::new(arguments);
@@ -97,28 +102,49 @@ impl Question for Profile {
     }
 
     fn part(&self, shard: &Shard<'_>) -> Result<Self::Part, SearchError> {
+        let (view, (query, request)) = (&shard.view, self.query());
+        let so_far = |count| Measured { count, steps: view.meter.spent() };
+        let mut stages = Vec::new();
         let (best, part) = match self {
-            Profile::Search(search) => (search.part(shard)?, Part::default()),
-            Profile::Aggregation(aggregation) => (Best::default(), aggregation.part(shard)?),
+            Profile::Search(search) => {
+                let found = search.found(shard)?;
+                stages.push(("Sorter", so_far(found.hits.len())));
+                let best = search.shown(shard, found)?;
+                stages.extend(
+                    (!search.options.shown.no_content).then(|| ("Loader", so_far(best.documents.len()))),
+                );
+                (best, Part::default())
+            }
+            Profile::Aggregation(aggregation) => {
+                let part = aggregation.part(shard)?;
+                stages.push(("Pipeline", so_far(part.len())));
+                (Best::default(), part)
+            }
         };
-        let profile =
-            ShardProfile { found: best.total + part.found, sizes: sizes(shard.view.index, self.root()) };
-        Ok((profile, (best, part)))
+        let steps = view.meter.spent();
+        if request.needs_scores {
+            stages.insert(0, ("Scorer", view.measure(query, request, true)?));
+        }
+        stages.insert(0, ("Index", view.measure(query, request, false)?));
+        // Each measure includes the stages before it.
+        let mut before = 0;
+        let own = |(name, Measured { count, steps }): (&str, _)| {
+            let own = steps.saturating_sub(before);
+            before += own;
+            (name.to_owned(), Measured { count, steps: own })
+        };
+        let (stages, mut parts) = (stages.into_iter().map(own).collect(), Vec::new());
+        view.measure_parts((&query.root, &[]), request, &mut parts)?;
+        Ok((ShardProfile { steps, parts, stages, has_timed_out: view.meter.has_timed_out() }, (best, part)))
     }
 
     fn reply(&self, parts: Vec<Self::Part>, to: &mut Replier<'_, '_>) -> CommandResult {
         let (shards, (best, parts)): (Vec<ShardProfile>, (Vec<Best>, Vec<Part>)) = parts.into_iter().unzip();
         reply_results(to.reply);
-        let steps: &[&str] = match self {
-            Profile::Search(search) => {
-                search.reply(best, to)?;
-                &["Index", "Scorer", "Sorter", "Loader"][..4 - usize::from(search.options.shown.no_content)]
-            }
-            Profile::Aggregation(aggregation) => {
-                aggregation.reply(parts, to)?;
-                &["Index", "Pipeline"]
-            }
-        };
+        match self {
+            Profile::Search(search) => search.reply(best, to)?,
+            Profile::Aggregation(aggregation) => aggregation.reply(parts, to)?,
+        }
         let reply = &mut *to.reply;
         if reply.is_resp3() {
             reply.simple("Profile");
@@ -126,28 +152,10 @@ impl Question for Profile {
         reply.map(2);
         reply.simple("Shards");
         reply.array(shards.len());
-        shards.into_iter().for_each(|shard| reply_shard(reply, shard, self.root(), steps));
+        shards.into_iter().for_each(|shard| reply_shard(reply, shard, &self.query().0.root));
         reply.simple("Coordinator");
         reply.map(0);
         Ok(())
-    }
-}
-
-fn sizes(index: &Index, tree: &Tree) -> Vec<usize> {
-    let dictionary = &index.dictionary;
-    match &tree.node {
-        Node::Word(word) => {
-            vec![dictionary.find(&word.text).map_or(0, |term| dictionary.term(term).postings.len())]
-        }
-        _ => parts_of(tree).iter().flat_map(|part| sizes(index, part)).collect(),
-    }
-}
-
-fn parts_of(tree: &Tree) -> &[Tree] {
-    match &tree.node {
-        Node::And(parts) | Node::Or(parts) => parts,
-        Node::Not(part) | Node::Optional(part) => std::slice::from_ref(part),
-        _ => &[],
     }
 }
 
@@ -161,40 +169,41 @@ fn reply_results(reply: &mut Reply<'_>) {
     }
 }
 
-fn reply_shard(
-    reply: &mut Reply<'_>,
-    ShardProfile { found, sizes }: ShardProfile,
-    root: &Tree,
-    steps: &[&str],
-) {
+fn reply_shard(reply: &mut Reply<'_>, profile: ShardProfile, root: &Tree) {
     reply.map(6);
-    for name in ["Total profile time", "Parsing time", "Pipeline creation time"] {
-        reply.simple(name);
-        reply.double(0.0);
+    // Reading the query is not counted, and planning belongs to its parts.
+    for (name, steps) in
+        [("Total profile time", profile.steps), ("Parsing time", 0), ("Pipeline creation time", 0)]
+    {
+        reply_time(reply, name, steps);
     }
     reply.simple("Warning");
-    reply.simple("None");
+    reply.simple(if profile.has_timed_out { "Timeout limit was reached" } else { "None" });
     reply.simple("Iterators profile");
-    reply_part(reply, &mut sizes.into_iter(), root, found);
+    reply_part(reply, &mut profile.parts.into_iter(), root);
     reply.simple("Result processors profile");
-    reply.array(steps.len());
-    for step in steps {
+    reply.array(profile.stages.len());
+    for (name, measured) in profile.stages {
         reply.map(3);
-        reply_type(reply, step);
-        reply.simple("Counter");
-        reply.integer(found as i64);
+        reply.simple("Type");
+        reply.simple(&name);
+        reply_measured(reply, measured);
     }
 }
 
-fn reply_type(reply: &mut Reply<'_>, name: &str) {
-    reply.simple("Type");
+fn reply_time(reply: &mut Reply<'_>, name: &str, steps: usize) {
     reply.simple(name);
-    reply.simple("Time");
-    reply.double(0.0);
+    reply.double(steps as f64 / STEPS_PER_MS as f64);
 }
 
-/// A part of the query. `Counter` is how many documents the whole query finds, `Size` how many have the word or tag.
-fn reply_part(reply: &mut Reply<'_>, sizes: &mut std::vec::IntoIter<usize>, tree: &Tree, found: usize) {
+fn reply_measured(reply: &mut Reply<'_>, measured: Measured) {
+    reply_time(reply, "Time", measured.steps);
+    reply.simple("Counter");
+    reply.integer(measured.count as i64);
+}
+
+/// A part of the query, with what it finds and costs by itself. Clients look for that number under `Size`, too.
+fn reply_part(reply: &mut Reply<'_>, measures: &mut std::vec::IntoIter<Measured>, tree: &Tree) {
     let (kind, term): (&str, Option<String>) = match &tree.node {
         Node::Word(word) => ("TEXT", Some(String::from_utf8_lossy(&word.text).into_owned())),
         Node::Phrase(_) => ("EXACT", None),
@@ -214,8 +223,8 @@ fn reply_part(reply: &mut Reply<'_>, sizes: &mut std::vec::IntoIter<usize>, tree
         Node::Not(_) => ("NOT", None),
         Node::Optional(_) => ("OPTIONAL", None),
     };
-    let parts = parts_of(tree);
-    let size = term.as_ref().map(|_| sizes.next().unwrap_or(0));
+    let (parts, measured) = (tree.parts(), measures.next().unwrap_or_default());
+    let size = term.as_ref().map(|_| measured.count);
     reply.map(3 + if size.is_some() { 2 } else { 0 } + usize::from(!parts.is_empty()));
     reply.simple("Type");
     reply.simple(kind);
@@ -223,10 +232,7 @@ fn reply_part(reply: &mut Reply<'_>, sizes: &mut std::vec::IntoIter<usize>, tree
         reply.simple("Term");
         reply.simple_bytes(term.as_bytes());
     }
-    reply.simple("Time");
-    reply.double(0.0);
-    reply.simple("Counter");
-    reply.integer(found as i64);
+    reply_measured(reply, measured);
     if let Some(size) = size {
         reply.simple("Size");
         reply.integer(size as i64);
@@ -234,6 +240,6 @@ fn reply_part(reply: &mut Reply<'_>, sizes: &mut std::vec::IntoIter<usize>, tree
     if !parts.is_empty() {
         reply.simple("Child iterators");
         reply.array(parts.len());
-        parts.iter().for_each(|part| reply_part(reply, sizes, part, found));
+        parts.iter().for_each(|part| reply_part(reply, measures, part));
     }
 }

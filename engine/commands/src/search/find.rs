@@ -1,7 +1,7 @@
 //! FT.SEARCH.
 
 use serde::{Deserialize, Serialize};
-use squall_search::execute::{Order, Scorer};
+use squall_search::execute::{Found, Order, Scorer};
 use squall_search::query::Query;
 use squall_search::{Index, Result, SearchError};
 
@@ -32,6 +32,26 @@ pub(super) struct Best {
     score_max: f64,
     /// The documents are those that the client has asked for.
     is_final: bool,
+}
+
+impl Search {
+    pub fn found(&self, shard: &Shard<'_>) -> Result<Found> {
+        let (view, options) = (&shard.view, &self.options);
+        // Only all shards together know which documents are the nearest.
+        let count =
+            self.query.nearest_count().filter(|_| !shard.is_only).unwrap_or(options.offset + options.count);
+        let mut found = view.best(view.matches(&self.query, &options.request)?, &self.order, count);
+        if shard.is_only {
+            found.hits.drain(..options.offset.min(found.hits.len()));
+        }
+        Ok(found)
+    }
+
+    pub fn shown(&self, shard: &Shard<'_>, found: Found) -> Result<Best> {
+        let (total, is_partial, score_max) = (found.total, found.is_partial, found.score_max);
+        let documents = shown_documents(&shard.view, &self.query, found, &self.options)?;
+        Ok(Best { total, documents, is_partial, score_max, is_final: shard.is_only })
+    }
 }
 
 impl Question for Search {
@@ -66,17 +86,7 @@ impl Question for Search {
     }
 
     fn part(&self, shard: &Shard<'_>) -> Result<Best> {
-        let (view, options) = (&shard.view, &self.options);
-        // Only all shards together know which documents are the nearest.
-        let count =
-            self.query.nearest_count().filter(|_| !shard.is_only).unwrap_or(options.offset + options.count);
-        let mut found = view.best(view.matches(&self.query, &options.request)?, &self.order, count);
-        if shard.is_only {
-            found.hits.drain(..options.offset.min(found.hits.len()));
-        }
-        let (total, is_partial, score_max) = (found.total, found.is_partial, found.score_max);
-        let documents = shown_documents(view, &self.query, found, options)?;
-        Ok(Best { total, documents, is_partial, score_max, is_final: shard.is_only })
+        self.shown(shard, self.found(shard)?)
     }
 
     fn reply(&self, parts: Vec<Best>, to: &mut Replier<'_, '_>) -> CommandResult {

@@ -304,3 +304,23 @@ fn a_hybrid_query_has_a_cursor_for_each_way() {
         assert_eq!(reply.ends_with("\r\n:0\r\n"), is_last, "{reply}");
     }
 }
+
+#[test]
+fn a_profile_counts_what_each_part_finds() {
+    let (mut world, client) = world();
+    for number in 0..60 {
+        let words =
+            [(2, "two "), (3, "three")].map(|(each, word)| if number % each == 0 { word } else { "" });
+        world.ask(client, &format!("HSET d:{number} t '{}' n {number}", words.concat()));
+    }
+    let reply = world.ask(client, "FT.PROFILE i SEARCH QUERY 'two -three @n:[0 29]' LIMIT 0 4 DIALECT 2");
+    let lines: Vec<&str> = reply.split("\r\n").collect();
+    let behind = |name: &str, distance: usize| -> Vec<&str> {
+        lines.windows(3).filter(|three| three[0] == name).map(|three| three[distance]).collect()
+    };
+    let kinds = "+INTERSECT+TEXT+NOT+TEXT+NUMERIC+Index+Scorer+Sorter+Loader";
+    assert_eq!(behind("+Type", 1).concat(), kinds);
+    assert_eq!(behind("+Counter", 1).concat(), ":10:30:40:20:30:10:10:4:4");
+    let times: Vec<f64> = behind("+Time", 2).iter().map(|time| time.parse().expect("a number")).collect();
+    assert!(times[0] > times[2] && times[2] > times[3] && times[3] > 0.0 && times[8] > 0.0, "{times:?}");
+}

@@ -36,6 +36,13 @@ pub struct Part {
     groups: Vec<Group>,
 }
 
+impl Part {
+    /// How many rows or groups it has.
+    pub fn len(&self) -> usize {
+        self.rows.len() + self.groups.len()
+    }
+}
+
 impl Steps {
     /// The steps before the first one that needs all rows, and the others. `nearest`: how many documents a KNN query asks
     /// for. Only all shards together know which these are.

@@ -1,7 +1,7 @@
 //! Finding the documents that fit a query.
 //!
 //! `plan.rs` makes a matcher of a query's tree. `matcher.rs`, `word.rs` and `every.rs` go through the documents in the order of
-//! their numbers, `score.rs` rates them, `matches.rs` gives them in batches, and `best.rs` keeps the best.
+//! their numbers, `score.rs` rates them, `matches.rs` gives them in batches, and `best.rs` keeps the best. `profile.rs` measures.
 //!
 //! A matcher shows the documents that it has at hand, mostly the rest of a block. Short loops over these do most of the work.
 
@@ -11,6 +11,7 @@ mod every;
 mod matcher;
 mod matches;
 mod plan;
+mod profile;
 mod proximity;
 mod score;
 mod word;
@@ -18,6 +19,7 @@ mod word;
 pub use best::{Found, Hit, Order};
 pub use matches::{Batch, Distances, Match, Matches, Request};
 pub use plan::Limits;
+pub use profile::Measured;
 pub use score::{Scorer, Scoring};
 
 /// How many of these ordered documents are before `target`.
