@@ -324,3 +324,34 @@ fn a_profile_counts_what_each_part_finds() {
     let times: Vec<f64> = behind("+Time", 2).iter().map(|time| time.parse().expect("a number")).collect();
     assert!(times[0] > times[2] && times[2] > times[3] && times[3] > 0.0 && times[8] > 0.0, "{times:?}");
 }
+
+#[test]
+fn edges_on_the_earth_are_the_shortest_ways() {
+    let (mut world, client) = world();
+    world.ask(client, "FT.ALTER i SCHEMA ADD earth GEOSHAPE map GEOSHAPE FLAT");
+    for (key, shape) in [
+        ("north", "POINT(0 61)"),
+        ("south", "POINT(0 41)"),
+        ("west", "POINT(-179 0)"),
+        ("pole", "POINT(0 89)"),
+        ("strip", "POLYGON((175 -1,-175 -1,-175 1,175 1,175 -1))"),
+    ] {
+        world.ask(client, &format!("HSET d:{key} earth '{shape}' map '{shape}'"));
+    }
+    let (band, pacific) =
+        ("POLYGON((-40 40,40 40,40 60,-40 60))", "POLYGON((170 -10,170 10,-30 10,-30 -10))");
+    for (field, relation, shape, keys) in [
+        ("earth", "WITHIN", band, "d:north"),
+        ("map", "WITHIN", band, "d:south"),
+        ("earth", "DISJOINT", band, "d:pole d:south d:strip d:west"),
+        ("earth", "WITHIN", pacific, "d:strip d:west"),
+        ("earth", "INTERSECTS", "POLYGON((0 80,120 80,-120 80))", "d:pole"),
+        ("earth", "CONTAINS", "POINT(180 0)", "d:strip"),
+        ("earth", "CONTAINS", "POLYGON((179.9 0,-179.9 0,180 0.1))", "d:strip"),
+        ("earth", "INTERSECTS", "POLYGON((178 0.5,178.1 0.5,178 1.5))", "d:strip"),
+        ("earth", "CONTAINS", "POLYGON((178 0.5,178.1 0.5,178 1.5))", ""),
+    ] {
+        let query = format!("'@{field}:[{relation} $s]' PARAMS 2 s '{shape}' DIALECT 2");
+        assert_eq!(found(&mut world, client, &query).join(" "), keys, "{query}");
+    }
+}

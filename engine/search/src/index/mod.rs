@@ -96,7 +96,7 @@ impl FieldIndex {
             FieldKind::Text(_) => FieldValues::Text,
             FieldKind::Tag(_) => FieldValues::Tag(Tags::default()),
             FieldKind::Numeric | FieldKind::Geo => FieldValues::Numbers(Numbers::default()),
-            FieldKind::Shape { .. } => FieldValues::Shape(Shapes::default()),
+            FieldKind::Shape { is_flat } => FieldValues::Shape(Shapes::new(*is_flat)),
             FieldKind::Vector(options) => FieldValues::Vector(Box::new(Vectors::new(options))),
         };
         let has_texts = !matches!(field.kind, FieldKind::Numeric | FieldKind::Vector(_));

@@ -1,11 +1,13 @@
 //! Points and polygons of GEOSHAPE fields: reading them, and the documents that have them.
 //!
-//! Edges are straight on a map of longitudes and latitudes.
+//! `relation.rs` compares shapes on a plane, and `earth.rs` draws those of SPHERICAL fields on one.
 
+mod earth;
 mod relation;
 
 use std::sync::Arc;
 
+use earth::OnEarth;
 pub use relation::Relation;
 
 use crate::meter::Meter;
@@ -24,6 +26,8 @@ pub struct Shape {
     /// The corners of the box around it.
     lowest: Point,
     highest: Point,
+    /// In a SPHERICAL field. A shape that is larger than half of the earth is compared as it is on a map.
+    on_earth: Option<Box<OnEarth>>,
 }
 
 impl Shape {
@@ -50,16 +54,20 @@ impl Shape {
         if reader.at < text.len() {
             return Err(reader.fault("end"));
         }
-        let points = rings.iter().flatten();
-        if points.clone().count() > POINTS_MAX {
+        if rings.iter().flatten().count() > POINTS_MAX {
             return Err(format!("A shape has at most {POINTS_MAX} points"));
         }
+        Ok(Shape::of(rings))
+    }
+
+    fn of(rings: Vec<Vec<Point>>) -> Shape {
+        let points = rings.iter().flatten();
         let corner = |choose: fn(f64, f64) -> f64| {
             let choose = |one: Point, other: &Point| [choose(one[0], other[0]), choose(one[1], other[1])];
             points.clone().fold(rings[0][0], choose)
         };
         let (lowest, highest) = (corner(f64::min), corner(f64::max));
-        Ok(Shape { rings, lowest, highest })
+        Shape { rings, lowest, highest, on_earth: None }
     }
 
     pub fn points(&self) -> usize {
@@ -67,7 +75,9 @@ impl Shape {
     }
 
     fn heap_bytes(&self) -> usize {
-        self.points() * size_of::<Point>() + self.rings.len() * size_of::<Vec<Point>>()
+        self.points() * size_of::<Point>()
+            + self.rings.len() * size_of::<Vec<Point>>()
+            + self.on_earth.as_ref().map_or(0, |shape| shape.heap_bytes())
     }
 }
 
@@ -132,17 +142,29 @@ impl Reader<'_> {
 }
 
 /// The shapes of a field, by document.
-#[derive(Clone, Default)]
+#[derive(Clone)]
 pub struct Shapes {
+    is_flat: bool,
     by_document: Cells<Option<Arc<Shape>>>,
     bytes: usize,
 }
 
 impl Shapes {
+    pub fn new(is_flat: bool) -> Shapes {
+        Shapes { is_flat, by_document: Cells::default(), bytes: 0 }
+    }
+
+    /// A shape as this field means it.
+    fn placed(&self, shape: &Shape) -> Shape {
+        let on_earth = if self.is_flat { None } else { OnEarth::of(shape).map(Box::new) };
+        Shape { on_earth, ..shape.clone() }
+    }
+
     pub fn set(&mut self, document: u32, shape: Option<&Shape>) {
+        let shape = shape.map(|shape| self.placed(shape));
         let bytes = |shape: Option<&Shape>| shape.map_or(0, |shape| size_of::<Shape>() + shape.heap_bytes());
-        self.bytes = self.bytes + bytes(shape) - bytes(self.get(document));
-        *self.by_document.reach(document, None) = shape.cloned().map(Arc::new);
+        self.bytes = self.bytes + bytes(shape.as_ref()) - bytes(self.get(document));
+        *self.by_document.reach(document, None) = shape.map(Arc::new);
     }
 
     pub fn get(&self, document: u32) -> Option<&Shape> {
@@ -151,9 +173,15 @@ impl Shapes {
 
     /// The documents whose shape has this relation to another one, in order.
     pub fn find(&self, relation: Relation, other: &Shape, meter: &Meter<'_>) -> Vec<u32> {
+        let other = self.placed(other);
         let holds = |shape: &Shape| {
             meter.spend(shape.points() * other.points());
-            relation.holds(shape, other)
+            match (&shape.on_earth, &other.on_earth) {
+                (Some(one), Some(another)) if shape.points() + other.points() > 2 => {
+                    one.has(relation, another)
+                }
+                _ => relation.holds(shape, &other),
+            }
         };
         let documents =
             meter.each(4, 0..self.by_document.len() as u32).take_while(|_| !meter.has_timed_out());
