@@ -61,9 +61,12 @@ pub(super) fn edit_some_matches<R>(
         locations.iter().try_for_each(|location| check_depth(location, refusal.depth))?;
         let mut results: Vec<Option<R>> = Vec::new();
         results.resize_with(locations.len(), || None);
-        for index in last_to_first(&locations) {
-            results[index] = change(document, locations.get(index));
-        }
+        let order = last_to_first(&locations);
+        let places: Vec<&[u32]> = order.iter().map(|index| locations.get(*index)).collect();
+        let mut order = order.into_iter();
+        change_each(document, &places, |document, place| {
+            results[order.next().expect("each place has a number")] = change(document, place);
+        });
         let has_match = results.iter().any(Option::is_some);
         let is_changed = results.iter().flatten().any(is_change);
         if let (true, false, Some(what)) = (path.path.is_legacy, has_match, refusal.what) {
@@ -73,6 +76,62 @@ pub(super) fn edit_some_matches<R>(
         Ok((results, is_changed))
     });
     edited?.ok_or(NO_KEY)
+}
+
+/// Changes the values at these places, which go from the last to the first. `change` gets a document and the place in it.
+pub(super) fn change_each(
+    document: &mut Document,
+    places: &[&[u32]],
+    mut change: impl FnMut(&mut Document, &[u32]),
+) {
+    for siblings in places.chunk_by(are_siblings) {
+        let change_child =
+            |child: &mut Option<Document>| child.iter_mut().for_each(|child| change(child, &[]));
+        if !change_together(document, siblings, change_child) {
+            siblings.iter().for_each(|place| change(document, place));
+        }
+    }
+}
+
+/// Removes the values at these places, which are different and go from the last to the first.
+pub(super) fn remove_each(document: &mut Document, places: &[&[u32]]) {
+    for siblings in places.chunk_by(are_siblings) {
+        if !change_together(document, siblings, |child| *child = None) {
+            for (&number, parent) in siblings.iter().filter_map(|place| place.split_last()) {
+                document.splice(parent, number as usize..number as usize + 1, Vec::new());
+            }
+        }
+    }
+}
+
+fn are_siblings(one: &&[u32], other: &&[u32]) -> bool {
+    one.len() == other.len() && one.iter().zip(*other).rev().skip(1).all(|(one, other)| one == other)
+}
+
+/// Finding a child passes thousands of small ones before it. So many children that lie close together are taken out, changed, and
+/// put back at once. False if these are not such children.
+fn change_together(
+    document: &mut Document,
+    siblings: &[&[u32]],
+    mut change: impl FnMut(&mut Option<Document>),
+) -> bool {
+    const MANY: usize = 64;
+    let (Some((&last, parent)), Some(&first)) =
+        (siblings[0].split_last(), siblings[siblings.len() - 1].last())
+    else {
+        return false;
+    };
+    let range = first as usize..last as usize + 1;
+    if siblings.len() < MANY || range.len() > MANY * siblings.len() {
+        return false;
+    }
+    let children = value_at(document, parent).children().take(range.end).skip(range.start);
+    let (keys, mut children): (Vec<Box<[u8]>>, Vec<_>) =
+        children.map(|(key, child)| (key.into(), Some(Document::copy(child)))).unzip();
+    siblings.iter().for_each(|place| change(&mut children[(place[parent.len()] - first) as usize]));
+    let kept = keys.iter().zip(children).filter_map(|(key, child)| Some((&**key, child?)));
+    document.splice(parent, range, kept.collect());
+    true
 }
 
 /// The numbers of the locations, from the last one in the document to the first. So a change moves no place that is still

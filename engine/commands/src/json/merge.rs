@@ -2,7 +2,7 @@
 
 use squall_store::document::{Document, JsonValue, View};
 
-use super::edit::{check_depth, edit, last_to_first, value_at};
+use super::edit::{change_each, check_depth, edit, last_to_first, value_at};
 use super::set::{add_member, create};
 use super::{Parsed, PathArgument, check_arity, exists, parse_value, utf8};
 use crate::{CommandError, CommandResult, DataContext};
@@ -27,9 +27,11 @@ pub(super) fn merge(context: &mut DataContext<'_>) -> CommandResult {
             return Ok((is_added, is_added));
         }
         locations.iter().try_for_each(|place| check_depth(place, depth))?;
-        for index in last_to_first(&locations) {
-            merge_at(document, &mut locations.get(index).to_vec(), value.value());
-        }
+        let places: Vec<&[u32]> =
+            last_to_first(&locations).into_iter().map(|index| locations.get(index)).collect();
+        change_each(document, &places, |document, place| {
+            merge_at(document, &mut place.to_vec(), value.value())
+        });
         Ok((true, true))
     })?;
     match is_merged {

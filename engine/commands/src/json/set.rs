@@ -4,7 +4,7 @@ use squall_store::document::path::{Missing, Path};
 use squall_store::document::{Document, Number, View};
 use squall_store::{Collection, LazyFreeQueue};
 
-use super::edit::{check_depth, edit, outermost, value_at};
+use super::edit::{change_each, check_depth, edit, outermost, remove_each, value_at};
 use super::{NO_KEY, Parsed, PathArgument, check_arity, exists, parse_value, utf8, wrong_arity, wrong_type};
 use crate::config::EventClass;
 use crate::{CommandError, CommandResult, DataContext, Dataset};
@@ -126,7 +126,7 @@ fn set_at(
     if let [place] = places[..] {
         document.replace(place, parsed.value);
     } else {
-        places.iter().for_each(|place| document.replace(place, parsed.value.clone()));
+        change_each(document, &places, |document, place| document.replace(place, parsed.value.clone()));
     }
     Ok(Some(Document::default()))
 }
@@ -213,11 +213,7 @@ pub(super) fn del(context: &mut DataContext<'_>) -> CommandResult {
     let deleted = edit(context, "json.del", |document| {
         let locations = path.path.locations(document.value());
         let places = outermost(&locations);
-        for place in &places {
-            if let Some((&number, parent)) = place.split_last() {
-                document.splice(parent, number as usize..number as usize + 1, Vec::new());
-            }
-        }
+        remove_each(document, &places);
         Ok((places.len(), !places.is_empty()))
     })?;
     context.reply.integer(deleted.unwrap_or(0) as i64);
@@ -231,16 +227,16 @@ pub(super) fn clear(context: &mut DataContext<'_>) -> CommandResult {
     let cleared = edit(context, "json.clear", |document| {
         let locations = path.path.locations(document.value());
         let mut cleared = 0;
-        for place in outermost(&locations) {
+        change_each(document, &outermost(&locations), |document, place| {
             let empty = match value_at(document, place).view() {
                 View::Array(elements) if !elements.is_empty() => Document::empty(false),
                 View::Object(members) if !members.is_empty() => Document::empty(true),
                 View::Number(number) if number.to_f64() != 0.0 => Document::number(Number::Int(0)),
-                _ => continue,
+                _ => return,
             };
             document.replace(place, empty);
             cleared += 1;
-        }
+        });
         Ok((cleared, cleared > 0))
     })?;
     context.reply.integer(cleared.ok_or(NO_KEY)?);

@@ -230,3 +230,36 @@ fn tools_find_the_module() {
     assert!(world.ask(client, "COMMAND LIST FILTERBY MODULE ReJSON").starts_with("*25\r\n"));
     expect(&mut world, client, &[("COMMAND GETKEYS JSON.MGET a b $", "*2\r\n$1\r\na\r\n$1\r\nb")]);
 }
+
+/// Many children are changed together. The same change for each child by itself is the model.
+#[test]
+fn a_change_of_many_children_equals_one_change_for_each() {
+    let (mut world, client) = world();
+    let child = |n: usize| {
+        [n.to_string(), format!(r#""{}""#, "x".repeat(n * n / 4)), format!("[{n}]")][n % 3].clone()
+    };
+    let array = format!(r#"{{"in":[{}]}}"#, (0..300).map(child).collect::<Vec<_>>().join(","));
+    let members = (0..300).map(|n| format!(r#""k{n}":{}"#, child(n)));
+    let object = format!(r#"{{"in":{{{}}}}}"#, members.collect::<Vec<_>>().join(","));
+    for (text, before, after) in [(&array, "", ""), (&object, "'k", "'")] {
+        let names: Vec<String> = (5..290).step_by(2).map(|n| format!("{before}{n}{after}")).collect();
+        for change in
+            ["SET # 7", "DEL #", "CLEAR #", "NUMINCRBY # 0.5", "ARRAPPEND # 1", r#"MERGE # {"a":1}"#]
+        {
+            let mut changed = |key: &str, lists: &[String]| {
+                ask(&mut world, client, &format!("JSON.SET {key} $ {text}"));
+                for list in lists.iter().rev() {
+                    ask(
+                        &mut world,
+                        client,
+                        &format!("JSON.{}", change.replace('#', &format!("{key} $.in[{list}]"))),
+                    );
+                }
+                [".".to_owned(), format!("$.in[{}]", names.join(","))]
+                    .map(|path| ask(&mut world, client, &format!("JSON.GET {key} {path}")))
+            };
+            let together = changed("together", &[names.join(",")]);
+            assert!(together == changed("each", &names) && together[0] != bulk(text), "{change}");
+        }
+    }
+}
