@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use crate::index::Index;
 use crate::query::{Node, Pattern, Query, Tree};
-use crate::text::{Language, SOUNDED_BYTES_MIN, Sound, Token, distance_within, fits_wildcard, tokens};
+use crate::text::{Language, SOUNDED_BYTES_MIN, Sound, Token, tokens};
 
 /// Found words that are so near to each other are shown together.
 const JOINED_WORDS: usize = 10;
@@ -64,16 +64,8 @@ impl SoughtWords {
     }
 
     fn has(&self, word: &[u8]) -> bool {
-        let fits = |pattern: &Pattern| match pattern {
-            Pattern::Exact(text) => word == text,
-            Pattern::Prefix(prefix) => word.starts_with(prefix),
-            Pattern::Suffix(suffix) => word.ends_with(suffix),
-            Pattern::Infix(infix) => memchr::memmem::find(word, infix).is_some(),
-            Pattern::Wildcard(pattern) => fits_wildcard(word, pattern),
-            Pattern::Fuzzy(text, distance) => distance_within(word, text, *distance).is_some(),
-        };
         self.words.contains(word)
-            || self.patterns.iter().any(fits)
+            || self.patterns.iter().any(|pattern| pattern.fits(word))
             || (!self.stems.is_empty() && self.stems.contains(&self.language.stem(word)))
             || (!self.sounds.is_empty()
                 && word.len() >= SOUNDED_BYTES_MIN

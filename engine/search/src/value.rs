@@ -63,7 +63,7 @@ impl<'e> DocumentView<'e> {
             }
             DocumentView::Json(document) => document,
         };
-        let path = source.path.as_ref()?;
+        let path = source.path.as_ref().filter(|path| path.is_affordable(document.value(), 0))?;
         if !all_matches || path.is_legacy {
             return path.first(document.value()).and_then(json_text);
         }

@@ -31,7 +31,7 @@ pub(super) fn get(context: &mut DataContext<'_>) -> CommandResult {
     match options.paths[..] {
         [] => print(root, &options.layout, 0, &mut text),
         [path] => {
-            let path = PathArgument::of(path)?;
+            let path = PathArgument::within(path, root)?;
             match path.path.is_legacy {
                 true => {
                     let value = path.path.first(root).ok_or_else(|| path.error("does not exist"))?;
@@ -82,7 +82,8 @@ fn print_matches(
 
 /// An object with a member for each path. One path with `$` makes all results arrays.
 fn print_several(root: JsonValue<'_>, options: &GetOptions<'_>, text: &mut Vec<u8>) -> CommandResult {
-    let paths = options.paths.iter().map(|path| PathArgument::of(path)).collect::<Result<Vec<_>, _>>()?;
+    let paths =
+        options.paths.iter().map(|path| PathArgument::within(path, root)).collect::<Result<Vec<_>, _>>()?;
     let are_legacy = paths.iter().all(|path| path.path.is_legacy);
     let layout = &options.layout;
     text.push(b'{');
@@ -112,7 +113,7 @@ fn print_several(root: JsonValue<'_>, options: &GetOptions<'_>, text: &mut Vec<u
 /// For each path an array of its matches, as replies of their own kinds.
 fn get_expanded(reply: &mut Reply<'_>, root: JsonValue<'_>, options: &GetOptions<'_>) -> CommandResult {
     let paths: &[&[u8]] = if options.paths.is_empty() { &[b"$"] } else { &options.paths };
-    let paths = paths.iter().map(|path| PathArgument::of(path)).collect::<Result<Vec<_>, _>>()?;
+    let paths = paths.iter().map(|path| PathArgument::within(path, root)).collect::<Result<Vec<_>, _>>()?;
     reply.array(paths.len());
     for path in paths {
         let matches = reply.deferred_array();
@@ -154,7 +155,13 @@ impl<'a> GetOptions<'a> {
                 _ => options.paths.push(word),
             }
         }
-        Ok(options)
+        // Each value is written with these.
+        const LAYOUT_BYTES_MAX: usize = 256;
+        let Layout { indent, newline, space } = options.layout;
+        match [indent, newline, space].iter().any(|text| text.len() > LAYOUT_BYTES_MAX) {
+            true => Err(CommandError::line("ERR INDENT, NEWLINE and SPACE have at most 256 bytes")),
+            false => Ok(options),
+        }
     }
 }
 
@@ -172,7 +179,10 @@ pub(super) fn mget(context: &mut DataContext<'_>) -> CommandResult {
             continue;
         };
         let mut text = Vec::new();
-        if !path.path.is_legacy {
+        if !path.path.is_affordable(document.value(), 0) {
+            context.reply.null();
+            continue;
+        } else if !path.path.is_legacy {
             print_matches(document.value(), path, &Layout::default(), 0, &mut text);
         } else if let Some(value) = path.path.first(document.value()) {
             print(value, &Layout::default(), 0, &mut text);

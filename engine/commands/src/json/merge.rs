@@ -19,7 +19,7 @@ pub(super) fn merge(context: &mut DataContext<'_>) -> CommandResult {
         context.reply.ok();
         return Ok(());
     }
-    let path = PathArgument::of(path.as_bytes())?;
+    let path = PathArgument::of(path.as_bytes())?.checked(context, key, context.arg(3).len())?;
     let is_merged = edit(context, "json.merge", |document| {
         let locations = path.path.locations(document.value());
         if locations.is_empty() {

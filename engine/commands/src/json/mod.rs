@@ -31,6 +31,10 @@ const NO_KEY: CommandError = CommandError::Line(std::borrow::Cow::Borrowed(
     "ERR could not perform this operation on a key that doesn't exist",
 ));
 
+const TOO_COSTLY: CommandError = CommandError::Line(std::borrow::Cow::Borrowed(
+    "ERR the path visits or matches too much of this document",
+));
+
 /// Checks the number of arguments, including the name.
 fn check_arity(context: &DataContext<'_>, least: usize) -> Result<(), CommandError> {
     if context.args.len() >= least { Ok(()) } else { Err(wrong_arity(context)) }
@@ -81,8 +85,37 @@ impl<'a> PathArgument<'a> {
                 let root = PathArgument::of(if text.starts_with(b"$") { b"$" } else { b"." })?;
                 Ok(PathArgument { text: utf8(text)?, ..root })
             }
-            parsed => parsed,
+            Err(error) => Err(error),
+            Ok(path) => {
+                let added_bytes = context.args.iter().skip(index + 1).map(<[u8]>::len).sum();
+                path.checked(context, context.args.at(index - 1), added_bytes)
+            }
         }
+    }
+
+    /// Refuses a path that costs too much in the document under a key. `added_bytes`: what each match gets. A replica does what
+    /// its primary has done.
+    #[inline]
+    fn checked(
+        self,
+        context: &mut DataContext<'_>,
+        key: &[u8],
+        added_bytes: usize,
+    ) -> Result<Self, CommandError> {
+        if self.path.may_be_costly(added_bytes)
+            && !context.data.caller.is_primary_link
+            && let Some(entry) = context.data.lookup_no_notify(context.db, key)
+            && let Some(document) = entry.collection::<Document>()
+            && !self.path.is_affordable(document.value(), added_bytes)
+        {
+            return Err(TOO_COSTLY);
+        }
+        Ok(self)
+    }
+
+    /// A path that is only read in this document.
+    fn within(text: &'a [u8], root: JsonValue<'_>) -> Result<PathArgument<'a>, CommandError> {
+        Some(PathArgument::of(text)?).filter(|path| path.path.is_affordable(root, 0)).ok_or(TOO_COSTLY)
     }
 
     fn of(text: &'a [u8]) -> Result<PathArgument<'a>, CommandError> {

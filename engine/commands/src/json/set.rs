@@ -35,7 +35,7 @@ pub(super) fn set(context: &mut DataContext<'_>) -> CommandResult {
             true
         }
         true => {
-            let path = PathArgument::of(path.as_bytes())?;
+            let path = PathArgument::of(path.as_bytes())?.checked(context, key, context.arg(3).len())?;
             let replaced = edit(context, "json.set", |document| {
                 set_at(document, &path.path, parsed, condition).map(|replaced| {
                     let is_set = replaced.is_some();
@@ -167,7 +167,7 @@ pub(super) fn mset(context: &mut DataContext<'_>) -> CommandResult {
         if !is_there && !is_root(path) {
             return Err(CommandError::line(NOT_ROOT));
         }
-        let path = PathArgument::of(path.as_bytes())?;
+        let path = PathArgument::of(path.as_bytes())?.checked(context, key, args.at(at + 2).len())?;
         // An earlier part may create the place, and logs of earlier releases have such commands.
         let is_checked = named.insert(key) && !context.data.caller.is_primary_link;
         if is_checked

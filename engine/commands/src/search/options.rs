@@ -1,5 +1,7 @@
 //! The options of FT.SEARCH.
 
+use std::collections::BTreeSet;
+
 use squall_search::execute::{Limits, Request, Scorer};
 use squall_search::query::{DIALECT_MAX, Dialect, Node, Parameters, Query, Range, ReadOptions, Tree};
 use squall_search::text::Language;
@@ -189,7 +191,7 @@ fn highlight(words: &mut Words<'_>) -> Option<(Vec<Vec<u8>>, Marks)> {
         fields = owned(words.list("FIELDS").ok()?);
     }
     if words.take("TAGS") {
-        marks = (words.word()?.to_vec(), words.word()?.to_vec());
+        marks = (mark(words)?, mark(words)?);
     }
     Some((fields, marks))
 }
@@ -205,11 +207,17 @@ fn summary(words: &mut Words<'_>) -> Option<(Vec<Vec<u8>>, Summary)> {
         } else if words.take("LEN") {
             summary.len = words.count("LEN").ok()?;
         } else if words.take("SEPARATOR") {
-            summary.separator = words.word()?.to_vec();
+            summary.separator = mark(words)?;
         } else {
             return Some((fields, summary));
         }
     }
+}
+
+/// A text that may stand at every word of a document.
+fn mark(words: &mut Words<'_>) -> Option<Vec<u8>> {
+    const BYTES_MAX: usize = 1024;
+    words.word().filter(|text| text.len() <= BYTES_MAX).map(<[u8]>::to_vec)
 }
 
 fn owned(words: &[&[u8]]) -> Vec<Vec<u8>> {
@@ -218,7 +226,7 @@ fn owned(words: &[&[u8]]) -> Vec<Vec<u8>> {
 
 /// `title AS t price`. A field that is named twice comes once.
 fn returned(words: &[&[u8]]) -> Result<Vec<(Vec<u8>, Vec<u8>)>> {
-    let (mut fields, mut words): (Vec<(Vec<u8>, Vec<u8>)>, _) = (Vec::new(), Words::new(words));
+    let (mut fields, mut names, mut words) = (Vec::new(), BTreeSet::new(), Words::new(words));
     while let Some(field) = words.word() {
         let name = if words.take("AS") {
             words
@@ -227,7 +235,7 @@ fn returned(words: &[&[u8]]) -> Result<Vec<(Vec<u8>, Vec<u8>)>> {
         } else {
             field
         };
-        if !fields.iter().any(|(_, known)| known == name) {
+        if names.insert(name) {
             fields.push((field.to_vec(), name.to_vec()));
         }
     }

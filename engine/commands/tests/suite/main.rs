@@ -29,6 +29,7 @@ mod replies;
 mod scans;
 mod scripts;
 mod search;
+mod search_limits;
 mod search_shards;
 mod search_slices;
 mod search_temporary;

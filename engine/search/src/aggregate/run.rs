@@ -232,6 +232,9 @@ fn compute(step: &Step, row: &mut Row, meter: &Meter<'_>) -> Result<bool> {
     };
     meter.spend(ROW_STEPS);
     let value = expression.evaluate(&|place| row.value(columns[place]).clone())?;
+    if let Value::Text(text) = &value {
+        meter.spend(text.len() / 16);
+    }
     let Step::Apply { into, .. } = step else { return Ok(value.is_true()) };
     *row.value_mut(*into) = value;
     Ok(true)

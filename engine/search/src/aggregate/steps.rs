@@ -9,6 +9,8 @@ use crate::words::{Words, bad};
 
 /// Without MAX or LIMIT, sorting keeps so many rows.
 const SORTED_DEFAULT: usize = 10;
+/// Steps and columns of an aggregation. Names are searched one by one, and each GROUPBY can put lists into a list.
+const PARTS_MAX: usize = 4096;
 
 #[derive(Debug)]
 pub enum Step {
@@ -133,7 +135,16 @@ impl<'i> Pipeline<'i> {
             b"SORTBY" => self.read_sort(words)?,
             _ => return Ok(false),
         }
-        Ok(true)
+        self.check_size().map(|()| true)
+    }
+
+    fn check_size(&self) -> Result<()> {
+        match self.steps.len().max(self.columns.len()) > PARTS_MAX {
+            true => {
+                Err(SearchError::new(format!("An aggregation has at most {PARTS_MAX} steps and properties")))
+            }
+            false => Ok(()),
+        }
     }
 
     pub fn limit(&mut self, offset: usize, count: usize) {
@@ -229,6 +240,7 @@ impl<'i> Pipeline<'i> {
                 _ => self.field(field),
             };
             self.load(name, loaded);
+            self.check_size()?;
         }
         Ok(())
     }
@@ -258,6 +270,7 @@ impl<'i> Pipeline<'i> {
             let column = self.known_column(name, true);
             by.push(column.ok_or_else(|| SearchError::about("No such property `", name, "`"))?);
             names.push(name.to_vec());
+            self.check_size()?;
         }
         let mut reducers = Vec::new();
         while words.take("REDUCE") {
@@ -272,6 +285,7 @@ impl<'i> Pipeline<'i> {
             })?;
             names.push(if words.take("AS") { words.text("AS")?.to_vec() } else { alias });
             reducers.push(kind);
+            self.check_size()?;
         }
         self.steps.push(Step::Group { by, reducers });
         self.columns = names;
@@ -294,6 +308,7 @@ impl<'i> Pipeline<'i> {
                 fields.take("ASC");
             }
             by.push((column, is_descending));
+            self.check_size()?;
         }
         let max = if words.take("MAX") { words.count("MAX")? } else { SORTED_DEFAULT };
         self.steps.push(Step::Sort { by, max });

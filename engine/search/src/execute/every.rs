@@ -185,8 +185,9 @@ impl<'i> Every<'i> {
             None => true,
             Some((slop, in_order)) => {
                 self.meter.spend(PLACES_STEPS);
-                let places = places(self.index, document, self.parts_in_order());
-                places.len() < 2 || are_near(&places, slop, in_order)
+                let places = places(self.index, self.meter, document, self.parts_in_order());
+                !self.meter.has_timed_out()
+                    && (places.len() < 2 || are_near(&places, slop, in_order, self.meter))
             }
         }
     }

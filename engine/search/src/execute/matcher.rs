@@ -7,6 +7,7 @@ use super::word::WordMatcher;
 use crate::index::{Index, PlacedWord, Weights, placed_words};
 use crate::meter::Meter;
 use crate::postings::{BLOCK, Cursor, END};
+use crate::view::IndexView;
 
 /// The work of finding the places of words in one document.
 pub const PLACES_STEPS: usize = 60;
@@ -216,17 +217,17 @@ impl<'i> Matcher<'i> {
     }
 
     /// One line for each part that adds to the score of `document`.
-    pub fn explain(&self, index: &Index, document: u32, scoring: &Scoring, lines: &mut Vec<String>) {
-        let score = self.score(document, scoring);
+    pub fn explain(&self, view: &IndexView<'_>, document: u32, scoring: &Scoring, lines: &mut Vec<String>) {
+        let (index, score) = (view.index, self.score(document, scoring));
         let parts = match self {
-            _ if score == 0.0 => return,
+            _ if score == 0.0 || view.meter.has_timed_out() => return,
             Matcher::Every(every) if every.weight == 1.0 && every.tests.is_empty() => &every.parts,
             Matcher::Any { parts, .. } => parts,
             _ => {
                 let mut terms = Vec::new();
                 self.terms(document, &mut terms);
                 let words = placed_words(index.documents.words(document));
-                let described = terms.iter().filter_map(|(term, fields)| {
+                let described = view.meter.each(words.len() / 2, &terms).filter_map(|(term, fields)| {
                     let counts = |word: &&PlacedWord| word.term == *term && fields & 1 << word.field != 0;
                     let count = words.iter().filter(counts).count();
                     let term = (count > 0).then(|| index.dictionary.term(*term))?;
@@ -241,7 +242,7 @@ impl<'i> Matcher<'i> {
                     .push(format!("{score:.2} for {}", if words.is_empty() { "a filter" } else { &words }));
             }
         };
-        parts.iter().for_each(|part| part.explain(index, document, scoring, lines));
+        parts.iter().for_each(|part| part.explain(view, document, scoring, lines));
     }
 
     /// The words by which `document` is found, with the fields in which they count.
@@ -260,10 +261,10 @@ impl<'i> Matcher<'i> {
     }
 
     /// How far the words by which a document is found are from each other.
-    pub fn distance(&self, index: &Index, document: u32) -> usize {
+    pub fn distance(&self, index: &Index, meter: &Meter<'_>, document: u32) -> usize {
         match self {
-            Matcher::Every(every) => distance(&places(index, document, every.parts_in_order())),
-            Matcher::Any { parts, .. } => distance(&places(index, document, parts.iter())),
+            Matcher::Every(every) => distance(&places(index, meter, document, every.parts_in_order())),
+            Matcher::Any { parts, .. } => distance(&places(index, meter, document, parts.iter())),
             _ => 1,
         }
     }
@@ -285,17 +286,19 @@ fn next_without(index: &Index, meter: &Meter<'_>, part: &mut Matcher<'_>, target
 /// For each part with words, where the document has them.
 pub fn places<'m, 'i: 'm>(
     index: &Index,
+    meter: &Meter<'_>,
     document: u32,
     parts: impl Iterator<Item = &'m Matcher<'i>>,
 ) -> Vec<Vec<u32>> {
     let words = placed_words(index.documents.words(document));
     let mut all = Vec::new();
-    for part in parts {
+    for part in parts.take_while(|_| !meter.has_timed_out()) {
         let mut terms = Vec::new();
         part.terms(document, &mut terms);
         if terms.is_empty() {
             continue;
         }
+        meter.spend(words.len() * terms.len() / 4);
         let is_here = |field: u8, term: u32| {
             terms.iter().any(|(wanted, fields)| *wanted == term && fields & 1 << field != 0)
         };

@@ -161,7 +161,7 @@ impl<'v> IndexView<'v> {
                 weights.length,
                 self.index.documents.average_length(),
             ));
-            at.matcher.explain(self.index, document, &at.scoring, &mut all[place]);
+            at.matcher.explain(self, document, &at.scoring, &mut all[place]);
         });
         Ok(all)
     }
@@ -214,6 +214,10 @@ impl Iterator for Matches<'_> {
 
     #[inline]
     fn next(&mut self) -> Option<Match> {
+        // What the caller does with each document counts, too.
+        if self.view.meter.has_timed_out() && self.nearest.is_none() {
+            self.taken = self.batch.len;
+        }
         if self.taken == self.batch.len {
             self.next_batch()?;
             self.taken = 0;
@@ -312,7 +316,7 @@ impl Matches<'_> {
     fn score(&self, document: u32) -> f64 {
         let index = self.view.index;
         let (distance, steps) = match self.scoring.divides_by_distance() {
-            true => (self.matcher.distance(index, document), PLACES_STEPS),
+            true => (self.matcher.distance(index, self.view.meter, document), PLACES_STEPS),
             false => (1, 2),
         };
         self.view.meter.spend(steps);

@@ -12,7 +12,7 @@ use crate::meter::Meter;
 use crate::postings::{BLOCK, Cursor, END, Postings, put_varint};
 use crate::query::{Nearest, Node, Pattern, Range, Tree, Wanted as WantedVectors};
 use crate::schema::FieldKind;
-use crate::text::{DISTANCE_STEPS, Sound, distance_within, fits_wildcard};
+use crate::text::Sound;
 use crate::vectors::elements_of;
 
 /// What the configuration limits.
@@ -142,25 +142,12 @@ impl<'i> Planner<'i, '_> {
 
     /// The words that a pattern stands for.
     fn pattern(&self, pattern: &Pattern, fields: u128) -> Matcher<'i> {
-        let (dictionary, limits) = (&self.index.dictionary, &self.request.limits);
-        let of_all = |accepts: &dyn Fn(&[u8]) -> bool| -> Vec<u32> {
-            let all = self
-                .meter
-                .each(DISTANCE_STEPS, dictionary.iter())
-                .filter(|term| accepts(&dictionary.term(*term).text));
-            all.take(limits.expansions_max).collect()
-        };
+        let dictionary = &self.index.dictionary;
+        let text_of = |term: &u32| &*dictionary.term(*term).text;
         let terms = match pattern {
             Pattern::Exact(word) => dictionary.find(word).into_iter().collect(),
-            Pattern::Prefix(prefix) if prefix.len() < limits.prefix_min => Vec::new(),
-            Pattern::Prefix(prefix) => dictionary.with_prefix(prefix).take(limits.expansions_max).collect(),
-            Pattern::Suffix(text) | Pattern::Infix(text) if text.len() < limits.prefix_min => Vec::new(),
-            Pattern::Suffix(suffix) => of_all(&|word| word.ends_with(suffix)),
-            Pattern::Infix(infix) => of_all(&|word| contains(word, infix)),
-            Pattern::Wildcard(pattern) => of_all(&|word| fits_wildcard(word, pattern)),
-            Pattern::Fuzzy(text, distance) => {
-                of_all(&|word| distance_within(word, text, *distance).is_some())
-            }
+            Pattern::Prefix(prefix) => self.fitting(pattern, dictionary.with_prefix(prefix), text_of),
+            _ => self.fitting(pattern, dictionary.iter(), text_of),
         };
         let mut found: Vec<(u32, f32)> = Vec::new();
         for term in &terms {
@@ -169,6 +156,29 @@ impl<'i> Planner<'i, '_> {
             self.rate(self.scoring.rarity(postings.len()), &mut found[start..]);
         }
         Matcher::List(self.summed(found, terms, fields))
+    }
+
+    /// The first words or tags that fit a pattern.
+    fn fitting<T>(
+        &self,
+        pattern: &Pattern,
+        all: impl Iterator<Item = T>,
+        text_of: impl Fn(&T) -> &'i [u8],
+    ) -> Vec<T> {
+        let limits = &self.request.limits;
+        if let Pattern::Prefix(text) | Pattern::Suffix(text) | Pattern::Infix(text) = pattern
+            && text.len() < limits.prefix_min
+        {
+            return Vec::new();
+        }
+        let is_paid = |item: &T| {
+            self.meter.spend(pattern.steps(text_of(item)));
+            !self.meter.has_timed_out()
+        };
+        all.take_while(is_paid)
+            .filter(|item| pattern.fits(text_of(item)))
+            .take(limits.expansions_max)
+            .collect()
     }
 
     /// The words with a sound. For scores they are one word.
@@ -279,45 +289,38 @@ impl<'i> Planner<'i, '_> {
         let fits = |(word, term): (&crate::index::PlacedWord, &u32)| {
             word.term == *term && fields & 1 << word.field != 0
         };
-        words.windows(terms.len()).any(|window| window.iter().zip(terms).all(fits))
+        let begins_phrase = |window: &[crate::index::PlacedWord]| {
+            let count = window.iter().zip(terms).take_while(|pair| fits(*pair)).count();
+            self.meter.spend(count / 4);
+            count == terms.len()
+        };
+        words.windows(terms.len()).take_while(|_| !self.meter.has_timed_out()).any(begins_phrase)
     }
 
     fn tags(&self, field: &[u8], any_of: &[Pattern]) -> Matcher<'i> {
         let Some(number) = self.index.definition.field(field) else { return Matcher::Nothing };
         let field = &self.index.fields[number];
-        let limits = &self.request.limits;
         let mut lists: Vec<&'i Postings> = Vec::new();
         if any_of.contains(&Pattern::Exact(Vec::new())) {
             lists.push(&field.empty);
         }
         if let FieldValues::Tag(tags) = &field.values {
-            let fitting = |accepts: &dyn Fn(&[u8]) -> bool| -> Vec<&'i Postings> {
-                let fitting = self.meter.each(DISTANCE_STEPS, tags.iter()).filter(|tag| accepts(&tag.text));
-                fitting.take(limits.expansions_max).map(|tag| &tag.postings).collect()
-            };
+            let text_of = |tag: &&'i Tag| -> &'i [u8] { &tag.text };
             for pattern in self.meter.each(20, any_of).take_while(|_| !self.meter.has_timed_out()) {
-                match pattern {
-                    Pattern::Exact(text) => lists.extend(tags.find(text).map(|tag: &Tag| &tag.postings)),
-                    Pattern::Prefix(text) | Pattern::Suffix(text) | Pattern::Infix(text)
-                        if text.len() < limits.prefix_min => {}
-                    Pattern::Prefix(prefix) => {
-                        let tags = tags.with_prefix(prefix).take(limits.expansions_max);
-                        lists.extend(tags.map(|tag| &tag.postings));
-                    }
-                    Pattern::Suffix(suffix) => lists.extend(fitting(&|tag| tag.ends_with(suffix))),
-                    Pattern::Infix(infix) => lists.extend(fitting(&|tag| contains(tag, infix))),
-                    Pattern::Wildcard(pattern) => lists.extend(fitting(&|tag| fits_wildcard(tag, pattern))),
-                    Pattern::Fuzzy(text, distance) => {
-                        lists.extend(fitting(&|tag| distance_within(tag, text, *distance).is_some()));
-                    }
-                }
+                let found = match pattern {
+                    Pattern::Exact(text) => tags.find(text).into_iter().collect(),
+                    Pattern::Prefix(prefix) => self.fitting(pattern, tags.with_prefix(prefix), text_of),
+                    _ => self.fitting(pattern, tags.iter(), text_of),
+                };
+                lists.extend(found.into_iter().map(|tag| &tag.postings));
             }
         }
         match lists[..] {
             [] => Matcher::Nothing,
             [list] => self.documents_on(list),
             _ => {
-                let all = lists.into_iter().flat_map(Postings::iter).map(|(document, _)| document);
+                let lists = self.meter.each(20, lists).take_while(|_| !self.meter.has_timed_out());
+                let all = lists.flat_map(Postings::iter).map(|(document, _)| document);
                 self.list(self.meter.each(1, all).collect())
             }
         }
@@ -406,8 +409,4 @@ pub fn query_vector<'i>(
         )));
     };
     Ok(Some((vectors, elements)))
-}
-
-fn contains(text: &[u8], part: &[u8]) -> bool {
-    memchr::memmem::find(text, part).is_some()
 }

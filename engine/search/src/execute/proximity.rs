@@ -1,13 +1,15 @@
 //! How near to each other the words of a query are in a document.
 
+use crate::meter::Meter;
+
 /// Whether every list has a place so that at most `slop` other words lie between them. With `in_order`, the places rise.
-pub fn are_near(places: &[Vec<u32>], slop: usize, in_order: bool) -> bool {
+pub fn are_near(places: &[Vec<u32>], slop: usize, in_order: bool, meter: &Meter<'_>) -> bool {
     if places.iter().any(Vec::is_empty) {
         return false;
     }
     let fits = |first: u32, last: u32| ((last - first) as usize) < places.len() + slop;
     if in_order {
-        return places[0].iter().any(|first| {
+        return meter.each(places.len(), &places[0]).take_while(|_| !meter.has_timed_out()).any(|first| {
             let mut last = *first;
             for list in &places[1..] {
                 let next = list.partition_point(|place| *place <= last);
@@ -22,6 +24,7 @@ pub fn are_near(places: &[Vec<u32>], slop: usize, in_order: bool) -> bool {
     // The window moves on at its first place until one list has no more.
     let mut at = vec![0; places.len()];
     loop {
+        meter.spend(places.len());
         let current = || places.iter().zip(&at).map(|(list, at)| list[*at]);
         let (first, last) = (current().min().unwrap_or(0), current().max().unwrap_or(0));
         if fits(first, last) {
@@ -29,7 +32,7 @@ pub fn are_near(places: &[Vec<u32>], slop: usize, in_order: bool) -> bool {
         }
         let moved = (0..places.len()).find(|list| places[*list][at[*list]] == first).unwrap_or(0);
         at[moved] += 1;
-        if at[moved] == places[moved].len() {
+        if at[moved] == places[moved].len() || meter.has_timed_out() {
             return false;
         }
     }

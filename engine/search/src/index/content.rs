@@ -63,7 +63,8 @@ impl<'e> DocumentView<'e> {
             DocumentView::Hash(hash, now) => hash.get_live(name, *now).map(bytes_of),
             DocumentView::Json(document) => {
                 let path = squall_store::document::path::Path::parse(std::str::from_utf8(name).ok()?).ok()?;
-                match path.first(document.value())?.view() {
+                let root = Some(document.value()).filter(|root| path.is_affordable(*root, 0))?;
+                match path.first(root)?.view() {
                     View::String(text) => Some(Cow::Borrowed(text)),
                     View::Number(number) => Some(Cow::Owned(number.to_f64().to_string().into_bytes())),
                     _ => None,
@@ -131,6 +132,9 @@ fn shape_of(text: Cow<'_, [u8]>) -> Values<'_> {
 fn of_json<'e>(root: JsonValue<'e>, field: &Field) -> Result<Values<'e>, String> {
     let mut matches = Vec::new();
     if let Some(path) = &field.source.path {
+        if !path.is_affordable(root, 0) {
+            return Err("The path visits or matches too much of this document".to_owned());
+        }
         path.for_each(root, &mut |_, value| {
             matches.push(value);
             true

@@ -17,7 +17,7 @@ use crate::error::{Result, SearchError};
 use crate::geo::Place;
 use crate::index::Index;
 use crate::shapes::{Relation, Shape};
-use crate::text::Sound;
+use crate::text::{DISTANCE_STEPS, Sound, distance_within, fits_wildcard};
 
 pub use nearest::{Nearest, Wanted};
 pub use parser::ReadOptions;
@@ -120,6 +120,29 @@ pub enum Pattern {
     Wildcard(Vec<u8>),
     /// Differs in at most so many letters.
     Fuzzy(Vec<u8>, usize),
+}
+
+impl Pattern {
+    pub(crate) fn fits(&self, word: &[u8]) -> bool {
+        match self {
+            Pattern::Exact(text) => word == text,
+            Pattern::Prefix(prefix) => word.starts_with(prefix),
+            Pattern::Suffix(suffix) => word.ends_with(suffix),
+            Pattern::Infix(infix) => memchr::memmem::find(word, infix).is_some(),
+            Pattern::Wildcard(pattern) => fits_wildcard(word, pattern),
+            Pattern::Fuzzy(text, distance) => distance_within(word, text, *distance).is_some(),
+        }
+    }
+
+    /// The work of [`Pattern::fits`], at most.
+    pub(crate) fn steps(&self, word: &[u8]) -> usize {
+        DISTANCE_STEPS
+            + match self {
+                Pattern::Wildcard(pattern) => (1 + word.len()).saturating_mul(pattern.len()) / 16,
+                Pattern::Fuzzy(..) => word.len(),
+                _ => word.len() / 16,
+            }
+    }
 }
 
 #[derive(Clone, Copy, PartialEq, Debug)]

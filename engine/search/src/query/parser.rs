@@ -17,6 +17,8 @@ use crate::text::unescape;
 
 /// Deeper queries are refused, since trees are visited by functions that call themselves.
 const DEPTH_MAX: usize = 100;
+/// Each use of a parameter copies it. The copies may be so much larger than the parameters.
+const COPIED_BYTES_MAX: usize = 64 << 20;
 
 pub struct Parser<'a> {
     pub index: &'a Index,
@@ -34,6 +36,8 @@ pub struct Parser<'a> {
     depth: usize,
     /// Whether what is read belongs to a field; there are no fields within it.
     is_in_field: bool,
+    /// What uses of parameters may still copy.
+    bytes_left: usize,
 }
 
 /// How a query is to be read.
@@ -63,6 +67,7 @@ impl Query {
             last_text: Vec::new(),
             depth: 0,
             is_in_field: false,
+            bytes_left: COPIED_BYTES_MAX + parameters.values().map(Vec::len).sum::<usize>(),
         };
         let root = if parser.kind() == Kind::End { Tree::new(Node::Empty) } else { parser.any()? };
         if dialect == 1 && parser.kind() == Kind::Arrow {
@@ -123,9 +128,13 @@ impl Parser<'_> {
         SearchError::about(&format!("Syntax error at offset {} near ", token.at), near, "")
     }
 
-    pub fn parameter(&self, name: &[u8]) -> Result<Vec<u8>> {
-        let value = self.parameters.get(name).cloned();
-        value.ok_or_else(|| SearchError::about("No such parameter `", name, "`"))
+    pub fn parameter(&mut self, name: &[u8]) -> Result<Vec<u8>> {
+        let value =
+            self.parameters.get(name).ok_or_else(|| SearchError::about("No such parameter `", name, "`"))?;
+        let left = self.bytes_left.checked_sub(value.len());
+        self.bytes_left =
+            left.ok_or_else(|| SearchError::about("Parameter `", name, "` is used too often for its size"))?;
+        Ok(value.clone())
     }
 
     /// Reads one level deeper.

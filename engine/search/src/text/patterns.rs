@@ -49,11 +49,13 @@ pub fn distance_within(one: &[u8], other: &[u8], most: usize) -> Option<usize> {
     if one.len().abs_diff(other.len()) > most {
         return None;
     }
-    let mut row: Vec<usize> = (0..=other.len()).collect();
+    // Only cells near to the diagonal can be small enough. All others count as one more than that.
+    let mut row: Vec<usize> = (0..=other.len()).map(|place| place.min(most + 1)).collect();
     for (number, letter) in one.iter().enumerate() {
-        let mut diagonal = std::mem::replace(&mut row[0], number + 1);
-        let mut least = row[0];
-        for (place, other) in other.iter().enumerate() {
+        let start = number.saturating_sub(most);
+        let mut diagonal = std::mem::replace(&mut row[start], (number + 1).min(most + 1));
+        let mut least = row[start];
+        for (place, other) in other.iter().enumerate().skip(start).take(number + most + 1 - start) {
             let changed = diagonal + usize::from(letter != other);
             diagonal = row[place + 1];
             row[place + 1] = changed.min(diagonal + 1).min(row[place] + 1);

@@ -24,7 +24,7 @@ pub(super) struct Branch {
     pub is_object: bool,
     pub parts: Vec<Part>,
     /// Memory on the heap of all parts.
-    part_bytes: usize,
+    pub part_bytes: usize,
     /// How many pieces of text it is written in.
     pub leaves: usize,
 }

@@ -89,6 +89,15 @@ impl<'a> JsonValue<'a> {
         }
     }
 
+    /// About how much memory the value takes.
+    pub(super) fn stored_bytes(self) -> usize {
+        match self.0 {
+            Form::Packed(run) => packed::size(run),
+            Form::Text(text) => text.len(),
+            Form::Branch(branch) => branch.part_bytes,
+        }
+    }
+
     /// The value with memory of its own. A large one is shared.
     pub(super) fn to_node(self) -> Node {
         match self.0 {

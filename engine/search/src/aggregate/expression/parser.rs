@@ -7,6 +7,8 @@ use crate::words::parse_float;
 
 /// Deeper expressions are refused, since they are evaluated by a function that calls itself.
 const DEPTH_MAX: usize = 100;
+/// A chain of operators makes a tree as deep as it is long, and chains may stand in each other.
+const OPERATORS_MAX: usize = 2000;
 
 /// From those that bind least. Longer ones come before those that they begin with.
 const OPERATORS: &[(&[u8], Operator, u8)] = &[
@@ -33,12 +35,14 @@ struct Parser<'a> {
     token: usize,
     last: (usize, usize),
     depth: usize,
+    operators: usize,
     properties: Vec<Vec<u8>>,
 }
 
 impl Expression {
     pub fn parse(text: &[u8]) -> Result<Expression> {
-        let mut parser = Parser { text, at: 0, token: 0, last: (0, 0), depth: 0, properties: Vec::new() };
+        let mut parser =
+            Parser { text, at: 0, token: 0, last: (0, 0), depth: 0, operators: 0, properties: Vec::new() };
         let root = parser.binary(1)?;
         parser.skip_blanks();
         if parser.at < text.len() {
@@ -107,11 +111,9 @@ impl Parser<'_> {
         }
         self.depth += 1;
         let mut term = self.unary()?;
-        // A chain of operators makes a tree as deep as it is long.
-        let mut len = 0;
         while let Some((operator, binding)) = self.operator(binding_min) {
-            len += 1;
-            if len > 10 * DEPTH_MAX {
+            self.operators += 1;
+            if self.operators > OPERATORS_MAX {
                 return Err(SearchError::new("Syntax error: the expression is too long"));
             }
             term = Term::Binary(operator, Box::new(term), Box::new(self.binary(binding + 1)?));

@@ -3,6 +3,9 @@
 use crate::aggregate::Value;
 use crate::error::{Result, SearchError};
 
+/// A few steps that double a text would fill any memory.
+const FORMATTED_BYTES_MAX: usize = 16 << 20;
+
 fn of(arguments: &[Value], change: fn(&[u8]) -> Vec<u8>) -> Result<Value> {
     match &arguments[0] {
         Value::Text(text) => Ok(Value::Text(change(text))),
@@ -71,6 +74,9 @@ pub fn format(arguments: &[Value]) -> Result<Value> {
                 match value.is_missing() {
                     true => text.extend(b"(null)"),
                     false => text.extend(value.to_bytes()),
+                }
+                if text.len() > FORMATTED_BYTES_MAX {
+                    return Err(SearchError::new("The result of format is too long"));
                 }
             }
             Some(_) => return Err(SearchError::new("Unknown format specifier passed")),

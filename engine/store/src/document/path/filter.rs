@@ -5,11 +5,13 @@ use std::cmp::Ordering;
 use regex_lite::{Regex, RegexBuilder};
 
 use super::super::value::{JsonValue, Number, View};
-use super::Step;
 use super::select::Selection;
+use super::{Budget, Step};
 
 /// The size of a compiled regular expression, at most.
 const REGEX_BYTES_MAX: usize = 64 * 1024;
+/// The work of compiling a short one.
+const COMPILE_STEPS: usize = 100;
 
 #[derive(Debug)]
 pub(super) enum Filter {
@@ -46,9 +48,16 @@ pub(super) enum Term {
 #[derive(Debug)]
 pub(super) enum Pattern {
     /// `None` if it is invalid; then nothing matches.
-    Regex(Option<Box<Regex>>),
+    Regex(Option<Box<Compiled>>),
     /// The expression is in the document.
     Term(Term),
+}
+
+#[derive(Debug)]
+pub(super) struct Compiled {
+    regex: Regex,
+    /// The work for each byte of a text grows with the size of the expression.
+    steps_per_byte: usize,
 }
 
 /// What a term means. Containers are equal or not, and have no order.
@@ -62,18 +71,19 @@ enum Operand<'a> {
 }
 
 impl Filter {
-    pub fn accepts(&self, value: JsonValue<'_>, root: JsonValue<'_>) -> bool {
+    pub fn accepts(&self, value: JsonValue<'_>, root: JsonValue<'_>, budget: &Budget) -> bool {
         match self {
-            Filter::Exists(term) => term.exists(value, root),
+            _ if !budget.spend(1) => false,
+            Filter::Exists(term) => term.exists(value, root, budget),
             Filter::Compare(one, operator, other) => {
-                operator.holds(one.operand(value, root), other.operand(value, root))
+                operator.holds(one.operand(value, root, budget), other.operand(value, root, budget))
             }
-            Filter::Matches(term, pattern) => match term.operand(value, root) {
-                Some(Operand::String(text)) => pattern.matches(text, value, root),
+            Filter::Matches(term, pattern) => match term.operand(value, root, budget) {
+                Some(Operand::String(text)) => pattern.matches(text, value, root, budget),
                 _ => false,
             },
-            Filter::All(filters) => filters.iter().all(|filter| filter.accepts(value, root)),
-            Filter::Any(filters) => filters.iter().any(|filter| filter.accepts(value, root)),
+            Filter::All(filters) => filters.iter().all(|filter| filter.accepts(value, root, budget)),
+            Filter::Any(filters) => filters.iter().any(|filter| filter.accepts(value, root, budget)),
         }
     }
 }
@@ -106,7 +116,7 @@ impl Operator {
 }
 
 impl Term {
-    fn exists(&self, value: JsonValue<'_>, root: JsonValue<'_>) -> bool {
+    fn exists(&self, value: JsonValue<'_>, root: JsonValue<'_>, budget: &Budget) -> bool {
         let (from, steps) = match self {
             Term::Current(steps) => (value, steps),
             Term::Root(steps) => (root, steps),
@@ -117,12 +127,17 @@ impl Term {
             exists = true;
             false
         };
-        Selection { root, location: Vec::new(), visit }.select(from, steps);
+        Selection { root, location: Vec::new(), visit, budget }.select(from, steps);
         exists
     }
 
     /// `None` if a path means no value, or several.
-    fn operand<'a>(&'a self, value: JsonValue<'a>, root: JsonValue<'a>) -> Option<Operand<'a>> {
+    fn operand<'a>(
+        &'a self,
+        value: JsonValue<'a>,
+        root: JsonValue<'a>,
+        budget: &Budget,
+    ) -> Option<Operand<'a>> {
         let (from, steps) = match self {
             Term::Null => return Some(Operand::Null),
             Term::Bool(value) => return Some(Operand::Bool(*value)),
@@ -137,8 +152,9 @@ impl Term {
             len += 1;
             len < 2
         };
-        Selection { root, location: Vec::new(), visit }.select(from, steps);
-        let found: JsonValue<'a> = found.filter(|_| len == 1)?;
+        Selection { root, location: Vec::new(), visit, budget }.select(from, steps);
+        let found: JsonValue<'a> =
+            found.filter(|found| len == 1 && budget.spend(found.stored_bytes() / 256))?;
         Some(match found.view() {
             View::Null => Operand::Null,
             View::Bool(value) => Operand::Bool(value),
@@ -157,19 +173,31 @@ impl Pattern {
         }
     }
 
-    fn matches(&self, text: &[u8], value: JsonValue<'_>, root: JsonValue<'_>) -> bool {
+    fn matches(&self, text: &[u8], value: JsonValue<'_>, root: JsonValue<'_>, budget: &Budget) -> bool {
         let Ok(text) = std::str::from_utf8(text) else { return false };
+        let is_match = |compiled: &Compiled| {
+            budget.spend(text.len() * compiled.steps_per_byte) && compiled.regex.is_match(text)
+        };
         match self {
-            Pattern::Regex(regex) => regex.as_ref().is_some_and(|regex| regex.is_match(text)),
-            Pattern::Term(term) => match term.operand(value, root) {
-                Some(Operand::String(pattern)) => compile(pattern).is_some_and(|regex| regex.is_match(text)),
+            Pattern::Regex(regex) => regex.as_deref().is_some_and(is_match),
+            Pattern::Term(term) => match term.operand(value, root, budget) {
+                Some(Operand::String(pattern)) => {
+                    budget.spend(COMPILE_STEPS + pattern.len())
+                        && compile(pattern).as_ref().is_some_and(is_match)
+                }
                 _ => false,
             },
         }
     }
 }
 
-fn compile(pattern: &[u8]) -> Option<Regex> {
+fn compile(pattern: &[u8]) -> Option<Compiled> {
     let pattern = std::str::from_utf8(pattern).ok()?;
-    RegexBuilder::new(pattern).size_limit(REGEX_BYTES_MAX).build().ok()
+    // The library tells the size only by refusing it.
+    [REGEX_BYTES_MAX / 64, REGEX_BYTES_MAX / 16, REGEX_BYTES_MAX / 4, REGEX_BYTES_MAX].into_iter().find_map(
+        |bytes| {
+            let regex = RegexBuilder::new(pattern).size_limit(bytes).build().ok()?;
+            Some(Compiled { regex, steps_per_byte: bytes / 1024 })
+        },
+    )
 }

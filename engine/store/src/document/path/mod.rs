@@ -8,13 +8,15 @@
 //! filter   := and ("||" and)*      and := one ("&&" one)*      one := "(" filter ")" | term [operator term]
 //! term     := number | string | "true" | "false" | "null" | "@" step* | "$" step*
 //! ```
-//! `parse.rs` reads it, `select.rs` finds what it means, and `filter.rs` has the conditions.
+//! `parse.rs` reads it, `select.rs` finds what it means, `filter.rs` has the conditions, and `cost.rs` the limits.
 
+mod cost;
 mod filter;
 mod parse;
 mod select;
 
 use super::value::JsonValue;
+use cost::Budget;
 use filter::Filter;
 pub use parse::PathFault;
 
@@ -126,7 +128,8 @@ impl Path {
 
     /// Calls `visit` with the place and the value of each match until it returns false.
     pub fn for_each<'a>(&self, root: JsonValue<'a>, visit: &mut dyn FnMut(&[u32], JsonValue<'a>) -> bool) {
-        select::Selection { root, location: Vec::new(), visit }.select(root, &self.steps);
+        select::Selection { root, location: Vec::new(), visit, budget: &Budget::unlimited() }
+            .select(root, &self.steps);
     }
 
     pub fn locations(&self, root: JsonValue<'_>) -> Locations {
@@ -163,7 +166,8 @@ impl Path {
             found = Some(location.to_vec());
             false
         };
-        select::Selection { root, location: Vec::new(), visit }.select(root, parent);
+        select::Selection { root, location: Vec::new(), visit, budget: &Budget::unlimited() }
+            .select(root, parent);
         found
     }
 }

@@ -2,7 +2,7 @@
 //! selects further down.
 
 use super::super::value::{Children, JsonValue, View};
-use super::{Selector, Step};
+use super::{Budget, Selector, Step};
 
 /// A search that is under way. Its functions return false when it is to stop.
 pub(super) struct Selection<'s, 'a> {
@@ -10,11 +10,15 @@ pub(super) struct Selection<'s, 'a> {
     /// The place of the current value.
     pub location: Vec<u32>,
     pub visit: &'s mut dyn FnMut(&[u32], JsonValue<'a>) -> bool,
+    pub budget: &'s Budget,
 }
 
 impl<'a> Selection<'_, 'a> {
     /// Follows the steps from a value.
     pub fn select(&mut self, value: JsonValue<'a>, steps: &[Step]) -> bool {
+        if !self.budget.spend(1) {
+            return false;
+        }
         let Some((step, rest)) = steps.split_first() else { return (self.visit)(&self.location, value) };
         if !self.select_here(value, step, rest) {
             return false;
@@ -33,6 +37,8 @@ impl<'a> Selection<'_, 'a> {
 
     fn select_here(&mut self, value: JsonValue<'a>, step: &Step, rest: &[Step]) -> bool {
         match &step.selector {
+            Selector::Names(names) if !self.budget.spend(names.len()) => false,
+            Selector::Indexes(indexes) if !self.budget.spend(indexes.len()) => false,
             Selector::Name(name) => self.member(value, name, rest),
             Selector::Names(names) => names.iter().all(|name| self.member(value, name, rest)),
             Selector::All => {
@@ -40,10 +46,13 @@ impl<'a> Selection<'_, 'a> {
             }
             // A value without children is tested itself, unless `..` has tested it as a child.
             Selector::Filter(filter) if !matches!(value.view(), View::Array(_) | View::Object(_)) => {
-                step.is_deep || !filter.accepts(value, self.root) || self.select(value, rest)
+                step.is_deep || !filter.accepts(value, self.root, self.budget) || self.select(value, rest)
             }
-            Selector::Filter(filter) => value.children().enumerate().all(|(number, (_, child))| {
-                !filter.accepts(child, self.root) || self.enter(number, child, rest)
+            Selector::Filter(filter) => value.children().enumerate().all(|(number, (_, child))| match filter
+                .accepts(child, self.root, self.budget)
+            {
+                true => self.enter(number, child, rest),
+                false => self.budget.spend(1),
             }),
             Selector::Indexes(indexes) => {
                 let View::Array(elements) = value.view() else { return true };
