@@ -201,10 +201,14 @@ impl<'i> Every<'i> {
 /// Appends the documents that two ordered lists have in common. It compares four with four, which the processor does at once.
 fn intersect(mut one: &[u32], mut other: &[u32], common: &mut Vec<u32>) {
     while let (Some(ones), Some(others)) = (one.first_chunk::<4>(), other.first_chunk::<4>()) {
-        let is_common =
-            ones.map(|one| others.iter().fold(false, |is_equal, other| is_equal | (one == *other)));
-        if is_common != [false; 4] {
-            common.extend(ones.iter().zip(is_common).filter(|(_, is_common)| *is_common).map(|(one, _)| one));
+        let mut equals = [0_u32; 4];
+        for other in others {
+            for at in 0..4 {
+                equals[at] |= u32::from(ones[at] == *other);
+            }
+        }
+        if equals[0] | equals[1] | equals[2] | equals[3] != 0 {
+            common.extend(ones.iter().zip(&equals).filter(|(_, equal)| **equal != 0).map(|(one, _)| *one));
         }
         one = &one[4 * usize::from(ones[3] <= others[3])..];
         other = &other[4 * usize::from(others[3] <= ones[3])..];

@@ -121,6 +121,18 @@ impl<'i> Matcher<'i> {
         }
     }
 
+    /// Lets the processor fetch the weights of the next documents together. Returns the document at which that is due again.
+    pub fn prefetch_weights(&self, index: &Index, room: &mut [Weights]) -> u32 {
+        const PARTS_MAX: usize = 8;
+        let parts = if let Matcher::Any { parts, .. } = self { parts } else { std::slice::from_ref(self) };
+        let prefetch = |part: &Matcher<'_>| {
+            index.documents.gather_weights(part.block_ahead(), room);
+            std::hint::black_box(&*room);
+            part.block_ahead().last().map_or(END, |last| last + 1)
+        };
+        parts.iter().take(PARTS_MAX).filter(|part| part.has_blocks()).map(prefetch).min().unwrap_or(END)
+    }
+
     /// Moves to the first document that is not before this one.
     pub fn seek(&mut self, target: u32) {
         if self.document() >= target {

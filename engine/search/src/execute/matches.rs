@@ -291,8 +291,12 @@ impl Matches<'_> {
     }
 
     fn fill_one_by_one(&mut self) {
+        let mut fetched_end = if self.needs_scores { 0 } else { END };
         while self.batch.len < BLOCK && self.matcher.document() != END && !self.view.meter.has_timed_out() {
             let document = self.matcher.document();
+            if document >= fetched_end {
+                fetched_end = self.matcher.prefetch_weights(self.view.index, &mut self.batch.weights);
+            }
             self.view.meter.spend(1);
             let score = if self.needs_scores { self.score(document) } else { 0.0 };
             self.batch.push(Match { document, score, distance: 0.0 });

@@ -59,7 +59,8 @@ pub struct Wanted<'a> {
 impl Form<'_> {
     #[inline]
     fn frequencies(&self, frequency: f32) -> Frequencies {
-        self.shares.map(|share| if share == 0.0 { 0.0 } else { frequency })
+        let counted = |at: usize| if self.shares[at] == 0.0 { 0.0 } else { frequency };
+        [counted(0), counted(1), counted(2)]
     }
 }
 
