@@ -13,11 +13,20 @@ pub(super) fn create(context: &mut Context<'_>) -> CommandResult {
     if context.session.db != INDEXED_DB {
         return Err(CommandError::line("Cannot create index on db != 0"));
     }
-    // A temporary index deletes its documents in the end.
-    if let Ok(Definition { temporary_s: Some(_), prefixes, .. }) = Definition::parse(&words_of(context.args))
-        && !context.engine.may_use_prefixes(context.session, context.args, &prefixes, true)
-    {
-        return Err(CommandError::line("NOPERM User may not delete the documents of a temporary index"));
+    if let Ok(definition) = Definition::parse(&words_of(context.args)) {
+        // Logs of earlier releases may have such an index.
+        if definition.fields.is_empty()
+            && !context.session.is_primary_link()
+            && !context.engine.search_tasks.is_forwarded
+        {
+            return Err(CommandError::line("Fields arguments are missing"));
+        }
+        // A temporary index deletes its documents in the end.
+        if definition.temporary_s.is_some()
+            && !context.engine.may_use_prefixes(context.session, context.args, &definition.prefixes, true)
+        {
+            return Err(CommandError::line("NOPERM User may not delete the documents of a temporary index"));
+        }
     }
     let data = &mut context.engine.data;
     data.indexes.create(&words_of(context.args))?;

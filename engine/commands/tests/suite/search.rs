@@ -355,3 +355,23 @@ fn edges_on_the_earth_are_the_shortest_ways() {
         assert_eq!(found(&mut world, client, &query).join(" "), keys, "{query}");
     }
 }
+
+#[test]
+fn incomplete_schemas_and_shapes_are_refused() {
+    let (mut world, client) = world();
+    world.ask(client, "FT.ALTER i SCHEMA ADD s GEOSHAPE");
+    for (request, error) in [
+        ("FT.CREATE j ON HASH SCHEMA", "Fields arguments are missing"),
+        (
+            "FT.CREATE j SCHEMA v VECTOR FLAT 8 TYPE FLOAT32 DIM 2 DISTANCE_METRIC L2",
+            "Expected 8 parameters but got 6",
+        ),
+        (
+            "FT.SEARCH i '@s:[WITHIN $s]' PARAMS 2 s 'POLYGON((0 0,1 1))' DIALECT 2",
+            "Error querying geoshape index: invalid geometry: Geometry has too few points",
+        ),
+    ] {
+        assert_eq!(world.ask(client, request), format!("-{error}\r\n"));
+    }
+    assert_eq!(world.engine.data.indexes.len(), 1);
+}

@@ -145,7 +145,9 @@ impl Parser<'_> {
         let name = self.next().text;
         let text = self.parameter(&name)?;
         self.expect(b']')?;
+        let too_few = || "invalid geometry: Geometry has too few points".to_owned();
         let shape = Shape::parse(&text)
+            .and_then(|shape| if shape.has_enough_points() { Ok(shape) } else { Err(too_few()) })
             .map_err(|fault| SearchError::new(format!("Error querying geoshape index: {fault}")))?;
         Ok(Tree::new(Node::Shape { field, relation, shape: Box::new(shape), text }))
     }

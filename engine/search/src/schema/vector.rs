@@ -128,8 +128,10 @@ impl VectorOptions {
             epsilon: 0.01,
         };
         let mut given = Given::default();
-        for _ in 0..count / 2 {
-            let name = words.text(ALGORITHM)?;
+        for read in (0..count).step_by(2) {
+            let name = words
+                .word()
+                .ok_or_else(|| SearchError::new(format!("Expected {count} parameters but got {read}")))?;
             options.read(name, words, &mut given)?;
         }
         for (is_given, name) in

@@ -74,6 +74,11 @@ impl Shape {
         self.rings.iter().map(Vec::len).sum()
     }
 
+    /// Whether it is a point, or all its rings have three corners.
+    pub fn has_enough_points(&self) -> bool {
+        self.points() == 1 || self.rings.iter().all(|ring| ring.len() > 3)
+    }
+
     fn heap_bytes(&self) -> usize {
         self.points() * size_of::<Point>()
             + self.rings.len() * size_of::<Vec<Point>>()
