@@ -3,7 +3,7 @@
 //!
 //! Words are made of syllables, and are as unequally frequent as those of a language (Zipf's law).
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use rand_chacha::ChaCha8Rng;
 use rand_core::{Rng, SeedableRng};
@@ -148,16 +148,14 @@ fn build_index(
     Ok((vec![bytes as f64 / documents as f64], vec![time.as_secs_f64() * 1e6 / documents as f64]))
 }
 
-/// One client sends the queries, one after the other. Another one sends a GET each millisecond. A GET that is late counts from
-/// the time at which it was due.
+/// One client sends the queries, one after the other. Another one sends a GET each millisecond.
 fn p99_ms_beside(
     comparison: &Comparison<'_>,
     server: &Server,
     client: &mut Client,
     queries: &[Vec<String>],
 ) -> Result<f64, Failure> {
-    const INTERVAL: Duration = Duration::from_millis(1);
-    let (port, interrupt, mut waits) = (server.port(), &comparison.interrupt, Vec::new());
+    let (port, interrupt) = (server.port(), &comparison.interrupt);
     std::thread::scope(|scope| {
         let asking = scope.spawn(|| {
             let mut client = Client::connect(port)?;
@@ -165,14 +163,7 @@ fn p99_ms_beside(
                 .flat_map(|_| queries.chunks(1))
                 .try_for_each(|query| client.exchange(query, interrupt).map(drop))
         });
-        while waits.is_empty() || !asking.is_finished() {
-            std::thread::sleep(INTERVAL);
-            let began = Instant::now();
-            client.call(&["GET", "other"])?;
-            waits.extend(std::iter::successors(Some(began.elapsed()), |wait| wait.checked_sub(INTERVAL)));
-        }
-        asking.join().expect("the queries do not panic")
-    })?;
-    waits.sort();
-    Ok(waits[waits.len() * 99 / 100].as_secs_f64() * 1e3)
+        let p99 = client.p99_ms_of(&["GET", "other"], || asking.is_finished());
+        asking.join().expect("the queries do not panic").and(p99)
+    })
 }

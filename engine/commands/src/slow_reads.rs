@@ -13,18 +13,21 @@ use crate::{BlockedOn, ClientId, Engine, Session};
 
 /// Work for any thread. [`Engine::finish_slow_read`] takes its outcome.
 pub struct SlowRead {
-    client: ClientId,
-    work: Box<dyn FnOnce() -> Output + Send>,
+    client: Option<ClientId>,
+    work: Box<dyn FnOnce() -> Outcome + Send>,
 }
 
-pub struct FinishedRead {
-    client: ClientId,
-    reply: Output,
+pub struct FinishedRead(Outcome);
+
+enum Outcome {
+    Reply(ClientId, Output),
+    /// The query with this number has its result, and goes on.
+    Task(u64),
 }
 
 impl SlowRead {
     pub fn run(self) -> FinishedRead {
-        FinishedRead { client: self.client, reply: (self.work)() }
+        FinishedRead((self.work)())
     }
 }
 
@@ -37,7 +40,21 @@ pub struct SlowReads {
 
 impl SlowReads {
     pub(crate) fn forget(&mut self, client: ClientId) {
-        self.waiting.retain(|read| read.client != client);
+        self.waiting.retain(|read| read.client != Some(client));
+    }
+
+    /// Lines up a part of a query, which waits for it.
+    pub(crate) fn add_for_task(
+        &mut self,
+        client: Option<ClientId>,
+        task: u64,
+        part: Box<dyn FnOnce() + Send>,
+    ) {
+        let work = Box::new(move || {
+            part();
+            Outcome::Task(task)
+        });
+        self.waiting.push_back(SlowRead { client, work });
     }
 }
 
@@ -56,20 +73,28 @@ impl Engine {
         self.slow_reads.waiting.pop_front()
     }
 
-    /// Returns the client, which has its reply and is unblocked, unless it has gone.
+    /// Returns the client if it has its reply now, and is unblocked.
     pub fn finish_slow_read(&mut self, finished: FinishedRead) -> Option<ClientId> {
         self.slow_reads.running -= 1;
         self.stats.slow_reads += 1;
-        let client = self.clients.get_mut(finished.client)?;
-        client.session.blocked = None;
-        client.output.append(finished.reply);
-        Some(finished.client)
+        match finished.0 {
+            Outcome::Reply(id, reply) => {
+                let client = self.clients.get_mut(id)?;
+                client.session.blocked = None;
+                client.output.append(reply);
+                Some(id)
+            }
+            Outcome::Task(task) => {
+                self.search_tasks.wake(task);
+                None
+            }
+        }
     }
 
     /// Blocks the client until another thread has written its reply.
     #[cold]
     pub(crate) fn start_slow_read(&mut self, session: &mut Session, output: &mut Output, write: SlowReply) {
-        let protocol = session.protocol;
+        let (client, protocol) = (session.id, session.protocol);
         // An invalidation could overtake the reply, and the client would cache what has changed since.
         if session.is_tracking || session.suppresses_replies() {
             return write(&mut Reply::new(output, protocol));
@@ -77,9 +102,9 @@ impl Engine {
         let work = Box::new(move || {
             let mut output = Output::new();
             write(&mut Reply::new(&mut output, protocol));
-            output
+            Outcome::Reply(client, output)
         });
-        self.slow_reads.waiting.push_back(SlowRead { client: session.id, work });
+        self.slow_reads.waiting.push_back(SlowRead { client: Some(client), work });
         session.blocked = Some(BlockedOn::SlowRead);
     }
 }

@@ -46,7 +46,6 @@ pub(crate) use eval::kill_running;
 pub(crate) use execution::ActiveScript;
 pub(crate) use execution::ScriptSpec;
 pub(crate) use flags::ScriptFlags;
-pub(crate) use to_reply::bytes_of;
 use vm::{Vm, VmKind};
 
 const SCRIPTING: &[Category] = &[Category::Scripting];

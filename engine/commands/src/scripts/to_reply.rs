@@ -1,7 +1,7 @@
 //! Converts the return value of a script to the reply for its client.
 
 use squall_lua::{Item, Stack};
-use squall_resp::{DoubleText, Output, Protocol, Reply};
+use squall_resp::{DoubleText, Protocol, Reply};
 
 use super::table_order::Keys;
 
@@ -141,11 +141,4 @@ fn one_line(bytes: &[u8]) -> Vec<u8> {
 fn whole(number: f64) -> i64 {
     let fits = number > -9_223_372_036_854_775_808.0 && number < 9_223_372_036_854_775_808.0;
     if fits { number as i64 } else { i64::MIN }
-}
-
-/// All bytes of an output.
-pub(crate) fn bytes_of(output: &Output) -> Vec<u8> {
-    let mut bytes = Vec::with_capacity(output.len());
-    output.copy_to(&mut bytes);
-    bytes
 }

@@ -64,7 +64,7 @@ pub(super) fn everywhere(context: &mut Context<'_>, change: ServerHandler) -> Co
             }
         }
         match own {
-            Ok(()) => tasks::append(&output, reply.output()),
+            Ok(()) => reply.output().append(output),
             Err(_) if has_changed => reply.ok(),
             Err(error) => return Err(error),
         }

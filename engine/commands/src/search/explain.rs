@@ -107,7 +107,8 @@ impl Question for Profile {
         let mut stages = Vec::new();
         let (best, part) = match self {
             Profile::Search(search) => {
-                let found = search.found(shard)?;
+                // The meter of this thread has to count the steps.
+                let found = search.found(&Shard { other_thread: None, ..*shard })?;
                 stages.push(("Sorter", so_far(found.hits.len())));
                 let best = search.shown(shard, found)?;
                 stages.extend(

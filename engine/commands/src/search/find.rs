@@ -40,7 +40,16 @@ impl Search {
         // Only all shards together know which documents are the nearest.
         let count =
             self.query.nearest_count().filter(|_| !shard.is_only).unwrap_or(options.offset + options.count);
-        let mut found = view.best(view.matches(&self.query, &options.request)?, &self.order, count);
+        let mut found = match &shard.other_thread {
+            Some(thread) if view.can_sort_by_index(&self.order) => {
+                let (query, request, order) =
+                    (self.query.clone(), options.request.clone(), self.order.clone());
+                thread.run(move |view| {
+                    view.matches(&query, &request).map(|all| view.best(all, &order, count))
+                })?
+            }
+            _ => view.best(view.matches(&self.query, &options.request)?, &self.order, count),
+        };
         if shard.is_only {
             found.hits.drain(..options.offset.min(found.hits.len()));
         }

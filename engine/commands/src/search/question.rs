@@ -47,6 +47,26 @@ pub(super) struct Shard<'s> {
     pub is_only: bool,
     /// Which part of the keys a new index has visited.
     pub progress: f64,
+    /// Is there if the index is large and `io-threads` gives the server other threads.
+    pub other_thread: Option<OtherThread<'s>>,
+}
+
+/// Lets another thread read the index of a view. That thread cannot load documents.
+pub(super) struct OtherThread<'s> {
+    task: &'s Task<'s>,
+    index: &'s Arc<Index>,
+    now: UnixMs,
+    timeout_ms: u64,
+}
+
+impl OtherThread<'_> {
+    pub fn run<R: Send + 'static>(&self, work: impl FnOnce(&IndexView<'_>) -> R + Send + 'static) -> R {
+        let (index, now, timeout_ms) = (Arc::clone(self.index), self.now, self.timeout_ms);
+        self.task.on_thread(move || {
+            let meter = &Meter::new(timeout_ms, &|| {});
+            work(&IndexView { index: &index, meter, now, load: &|_| None, filter: None })
+        })
+    }
 }
 
 /// What a question needs for its reply.
@@ -100,7 +120,7 @@ pub(super) fn own_part<Q: Question>(
     coverage: Option<&Coverage>,
 ) -> Result<(Q::Part, Vec<Redirection>), CommandError> {
     let (reader, may_wait) = (task.id, task.may_wait);
-    let Moment { index, now, progress, division } = loop {
+    let Moment { index, now, progress, division, is_slow } = loop {
         let (id, coverage) = (id.clone(), coverage.cloned());
         match task.with_engine(move |engine| engine.begin_view::<Q>(reader, may_wait, &id, coverage))? {
             Some(moment) => break moment,
@@ -112,11 +132,18 @@ pub(super) fn own_part<Q: Question>(
         task.with_engine(move |engine| engine.data.keyspace.db(INDEXED_DB).document_for(reader, &key))
     };
     let pause = || task.pause();
-    let meter = Meter::new(question.timeout_ms(), &pause);
+    let timeout_ms = question.timeout_ms();
+    let meter = Meter::new(timeout_ms, &pause);
     let accepts = division.filter.as_ref().map(|coverage| |key: &[u8]| coverage.contains(key));
     let filter = accepts.as_ref().map(|accepts| accepts as _);
     let view = IndexView { index: &index, meter: &meter, now, load: &load, filter };
-    let part = question.part(&Shard { view, is_only: coverage.is_none(), progress });
+    let other_thread = (is_slow && may_wait && filter.is_none()).then_some(OtherThread {
+        task,
+        index: &index,
+        now,
+        timeout_ms,
+    });
+    let part = question.part(&Shard { view, is_only: coverage.is_none(), progress, other_thread });
     match task.with_engine(move |engine| engine.data.end_reading(reader)) {
         true => Ok((part?, division.redirections)),
         false => Err(CommandError::line("The database was flushed or replaced while the query ran")),
@@ -129,6 +156,8 @@ struct Moment {
     now: UnixMs,
     progress: f64,
     division: Division,
+    /// A search counts as a slow read.
+    is_slow: bool,
 }
 
 impl Engine {
@@ -158,6 +187,8 @@ impl Engine {
         let db = self.data.keyspace.db_mut(INDEXED_DB);
         db.begin_reading(reader);
         let (index, progress) = (Arc::clone(&held.index), held.progress(db.len()));
-        Ok(Some(Moment { index, now: self.data.now.unix_ms(), progress, division }))
+        let is_slow = self.config.io_threads > 1
+            && index.documents.len() >= self.config.slow_read_elements_min as usize;
+        Ok(Some(Moment { index, now: self.data.now.unix_ms(), progress, division, is_slow }))
     }
 }

@@ -7,6 +7,7 @@
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
+use std::sync::mpsc;
 
 use bytes::Bytes;
 use corosensei::stack::DefaultStack;
@@ -60,6 +61,7 @@ struct Suspended {
 
 enum Suspension {
     WithEngine(Box<dyn FnOnce(&mut Engine)>),
+    OnThread(Box<dyn FnOnce() + Send>),
     Call(NodeAddress, Bytes),
     Answers,
     Sleep(Nanos),
@@ -79,6 +81,15 @@ impl Task<'_> {
         let place = Rc::clone(&result);
         self.yielder.suspend(Suspension::WithEngine(Box::new(move |engine| place.set(Some(work(engine))))));
         result.take().expect("the engine has run the closure")
+    }
+
+    /// Waits until another thread has done the work.
+    pub fn on_thread<R: Send + 'static>(&self, work: impl FnOnce() -> R + Send + 'static) -> R {
+        assert!(self.may_wait, "a transaction stays on the command thread");
+        let (sender, result) = mpsc::sync_channel(1);
+        // Nobody takes the result if the client has gone.
+        self.yielder.suspend(Suspension::OnThread(Box::new(move || drop(sender.send(work())))));
+        result.try_recv().expect("the thread has run the closure")
     }
 
     /// Lets a closure with the engine write a part of the reply.
@@ -133,14 +144,10 @@ pub(super) fn start(
     let (id, mut task) = context.engine.search_tasks.create(context.reply.protocol(), may_wait, body)?;
     (task.client, task.is_silent) = (Some(context.session.id), context.session.suppresses_replies());
     match context.engine.resume_task(id, task) {
-        Some(ended) => append(&ended?, context.reply.output()),
+        Some(ended) => context.reply.output().append(ended?),
         None => context.session.blocked = Some(BlockedOn::Search),
     }
     Ok(())
-}
-
-pub(super) fn append(reply: &Output, to: &mut Output) {
-    to.push_bytes(crate::scripts::bytes_of(reply).into());
 }
 
 impl SearchTasks {
@@ -159,8 +166,13 @@ impl SearchTasks {
         let Some(task) = self.suspended.get_mut(&call.task) else { return };
         task.answers[call.place] = Some(reply);
         if task.awaits_answers && task.answers.iter().all(Option::is_some) {
-            self.schedule(call.task, Mono(0));
+            self.wake(call.task);
         }
+    }
+
+    /// What the task waited for is there.
+    pub(crate) fn wake(&mut self, task: u64) {
+        self.schedule(task, Mono(0));
     }
 
     /// Starts a task for no client, in a later turn.
@@ -231,7 +243,7 @@ impl Engine {
         client.session.blocked = None;
         match ended {
             _ if is_silent => {}
-            Ok(reply) => append(&reply, &mut client.output),
+            Ok(reply) => client.output.append(reply),
             Err(error) => {
                 self.stats.count_error(&error.text());
                 Reply::new(&mut client.output, client.session.protocol).error_bytes(&error.text());
@@ -262,6 +274,10 @@ impl Engine {
             let tasks = &mut self.search_tasks;
             match task.coroutine.resume(answers) {
                 CoroutineResult::Yield(Suspension::WithEngine(work)) => work(self),
+                CoroutineResult::Yield(Suspension::OnThread(work)) => {
+                    self.slow_reads.add_for_task(task.client, id, work);
+                    break;
+                }
                 CoroutineResult::Yield(Suspension::Call(to, request)) => {
                     tasks.unsent.push(ShardCall {
                         id: CallId { task: id, place: task.answers.len() },

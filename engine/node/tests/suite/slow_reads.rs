@@ -1,5 +1,6 @@
 //! Reads on other threads: the test is the thread, and decides when it runs.
 
+use squall_clock::Nanos;
 use squall_node::ClientId;
 use squall_resp::Value;
 
@@ -113,4 +114,54 @@ fn a_read_that_cannot_wait_stays_on_the_command_thread() {
         assert!(world.received(client).ends_with(b"+PONG\r\n"), "{requests}");
         assert_eq!(run_reads(&mut world), 0);
     }
+}
+
+const SEARCHES: [(&str, usize); 4] = [
+    ("FT.SEARCH shop red WITHSCORES", 1),
+    ("FT.SEARCH shop * SORTBY price DESC LIMIT 1 2", 1),
+    ("FT.SEARCH shop red|blue SORTBY name", 1),
+    // The index does not have the colours as they are written.
+    ("FT.SEARCH shop * SORTBY colour", 0),
+];
+
+fn shop(settings: &[&str]) -> (World, ClientId) {
+    let mut world = World::new(settings);
+    let writer = world.connect();
+    try_call(&mut world, writer, "FT.CREATE shop SCHEMA name TEXT SORTABLE colour TEXT price NUMERIC");
+    for (price, (name, colour)) in
+        [("d", "red"), ("c", "blue"), ("b", "red"), ("a", "green")].iter().enumerate()
+    {
+        try_call(&mut world, writer, &format!("HSET {name} name {name} colour {colour} price {price}"));
+    }
+    (world, writer)
+}
+
+#[test]
+fn a_search_on_another_thread_shows_the_documents_of_its_own_turn() {
+    for (search, reads) in SEARCHES {
+        let (mut plain, client) = shop(&[]);
+        let expected = try_call(&mut plain, client, search);
+        assert!(matches!(&expected, Some(Value::Array(items)) if items.len() > 3), "{search}: {expected:?}");
+
+        let (mut world, writer) = shop(&SLOW);
+        let reader = world.connect();
+        let at_once = try_call(&mut world, reader, search);
+        try_call(&mut world, writer, "HSET e name e colour red price 2").expect("a writer does not wait");
+        try_call(&mut world, writer, "DEL b");
+        assert_eq!(run_reads(&mut world), reads, "{search}");
+        world.advance(Nanos::from_millis(1));
+        assert_eq!(at_once.or_else(|| world.reply(reader)), expected, "{search}");
+    }
+}
+
+#[test]
+fn a_search_ends_well_if_its_client_has_gone_meanwhile() {
+    let (mut world, other) = shop(&SLOW);
+    let reader = world.connect();
+    assert_eq!(try_call(&mut world, reader, "FT.SEARCH shop red"), None);
+    let read = world.node.take_slow_read().expect("the search waits for a thread");
+    world.node.client_closed(reader, world.now);
+    world.node.slow_read_done(read.run(), world.now);
+    world.advance(Nanos::from_millis(1));
+    assert_eq!(world.info(other, "blocked_clients"), "0");
 }

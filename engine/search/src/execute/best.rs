@@ -10,6 +10,7 @@ use crate::value::SortKey;
 use crate::view::IndexView;
 
 /// What comes first. The flag says that the largest value does.
+#[derive(Clone)]
 pub enum Order {
     /// The best score; of equal ones the nearest vector.
     Score,
@@ -103,6 +104,12 @@ impl IndexView<'_> {
             }
         }
         Found { total, hits: first.finish(), score_max, distances, is_partial: matches.is_partial }
+    }
+
+    /// Whether [`IndexView::best`] loads no document for this order.
+    pub fn can_sort_by_index(&self, order: &Order) -> bool {
+        let Order::Field(field, _) = order else { return true };
+        self.index.fields[*field].sorted.is_some() || self.sorted_numbers(*field).is_some()
     }
 
     fn key_in(&self, order: &Order, distances: &Distances, document: u32) -> SortKey {

@@ -14,6 +14,7 @@ use crate::vectors::Neighbour;
 use crate::view::IndexView;
 
 /// How a query is to be answered.
+#[derive(Clone)]
 pub struct Request {
     pub language: Language,
     pub scorer: Scorer,
