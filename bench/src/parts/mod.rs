@@ -57,7 +57,7 @@ pub enum Part {
     IoThreadsTls,
     /// The same for random keys among ten million, with and without huge pages
     LargeDataset,
-    /// CPU time, accuracy and memory of vector sets
+    /// CPU time, accuracy and memory of vector sets. The peer needs them too, as Redis 8 has
     Vectors,
     /// Writes to a group, beside writes to a primary with asynchronous replicas
     Groups,
@@ -79,7 +79,7 @@ impl Part {
 
     /// Whether it is measured without being named.
     pub fn is_default(self) -> bool {
-        !matches!(self, Part::Search | Part::SeriesAndFilters)
+        !matches!(self, Part::Vectors | Part::Search | Part::SeriesAndFilters)
     }
 
     /// The number of connections of its load.
