@@ -9,8 +9,11 @@
 //! - `eval`: the commands and the cache of scripts.
 //!
 //! Scripts are not propagated to replicas or the append-only file. The commands that changed something are,
-//! as one group. Specified by Redis's documentation of its Lua API; the tests compare with a running Redis
-//! 7.0.
+//! as one group. Specified by Redis's documentation of its Lua API; the tests compare with a running Redis.
+//!
+//! The VM is Lua 5.1 and not LuaJIT. With LuaJIT 2.1 the order of `pairs` differs between runs, also without its compiler, so one
+//! seed would give two traces. Its compiled code calls no count hook, so SCRIPT KILL could not end a loop. There is little to gain:
+//! the VM takes at most a quarter of a small script's time.
 
 mod api;
 pub(crate) mod coroutine;
