@@ -56,6 +56,7 @@ fn a_redis_that_comes_back_with_its_data_is_followed() {
         return;
     }
     let (first, address, second) = pair(Redis, Squall);
+    eventually("the child of the synchronisation has ended", || first.info("rdb_bgsave_in_progress") == "0");
     first.client().done(&["SAVE"]);
     let files = first.directory();
     first.signal("KILL");
