@@ -185,21 +185,18 @@ fn views(record: &RunRecord) -> Vec<ObservedView> {
 const RECONNECTION: Nanos = Nanos::from_secs(2);
 
 /// Nodes that were suspected after all nodes had agreed. From then on no fault is active. Only a ping that has waited since the
-/// last fault may still run out. And a FAIL may still arrive that was sent into a cut, for as long again as the cut has lasted.
-/// That does no harm to a replica.
+/// last fault may still run out.
 fn false_suspicions<'v>(views: &'v [ObservedView], record: &RunRecord) -> impl Iterator<Item = &'v str> {
     let reconnected =
         record.injected_faults.iter().filter_map(|fault| fault.until).max().map(|end| end + RECONNECTION);
-    let faults = record.injected_faults.iter();
-    let delivered =
-        faults.filter_map(|fault| fault.until.map(|end| end + end.since(fault.from) + RECONNECTION)).max();
     let later = views.iter().filter(|observed| record.recovered.is_some_and(|at| observed.at > at));
     let silent = later.flat_map(|observed| {
         let is_connected = reconnected.is_none_or(|at| observed.at > at);
-        let is_delivered = delivered.is_none_or(|at| observed.at > at);
-        observed.view.members.iter().filter(move |(_, member)| {
-            member.is_failed && (member.is_primary || is_delivered) || member.is_suspected && is_connected
-        })
+        observed
+            .view
+            .members
+            .iter()
+            .filter(move |(_, member)| member.is_failed || member.is_suspected && is_connected)
     });
     silent.map(|(id, _)| id.as_str()).collect::<BTreeSet<_>>().into_iter()
 }

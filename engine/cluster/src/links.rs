@@ -65,6 +65,13 @@ impl Links {
         self.by_id.get(&id)
     }
 
+    /// Whether the node that dialled this link has given it up, and has dialled another one.
+    pub fn is_replaced(&self, id: BusLink) -> bool {
+        let dialled_by = |link: &Link| link.node.filter(|_| link.direction == Direction::Inbound);
+        let node = self.get(id).and_then(dialled_by);
+        node.is_some() && self.by_id.range(id..).skip(1).any(|(_, newer)| dialled_by(newer) == node)
+    }
+
     pub fn iter(&self) -> impl Iterator<Item = (BusLink, &Link)> {
         self.by_id.iter().map(|(id, link)| (*id, link))
     }

@@ -52,6 +52,8 @@ impl Cluster {
                 let kind = body.kind().name();
                 self.log(LogLevel::Debug, format!("Ignoring {kind} from unknown node {}", header.sender));
             }
+            // It was sent into a cut, and TCP has repeated it long after the cut's end.
+            Body::Fail(_) if self.links.is_replaced(link) => {}
             Body::Fail(node) => self.handle_fail(header.sender, node),
             Body::Publish(published) => self.push(Event::Published(published)),
             Body::VoteRequest => self.handle_vote_request(&header),

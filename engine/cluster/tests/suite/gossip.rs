@@ -211,3 +211,19 @@ fn fail_is_not_repeated_for_a_primary_that_answers_again() {
     world.run_ms(5_000);
     assert_eq!(world.transcript.iter().find(|line| line.contains(" FAIL")), None);
 }
+
+#[test]
+fn fail_does_not_count_on_a_link_that_its_sender_has_replaced() {
+    let mut world = World::with_formed_cluster(29, 3, 0);
+    world.run_ms(3_000);
+    let (accused, header) = (world.node_id(2), header(&world, SENDER));
+    let ping = Body::Gossip { kind: GossipKind::Ping, entries: Vec::new(), extensions: Vec::new() };
+    world.run_command(RECEIVER, |cluster, now| {
+        let [old, new] = [0; 2].map(|_| cluster.link_accepted("10.0.0.2".into(), "10.0.0.1".into(), now));
+        let fail = Body::Fail(accused);
+        for (link, body, is_failed) in [(new, &ping, false), (old, &fail, false), (new, &fail, true)] {
+            cluster.data(link, &mut BytesMut::from(&encode(&header, body)[..]), now);
+            assert_eq!(cluster.member(accused).expect("it is known").is_failed(), is_failed, "{link:?}");
+        }
+    });
+}
