@@ -51,7 +51,7 @@ enum Action {
 /// rounds, and ratios are medians of the rounds' ratios.
 ///
 /// CPU time is that of the server's process, from /proc/PID. It is the most reliable figure on a busy computer.
-/// All parts with 5 rounds take about 25 minutes.
+/// With two peers and 5 rounds the default parts take about an hour.
 ///
 /// Build both in release mode first:
 ///     cargo build --release -p squall-server

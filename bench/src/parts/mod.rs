@@ -53,7 +53,7 @@ pub enum Part {
     Backup,
     /// CPU time of the thread that executes commands, with and without I/O threads
     IoThreads,
-    /// The same over TCP and TLS
+    /// The same over TCP and TLS. The peer has to be built with TLS
     IoThreadsTls,
     /// The same for random keys among ten million, with and without huge pages
     LargeDataset,
@@ -79,7 +79,7 @@ impl Part {
 
     /// Whether it is measured without being named.
     pub fn is_default(self) -> bool {
-        !matches!(self, Part::Vectors | Part::Search | Part::SeriesAndFilters)
+        !matches!(self, Part::IoThreadsTls | Part::Vectors | Part::Search | Part::SeriesAndFilters)
     }
 
     /// The number of connections of its load.
