@@ -88,7 +88,8 @@ fn unread_replies_leave_the_process_within_its_memory() {
         reader.send(format!("GET old:{}\r\n", 90 + number).repeat(10).as_bytes());
     }
     write(&mut writer, "new");
-    let peak = status_bytes(&server, "VmHWM:");
+    // The program's own pages depend on how it was built.
+    let peak = status_bytes(&server, "VmHWM:") - status_bytes(&server, "RssFile:");
     assert!(peak < MAXMEMORY * 3 / 2, "{peak} bytes");
     drop(readers);
     server.assert_alive();
