@@ -8,6 +8,9 @@ const redis = new Redis({
   sentinels: [{ host, port: Number(port) }],
   name: process.env.REDIS_SENTINEL_MASTER,
   commandTimeout: 500,
+  // A partition closes no connection. This gives up a silent one, and the client asks Sentinel again.
+  // Don't call `disconnect(true)` for that: while the client is connecting, it ends the client for good.
+  socketTimeout: 500,
   maxRetriesPerRequest: 1,
 });
 redis.on("error", () => {});
@@ -21,8 +24,7 @@ const work = async () => {
       served++;
       last = Date.now();
     } catch {
-      // A connection that no longer answers is given up.
-      if (failed++ % 2) redis.disconnect(true);
+      failed++;
     }
     await new Promise((resolve) => setTimeout(resolve, 20));
   }
