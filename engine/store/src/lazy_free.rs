@@ -20,9 +20,9 @@ pub struct LazyFreeQueue {
 }
 
 impl LazyFreeQueue {
-    pub(crate) fn new(partitions: Vec<Dict>, entries: usize) -> LazyFreeQueue {
+    pub(crate) fn new(partitions: impl Iterator<Item = Dict>, entries: usize) -> LazyFreeQueue {
         LazyFreeQueue {
-            partitions: partitions.into_iter().map(Dict::into_segments).collect(),
+            partitions: partitions.map(Dict::into_segments).collect(),
             entries,
             values: Vec::new(),
         }

@@ -56,9 +56,10 @@ impl Db {
         if self.stats.expiry_sweep.earliest > now {
             return SweepProgress::Complete;
         }
-        while self.stats.expiry_sweep.partition < self.partitions.len() {
-            let dict = &mut self.partitions[self.stats.expiry_sweep.partition];
-            if dict.earliest_expiry <= now {
+        while self.stats.expiry_sweep.partition < self.partition_lens.len() {
+            if let Some(dict) = self.partitions.get_mut(self.stats.expiry_sweep.partition)
+                && dict.earliest_expiry <= now
+            {
                 while self.stats.expiry_sweep.segment < dict.segments_len() {
                     if budget == 0 {
                         return SweepProgress::Partial;

@@ -9,6 +9,7 @@ mod db_stats;
 mod entry_mut;
 mod expire;
 mod field_expiry;
+mod partitions;
 mod prefetch;
 mod readers;
 mod scan;
@@ -18,6 +19,7 @@ mod snapshot;
 use db_stats::DbStats;
 pub use entry_mut::EntryMut;
 pub use expire::SweepProgress;
+use partitions::Partitions;
 pub use prefetch::{PREFETCHED_KEYS_MAX, Prefetch};
 pub use readers::StoredDocument;
 pub use scan::Cursor;
@@ -37,9 +39,9 @@ pub const EXPECTED_SEGMENT_ENTRIES: u64 = 60;
 /// One of the databases that SELECT chooses from.
 pub struct Db {
     locator: KeyLocator,
-    /// Indexed by partition number; empty until the first key is stored.
-    partitions: Vec<Dict>,
-    /// Number of entries in each partition; a list of its own, so that summing it is fast.
+    partitions: Partitions,
+    /// Number of entries in each partition; a list of its own, so that summing it is fast. Empty until the first key is
+    /// stored.
     partition_lens: Vec<u32>,
     stats: DbStats,
     /// The access word for entries that are stored from now on.
@@ -74,7 +76,7 @@ impl Db {
     pub fn empty(locator: KeyLocator) -> Db {
         Db {
             locator,
-            partitions: Vec::new(),
+            partitions: Partitions::default(),
             partition_lens: Vec::new(),
             stats: DbStats::default(),
             new_entry_access: 0,
@@ -138,8 +140,11 @@ impl Db {
         let segments = keys.min(EXPECTED_KEYS_MAX) / (EXPECTED_SEGMENT_ENTRIES * partitions as u64);
         if let Some(depth @ 1..) = segments.checked_next_power_of_two().map(u64::ilog2) {
             self.ensure_partitions();
-            for dict in self.partitions.iter_mut().filter(|dict| dict.segments_len() == 0) {
-                dict.preallocate(depth as u8);
+            for number in 0..partitions {
+                let dict = self.partitions.get_or_create(number);
+                if dict.segments_len() == 0 {
+                    dict.preallocate(depth as u8);
+                }
             }
         }
     }
@@ -193,9 +198,8 @@ impl Db {
 
     /// Memory of the tables, without spare capacity.
     pub fn table_bytes(&self) -> usize {
-        let per_partition = size_of::<Dict>() + size_of::<u32>();
-        let dicts: usize = self.partitions.iter().map(Dict::table_bytes).sum();
-        self.partitions.len() * per_partition + dicts + self.stats.totals.entries * size_of::<Entry>()
+        let entries = self.stats.totals.entries * size_of::<Entry>();
+        self.partitions.table_bytes() + size_of_val(&self.partition_lens[..]) + entries
     }
 
     fn store(&mut self, key: &[u8], content: Content<'_>, expire_at: Option<UnixMs>) -> Inserted {
@@ -238,7 +242,7 @@ impl Db {
         self.ensure_partitions();
         self.stats.add(&entry);
         self.partition_lens[location.partition] += 1;
-        self.partitions[location.partition].ensure_segment();
+        self.partitions.get_or_create(location.partition).ensure_segment();
         self.before_push(
             location.partition,
             self.partitions[location.partition].segment_number(location.hash),
@@ -252,9 +256,9 @@ impl Db {
     }
 
     fn ensure_partitions(&mut self) {
-        if self.partitions.is_empty() {
+        if self.partition_lens.is_empty() {
             let count = self.locator.partitioning().count();
-            self.partitions.resize_with(count, Dict::empty);
+            self.partitions = Partitions::new(count);
             self.partition_lens = vec![0; count];
         }
     }

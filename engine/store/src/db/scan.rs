@@ -66,11 +66,7 @@ impl Db {
 
     /// All entries in an arbitrary order.
     pub fn iter(&self) -> impl Iterator<Item = &Entry> {
-        // Most partitions of a cluster node are empty: they are skipped in pieces.
-        const PIECE: usize = 128;
-        let pieces = self.partitions.chunks(PIECE).zip(self.partition_lens.chunks(PIECE));
-        let filled = pieces.filter(|(_, lens)| lens.iter().fold(0, |all, len| all | len) != 0);
-        filled.flat_map(|(partitions, _)| partitions).flat_map(Dict::segments).flat_map(Segment::entries)
+        self.partitions.iter().flat_map(Dict::segments).flat_map(Segment::entries)
     }
 
     /// Number of keys in a slot. Only for a database partitioned by slot.

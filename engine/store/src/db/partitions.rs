@@ -1,0 +1,68 @@
+//! The dictionaries of a database, by partition number. A cluster node has one partition for each slot, and often few
+//! keys. So dictionaries are made in groups, when the first key of a group is stored.
+
+use std::ops::{Index, IndexMut};
+
+use crate::dict::Dict;
+
+const GROUP_LEN: usize = 16;
+
+/// Indexing panics for a partition that was not created.
+#[derive(Default)]
+pub(super) struct Partitions {
+    groups: Vec<Option<Box<[Dict; GROUP_LEN]>>>,
+}
+
+impl Partitions {
+    /// Room for `count` partitions, none of which is created.
+    pub fn new(count: usize) -> Partitions {
+        Partitions { groups: (0..count.div_ceil(GROUP_LEN)).map(|_| None).collect() }
+    }
+
+    #[inline]
+    pub fn get(&self, number: usize) -> Option<&Dict> {
+        Some(&self.groups.get(number / GROUP_LEN)?.as_ref()?[number % GROUP_LEN])
+    }
+
+    #[inline]
+    pub fn get_mut(&mut self, number: usize) -> Option<&mut Dict> {
+        Some(&mut self.groups.get_mut(number / GROUP_LEN)?.as_mut()?[number % GROUP_LEN])
+    }
+
+    #[inline]
+    pub fn get_or_create(&mut self, number: usize) -> &mut Dict {
+        let group = &mut self.groups[number / GROUP_LEN];
+        &mut group.get_or_insert_with(|| Box::new([const { Dict::empty() }; GROUP_LEN]))[number % GROUP_LEN]
+    }
+
+    /// The created partitions, in the order of their numbers.
+    pub fn iter(&self) -> impl Iterator<Item = &Dict> {
+        self.groups.iter().flatten().flat_map(|group| group.iter())
+    }
+
+    pub fn into_dicts(self) -> impl Iterator<Item = Dict> {
+        self.groups.into_iter().flatten().flat_map(|group| *group)
+    }
+
+    /// Memory of all dictionaries' tables, without spare capacity.
+    pub fn table_bytes(&self) -> usize {
+        let dicts: usize = self.iter().map(|dict| size_of::<Dict>() + dict.table_bytes()).sum();
+        size_of_val(&self.groups[..]) + dicts
+    }
+}
+
+impl Index<usize> for Partitions {
+    type Output = Dict;
+
+    #[inline]
+    fn index(&self, number: usize) -> &Dict {
+        self.get(number).expect("the partition was created for its first key")
+    }
+}
+
+impl IndexMut<usize> for Partitions {
+    #[inline]
+    fn index_mut(&mut self, number: usize) -> &mut Dict {
+        self.get_mut(number).expect("the partition was created for its first key")
+    }
+}
