@@ -7,7 +7,7 @@ use std::fmt::Write;
 use crate::wire::Extension;
 
 /// An empty text and port zero mean "not set".
-#[derive(Clone, PartialEq, Eq, Debug, Default)]
+#[derive(Clone, Eq, Debug, Default)]
 pub struct Announced {
     /// `cluster-announce-hostname`.
     pub hostname: String,
@@ -19,6 +19,20 @@ pub struct Announced {
     /// `cluster-announce-client-port` and `cluster-announce-client-tls-port`.
     pub client_port: u16,
     pub client_tls_port: u16,
+}
+
+/// Each message is compared, and its texts are mostly empty. `==` passes the dangling pointer of an empty string to
+/// `memcmp`, which is slow with it on processors with AVX-512. So bytes are compared one by one.
+impl PartialEq for Announced {
+    fn eq(&self, other: &Announced) -> bool {
+        let Announced { hostname, human_name, client_ipv4, client_ipv6, client_port, client_tls_port } = self;
+        let same = |mine: &str, theirs: &str| mine.bytes().eq(theirs.bytes());
+        same(hostname, &other.hostname)
+            && same(human_name, &other.human_name)
+            && same(client_ipv4, &other.client_ipv4)
+            && same(client_ipv6, &other.client_ipv6)
+            && (*client_port, *client_tls_port) == (other.client_port, other.client_tls_port)
+    }
 }
 
 impl Announced {
@@ -80,5 +94,22 @@ impl Announced {
             _ => {}
         }
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_field_counts_for_equality() {
+        let texts = [Extension::Hostname, Extension::HumanName, Extension::ClientIpv4, Extension::ClientIpv6];
+        let ports = [Extension::ClientPort(1), Extension::ClientTlsPort(1)];
+        for extension in texts.map(|text| text("a".to_owned())).into_iter().chain(ports) {
+            let mut announced = Announced::default();
+            announced.apply_extension(&extension);
+            assert_eq!(announced, announced.clone());
+            assert_ne!(announced, Announced::default());
+        }
     }
 }

@@ -279,8 +279,8 @@ impl Cluster {
 
     /// Ends every call from outside: writes nodes.conf if something in it has changed.
     pub(crate) fn save_if_due(&mut self, is_tick: bool) {
-        let state = self.state_to_save();
-        if let Some(generation) = self.durability.begin_save(state, is_tick, self.now.mono) {
+        if self.durability.is_save_due(is_tick, self.now.mono) {
+            let generation = self.durability.begin_save(self.state_to_save());
             let text = nodes_conf::file_text(self);
             self.push(Event::Persist { generation, text });
         }

@@ -109,16 +109,18 @@ impl Durability {
         self.deferred.push_back((self.generation + 1, then));
     }
 
-    /// The generation to write now, if a write is due.
-    pub fn begin_save(&mut self, state: SavedState, is_tick: bool, now: Mono) -> Option<u64> {
-        let due = self.urgency == SaveUrgency::Now || (self.urgency == SaveUrgency::Soon && is_tick);
-        if !due || self.in_flight.is_some() || now < self.retry_at {
-            return None;
-        }
+    /// Whether a write has to begin now.
+    pub fn is_save_due(&self, is_tick: bool, now: Mono) -> bool {
+        let is_wanted = self.urgency == SaveUrgency::Now || (self.urgency == SaveUrgency::Soon && is_tick);
+        is_wanted && self.in_flight.is_none() && now >= self.retry_at
+    }
+
+    /// Begins the write that is due, and returns its generation.
+    pub fn begin_save(&mut self, state: SavedState) -> u64 {
         self.urgency = SaveUrgency::Nothing;
         self.generation += 1;
         self.in_flight = Some(state);
-        Some(self.generation)
+        self.generation
     }
 
     /// This generation is on disk. Returns the actions that waited for it, in order.
@@ -177,16 +179,19 @@ mod tests {
         let mut durability = Durability::new(SavedState::default());
         let state = |epoch| SavedState { current_epoch: Epoch(epoch), ..SavedState::default() };
         durability.save_now();
-        assert_eq!(durability.begin_save(state(1), false, Mono(0)), Some(1));
+        assert!(durability.is_save_due(false, Mono(0)));
+        assert_eq!(durability.begin_save(state(1)), 1);
         // Deferred while the first save is in flight, which does not cover it.
         durability.defer(Deferred::RequestVotes { epoch: Epoch(2) });
-        assert_eq!(durability.begin_save(state(2), false, Mono(0)), None, "one save at a time");
+        assert!(!durability.is_save_due(false, Mono(0)), "one save at a time");
         assert_eq!(durability.persisted(1), []);
         assert_eq!(durability.saved, state(1));
-        assert_eq!(durability.begin_save(state(2), false, Mono(0)), Some(2));
+        assert!(durability.is_save_due(false, Mono(0)));
+        assert_eq!(durability.begin_save(state(2)), 2);
         durability.save_failed(2, Mono(0));
-        assert_eq!(durability.begin_save(state(2), true, Mono(0)), None, "a delay after a failure");
-        assert_eq!(durability.begin_save(state(2), true, Mono(0) + RETRY_DELAY), Some(3));
+        assert!(!durability.is_save_due(true, Mono(0)), "a delay after a failure");
+        assert!(durability.is_save_due(true, Mono(0) + RETRY_DELAY));
+        assert_eq!(durability.begin_save(state(2)), 3);
         assert_eq!(durability.persisted(3), [Deferred::RequestVotes { epoch: Epoch(2) }]);
     }
 }

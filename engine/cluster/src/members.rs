@@ -11,10 +11,10 @@ use crate::member::Member;
 use crate::slots::{Slot, SlotMap, SlotRange, SlotSet};
 
 pub struct Members {
-    by_id: BTreeMap<NodeId, Member>,
-    /// The same ids in an order to draw from.
-    ids: Vec<NodeId>,
-    myself: NodeId,
+    /// This node first, then the others in the order in which they became known.
+    nodes: Vec<Member>,
+    /// The place of each node in `nodes`.
+    places: BTreeMap<NodeId, usize>,
     slots: SlotMap,
     /// Slots that their owner no longer claims: any claim of another node wins.
     unclaimed: SlotSet,
@@ -24,11 +24,9 @@ pub struct Members {
 
 impl Members {
     pub fn new(myself: Member) -> Members {
-        let id = myself.id;
         let mut members = Members {
-            by_id: BTreeMap::new(),
-            ids: Vec::new(),
-            myself: id,
+            nodes: Vec::new(),
+            places: BTreeMap::new(),
             slots: SlotMap::default(),
             unclaimed: SlotSet::default(),
             awaiting_successor: BTreeMap::new(),
@@ -38,23 +36,27 @@ impl Members {
     }
 
     pub fn my_id(&self) -> NodeId {
-        self.myself
+        self.me().id
     }
 
     pub fn me(&self) -> &Member {
-        &self.by_id[&self.myself]
+        &self.nodes[0]
     }
 
     pub fn me_mut(&mut self) -> &mut Member {
-        self.by_id.get_mut(&self.myself).expect("a node knows itself")
+        &mut self.nodes[0]
     }
 
     pub fn get(&self, id: NodeId) -> Option<&Member> {
-        self.by_id.get(&id)
+        self.places.get(&id).map(|place| &self.nodes[*place])
     }
 
     pub fn get_mut(&mut self, id: NodeId) -> Option<&mut Member> {
-        self.by_id.get_mut(&id)
+        self.places.get(&id).map(|place| &mut self.nodes[*place])
+    }
+
+    fn known(&self, id: NodeId) -> &Member {
+        self.get(id).expect("the node is in the table")
     }
 
     /// The node, if it has joined the cluster.
@@ -63,57 +65,62 @@ impl Members {
     }
 
     pub fn len(&self) -> usize {
-        self.ids.len()
+        self.nodes.len()
     }
 
+    /// All nodes in the order of their ids.
     pub fn iter(&self) -> impl Iterator<Item = &Member> {
-        self.by_id.values()
+        self.places.values().map(|place| &self.nodes[*place])
     }
 
     /// All nodes but `id`, in the order of their ids, beginning after `id` and wrapping around.
     pub fn ring_after(&self, id: NodeId) -> impl Iterator<Item = &Member> {
-        let next = self.by_id.range((Bound::Excluded(id), Bound::Unbounded));
-        next.chain(self.by_id.range(..id)).map(|(_, node)| node)
+        let next = self.places.range((Bound::Excluded(id), Bound::Unbounded));
+        next.chain(self.places.range(..id)).map(|(_, place)| &self.nodes[*place])
     }
 
     /// The same in reverse order.
     pub fn ring_before(&self, id: NodeId) -> impl Iterator<Item = &Member> {
-        let previous = self.by_id.range(..id).rev();
-        let rest = self.by_id.range((Bound::Excluded(id), Bound::Unbounded)).rev();
-        previous.chain(rest).map(|(_, node)| node)
+        let previous = self.places.range(..id).rev();
+        let rest = self.places.range((Bound::Excluded(id), Bound::Unbounded)).rev();
+        previous.chain(rest).map(|(_, place)| &self.nodes[*place])
     }
 
     pub fn peers(&self) -> impl Iterator<Item = &Member> {
-        let myself = self.myself;
-        self.iter().filter(move |node| node.id != myself)
+        self.places.values().filter(|place| **place != 0).map(|place| &self.nodes[*place])
     }
 
     /// A random node; all are equally likely.
     pub fn random(&self, rng: &mut impl Rng) -> &Member {
-        let index = (u64::from(rng.next_u32()) * self.ids.len() as u64) >> 32;
-        &self.by_id[&self.ids[index as usize]]
+        let index = (u64::from(rng.next_u32()) * self.nodes.len() as u64) >> 32;
+        &self.nodes[index as usize]
     }
 
-    pub fn insert(&mut self, node: Member) {
-        let slots = node.slots.clone();
-        let id = node.id;
-        if self.by_id.insert(id, Member { slots: SlotSet::default(), ..node }).is_none() {
-            self.ids.push(id);
+    pub fn insert(&mut self, mut node: Member) {
+        let (id, slots) = (node.id, std::mem::take(&mut node.slots));
+        match self.get_mut(id) {
+            Some(known) => *known = node,
+            None => {
+                self.places.insert(id, self.nodes.len());
+                self.nodes.push(node);
+            }
         }
         self.assign(&slots, Some(id));
     }
 
     /// Forgets a node, its slots and its failure reports.
     pub fn remove(&mut self, id: NodeId) -> Option<Member> {
-        assert_ne!(id, self.myself, "a node never forgets itself");
+        assert_ne!(id, self.my_id(), "a node never forgets itself");
         let slots = self.get(id)?.slots.clone();
         self.assign(&slots, None);
-        let node = self.by_id.remove(&id)?;
+        let place = self.places.remove(&id)?;
+        let node = self.nodes.remove(place);
+        self.places.values_mut().filter(|later| **later > place).for_each(|later| *later -= 1);
         self.awaiting_successor.remove(&id);
-        self.ids.retain(|other| *other != id);
-        for other in self.by_id.values_mut() {
+        let myself = self.my_id();
+        for other in &mut self.nodes {
             other.failure_reports.remove(&id);
-            if other.primary == Some(id) && other.id != self.myself {
+            if other.primary == Some(id) && other.id != myself {
                 other.primary = None;
             }
         }
@@ -122,17 +129,12 @@ impl Members {
 
     /// Replaces the temporary id of a handshake by the node's own.
     pub fn rename(&mut self, from: NodeId, to: NodeId) {
-        assert!(!self.by_id.contains_key(&to), "ids are unique");
-        let slots = self.by_id[&from].slots.clone();
+        assert!(!self.places.contains_key(&to), "ids are unique");
+        let slots = self.known(from).slots.clone();
         self.assign(&slots, None);
-        let mut node = self.by_id.remove(&from).expect("looked at above");
-        node.id = to;
-        self.by_id.insert(to, node);
-        let index = self.ids.iter().position(|id| *id == from).expect("both hold the same ids");
-        self.ids[index] = to;
-        if self.myself == from {
-            self.myself = to;
-        }
+        let place = self.places.remove(&from).expect("looked at above");
+        self.places.insert(to, place);
+        self.nodes[place].id = to;
         self.assign(&slots, Some(to));
     }
 
@@ -147,7 +149,7 @@ impl Members {
         &'a self,
         slots: &'a SlotSet,
     ) -> impl Iterator<Item = (SlotRange, Option<&'a Member>)> + 'a {
-        self.slots.owner_ranges(slots).map(|(run, owner)| (run, owner.map(|id| &self.by_id[&id])))
+        self.slots.owner_ranges(slots).map(|(run, owner)| (run, owner.map(|id| self.known(id))))
     }
 
     /// The given slots that `owner` owns.
@@ -165,7 +167,7 @@ impl Members {
     }
 
     pub fn owners(&self) -> impl Iterator<Item = &Member> {
-        self.slots.owners().map(|id| &self.by_id[&id])
+        self.slots.owners().map(|id| self.known(id))
     }
 
     pub fn set_owner(&mut self, slot: Slot, owner: Option<NodeId>) {
@@ -175,7 +177,7 @@ impl Members {
     /// Makes `owner` the owner of the slots; `None`: no node owns them.
     pub fn assign(&mut self, slots: &SlotSet, owner: Option<NodeId>) {
         for loser in self.slots.assign(slots, owner) {
-            if let Some(loser) = self.by_id.get_mut(&loser) {
+            if let Some(loser) = self.get_mut(loser) {
                 loser.slots.subtract(slots);
             }
         }
@@ -185,12 +187,12 @@ impl Members {
                 claimed.subtract(slots);
                 !claimed.is_empty()
             });
-            self.by_id.get_mut(&owner).expect("only nodes own slots").slots.unite(slots);
+            self.get_mut(owner).expect("only nodes own slots").slots.unite(slots);
         }
     }
 
     pub fn release_slots(&mut self, id: NodeId) {
-        let slots = self.by_id[&id].slots.clone();
+        let slots = self.known(id).slots.clone();
         self.assign(&slots, None);
     }
 
@@ -206,7 +208,7 @@ impl Members {
 
     /// The slots of a node without those that it no longer claims.
     pub fn claimed_by(&self, id: NodeId) -> SlotSet {
-        let mut claimed = self.by_id[&id].slots.clone();
+        let mut claimed = self.known(id).slots.clone();
         claimed.subtract(&self.unclaimed);
         claimed
     }
@@ -220,13 +222,13 @@ impl Members {
 
     /// Stores which of its slots the owner claims in its latest message.
     pub fn record_claims(&mut self, owner: NodeId, claims: &SlotSet) {
-        let Some(node) = self.by_id.get(&owner) else { return };
+        let Some(node) = self.get(owner) else { return };
         if node.slots == *claims && self.unclaimed.is_empty() {
             return;
         }
         let mut given_up = node.slots.clone();
+        self.unclaimed.subtract(&given_up);
         given_up.subtract(claims);
-        self.unclaimed.subtract(&node.slots);
         self.unclaimed.unite(&given_up);
     }
 
@@ -270,6 +272,28 @@ impl Members {
 
     /// The primary of this node's shard, which may be this node.
     pub fn my_shard_primary(&self) -> NodeId {
-        self.me().primary.unwrap_or(self.myself)
+        self.me().primary.unwrap_or(self.my_id())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::member::JoinState;
+
+    #[test]
+    fn nodes_are_found_by_id_after_others_were_removed_or_renamed() {
+        let id = |number| NodeId::from_bytes([number; 20]);
+        let node = |number| Member::new(id(number), JoinState::Joined);
+        let mut members = Members::new(node(5));
+        [9, 2, 7, 1].into_iter().for_each(|number| members.insert(node(number)));
+        members.remove(id(2));
+        members.rename(id(7), id(3));
+        members.rename(id(5), id(4));
+        let known = [1, 3, 4, 9].map(id);
+        assert!(members.iter().map(|node| node.id).eq(known));
+        assert!(known.iter().all(|id| members.get(*id).is_some_and(|node| node.id == *id)));
+        assert!(members.peers().map(|node| node.id).eq([1, 3, 9].map(id)));
+        assert_eq!(members.my_id(), id(4));
     }
 }

@@ -6,9 +6,11 @@ use crate::cluster::Cluster;
 use crate::identity::ID_TEXT_BYTES;
 use crate::member::{Health, JoinState, Member};
 
+const USUAL_LINE_BYTES: usize = 256;
+
 /// The whole file. Nodes in a handshake are left out, since their ids are temporary.
 pub fn file_text(cluster: &Cluster) -> String {
-    let mut text = String::new();
+    let mut text = String::with_capacity(cluster.members.len() * USUAL_LINE_BYTES);
     for node in cluster.members.iter().filter(|node| node.has_joined()) {
         write_line(&mut text, cluster, node, None);
         text.push('\n');
@@ -20,7 +22,7 @@ pub fn file_text(cluster: &Cluster) -> String {
 
 /// The line of a node in CLUSTER NODES and CLUSTER REPLICAS, with the address at which the asking client reaches it.
 pub fn member_line(cluster: &Cluster, node: &Member, address: (&str, u16)) -> String {
-    let mut text = String::new();
+    let mut text = String::with_capacity(USUAL_LINE_BYTES);
     write_line(&mut text, cluster, node, Some(address));
     text
 }

@@ -100,8 +100,7 @@ impl SlotSet {
     }
 
     fn is_within(&self, other: &SlotSet) -> bool {
-        let (mine, theirs) = (self.wire(), other.wire());
-        mine == theirs || words(mine).zip(words(theirs)).all(|(mine, theirs)| mine & !theirs == 0)
+        self == other || words(self.wire()).zip(words(other.wire())).all(|(mine, theirs)| mine & !theirs == 0)
     }
 
     /// Whether the sets have a slot in common.
@@ -161,7 +160,10 @@ impl Clone for Bits {
 
 impl PartialEq for SlotSet {
     fn eq(&self, other: &SlotSet) -> bool {
-        self.wire() == other.wire()
+        match (&self.bits, &other.bits) {
+            (Some(mine), Some(theirs)) => Arc::ptr_eq(mine, theirs) || mine.wire == theirs.wire,
+            (mine, theirs) => mine.is_none() && theirs.is_none(),
+        }
     }
 }
 
