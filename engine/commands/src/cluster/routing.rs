@@ -97,21 +97,16 @@ impl Routing {
 
     /// The slots for which `has` was true of the previous owner and is false of the current one.
     fn slots_ceased_since(&self, before: &Routing, has: impl Fn(&Routing, u16) -> bool) -> Vec<Slot> {
-        // Most updates do not change owners.
-        if self.my_primary == before.my_primary && self.owners == before.owners {
-            return Vec::new();
-        }
+        const PIECE: usize = 256;
         let mut ceased = Vec::new();
-        let mut slot = 0;
-        while slot < SLOT_COUNT {
-            // Neighbouring slots mostly have the same owner.
-            let (owner, new_owner) = (before.owners[slot], self.owners[slot]);
-            let same = |(then, now): &(&u16, &u16)| **then == owner && **now == new_owner;
-            let run = before.owners[slot..].iter().zip(&self.owners[slot..]).take_while(same).count();
-            if has(before, owner) && !has(self, new_owner) {
-                ceased.extend((slot..slot + run).filter_map(|slot| Slot::checked(slot as u64)));
+        let pieces = before.owners.chunks(PIECE).zip(self.owners.chunks(PIECE));
+        for (first, (then, now)) in (0..).step_by(PIECE).zip(pieces) {
+            let is_lost = |(then, now): (&u16, &u16)| has(before, *then) & !has(self, *now);
+            // Most pieces have no such slot. A test without branches is done for many slots at once.
+            if then.iter().zip(now).fold(false, |any, owners| any | is_lost(owners)) {
+                let slots = (first..).zip(then.iter().zip(now)).filter(|(_, owners)| is_lost(*owners));
+                ceased.extend(slots.map(|(slot, _)| Slot::at(slot)));
             }
-            slot += run;
         }
         ceased
     }
@@ -141,6 +136,11 @@ impl Routing {
         self.migrating.iter().find(|(migrating, _)| *migrating == slot).map(|(_, to)| *to)
     }
 
+    /// Whether the slot's keys are moving to or from this node.
+    fn is_open(&self, slot: Slot) -> bool {
+        self.migrating_to(slot).is_some() || self.importing.contains(&slot)
+    }
+
     /// The error `MOVED 3999 10.0.0.2:6379`, or the same with `ASK`.
     pub(super) fn redirect_line(
         &self,
@@ -158,6 +158,7 @@ struct RoutedKeys {
     slot: Slot,
     /// Counts duplicates, too.
     count: usize,
+    /// Zero unless the slot is open: no other decision depends on it.
     missing: usize,
 }
 
@@ -303,11 +304,12 @@ impl Engine {
                 return Err(CommandError::line("CROSSSLOT Keys in request don't hash to the same slot"));
             }
             keys.count += 1;
-            let is_channel = row.command.flags.has(Flag::PubSub);
-            let now = self.data.now.unix_ms();
-            let live =
-                |key| self.data.keyspace.db(db).lookup(key).is_some_and(|entry| !entry.is_expired(now));
-            keys.missing += usize::from(!is_channel && !live(key));
+            let is_open = self.routing.as_ref().is_some_and(|routing| routing.is_open(slot));
+            if is_open && !row.command.flags.has(Flag::PubSub) {
+                let entry = self.data.keyspace.db(db).lookup(key);
+                keys.missing +=
+                    usize::from(entry.is_none_or(|entry| entry.is_expired(self.data.now.unix_ms())));
+            }
         }
         Ok(())
     }

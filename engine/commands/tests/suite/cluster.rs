@@ -305,3 +305,17 @@ fn sort_patterns_are_limited_to_the_slot() {
         assert_eq!(world.ask(client, &format!("SORT {{x}}l {options}")), refused, "{options}");
     }
 }
+
+#[test]
+fn lost_slots_are_those_that_were_served_before() {
+    let routing_of = |ranges: &[(usize, usize)]| {
+        let mut routing = Routing::default();
+        for (first, last) in ranges {
+            routing.set_owner_of_range(Slot::at(*first), Slot::at(*last), SlotOwner::ThisNode);
+        }
+        routing
+    };
+    let (before, now) = (routing_of(&[(0, 300), (16_383, 16_383)]), routing_of(&[(1, 254), (257, 9_000)]));
+    assert_eq!(now.slots_lost_since(&before), [0, 255, 256, 16_383].map(Slot::at));
+    assert_eq!(now.slots_lost_since(&now), []);
+}

@@ -14,7 +14,7 @@ pub(crate) fn routing(cluster: &Cluster, config: &Config) -> Routing {
     for node in cluster.members() {
         let address = |approach| {
             let host = endpoint(node, config, approach).unwrap_or_default();
-            format!("{host}:{}", port(node, config, approach))
+            [host, ":", itoa::Buffer::new().format(port(node, config, approach))].concat()
         };
         numbers.insert(node.id, routing.add_endpoint(address));
         routing.addresses.push((node.host.clone(), node.ports.client));
