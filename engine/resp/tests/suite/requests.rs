@@ -209,3 +209,12 @@ fn the_missing_bytes_of_an_argument_are_known() {
     assert_eq!(parser.parse(start, &Limits::default()), Ok(Parsed::Incomplete));
     assert_eq!(parser.bytes_wanted(start.len()), 100_000 + 2 - 3);
 }
+
+#[test]
+fn lengths_of_one_two_and_three_digits_are_encoded() {
+    for len in [0, 9, 10, 47, 99, 100] {
+        let (word, mut bytes) = ("x".repeat(len), BytesMut::new());
+        encode_command(&mut bytes, [word.as_bytes()].into_iter());
+        assert_eq!(bytes, format!("*1\r\n${len}\r\n{word}\r\n"));
+    }
+}
