@@ -102,7 +102,7 @@ impl Drop for Sleep {
     }
 }
 
-/// The world's time advances in whole microseconds: one microsecond is one millisecond of the executor's clock.
+/// The world's time advances in whole microseconds.
 pub(crate) fn round_up(time: Mono) -> Mono {
     Mono(time.0.div_ceil(1_000).saturating_mul(1_000))
 }

@@ -10,6 +10,7 @@ use squall_resp::Value;
 
 use crate::client::{CallError, Client};
 use crate::host::SimHost;
+use crate::known_nodes::{KnownNodes, NodeNumber};
 use crate::testbed::{Testbed, TestbedHost};
 
 pub(crate) const SLOT_COUNT: u16 = 16_384;
@@ -27,25 +28,25 @@ const RETRY_DELAY: Nanos = Nanos::from_millis(20);
 pub struct ClusterClient<H: Host = SimHost> {
     host: H,
     /// The initial nodes, which are asked for the map if no other node answers.
-    seeds: Vec<Address>,
+    seeds: Vec<NodeNumber>,
     timeout: Nanos,
     database: u32,
     /// By the last slot of each range.
     ranges: BTreeMap<u16, SlotMapEntry>,
-    clients: BTreeMap<Address, Client<H>>,
+    nodes: KnownNodes<H>,
     map_is_stale: bool,
     /// When the map was loaded.
     map_loaded_at: Mono,
     /// A counter that rotates through nodes for map requests, and through replicas for reads.
     rotation: usize,
-    last_node: Address,
+    last_node: NodeNumber,
 }
 
 #[derive(Clone, Debug)]
 struct SlotMapEntry {
     first: u16,
     /// The primary, then its replicas.
-    nodes: Vec<Address>,
+    nodes: Vec<NodeNumber>,
 }
 
 /// A redirect or retry in a reply.
@@ -59,19 +60,20 @@ impl<H: TestbedHost> ClusterClient<H> {
     /// Creates a client on `host` that knows the nodes `seeds` at first.
     pub fn new(host: &H, seeds: Vec<Address>, timeout: Nanos) -> ClusterClient<H> {
         assert!(!seeds.is_empty(), "a client needs a node to turn to");
-        let (last, turn) = (seeds[0].clone(), host.machine().index());
-        ClusterClient {
+        let mut client = ClusterClient {
             host: host.clone(),
-            seeds,
+            seeds: Vec::new(),
             timeout,
             database: 0,
             ranges: BTreeMap::new(),
-            clients: BTreeMap::new(),
+            nodes: KnownNodes::default(),
             map_is_stale: true,
             map_loaded_at: Mono(0),
-            rotation: turn,
-            last_node: last,
-        }
+            rotation: host.machine().index(),
+            last_node: 0,
+        };
+        client.seeds = seeds.iter().map(|seed| client.nodes.number_of(&seed.host, seed.port)).collect();
+        client
     }
 
     /// Uses this database at every node.
@@ -81,7 +83,8 @@ impl<H: TestbedHost> ClusterClient<H> {
 
     /// The node of the last request.
     pub fn current_node(&self) -> String {
-        self.host.world().machine_name_at(&self.last_node.host).unwrap_or_else(|| self.last_node.host.clone())
+        let host = &self.nodes.address(self.last_node).host;
+        self.host.world().machine_name_at(host).unwrap_or_else(|| host.clone())
     }
 
     /// The last node refused a request, so the map may be outdated.
@@ -97,14 +100,14 @@ impl<H: TestbedHost> ClusterClient<H> {
         at_replicas: bool,
     ) -> Result<Vec<Value>, CallError> {
         let slot = slot_of(key);
-        let mut ask: Option<Address> = None;
+        let mut ask: Option<NodeNumber> = None;
         let mut failure = CallError::NotSent("sent from node to node for ever".to_owned());
         for _ in 0..REDIRECTS_MAX {
             if self.map_is_stale && !self.reload_map().await {
                 return Err(CallError::NotSent("no node tells who serves what".to_owned()));
             }
             let asking = ask.take();
-            let Some(target) = asking.clone().or_else(|| self.node_for_slot(slot, at_replicas)) else {
+            let Some(target) = asking.or_else(|| self.node_for_slot(slot, at_replicas)) else {
                 self.map_is_stale = true;
                 self.wait_before_retry().await;
                 failure = CallError::NotSent(format!("nobody serves slot {slot}"));
@@ -115,17 +118,17 @@ impl<H: TestbedHost> ClusterClient<H> {
                 (false, true) => Some(&[b"READONLY"]),
                 (false, false) => None,
             };
-            let all: Vec<&[&[u8]]> = prefix.into_iter().chain(requests.iter().copied()).collect();
-            if self.last_node != target {
-                self.last_node = target.clone();
-            }
-            match self.client_for(&target).pipeline(&all).await {
+            let prefixed = prefix.map(|prefix| [&[prefix], requests].concat());
+            let all = prefixed.as_deref().unwrap_or(requests);
+            self.last_node = target;
+            match self.client_for(target).pipeline(all).await {
                 Ok(mut replies) => {
                     replies.drain(..all.len() - requests.len());
-                    match replies.iter().find_map(|reply| parse_redirect(reply, &target.host)) {
+                    let here = &self.nodes.address(target).host;
+                    match replies.iter().find_map(|reply| parse_redirect(reply, here)) {
                         None => return Ok(replies),
-                        Some(Redirect::Moved(to)) => self.apply_moved(slot, to),
-                        Some(Redirect::Ask(to)) => ask = Some(to),
+                        Some(Redirect::Moved(to)) => self.apply_moved(slot, &to),
+                        Some(Redirect::Ask(to)) => ask = Some(self.nodes.number_of(&to.host, to.port)),
                         Some(Redirect::TryAgain) => self.wait_before_retry().await,
                     }
                 }
@@ -146,38 +149,36 @@ impl<H: TestbedHost> ClusterClient<H> {
 
     /// Sends another request to the same node over the same connection.
     pub async fn call_same_connection(&mut self, request: &[&[u8]]) -> Result<Value, CallError> {
-        let last = self.last_node.clone();
-        self.client_for(&last).call(request).await
+        self.client_for(self.last_node).call(request).await
     }
 
     /// Number of the connection that the last reply came over, if it is still open.
     pub fn connection_number(&self) -> Option<u64> {
-        self.clients.get(&self.last_node).and_then(Client::connection_number)
+        self.nodes.client(self.last_node).and_then(Client::connection_number)
     }
 
-    fn client_for(&mut self, address: &Address) -> &mut Client<H> {
-        if !self.clients.contains_key(address) {
-            let client = Client::new(&self.host, vec![address.clone()], self.timeout);
-            self.clients.insert(address.clone(), client.with_database(self.database));
-        }
-        self.clients.get_mut(address).expect("it is there by now")
+    fn client_for(&mut self, node: NodeNumber) -> &mut Client<H> {
+        self.nodes.client_or_create(node, |address| {
+            Client::new(&self.host, vec![address.clone()], self.timeout).with_database(self.database)
+        })
     }
 
     async fn wait_before_retry(&self) {
         self.host.sleep_until(self.host.now().mono + RETRY_DELAY).await;
     }
 
-    fn node_for_slot(&mut self, slot: u16, at_replicas: bool) -> Option<Address> {
+    fn node_for_slot(&mut self, slot: u16, at_replicas: bool) -> Option<NodeNumber> {
         let (_, range) = self.ranges.range(slot..).next().filter(|(_, range)| range.first <= slot)?;
         if at_replicas && range.nodes.len() > 1 {
             self.rotation += 1;
-            return Some(range.nodes[1 + self.rotation % (range.nodes.len() - 1)].clone());
+            return Some(range.nodes[1 + self.rotation % (range.nodes.len() - 1)]);
         }
-        range.nodes.first().cloned()
+        range.nodes.first().copied()
     }
 
     /// Updates the slot's owner. Other slots may have moved as well, so the next request reloads the map.
-    fn apply_moved(&mut self, slot: u16, to: Address) {
+    fn apply_moved(&mut self, slot: u16, to: &Address) {
+        let to = self.nodes.number_of(&to.host, to.port);
         let whole = self.ranges.range(slot..).next().map(|(last, range)| (*last, range.clone()));
         if let Some((last, range)) = whole.filter(|(_, range)| range.first <= slot) {
             self.ranges.remove(&last);
@@ -196,15 +197,15 @@ impl<H: TestbedHost> ClusterClient<H> {
     /// Asks the nodes for the map, one after another, each time starting with another node.
     async fn reload_map(&mut self) -> bool {
         let known = self.ranges.values().flat_map(|range| &range.nodes);
-        let mut nodes: Vec<&Address> = known.chain(&self.seeds).collect();
-        nodes.sort_unstable();
+        let mut nodes: Vec<NodeNumber> = known.chain(&self.seeds).copied().collect();
+        nodes.sort_unstable_by_key(|node| self.nodes.address(*node));
         nodes.dedup();
-        let in_turn: [Address; MAP_ATTEMPTS_MAX] =
-            std::array::from_fn(|attempt| nodes[(self.rotation + 1 + attempt) % nodes.len()].clone());
-        for node in in_turn {
+        for _ in 0..MAP_ATTEMPTS_MAX {
             self.rotation += 1;
-            let reply = self.client_for(&node).call(&[b"CLUSTER", b"SLOTS"]).await;
-            let ranges = reply.ok().and_then(|reply| parse_cluster_slots(&reply, &node.host));
+            let node = nodes[self.rotation % nodes.len()];
+            let reply = self.client_for(node).call(&[b"CLUSTER", b"SLOTS"]).await;
+            let here = self.nodes.address(node).host.clone();
+            let ranges = reply.ok().and_then(|reply| self.parse_slot_map(&reply, &here));
             if let Some(ranges) = ranges.filter(|ranges| !ranges.is_empty()) {
                 self.ranges = ranges;
                 (self.map_is_stale, self.map_loaded_at) = (false, self.host.now().mono);
@@ -212,6 +213,33 @@ impl<H: TestbedHost> ClusterClient<H> {
             }
         }
         false
+    }
+
+    /// Parses the reply of CLUSTER SLOTS that the node at `here` has sent.
+    fn parse_slot_map(&mut self, reply: &Value, here: &str) -> Option<BTreeMap<u16, SlotMapEntry>> {
+        let Value::Array(rows) = reply else { return None };
+        let mut ranges = BTreeMap::new();
+        for row in rows {
+            let Value::Array(fields) = row else { return None };
+            let [Value::Integer(first), Value::Integer(last), nodes @ ..] = fields.as_slice() else {
+                return None;
+            };
+            let nodes: Option<Vec<NodeNumber>> =
+                nodes.iter().map(|node| self.parse_node(node, here)).collect();
+            let (first, last) = (u16::try_from(*first).ok()?, u16::try_from(*last).ok()?);
+            ranges.insert(last, SlotMapEntry { first, nodes: nodes? });
+        }
+        Some(ranges)
+    }
+
+    fn parse_node(&mut self, node: &Value, here: &str) -> Option<NodeNumber> {
+        let Value::Array(fields) = node else { return None };
+        let [host, Value::Integer(port), ..] = fields.as_slice() else { return None };
+        let host = match host {
+            Value::Bulk(host) if !host.is_empty() => String::from_utf8_lossy(host),
+            _ => here.into(),
+        };
+        Some(self.nodes.number_of(&host, u16::try_from(*port).ok()?))
     }
 }
 
@@ -241,32 +269,6 @@ fn parse_redirect(reply: &Value, here: &str) -> Option<Redirect> {
         "ASK" => Some(Redirect::Ask(address)),
         _ => None,
     }
-}
-
-/// Parses the reply of CLUSTER SLOTS.
-fn parse_cluster_slots(reply: &Value, here: &str) -> Option<BTreeMap<u16, SlotMapEntry>> {
-    let Value::Array(rows) = reply else { return None };
-    let mut ranges = BTreeMap::new();
-    for row in rows {
-        let Value::Array(fields) = row else { return None };
-        let [Value::Integer(first), Value::Integer(last), nodes @ ..] = fields.as_slice() else {
-            return None;
-        };
-        let nodes: Option<Vec<Address>> = nodes.iter().map(|node| parse_node_address(node, here)).collect();
-        let (first, last) = (u16::try_from(*first).ok()?, u16::try_from(*last).ok()?);
-        ranges.insert(last, SlotMapEntry { first, nodes: nodes? });
-    }
-    Some(ranges)
-}
-
-fn parse_node_address(node: &Value, here: &str) -> Option<Address> {
-    let Value::Array(fields) = node else { return None };
-    let [host, Value::Integer(port), ..] = fields.as_slice() else { return None };
-    let host = match host {
-        Value::Bulk(host) if !host.is_empty() => String::from_utf8_lossy(host).into_owned(),
-        _ => here.to_owned(),
-    };
-    Some(Address { host, port: u16::try_from(*port).ok()? })
 }
 
 #[cfg(test)]

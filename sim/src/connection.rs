@@ -47,10 +47,17 @@ pub(crate) struct ConnectionEnd {
     pub(crate) machine: MachineId,
     pub(crate) address: SocketAddrV4,
     pub(crate) state: EndState,
-    pub(crate) reader: Option<Waker>,
-    pub(crate) writer: Option<Waker>,
+    pub(crate) reader: Waiter,
+    pub(crate) writer: Waiter,
     pub(crate) keepalive: Option<Keepalive>,
     pub(crate) last_received: Mono,
+}
+
+/// The task that waits to read or to write. Its waker is kept for the next time, since cloning one is not free.
+#[derive(Default)]
+pub(crate) struct Waiter {
+    waker: Option<Waker>,
+    is_waiting: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -202,23 +209,32 @@ impl ConnectionEnd {
             machine,
             address,
             state: EndState::Open,
-            reader: None,
-            writer: None,
+            reader: Waiter::default(),
+            writer: Waiter::default(),
             keepalive: None,
             last_received: now,
         }
     }
 
     pub(crate) fn wake(&mut self) {
-        self.wake_reader();
-        if let Some(waker) = self.writer.take() {
-            waker.wake();
-        }
+        self.reader.wake();
+        self.writer.wake();
+    }
+}
+
+impl Waiter {
+    pub(crate) fn wait(&mut self, waker: &Waker) {
+        self.is_waiting = true;
+        self.waker.get_or_insert_with(|| waker.clone()).clone_from(waker);
     }
 
-    pub(crate) fn wake_reader(&mut self) {
-        if let Some(waker) = self.reader.take() {
-            waker.wake();
+    pub(crate) fn is_waiting(&self) -> bool {
+        self.is_waiting
+    }
+
+    pub(crate) fn wake(&mut self) {
+        if let (true, Some(waker)) = (std::mem::take(&mut self.is_waiting), &self.waker) {
+            waker.wake_by_ref();
         }
     }
 }
@@ -279,8 +295,11 @@ impl Pipe {
 
     /// Keeps a lost segment for retransmission, sorted by position.
     pub(crate) fn mark_lost(&mut self, segment: Segment) {
-        let place = self.lost.partition_point(|other| other.serial < segment.serial);
-        self.lost.insert(place, segment);
+        let is_earlier = |other: &Segment| other.serial < segment.serial;
+        match self.lost.back().is_none_or(is_earlier) {
+            true => self.lost.push_back(segment),
+            false => self.lost.insert(self.lost.partition_point(is_earlier), segment),
+        }
     }
 
     /// Whether an earlier segment has not been delivered yet. Then this one has to wait.

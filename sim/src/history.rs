@@ -262,6 +262,16 @@ impl History {
         later.into_iter().any(|operation| operation.action != Action::Read && operation.is_acknowledged())
     }
 
+    /// Shows all operations to `look`, in the order of their starts, without a copy.
+    pub fn inspect<R>(&self, look: impl FnOnce(&[Operation]) -> R) -> R {
+        look(&self.operations.borrow())
+    }
+
+    /// Takes all operations out, in the order of their starts. All clients must have ended.
+    pub fn take_operations(&self) -> Vec<Operation> {
+        self.operations.take()
+    }
+
     /// All operations in the order of their starts.
     pub fn operations(&self) -> Vec<Operation> {
         self.operations.borrow().clone()

@@ -69,6 +69,7 @@ mod handshake;
 mod history;
 mod host;
 pub mod junit;
+mod known_nodes;
 mod link;
 mod machine;
 mod network_control;

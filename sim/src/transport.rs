@@ -7,7 +7,7 @@
 use std::io;
 use std::task::{Context, Poll};
 
-use bytes::BytesMut;
+use bytes::{Buf, BytesMut};
 use squall_clock::Nanos;
 use tokio::io::ReadBuf;
 
@@ -55,7 +55,7 @@ impl WorldState {
             if let Some(&(arrives, _)) = pipe.acks.front() {
                 queue.push(arrives, Event::Ack(id, side));
             }
-            connection.end_mut(side).writer = Some(context.waker().clone());
+            connection.end_mut(side).writer.wait(context.waker());
             return Poll::Pending;
         }
         let accepted = paths.transfer_len(from, to, data.len().min(room));
@@ -90,16 +90,20 @@ impl WorldState {
             if let EndState::Failed(kind) = connection.end(side).state {
                 return Poll::Ready(Err(kind.into()));
             }
-            connection.end_mut(side).reader = Some(context.waker().clone());
+            connection.end_mut(side).reader.wait(context.waker());
             return Poll::Pending;
         }
         let count = paths.transfer_len(sender, reader, pipe.received.len().min(buffer.remaining()));
-        buffer.put_slice(&pipe.received.split_to(count));
+        buffer.put_slice(&pipe.received[..count]);
+        match count == pipe.received.len() {
+            true => pipe.received = BytesMut::new(),
+            false => pipe.received.advance(count),
+        }
         if !connection.pipe(side).blackholed
             && let Some(arrives) = paths.ack_arrival_time(*now, reader, sender)
         {
             connection.pipe(side.other()).queue_ack(arrives, count);
-            if connection.end(side.other()).writer.is_some() {
+            if connection.end(side.other()).writer.is_waiting() {
                 queue.push(arrives, Event::Ack(id, side.other()));
             }
         } else {
@@ -149,7 +153,7 @@ impl WorldState {
         let Some(connection) = self.connections.get_mut(id) else { return };
         let end = connection.end_mut(side);
         end.state = EndState::Forgotten;
-        (end.reader, end.writer) = (None, None);
+        (end.reader, end.writer) = Default::default();
         connection.pipe(side.other()).received.clear();
         if let Some(retry) = connection.pipe(side).stop_retransmitting() {
             self.queue.cancel(retry.event);
@@ -262,7 +266,7 @@ impl WorldState {
         }
         let end = connection.end_mut(side.other());
         end.last_received = *now;
-        end.wake_reader();
+        end.reader.wake();
         if answers.is_none() {
             self.schedule_retransmit(id, side);
         }
@@ -313,10 +317,8 @@ impl WorldState {
     }
 
     pub(crate) fn ack_arrives(&mut self, id: ConnectionId, side: Side) {
-        if let Some(connection) = self.connections.get_mut(id)
-            && let Some(writer) = connection.end_mut(side).writer.take()
-        {
-            writer.wake();
+        if let Some(connection) = self.connections.get_mut(id) {
+            connection.end_mut(side).writer.wake();
         }
     }
 

@@ -1,6 +1,5 @@
 //! The event loop of a simulated world. Between two events, all woken tasks run until none can continue; only then
-//! does time advance. Time advances in whole microseconds. The executor's own clock runs a thousand times faster (one
-//! of its milliseconds is a microsecond here), because it cannot sleep for less than a millisecond.
+//! does time advance, in whole microseconds. The executor's own clock has no meaning here.
 //!
 //! [`run`] creates a world on a new thread, so thread-local state cannot carry over from one run to the next.
 
@@ -9,6 +8,7 @@ use std::collections::BTreeMap;
 use std::future::Future;
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
+use std::pin::Pin;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -95,8 +95,28 @@ struct Watcher {
     look: Box<dyn FnMut(Mono) -> bool>,
 }
 
-/// One millisecond of the executor is one microsecond here.
-const EXECUTOR_TICK: Duration = Duration::from_millis(1);
+/// The executor's clock advances only when no task can run, so after its shortest sleep all tasks are waiting.
+struct Executor {
+    clock: madsim::time::TimeHandle,
+    /// Used for every event, since a new one costs more.
+    sleep: madsim::time::Sleep,
+}
+
+impl Executor {
+    const SLEEP_MIN: Duration = Duration::from_millis(1);
+
+    fn current() -> Executor {
+        let clock = madsim::time::TimeHandle::current();
+        Executor { sleep: clock.sleep(Executor::SLEEP_MIN), clock }
+    }
+
+    async fn run_ready_tasks(&mut self) {
+        let mut sleep = Pin::new(&mut self.sleep);
+        sleep.as_mut().reset(self.clock.now_instant() + Executor::SLEEP_MIN);
+        sleep.await;
+    }
+}
+
 /// Futures of simulated machines need little stack; parsers of nested values need more.
 const STACK_BYTES: usize = 16 << 20;
 
@@ -131,10 +151,11 @@ impl World {
         B: FnOnce(World) -> F,
     {
         let body = madsim::task::spawn_local(body(self.clone())).cancel_on_drop();
-        self.run_ready_tasks().await;
+        let mut executor = Executor::current();
+        executor.run_ready_tasks().await;
         while !body.is_finished() {
             self.advance_time();
-            self.run_ready_tasks().await;
+            executor.run_ready_tasks().await;
         }
         let outcome = body.await.expect("the body has finished");
         self.shut_down().await;
@@ -166,27 +187,18 @@ impl World {
         })))
     }
 
-    /// The executor's clock advances only when no task can run, so after its shortest sleep all tasks are waiting.
-    async fn run_ready_tasks(&self) {
-        madsim::time::sleep(EXECUTOR_TICK).await;
-    }
-
     /// Advances time to the next event, and handles all events of that time.
     fn advance_time(&self) {
         let next = self.state().queue.next_time().expect("nothing is left that could ever happen");
         self.let_watcher_look(next);
-        let (now, idle) = {
+        let now = {
             let mut state = self.state();
-            let idle = next.since(state.now);
             state.now = state.now.max(next);
             if let Some(progress) = &state.progress {
                 progress.store(state.now.0, Ordering::Relaxed);
             }
-            (state.now, idle)
+            state.now
         };
-        if idle > Nanos::from_micros(1) {
-            madsim::time::advance(EXECUTOR_TICK * (idle.as_micros() - 1).min(u64::from(u32::MAX)) as u32);
-        }
         while let Some(event) = self.next_event_time(now) {
             match event {
                 Event::Wake(waker) => waker.wake(),
@@ -222,7 +234,7 @@ impl World {
         for machine in self.machine_ids() {
             self.kill_tasks(machine);
         }
-        self.run_ready_tasks().await;
+        Executor::current().run_ready_tasks().await;
         // Destructors may access the state, so the borrow must end first.
         let left = {
             let mut state = self.state();
@@ -232,7 +244,7 @@ impl World {
         };
         drop(left);
         // Lets the executor drop the tasks that can no longer be woken.
-        self.run_ready_tasks().await;
+        Executor::current().run_ready_tasks().await;
     }
 
     /// The seed of the run.

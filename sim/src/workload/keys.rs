@@ -39,7 +39,7 @@ impl Keys {
     pub(super) fn name(&mut self, which: u64) -> String {
         let prefix = self.prefix;
         if self.database == 0 && self.slots.is_none() {
-            return [prefix, ":", &which.to_string()].concat();
+            return [prefix, ":", itoa::Buffer::new().format(which)].concat();
         }
         let number = match self.database {
             0 => which.to_string(),

@@ -133,9 +133,7 @@ impl OperationSpec<'_> {
     }
 
     fn with_value(&self, first: &[&str]) -> Request {
-        let mut request = words(first);
-        request.push(self.value.to_vec());
-        request
+        first.iter().map(|word| word.as_bytes()).chain([self.value]).map(<[u8]>::to_vec).collect()
     }
 
     fn block_seconds(&self) -> String {

@@ -16,7 +16,8 @@ pub fn pair_key(key: &str) -> String {
 /// The operation's number, a separator, and random letters up to the required length. Random letters keep compression
 /// from shrinking the dataset. Appended values are padded with spaces.
 pub(super) fn encode_value(number: u64, workload: &Workload, letters: &mut ChaCha8Rng) -> Vec<u8> {
-    let digits = number.to_string();
+    let mut buffer = itoa::Buffer::new();
+    let digits = buffer.format(number);
     let (mark, is_appended) = (digits.len(), workload.kind == WorkloadKind::Appends);
     let mut value = vec![if is_appended { b' ' } else { b'.' }; (workload.value.0 as usize).max(mark + 1)];
     value[..mark].copy_from_slice(digits.as_bytes());
