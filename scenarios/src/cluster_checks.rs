@@ -3,6 +3,7 @@
 //! cluster has recovered, and members that no operator has added.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use serde_json::{Value, json};
 use squall_clock::Nanos;
@@ -169,13 +170,17 @@ impl FinalMembership {
 
 /// All cluster views that were sampled during the run.
 fn views(record: &RunRecord) -> Vec<ObservedView> {
-    let mut last: BTreeMap<&str, &ClusterView> = BTreeMap::new();
+    let mut last: BTreeMap<&str, &Arc<ClusterView>> = BTreeMap::new();
     let mut views = Vec::new();
     for sample in &record.samples {
-        let Some(view) = sample.state.view.as_deref() else { continue };
+        let Some(view) = &sample.state.view else { continue };
         // An unchanged view adds nothing.
         if last.insert(&sample.node, view) != Some(view) {
-            views.push(ObservedView { at: sample.at, node: sample.node.clone(), view: view.clone() });
+            views.push(ObservedView {
+                at: sample.at,
+                node: sample.node.clone(),
+                view: ClusterView::clone(view),
+            });
         }
     }
     views

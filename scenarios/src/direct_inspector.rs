@@ -1,26 +1,39 @@
 //! Reads the state of a simulated node directly from memory: what INFO and CLUSTER NODES would return, without a
 //! request. Nodes are sampled all the time, and this must not affect their behaviour.
 
-use std::sync::Arc;
+use std::cell::RefCell;
+use std::rc::Rc;
 
-use squall_cluster::wire::NodeFlags;
-use squall_cluster::{Cluster, Health, Member, Slot};
 use squall_server::{Node, RunningServer};
 use squall_sim::SimHost;
-use squall_sim::checkers::{ClusterView, DatasetSample, Member as Seen, MemorySample};
+use squall_sim::checkers::{DatasetSample, MemorySample};
 
 use crate::node_state::{NodeInspector, NodeState};
 use crate::site_state::SiteState;
+use crate::view_reader::ViewReader;
 
 /// Inspects a simulated node in memory.
+#[derive(Clone)]
 pub(crate) struct DirectInspector {
-    pub(crate) running: RunningServer<SimHost>,
-    pub(crate) clustered: bool,
+    running: RunningServer<SimHost>,
+    clustered: bool,
+    views: Rc<RefCell<ViewReader>>,
+}
+
+impl DirectInspector {
+    pub(crate) fn new(running: RunningServer<SimHost>, clustered: bool) -> DirectInspector {
+        DirectInspector { running, clustered, views: Rc::default() }
+    }
+
+    /// `None` until the node has loaded its files.
+    pub(crate) fn read_state(&self) -> Option<NodeState> {
+        self.running.inspect(|node| state_of(node, self.clustered, &mut self.views.borrow_mut()))
+    }
 }
 
 impl NodeInspector for DirectInspector {
     async fn state(&mut self) -> Option<NodeState> {
-        self.running.inspect(|node| read_state(node, self.clustered))
+        self.read_state()
     }
 
     async fn memory(&mut self) -> Option<MemorySample> {
@@ -32,10 +45,9 @@ impl NodeInspector for DirectInspector {
     }
 }
 
-/// `None` until the node has loaded its files.
-pub(crate) fn read_state(node: &Node, clustered: bool) -> Option<NodeState> {
+fn state_of(node: &Node, clustered: bool, views: &mut ViewReader) -> Option<NodeState> {
     let status = node.replication_status()?;
-    let view = node.cluster().map(|cluster| Arc::new(view_of(cluster)));
+    let view = node.cluster().map(|cluster| views.read(cluster));
     (view.is_some() == clustered).then(|| NodeState {
         is_primary: status.is_primary,
         primary: status.follows.unwrap_or_default(),
@@ -71,34 +83,7 @@ fn memory_of(node: &Node) -> MemorySample {
 fn data_of(node: &Node, name: &str) -> Option<DatasetSample> {
     let (status, digest) = (node.replication_status()?, node.dataset_digest()?);
     assert_eq!(node.index_difference(), None, "an index equals one that is built afresh");
-    let digest = digest.iter().map(|byte| format!("{byte:02x}")).collect();
+    let digits = digest.iter().flat_map(|byte| [byte >> 4, byte & 15]);
+    let digest = digits.filter_map(|digit| char::from_digit(digit.into(), 16)).collect();
     Some(DatasetSample { node: name.to_owned(), replid: status.replid, offset: status.offset, digest })
-}
-
-fn view_of(cluster: &Cluster) -> ClusterView {
-    let members = cluster.members().map(|member| (member.id.to_string(), view_member(cluster, member)));
-    ClusterView {
-        myself: cluster.myself().id.to_string(),
-        ok: cluster.is_ok(),
-        current_epoch: cluster.current_epoch().0,
-        members: members.collect(),
-    }
-}
-
-fn view_member(cluster: &Cluster, member: &Member) -> Seen {
-    let is_me = member.id == cluster.myself().id;
-    let flags = member.flags(is_me);
-    let range = |(first, last): &(Slot, Slot)| (first.number(), last.number());
-    let open = cluster.known_open_slots().into_iter().flatten().filter(|_| is_me);
-    Seen {
-        address: format!("{}:{}", member.host, member.ports.client),
-        is_primary: member.is_primary(),
-        primary: member.primary.map(|primary| primary.to_string()),
-        is_suspected: member.health == Health::Suspected,
-        is_failed: member.is_failed(),
-        is_unconfirmed: flags.has(NodeFlags::HANDSHAKE) || flags.has(NodeFlags::NO_ADDRESS),
-        epoch: cluster.visible_epoch(member).0,
-        slots: member.slots.ranges().iter().map(range).collect(),
-        open_slots: open.map(|(slot, _)| slot.number()).collect(),
-    }
 }

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use squall_resp::Value;
 use squall_sim::checkers::{ClusterView, DatasetSample, ObservedView};
 use squall_sim::{
-    Action, AnyClient, CONSUMER_GROUP, FinalData, Operation, Testbed, TestbedHost, claimed_list_key,
+    Action, AnyClient, CONSUMER_GROUP, FinalData, History, Operation, Testbed, TestbedHost, claimed_list_key,
     database_of, pair_key, parse_appended,
 };
 
@@ -29,7 +29,7 @@ impl FinalState {
     pub(crate) async fn read(
         host: &impl TestbedHost,
         scenario: &Scenario,
-        history: &[Operation],
+        history: &History,
     ) -> Result<FinalState, String> {
         let clustered = scenario.cluster.is_some();
         let wanted = nodes_to_agree(scenario);
@@ -140,14 +140,12 @@ impl<H: TestbedHost> DatabaseClients<H> {
 /// Reads every key that the history has changed; the error names what could not be read.
 async fn read_final_data<H: TestbedHost>(
     clients: &mut DatabaseClients<H>,
-    history: &[Operation],
+    history: &History,
 ) -> Result<FinalData, String> {
-    let keys_of = |action: Action| -> BTreeSet<&str> {
-        let touched = history.iter().filter(|operation| operation.action == action);
-        touched.map(|operation| operation.key.as_str()).collect()
-    };
+    let keys_of =
+        |action| distinct(history, |operation| (operation.action == action).then_some(&operation.key));
     let mut data = FinalData::default();
-    for key in keys_of(Action::Append) {
+    for key in &keys_of(Action::Append) {
         let client = clients.of(key);
         let entries = match key.split_once(':') {
             Some(("list", _)) => read_elements(client, &[b"LRANGE", key.as_bytes(), b"0", b"-1"]).await?,
@@ -161,7 +159,7 @@ async fn read_final_data<H: TestbedHost>(
         };
         data.appended.insert(key.to_owned(), entries);
     }
-    for key in keys_of(Action::Increment) {
+    for key in &keys_of(Action::Increment) {
         let client = clients.of(key);
         let held = read_counter(client, key).await?;
         let has_twin = key.starts_with("pair:") || key.starts_with("script:");
@@ -170,10 +168,10 @@ async fn read_final_data<H: TestbedHost>(
         }
         data.counters.insert(key.to_owned(), held);
     }
-    for key in keys_of(Action::Put) {
+    for key in &keys_of(Action::Put) {
         let client = clients.of(key);
         let mut waiting = read_elements(client, &[b"LRANGE", key.as_bytes(), b"0", b"-1"]).await?;
-        for reader in consumers(history, key) {
+        for reader in &consumers(history, key) {
             let own = claimed_list_key(key, reader);
             waiting.extend(read_elements(client, &[b"LRANGE", own.as_bytes(), b"0", b"-1"]).await?);
         }
@@ -183,9 +181,23 @@ async fn read_final_data<H: TestbedHost>(
 }
 
 /// The clients that claimed elements from a queue, as each has a list of its own for them.
-fn consumers<'a>(history: &'a [Operation], key: &str) -> BTreeSet<&'a str> {
-    let claims = history.iter().filter(|operation| operation.action == Action::Claim && operation.key == key);
-    claims.map(|operation| operation.client.as_str()).collect()
+fn consumers(history: &History, key: &str) -> BTreeSet<String> {
+    distinct(history, |operation| {
+        (operation.action == Action::Claim && operation.key == key).then_some(&operation.client)
+    })
+}
+
+/// The texts that `pick` finds in the operations.
+fn distinct(history: &History, pick: impl Fn(&Operation) -> Option<&String>) -> BTreeSet<String> {
+    let mut found = BTreeSet::new();
+    history.inspect(|operations| {
+        for text in operations.iter().filter_map(pick) {
+            if !found.contains(text) {
+                found.insert(text.clone());
+            }
+        }
+    });
+    found
 }
 
 /// A stream and the state of its consumer group.

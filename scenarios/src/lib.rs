@@ -64,6 +64,7 @@ mod to_toml;
 mod trace_clock;
 pub mod variant_table;
 mod variants;
+mod view_reader;
 mod warnings;
 pub mod worker_pool;
 

@@ -32,11 +32,19 @@ pub struct NodeClient<H: Host> {
     pub(crate) client: Client<H>,
     clustered: bool,
     in_site: bool,
+    /// Views are large and seldom change, so equal views are stored once.
+    last_view: Option<Arc<ClusterView>>,
 }
 
 impl<H: TestbedHost> NodeClient<H> {
     pub(crate) fn new(host: &H, node: &str, clustered: bool, timeout: Nanos) -> NodeClient<H> {
-        NodeClient { node: node.to_owned(), client: client(host, node, timeout), clustered, in_site: false }
+        NodeClient {
+            node: node.to_owned(),
+            client: client(host, node, timeout),
+            clustered,
+            in_site: false,
+            last_view: None,
+        }
     }
 
     /// A client for each node of the scenario.
@@ -58,6 +66,7 @@ impl<H: TestbedHost> NodeClient<H> {
             client: Client::new(host, vec![address], timeout),
             clustered,
             in_site: false,
+            last_view: None,
         }
     }
 }
@@ -90,7 +99,11 @@ impl<H: Host> NodeClient<H> {
             state.read_sync_counts(&texts.next()??);
         }
         if self.clustered {
-            state.view = Some(Arc::new(ClusterView::parse(&texts.next()??, &texts.next()??)?));
+            let view = ClusterView::parse(&texts.next()??, &texts.next()??)?;
+            if self.last_view.as_deref() != Some(&view) {
+                self.last_view = Some(Arc::new(view));
+            }
+            state.view.clone_from(&self.last_view);
         }
         state.site = texts.next().flatten().and_then(|text| SiteState::parse(&text));
         Some(state)

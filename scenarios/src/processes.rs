@@ -10,7 +10,7 @@ use squall_net::Host;
 use squall_server::{Config, LogLevel, LogLine, Probes, ProcessInfo, RunningServer, ServerOptions, start};
 use squall_sim::{History, MachineId, MachineStatus, Process, Program, SimHost, Testbed, WorkloadClient};
 
-use crate::direct_inspector::{DirectInspector, read_state};
+use crate::direct_inspector::DirectInspector;
 use crate::file::{NodeSpec, Scenario, Setting};
 use crate::roles::Registration;
 use crate::sampler::{Samples, sample_periodically};
@@ -163,10 +163,9 @@ pub(crate) fn server_program(
             let boot_id = host.world().boot_id(host.machine());
             let environment = ProcessInfo { process_id: 1, boot_id, ..ProcessInfo::default() };
             let running = start(host.clone(), ServerOptions { config, environment, log: Box::new(log) });
-            let (watched, clustered) = (running.clone(), samples.roles.is_clustered());
-            let reader = Rc::new(move || watched.inspect(|node| read_state(node, clustered)));
-            let registration = samples.roles.register(host.name(), reader);
-            let inspector = DirectInspector { running: running.clone(), clustered };
+            let inspector = DirectInspector::new(running.clone(), samples.roles.is_clustered());
+            let watched = inspector.clone();
+            let registration = samples.roles.register(host.name(), Rc::new(move || watched.read_state()));
             let process = ServerProcess { running, probes: reached, _registration: registration };
             host.spawn(sample_periodically(host.clone(), inspector, samples));
             let status = process.running.exited().await;

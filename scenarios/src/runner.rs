@@ -184,11 +184,14 @@ impl<W: Testbed> Runner<W> {
         let mut record = RunRecord {
             unfinished_orders: later.map(|step| step.get_ref().to_string()).collect(),
             completed_orders,
-            history: self.history.operations(),
+            history: match self.clients.is_idle() {
+                true => self.history.take_operations(),
+                false => self.history.operations(),
+            },
             lock_holds: self.history.lock_holds(),
             received_messages: self.history.received_messages(),
             subscriptions: self.history.subscriptions(),
-            samples: self.samples.all(),
+            samples: self.samples.take_states(),
             digests: self.samples.digests(),
             memory: self.samples.memory(),
             injected_faults: self.faults.injected(),
@@ -401,10 +404,10 @@ impl<W: Testbed> Runner<W> {
 
     /// Waits until the replicas have caught up, and reads the final state.
     async fn await_final_state(&self) -> Result<FinalState, String> {
-        let (scenario, history) = (Rc::clone(&self.scenario), Rc::new(self.history.operations()));
+        let (scenario, history) = (Rc::clone(&self.scenario), self.history.clone());
         let deadline = self.world.now() + CATCH_UP_TIMEOUT;
         let found = run_on_machine(&self.world, self.observer, move |host| {
-            let (scenario, history) = (Rc::clone(&scenario), Rc::clone(&history));
+            let (scenario, history) = (Rc::clone(&scenario), history.clone());
             async move {
                 loop {
                     match FinalState::read(&host, &scenario, &history).await {

@@ -3,12 +3,10 @@
 //! it.
 
 use std::cell::RefCell;
-use std::collections::BTreeMap;
 use std::rc::Rc;
-use std::sync::Arc;
 
 use squall_clock::{Mono, Nanos};
-use squall_sim::checkers::{ClusterView, DatasetSample, MemorySample};
+use squall_sim::checkers::{DatasetSample, MemorySample};
 use squall_sim::{Testbed, TestbedHost};
 
 use crate::file::Observe;
@@ -37,8 +35,6 @@ pub struct Samples {
     digest_interval: Nanos,
     /// The roles of a cluster's nodes.
     pub roles: RoleDirectory,
-    /// The last view of each node. Views are large and seldom change, so equal views are stored once.
-    views: Rc<RefCell<BTreeMap<String, Arc<ClusterView>>>>,
 }
 
 impl Samples {
@@ -50,23 +46,20 @@ impl Samples {
             interval: observe.every.0,
             digest_interval: observe.digest_every.0,
             roles: RoleDirectory::default(),
-            views: Rc::default(),
         }
     }
 
-    pub(crate) fn add(&self, mut sample: StateSample) {
-        if let Some(view) = &mut sample.state.view {
-            let mut views = self.views.borrow_mut();
-            match views.get(&sample.node) {
-                Some(known) if known == view => *view = Arc::clone(known),
-                _ => drop(views.insert(sample.node.clone(), Arc::clone(view))),
-            }
-        }
+    pub(crate) fn add(&self, sample: StateSample) {
         self.states.borrow_mut().push(sample);
     }
 
-    pub(crate) fn all(&self) -> Vec<StateSample> {
-        self.states.borrow().clone()
+    pub(crate) fn is_empty(&self) -> bool {
+        self.states.borrow().is_empty()
+    }
+
+    /// Takes all states out.
+    pub(crate) fn take_states(&self) -> Vec<StateSample> {
+        self.states.take()
     }
 
     /// Memory usage of the nodes.
@@ -92,12 +85,13 @@ pub(crate) async fn sample_periodically<H: TestbedHost>(
         host.sleep_until(Mono((now.0 / samples.interval.0 + 1) * samples.interval.0)).await;
         let at = host.now().mono;
         let known = inspector.state().await;
-        let state = known.clone().unwrap_or_default();
+        let is_digest_due = at.0 / samples.digest_interval.0 > now.0 / samples.digest_interval.0;
+        let for_digest = is_digest_due.then(|| known.clone().unwrap_or_default());
         if let Some(mut state) = known {
             state.primary = host.world().machine_name_at(&state.primary).unwrap_or(state.primary);
             samples.add(StateSample { at, answered: host.now().mono, node: node.clone(), start, state });
         }
-        if at.0 / samples.digest_interval.0 > now.0 / samples.digest_interval.0 {
+        if let Some(state) = for_digest {
             let held = inspector.memory().await;
             let held = held.map(|held| MemorySample { at, node: node.clone(), ..held });
             samples.memory.borrow_mut().extend(held.map(|held| with_role_limits(held, &state)));

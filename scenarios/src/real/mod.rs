@@ -154,7 +154,7 @@ async fn run(
         }
         if let Some(what) = world.failure() {
             // Without any sample, no server has ever answered; perhaps it rejects its configuration.
-            let never_answered = samples.all().is_empty();
+            let never_answered = samples.is_empty();
             return Err(if never_answered {
                 RealError::Environment(what)
             } else {
