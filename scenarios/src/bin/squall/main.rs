@@ -119,6 +119,9 @@ const EXIT_INVALID: u8 = 2;
 const EXIT_PANICKED: u8 = 3;
 
 fn main() -> ExitCode {
+    // Without this, the memory of each world goes back to the system when its thread ends, and the next one faults it
+    // in again. Not every system has it.
+    let _ = tikv_jemalloc_ctl::background_thread::write(true);
     // `squall help format` is the format itself, not the options of the command that prints it.
     let words: Vec<String> = std::env::args().skip(1).collect();
     if let [help, format, word @ ..] = &words[..]
