@@ -106,6 +106,13 @@ pub struct CompareOptions {
     into: Option<PathBuf>,
 }
 
+impl CompareOptions {
+    /// How many requests a test sends. Pipelines are quicker and get more, so that their tests last as long.
+    pub(crate) fn requests_in_pipelines_of(&self, pipeline: u32) -> u64 {
+        self.requests * u64::from((pipeline / 2).max(1))
+    }
+}
+
 fn main() -> ExitCode {
     let Action::Compare(options) = CommandLine::parse().action;
     match compare::compare(&options) {

@@ -27,7 +27,7 @@ pub fn measure(comparison: &Comparison<'_>) -> Result<Vec<Table>, Failure> {
     let (plain, logging) = (start(WITHOUT)?, start(WITH)?);
     let mut rows = Vec::new();
     for &pipeline in &options.pipelines {
-        let requests = REQUESTS_FACTOR * options.requests * u64::from((pipeline / 2).max(1));
+        let requests = REQUESTS_FACTOR * options.requests_in_pipelines_of(pipeline);
         let load = Load { command: SET, pipeline, clients: options.clients, requests, tls: None };
         let (mut throughput, mut cpu) = (comparison.empty_rounds(), comparison.empty_rounds());
         for round in 0..options.rounds {

@@ -84,7 +84,7 @@ pub fn measure(comparison: &Comparison<'_>) -> Result<Vec<Table>, Failure> {
     for round in 0..options.rounds {
         for (of_case, &(pipeline, test)) in turns.iter_mut().zip(&cases) {
             let share = if test.is_long() { LONG_REPLY_SHARE } else { 1 };
-            let requests = options.requests * u64::from((pipeline / 2).max(1)) / share;
+            let requests = options.requests_in_pipelines_of(pipeline) / share;
             let load = Load { command: test.words, pipeline, clients: options.clients, requests, tls: None };
             for server in comparison.server_order(round) {
                 of_case[server].push(load::run(&load, &servers[server], interrupt)?);

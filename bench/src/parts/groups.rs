@@ -28,7 +28,7 @@ pub fn measure(comparison: &Comparison<'_>) -> Result<Vec<Table>, Failure> {
     let sides = [group(comparison)?, asynchronous(comparison)?];
     let (mut times, mut latencies, mut tails) = (Vec::new(), Vec::new(), Vec::new());
     for &pipeline in &options.pipelines {
-        let requests = options.requests * u64::from((pipeline / 2).max(1));
+        let requests = options.requests_in_pipelines_of(pipeline);
         let load = Load { command: SET, pipeline, clients: options.clients, requests, tls: None };
         let rounds = take_turns(options.rounds, 2, |side| load::run(&load, &sides[side].0[0], interrupt))?;
         eprintln!("writes with a pipeline of {pipeline} done");

@@ -54,7 +54,7 @@ pub fn measure(comparison: &Comparison<'_>, transports: &[Transport]) -> Result<
             TESTS.into_iter().flat_map(move |test| transports.iter().map(move |&via| (pipeline, test, via)))
         });
         for (pipeline, (test, command), transport) in cases {
-            let requests = options.requests * u64::from((pipeline / 2).max(1));
+            let requests = options.requests_in_pipelines_of(pipeline);
             let rounds = comparison.take_turns(|at| {
                 let (server, tls) = &servers[at];
                 let tls = tls.as_ref().filter(|_| transport == Transport::Tls);

@@ -27,8 +27,8 @@ pub fn measure(comparison: &Comparison<'_>) -> Result<Vec<Table>, Failure> {
     let mut servers: Vec<Server> =
         comparison.servers.iter().map(|program| start(program, false)).collect::<Result<_, _>>()?;
     // The other servers fork, and are not meant to run with huge pages.
-    for pages in ["4 kB", "2 MB"] {
-        if !cases.is_empty() {
+    for (pages, are_huge) in [("4 kB", false), ("2 MB", true)] {
+        if are_huge {
             servers[0] = start(&comparison.servers[0], true)?;
         }
         for (name, command) in TESTS {

@@ -136,14 +136,19 @@ fn cpu_time_of(server: &Server, work: impl FnOnce() -> Result<(), Failure>) -> R
     Ok(process::cpu_time(server.pid())?.total.saturating_sub(before))
 }
 
-/// The results of all rounds, by side. The side that begins a round changes, so that none has an advantage.
+/// The order of the sides in a round. The first one changes, so that none has an advantage.
+fn order_of_round(round: usize, sides: usize) -> impl Iterator<Item = usize> {
+    (0..sides).map(move |turn| (turn + round) % sides)
+}
+
+/// The results of all rounds, by side.
 fn take_turns<T>(
     rounds: usize,
     sides: usize,
     mut play: impl FnMut(usize) -> Result<T, Failure>,
 ) -> Result<Vec<Vec<T>>, Failure> {
     let mut results: Vec<Vec<T>> = (0..sides).map(|_| Vec::new()).collect();
-    for side in (0..rounds).flat_map(|round| (0..sides).map(move |turn| (turn + round) % sides)) {
+    for side in (0..rounds).flat_map(|round| order_of_round(round, sides)) {
         results[side].push(play(side)?);
     }
     Ok(results)
@@ -197,10 +202,8 @@ impl Comparison<'_> {
         Ok(Row::new(&[name], &rounds))
     }
 
-    /// The order of the servers in this round. The first one changes, so that none has an advantage.
     fn server_order(&self, round: usize) -> impl Iterator<Item = usize> {
-        let servers = self.servers.len();
-        (0..servers).map(move |turn| (turn + round) % servers)
+        order_of_round(round, self.servers.len())
     }
 
     /// The figures of every round and server in one table. `play` measures a server once, and `what` tells the

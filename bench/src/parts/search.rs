@@ -100,10 +100,8 @@ pub fn measure(comparison: &Comparison<'_>) -> Result<Vec<Table>, Failure> {
         rows.push(comparison.row_of_cpu_time(name, &mut running, requests, requests.len())?.with_goal(HALF));
     }
     let all: Vec<_> = queries.into_iter().flat_map(|(_, requests)| requests).collect();
-    let mut waits = comparison.empty_rounds();
-    for at in (0..comparison.options.rounds).flat_map(|round| comparison.server_order(round)) {
-        waits[at].push(p99_ms_beside(comparison, &running.0[at], &mut running.1[at], &all)?);
-    }
+    let waits =
+        comparison.take_turns(|at| p99_ms_beside(comparison, &running.0[at], &mut running.1[at], &all))?;
     rows.push(
         Row::new(&["p99 of another client's GET while these run, ms"], &waits)
             .with_goal(Some(Goal::AtMost(1.0))),

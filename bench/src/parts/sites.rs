@@ -34,7 +34,7 @@ pub fn measure(comparison: &Comparison<'_>) -> Result<Vec<Table>, Failure> {
     Client::connect(ports[0])?.await_info("sites", "site_state", "serving", interrupt)?;
     let mut rows = Vec::new();
     for &pipeline in &options.pipelines {
-        let requests = options.requests * u64::from((pipeline / 2).max(1));
+        let requests = options.requests_in_pipelines_of(pipeline);
         let load = Load { command: SET, pipeline, clients: options.clients, requests, tls: None };
         let rounds = take_turns(options.rounds, 2, |side| {
             Ok(load::run(&load, [&sites[0], &plain[0]][side], interrupt)?.cpu_us_per_request)

@@ -36,7 +36,7 @@ pub fn measure(comparison: &Comparison<'_>) -> Result<Vec<Table>, Failure> {
     let (servers, _) = comparison.start_all()?;
     let mut rows = Vec::new();
     for (name, command, pipeline, clients) in LOADS {
-        let requests = options.requests * u64::from((pipeline / 2).max(1));
+        let requests = options.requests_in_pipelines_of(pipeline);
         let load = Load { command, pipeline, clients, requests, tls: None };
         rows.push(row(
             name,
