@@ -135,8 +135,8 @@ impl Indexes {
         self.by_name.get(self.resolved(name))
     }
 
-    /// The index counts as used.
-    pub fn get_mut(&mut self, name: &[u8]) -> Option<&mut HeldIndex> {
+    /// The index, for a command of a client. The idle time of a temporary index begins anew.
+    pub fn use_index(&mut self, name: &[u8]) -> Option<&mut HeldIndex> {
         let name = self.resolved(name).to_vec();
         let held = self.by_name.get_mut(&name)?;
         held.idle_since = None;
@@ -178,7 +178,7 @@ impl Indexes {
     /// Adds fields to an index. All documents are read again.
     pub fn alter(&mut self, command: &[&[u8]]) -> Result<()> {
         let name = command.get(1).copied().unwrap_or_default();
-        let held = self.get_mut(name).ok_or_else(|| SearchError::new("Unknown index name"))?;
+        let held = self.use_index(name).ok_or_else(|| SearchError::new("Unknown index name"))?;
         let mut definition = held.index.definition.clone();
         // An alias may be gone when the command is read again.
         let name = definition.name.clone();
@@ -260,7 +260,7 @@ impl Indexes {
         match command {
             [b"FT.ALIASADD", alias, name] => self.add_alias(alias, name, true),
             [b"FT.SYNUPDATE", name, group, words @ ..] => {
-                let held = self.get_mut(name).ok_or_else(|| SearchError::new("Unknown index name"))?;
+                let held = self.use_index(name).ok_or_else(|| SearchError::new("Unknown index name"))?;
                 held.index_mut().synonyms.add(group, words);
                 Ok(())
             }

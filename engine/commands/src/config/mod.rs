@@ -134,6 +134,12 @@ impl Parameter {
 }
 
 impl Config {
+    /// From how many elements on a read goes to another thread. Without other threads none does.
+    #[inline]
+    pub(crate) fn slow_read_threshold(&self) -> usize {
+        if self.io_threads > 1 { self.slow_read_elements_min as usize } else { usize::MAX }
+    }
+
     /// Whether a protected command is allowed. `local` is true for clients on the same host.
     pub fn is_permitted(protection: choices::Protection, local: bool) -> bool {
         match protection {

@@ -63,9 +63,8 @@ impl<'a> DataContext<'a> {
     /// Which reads go to [`DataContext::reply_slowly`]: none without other threads, or where the client cannot wait.
     #[inline]
     pub(crate) fn slow_from(&self) -> SlowFrom {
-        let config = &self.data.config;
-        let has_threads = config.io_threads > 1 && matches!(self.blocking, Blocking::Allowed);
-        SlowFrom(if has_threads { config.slow_read_elements_min as usize } else { usize::MAX })
+        let can_wait = matches!(self.blocking, Blocking::Allowed);
+        SlowFrom(if can_wait { self.data.config.slow_read_threshold() } else { usize::MAX })
     }
 
     /// Leaves the reply to another thread, if [`DataContext::slow_from`] has allowed it.

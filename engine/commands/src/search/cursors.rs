@@ -155,8 +155,7 @@ pub(super) fn cursor(context: &mut Context<'_>) -> CommandResult {
                 _ => return Err(CommandError::line("Unknown argument")),
             };
             let cursor = data.cursors.0.remove(&id).ok_or(CommandError::line("Cursor not found"))?;
-            // Reading is a use of a temporary index.
-            data.indexes.get_mut(&cursor.index);
+            data.indexes.use_index(&cursor.index);
             let count = count.unwrap_or(cursor.options.count);
             data.advance_cursor(&mut context.reply, id, cursor, count);
         }

@@ -75,7 +75,7 @@ fn unknown_index() -> SearchError {
 /// An index that the user may read, up to date. It counts as used.
 fn index(context: &mut Context<'_>, name: &[u8], missing: SearchError) -> Result<Arc<Index>, CommandError> {
     context.engine.data.catch_up_indexes();
-    let held = context.engine.data.indexes.get_mut(name).ok_or(missing)?;
+    let held = context.engine.data.indexes.use_index(name).ok_or(missing)?;
     held.uses += 1;
     let index = Arc::clone(&held.index);
     check_permission(context, &index, false).map(|()| index)

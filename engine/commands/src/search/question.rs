@@ -187,8 +187,7 @@ impl Engine {
         let db = self.data.keyspace.db_mut(INDEXED_DB);
         db.begin_reading(reader);
         let (index, progress) = (Arc::clone(&held.index), held.progress(db.len()));
-        let is_slow = self.config.io_threads > 1
-            && index.documents.len() >= self.config.slow_read_elements_min as usize;
+        let is_slow = index.documents.len() >= self.config.slow_read_threshold();
         Ok(Some(Moment { index, now: self.data.now.unix_ms(), progress, division, is_slow }))
     }
 }

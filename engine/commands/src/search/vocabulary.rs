@@ -54,7 +54,7 @@ pub(super) fn add_synonyms(context: &mut Context<'_>) -> CommandResult {
     let arguments = words(context);
     let skips = usize::from(arguments[3].eq_ignore_ascii_case(b"SKIPINITIALSCAN"));
     let data = &mut context.engine.data;
-    let held = data.indexes.get_mut(arguments[1]).ok_or_else(unknown_index)?;
+    let held = data.indexes.use_index(arguments[1]).ok_or_else(unknown_index)?;
     held.index_mut().synonyms.add(arguments[2], &arguments[3 + skips..]);
     data.dirty += 1;
     context.reply.ok();
