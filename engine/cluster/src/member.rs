@@ -7,7 +7,7 @@ use squall_clock::Mono;
 use crate::announced::Announced;
 use crate::event::BusLink;
 use crate::slots::SlotSet;
-use crate::wire::{NodeFlags, Ports};
+use crate::wire::{Header, NodeFlags, Ports};
 use crate::{BusSecret, Epoch, NodeId, ShardId};
 
 /// Whether a node answers, as seen by this node.
@@ -51,6 +51,26 @@ pub(crate) enum Dialect {
     Redis,
     /// Valkey's own extensions as well.
     Valkey,
+}
+
+impl Dialect {
+    /// Valkey nodes read the light header, Redis nodes do not.
+    fn new(reads_extensions: bool, is_squall: bool, reads_light: bool) -> Dialect {
+        match reads_extensions {
+            false => Dialect::Plain,
+            true if is_squall || reads_light => Dialect::Valkey,
+            true => Dialect::Redis,
+        }
+    }
+
+    /// The dialect of the message's sender.
+    pub(crate) fn of(header: &Header) -> Dialect {
+        Dialect::new(
+            header.message_flags.extensions,
+            header.is_squall,
+            header.flags.has(NodeFlags::READS_LIGHT),
+        )
+    }
 }
 
 #[derive(Clone, Debug)]
@@ -196,13 +216,8 @@ impl Member {
         self.outbound_link.filter(|_| self.outbound_is_open).or(self.inbound_link)
     }
 
-    /// Valkey nodes read the light header, Redis nodes do not.
     pub(crate) fn dialect(&self) -> Dialect {
-        match self.reads_extensions {
-            false => Dialect::Plain,
-            true if self.is_squall || self.reads_light => Dialect::Valkey,
-            true => Dialect::Redis,
-        }
+        Dialect::new(self.reads_extensions, self.is_squall, self.reads_light)
     }
 
     /// The flags in gossip and in the message header.

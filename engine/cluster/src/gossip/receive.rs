@@ -8,7 +8,7 @@ use squall_clock::{Mono, Nanos};
 use crate::announced::Announced;
 use crate::cluster::Cluster;
 use crate::event::{BusLink, Event};
-use crate::member::{Health, JoinState, Member};
+use crate::member::{Dialect, Health, JoinState, Member};
 use crate::slots::SlotSet;
 use crate::wire::{Body, Extension, GossipEntry, GossipKind, Header, Message, NodeFlags};
 use crate::{Epoch, NodeId};
@@ -39,7 +39,7 @@ impl Cluster {
         if self.members.joined(header.sender).is_some() && !self.apply_header(link, &header) {
             // The message is outdated, but the answer tells the sender the current state.
             if matches!(body, Body::Gossip { kind: GossipKind::Ping, .. }) {
-                self.send_pong(link, header.sender);
+                self.send_pong(link, &header);
             }
             return;
         }
@@ -129,7 +129,7 @@ impl Cluster {
             self.handshake_back(link, header);
         }
         if kind != GossipKind::Pong {
-            self.send_pong(link, header.sender);
+            self.send_pong(link, header);
         }
         if !self.check_identity(link, header, kind) {
             return;
@@ -161,9 +161,12 @@ impl Cluster {
         self.react_to_doubts(entries);
     }
 
-    fn send_pong(&mut self, link: BusLink, to: NodeId) {
+    /// The answer to a handshake has extensions, too. Otherwise the other node would know this one for a while without
+    /// its shard, and for ever if this one dies meanwhile.
+    fn send_pong(&mut self, link: BusLink, ping: &Header) {
         let Some(header) = self.header() else { return };
-        let body = self.gossip_body(to, GossipKind::Pong);
+        let dialect = self.members.get(ping.sender).map_or_else(|| Dialect::of(ping), Member::dialect);
+        let body = self.gossip_body(ping.sender, dialect, GossipKind::Pong);
         self.send_on(link, &header, &body);
     }
 

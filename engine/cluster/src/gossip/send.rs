@@ -65,7 +65,7 @@ impl Cluster {
         // The peer's attempt to dial back may have failed, so MEET is repeated until it has succeeded.
         let kind = if node.is_meet_pending { GossipKind::Meet } else { kind };
         let Some(header) = self.header() else { return };
-        let body = self.gossip_body(to, kind);
+        let body = self.gossip_body(to, node.dialect(), kind);
         self.send_on(link, &header, &body);
         let now = self.now.mono;
         if let Some(node) = self.members.get_mut(to) {
@@ -103,9 +103,8 @@ impl Cluster {
         }
     }
 
-    pub(crate) fn gossip_body(&mut self, to: NodeId, kind: GossipKind) -> Body {
+    pub(crate) fn gossip_body(&mut self, to: NodeId, dialect: Dialect, kind: GossipKind) -> Body {
         let entries = self.gossip_entries(Some(to));
-        let dialect = self.members.get(to).map_or(Dialect::Plain, Member::dialect);
         Body::Gossip { kind, entries, extensions: self.extensions_for(dialect) }
     }
 

@@ -227,3 +227,40 @@ fn fail_does_not_count_on_a_link_that_its_sender_has_replaced() {
         }
     });
 }
+
+/// The replica got its order right after the handshakes, and its primary died before their first regular ping. A slot
+/// migration finds the successor of its target by the shard.
+#[test]
+fn a_new_replica_is_known_to_be_in_the_shard_of_its_primary() {
+    for seed in 1..=20 {
+        let mut world = World::new(seed, 6);
+        world.form_cluster(3);
+        let dead = world.node_id(1);
+        let shard = world.cluster(1).myself().shard;
+        world.power_off(1);
+        let heir = world.node_id(4);
+        world.run_until("the replica has taken over", 20_000, |world| {
+            world.running().all(|cluster| cluster.member(heir).is_some_and(|node| node.is_voter()))
+        });
+        for cluster in world.running() {
+            let shard_of = |id| cluster.member(id).expect("it is known").shard;
+            assert_eq!([shard_of(dead), shard_of(heir)], [shard; 2], "seed {seed}");
+        }
+    }
+}
+
+#[test]
+fn a_handshake_tells_the_shard() {
+    for seed in 1..=20 {
+        let mut world = World::new(seed, 6);
+        for port in 7_001..7_006 {
+            world.run_command(0, |cluster, now| cluster.meet("10.0.0.1", port, port + 10_000, now).unwrap());
+        }
+        world.run_until("all have met", 30_000, |world| {
+            let joined =
+                || world.running().flat_map(|cluster| cluster.members()).filter(|node| node.has_joined());
+            assert!(joined().all(|node| node.shard.is_some()), "seed {seed}");
+            joined().count() == 6 * 6
+        });
+    }
+}
