@@ -172,7 +172,8 @@ fn apply(
     Ok(())
 }
 
-/// An exact trim equals the model; an approximate one removes less, in whole blocks.
+/// An exact trim equals the model; an approximate one may end earlier, with a block. So may `MAXLEN` with `ACKED`, as
+/// in Redis: the first block that could not be removed whole is the last one that it looks at.
 fn apply_trim(
     stream: &mut Stream,
     model: &mut Model,
@@ -191,13 +192,14 @@ fn apply_trim(
     }
     let removed = stream.trim(trim, references);
     prop_assert_eq!(removed, model.entries.len() as u64 - stream.len());
-    if trim.approximate {
-        prop_assert!(stream.len() as usize >= wanted.entries.len());
+    if trim.approximate || matches!((trim.bound, references), (Bound::Len(_), References::Acknowledged)) {
         let left: BTreeSet<StreamId> =
             stream.range(StreamId::MIN, StreamId::MAX).map(|entry| entry.id).collect();
         let gone: Vec<StreamId> = model.entries.keys().filter(|id| !left.contains(id)).copied().collect();
+        let old: Vec<StreamId> =
+            model.entries.keys().filter(|id| !wanted.entries.contains_key(id)).copied().collect();
+        prop_assert!(old.starts_with(&gone), "{:?} are gone, of {:?}", gone, old);
         for id in gone {
-            prop_assert!(!wanted.entries.contains_key(&id), "{} was to stay", id);
             model.remove(id, references);
         }
     } else {
@@ -435,4 +437,21 @@ fn a_large_entry_has_a_block_of_its_own() {
     assert_eq!(read_again(&stream, &limits), stream);
     assert_eq!(stream.delete(StreamId { ms: 2, seq: 0 }, References::Keep), Removal::Removed);
     assert_eq!(stream.entries.blocks_len(), 3);
+}
+
+/// Redis 8.10 gives the same results.
+#[test]
+fn a_trim_of_acknowledged_entries_ends_with_the_first_block_that_is_too_large() {
+    let limits = EncodingLimits { stream_node_entries_max: 6, ..EncodingLimits::seeded(1) };
+    for (len, acknowledged, removed) in [(18, 8, 0), (18, 6, 1), (16, 8, 1)] {
+        let (mut stream, mut model) = (Stream::default(), Model::default());
+        let pushes = (0..22).map(|_| Step::Push { ms: 0, fields: vec![(b"a".to_vec(), b"b".to_vec())] });
+        let reading = [
+            Step::Deliver { group: 0, consumer: 0, count: 8 },
+            Step::Acknowledge { group: 0, nth: acknowledged - 1 },
+        ];
+        pushes.chain(reading).try_for_each(|step| apply(&mut stream, &mut model, step, &limits)).unwrap();
+        let trim = Trim { bound: Bound::Len(len), approximate: false, entries_max: 0 };
+        assert_eq!(stream.trim(trim, References::Acknowledged), removed, "{len} {acknowledged}");
+    }
 }
