@@ -14,14 +14,7 @@ pub fn encode_command<'a>(out: &mut BytesMut, args: impl ExactSizeIterator<Item 
 }
 
 fn header(out: &mut BytesMut, kind: u8, count: usize) {
-    let digit = |number: usize| b'0' + number as u8;
-    match count {
-        0..10 => out.extend_from_slice(&[kind, digit(count), b'\r', b'\n']),
-        10..100 => out.extend_from_slice(&[kind, digit(count / 10), digit(count % 10), b'\r', b'\n']),
-        _ => {
-            out.put_u8(kind);
-            out.put_slice(itoa::Buffer::new().format(count).as_bytes());
-            out.put_slice(b"\r\n");
-        }
-    }
+    out.put_u8(kind);
+    out.put_slice(itoa::Buffer::new().format(count).as_bytes());
+    out.put_slice(b"\r\n");
 }
