@@ -156,6 +156,8 @@ impl Routing {
 /// What the routing decision needs to know of a request's keys.
 struct RoutedKeys {
     slot: Slot,
+    /// The slot's keys are moving to or from this node.
+    is_open: bool,
     /// Counts duplicates, too.
     count: usize,
     /// Zero unless the slot is open: no other decision depends on it.
@@ -184,9 +186,7 @@ impl Engine {
             self.check_cluster_down(row, reads)?;
         }
         let is_migrate = row.full_name == "migrate";
-        let moving_to = routing.migrating_to(slot);
-        let is_importing = routing.importing.contains(&slot);
-        if is_migrate && (moving_to.is_some() || is_importing) {
+        if is_migrate && keys.is_open {
             return Ok(Some(slot));
         }
         if owner == SlotOwner::ThisNode && !self.leads_shard() {
@@ -201,17 +201,18 @@ impl Engine {
         let may_be_here = session.read_only && reads || row.command.flags.has(Flag::PubSub);
         const TRY_AGAIN: &str = "TRYAGAIN Multiple keys request during rehashing of slot";
         match owner {
-            SlotOwner::ThisNode => match moving_to {
-                Some(to) if keys.missing > 0 => match keys.missing < keys.count {
+            SlotOwner::ThisNode if keys.missing == 0 => Ok(Some(slot)),
+            SlotOwner::ThisNode => match routing.migrating_to(slot) {
+                Some(_) if keys.missing < keys.count => Err(CommandError::line(TRY_AGAIN)),
+                Some(to) => redirect("ASK", to),
+                None => Ok(Some(slot)),
+            },
+            SlotOwner::OtherNode(_) if asking && routing.importing.contains(&slot) => {
+                match keys.count > 1 && keys.missing > 0 {
                     true => Err(CommandError::line(TRY_AGAIN)),
-                    false => redirect("ASK", to),
-                },
-                _ => Ok(Some(slot)),
-            },
-            SlotOwner::OtherNode(_) if is_importing && asking => match keys.count > 1 && keys.missing > 0 {
-                true => Err(CommandError::line(TRY_AGAIN)),
-                false => Ok(Some(slot)),
-            },
+                    false => Ok(Some(slot)),
+                }
+            }
             SlotOwner::OtherNode(number) if may_be_here && routing.my_primary == Some(number) => {
                 Ok(Some(slot))
             }
@@ -299,13 +300,15 @@ impl Engine {
         for key in found {
             let key = args.at(key.index);
             let slot = slot_of(key);
-            let keys = keys.get_or_insert(RoutedKeys { slot, count: 0, missing: 0 });
+            let keys = keys.get_or_insert_with(|| {
+                let is_open = self.routing.as_ref().is_some_and(|routing| routing.is_open(slot));
+                RoutedKeys { slot, is_open, count: 0, missing: 0 }
+            });
             if keys.slot != slot {
                 return Err(CommandError::line("CROSSSLOT Keys in request don't hash to the same slot"));
             }
             keys.count += 1;
-            let is_open = self.routing.as_ref().is_some_and(|routing| routing.is_open(slot));
-            if is_open && !row.command.flags.has(Flag::PubSub) {
+            if keys.is_open && !row.command.flags.has(Flag::PubSub) {
                 let entry = self.data.keyspace.db(db).lookup(key);
                 keys.missing +=
                     usize::from(entry.is_none_or(|entry| entry.is_expired(self.data.now.unix_ms())));
