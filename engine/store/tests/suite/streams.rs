@@ -172,8 +172,16 @@ fn apply(
     Ok(())
 }
 
-/// An exact trim equals the model; an approximate one may end earlier, with a block. So may `MAXLEN` with `ACKED`, as
-/// in Redis: the first block that could not be removed whole is the last one that it looks at.
+/// The model's entries, divided as the stream's blocks divide them.
+fn ids_by_block(stream: &Stream, model: &Model) -> Vec<Vec<StreamId>> {
+    let blocks = (0..stream.entries.runs_len()).flat_map(|run| stream.entries.run(run));
+    let firsts: Vec<StreamId> = blocks.map(|(first, _)| first).collect();
+    let block_of = |id: &StreamId| firsts.partition_point(|first| first <= id);
+    let ids: Vec<StreamId> = model.entries.keys().copied().collect();
+    ids.chunk_by(|one, next| block_of(one) == block_of(next)).map(<[StreamId]>::to_vec).collect()
+}
+
+/// An exact trim equals the model; an approximate one removes less, in whole blocks.
 fn apply_trim(
     stream: &mut Stream,
     model: &mut Model,
@@ -181,18 +189,27 @@ fn apply_trim(
     references: References,
 ) -> Result<(), TestCaseError> {
     let mut wanted = model.clone();
-    for id in model.entries.keys() {
-        let is_old = match trim.bound {
-            Bound::Len(len) => wanted.entries.len() as u64 > len,
-            Bound::Id(bound) => *id < bound,
-        };
-        if is_old {
-            wanted.remove(*id, references);
+    for block in ids_by_block(stream, model) {
+        // As in Redis, `MAXLEN` with `ACKED` ends with the first block that could not be removed whole.
+        let behind = (wanted.entries.len() - block.len()) as u64;
+        let is_last =
+            references == References::Acknowledged && matches!(trim.bound, Bound::Len(len) if behind < len);
+        for id in block {
+            let is_old = match trim.bound {
+                Bound::Len(len) => wanted.entries.len() as u64 > len,
+                Bound::Id(bound) => id < bound,
+            };
+            if is_old {
+                wanted.remove(id, references);
+            }
+        }
+        if is_last {
+            break;
         }
     }
     let removed = stream.trim(trim, references);
     prop_assert_eq!(removed, model.entries.len() as u64 - stream.len());
-    if trim.approximate || matches!((trim.bound, references), (Bound::Len(_), References::Acknowledged)) {
+    if trim.approximate {
         let left: BTreeSet<StreamId> =
             stream.range(StreamId::MIN, StreamId::MAX).map(|entry| entry.id).collect();
         let gone: Vec<StreamId> = model.entries.keys().filter(|id| !left.contains(id)).copied().collect();
@@ -452,6 +469,8 @@ fn a_trim_of_acknowledged_entries_ends_with_the_first_block_that_is_too_large() 
         ];
         pushes.chain(reading).try_for_each(|step| apply(&mut stream, &mut model, step, &limits)).unwrap();
         let trim = Trim { bound: Bound::Len(len), approximate: false, entries_max: 0 };
+        apply_trim(&mut stream.clone(), &mut model, trim, References::Acknowledged).unwrap();
+        assert_eq!(model.entries.len() as u64, 22 - removed, "the model: {len} {acknowledged}");
         assert_eq!(stream.trim(trim, References::Acknowledged), removed, "{len} {acknowledged}");
     }
 }
