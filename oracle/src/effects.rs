@@ -88,6 +88,8 @@ fn normalise(stream: Vec<Request>, tolerance: Tolerance) -> Vec<Request> {
             b"RESTORE" | b"HSET" | b"HSETEX" | b"DEL" | b"UNLINK" if tolerance.hashes_are_imported => {}
             b"LMOVEM" | b"LPOP" | b"RPOP" | b"LPUSH" | b"RPUSH" if tolerance.elements_move => {}
             b"ZUNIONSTORE" | b"ZINTERSTORE" | b"ZADD" | b"DEL" if tolerance.members_count => {}
+            // docs/differences.md: series and filters are created with all their options. The final states are compared.
+            b"TS.CREATE" | b"BF.RESERVE" | b"CF.RESERVE" => {}
             b"BITFIELD" if bits_fail => {}
             b"BITOP" | b"SORT" if time_goes_by => {}
             b"HDEL" if fields_expire => {}

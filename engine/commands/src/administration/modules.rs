@@ -7,19 +7,31 @@ use squall_resp::Reply;
 
 use crate::table::{Command, Group};
 
-/// A module of Redis, with the version of Redis 8.2.
+/// A module of Redis, with the version of Redis 8.10.
 struct Module {
     name: &'static str,
     version: i64,
     /// How the names of its commands begin.
-    prefix: &'static str,
+    prefixes: &'static [&'static str],
     options: &'static str,
 }
 
 const MODULES: &[Module] = &[
-    Module { name: "ReJSON", version: 80_209, prefix: "json.", options: "handle-io-errors" },
-    Module { name: "search", version: 80_213, prefix: "ft.", options: "handle-io-errors" },
-    Module { name: "vectorset", version: 1, prefix: "v", options: "" },
+    Module { name: "ReJSON", version: 81_000, prefixes: &["json."], options: "handle-io-errors" },
+    Module { name: "search", version: 81_000, prefixes: &["ft."], options: "handle-io-errors" },
+    Module {
+        name: "timeseries",
+        version: 81_000,
+        prefixes: &["ts.", "timeseries."],
+        options: "handle-io-errors",
+    },
+    Module {
+        name: "bf",
+        version: 81_000,
+        prefixes: &["bf.", "cf.", "cms.", "topk.", "tdigest."],
+        options: "handle-io-errors",
+    },
+    Module { name: "vectorset", version: 1, prefixes: &["v"], options: "" },
 ];
 
 /// The reply to MODULE LIST, which HELLO contains.
@@ -52,5 +64,6 @@ pub(super) fn modules_section(text: &mut String) {
 /// Whether a command belongs to the module with this name.
 pub fn is_of_module(command: &Command, name: &[u8]) -> bool {
     let module = MODULES.iter().find(|module| module.name.as_bytes() == name);
-    command.group == Group::Module && module.is_some_and(|module| command.name.starts_with(module.prefix))
+    let prefixes = module.map_or(&[][..], |module| module.prefixes);
+    command.group == Group::Module && prefixes.iter().any(|prefix| command.name.starts_with(prefix))
 }

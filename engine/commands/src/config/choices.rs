@@ -42,7 +42,12 @@ choices! {
     }
 
     /// What a query does that has looked at too many documents.
-    SearchOnTimeout { Return = "return", Fail = "fail" }
+    SearchOnTimeout { Return = "return", Fail = "fail", ReturnStrict = "return-strict" }
+
+    SearchOnOom { Return = "return", Fail = "fail", Ignore = "ignore" }
+
+    /// How the chunks of a time series store samples.
+    SeriesEncoding { Compressed = "compressed", Uncompressed = "uncompressed" }
 
     /// When the append-only file is synced to disk.
     AppendFsync { Everysec = "everysec", Always = "always", No = "no" }

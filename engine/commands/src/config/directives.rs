@@ -1,4 +1,4 @@
-//! Directives that are no [parameters](super::Parameter). Those of older releases and of modules are ignored. Some are
+//! Directives that are no [parameters](super::Parameter). Those of older releases are ignored. Some are
 //! refused, because the server would not do what its configuration demands.
 //!
 //! `docs/configuration.md` is generated from these tables and the table of parameters.
@@ -62,14 +62,17 @@ pub static IGNORED: &[IgnoredDirectives] = &[
         "slot migrations are controlled by slot-migration-max-failover-repl-bytes and cluster-manual-failover-timeout",
         &["cluster-slot-migration-max-archived-tasks", "cluster-slot-migration-sync-buffer-drain-timeout"],
     ),
-    ignored("it belongs to a module", &["bf-*", "cf-*", "search-*", "ts-*"]),
+    ignored(
+        "the other parameters of modules are internal, or belong to other editions",
+        &["bf-*", "cf-*", "search-*", "ts-*"],
+    ),
 ];
 
 pub static REFUSED: &[RefusedDirectives] = &[
     RefusedDirectives {
         names: &["loadmodule", "loadmodule-ex"],
         accepted_value: None,
-        why: "modules cannot be loaded; lines for rejson.so, redisearch.so, redisbloom.so and redistimeseries.so are passed over",
+        why: "modules cannot be loaded; rejson.so, redisearch.so, redisbloom.so and redistimeseries.so are built in",
     },
     RefusedDirectives {
         names: &["sentinel"],
@@ -106,11 +109,6 @@ pub static REFUSED: &[RefusedDirectives] = &[
 /// Decides about a directive (in lower case) that does not have its effect here. `None` for supported and for
 /// unknown names.
 pub fn unsupported(name: &str, words: &[&[u8]]) -> Option<Unsupported> {
-    if name == "loadmodule" && words.first().is_some_and(|path| is_built_in(path)) {
-        return Some(Unsupported::Ignored(
-            "the commands of this module are a part of the server; its arguments are not read",
-        ));
-    }
     if let Some(refused) = REFUSED.iter().find(|refused| is_among(name, refused.names)) {
         let demands_feature = refused
             .accepted_value
@@ -123,14 +121,6 @@ pub fn unsupported(name: &str, words: &[&[u8]]) -> Option<Unsupported> {
     }
     let ignored = IGNORED.iter().find(|directives| is_among(name, directives.names));
     ignored.map(|directives| Unsupported::Ignored(directives.why))
-}
-
-/// Whether the path is that of a module whose commands this server has.
-fn is_built_in(path: &[u8]) -> bool {
-    const MODULES: [&str; 5] = ["rejson", "redisjson", "redisearch", "redisbloom", "redistimeseries"];
-    let path = String::from_utf8_lossy(path).to_ascii_lowercase();
-    let name = path.rsplit('/').next().and_then(|file| file.split('.').next()).unwrap_or_default();
-    MODULES.contains(&name.strip_prefix("lib").unwrap_or(name))
 }
 
 fn is_among(name: &str, names: &[&str]) -> bool {

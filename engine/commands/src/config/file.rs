@@ -2,12 +2,13 @@
 //! inline commands. `#` begins a comment line. `include` reads other files at its position; its path may
 //! contain `*` and `?`. Command-line options (`command_line.rs`) are applied after the file.
 
+use std::collections::BTreeSet;
 use std::fmt;
 
 use super::directives::{Unsupported, unsupported};
 use super::encoding::decoded;
 use super::words::{split_words, words_of};
-use super::{Config, Parameter, command_line};
+use super::{Config, Parameter, command_line, modules};
 use crate::acl::Acl;
 use crate::table::CommandTable;
 
@@ -123,6 +124,8 @@ struct Loader {
     config: Config,
     /// The first `save` line replaces the default save points, further lines add to them.
     save_points_seen: bool,
+    /// The parameters that directives have set. Arguments of modules do not override them.
+    set_by_directives: BTreeSet<&'static str>,
     /// Errors of lines that were passed over. None if the first error ends the reading.
     passed_over: Option<Vec<ConfigError>>,
 }
@@ -236,6 +239,13 @@ impl Loader {
                 return self.read_path(&String::from_utf8_lossy(path), read, depth + 1, location);
             }
             b"rename-command" => return self.rename(words).map_err(|message| location.error(message)),
+            b"loadmodule" => {
+                if let Some(names) = words.first().and_then(|path| modules::built_in(path)) {
+                    return self
+                        .apply_module_arguments(names, &words[1..])
+                        .map_err(|message| location.error(message));
+                }
+            }
             b"user" => {
                 let (line, name) =
                     (words.join(&b' '), words.first().map(|name| String::from_utf8_lossy(name)));
@@ -255,6 +265,7 @@ impl Loader {
         let Some(parameter) = Parameter::by_name(name) else {
             return self.ignore_or_refuse(&lower, words, location);
         };
+        self.set_by_directives.insert(parameter.name);
         // `save ""` removes all save points.
         let is_save = parameter.name == "save";
         let words = if is_save && words.is_empty() { NOTHING } else { words };
@@ -265,12 +276,33 @@ impl Loader {
             self.config.save.splice(0..0, earlier);
         }
         self.save_points_seen |= is_save;
+        self.note_if_without_effect(parameter);
+        result.map_err(|message| location.error(message))
+    }
+
+    fn apply_module_arguments(&mut self, names: &[modules::OldName], words: &[&[u8]]) -> Result<(), String> {
+        for modules::ModuleArgument { name, parameter, value } in modules::arguments(names, words)? {
+            let Some(parameter) = parameter else {
+                self.note_ignored(&name, "this argument of a module is unknown");
+                continue;
+            };
+            let mut changed = self.config.clone();
+            parameter.set_old_value(&mut changed, value).map_err(|why| format!("{name}: {why}"))?;
+            if !self.set_by_directives.contains(parameter.name) {
+                self.config = changed;
+                self.config.set_by_module_arguments.insert(parameter.name);
+                self.note_if_without_effect(parameter);
+            }
+        }
+        Ok(())
+    }
+
+    fn note_if_without_effect(&mut self, parameter: &Parameter) {
         if let Some(why) = parameter.without_effect
             && !parameter.is_default(&self.config)
         {
             self.note_ignored(parameter.name, why);
         }
-        result.map_err(|message| location.error(message))
     }
 
     /// Handles a line that sets no parameter: a directive of another release or server, or a typing error.

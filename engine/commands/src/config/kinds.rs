@@ -91,6 +91,45 @@ impl<T: TryFrom<i64> + TryInto<i64> + Copy> Kind<T> for Integer {
     }
 }
 
+/// An integer of RedisBloom, whose error names the range in its own way.
+pub struct InRange(pub i64, pub i64);
+
+impl<T: TryFrom<i64> + TryInto<i64> + Copy> Kind<T> for InRange {
+    fn parse(&self, words: Words<'_>) -> Result<T, String> {
+        let InRange(min, max) = *self;
+        Integer::within(min, max)
+            .parse(words)
+            .map_err(|_| format!("argument must be in the range [{min}, {max}]"))
+    }
+
+    fn show(&self, value: &T) -> String {
+        Integer::within(self.0, self.1).show(value)
+    }
+}
+
+/// A finite floating-point number.
+pub enum Float {
+    NotNegative,
+    /// Above zero and below one.
+    Probability,
+}
+
+impl Kind<f64> for Float {
+    fn parse(&self, words: Words<'_>) -> Result<f64, String> {
+        let number = fast_float2::parse(single(words)?).unwrap_or(f64::NAN);
+        match self {
+            Float::NotNegative if number >= 0.0 && number.is_finite() => Ok(number),
+            Float::NotNegative => Err("argument must be a number that is not negative".into()),
+            Float::Probability if number > 0.0 && number < 1.0 => Ok(number),
+            Float::Probability => Err("argument must be in the range (0, 1)".into()),
+        }
+    }
+
+    fn show(&self, value: &f64) -> String {
+        value.to_string()
+    }
+}
+
 /// File permissions in octal.
 pub struct Octal;
 

@@ -1,10 +1,10 @@
 //! The configuration: the typed [`Config`], and a table with one row per parameter (`parameters.rs` for those with
 //! an effect, `stored.rs` for the others). CONFIG, redis.conf, the command line and CONFIG REWRITE all use it.
 //!
-//! - `kinds`, `choices`, `values`, `sites`: types of values;
+//! - `kinds`, `choices`, `values`, `series`, `sites`: types of values;
 //! - `tls`: groups of parameters that are applied together;
 //! - `file`: the syntax of redis.conf; `command_line`: options; `encoding`: text encodings of files;
-//! - `directives`: directives that are no parameters, ignored or refused;
+//! - `directives`: directives that are no parameters, ignored or refused; `modules`: arguments of `loadmodule`;
 //! - `rewrite`: updates a file and keeps its comments and order.
 
 pub mod choices;
@@ -14,8 +14,10 @@ pub(crate) mod encoding;
 mod events;
 pub mod file;
 pub mod kinds;
+pub mod modules;
 mod parameters;
 pub mod rewrite;
+mod series;
 mod sites;
 mod stored;
 mod tls;
@@ -28,7 +30,7 @@ use std::sync::LazyLock;
 pub use choices::{
     AppendFsync, CertificateUser, Choice, ConfigSaveBehavior, DisklessLoad, EvictionPolicy, LogFormat,
     LogLevel, LogTimestampFormat, PreferredEndpoint, Protection, SearchOnTimeout, SearchScorer,
-    TlsAuthClients,
+    SeriesEncoding, TlsAuthClients,
 };
 pub use command_line::{HIDDEN, shown_arguments};
 pub use events::{EventClass, EventClasses};
@@ -36,6 +38,7 @@ pub use file::ConfigError;
 pub use kinds::{MemoryShare, Words};
 pub use parameters::Config;
 use parameters::PARAMETERS;
+pub use series::{CompactionPolicy, DefaultRule};
 pub use sites::SitePeer;
 use stored::STORED;
 pub use values::{OutputLimit, OutputLimits, SavePoint, ShutdownWish};

@@ -1,11 +1,14 @@
 //! Every parameter with an effect: field, type, default, name, value type and properties. Names and defaults are those of
 //! Redis 8.2, or of Valkey for parameters that only Valkey has. Those without effect are in `stored.rs`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+
+use squall_store::time_series::DuplicatePolicy;
 
 use super::choices::*;
 use super::events::*;
 use super::kinds::*;
+use super::series::*;
 use super::sites::*;
 use super::values::*;
 use super::{Parameter, Properties, Property};
@@ -22,6 +25,8 @@ macro_rules! parameters {
             pub config_file: String,
             /// Values of parameters without effect, if they were set.
             pub stored: BTreeMap<&'static str, String>,
+            /// The parameters that arguments of `loadmodule` lines have set.
+            pub set_by_module_arguments: BTreeSet<&'static str>,
             /// The `user` lines: a name and its rules.
             pub users: Vec<String>,
             /// The `rename-command` lines: the original name and the new one, which is empty for disabled
@@ -37,6 +42,7 @@ macro_rules! parameters {
                     $( $field: $default, )*
                     config_file: String::new(),
                     stored: BTreeMap::new(),
+                    set_by_module_arguments: BTreeSet::new(),
                     users: Vec::new(),
                     renamed_commands: Vec::new(),
                     ignored_lines: Vec::new(),
@@ -64,7 +70,9 @@ pub(super) const fn has_several_words<T, K: Kind<T>>(_kind: &K) -> bool {
 
 pub(super) const COUNT: Integer = Integer::from(0);
 const PORT: Integer = Integer::within(0, 65535);
-const LONG: Integer = Integer::long_from(0);
+pub(super) const LONG: Integer = Integer::long_from(0);
+pub(super) const POSITIVE: Integer = Integer::long_from(1);
+pub(super) const U32_MAX: i64 = u32::MAX as i64;
 pub(super) const BYTES: Memory = Memory::from(0);
 const APPEND_FILE_NAME: FileName = FileName { refusal: "appendfilename can't be a path, just a filename" };
 const BACKUP_DIR_NAME: FileName = FileName { refusal: "backupdirname can't be a path, just a dirname" };
@@ -77,10 +85,35 @@ parameters! {
     search_default_scorer: SearchScorer = SearchScorer::Bm25Std, "search-default-scorer", OneOf;
     search_timeout_ms: u64 = 500, "search-timeout", LONG;
     search_on_timeout: SearchOnTimeout = SearchOnTimeout::Return, "search-on-timeout", OneOf;
-    search_prefix_bytes_min: u32 = 2, "search-min-prefix", COUNT;
-    search_expansions_max: u32 = 200, "search-max-prefix-expansions", COUNT;
+    search_prefix_bytes_min: u32 = 2, "search-min-prefix", LONG.clamped(0, U32_MAX);
+    search_expansions_max: u32 = 200, "search-max-prefix-expansions", LONG.clamped(0, U32_MAX);
     search_results_max: u64 = 1_000_000, "search-max-search-results", LONG;
     search_cursor_idle_max_ms: u64 = 300_000, "search-cursor-max-idle", LONG;
+    search_cursors_max: u64 = 128, "search-index-cursor-limit", LONG;
+    search_aggregate_results_max: u64 = 1 << 31, "search-max-aggregate-results", Integer::within(0, 1 << 31);
+    search_aggregate_groups_max: u64 = 1_000_000, "search-max-aggregate-groups", Integer::within(1, 1 << 26);
+    search_stem_len_min: u32 = 4, "search-min-stem-len", Integer::within(2, U32_MAX);
+    search_phonetic_len_min: u64 = 3, "search-min-phonetic-term-len", POSITIVE;
+    search_multi_text_slop: u32 = 100, "search-multi-text-slop", Integer::within(1, U32_MAX), Immutable;
+    search_bm25std_tanh_factor: u32 = 4, "search-bm25std-tanh-factor", Integer::within(1, 10_000);
+    search_unstable_features: bool = false, "search-enable-unstable-features", YesNo;
+
+    // Defaults of new time series and filters.
+    ts_retention_ms: u64 = 0, "ts-retention-policy", LONG;
+    ts_duplicate_policy: DuplicatePolicy = DuplicatePolicy::Block, "ts-duplicate-policy", OneOf;
+    ts_chunk_bytes: u32 = 4096, "ts-chunk-size-bytes", ChunkSize;
+    ts_ignore_time_diff_max_ms: u64 = 0, "ts-ignore-max-time-diff", LONG;
+    ts_ignore_value_diff_max: f64 = 0.0, "ts-ignore-max-val-diff", Float::NotNegative;
+    ts_compaction_policy: CompactionPolicy = CompactionPolicy::default(), "ts-compaction-policy", CompactionRules;
+    ts_compaction_encoding: SeriesEncoding = SeriesEncoding::Compressed, "ts-encoding", OneOf;
+    bf_error_rate: f64 = 0.01, "bf-error-rate", Float::Probability;
+    bf_initial_size: u64 = 100, "bf-initial-size", InRange(1, 1 << 30);
+    bf_expansion: u32 = 2, "bf-expansion-factor", InRange(0, 1 << 15);
+    cf_initial_size: u64 = 1024, "cf-initial-size", InRange(2, 1 << 30);
+    cf_bucket_size: u8 = 2, "cf-bucket-size", InRange(1, 255);
+    cf_iterations_max: u16 = 20, "cf-max-iterations", InRange(1, 65_535);
+    cf_expansion: u16 = 1, "cf-expansion-factor", InRange(0, 1 << 15);
+    cf_layers_max: u32 = 32, "cf-max-expansions", InRange(1, 1 << 16);
 
     // Network and clients.
     bind: Vec<String> = vec!["*".into(), "-::*".into()], "bind", WordList;

@@ -28,7 +28,10 @@ pub fn rewrite(text: &[u8], config: &Config) -> Vec<u8> {
         }
     }
     for parameter in Parameter::all() {
-        if written.contains(parameter.name) || parameter.is_default(config) {
+        // Even a default has to be written if it overrides the argument of a module.
+        let is_implied =
+            parameter.is_default(config) && !config.set_by_module_arguments.contains(parameter.name);
+        if written.contains(parameter.name) || is_implied {
             continue;
         }
         if !heading_seen {

@@ -3,7 +3,7 @@
 
 use super::choices::*;
 use super::kinds::*;
-use super::parameters::{BYTES, COUNT, has_several_words};
+use super::parameters::{BYTES, COUNT, LONG, POSITIVE, U32_MAX, has_several_words};
 use super::values::*;
 use super::{Parameter, Properties, Property};
 
@@ -166,5 +166,68 @@ stored_parameters! {
     }
     "searches in vector sets run in the thread of the commands" {
         "vset-force-single-threaded-execution": bool = false, YesNo;
+    }
+    "indexing and queries run in time slices and on the threads of io-threads" {
+        "search-workers": u32 = 0, Integer::within(0, 8192);
+        "search-min-operation-workers": u32 = 4, Integer::within(0, 8192);
+        "search-workers-priority-bias-threshold": u64 = 1, LONG, Immutable;
+        "search-threads": u64 = 20, POSITIVE, Immutable;
+        "search-io-threads": u32 = 1, Integer::within(1, 256), Immutable;
+        "search-bg-index-sleep-gap": u32 = 100, Integer::within(1, U32_MAX), Immutable;
+        "search-bg-index-sleep-duration-us": u32 = 1, Integer::within(1, 999_999);
+        "search-indexer-yield-every-ops": u32 = 1000, Integer::within(1, U32_MAX);
+        "search-tiered-hnsw-buffer-limit": u64 = 1024, LONG, Immutable;
+        "search-_fallback-to-main-thread-when-block-client-unavailable": bool = true, YesNo;
+        "search-_free-resource-on-thread": bool = true, YesNo;
+        "ts-num-threads": u32 = 3, Integer::within(1, 16);
+    }
+    "indexes need no forked garbage collector" {
+        "search-no-gc": bool = false, YesNo, Immutable;
+        "search-gc-scan-size": u64 = 100, POSITIVE, Immutable;
+        "search-fork-gc-clean-threshold": u64 = 100, LONG;
+        "search-fork-gc-retry-interval": u64 = 5, POSITIVE;
+        "search-fork-gc-run-interval": u64 = 30, POSITIVE;
+        "search-fork-gc-sleep-before-exit": u64 = 0, LONG;
+    }
+    "it tunes a data structure of RediSearch" {
+        "search-max-doctablesize": u32 = 1_000_000, Integer::within(1, 100_000_000), Immutable;
+        "search-no-mem-pools": bool = false, YesNo, Immutable;
+        "search-partial-indexed-docs": bool = false, YesNo, Immutable;
+        "search-raw-docid-encoding": bool = false, YesNo, Immutable;
+        "search-union-iterator-heap": u32 = 20, POSITIVE.clamped(1, U32_MAX);
+        "search-vss-max-resize": u32 = 0, Integer::within(0, U32_MAX);
+        "search-_numeric-compress": bool = false, YesNo;
+        "search-_numeric-ranges-parents": u32 = 0, Integer::within(0, 2);
+        "search-_prioritize-intersect-union-children": bool = false, YesNo;
+    }
+    "shards are queried over the server's own links, with masteruser and masterauth" {
+        "search-conn-per-shard": u32 = 0, Integer::within(0, U32_MAX);
+        "search-connect-timeout": u32 = 10_000, COUNT;
+        "search-cursor-reply-threshold": u64 = 1, POSITIVE;
+        "search-topology-validation-timeout": u64 = 30_000, LONG;
+        "search-_min-trim-delay-ms": u32 = 2000, Integer::within(1, U32_MAX);
+        "search-_max-trim-delay-ms": u32 = 5000, Integer::within(1, U32_MAX);
+        "search-_trimming-state-check-delay-ms": u32 = 100, Integer::within(1, U32_MAX);
+        "ts-libmr-protocol": String = "INTERNAL".into(), Text, Immutable;
+    }
+    "indexing and queries do not stop at a share of maxmemory" {
+        "search-on-oom": SearchOnOom = SearchOnOom::Return, OneOf;
+        "search-_bg-index-mem-pct-thr": u32 = 100, Integer::within(0, 100);
+        "search-_bg-index-oom-pause-time": u32 = 0, Integer::within(0, U32_MAX);
+    }
+    "indexes are kept in memory" {
+        "search-disk-buffer-percentage": u32 = 20, Integer::within(0, 100);
+        "search-_simulate-in-flex": bool = false, YesNo, Immutable;
+    }
+    "queries never return expired documents" {
+        "search-monitor-expiration": bool = true, YesNo;
+    }
+    "FT.PROFILE and INFO have one form" {
+        "search-_print-profile-clock": bool = true, YesNo;
+        "search-_info-on-zero-indexes": bool = false, YesNo;
+    }
+    "extensions and dictionaries are not loaded from files" {
+        "search-ext-load": String = String::new(), Text, Immutable;
+        "search-friso-ini": String = String::new(), Text, Immutable;
     }
 }

@@ -48,6 +48,13 @@ impl SlowFrom {
     }
 }
 
+impl Dataset {
+    /// Whether the current command comes from the primary or from the append-only file, and so has been accepted before.
+    pub(crate) fn is_replaying(&self) -> bool {
+        self.caller.is_primary_link || self.loading
+    }
+}
+
 impl<'a> DataContext<'a> {
     /// The argument at `index`. The arity check guarantees that the required ones exist.
     pub fn arg(&self, index: usize) -> &'a [u8] {
@@ -86,7 +93,7 @@ impl<'a> DataContext<'a> {
     /// The longest string that this command may make. What another server or the append-only file has is taken at any
     /// length: its writer had a limit of its own.
     pub(crate) fn string_bytes_max(&self) -> u64 {
-        match self.data.caller.is_primary_link || self.data.loading {
+        match self.data.is_replaying() {
             true => u64::from(u32::MAX),
             false => self.data.config.proto_bulk_bytes_max,
         }

@@ -5,7 +5,10 @@ use squall_store::parse_i64;
 use squall_store::probabilistic::{BadChunk, BloomFilter, BloomFull, Growth, TooLarge};
 use squall_store::{Collection, ModuleType};
 
-use super::{check_arity, edit_or_insert, is_share, is_there, position, wrong_arity};
+use super::{
+    Reserved, check_arity, edit_or_insert, is_share, is_there, position, propagate_verbatim, wrong_arity,
+};
+use crate::config::Config;
 use crate::float::parse_float;
 use crate::scripts::number_format::format_g;
 use crate::{CommandError, CommandResult, DataContext};
@@ -20,16 +23,25 @@ struct Promise {
     growth: Growth,
 }
 
-impl Default for Promise {
-    fn default() -> Promise {
-        Promise { error: 0.01, capacity: 100, growth: Growth::By(2) }
-    }
-}
-
 impl Promise {
-    fn filter(&self) -> Result<BloomFilter, CommandError> {
-        BloomFilter::new(self.error, self.capacity, self.growth)
-            .map_err(|TooLarge| CommandError::line("ERR Insufficient memory to create filter"))
+    fn configured(config: &Config) -> Promise {
+        const ERROR_MAX: f64 = 0.25;
+        let growth = match config.bf_expansion {
+            0 => Growth::Refused,
+            factor => Growth::By(factor),
+        };
+        Promise { error: config.bf_error_rate.min(ERROR_MAX), capacity: config.bf_initial_size, growth }
+    }
+
+    fn reserve(&self) -> Result<Reserved<BloomFilter>, CommandError> {
+        let filter = BloomFilter::new(self.error, self.capacity, self.growth)
+            .map_err(|TooLarge| CommandError::line("ERR Insufficient memory to create filter"))?;
+        let mut arguments = vec![format!("{:e}", self.error), self.capacity.to_string()];
+        match self.growth {
+            Growth::Refused => arguments.push("NONSCALING".into()),
+            Growth::By(factor) => arguments.extend(["EXPANSION".into(), factor.to_string()]),
+        }
+        Ok(Reserved { filter, command: "BF.RESERVE", arguments })
     }
 }
 
@@ -54,15 +66,17 @@ pub(super) fn reserve(context: &mut DataContext<'_>) -> CommandResult {
         u32::try_from(factor).map_err(|_| CommandError::line("ERR bad expansion"))
     });
     let growth = match (position(options, "NONSCALING"), expansion.transpose()?) {
-        (None, factor) => Growth::By(factor.unwrap_or(2)),
+        (None, Some(factor)) => Growth::By(factor),
+        (None, None) => Promise::configured(&context.data.config).growth,
         (Some(_), None) => Growth::Refused,
         (Some(_), Some(_)) => return Err(CommandError::line("Nonscaling filters cannot expand")),
     };
     if filter_exists(context)? {
         return Err(EXISTS);
     }
-    let filter = Promise { error, capacity: capacity as u64, growth }.filter()?;
-    context.data.insert(context.db, context.arg(1), filter.into_value(), None);
+    let reserved = Promise { error, capacity: capacity as u64, growth }.reserve()?;
+    reserved.propagate(context);
+    context.data.insert(context.db, context.arg(1), reserved.filter.into_value(), None);
     context.reply.ok();
     Ok(())
 }
@@ -73,7 +87,7 @@ fn filter_exists(context: &mut DataContext<'_>) -> Result<bool, CommandError> {
 
 pub(super) fn add(context: &mut DataContext<'_>) -> CommandResult {
     check_arity(context, 3..=3)?;
-    let results = add_items(context, context.args.skip(2), &Promise::default(), true)?;
+    let results = add_items(context, context.args.skip(2), &Promise::configured(&context.data.config), true)?;
     match results.as_slice() {
         [Ok(is_new)] => context.reply.boolean(*is_new),
         [Err(full), ..] => return Err(full_error(*full)),
@@ -84,7 +98,7 @@ pub(super) fn add(context: &mut DataContext<'_>) -> CommandResult {
 
 pub(super) fn madd(context: &mut DataContext<'_>) -> CommandResult {
     check_arity(context, 3..=usize::MAX)?;
-    let results = add_items(context, context.args.skip(2), &Promise::default(), true)?;
+    let results = add_items(context, context.args.skip(2), &Promise::configured(&context.data.config), true)?;
     reply_added(&mut context.reply, &results);
     Ok(())
 }
@@ -92,7 +106,8 @@ pub(super) fn madd(context: &mut DataContext<'_>) -> CommandResult {
 /// BF.INSERT key [CAPACITY n] [ERROR share] [EXPANSION factor] [NOCREATE] [NONSCALING] ITEMS item …
 pub(super) fn insert(context: &mut DataContext<'_>) -> CommandResult {
     check_arity(context, 4..=usize::MAX)?;
-    let (mut promise, mut creates, mut at) = (Promise::default(), true, 2);
+    let (mut promise, mut creates, mut at) = (Promise::configured(&context.data.config), true, 2);
+    let mut is_fixed = false;
     let bad = || CommandError::line("Bad argument received");
     let items = loop {
         let word = context.args.get(at).ok_or_else(|| wrong_arity(context))?.to_ascii_uppercase();
@@ -100,7 +115,7 @@ pub(super) fn insert(context: &mut DataContext<'_>) -> CommandResult {
         match word.as_slice() {
             b"ITEMS" => break context.args.skip(at + 1),
             b"NOCREATE" => creates = false,
-            b"NONSCALING" => promise.growth = Growth::Refused,
+            b"NONSCALING" => (promise.growth, is_fixed) = (Growth::Refused, true),
             b"CAPACITY" => {
                 let capacity = parse_i64(value()?).ok_or(CommandError::line("Bad capacity"))?;
                 promise.capacity = u64::try_from(capacity).ok().filter(|n| *n > 0).ok_or_else(bad)?;
@@ -112,7 +127,7 @@ pub(super) fn insert(context: &mut DataContext<'_>) -> CommandResult {
             b"EXPANSION" => {
                 let factor = parse_i64(value()?).ok_or(CommandError::line("Bad expansion"))?;
                 let factor = u32::try_from(factor).ok().filter(|n| *n > 0).ok_or_else(bad)?;
-                if promise.growth != Growth::Refused {
+                if !is_fixed {
                     promise.growth = Growth::By(factor);
                 }
             }
@@ -135,8 +150,8 @@ fn add_items(
     promise: &Promise,
     creates: bool,
 ) -> Result<Vec<Result<bool, BloomFull>>, CommandError> {
-    let create = || if creates { promise.filter() } else { Err(NOT_FOUND) };
-    edit_or_insert(context, create, |filter: &mut BloomFilter| {
+    let create = || if creates { promise.reserve() } else { Err(NOT_FOUND) };
+    let (results, is_new) = edit_or_insert(context, create, |filter: &mut BloomFilter| {
         let mut results = Vec::with_capacity(items.len());
         for item in items.iter() {
             results.push(filter.add(item));
@@ -146,7 +161,11 @@ fn add_items(
         }
         // RedisBloom replicates also what was refused.
         (results, true)
-    })
+    })?;
+    if is_new {
+        propagate_verbatim(context);
+    }
+    Ok(results)
 }
 
 fn reply_added(reply: &mut Reply<'_>, results: &[Result<bool, BloomFull>]) {

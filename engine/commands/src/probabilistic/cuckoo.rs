@@ -8,15 +8,22 @@ use squall_store::parse_i64;
 use squall_store::probabilistic::{CuckooFilter, CuckooFull, CuckooOptions, TooLarge};
 use squall_store::{Collection, ModuleType};
 
-use super::{check_arity, edit_or_insert, is_there, position, wrong_arity};
+use super::{Reserved, check_arity, edit_or_insert, is_there, position, propagate_verbatim, wrong_arity};
+use crate::config::Config;
 use crate::{CommandError, CommandResult, DataContext};
 
 const NOT_FOUND: CommandError = CommandError::Line(Cow::Borrowed("ERR not found"));
 const EXISTS: CommandError = CommandError::Line(Cow::Borrowed("ERR item exists"));
 const BAD_POSITION: CommandError = CommandError::Line(Cow::Borrowed("Invalid position"));
 
-const DEFAULTS: CuckooOptions =
-    CuckooOptions { capacity: 1024, bucket_size: 2, iterations_max: 20, expansion: 1 };
+fn configured(config: &Config) -> CuckooOptions {
+    CuckooOptions {
+        capacity: config.cf_initial_size.max(2 * u64::from(config.cf_bucket_size)),
+        bucket_size: config.cf_bucket_size,
+        iterations_max: config.cf_iterations_max,
+        expansion: config.cf_expansion,
+    }
+}
 
 fn check_capacity(capacity: u64, bucket_size: u8) -> CommandResult {
     match capacity < 2 * u64::from(bucket_size) {
@@ -25,9 +32,20 @@ fn check_capacity(capacity: u64, bucket_size: u8) -> CommandResult {
     }
 }
 
-fn new_filter(options: CuckooOptions) -> Result<CuckooFilter, CommandError> {
-    CuckooFilter::new(options)
-        .map_err(|TooLarge| CommandError::line("ERR Insufficient memory to create filter"))
+fn new_filter(mut options: CuckooOptions) -> Result<Reserved<CuckooFilter>, CommandError> {
+    if options.expansion > 0 {
+        options.expansion = options.expansion.next_power_of_two();
+    }
+    let filter = CuckooFilter::new(options)
+        .map_err(|TooLarge| CommandError::line("ERR Insufficient memory to create filter"))?;
+    let CuckooOptions { capacity, bucket_size, iterations_max, expansion } = options;
+    let arguments =
+        format!("{capacity} BUCKETSIZE {bucket_size} MAXITERATIONS {iterations_max} EXPANSION {expansion}");
+    Ok(Reserved {
+        filter,
+        command: "CF.RESERVE",
+        arguments: arguments.split(' ').map(str::to_owned).collect(),
+    })
 }
 
 /// CF.RESERVE key capacity [BUCKETSIZE n] [MAXITERATIONS n] [EXPANSION n]. Other pairs of words are passed over.
@@ -37,18 +55,18 @@ pub(super) fn reserve(context: &mut DataContext<'_>) -> CommandResult {
         return Err(wrong_arity(context));
     }
     let capacity = capacity(context.arg(2))?;
-    let words = context.args.skip(3);
-    let bucket_size = option(words, "BUCKETSIZE", 1..=255, DEFAULTS.bucket_size.into())? as u8;
-    let iterations_max = option(words, "MAXITERATIONS", 1..=65535, DEFAULTS.iterations_max.into())? as u16;
-    let expansion = option(words, "EXPANSION", 0..=32768, DEFAULTS.expansion.into())? as u16;
-    let expansion = if expansion == 0 { 0 } else { expansion.next_power_of_two() };
+    let (words, defaults) = (context.args.skip(3), configured(&context.data.config));
+    let bucket_size = option(words, "BUCKETSIZE", 1..=255, defaults.bucket_size.into())? as u8;
+    let iterations_max = option(words, "MAXITERATIONS", 1..=65535, defaults.iterations_max.into())? as u16;
+    let expansion = option(words, "EXPANSION", 0..=32768, defaults.expansion.into())? as u16;
     let options = CuckooOptions { capacity, bucket_size, iterations_max, expansion };
     check_capacity(capacity, bucket_size)?;
     if filter_exists(context)? {
         return Err(EXISTS);
     }
-    let filter = new_filter(options)?;
-    context.data.insert(context.db, context.arg(1), filter.into_value(), None);
+    let reserved = new_filter(options)?;
+    reserved.propagate(context);
+    context.data.insert(context.db, context.arg(1), reserved.filter.into_value(), None);
     context.reply.ok();
     Ok(())
 }
@@ -84,7 +102,7 @@ fn filter_exists(context: &mut DataContext<'_>) -> Result<bool, CommandError> {
 #[derive(Clone, Copy, Default)]
 struct Addition {
     /// For a filter that has to be created.
-    capacity: u64,
+    capacity: Option<u64>,
     /// Leaves out items that the filter seems to have.
     is_only_new: bool,
     /// Fails if there is no filter.
@@ -103,7 +121,7 @@ pub(super) fn addnx(context: &mut DataContext<'_>) -> CommandResult {
 
 fn add_one(context: &mut DataContext<'_>, is_only_new: bool) -> CommandResult {
     check_arity(context, 3..=3)?;
-    let addition = Addition { capacity: DEFAULTS.capacity, is_only_new, ..Addition::default() };
+    let addition = Addition { is_only_new, ..Addition::default() };
     let results = add_items(context, context.args.skip(2), addition)?;
     let is_added = results[0].map_err(full_error)?;
     context.reply.boolean(is_added);
@@ -134,8 +152,7 @@ fn insert_many(
     is_only_new: bool,
 ) -> Result<Vec<Result<bool, CuckooFull>>, CommandError> {
     check_arity(context, 4..=usize::MAX)?;
-    let mut addition =
-        Addition { capacity: DEFAULTS.capacity, is_only_new, never_creates: false, is_insert: true };
+    let mut addition = Addition { capacity: None, is_only_new, never_creates: false, is_insert: true };
     let mut at = 2;
     let items = loop {
         let word = context.args.get(at).ok_or_else(|| wrong_arity(context))?.to_ascii_uppercase();
@@ -144,8 +161,13 @@ fn insert_many(
             b"NOCREATE" => addition.never_creates = true,
             b"CAPACITY" => {
                 let text = context.args.get(at + 1).ok_or_else(|| wrong_arity(context))?;
-                addition.capacity = capacity(text)?;
-                check_capacity(addition.capacity, DEFAULTS.bucket_size)?;
+                let capacity = capacity(text)?;
+                // The primary has checked it against its own bucket size.
+                check_capacity(
+                    capacity,
+                    if context.data.is_replaying() { 1 } else { context.data.config.cf_bucket_size },
+                )?;
+                addition.capacity = Some(capacity);
                 at += 1;
             }
             _ => return Err(CommandError::line("Unknown argument received")),
@@ -165,19 +187,37 @@ fn add_items(
     items: Args<'_>,
     addition: Addition,
 ) -> Result<Vec<Result<bool, CuckooFull>>, CommandError> {
+    let defaults = configured(&context.data.config);
     let create = || match addition.never_creates {
         true => Err(NOT_FOUND),
-        false => new_filter(CuckooOptions { capacity: addition.capacity, ..DEFAULTS }),
+        false => {
+            new_filter(CuckooOptions { capacity: addition.capacity.unwrap_or(defaults.capacity), ..defaults })
+        }
     };
-    edit_or_insert(context, create, |filter: &mut CuckooFilter| {
+    // What the primary or the append-only file has added is taken at any number of layers.
+    let layers_max =
+        if context.data.is_replaying() { usize::MAX } else { context.data.config.cf_layers_max as usize };
+    let (results, is_new) = edit_or_insert(context, create, |filter: &mut CuckooFilter| {
         let add_one = |item| match addition.is_only_new && filter.contains(item) {
             true => Ok(false),
-            false => filter.add(item).map(|()| true),
+            false => filter.add(item, layers_max).map(|()| true),
         };
         let results = items.iter().map(add_one).collect::<Vec<_>>();
         let is_changed = addition.is_insert || results.iter().any(Result::is_ok);
         (results, is_changed)
-    })
+    })?;
+    if results.contains(&Err(CuckooFull::TooLarge)) {
+        let added = items.iter().zip(&results).filter(|(_, result)| **result == Ok(true));
+        let mut command = vec![b"CF.INSERT", context.arg(1), b"ITEMS"];
+        command.extend(added.map(|(item, _)| item));
+        match command.len() {
+            3 => context.data.propagation.suppress(),
+            _ => context.data.propagation.replace(&command),
+        }
+    } else if is_new {
+        propagate_verbatim(context);
+    }
+    Ok(results)
 }
 
 fn full_error(full: CuckooFull) -> CommandError {

@@ -44,26 +44,49 @@ fn is_there(context: &mut DataContext<'_>, kind: ModuleType) -> Result<bool, Com
     }
 }
 
-/// Changes the value under the command's key, or a new one, which is stored then. `change` also returns whether it counts as
-/// a change.
+/// A new filter, and the arguments after the key of the command that reserves an equal one. Replicas and the append-only file get that
+/// command, so their own defaults do not matter.
+struct Reserved<T> {
+    filter: T,
+    command: &'static str,
+    arguments: Vec<String>,
+}
+
+impl<T> Reserved<T> {
+    /// Propagates the reservation instead of the current command.
+    fn propagate(&self, context: &mut DataContext<'_>) {
+        let mut command = vec![self.command.as_bytes(), context.arg(1)];
+        command.extend(self.arguments.iter().map(String::as_bytes));
+        context.data.propagation.replace(&command);
+    }
+}
+
+/// Changes the filter under the command's key, or a new one, which is stored then. `change` also returns whether it counts as
+/// a change. If the filter is new, its reservation is propagated, and the caller has to propagate the rest. Returns whether it is.
 fn edit_or_insert<T: ReadableCollection, R>(
     context: &mut DataContext<'_>,
-    create: impl FnOnce() -> Result<T, CommandError>,
+    create: impl FnOnce() -> Result<Reserved<T>, CommandError>,
     change: impl FnOnce(&mut T) -> (R, bool),
-) -> Result<R, CommandError> {
+) -> Result<(R, bool), CommandError> {
     let (db, key) = (context.db, context.arg(1));
     if context.data.lookup_no_notify(db, key).is_none() {
-        let mut value = create()?;
-        let (result, _) = change(&mut value);
-        context.data.insert(db, key, value.into_value(), None);
-        return Ok(result);
+        let mut reserved = create()?;
+        reserved.propagate(context);
+        let (result, _) = change(&mut reserved.filter);
+        context.data.insert(db, key, reserved.filter.into_value(), None);
+        return Ok((result, true));
     }
     let edited = context.data.edit(db, key, |value: &mut T, _| change(value))?;
     let (result, is_changed) = edited.expect("the key exists");
     if is_changed {
         context.data.record_change(db, key);
     }
-    Ok(result)
+    Ok((result, false))
+}
+
+/// Propagates the current command after others that it has propagated.
+fn propagate_verbatim(context: &mut DataContext<'_>) {
+    context.data.propagation.replace(&context.args.iter().collect::<Vec<_>>());
 }
 
 /// Whether a number is a possible share of errors.

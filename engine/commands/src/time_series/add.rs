@@ -1,11 +1,11 @@
 //! TS.ADD, MADD, INCRBY and DECRBY.
 
-use squall_resp::Args;
-use squall_store::Collection;
-use squall_store::time_series::{Added, DuplicatePolicy, Refused, Sample, SeriesOptions, TimeSeries};
+use squall_store::time_series::{Added, DuplicatePolicy, Refused, Sample, TimeSeries};
 
-use super::options::{parse_labels, parse_options, parse_policy};
-use super::{BAD_TIME, check_arity, compaction, parse_time, parse_value, position, wrong_arity, wrong_type};
+use super::options::parse_policy;
+use super::{
+    BAD_TIME, check_arity, compaction, creation, parse_time, parse_value, position, wrong_arity, wrong_type,
+};
 use crate::config::EventClass;
 use crate::{CommandError, CommandResult, DataContext};
 
@@ -25,16 +25,27 @@ fn add_with_options(context: &mut DataContext<'_>) -> CommandResult {
     let args = context.args;
     let value = parse_value(args.at(3)).ok_or(CommandError::line(NO_VALUE))?;
     let sample = Sample { time: time(context, args.at(2))?, value };
-    let policy = parse_policy(args.skip(4), "ON_DUPLICATE");
+    let exists = context.data.lookup_no_notify(context.db, args.at(1)).is_some();
+    let mut policy = parse_policy(args.skip(4), "ON_DUPLICATE");
+    if !exists {
+        // RedisTimeSeries and earlier releases do not read the policy of a first sample.
+        if !context.data.is_replaying() {
+            policy?;
+        }
+        policy = Ok(None);
+        creation::create_for_sample(context, args.at(1), args.skip(4))?;
+    }
+    let changes = context.data.dirty;
     let time = match add_sample(context, args.at(1), sample, policy) {
-        Ok(None) => create(context, args.at(1), args.skip(4), sample)?,
         Ok(Some(time)) => time,
-        Err(CommandError::WrongType) => return Err(CommandError::line(NO_SERIES)),
+        Ok(None) | Err(CommandError::WrongType) => return Err(CommandError::line(NO_SERIES)),
         Err(error) => return Err(error),
     };
-    if args.at(2) == b"*" {
+    if context.data.dirty != changes && (!exists || args.at(2) == b"*") {
         replicate_with_time(context, 2, sample.time);
     }
+    // The series and its first sample are one change.
+    context.data.dirty -= u64::from(!exists);
     context.reply.integer(time as i64);
     Ok(())
 }
@@ -111,21 +122,6 @@ fn replicate_with_time(context: &mut DataContext<'_>, at: usize, time: u64) {
     context.data.propagation.replace(&words);
 }
 
-/// Creates a series with its first sample. Returns the time to report.
-fn create(
-    context: &mut DataContext<'_>,
-    key: &[u8],
-    args: Args<'_>,
-    sample: Sample,
-) -> Result<u64, CommandError> {
-    let (mut options, labels) = (SeriesOptions::default(), parse_labels(args)?);
-    parse_options(args, &mut options)?;
-    let mut series = TimeSeries::new(options, labels.unwrap_or_default());
-    series.add(sample, DuplicatePolicy::Last).expect("an empty series takes any sample");
-    context.data.insert(context.db, key, series.into_value(), None);
-    Ok(sample.time)
-}
-
 /// Adds a sample, also to the targets of rules. Returns the time to report, or `None` if there is no series. A wrong `policy` matters
 /// only if there is one.
 fn add_sample(
@@ -135,15 +131,27 @@ fn add_sample(
     policy: Result<Option<DuplicatePolicy>, CommandError>,
 ) -> Result<Option<u64>, CommandError> {
     let (db, data) = (context.db, &mut *context.data);
+    // A series of an older release has no policy. It gets the configured one, and replicas learn that.
+    let configured = data.config.ts_duplicate_policy;
+    let may_adopt = configured != DuplicatePolicy::Block && !data.is_replaying();
     let add = |series: &mut TimeSeries, _: &_| {
-        let policy = policy?.or(series.options.duplicates).unwrap_or(DuplicatePolicy::Block);
+        let policy = policy?.or(series.options.duplicates).unwrap_or(configured);
         let is_last = series.last().is_none_or(|last| last.time < sample.time);
-        series.add(sample, policy).map(|added| (added, is_last)).map_err(refusal)
+        let added = series.add(sample, policy).map_err(refusal)?;
+        let adopts = may_adopt && series.options.duplicates.is_none() && matches!(added, Added::Done(_));
+        if adopts {
+            series.options.duplicates = Some(configured);
+        }
+        Ok::<_, CommandError>((added, is_last, adopts))
     };
     match data.edit(db, key, add)?.transpose()? {
         None => Ok(None),
-        Some((Added::Ignored(last), _)) => Ok(Some(last)),
-        Some((Added::Done(compacted), is_last)) => {
+        Some((Added::Ignored(last), ..)) => Ok(Some(last)),
+        Some((Added::Done(compacted), is_last, adopts)) => {
+            if adopts {
+                data.propagation
+                    .add(db, &[b"TS.ALTER", key, b"DUPLICATE_POLICY", configured.name().as_bytes()]);
+            }
             if !compacted.is_empty() {
                 compaction::apply(data, db, key, compacted, is_last);
             }
@@ -175,8 +183,8 @@ fn add_to_last(context: &mut DataContext<'_>, sign: f64, event: &'static str) ->
     let args = context.args;
     check_arity(args, 3..=usize::MAX)?;
     let key = args.at(1);
-    let last =
-        context.data.read::<TimeSeries>(context.db, key).map_err(wrong_type)?.and_then(TimeSeries::last);
+    let found = context.data.read::<TimeSeries>(context.db, key).map_err(wrong_type)?;
+    let (exists, last) = (found.is_some(), found.and_then(TimeSeries::last));
     let by = crate::float::parse_float(args.at(2));
     let by = by.ok_or(CommandError::line("ERR TSDB: invalid increase/decrease value"))?;
     let time_at = position(args, "TIMESTAMP").map(|at| at + 1);
@@ -191,13 +199,14 @@ fn add_to_last(context: &mut DataContext<'_>, sign: f64, event: &'static str) ->
     }
     let value = last.map_or(0.0, |last| last.value) + sign * by;
     let sample = Sample { time, value };
-    let reported = match add_sample(context, key, sample, Ok(Some(DuplicatePolicy::Last)))? {
-        Some(reported) => reported,
-        None => create(context, key, args.skip(3), sample)?,
-    };
+    if !exists {
+        creation::create_for_sample(context, key, args.skip(3))?;
+    }
+    let reported = add_sample(context, key, sample, Ok(Some(DuplicatePolicy::Last)))?.unwrap_or(time);
+    context.data.dirty -= u64::from(!exists);
     context.data.notify(EventClass::Module, event, context.db, key);
     match time_at {
-        Some(at) if args.at(at) == b"*" => replicate_with_time(context, at, time),
+        Some(at) if args.at(at) == b"*" || !exists => replicate_with_time(context, at, time),
         Some(_) => {}
         None => {
             let time = time.to_string();

@@ -40,3 +40,21 @@ pub(super) fn apply(data: &mut Dataset, db: usize, key: &[u8], compacted: Compac
         }
     }
 }
+
+/// Gives a series a rule, and drops those of its rules that are no longer in force. Both series exist.
+pub(super) fn link(data: &mut Dataset, db: usize, source: &[u8], rule: Rule) {
+    let found = data.keyspace.db(db).lookup(source).and_then(|entry| entry.collection::<TimeSeries>());
+    let mut rules = found.map(TimeSeries::rules).unwrap_or_default().to_vec();
+    rules.retain(|old| is_in_force(data, db, source, &old.target));
+    let target = rule.target.clone();
+    rules.push(rule);
+    let _ = data.edit(db, source, |series: &mut TimeSeries, _| {
+        *series.rules_mut() = rules;
+        series.key = Some(source.into());
+    });
+    let _ = data.edit(db, &target, |series: &mut TimeSeries, _| {
+        series.source = Some(source.into());
+        series.key = Some(target.clone());
+        series.rules_mut().clear();
+    });
+}

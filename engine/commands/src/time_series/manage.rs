@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
+use squall_store::parse_i64;
 use squall_store::time_series::{Aggregation, Buckets, Rule, SeriesOptions, TimeSeries};
-use squall_store::{Collection, parse_i64};
 
 use super::options::{parse_labels, parse_options};
-use super::{NO_KEY, check_arity, compaction, parse_time, series, wrong_arity, wrong_type};
+use super::{NO_KEY, check_arity, compaction, creation, parse_time, series, wrong_arity, wrong_type};
 use crate::config::EventClass;
 use crate::{CommandError, CommandResult, DataContext, Dataset};
 
@@ -14,14 +14,11 @@ use crate::{CommandError, CommandResult, DataContext, Dataset};
 pub(super) fn create(context: &mut DataContext<'_>) -> CommandResult {
     let args = context.args;
     check_arity(args, 2..=usize::MAX)?;
-    let mut options = Default::default();
-    parse_options(args.skip(2), &mut options)?;
-    let labels = parse_labels(args.skip(2))?.unwrap_or_default();
+    let series = creation::parse_series(&context.data.config, args.skip(2))?;
     if context.data.lookup_no_notify(context.db, args.at(1)).is_some() {
         return Err(CommandError::line("ERR TSDB: key already exists"));
     }
-    let series = TimeSeries::new(options, labels);
-    context.data.insert(context.db, args.at(1), series.into_value(), None);
+    creation::store(context.data, context.db, args.at(1), series);
     context.data.notify(EventClass::Module, "ts.create", context.db, args.at(1));
     context.reply.ok();
     Ok(())
@@ -111,21 +108,7 @@ pub(super) fn create_rule(context: &mut DataContext<'_>) -> CommandResult {
         return Err(CommandError::line("ERR TSDB: the destination key already has a src rule"));
     }
     let buckets = Buckets { duration: duration as u64, align };
-    let gone: Vec<Arc<[u8]>> =
-        series(data, db, source)?.rules().iter().map(|rule| rule.target.clone()).collect();
-    let gone: Vec<_> =
-        gone.into_iter().filter(|old| !compaction::is_in_force(data, db, source, old)).collect();
-    let add = |series: &mut TimeSeries, _: &_| {
-        series.rules_mut().retain(|rule| !gone.contains(&rule.target));
-        series.rules_mut().push(Rule::new(target, buckets, aggregation));
-        series.key = Some(source.into());
-    };
-    data.edit(db, source, add)?;
-    data.edit(db, target, |series: &mut TimeSeries, _| {
-        series.source = Some(source.into());
-        series.key = Some(target.into());
-        series.rules_mut().clear();
-    })?;
+    compaction::link(data, db, source, Rule::new(target, buckets, aggregation));
     record_rule(context, "ts.createrule:src", "ts.createrule:dest");
     Ok(())
 }
@@ -187,7 +170,9 @@ pub(crate) fn follow_rename(data: &mut Dataset, db: usize, from: &[u8], to: &[u8
                 .for_each(|rule| rule.target = to.clone());
         };
         // A source that was replaced by another type has no rules.
-        let _ = data.edit(db, &source, follow);
+        if let Ok(Some(())) = data.edit(db, &source, follow) {
+            data.signal_modified(db, &source);
+        }
     }
     for target in targets {
         let follow = |series: &mut TimeSeries, _: &_| {
@@ -195,6 +180,8 @@ pub(crate) fn follow_rename(data: &mut Dataset, db: usize, from: &[u8], to: &[u8
                 series.source = Some(to.clone());
             }
         };
-        let _ = data.edit(db, &target, follow);
+        if let Ok(Some(())) = data.edit(db, &target, follow) {
+            data.signal_modified(db, &target);
+        }
     }
 }

@@ -1,7 +1,7 @@
 //! Time series: the commands of RedisTimeSeries.
 //!
 //! - `add.rs`: TS.ADD, MADD, INCRBY and DECRBY; `manage.rs`: series, their labels and rules; `options.rs`: what a series is
-//!   created with; `compaction.rs`: what a change means for the targets of rules;
+//!   created with; `creation.rs`: new series and their defaults; `compaction.rs`: what a change means for the targets of rules;
 //! - `query.rs`: the options of a range and its samples; `range.rs`: TS.RANGE and others that name their keys;
 //!   `read.rs`: TS.GET, INFO and READ;
 //! - `filter.rs`: finding series by labels; `many.rs`: the commands that do; `groups.rs`: GROUPBY;
@@ -12,6 +12,7 @@
 mod add;
 mod command_table;
 mod compaction;
+mod creation;
 mod filter;
 mod groups;
 mod manage;

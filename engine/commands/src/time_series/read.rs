@@ -57,10 +57,7 @@ pub(super) fn info(context: &mut DataContext<'_>) -> CommandResult {
     reply.simple("chunkType");
     reply.simple(if options.is_compressed { "compressed" } else { "uncompressed" });
     reply.simple("duplicatePolicy");
-    match options.duplicates {
-        Some(policy) => reply.simple(policy.name()),
-        None => reply.null(),
-    }
+    reply.simple(options.duplicates.unwrap_or(data.config.ts_duplicate_policy).name());
     reply.simple("labels");
     reply_labels(reply, found.labels().iter().map(|(name, value)| (name, Some(value))));
     reply.simple("sourceKey");

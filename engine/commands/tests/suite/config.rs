@@ -85,17 +85,8 @@ const VALKEYS: [(&str, &str); 51] = [
     ("slot-migration-max-failover-repl-bytes", "65536"),
 ];
 
-/// What the query engine of Redis 8 has.
-const SEARCH: [(&str, &str); 8] = [
-    ("search-cursor-max-idle", "300000"),
-    ("search-default-dialect", "1"),
-    ("search-default-scorer", "BM25STD"),
-    ("search-max-prefix-expansions", "200"),
-    ("search-max-search-results", "1000000"),
-    ("search-min-prefix", "2"),
-    ("search-on-timeout", "return"),
-    ("search-timeout", "500"),
-];
+/// The parameters of the modules of Redis 8.10.
+const MODULES: &str = include_str!("facts/config-modules-8.10.txt");
 
 /// A file reader that fails.
 fn alone(path: &str) -> Result<Vec<(String, Vec<u8>)>, String> {
@@ -114,6 +105,7 @@ fn parameters_and_defaults_equal_those_of_redis() {
         command_line(&["--port", "17902", "--save", "", "--dir", "<path>"]).expect("a configuration");
     let mut facts: Vec<(&str, &str)> = FACTS
         .lines()
+        .chain(MODULES.lines())
         .filter(|line| !line.starts_with('#'))
         .map(|line| line.split_once(' ').unwrap_or((line, "")))
         .filter(|(name, _)| !REFUSED.iter().any(|refused| refused.names.contains(name)))
@@ -126,7 +118,6 @@ fn parameters_and_defaults_equal_those_of_redis() {
     }
     facts.extend(OWN);
     facts.extend(VALKEYS);
-    facts.extend(SEARCH);
     facts.sort_unstable();
     ours.sort_unstable();
     let ours: Vec<(&str, &str)> = ours.iter().map(|(name, value)| (*name, value.as_str())).collect();
@@ -187,10 +178,42 @@ fn includes_are_read_in_place_and_the_command_line_last() {
 }
 
 #[test]
-fn lines_for_modules_that_are_built_in_are_passed_over() {
-    let text = b"loadmodule /opt/lib/redisearch.so MAXSEARCHRESULTS 10\nloadmodule ./librejson.dylib\n";
-    assert_eq!(Config::from_text("redis.conf", text).unwrap().ignored_lines.len(), 1);
-    assert!(Config::from_text("redis.conf", b"loadmodule /rejson/redisgears.so").is_err());
+fn arguments_of_built_in_modules_set_parameters() {
+    let text = b"ts-retention-policy 40\n\
+        loadmodule /opt/lib/redisearch.so MAXSEARCHRESULTS -1 NOGC default_dialect 2 ENABLE_UNSTABLE_FEATURES true NEW 1\n\
+        loadmodule redistimeseries.so RETENTION_POLICY 30 DUPLICATE_POLICY MAX CHUNK_SIZE_BYTES 64\n\
+        loadmodule redisbloom.so ERROR_RATE 0.02 cf-bucket-size 4\n\
+        loadmodule ./librejson.dylib\nts-chunk-size-bytes 128\n";
+    let mut config = Config::from_text("redis.conf", text).unwrap();
+    assert_eq!((config.search_results_max, config.search_default_dialect), (1 << 31, 2));
+    assert!(config.search_unstable_features);
+    assert_eq!((config.ts_retention_ms, config.ts_chunk_bytes), (40, 128), "directives take precedence");
+    assert_eq!(
+        (config.ts_duplicate_policy.name(), config.bf_error_rate, config.cf_bucket_size),
+        ("max", 0.02, 4)
+    );
+    let subjects: Vec<&str> =
+        config.ignored_lines.iter().filter_map(|line| line.split('\'').nth(1)).collect();
+    assert_eq!(subjects, ["search-no-gc", "NEW"]);
+
+    config.search_default_dialect = 1;
+    assert_eq!(Config::from_text("redis.conf", &rewrite(text, &config)).unwrap().search_default_dialect, 1);
+    for wrong in [
+        "/rejson/redisgears.so",
+        "redistimeseries.so ENCODING",
+        "redistimeseries.so CHUNK_SIZE_BYTES 100",
+        "redistimeseries.so COMPACTION_POLICY max:0s:1d",
+        "redistimeseries.so COMPACTION_POLICY max:1s:9223372036854775807d",
+        "redisbloom.so ERROR_RATE 1",
+    ] {
+        assert!(
+            Config::from_text("redis.conf", format!("loadmodule {wrong}").as_bytes()).is_err(),
+            "{wrong}"
+        );
+    }
+    for (old, new) in squall_commands::config::modules::SEARCH_NAMES {
+        assert!(Parameter::by_name(new.as_bytes()).is_some(), "{old}");
+    }
 }
 
 #[test]
@@ -433,7 +456,7 @@ fn all_directives_of_other_releases_are_read() {
 #[test]
 fn ignored_directives_are_logged_once() {
     let text = "io-threads-do-reads yes\nlist-max-ziplist-entries 512\nlist-max-ziplist-entries 64\n\
-                activedefrag no\nts-num-threads 3\nvm-enabled no\n";
+                activedefrag no\nts-num-threads 4\nvm-enabled no\n";
     let config = Config::from_text("redis.conf", text.as_bytes()).expect("a configuration");
     let subjects: Vec<&str> =
         config.ignored_lines.iter().filter_map(|line| line.split('\'').nth(1)).collect();

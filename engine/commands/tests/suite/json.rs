@@ -223,9 +223,9 @@ fn nesting_has_a_limit() {
 fn tools_find_the_module() {
     let (mut world, client) = world();
     let modules = world.ask(client, "MODULE LIST");
-    assert!(modules.contains("$4\r\nname\r\n$6\r\nReJSON\r\n$3\r\nver\r\n:80209\r\n"), "{modules}");
+    assert!(modules.contains("$4\r\nname\r\n$6\r\nReJSON\r\n$3\r\nver\r\n:81000\r\n"), "{modules}");
     assert!(world.ask(client, "HELLO").contains("ReJSON"));
-    assert!(world.ask(client, "INFO modules").contains("module:name=ReJSON,ver=80209,"));
+    assert!(world.ask(client, "INFO modules").contains("module:name=ReJSON,ver=81000,"));
     assert!(world.ask(client, "COMMAND INFO json.set").contains("json.set"));
     assert!(world.ask(client, "COMMAND LIST FILTERBY MODULE ReJSON").starts_with("*25\r\n"));
     expect(&mut world, client, &[("COMMAND GETKEYS JSON.MGET a b $", "*2\r\n$1\r\na\r\n$1\r\nb")]);

@@ -19,6 +19,7 @@ mod hyperloglogs;
 mod json;
 mod latency;
 mod lua_patterns;
+mod module_defaults;
 mod newer_commands;
 mod numbers;
 mod older_replicas;

@@ -139,7 +139,7 @@ fn a_user_needs_all_documents_of_an_index() {
 fn clients_learn_of_the_module() {
     let (mut world, client) = world();
     assert!(
-        world.ask(client, "MODULE LIST").contains("$4\r\nname\r\n$6\r\nsearch\r\n$3\r\nver\r\n:80213\r\n")
+        world.ask(client, "MODULE LIST").contains("$4\r\nname\r\n$6\r\nsearch\r\n$3\r\nver\r\n:81000\r\n")
     );
     assert!(world.ask(client, "ACL CAT search").contains("ft.search"));
 }

@@ -89,7 +89,12 @@ fn chosen_times_are_propagated() {
     let client = world.connect();
     world.engine.data.propagation.feeds_replicas = true;
     let time = world.ask(client, "TS.ADD a * 1 RETENTION 5").trim_matches([':', '\r', '\n']).to_owned();
-    assert_eq!(world.propagated(), format!("SELECT 0\nTS.ADD a {time} 1 RETENTION 5"));
+    let created =
+        "TS.CREATE a RETENTION 5 ENCODING COMPRESSED CHUNK_SIZE 4096 IGNORE 0 0e0 DUPLICATE_POLICY block";
+    assert_eq!(
+        world.propagated(),
+        format!("SELECT 0\nMULTI\n{created}\nTS.ADD a {time} 1 RETENTION 5\nEXEC")
+    );
     world.ask(client, "TS.INCRBY a 2");
     assert_eq!(world.propagated(), format!("TS.INCRBY a 2 TIMESTAMP {time}"));
     world.ask(client, "TS.MADD a * 1 b 2 2 a 1 3");

@@ -9,7 +9,7 @@ use super::{BYTES_MAX, TooLarge, cuckoo_forms};
 use crate::digest::Mixer;
 use crate::module::{ModuleType, ModuleValue};
 
-const LAYERS_MAX: usize = 32;
+const LAYERS_MAX: usize = 1024;
 /// A filter is compacted when the items that were deleted since are more than this share of those that it has.
 const DELETED_SHARE_MAX: f64 = 0.1;
 
@@ -144,11 +144,15 @@ impl CuckooFilter {
         self.layers.iter().map(in_layer).sum()
     }
 
-    pub fn add(&mut self, item: &[u8]) -> Result<(), CuckooFull> {
+    /// Adds an item. The filter grows to at most `layers_max` layers.
+    pub fn add(&mut self, item: &[u8], layers_max: usize) -> Result<(), CuckooFull> {
         let print = Print::of(item);
         while !self.place_in_free_slot(print) && !self.place_by_moving(print) {
             if self.expansion == 0 {
                 return Err(CuckooFull::Fixed);
+            }
+            if self.layers.len() >= layers_max {
+                return Err(CuckooFull::TooLarge);
             }
             self.grow().map_err(|TooLarge| CuckooFull::TooLarge)?;
         }
