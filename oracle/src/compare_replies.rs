@@ -5,8 +5,9 @@
 
 use squall_commands::table::CommandTable;
 use squall_resp::Value;
-use squall_testkit::decode_frame;
+use squall_testkit::{Request, decode_frame};
 
+use crate::sequence::CLIENTS;
 use crate::server::ServerInfo;
 use crate::{documents, probabilistic, rights, scripting, vectors, version_differences};
 
@@ -55,13 +56,44 @@ pub fn replies_match(reference: &ServerInfo, words: &[Vec<u8>], theirs: &[u8], o
     doubles > 0 && (reference.is_valkey || reference.is_redis_before((7, 2)) || lengths_differ_by <= doubles)
 }
 
+/// The requests that each client has queued.
+#[derive(Default)]
+pub struct Transactions([Vec<Request>; CLIENTS + 1]);
+
+impl Transactions {
+    pub fn queued(&self, client: usize) -> &[Request] {
+        &self.0[client]
+    }
+
+    /// Forgets the queued requests if this request ends or begins a transaction, and returns them.
+    pub fn end(&mut self, client: usize, words: &[Vec<u8>]) -> Option<Vec<Request>> {
+        let ends =
+            [&b"EXEC"[..], b"DISCARD", b"MULTI"].iter().any(|name| words[0].eq_ignore_ascii_case(name));
+        ends.then(|| std::mem::take(&mut self.0[client]))
+    }
+
+    /// Whether the replies to a client's next request match.
+    pub fn replies_match(
+        &mut self,
+        reference: &ServerInfo,
+        client: usize,
+        words: &[Vec<u8>],
+        theirs: &[u8],
+        ours: &[u8],
+    ) -> bool {
+        if theirs == b"+QUEUED\r\n" && ours == theirs {
+            self.0[client].push(words.to_vec());
+            return true;
+        }
+        match self.end(client, words) {
+            Some(queued) if !theirs.starts_with(b"-") => exec_replies_match(reference, &queued, theirs, ours),
+            _ => replies_match(reference, words, theirs, ours),
+        }
+    }
+}
+
 /// Compares the replies to EXEC, each by the rules of its queued command.
-pub fn exec_replies_match(
-    reference: &ServerInfo,
-    queued: &[Vec<Vec<u8>>],
-    theirs: &[u8],
-    ours: &[u8],
-) -> bool {
+fn exec_replies_match(reference: &ServerInfo, queued: &[Vec<Vec<u8>>], theirs: &[u8], ours: &[u8]) -> bool {
     if theirs == ours {
         return true;
     }
@@ -84,6 +116,7 @@ fn is_tolerated(reference: &ServerInfo, words: &[Vec<u8>], one: &Value, other: &
     {
         return true;
     }
+    let is_scripted = scripting::innermost_request(words).len() < words.len();
     let words = scripting::innermost_request(words);
     let Some(name) = words.first() else { return false };
     let name = String::from_utf8_lossy(name).to_ascii_uppercase();
@@ -130,12 +163,12 @@ fn is_tolerated(reference: &ServerInfo, words: &[Vec<u8>], one: &Value, other: &
             }
             // docs/differences.md: an error in a tail call has no line.
             "FCALL" | "FCALL_RO" => error_text(one).is_some() && error_text(one) == error_text(other),
-            "TS.INFO" => series_facts(one) == series_facts(other),
+            "TS.INFO" => series_facts(one, is_scripted) == series_facts(other, is_scripted),
             // Scripts receive names of fields as strings, in the order of a Lua table.
-            name if module_of(name).is_some() && name.ends_with(".INFO") => {
+            name if is_scripted && module_of(name).is_some() && name.ends_with(".INFO") => {
                 sorted_texts(one) == sorted_texts(other)
             }
-            name if name.starts_with("JSON.") => documents::replies_match(one, other),
+            name if name.starts_with("JSON.") => documents::replies_match(words, one, other),
             name if name.starts_with('V') && vectors::replies_match(name, words, one, other) => true,
             name if RANDOM.contains(&name) => same_random_selection(one, other),
             "SORT"
@@ -263,14 +296,18 @@ fn texts(value: &Value) -> Vec<String> {
 }
 
 /// What TS.INFO says about a series, but for the memory and the number of its chunks.
-fn series_facts(value: &Value) -> Vec<String> {
+fn series_facts(value: &Value, is_scripted: bool) -> Vec<String> {
     let mut texts = texts(value);
     for at in 1..texts.len() {
         if ["memoryUsage", "chunkCount"].contains(&&*texts[at - 1]) {
             texts[at].clear();
         }
     }
-    texts.sort();
+    // Redis 8 names the default policy. Before, it is null, which scripts may drop with its name.
+    texts.retain(|text| !["duplicatePolicy", "block", "Null", "Boolean(false)"].contains(&text.as_str()));
+    if is_scripted {
+        texts.sort();
+    }
     texts
 }
 

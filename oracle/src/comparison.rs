@@ -7,7 +7,7 @@ use squall_commands::table::{CommandLookup, CommandTable, Flag};
 use squall_resp::OwnedArgs;
 use squall_testkit::Request;
 
-use crate::compare_replies::{exec_replies_match, replies_match};
+use crate::compare_replies::{Transactions, replies_match};
 use crate::effects::Tolerance;
 use crate::harness::{Outcome, ServerHarness};
 use crate::sequence::{CLIENTS, SUBSCRIBER, Sequence, Step};
@@ -50,7 +50,7 @@ pub struct Comparison {
     parameters: [Vec<String>; 2],
     theirs: ServerHarness,
     ours: ServerHarness,
-    queued: [Vec<Request>; CLIENTS + 1],
+    transactions: Transactions,
     /// Whether the servers may choose different encodings in this sequence.
     encodings_vary: bool,
     /// The requests of blocked clients.
@@ -73,7 +73,7 @@ impl Comparison {
             parameters,
             theirs,
             ours,
-            queued: Default::default(),
+            transactions: Default::default(),
             encodings_vary: false,
             blocked_requests: Default::default(),
         })
@@ -108,7 +108,7 @@ impl Comparison {
     fn try_play(&mut self, sequence: &Sequence, asked: &mut String) -> io::Result<Option<Difference>> {
         self.theirs.reset(sequence)?;
         self.ours.reset(sequence)?;
-        self.queued = Default::default();
+        self.transactions = Default::default();
         self.blocked_requests = Default::default();
         self.encodings_vary = Tolerance::for_sequence(sequence).encodings_vary;
         let changes = [self.theirs.changes_since_save()?, self.ours.changes_since_save()?];
@@ -220,30 +220,19 @@ impl Comparison {
         ours: &[u8],
     ) -> io::Result<bool> {
         let is = |name: &[u8]| words[0].eq_ignore_ascii_case(name);
-        if theirs == b"+QUEUED\r\n" && ours == theirs {
-            self.queued[client].push(words.to_vec());
-            return Ok(true);
-        }
         let asks_for_encoding =
             |words: &[Vec<u8>]| words.iter().any(|word| word.eq_ignore_ascii_case(b"ENCODING"));
-        if self.encodings_vary && asks_for_encoding(words) {
+        let shows_encoding = asks_for_encoding(words)
+            || is(b"EXEC") && self.transactions.queued(client).iter().any(|words| asks_for_encoding(words));
+        if self.encodings_vary && shows_encoding && theirs != b"+QUEUED\r\n" {
+            self.transactions.end(client, words);
             return Ok(theirs.first() == ours.first());
-        }
-        if is(b"EXEC") || is(b"DISCARD") || is(b"MULTI") {
-            let queued = std::mem::take(&mut self.queued[client]);
-            return Ok(match theirs.first() {
-                Some(b'-') => replies_match(&self.reference, words, theirs, ours),
-                _ if self.encodings_vary && queued.iter().any(|words| asks_for_encoding(words)) => {
-                    theirs.first() == ours.first()
-                }
-                _ => exec_replies_match(&self.reference, &queued, theirs, ours),
-            });
         }
         if is(b"DUMP") && theirs != ours && theirs.first() == Some(&b'$') {
             let (reference, squall) = (&mut self.theirs.observer, &mut self.ours.observer);
             return final_state::exchange_dumps(&self.reference, theirs, ours, reference, squall);
         }
-        Ok(replies_match(&self.reference, words, theirs, ours))
+        Ok(self.transactions.replies_match(&self.reference, client, words, theirs, ours))
     }
 
     /// Whether the same clients are still blocked.

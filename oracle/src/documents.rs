@@ -40,6 +40,8 @@ const PLACES: &[&str] = &[
     "$.none.a",
     "$.o.none",
     "$..none",
+    "$['größe']",
+    "$.o['名'][0]",
 ];
 /// Further paths that reads may have.
 const SELECTIONS: &[&str] = &[
@@ -69,12 +71,13 @@ const VALUES: &[&str] = &[
     "true",
     "false",
     "null",
+    "\"Größe 東京 🙂\"",
     "[]",
     "{}",
     "[1,2,3,\"x\"]",
     "[[1],{\"a\":1}]",
     "{\"a\":1,\"b\":null}",
-    "{\"l\":[3,1],\"a\":{\"b\":2},\"x y\":0}",
+    "{\"l\":[3,1],\"a\":{\"b\":2},\"x y\":0,\"größe\":\"é\",\"o\":{\"名\":[\"ü\",[]]}}",
     "{\"a\":1,\"l\":[1,2.5,\"x\",true],\"o\":{\"a\":5,\"b\":\"y\",\"l\":[]},\"n\":{}}",
 ];
 const NO_VALUES: &[&str] =
@@ -112,7 +115,11 @@ pub fn request(random: &mut Random) -> Request {
         26 => vec!["JSON.MGET", key, "j2", "none", selection],
         // docs/differences.md: a wrong path among several.
         27 if !BROKEN.contains(&place) => vec!["JSON.GET", key, selection, place],
-        28 => vec!["JSON.GET", key, "INDENT", " ", "NEWLINE", "\n", "SPACE", " ", selection],
+        28 => {
+            let mut options = [["INDENT", " "], ["NEWLINE", "\n"], ["SPACE", " "]];
+            random.shuffle(&mut options);
+            [&["JSON.GET", key], &options[random.below(3)..].concat()[..], &[selection]].concat()
+        }
         29 => vec!["JSON.GET", key],
         _ => vec!["JSON.GET", key, selection],
     };
@@ -122,33 +129,35 @@ pub fn request(random: &mut Random) -> Request {
     words.into_iter().map(|word| word.as_bytes().to_vec()).collect()
 }
 
+/// RedisJSON has the members of an object in another order after one was removed. So the document is read, in any order, and replaced.
+pub fn after_removal(words: &[Vec<u8>], random: &mut Random) -> Vec<Request> {
+    let [name, key, ..] = crate::scripting::innermost_request(words) else { return Vec::new() };
+    if name != b"JSON.DEL" && name != b"JSON.MERGE" {
+        return Vec::new();
+    }
+    let whole = random.pick(&VALUES[VALUES.len() - 3..]).as_bytes();
+    let requests: [&[&[u8]]; 2] = [&[b"JSON.GET", key, b".", b"$.none"], &[b"JSON.SET", key, b"$", whole]];
+    requests.map(|request| request.iter().map(|word| word.to_vec()).collect()).to_vec()
+}
+
 /// Whether two replies to a command of this family say the same.
-pub fn replies_match(one: &Value, other: &Value) -> bool {
+pub fn replies_match(words: &[Vec<u8>], one: &Value, other: &Value) -> bool {
     let says = |text: &str| error_text(other).is_some_and(|line| line.contains(text));
     // docs/differences.md: arguments are counted first, and a wrong path is an error also if it is an older one.
     let is_null = leaves(one).iter().all(|leaf| matches!(leaf, Value::Null));
-    says("wrong number of arguments") && error_text(one).is_some()
+    // docs/differences.md: the results of several paths are the members of an object, in any order.
+    let has_several_paths = words.len() == 4 && words[0] == b"JSON.GET";
+    // RedisJSON garbles other characters than those of ASCII in errors.
+    let names_path =
+        |reply| error_text(reply).is_some_and(|line| line.contains("ERR Path") && !line.is_ascii());
+    names_path(one) && names_path(other)
+        || says("wrong number of arguments") && error_text(one).is_some()
         || says("Error occurred on position") && is_null
-        || sorted(one) == sorted(other)
+        || has_several_paths && parsed(one).is_some() && parsed(one) == parsed(other)
 }
 
-/// The reply with its parts in order, and with texts as the values that they stand for.
-fn sorted(value: &Value) -> String {
-    match value {
-        Value::Array(parts) => {
-            let mut parts: Vec<String> = parts.iter().map(sorted).collect();
-            parts.sort();
-            format!("{parts:?}")
-        }
-        Value::Bulk(text) => match serde_json::from_slice::<Json>(text) {
-            Ok(Json::Array(matches)) => {
-                let mut matches: Vec<String> = matches.iter().map(Json::to_string).collect();
-                matches.sort();
-                format!("{matches:?}")
-            }
-            Ok(json) => json.to_string(),
-            Err(_) => format!("{value:?}"),
-        },
-        other => format!("{other:?}"),
-    }
+/// Objects of this type are equal in any order of their members.
+fn parsed(value: &Value) -> Option<Json> {
+    let Value::Bulk(text) = value else { return None };
+    serde_json::from_slice(text).ok()
 }

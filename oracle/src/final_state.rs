@@ -132,6 +132,17 @@ pub fn exchange_dumps(
     Ok(apart.is_none() && taken.iter().all(|reply| reply == b"+OK\r\n"))
 }
 
+/// The query that returns the whole value of a key. `kind` is the reply to TYPE.
+pub(crate) fn content_query(kind: &[u8], key: &[u8]) -> Option<Request> {
+    let (_, query) = CONTENT_QUERIES.iter().find(|(name, _)| kind == format!("+{name}\r\n").as_bytes())?;
+    Some(
+        parse_command(query)
+            .into_iter()
+            .map(|word| if word == b"key" { key.to_vec() } else { word })
+            .collect(),
+    )
+}
+
 /// A query with the two different replies.
 type DifferingReplies = (Request, Vec<u8>, Vec<u8>);
 
@@ -143,15 +154,12 @@ fn compare_contents(
     ours: &mut Connection,
 ) -> io::Result<Option<DifferingReplies>> {
     let kind = theirs.call_frame(&[b"TYPE".to_vec(), key.to_vec()])?;
-    let named = CONTENT_QUERIES.iter().find(|(name, _)| kind == format!("+{name}\r\n").as_bytes());
-    let mut questions: Vec<Request> = named.iter().map(|(_, question)| parse_command(question)).collect();
+    let mut questions: Vec<Request> = content_query(&kind, key).into_iter().collect();
     // docs/differences.md: whether the sign of zero is kept depends on the encoding of the sorted set.
     if digests_agree(info) && kind != b"+zset\r\n" {
-        questions.push(parse_command("DEBUG DIGEST-VALUE key"));
+        questions.push([parse_command("DEBUG DIGEST-VALUE"), vec![key.to_vec()]].concat());
     }
-    for mut words in questions {
-        let at = words.iter().position(|word| word == b"key").expect("each question has a place for the key");
-        words[at] = key.to_vec();
+    for words in questions {
         let (one, other) = call_both(theirs, ours, &words)?;
         if !replies_match(info, &words, &one, &other) {
             return Ok(Some((words, one, other)));
@@ -176,7 +184,7 @@ fn call_both(
 }
 
 /// All keys with their database numbers, sorted.
-fn all_keys(connection: &mut Connection) -> io::Result<Vec<(u32, Vec<u8>)>> {
+pub(crate) fn all_keys(connection: &mut Connection) -> io::Result<Vec<(u32, Vec<u8>)>> {
     let info = match connection.call(&parse_command("INFO keyspace"))? {
         Value::Bulk(bytes) => String::from_utf8_lossy(&bytes).into_owned(),
         other => return Err(io::Error::other(format!("INFO says {other:?}"))),

@@ -7,7 +7,8 @@
 //!   users with few rights;
 //! - [`comparison`] runs the sequence on both servers, [`compare_replies`] decides whether replies match, and
 //!   [`version_differences`] knows the behaviour of older versions;
-//! - [`shrink`] reduces a sequence that shows a difference, [`show`] prints it.
+//! - [`shrink`] reduces a sequence that shows a difference, [`show`] prints it;
+//! - [`recording`] keeps the replies of Redis Stack in files, and replays them.
 //!
 //! Commands that the reference does not know are not sent. What is newer than Debian's redis-server is covered by
 //! comparisons with newer servers by hand, and by tests with written expectations.
@@ -24,6 +25,7 @@ pub mod grammar;
 pub mod harness;
 pub mod probabilistic;
 pub mod random;
+pub mod recording;
 pub mod rights;
 pub mod scripting;
 pub mod search;

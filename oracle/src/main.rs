@@ -5,6 +5,7 @@
 use std::collections::BTreeSet;
 use std::io;
 use std::ops::RangeInclusive;
+use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Instant;
 
@@ -13,7 +14,7 @@ use squall_oracle::comparison::Comparison;
 use squall_oracle::family::{FAMILIES, Family};
 use squall_oracle::sequence::Sequence;
 use squall_oracle::server::{REFERENCE, ServerLocation};
-use squall_oracle::{show, shrink};
+use squall_oracle::{recording, show, shrink};
 
 /// Compares Squall with another Redis-compatible server by generated commands
 ///
@@ -32,6 +33,7 @@ use squall_oracle::{show, shrink};
 ///   squall-oracle --reference ./valkey-server              another server; only commands that it knows are sent
 ///   squall-oracle --reference ./redis-server --missing     commands that this server has, and Squall lacks
 ///   squall-oracle --squall 127.0.0.1:6379                  a running Squall, for example in a debugger
+///   squall-oracle --reference ./redis-stack --families json --seeds 1..30 --record oracle/recordings
 ///
 /// The exit status is 0 without differences, 1 with differences, and 2 if a server does not start.
 #[derive(Parser)]
@@ -62,6 +64,9 @@ struct CommandLine {
     /// List the commands and arguments that the reference has and Squall lacks, then exit
     #[arg(long)]
     missing: bool,
+    /// Write the reference's replies to FOLDER/FAMILY.txt instead of comparing them
+    #[arg(long, value_name = "FOLDER", requires_all = ["reference", "families"])]
+    record: Option<PathBuf>,
     /// Print each sequence before it runs
     #[arg(long)]
     verbose: bool,
@@ -97,6 +102,13 @@ fn main() -> ExitCode {
 }
 
 fn run(options: &CommandLine) -> io::Result<usize> {
+    if let (Some(folder), Some(reference)) = (&options.record, &options.reference) {
+        for family in chosen(&options.families)? {
+            let text = recording::record(reference, family, options.seeds.clone())?;
+            std::fs::write(folder.join(format!("{}.txt", family.name)), text)?;
+        }
+        return Ok(0);
+    }
     let parameters: Vec<String> = options
         .parameters
         .iter()

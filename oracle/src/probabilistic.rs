@@ -33,6 +33,7 @@ const ITEMS: &[&str] = &[
     "",
     "11",
     "a longer item",
+    "größe 東京",
 ];
 const WRONG: &[&str] = &["x", "0", "-1", "1.5", "", "99999999999999999999"];
 
@@ -50,7 +51,8 @@ pub fn request(family: &str, random: &mut Random) -> Option<Request> {
     if random.one_in(40) {
         words.pop();
     }
-    if random.one_in(40) {
+    // docs/differences.md: unknown options of TDIGEST.MERGE.
+    if random.one_in(40) && words[0] != "TDIGEST.MERGE" {
         words.push(random.pick(WRONG).to_owned());
     }
     Some(words.into_iter().map(String::into_bytes).collect())
@@ -88,8 +90,9 @@ fn bloom(key: &str, random: &mut Random) -> Vec<String> {
         3..5 => [line(format!("BF.ADD {key}")), item(random)].concat(),
         5..8 => [line(format!("BF.MADD {key}")), items(random)].concat(),
         8 => {
-            let options =
-                random.pick(&["NOCREATE", "NONSCALING", "CAPACITY 3", "EXPANSION 3", "ERROR 0.2", "x"]);
+            let mut options = ["NOCREATE", "NONSCALING", "CAPACITY 3", "EXPANSION 3", "ERROR 0.2", "x"];
+            random.shuffle(&mut options);
+            let options = options[..1 + random.below(3)].join(" ");
             [line(format!("BF.INSERT {key} {options} ITEMS")), items(random)].concat()
         }
         9 => [line(format!("BF.MEXISTS {key}")), items(random)].concat(),
@@ -105,7 +108,12 @@ fn cuckoo(key: &str, random: &mut Random) -> Vec<String> {
     let (iterations, factor) = (number(random, 1, 20), number(random, 0, 4));
     match random.below(16) {
         0 => line(format!("CF.RESERVE {key} {capacity}")),
-        1 => line(format!("CF.RESERVE {key} {capacity} BUCKETSIZE {size} MAXITERATIONS {iterations}")),
+        1 => {
+            let mut options =
+                [format!("BUCKETSIZE {size}"), format!("MAXITERATIONS {iterations}"), "EXPANSION 2".into()];
+            random.shuffle(&mut options);
+            line(format!("CF.RESERVE {key} {capacity} {}", options[..2].join(" ")))
+        }
         2 => line(format!("CF.RESERVE {key} {capacity} BUCKETSIZE 1 EXPANSION {factor}")),
         3 | 4 => [line(format!("CF.ADD {key}")), item(random)].concat(),
         5 => [line(format!("CF.ADDNX {key}")), item(random)].concat(),

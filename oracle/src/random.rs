@@ -29,6 +29,12 @@ impl Random {
         choices[self.below(choices.len())]
     }
 
+    pub fn shuffle<T>(&mut self, items: &mut [T]) {
+        for last in (1..items.len()).rev() {
+            items.swap(last, self.below(last + 1));
+        }
+    }
+
     /// At least one; large numbers are rare.
     pub fn small_count(&mut self) -> usize {
         match self.below(40) {

@@ -20,6 +20,27 @@ const KINDS: &[(&str, Group)] = &[
 /// Older servers do not have them, so only their own family creates them.
 const ARRAYS: &str = "arrays";
 
+/// Commands that create the first values of a module's family, and one of another type.
+pub fn module_values(family: &str) -> impl Iterator<Item = Request> {
+    let own: &[&str] = match family {
+        "json" => &[
+            r#"JSON.SET j1 $ {"a":1,"l":[1,2.5,"x",true],"o":{"a":5,"b":"y","l":[]},"n":{}}"#,
+            r#"JSON.SET j2 $ {"l":[3,[1]],"a":"é","b":false,"größe":[7]}"#,
+        ],
+        "time-series" => {
+            &["TS.CREATE t1 LABELS room a floor 1", "TS.MADD t1 100 1 t1 520 4.5 t1 530 -2", "TS.CREATE c1"]
+        }
+        "count-min" => &["CMS.INITBYDIM f1 5 3"],
+        "top-k" => &["TOPK.RESERVE f1 3 5 2 1"],
+        "t-digest" => &["TDIGEST.CREATE f1 COMPRESSION 9000"],
+        _ => &[],
+    };
+    ["SET s1 text"]
+        .iter()
+        .chain(own)
+        .map(|line| line.split(' ').map(|word| word.as_bytes().to_vec()).collect())
+}
+
 /// A command that creates a value, mostly of a type that the family uses.
 pub fn seed_command(family: &str, random: &mut Random) -> Request {
     let own = KINDS.iter().chain(&[(ARRAYS, Group::Array)]).find(|(name, _)| *name == family);

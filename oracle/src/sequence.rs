@@ -80,7 +80,11 @@ impl SequenceBuilder<'_> {
             let requests = search::requests(self.family.name, &mut self.random);
             return self.steps.extend(requests.into_iter().map(|words| Step { client: 0, words }));
         }
-        for _ in 0..3 + self.random.below(6) {
+        let is_of_module = !self.family.module_prefix().is_empty();
+        if is_of_module {
+            seed_data::module_values(self.family.name).for_each(|words| self.add_step(0, words));
+        }
+        for _ in 0..if is_of_module { 0 } else { 3 + self.random.below(6) } {
             let words = seed_data::seed_command(self.family.name, &mut self.random);
             self.add_step(0, words);
         }
@@ -172,7 +176,8 @@ impl SequenceBuilder<'_> {
 
     fn add_step(&mut self, client: usize, words: Request) {
         if !is_nondeterministic(&words) && !version_differences::diverges_by_version(self.reference, &words) {
-            let companions = version_differences::setup_commands(self.reference, &words);
+            let mut companions = version_differences::setup_commands(self.reference, &words);
+            companions.extend(documents::after_removal(&words, &mut self.random));
             self.steps.push(Step { client, words });
             self.steps.extend(companions.into_iter().map(|words| Step { client, words }));
         }

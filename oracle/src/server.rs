@@ -174,18 +174,24 @@ impl ServerInfo {
         };
         let valkey = field("valkey_version");
         let version = valkey.clone().or(field("redis_version")).unwrap_or_default();
-        let mut numbers = version.split('.').map(|part| part.parse().unwrap_or(0));
         let program = if valkey.is_some() { "valkey-server" } else { "redis-server" };
         let mut tokens = BTreeMap::new();
         if let Value::Array(docs) = connection.call(&parse_command("COMMAND DOCS"))? {
             gather_tokens(&docs, &mut tokens);
         }
-        Ok(ServerInfo {
-            name: format!("{program} {version}"),
-            is_valkey: valkey.is_some(),
+        Ok(ServerInfo { tokens, ..ServerInfo::named(&format!("{program} {version}")) })
+    }
+
+    /// A server that is known only by its name and version: `redis-server 7.4.1`.
+    pub fn named(name: &str) -> ServerInfo {
+        let (program, version) = name.split_once(' ').unwrap_or((name, ""));
+        let mut numbers = version.split('.').map(|part| part.parse().unwrap_or(0));
+        ServerInfo {
+            name: name.to_owned(),
+            is_valkey: program == "valkey-server",
             version: (numbers.next().unwrap_or(0), numbers.next().unwrap_or(0)),
-            tokens,
-        })
+            tokens: BTreeMap::new(),
+        }
     }
 
     pub fn knows(&self, command: &str) -> bool {

@@ -56,13 +56,20 @@ pub fn describe(reference: &str, sequence: &Sequence, difference: &Difference) -
 }
 
 fn quoted(word: &[u8]) -> String {
+    match word.len() {
+        0..=WORD_BYTES_MAX => quoted_whole(word),
+        len => format!("{}... ({len} bytes)", quoted_whole(&word[..WORD_BYTES_MAX])),
+    }
+}
+
+/// An argument as redis-cli reads it.
+pub(crate) fn quoted_whole(word: &[u8]) -> String {
     let plain = |byte: &u8| byte.is_ascii_graphic() && !b"\"'\\".contains(byte);
     if !word.is_empty() && word.iter().all(plain) {
         return String::from_utf8_lossy(word).into_owned();
     }
-    let shown = &word[..word.len().min(WORD_BYTES_MAX)];
     let mut text = String::from("\"");
-    for &byte in shown {
+    for &byte in word {
         match byte {
             b'"' | b'\\' => text.extend(['\\', char::from(byte)]),
             b'\n' => text.push_str("\\n"),
@@ -74,9 +81,6 @@ fn quoted(word: &[u8]) -> String {
         }
     }
     text.push('"');
-    if shown.len() < word.len() {
-        let _ = write!(text, "... ({} bytes)", word.len());
-    }
     text
 }
 

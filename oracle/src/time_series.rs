@@ -15,8 +15,14 @@ const AGGREGATIONS: &[&str] = &[
     "AVG", "x",
 ];
 const POLICIES: &[&str] = &["block", "first", "LAST", "min", "max", "sum", "last", "x"];
-const LABELS: &[&str] =
-    &["LABELS room a floor 1", "LABELS room b floor 1", "LABELS room a", "LABELS", "LABELS room"];
+const LABELS: &[&str] = &[
+    "LABELS room a floor 1",
+    "LABELS room b floor 1",
+    "LABELS room a",
+    "LABELS floor 1 room küche",
+    "LABELS",
+    "LABELS room",
+];
 const FILTERS: &[&str] = &[
     "room=a",
     "floor=1",
@@ -27,6 +33,7 @@ const FILTERS: &[&str] = &[
     "room!=a",
     "room",
     "floor=2",
+    "room=küche",
 ];
 
 pub fn request(random: &mut Random) -> Request {
@@ -38,7 +45,13 @@ pub fn request(random: &mut Random) -> Request {
         1 => format!("TS.ALTER {any} {}", options(random).replace("CHUNK_SIZE", "RETENTION")),
         2..9 => format!("TS.ADD {key} {} {} {}", time(random), value(random), options(random)),
         9 => {
-            format!("TS.ADD {key} {} {} ON_DUPLICATE {}", time(random), value(random), random.pick(POLICIES))
+            // docs/differences.md: a wrong policy for a new series.
+            format!(
+                "TS.ADD {key} {} {} ON_DUPLICATE {}",
+                time(random),
+                value(random),
+                random.pick(&POLICIES[..7])
+            )
         }
         10..12 => {
             let samples = (0..1 + random.below(4))
@@ -100,54 +113,63 @@ fn value(random: &mut Random) -> String {
 }
 
 fn options(random: &mut Random) -> String {
-    let option = match random.below(16) {
+    let mut options = [option(random), option(random)];
+    // RedisTimeSeries takes the first one of a name.
+    if options[0].split(' ').next() == options[1].split(' ').next() {
+        options[1].clear();
+    }
+    let labels = if random.one_in(4) { random.pick(LABELS) } else { "" };
+    format!("{} {labels}", options.join(" "))
+}
+
+fn option(random: &mut Random) -> String {
+    match random.below(24) {
         0 => format!("RETENTION {}", random.pick(&["500", "2000", "0", "x", "-1"])),
         1 => format!("CHUNK_SIZE {}", random.pick(&["48", "64", "128", "50", "0"])),
         2 | 3 => format!("DUPLICATE_POLICY {}", random.pick(POLICIES)),
         4 => format!("ENCODING {}", random.pick(&["COMPRESSED", "UNCOMPRESSED", "x"])),
         5 => format!("IGNORE {} {}", random.pick(&["20", "0", "-1"]), random.pick(&["5", "0", "x"])),
         _ => String::new(),
-    };
-    let labels = if random.one_in(4) { random.pick(LABELS) } else { "" };
-    format!("{option} {labels}")
+    }
 }
 
 /// docs/differences.md: RedisTimeSeries confuses `first` and `last` in a reversed range, and weighs filtered samples in its own way.
 fn range(random: &mut Random, is_reverse: bool) -> String {
     let from = random.pick(&["-", "-", "0", "500", "1010", "x"]);
     let to = random.pick(&["+", "+", "2000", "1500", "2990"]);
-    let mut text = format!("{from} {to}");
+    let mut options: Vec<String> = Vec::new();
     let has_latest = random.one_in(5);
     if has_latest {
-        text += " LATEST";
+        options.push("LATEST".into());
     }
     let is_filtered = random.one_in(4);
     if is_filtered {
-        text += random.pick(&[
-            " FILTER_BY_VALUE 0 50",
-            " FILTER_BY_TS 100 500 1000 2000",
-            " FILTER_BY_VALUE x 1",
-        ]);
+        options.push(
+            random
+                .pick(&["FILTER_BY_VALUE 0 50", "FILTER_BY_TS 100 500 1000 2000", "FILTER_BY_VALUE x 1"])
+                .into(),
+        );
     }
     if random.one_in(4) {
-        text += &format!(" COUNT {}", random.pick(&["1", "3", "10", "0", "x"]));
+        options.push(format!("COUNT {}", random.pick(&["1", "3", "10", "0", "x"])));
     }
-    if random.one_in(2) && !(has_latest && is_reverse) {
-        let aggregation = random.pick(AGGREGATIONS);
-        let is_ordered = ["first", "last"].contains(&aggregation);
-        if aggregation == "twa" && is_filtered || is_ordered && is_reverse {
-            return text;
-        }
+    let aggregation = random.pick(AGGREGATIONS);
+    let differs = aggregation == "twa" && is_filtered
+        || is_reverse && (has_latest || ["first", "last"].contains(&aggregation));
+    if random.one_in(2) && !differs {
         if random.one_in(4) {
-            text += &format!(" ALIGN {}", random.pick(&["start", "end", "70", "-", "x"]));
+            options.push(format!("ALIGN {}", random.pick(&["start", "end", "70", "-", "x"])));
         }
-        text += &format!(" AGGREGATION {aggregation} {}", random.pick(&["100", "250", "1000", "0"]));
+        let mut text = format!("AGGREGATION {aggregation} {}", random.pick(&["100", "250", "1000", "0"]));
         if random.one_in(4) {
             text += &format!(" BUCKETTIMESTAMP {}", random.pick(&["mid", "end", "start", "~", "x"]));
         }
-        if random.one_in(4) && !is_reverse {
+        // Since Redis 8.6, empty buckets at the ends of a range are reported, too.
+        if random.one_in(2) && !is_reverse && (from, to, is_filtered) == ("-", "+", false) {
             text += " EMPTY";
         }
+        options.push(text);
     }
-    text
+    random.shuffle(&mut options);
+    format!("{from} {to} {}", options.join(" "))
 }

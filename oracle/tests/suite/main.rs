@@ -5,4 +5,5 @@ mod comparison;
 #[path = "../../../engine/commands/tests/suite/oracle/in_process.rs"]
 #[allow(dead_code, clippy::disallowed_methods, reason = "only its node is used here")]
 mod in_process;
+mod recordings;
 mod sites;

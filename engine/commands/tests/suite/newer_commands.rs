@@ -1,5 +1,5 @@
 //! Commands and options that the installed redis-server does not have, compared with recorded replies of
-//! newer servers.
+//! newer servers. A request follows `> `, or `~ ` if the elements of its reply may come in any order.
 
 use squall_resp::{Args, Protocol, split_line};
 
@@ -11,7 +11,9 @@ fn answers_as(facts: &str) {
     let mut wrong = String::new();
     let mut lines = facts.lines().filter(|line| !line.starts_with('#'));
     while let Some(request) = lines.next() {
-        let request = request.strip_prefix("> ").expect("a request, then its reply");
+        let is_unordered = request.starts_with("~ ");
+        let request =
+            request.strip_prefix("> ").or(request.strip_prefix("~ ")).expect("a request, then its reply");
         let expected = lines.next().expect("each request has a reply");
         let (mut text, mut ranges) = (Vec::new(), Vec::new());
         split_line(request.as_bytes(), &mut text, &mut ranges).expect("quotes are balanced");
@@ -19,21 +21,17 @@ fn answers_as(facts: &str) {
         let reply = squall.ask(&words).escape_ascii().to_string();
         // The recorded replies contain no escaped quotes.
         let reply = reply.replace("\\'", "'").replace("\\\"", "\"");
-        if !same(&reply, expected) {
+        if reply != expected && !(is_unordered && sorted(&reply) == sorted(expected)) {
             wrong.push_str(&format!("{request}\n  expected {expected}\n  got      {reply}\n"));
         }
     }
     assert!(wrong.is_empty(), "{wrong}");
 }
 
-/// Compares replies. The pairs of a hash may be in any order.
-fn same(one: &str, other: &str) -> bool {
-    let sorted = |text: &str| {
-        let mut parts: Vec<&str> = text.split("\\r\\n").collect();
-        parts.sort_unstable();
-        parts.join(" ")
-    };
-    one == other || (one.starts_with('*') && sorted(one) == sorted(other))
+fn sorted(reply: &str) -> Vec<&str> {
+    let mut lines: Vec<&str> = reply.split("\\r\\n").collect();
+    lines.sort_unstable();
+    lines
 }
 
 #[test]
