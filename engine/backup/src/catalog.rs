@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::error::{About, BackupError, Result};
 use crate::index::{Backup, Dataset, Piece, Span, merged};
+use crate::origin::Origin;
 use crate::target::{DAMAGED, INDEXES, PIECES, Target};
 
 /// The names of all backups, the oldest first.
@@ -24,6 +25,7 @@ pub struct Content {
     pub bytes: u64,
     /// The seconds that it can restore, besides its end.
     pub spans: Vec<Span>,
+    pub origin: Origin,
 }
 
 /// An index of a hundred terabytes.
@@ -83,7 +85,11 @@ impl Catalog {
         let mut listed = Vec::new();
         for name in &self.names {
             let backup = self.load_whole(target, &pieces, name).await;
-            let content = backup.map(|backup| Content { bytes: backup.bytes(), spans: backup.spans() });
+            let content = backup.map(|backup| Content {
+                bytes: backup.bytes(),
+                spans: backup.spans(),
+                origin: backup.origin,
+            });
             listed.push(Listed { name: name.clone(), content });
         }
         Ok(listed)
@@ -94,7 +100,7 @@ impl Catalog {
         &self,
         target: &T,
         second: Option<u64>,
-    ) -> Result<(String, Dataset)> {
+    ) -> Result<(String, Dataset, Origin)> {
         let Some(newest) = self.names.last() else {
             return Err(BackupError::NotThere("there is no backup here".to_owned()));
         };
@@ -108,7 +114,7 @@ impl Catalog {
             })?;
             let dataset = backup.datasets.last().cloned();
             let none = || BackupError::Damaged(format!("backup {newest}: it is empty"));
-            return Ok((newest.clone(), dataset.ok_or_else(none)?));
+            return Ok((newest.clone(), dataset.ok_or_else(none)?, backup.origin));
         };
         let mut damage = None;
         let mut spans = Vec::new();
@@ -117,7 +123,7 @@ impl Catalog {
                 Ok(backup) => {
                     let has = |dataset: &&Dataset| dataset.spans().iter().any(|span| is_in(second, *span));
                     if let Some(dataset) = backup.datasets.iter().rev().find(has) {
-                        return Ok((name.clone(), dataset.clone()));
+                        return Ok((name.clone(), dataset.clone(), backup.origin));
                     }
                     spans.extend(backup.spans());
                 }

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use squall_node::check::{LogProgress, Timeline};
 
 use crate::error::{BackupError, Result};
+use crate::origin::Origin;
 
 /// The format that this version writes. It reads all earlier ones.
 const FORMAT: u32 = 1;
@@ -25,6 +26,8 @@ pub struct Backup {
     pub made: u64,
     /// In order of time. The last one leads to the newest state.
     pub datasets: Vec<Dataset>,
+    #[serde(default)]
+    pub origin: Origin,
 }
 
 /// A base and the log that follows it.
@@ -70,8 +73,8 @@ pub struct Log {
 }
 
 impl Backup {
-    pub fn new(made: u64, datasets: Vec<Dataset>) -> Backup {
-        Backup { format: FORMAT, made, datasets }
+    pub fn new(made: u64, datasets: Vec<Dataset>, origin: Origin) -> Backup {
+        Backup { format: FORMAT, made, datasets, origin }
     }
 
     /// The name and the text of the index.

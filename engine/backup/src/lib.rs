@@ -25,6 +25,7 @@ mod copy;
 mod error;
 mod index;
 mod make;
+mod origin;
 mod pace;
 mod read;
 mod restore;

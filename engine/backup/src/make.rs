@@ -5,8 +5,9 @@ use squall_node::check::LogProgress;
 
 use crate::catalog::Catalog;
 use crate::copy::{Copier, mark};
-use crate::error::{About, Result};
+use crate::error::{About, BackupError, Result};
 use crate::index::{Backup, Dataset, Span, StoredFile};
+use crate::origin::Origin;
 use crate::pace::Pace;
 use crate::source::{Source, SourceFiles};
 use crate::target::{INDEXES, Target};
@@ -39,6 +40,17 @@ pub async fn back_up<H: Host, T: Target>(
 ) -> Result<Made> {
     let files = source.open(host).await?;
     let previous = Catalog::read(target).await?.newest(target).await;
+    let origin = Origin::of(host.disk(), source, &files).await;
+    if let Some(earlier) = previous.as_ref().map(|previous| &previous.origin)
+        && origin.differs_from(earlier)
+        && !source.is_new_dataset
+    {
+        return Err(BackupError::Failed(format!(
+            "{} holds the backups of {earlier}, and this server has {origin}. Give each server or shard a target of its \
+             own. If this dataset has replaced the other one, add --new-dataset once",
+            target.name()
+        )));
+    }
     let mut copier = Copier::new(target, pace).await?;
     let old = previous.as_ref().and_then(|previous| previous.datasets.last());
     let dataset = copy_dataset(&mut copier, &files, old).await?;
@@ -50,7 +62,7 @@ pub async fn back_up<H: Host, T: Target>(
     }
     let written_bytes = copier.written_bytes;
     let made = previous.as_ref().map_or(0, |previous| previous.made + 1).max(files.opened_at);
-    let backup = Backup::new(made, datasets);
+    let backup = Backup::new(made, datasets, origin);
     let (name, text) = backup.render();
     // The pieces before the index that names them.
     target.finish().await.about(target.name())?;

@@ -7,11 +7,12 @@ use bytes::Bytes;
 use futures_util::StreamExt;
 use serde::{Deserialize, Serialize};
 use squall_net::{Disk, DiskFile, Host, OpenMode};
-use squall_node::check::{LogFile, LogProgress, LogReader, Manifest};
+use squall_node::check::{LogFile, LogProgress, LogReader, Manifest, nodes_conf_with};
 
 use crate::catalog::Catalog;
 use crate::error::{About, BackupError, Result};
 use crate::index::{Dataset, Piece, StoredFile, hash};
+use crate::origin::Origin;
 use crate::pace::Pace;
 use crate::read::read_pieces;
 use crate::syncs::Syncs;
@@ -29,6 +30,7 @@ pub struct Restored {
     /// Writes of the log that were restored.
     pub commands: u64,
     pub left_out: LeftOut,
+    pub origin: Origin,
 }
 
 /// Writes of the backup that are later than the second that was asked for.
@@ -67,7 +69,7 @@ pub async fn restore<H: Host, T: Target>(
     if let Some(earlier) = &earlier {
         catalog.retain(&earlier.backup)?;
     }
-    let (backup, dataset) = catalog.choose(target, second).await?;
+    let (backup, dataset, origin) = catalog.choose(target, second).await?;
     if earlier.is_none() {
         disk.create_dir(directory).await.about(directory)?;
         let note = Note { backup: backup.clone(), second };
@@ -83,12 +85,18 @@ pub async fn restore<H: Host, T: Target>(
         None => (0, Some(restore.snapshot(&dataset).await?)),
     };
     let bytes = restore.bytes;
+    if !origin.slots.is_empty() {
+        let mut seed = [0; 32];
+        host.entropy(&mut seed);
+        let text = nodes_conf_with(&origin.slots, seed, host.now());
+        write_whole(disk, &format!("{directory}/nodes.conf"), text.into()).await?;
+    }
     disk.sync_dir(directory).await.about(directory)?;
     disk.remove(&format!("{directory}/{NOTE}")).await.about(directory)?;
     disk.sync_dir(directory).await.about(directory)?;
     let log = dataset.log();
     let left_out = LeftOut { commands: log.commands - commands, newest: log.newest };
-    Ok(Restored { backup, bytes, manifest: dataset.manifest, snapshot, commands, left_out })
+    Ok(Restored { backup, bytes, manifest: dataset.manifest, snapshot, commands, left_out, origin })
 }
 
 /// The restore that was interrupted in this directory. None if there is nothing in it.

@@ -17,6 +17,9 @@ pub struct Source {
     pub directory: String,
     pub manifest: String,
     pub snapshot: String,
+    pub nodes_conf: String,
+    /// `--new-dataset`: the target may hold the backups of another dataset.
+    pub is_new_dataset: bool,
     /// `appendonly`. None: if there is an append-only file.
     pub has_log: Option<bool>,
 }
@@ -51,6 +54,8 @@ impl Source {
             directory: config.dir.clone(),
             manifest: format!("{}/{}.manifest", config.appenddirname, config.appendfilename),
             snapshot: config.dbfilename.clone(),
+            nodes_conf: config.cluster_config_file.clone(),
+            is_new_dataset: false,
             has_log,
         }
     }
@@ -100,8 +105,8 @@ impl Source {
         bytes
     }
 
-    fn path_of(&self, name: &str) -> String {
-        format!("{}/{name}", self.directory)
+    pub(crate) fn path_of(&self, name: &str) -> String {
+        if name.starts_with('/') { name.to_owned() } else { format!("{}/{name}", self.directory) }
     }
 
     async fn read_manifest<D: Disk>(&self, disk: &D) -> Result<Option<Manifest>> {

@@ -30,7 +30,7 @@ const VERIFY: &str = "--verify-backups";
 const RESTORE: &str = "--restore";
 
 const USAGE: &str = "\
-Usage: squall-server [FILE] --backup TARGET [--dir DIR] [--keep COUNT|DAYSd] [--limit BYTES]
+Usage: squall-server [FILE] --backup TARGET [--dir DIR] [--keep COUNT|DAYSd] [--limit BYTES] [--new-dataset]
        squall-server --list-backups TARGET
        squall-server --verify-backups TARGET [--limit BYTES]
        squall-server --restore TARGET --dir DIR [--restore-to TIME] [--limit BYTES]";
@@ -58,11 +58,13 @@ pub fn read(
     let task = match name {
         BACKUP => {
             let keep = take(&mut arguments, "--keep")?.map(|keep| read_keep(&keep)).transpose()?;
+            let is_new_dataset = arguments.extract_if(.., |word| word == "--new-dataset").count() > 0;
             // Without a word about the append-only file, its files tell whether there is one.
             let is_told = arguments.first().is_some_and(|word| !word.starts_with("--"))
                 || arguments.iter().any(|word| word == "--appendonly");
             let config = configure(&arguments)?;
-            Task::BackUp { source: Source::of(&config, is_told.then_some(config.appendonly)), keep }
+            let source = Source::of(&config, is_told.then_some(config.appendonly));
+            Task::BackUp { source: Source { is_new_dataset, ..source }, keep }
         }
         RESTORE => {
             let time = take(&mut arguments, "--restore-to")?;

@@ -8,6 +8,7 @@ use super::time::text;
 use crate::catalog::{Content, Listed};
 use crate::index::Span;
 use crate::make::Made;
+use crate::origin::Origin;
 use crate::pace::Progress;
 use crate::restore::Restored;
 use crate::retention::Removed;
@@ -73,9 +74,13 @@ pub fn removed(removed: &Removed) {
 
 pub fn list(listed: &[Listed]) {
     say(&format!("{:34} {:>9}  {}", "backup", "size", "seconds that it can restore, besides its end"));
+    let mut shown_origin = &Origin::default();
     for Listed { name, content } in listed {
         match content {
-            Ok(Content { bytes, spans }) => {
+            Ok(Content { bytes, spans, origin }) => {
+                if std::mem::replace(&mut shown_origin, origin) != origin {
+                    say(&format!("of {origin}:"));
+                }
                 say(&format!("{name:34} {:>9}  {}", size(*bytes), spans_text(spans)));
             }
             Err(error) => say(&format!("{name:34} {:>9}  {error}", "DAMAGED")),
@@ -105,6 +110,9 @@ pub fn restored(restored: &Restored, directory: &str, second: Option<u64>) {
     } else {
         say("Left out: nothing of this backup.");
     }
+    if !restored.origin.slots.is_empty() {
+        say(&format!("It is of {}. A new nodes.conf gives the node these slots.", restored.origin));
+    }
     say(&format!("Start a server with it: squall-server --dir {directory}{}", file_options(restored)));
 }
 
@@ -121,6 +129,7 @@ fn file_options(restored: &Restored) -> String {
         add("appenddirname", folder, "appendonlydir");
         add("appendfilename", manifest.trim_end_matches(".manifest"), "appendonly.aof");
     }
+    add("cluster-enabled", if restored.origin.slots.is_empty() { "no" } else { "yes" }, "no");
     add("dbfilename", restored.snapshot.as_deref().unwrap_or("dump.rdb"), "dump.rdb");
     options
 }

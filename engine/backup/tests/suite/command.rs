@@ -20,6 +20,8 @@ fn a_backup_takes_the_arguments_of_the_server() {
             directory: directory.to_owned(),
             manifest: "appendonlydir/appendonly.aof.manifest".to_owned(),
             snapshot: "dump.rdb".to_owned(),
+            nodes_conf: "nodes.conf".to_owned(),
+            is_new_dataset: false,
             has_log,
         },
         keep,

@@ -53,6 +53,8 @@ impl Machine {
             directory: "data".to_owned(),
             manifest: "log/a.manifest".to_owned(),
             snapshot: "dump.rdb".to_owned(),
+            nodes_conf: "nodes.conf".to_owned(),
+            is_new_dataset: false,
             has_log: None,
         }
     }

@@ -1,10 +1,13 @@
 //! `--check-rdb` and `--check-aof`: whether files of a dataset are whole, judged by the code that loads them, without a
-//! server. The caller reads the files piece by piece. [`LogReader`] is for backups.
+//! server. The caller reads the files piece by piece. [`LogReader`] and the functions at the end are for backups.
 
 use bytes::{Buf, BytesMut};
+use squall_clock::Now;
+use squall_cluster::{Cluster, Options, SlotSet};
+use squall_replication::ReplId;
 use squall_store::access_clock::AccessClock;
-use squall_store::rdb::{LoadOptions, Loader, Loading};
-use squall_store::{Keyspace, Partitioning};
+use squall_store::rdb::{LoadOptions, Loader, Loading, NO_DATASET_ID};
+use squall_store::{Keyspace, Partitioning, Slot};
 
 pub use super::aof::manifest::{LogFile, Manifest, ManifestError};
 pub use super::aof::reader::{LogCut, LogProgress, LogReader, Timeline};
@@ -179,4 +182,37 @@ fn dataset() -> Content {
         loader: Box::new(Loader::new(options)),
         entries: Box::new(Keyspace::new(DATABASES_MAX, 0, Partitioning::ByHash)),
     }
+}
+
+/// The id of the dataset in an RDB file that begins with these bytes, and that of the dataset which it replaced.
+pub fn dataset_ids_in(header: &[u8]) -> Vec<String> {
+    let Content::Dataset { mut loader, mut entries } = dataset() else { return Vec::new() };
+    let aux = match loader.feed(&mut BytesMut::from(header), &mut entries) {
+        Ok(Loading::Done(loaded)) => loaded.aux.dataset_id,
+        _ => loader.progress().aux.dataset_id.clone(),
+    };
+    let words = aux.iter().flat_map(|text| text.split(|letter: char| !letter.is_ascii_hexdigit()));
+    words
+        .filter(|word| ReplId::parse(word.as_bytes()).is_some() && *word != NO_DATASET_ID)
+        .map(str::to_owned)
+        .collect()
+}
+
+/// The id and the slots of the shard whose node has this nodes.conf.
+pub fn shard_in(nodes_conf: &str) -> Option<(String, Vec<(u16, u16)>)> {
+    let cluster = Cluster::restore(Options::default(), [0; 32], nodes_conf, Now::default()).ok()?;
+    let shard = cluster.my_shard()?;
+    let members = cluster.members().filter(|member| member.shard == Some(shard));
+    let ranges = members.flat_map(|member| member.slots.ranges());
+    Some((shard.to_string(), ranges.map(|(first, last)| (first.number(), last.number())).collect()))
+}
+
+/// The nodes.conf of a new node that knows no other, and has these slots.
+pub fn nodes_conf_with(ranges: &[(u16, u16)], seed: [u8; 32], now: Now) -> String {
+    let mut slots = SlotSet::default();
+    let numbers = ranges.iter().flat_map(|(first, last)| u64::from(*first)..=u64::from(*last));
+    numbers.filter_map(Slot::checked).for_each(|slot| _ = slots.insert(slot));
+    let mut cluster = Cluster::create(Options::default(), seed, now);
+    cluster.add_slots(&slots, now).expect("a new node knows no owners");
+    cluster.nodes_conf_text()
 }

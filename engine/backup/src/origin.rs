@@ -1,0 +1,75 @@
+//! Whose backup it is. A target holds the backups of one dataset, because a restore takes the newest one and `--keep`
+//! removes the oldest.
+
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+use squall_net::{Disk, DiskFile, OpenMode};
+use squall_node::check::{dataset_ids_in, shard_in};
+
+use crate::source::{Source, SourceFiles};
+
+/// The id of a dataset precedes its first key.
+const HEADER_BYTES: usize = 64 << 10;
+/// The nodes.conf of ten thousand nodes fits.
+const NODES_CONF_BYTES_MAX: usize = 16 << 20;
+const SHOWN_ID_DIGITS: usize = 8;
+const SHOWN_RANGES_MAX: usize = 4;
+
+/// Empty for backups of earlier releases, and for files that Redis wrote outside a cluster.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub struct Origin {
+    /// The id of the dataset, and of the one that it replaced on an operator's word.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub dataset_ids: Vec<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub shard: Option<String>,
+    /// The shard's slots, as ranges with both ends included.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub slots: Vec<(u16, u16)>,
+}
+
+impl Origin {
+    /// What cannot be read stays unknown: it must not prevent a backup.
+    pub(crate) async fn of<D: Disk>(disk: &D, source: &Source, files: &SourceFiles<D::File>) -> Origin {
+        let mut origin = Origin::default();
+        if let Some(base) = &files.base
+            && let Ok(header) = base.file.read(0, HEADER_BYTES).await
+        {
+            origin.dataset_ids = dataset_ids_in(&header);
+        }
+        if let Ok(file) = disk.open(&source.path_of(&source.nodes_conf), OpenMode::Read).await
+            && let Ok(text) = file.read(0, NODES_CONF_BYTES_MAX).await
+            && let Some((shard, slots)) = shard_in(&String::from_utf8_lossy(&text))
+        {
+            (origin.shard, origin.slots) = (Some(shard), slots);
+        }
+        origin
+    }
+
+    /// Whether both are known, and neither continues the other. A restored dataset keeps its id and its slots in a new shard.
+    pub fn differs_from(&self, earlier: &Origin) -> bool {
+        let has_ids = !self.dataset_ids.is_empty() && !earlier.dataset_ids.is_empty();
+        let is_other_dataset = has_ids && !self.dataset_ids.iter().any(|id| earlier.dataset_ids.contains(id));
+        let overlaps = |(first, last): &(u16, u16)| {
+            earlier.slots.iter().any(|other| other.0 <= *last && *first <= other.1)
+        };
+        let has_shards = self.shard.is_some() && earlier.shard.is_some();
+        is_other_dataset || has_shards && self.shard != earlier.shard && !self.slots.iter().any(overlaps)
+    }
+}
+
+impl fmt::Display for Origin {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let short = |id: &String| id.chars().take(SHOWN_ID_DIGITS).collect::<String>();
+        let mut parts = Vec::from_iter(self.dataset_ids.first().map(|id| format!("dataset {}", short(id))));
+        if let Some(shard) = &self.shard {
+            let ranges =
+                self.slots.iter().take(SHOWN_RANGES_MAX).map(|(first, last)| format!(" {first}-{last}"));
+            let more = if self.slots.len() > SHOWN_RANGES_MAX { " ..." } else { "" };
+            let slots = if self.slots.is_empty() { " none".to_owned() } else { ranges.collect() };
+            parts.push(format!("shard {}, slots{slots}{more}", short(shard)));
+        }
+        f.write_str(&if parts.is_empty() { "unknown".to_owned() } else { parts.join(", ") })
+    }
+}
