@@ -1,9 +1,11 @@
-//! The small types that the protocols, the node and its host all need: addresses and log levels.
+//! The small types that the protocols, the node and its host all need: addresses, log levels, and errors without passwords.
 #![forbid(unsafe_code)]
 
 mod address;
+mod secrets;
 
 pub use address::{Address, host_of, is_local};
+pub use secrets::without_secrets;
 
 /// The log levels of Redis, shown as `.`, `-`, `*` and `#`.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]

@@ -61,17 +61,14 @@ impl<'a> Reply<'a> {
         self.output.extend(b"+QUEUED\r\n");
     }
 
-    /// A status without line breaks.
+    /// A status. Line breaks become blanks.
     pub fn simple(&mut self, text: &str) {
-        debug_assert!(!text.contains(['\r', '\n']), "a status is one line");
-        self.output.extend(b"+");
-        self.output.extend(text.as_bytes());
-        self.output.extend(b"\r\n");
+        self.simple_bytes(text.as_bytes());
     }
 
     /// A status that need not be UTF-8.
     pub fn simple_bytes(&mut self, text: &[u8]) {
-        self.output.extend_line(b'+', text);
+        self.one_line(b'+', text);
     }
 
     /// An error: its code, a blank, its text. Line breaks become blanks.
@@ -81,14 +78,17 @@ impl<'a> Reply<'a> {
 
     /// An error that quotes bytes of the client.
     pub fn error_bytes(&mut self, text: &[u8]) {
-        self.output.extend(b"-");
-        for (index, line) in text.split(|byte| matches!(byte, b'\r' | b'\n')).enumerate() {
-            if index > 0 {
-                self.output.extend(b" ");
-            }
-            self.output.extend(line);
+        self.one_line(b'-', text);
+    }
+
+    /// A reply without a length ends at the first line break, so the text must not bring one.
+    fn one_line(&mut self, kind: u8, text: &[u8]) {
+        let is_break = |byte: &u8| matches!(byte, b'\r' | b'\n');
+        if !text.iter().any(is_break) {
+            return self.output.extend_line(kind, text);
         }
-        self.output.extend(b"\r\n");
+        let line: Vec<u8> = text.iter().map(|byte| if is_break(byte) { b' ' } else { *byte }).collect();
+        self.output.extend_line(kind, &line);
     }
 
     #[inline]
@@ -210,7 +210,7 @@ impl<'a> Reply<'a> {
     pub fn big_number(&mut self, digits: &[u8]) {
         match self.protocol {
             Protocol::Resp2 => self.bulk(digits),
-            Protocol::Resp3 => self.output.extend_line(b'(', digits),
+            Protocol::Resp3 => self.one_line(b'(', digits),
         }
     }
 

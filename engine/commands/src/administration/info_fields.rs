@@ -15,7 +15,13 @@ impl InfoFields<'_> {
     pub fn add(&mut self, name: &str, value: impl FieldValue) {
         self.0.push_str(name);
         self.0.push(':');
+        let start = self.0.len();
         value.write(self.0);
+        // A host name or the like comes from a client, and must not add lines.
+        if self.0[start..].contains(['\r', '\n']) {
+            let value = self.0.split_off(start);
+            self.0.push_str(&value.replace(['\r', '\n'], " "));
+        }
         self.0.push_str("\r\n");
     }
 }

@@ -26,7 +26,7 @@ pub struct ConfigError {
     /// Empty for the command line, and for valid lines that contradict each other.
     pub file: String,
     pub line_number: usize,
-    /// The line as written.
+    /// The line as written, with stars for passwords.
     pub line: String,
     pub message: String,
     /// A parameter with a similar name.
@@ -108,13 +108,9 @@ impl<'a> LineLocation<'a> {
     }
 
     fn error(&self, message: impl Into<String>) -> ConfigError {
-        ConfigError {
-            file: self.file.into(),
-            line_number: self.line_number,
-            line: String::from_utf8_lossy(self.line).into_owned(),
-            message: message.into(),
-            suggestion: None,
-        }
+        let (line, message) =
+            squall_base::without_secrets(&String::from_utf8_lossy(self.line), &message.into());
+        ConfigError { file: self.file.into(), line_number: self.line_number, line, message, suggestion: None }
     }
 }
 

@@ -91,7 +91,7 @@ fn write_reserved(
     let field = stack.top();
     match (name, stack.last()) {
         ("err", Item::String(line)) => reply.error_bytes(without_line_end(up_to_nul(line))),
-        ("ok", Item::String(text)) => reply.simple_bytes(&one_line(up_to_nul(text))),
+        ("ok", Item::String(text)) => reply.simple_bytes(up_to_nul(text)),
         ("double", Item::Number(number)) => match reader.client {
             Protocol::Resp2 => reply.bulk(DoubleText::of(number).as_bytes()),
             Protocol::Resp3 => reply.double(number),

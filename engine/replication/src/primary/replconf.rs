@@ -120,6 +120,14 @@ fn parse_option(lowered: &[u8], option: &[u8], value: &[u8]) -> Result<ReplconfO
         b"ip-address" if value.len() >= ADDRESS_BYTES_MAX => {
             return Err(ReplconfError::AddressTooLong { bytes: value.len() });
         }
+        // INFO shows it among fields that commas divide.
+        b"ip-address"
+            if value
+                .iter()
+                .any(|byte| !byte.is_ascii_graphic() && byte.is_ascii() || b",=".contains(byte)) =>
+        {
+            return Err(ReplconfError::Syntax);
+        }
         b"ip-address" => ReplconfOption::IpAddress(String::from_utf8_lossy(value).into_owned()),
         b"capa" if value.eq_ignore_ascii_case(b"eof") => ReplconfOption::CapaEof,
         b"capa" if value.eq_ignore_ascii_case(b"psync2") => ReplconfOption::CapaPsync2,

@@ -8,25 +8,34 @@ use super::{ConfigError, GroupConfig, SentinelConfig, SetError, Settings, is_sen
 impl SentinelConfig {
     /// Reads a file. General parameters are passed over.
     pub fn parse(text: &[u8]) -> Result<SentinelConfig, ConfigError> {
+        let (config, errors) = SentinelConfig::check(text);
+        errors.into_iter().next().map_or(Ok(config), Err)
+    }
+
+    /// Reads the same, skips invalid lines, and returns all errors.
+    pub fn check(text: &[u8]) -> (SentinelConfig, Vec<ConfigError>) {
+        let mut errors = Vec::new();
         let mut config = SentinelConfig { text: text.to_vec(), ..SentinelConfig::default() };
         let mut lines: Vec<(usize, &[u8], Vec<String>)> = Vec::new();
         for (index, line) in text.split(|byte| *byte == b'\n').enumerate() {
             if !is_sentinel_line(line) {
                 continue;
             }
-            let words = words(line).ok_or_else(|| error(index, line, "unbalanced quotes".to_owned()))?;
-            if words.len() < 2 {
-                return Err(error(index, line, "a directive is missing after 'sentinel'".to_owned()));
+            match words(line) {
+                None => errors.push(error(index, line, "unbalanced quotes".to_owned())),
+                Some(words) if words.len() < 2 => {
+                    errors.push(error(index, line, "a directive is missing after 'sentinel'".to_owned()));
+                }
+                Some(words) => lines.push((index, line, words)),
             }
-            lines.push((index, line, words));
         }
         // Releases differ in where they write `monitor`, and the other lines need their group.
         lines.sort_by_key(|(_, _, words)| words[1] != "monitor");
         for (index, line, words) in lines {
             let values: Vec<&str> = words[2..].iter().map(String::as_str).collect();
-            config.read(&words[1], &values).map_err(|message| error(index, line, message))?;
+            errors.extend(config.read(&words[1], &values).err().map(|message| error(index, line, message)));
         }
-        Ok(config)
+        (config, errors)
     }
 
     /// The names of the monitored groups.
@@ -136,6 +145,6 @@ fn unknown(directive: &str) -> String {
 }
 
 fn error(index: usize, line: &[u8], message: String) -> ConfigError {
-    let line = String::from_utf8_lossy(line.trim_ascii()).into_owned();
+    let (line, message) = squall_base::without_secrets(&String::from_utf8_lossy(line.trim_ascii()), &message);
     ConfigError { line_number: index + 1, line, message }
 }

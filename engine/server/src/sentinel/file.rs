@@ -20,7 +20,23 @@ pub fn parse_sentinel_file(
     text: &[u8],
     arguments: &[String],
 ) -> Result<(Config, SentinelConfig), String> {
-    let sentinel = SentinelConfig::parse(text).map_err(|error| format!("{name}, {error}"))?;
+    let (config, sentinel, errors) = check_sentinel_file(name, text, arguments);
+    errors.into_iter().next().map_or(Ok((config, sentinel)), Err)
+}
+
+/// Whether the text is that of a sentinel.conf.
+pub fn has_sentinel_lines(text: &[u8]) -> bool {
+    text.split(|byte| *byte == b'\n').any(is_sentinel_line)
+}
+
+/// [`parse_sentinel_file`] that skips invalid lines, and returns all errors.
+pub fn check_sentinel_file(
+    name: &str,
+    text: &[u8],
+    arguments: &[String],
+) -> (Config, SentinelConfig, Vec<String>) {
+    let (sentinel, errors) = SentinelConfig::check(text);
+    let mut errors: Vec<String> = errors.iter().map(|error| format!("{name}, {error}")).collect();
     // Empty lines in place of the others keep the line numbers of errors.
     let lines = text.split(|byte| *byte == b'\n');
     let general: Vec<&[u8]> = lines.map(|line| if is_sentinel_line(line) { b"" } else { line }).collect();
@@ -36,13 +52,14 @@ pub fn parse_sentinel_file(
     let mut words = vec![name.to_owned()];
     words.extend(arguments.iter().cloned());
     let mut read = |_: &str| Ok(vec![(name.to_owned(), general.clone())]);
-    let mut config = Config::from_command_line(&words, &mut read).map_err(|error| error.to_string())?;
+    let (mut config, general_errors) = Config::check_command_line(&words, &mut read);
+    errors.extend(general_errors.iter().map(ToString::to_string));
     if !names_port {
         config.port = SENTINEL_PORT;
     }
     // Sentinels on other machines have to connect, and seldom have a password.
     config.protected_mode &= names_protection;
-    Ok((config, sentinel))
+    (config, sentinel, errors)
 }
 
 /// The text of the file on a host's disk. `None` if there is none.

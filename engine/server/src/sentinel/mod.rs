@@ -17,7 +17,9 @@ use squall_sentinel::{Options, ScriptEnd, Sentinel, SentinelConfig};
 
 use crate::LogLine;
 use driver::Driver;
-pub use file::{SENTINEL_PORT, parse_sentinel_file, read_sentinel_file};
+pub use file::{
+    SENTINEL_PORT, check_sentinel_file, has_sentinel_lines, parse_sentinel_file, read_sentinel_file,
+};
 
 /// Runs a program with arguments. Dropping the future kills it.
 pub type RunScript = Box<dyn Fn(String, Vec<String>) -> Pin<Box<dyn Future<Output = ScriptEnd>>>>;

@@ -27,7 +27,10 @@ pub enum Invocation {
     Say(String),
     Check(Task),
     /// The arguments of a server whose configuration is to be checked.
-    CheckConfiguration(Vec<String>),
+    CheckConfiguration {
+        arguments: Vec<String>,
+        is_sentinel: bool,
+    },
     /// Or why it is not one.
     Backup(Result<backup::Command, String>),
     HealthCheck(ServerAddress, Expected),
@@ -54,7 +57,7 @@ pub fn read(launch: &mut Launch) -> Result<Invocation, String> {
         "status" | "--status" if wants_help => return help(help::STATUS),
         "status" | "--status" => return server_address::read(rest).map(Invocation::Status),
         "--check" if wants_help => return help(help::CHECK),
-        "--check" => return Ok(Invocation::CheckConfiguration(rest.to_vec())),
+        "--check" => return Ok(Invocation::CheckConfiguration { arguments: rest.to_vec(), is_sentinel }),
         "--health-check" => {
             return server_address::read(rest).map(|server| Invocation::HealthCheck(server, Expected::Life));
         }

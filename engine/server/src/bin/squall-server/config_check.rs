@@ -8,16 +8,22 @@ use squall_net::real::RealHost;
 use squall_net::{Address, Endpoint, Host};
 use squall_node::{Config, ListenAddress, check_users, listen_requests};
 use squall_resp::Value;
+use squall_server::sentinel::{check_sentinel_file, has_sentinel_lines};
 
 use crate::client::Client;
-use crate::{command_line, directories, log, server_address};
+use crate::{command_line, directories, log, sentinel, server_address};
 
 /// Prints the faults, and returns whether there are none.
-pub fn run(arguments: &[String]) -> Result<bool, String> {
-    let mut standard_input = None;
-    let mut files = |path: &str| command_line::configuration_files(path, &mut standard_input);
-    let (config, errors) = Config::check_command_line(arguments, &mut files);
-    let mut faults: Vec<String> = errors.iter().map(ToString::to_string).collect();
+pub fn run(arguments: &[String], is_sentinel: bool) -> Result<bool, String> {
+    let (config, mut faults) = match of_sentinel(arguments, is_sentinel) {
+        Some(checked) => checked,
+        None => {
+            let mut standard_input = None;
+            let mut files = |path: &str| command_line::configuration_files(path, &mut standard_input);
+            let (config, errors) = Config::check_command_line(arguments, &mut files);
+            (config, errors.iter().map(ToString::to_string).collect())
+        }
+    };
     faults.extend(of_files(&config));
     let of_host = RealHost::run(&config.dir, async |host| {
         let mut faults = Vec::new();
@@ -43,6 +49,17 @@ pub fn run(arguments: &[String]) -> Result<bool, String> {
         count => format!("{name}: {count} faults"),
     });
     Ok(faults.is_empty())
+}
+
+/// The configuration and the errors of a Sentinel's file. `None` if it is none: that needs `--sentinel`, or a `sentinel` line.
+fn of_sentinel(arguments: &[String], is_sentinel: bool) -> Option<(Config, Vec<String>)> {
+    let (file, options) = arguments.split_first().filter(|(file, _)| !file.starts_with('-'))?;
+    let text = std::fs::read(file).ok().filter(|text| is_sentinel || has_sentinel_lines(text))?;
+    let (mut config, _, mut errors) = check_sentinel_file(file, &text, options);
+    errors.extend(sentinel::check_writable(file).err());
+    // A Sentinel keeps no dataset.
+    (config.save, config.appendonly) = (Vec::new(), false);
+    Some((config, errors))
 }
 
 /// Directories that the server writes to, and the file of users.

@@ -7,7 +7,7 @@ use std::fmt::{self, Write as _};
 use std::fs::{File, OpenOptions};
 use std::io::{self, Write};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Mutex, OnceLock, PoisonError};
 
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
@@ -28,7 +28,10 @@ static COPIES_WARNINGS: AtomicBool = AtomicBool::new(false);
 static LAST_COPY: Mutex<String> = Mutex::new(String::new());
 
 /// Sets the format of later lines.
-static FORM: Mutex<Form> = Mutex::new(Form { lines: LogFormat::Legacy, times: LogTimestampFormat::Legacy });
+static FORM: Mutex<Form> = Mutex::new(LEGACY);
+const LEGACY: Form = Form { lines: LogFormat::Legacy, times: LogTimestampFormat::Legacy };
+
+static LOG_FILE: OnceLock<String> = OnceLock::new();
 
 #[derive(Clone, Copy)]
 struct Form {
@@ -42,6 +45,7 @@ pub fn open(config: &Config) -> Result<(), String> {
     let path = config.logfile.clone();
     if !path.is_empty() {
         log_file(&path).map_err(|error| format!("can't open the log file '{path}': {error}"))?;
+        LOG_FILE.get_or_init(|| path.clone());
     }
     follow(config);
     tracing_subscriber::fmt()
@@ -89,6 +93,20 @@ pub fn write(line: LogLine<'_>) {
 pub fn say(level: LogLevel, message: &str) {
     let now = u64::try_from(Timestamp::now().as_microsecond()).unwrap_or_default();
     emit(level, 'M', now, message);
+}
+
+/// Writes a panic to the log file. It bypasses the subscriber, which may be what has panicked.
+pub fn report_panic(panic: &str) {
+    let Some(path) = LOG_FILE.get() else { return };
+    let form = FORM.try_lock().map_or(LEGACY, |form| *form);
+    let line = Line {
+        process_id: std::process::id(),
+        role: "M",
+        time: time_text(Timestamp::now(), &TimeZone::system(), form.times),
+        level: Level::ERROR,
+        message: &format!("The server ends because of a bug: it {panic}"),
+    };
+    let _ = log_file(path).and_then(|mut file| writeln!(file, "{}", line.text(form.lines)));
 }
 
 fn emit(level: LogLevel, role: char, at_us: u64, message: &str) {
@@ -186,7 +204,7 @@ impl Line<'_> {
             other => other,
         };
         match form {
-            LogFormat::Legacy => format!("{process_id}:{role} {time} {mark} {message}"),
+            LogFormat::Legacy => format!("{process_id}:{role} {time} {mark} {}", one_line(message)),
             LogFormat::Logfmt => format!(
                 "pid={process_id} role={role_name} timestamp=\"{time}\" level={level} message=\"{}\"",
                 escaped(message)
@@ -198,6 +216,11 @@ impl Line<'_> {
             ),
         }
     }
+}
+
+/// A message can quote a client, which must not add lines to the log.
+fn one_line(message: &str) -> String {
+    message.replace('\n', "\\n").replace('\r', "\\r")
 }
 
 /// Escaped as a JSON string, which readers of logfmt understand as well.

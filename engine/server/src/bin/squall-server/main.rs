@@ -51,7 +51,9 @@ fn main() -> ExitCode {
         Ok(Invocation::Sentinel(arguments)) => return exit_code_of(sentinel::run(&launch, &arguments)),
         Ok(Invocation::Check(task)) => return exit_code(check::run(&task)),
         Ok(Invocation::Backup(command)) => return ExitCode::from(squall_backup::command::run(&command)),
-        Ok(Invocation::CheckConfiguration(arguments)) => return exit_code(config_check::run(&arguments)),
+        Ok(Invocation::CheckConfiguration { arguments, is_sentinel }) => {
+            return exit_code(config_check::run(&arguments, is_sentinel));
+        }
         Ok(Invocation::HealthCheck(server, expected)) => {
             return exit_code(health::check(&server, expected).map(|()| true));
         }
@@ -75,6 +77,7 @@ fn end_at_a_panic() {
     let report = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {
         report(panic);
+        log::report_panic(&panic.to_string());
         std::process::exit(PANIC_STATUS);
     }));
 }

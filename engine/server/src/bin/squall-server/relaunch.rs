@@ -42,8 +42,15 @@ pub enum Role {
 
 /// Reads the arguments. If there are passwords among them, the process begins anew without them.
 pub fn read() -> Result<Launch, String> {
-    let mut launch =
-        Launch { arguments: std::env::args().collect(), standard_input: None, is_in_background: false };
+    let arguments = std::env::args_os().enumerate().map(|(number, argument)| {
+        // It is not shown, since it may be a password.
+        argument.into_string().map_err(|_| format!("argument {number} is not valid UTF-8"))
+    });
+    let mut launch = Launch {
+        arguments: arguments.collect::<Result<_, _>>()?,
+        standard_input: None,
+        is_in_background: false,
+    };
     let sender = std::env::var(SENDER).ok().and_then(|sender| sender.parse().ok());
     if sender.is_some_and(|sender: u32| sender == std::process::id() || sender == parent_id()) {
         return received(&mut io::stdin().lock())

@@ -32,8 +32,7 @@ pub fn run(launch: &Launch, arguments: &[String]) -> Result<i32, String> {
     let (file, options) = arguments.split_first().filter(|(file, _)| !file.starts_with('-')).ok_or(usage)?;
     let text = std::fs::read(file).map_err(|error| format!("can't read '{file}': {error}"))?;
     let (mut config, sentinel) = parse_sentinel_file(file, &text, options)?;
-    let writable = OpenOptions::new().append(true).open(file);
-    writable.map_err(|error| format!("'{file}' has to be writable, for votes are kept there: {error}"))?;
+    check_writable(file)?;
     if daemon::goes_into_background(&config)
         && let Some(status) = daemon::detach(launch)?
     {
@@ -57,6 +56,11 @@ pub fn run(launch: &Launch, arguments: &[String]) -> Result<i32, String> {
         Ok(running.exited().await)
     });
     outcome.map_err(|error| format!("the event loop cannot be set up: {error}"))?
+}
+
+pub fn check_writable(file: &str) -> Result<(), String> {
+    let opened = OpenOptions::new().append(true).open(file).map(drop);
+    opened.map_err(|error| format!("'{file}' has to be writable, for votes are kept there: {error}"))
 }
 
 fn start(
