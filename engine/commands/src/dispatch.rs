@@ -291,7 +291,11 @@ impl Engine {
         if let Err(error) = &result {
             self.reply_command_error(row, error, session, output);
         }
-        self.data.propagation.end_command(outer_propagation, self.data.dirty != dirty_before, args);
+        let has_changed = self.data.dirty != dirty_before;
+        if has_changed && self.data.journal.is_recording() && row.command.writes_beyond_keys() {
+            self.data.journal.record_beyond_keys();
+        }
+        self.data.propagation.end_command(outer_propagation, has_changed, args);
         if session.blocked == Some(BlockedOn::Keys) {
             return;
         }
@@ -454,7 +458,7 @@ impl Engine {
             && self.is_over_maxmemory()
             && self.evict_for_command() == EvictionOutcome::NothingToEvict
         {
-            return Err(CommandError::line("OOM command not allowed when used memory > 'maxmemory'."));
+            return Err(CommandError::line(OUT_OF_MEMORY));
         }
         if row.full_name == "ping" {
             self.check_disk()?;
@@ -593,6 +597,7 @@ impl Engine {
 /// How many bytes of an unknown command, and of all its arguments together, the error repeats.
 const UNKNOWN_BYTES_MAX: usize = 128;
 
+pub(crate) const OUT_OF_MEMORY: &str = "OOM command not allowed when used memory > 'maxmemory'.";
 pub(crate) const READONLY: &str = "READONLY You can't write against a read only replica.";
 
 const MISCONF_SNAPSHOT: &str = "MISCONF Redis is configured to save RDB snapshots, but it's currently unable to persist to disk. \

@@ -81,6 +81,15 @@ impl Engine {
         self.config.maxmemory_bytes != 0 && self.excess_buffer_bytes() > 0 && self.is_over_maxmemory()
     }
 
+    /// Whether commands that add data are refused: the dataset is too large, and the policy leaves no key to evict.
+    pub(crate) fn is_out_of_memory(&self) -> bool {
+        let keyspace = &self.data.keyspace;
+        let has_victims = |db| keyspace.db(db).evictable_len(self.is_volatile_policy()) > 0;
+        let may_evict =
+            self.config.maxmemory_policy != EvictionPolicy::NoEviction && !self.config.import_mode;
+        self.is_over_maxmemory() && !(may_evict && (0..keyspace.databases()).any(has_victims))
+    }
+
     /// Bytes in client buffers beyond their share of the limit.
     pub(crate) fn excess_buffer_bytes(&self) -> u64 {
         self.clients.buffer_bytes().saturating_sub(self.config.maxmemory_bytes / BUFFERS_DIVISOR)
@@ -114,10 +123,9 @@ impl Engine {
     }
 
     fn try_to_evict(&mut self, budget: usize) -> EvictionOutcome {
-        let is_paused = self.data.write_holds.is_paused(self.data.now.mono);
-        let hands_over = self.data.write_holds.by_group;
+        let is_held = self.data.write_holds.holds_writes(self.data.now.mono);
         let site_waits = self.data.site.as_ref().is_some_and(|site| !site.may_write());
-        let may_delete = !is_paused && !hands_over && !site_waits && !self.data.loading;
+        let may_delete = !is_held && !site_waits && !self.data.loading;
         if self.config.maxmemory_policy == EvictionPolicy::NoEviction
             || self.config.import_mode
             || !may_delete

@@ -73,7 +73,7 @@ pub mod vector_sets;
 pub use clients::{Client, Clients};
 pub use config::{Config, ConfigError};
 pub use context::{Context, Handler};
-pub use dataset::{DataContext, Dataset, Role};
+pub use dataset::{Change, DataContext, Dataset, JournalPosition, Role};
 pub use disk_replies::{DiskReplies, Requester};
 pub use dispatch::Dispatched;
 pub use engine::Engine;

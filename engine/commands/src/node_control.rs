@@ -229,6 +229,10 @@ pub trait ClientControl {
 pub trait ProcessControl {
     /// Appends the lines of a part of INFO.
     fn info(&self, engine: &Engine, section: NodeSection, text: &mut String);
+    /// `READY`: whether replication, cluster and group are as they should be. The error says what is missing.
+    fn readiness(&self, _engine: &Engine) -> Result<(), &'static str> {
+        Ok(())
+    }
     /// Bytes waiting for the cluster bus and for the append-only file.
     fn pending_bytes(&self) -> PendingBytes;
     /// Writes a line to the log.

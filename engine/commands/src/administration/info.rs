@@ -196,6 +196,35 @@ fn clients_section(source: &InfoSource<'_>, text: &mut String) {
         sessions().filter(|session| engine.data.now.mono.since(session.last_interaction).as_secs() == 0);
     InfoFields(text).add("active_clients", active.count() + 1);
     source.node.info(engine, NodeSection::BusLinks, text);
+    held_requests(engine, &mut InfoFields(text));
+}
+
+/// Why clients wait, in the fields of Valkey, and the code of the error that their writes get.
+fn held_requests(engine: &Engine, fields: &mut InfoFields<'_>) {
+    let (holds, now) = (&engine.data.write_holds, engine.data.now.mono);
+    let pause = holds.pause.filter(|pause| now < pause.until);
+    let (reason, until) = match (pause, holds.by_shutdown) {
+        (Some(pause), _) => ("client_pause", pause.until),
+        (None, Some(until)) => ("shutdown_in_progress", until),
+        (None, None) if holds.by_node => ("failover_in_progress", now),
+        (None, None) => ("none", now),
+    };
+    let actions = match pause {
+        Some(pause) if pause.includes_reads => "all",
+        _ if reason == "none" => "none",
+        _ => "write",
+    };
+    fields.add("paused_reason", reason);
+    fields.add("paused_actions", actions);
+    fields.add("paused_timeout_milliseconds", until.since(now).as_millis());
+    let refusal = match engine.check_writes_allowed() {
+        Ok(()) if engine.is_out_of_memory() => "OOM".to_owned(),
+        Ok(()) => "none".to_owned(),
+        Err(error) => {
+            error.text().iter().take_while(|byte| **byte != b' ').map(|byte| char::from(*byte)).collect()
+        }
+    };
+    fields.add("squall_write_refusal", refusal.as_str());
 }
 
 /// Thread 0 executes the commands.

@@ -27,6 +27,9 @@ use crate::{CommandError, CommandResult, Context, command_info};
 const PLAIN: &[Flag] = &[Flag::Loading, Flag::Stale];
 const MODULES: &[Flag] = &[Flag::Admin, Flag::NoAsyncLoading, Flag::NoScript];
 const ADMIN: &[Flag] = &[Flag::Admin, Flag::NoScript, Flag::Loading, Flag::Stale];
+/// A probe needs no password, and gets an answer in every state.
+const READY: &[Flag] =
+    &[Flag::NoAuth, Flag::NoScript, Flag::Loading, Flag::Stale, Flag::AllowBusy, Flag::Fast];
 const ALL_NODES: &[&str] = &["request_policy:all_nodes", "response_policy:all_succeeded"];
 
 const fn server(
@@ -72,6 +75,9 @@ pub const COMMANDS: &[Command] = &[
                 .arguments(&[Argument::string("name")]),
         ]),
     server("monitor", 1, monitor::monitor, ADMIN).summary("Shows all commands as the server executes them."),
+    server("ready", 1, ready, READY)
+        .since("8.10.0")
+        .summary("Returns OK if the server serves clients and, as a replica, could take over."),
     persistence::BACKUP,
     persistence::SAVE,
     persistence::BGSAVE,
@@ -119,6 +125,22 @@ fn module_error(context: &Context<'_>, error: &'static str) -> &'static str {
         crate::config::Protection::No => NOT_ALLOWED,
         _ => error,
     }
+}
+
+fn ready(context: &mut Context<'_>) -> CommandResult {
+    let engine = &*context.engine;
+    let readiness = if engine.data.loading {
+        Err("the dataset is being loaded")
+    } else if engine.scripts.is_suspended() {
+        Err("a script keeps the server busy")
+    } else if engine.check_disk().is_err() {
+        Err("writes are refused, because they cannot be saved")
+    } else {
+        context.node.readiness(engine)
+    };
+    readiness.map_err(|reason| CommandError::line(format!("NOTREADY {reason}")))?;
+    context.reply.ok();
+    Ok(())
 }
 
 fn time(context: &mut Context<'_>) -> CommandResult {

@@ -67,9 +67,7 @@ impl Dataset {
             && !self.loading
             && !self.config.import_mode
             && self.site.is_none()
-            && !self.write_holds.by_node
-            && !self.write_holds.by_group
-            && !self.write_holds.is_paused(self.now.mono)
+            && !self.write_holds.holds_writes(self.now.mono)
     }
 
     /// Deletes expired keys that no command accesses, examining about `budget` entries. Returns true if no
@@ -79,7 +77,11 @@ impl Dataset {
             return true;
         }
         self.expire_local_keys(budget);
+        let dirty_before = self.dirty;
         self.drop_unused_indexes();
+        if self.dirty != dirty_before {
+            self.journal.record_beyond_keys();
+        }
         if !self.may_delete_expired() {
             return true;
         }

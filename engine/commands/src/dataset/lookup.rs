@@ -98,6 +98,12 @@ impl Dataset {
         self.signal_modified(db, key);
     }
 
+    /// Counts a change that clients are not told of, such as the progress of a consumer group.
+    pub(crate) fn record_silent_change(&mut self, db: usize, key: &[u8]) {
+        self.dirty += 1;
+        self.journal.record_key(db, key);
+    }
+
     /// Notifies clients that watch the key, are blocked on it, or track it.
     #[inline]
     pub(crate) fn signal_modified(&mut self, db: usize, key: &[u8]) {
@@ -106,6 +112,7 @@ impl Dataset {
 
     #[inline]
     pub(crate) fn signal_modified_by(&mut self, by: Option<ClientId>, db: usize, key: &[u8]) {
+        self.journal.record_key(db, key);
         if !self.watches.is_empty() {
             let (keyspace, now) = (&self.keyspace, self.now.unix_ms());
             let is_live = || keyspace.db(db).lookup(key).is_some_and(|entry| !entry.is_expired(now));

@@ -7,11 +7,12 @@
 //! - `context.rs`: what the handler of a command on keys gets;
 //! - `lookup.rs`: look-ups, and the one place that notices a changed key; `collections.rs`: reading and editing
 //!   collections; `writes.rs`: storing, moving and flushing; `removal.rs`: the one way out for a key;
-//! - `expiry.rs`: expired keys; `notifications.rs`: keyspace events and invalidated caches.
+//! - `expiry.rs`: expired keys; `journal.rs`: the keys that have changed; `notifications.rs`: keyspace events and invalidated caches.
 
 pub(crate) mod collections;
 mod context;
 mod expiry;
+mod journal;
 mod lookup;
 pub(crate) mod notifications;
 pub(crate) mod removal;
@@ -39,6 +40,7 @@ use collections::set_encoding_limits;
 pub use context::DataContext;
 pub(crate) use context::{Blocking, SlowReply};
 use expiry::LocalVolatileKeys;
+pub use journal::{Change, Journal, JournalPosition};
 pub(crate) use lookup::Caller;
 use notifications::Notification;
 
@@ -65,6 +67,7 @@ pub struct Dataset {
     /// Changes since the last snapshot began. The node resets it.
     pub dirty: u64,
     pub propagation: Propagation,
+    pub journal: Journal,
     /// With `site-id`, and while the data comes from a server that has one.
     pub site: Option<Box<Site>>,
     pub watches: Watches,
@@ -115,6 +118,11 @@ impl WriteHolds {
     /// Whether writes are paused, by a client or by a shutdown.
     pub fn is_paused(&self, now: Mono) -> bool {
         self.pause.is_some_and(|pause| now < pause.until) || self.by_shutdown.is_some()
+    }
+
+    /// Whether writes are held for any reason. The server then neither expires nor evicts keys.
+    pub fn holds_writes(&self, now: Mono) -> bool {
+        self.by_node || self.by_group || self.is_paused(now)
     }
 }
 
@@ -169,6 +177,7 @@ impl Dataset {
             loading: false,
             dirty: 0,
             propagation: Propagation::default(),
+            journal: Journal::default(),
             watches: Watches::new(databases),
             blocked_clients: BlockedClients::new(databases),
             tracking: Tracking::default(),
@@ -201,6 +210,7 @@ impl Dataset {
 
     /// Other keys have taken the place of all.
     pub(crate) fn note_replaced_keys(&mut self) {
+        self.journal.record_beyond_keys();
         self.local_volatile_keys = LocalVolatileKeys::default();
         for db in 0..self.keyspace.databases() {
             self.signal_modified_where(db, |_, _, _| true);

@@ -100,6 +100,7 @@ impl Dataset {
                 false => keyspace.db(db).contains(key) || keyspace.db(replacement).contains(key),
             });
         }
+        self.journal.record_beyond_keys();
         self.keyspace.swap(one, other);
         self.local_volatile_keys.swap_databases(one, other);
         if one == 0 || other == 0 {
@@ -110,6 +111,7 @@ impl Dataset {
 
     /// Empties a database. [`Dataset::free_step`] frees its entries later.
     pub fn flush_database(&mut self, db: usize) {
+        self.journal.record_beyond_keys();
         self.lazy_free_queue.append(self.keyspace.flush(db));
     }
 

@@ -152,7 +152,7 @@ impl Libraries {
 
 impl Engine {
     /// The code of every library, for snapshots.
-    pub(crate) fn function_library_codes(&self) -> Vec<bytes::Bytes> {
+    pub fn function_library_codes(&self) -> Vec<bytes::Bytes> {
         self.scripts.libraries.by_name.values().map(|library| library.code.clone()).collect()
     }
 

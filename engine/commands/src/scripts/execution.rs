@@ -22,7 +22,7 @@ use super::vm::{EngineResponse, ScriptCall, ScriptRequest, VmKind};
 use super::{Scripts, flags};
 use crate::clients::Client;
 use crate::dataset::Role;
-use crate::dispatch::RunningCommand;
+use crate::dispatch::{OUT_OF_MEMORY, RunningCommand};
 use crate::engine::Engine;
 use crate::eviction::EvictionOutcome;
 use crate::hash_import::FieldSets;
@@ -373,7 +373,7 @@ impl Engine {
             && command_flags.has(Flag::DenyOom)
             && !script.flags.has(flags::ALLOW_OOM)
         {
-            return Err(CommandError::line("OOM command not allowed when used memory > 'maxmemory'."));
+            return Err(CommandError::line(OUT_OF_MEMORY));
         }
         Ok(row)
     }

@@ -87,7 +87,7 @@ fn ensure_consumer(context: &mut DataContext<'_>, key: &[u8], reader: GroupReade
     });
     let created = created.expect("the group was looked up");
     if created {
-        context.data.dirty += 1;
+        context.data.record_silent_change(db, key);
         context.data.notify(EventClass::Stream, "xgroup-createconsumer", db, key);
     }
     created
@@ -185,7 +185,7 @@ fn record_claims(
         })
     });
     let last_id = last_id.expect("the group was looked up").to_string();
-    context.data.dirty += 1;
+    context.data.record_silent_change(db, key);
     for (id, pending) in claimed {
         context.data.propagate_claim(key, reader.name, reader.consumer, *id, pending, &last_id);
     }
@@ -211,7 +211,7 @@ fn record_deliveries(
     });
     let (last_id, entries_read) = progress.expect("the group was looked up");
     let data = &mut *context.data;
-    data.dirty += 1;
+    data.record_silent_change(db, key);
     let last_id = last_id.to_string();
     if record.is_some() {
         for id in delivered {

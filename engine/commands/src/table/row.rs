@@ -226,6 +226,11 @@ impl Command {
         self
     }
 
+    /// Whether the command writes without having keys: it changes whole databases, or what lies beside the keys.
+    pub fn writes_beyond_keys(&self) -> bool {
+        self.flags.has(Flag::Write) && self.key_specs.is_empty() && self.key_finder.is_none()
+    }
+
     pub const fn accepts(&self, words: usize) -> bool {
         if self.arity >= 0 {
             words == self.arity as usize

@@ -18,6 +18,10 @@ pub(crate) fn info(cluster: &Cluster, limit_exceeded: u64) -> String {
     fields.add("cluster_slots_ok", info.slots_ok);
     fields.add("cluster_slots_pfail", info.slots_pfail);
     fields.add("cluster_slots_fail", info.slots_fail);
+    let failed = cluster.members().filter(|member| member.is_failed()).count();
+    fields
+        .add("cluster_nodes_pfail", cluster.members().filter(|member| !member.is_healthy()).count() - failed);
+    fields.add("cluster_nodes_fail", failed);
     fields.add("cluster_known_nodes", info.known_nodes);
     fields.add("cluster_size", info.size);
     fields.add("cluster_current_epoch", info.current_epoch.0);

@@ -337,6 +337,10 @@ impl ProcessControl for Subsystems {
         }
     }
 
+    fn readiness(&self, engine: &Engine) -> Result<(), &'static str> {
+        self.check_readiness(engine)
+    }
+
     fn pending_bytes(&self) -> PendingBytes {
         PendingBytes {
             cluster_links: self.bus_usage().1,

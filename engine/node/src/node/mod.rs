@@ -3,7 +3,7 @@
 //! - `turn`: the subsystems, and in which order a turn serves them;
 //! - `requests`: the requests of clients; `control`: what commands ask of the node;
 //! - `cluster`, `group`, `site`: what these protocols decide, carried out; `group_view`: what is told about the group;
-//! - `backup`, `config_set`, `cron`, `log_reload`, `scripts`, `shutdown`: work that concerns several subsystems.
+//! - `backup`, `config_set`, `cron`, `log_reload`, `readiness`, `scripts`, `shutdown`: work that concerns several subsystems.
 //!
 //! Only this folder knows all subsystems. Below it, each takes what it needs and returns what happened.
 
@@ -15,6 +15,7 @@ mod cron;
 mod group;
 mod group_view;
 mod log_reload;
+mod readiness;
 mod requests;
 mod scripts;
 mod shutdown;

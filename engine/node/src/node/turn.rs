@@ -28,7 +28,7 @@ use crate::metrics::{self, Metrics};
 use crate::migrate::{MigrateJob, MigrateJobs};
 use crate::persistence::{Outcome, Persistence, Recorded, SaveFor};
 use crate::prefetch::Prefetcher;
-use crate::replication::{self, Replication};
+use crate::replication::Replication;
 use crate::shard_links::ShardLinks;
 use crate::site::SitePrimary;
 use crate::tls::TlsReload;
@@ -74,7 +74,7 @@ impl Subsystems {
         Subsystems {
             effects: Effects::new(&engine.config),
             is_up: false,
-            persistence: Persistence::new(engine, replication::recent_bytes_max(&engine.config)),
+            persistence: Persistence::new(engine),
             replication: Replication::new(engine),
             cron: Cron::new(engine),
             cluster_state: ClusterPart::Absent,
@@ -199,6 +199,7 @@ impl Subsystems {
         }
         let stream = engine.data.propagation.take();
         let has_written = stream.is_some();
+        self.forward_to_targets(engine, stream.as_deref().unwrap_or_default());
         if let Some(stream) = stream {
             let unlogged = engine.data.propagation.take_replica_only_ranges();
             self.record_writes(engine, stream, &unlogged);
@@ -224,7 +225,6 @@ impl Subsystems {
 
     /// Writes of this server's own clients go to the replication stream and the append-only file.
     fn record_writes(&mut self, engine: &mut Engine, stream: Bytes, unlogged: &[Range<usize>]) {
-        self.forward_to_targets(engine, &stream);
         let follows = self.replication.is_following();
         if !follows {
             self.replication.feed(engine, &mut self.effects, stream.clone());
@@ -505,7 +505,12 @@ impl Subsystems {
             None => return,
             Some((AclRequester::Client(client), Ok(dismissed))) => {
                 self.answer(engine, client, |reply| reply.ok());
-                self.effects.extend(dismissed.into_iter().map(Effect::CloseClient));
+                for id in dismissed {
+                    match engine.clients.get_mut(id).filter(|_| id == client.client) {
+                        Some(asker) => asker.session.close_after_reply = true,
+                        None => self.effects.push(Effect::CloseClient(id)),
+                    }
+                }
             }
             Some((AclRequester::Client(client), Err(reason))) => {
                 self.answer(engine, client, |reply| reply.error(&format!("ERR {reason}")));
@@ -564,13 +569,9 @@ impl Subsystems {
 
     fn persistence_outcome(&mut self, engine: &mut Engine, outcome: Outcome) {
         match outcome {
-            Outcome::Loaded(_) if self.log_reload.is_some() => {
-                self.persistence.take_recent_commands();
-                self.log_reloaded(engine);
-            }
+            Outcome::Loaded(_) if self.log_reload.is_some() => self.log_reloaded(engine),
             Outcome::Loaded(loaded) => {
-                let recent_commands = self.persistence.take_recent_commands();
-                self.replication.restore(engine, &mut self.effects, loaded.as_deref(), recent_commands);
+                self.replication.restore(engine, &mut self.effects, loaded.as_deref());
                 // With `appendonly yes`, the base of a new append-only file is written before clients are served.
                 match self.persistence.log.is_beginning() {
                     true => self.persistence.start_due_rewrite(engine, &mut self.effects),

@@ -1,6 +1,5 @@
 //! The dataset on disk: loading at start (`load`, or `aof` with an append-only file), snapshots (`save`), the
-//! append-only file (`aof`), BACKUP (`backup`), and their part of INFO. `recent_commands` are kept for a replica that has
-//! to go back. `squall-store` defines the RDB format.
+//! append-only file (`aof`), BACKUP (`backup`), and their part of INFO. `squall-store` defines the RDB format.
 //!
 //! The keyspace has one snapshot cursor, for a save to disk, a base of the append-only file, or a full synchronisation.
 //! While it is in use, `BGSAVE` and `BGREWRITEAOF` are refused or scheduled, and replicas wait.
@@ -11,7 +10,6 @@ pub mod check;
 mod debug_reload;
 mod info;
 mod load;
-mod recent_commands;
 mod save;
 pub(crate) mod test_delays;
 
@@ -28,7 +26,6 @@ use backup::Backup;
 pub(crate) use debug_reload::reload_snapshot;
 pub(crate) use info::IncomingSync;
 use load::Load;
-pub(crate) use recent_commands::RecentCommands;
 pub(crate) use save::SaveFor;
 use save::{Save, SaveTarget};
 use test_delays::DelayedLoad;
@@ -76,9 +73,6 @@ pub(crate) struct Persistence {
     loading_since: UnixMs,
     loading_from: Mono,
     delayed_load: Option<DelayedLoad>,
-    /// The newest commands of the append-only file that was loaded, and how many are kept.
-    recent_commands: Option<RecentCommands>,
-    recent_bytes_max: usize,
 }
 
 /// Empties the dataset when it is read from the append-only file.
@@ -88,7 +82,7 @@ const DROP_DATASET: &[u8] = b"*1\r\n$8\r\nFLUSHALL\r\n*2\r\n$8\r\nFUNCTION\r\n$5
 const RETRY_SECONDS: u64 = 5;
 
 impl Persistence {
-    pub fn new(engine: &Engine, recent_bytes_max: usize) -> Persistence {
+    pub fn new(engine: &Engine) -> Persistence {
         Persistence {
             log: AppendLog::new(&engine.config),
             backup: Backup::new(&engine.config),
@@ -107,8 +101,6 @@ impl Persistence {
             loading_since: engine.data.now.unix_ms(),
             loading_from: engine.data.now.mono,
             delayed_load: None,
-            recent_commands: None,
-            recent_bytes_max,
         }
     }
 
@@ -129,7 +121,7 @@ impl Persistence {
     pub fn start_loading_log(&mut self, engine: &mut Engine, effects: &mut Effects) {
         engine.data.loading = true;
         self.loading_from = engine.data.now.mono;
-        self.log_loading = Some(Box::new(LogLoad::begin(engine, effects, self.recent_bytes_max)));
+        self.log_loading = Some(Box::new(LogLoad::begin(engine, effects)));
     }
 
     pub fn is_saving(&self) -> bool {
@@ -433,10 +425,6 @@ impl Persistence {
         self.log_load_advanced(engine, effects, load, step)
     }
 
-    pub fn take_recent_commands(&mut self) -> Option<RecentCommands> {
-        self.recent_commands.take()
-    }
-
     /// Without a log, a snapshot is loaded if there is one. Otherwise `appendonly yes`, set between two starts, would
     /// lose the dataset.
     fn log_load_advanced(
@@ -454,7 +442,6 @@ impl Persistence {
             Some(LoadStep::ExecuteCommands) => Some(Outcome::LogCommands(load)),
             Some(LoadStep::Ended(LogLoaded::Complete(loaded))) => {
                 self.note_loaded(engine, effects, &loaded);
-                self.recent_commands = load.into_recent_commands();
                 Some(Outcome::Loaded(Some(Box::new(loaded))))
             }
             Some(LoadStep::Ended(LogLoaded::NoLog)) => {

@@ -47,13 +47,13 @@ use self::failover::Failover;
 use self::full_sync::FullSync;
 use self::primary_link::{FollowReason, PrimaryLink};
 use self::rewind::Rewind;
-pub(crate) use self::rewind::recent_bytes_max;
+pub(crate) use self::rewind::trim_journal;
 use self::upstream::{UNKNOWN_PRIMARY, Upstream};
 use self::wait::WaitClients;
 use self::write_delay::WriteDelay;
 use crate::cluster::AssignedRole;
 use crate::effect::{DiskDone, Effects};
-use crate::persistence::{Persistence, RecentCommands};
+use crate::persistence::Persistence;
 use crate::probes::Probe;
 pub use status::ReplicationStatus;
 pub(crate) use status::info_of_synchronisations;
@@ -64,8 +64,8 @@ pub(crate) struct Replication {
     full_sync: Option<FullSync>,
     /// Replicas that wait for the keys that differ.
     rewinds: VecDeque<Rewind>,
-    /// What this server did before it was started, for its own rewind.
-    recent_commands: Option<RecentCommands>,
+    /// This replica has received its primary's stream since it began to follow that primary.
+    has_streamed: bool,
     wait_clients: WaitClients,
     write_delay: WriteDelay,
     /// While this server is a replica: the database that is selected at the end of its history. It belongs to the
@@ -120,7 +120,7 @@ impl Replication {
             upstream: Upstream::None,
             full_sync: None,
             rewinds: VecDeque::new(),
-            recent_commands: None,
+            has_streamed: false,
             wait_clients: WaitClients::default(),
             write_delay: WriteDelay::default(),
             stream_db: 0,
@@ -154,14 +154,7 @@ impl Replication {
 
     /// Continues the history of the loaded file. If expired keys were left out, the dataset does not match the file's
     /// offset any more.
-    pub fn restore(
-        &mut self,
-        engine: &mut Engine,
-        effects: &mut Effects,
-        loaded: Option<&Loaded>,
-        recent_commands: Option<RecentCommands>,
-    ) {
-        self.recent_commands = recent_commands;
+    pub fn restore(&mut self, engine: &mut Engine, effects: &mut Effects, loaded: Option<&Loaded>) {
         self.dataset_id = dataset_id::of_start(engine, loaded);
         self.offset_at_start = match loaded {
             Some(loaded) => loaded.aux.replication.as_ref().map(|aux| aux.offset),
@@ -412,7 +405,7 @@ impl Replication {
         self.primary.follow();
         self.unblock_all(engine, effects);
         engine.disconnect_blocked_clients();
-        self.next_primary = None;
+        (self.next_primary, self.has_streamed) = (None, false);
     }
 
     pub(super) fn promote(&mut self, engine: &mut Engine, effects: &mut Effects) {
@@ -459,7 +452,8 @@ impl Replication {
         let own = fresh_id(engine);
         self.primary.dataset_lost(own, engine.data.now.mono);
         self.advance_full_sync(engine, effects);
-        (self.dataset_id, self.recent_commands) = (None, None);
+        (self.dataset_id, self.has_streamed) = (None, false);
+        engine.data.journal.forget_history();
     }
 
     fn become_primary(&mut self, engine: &mut Engine, effects: &mut Effects) {

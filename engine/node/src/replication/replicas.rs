@@ -257,6 +257,7 @@ impl Replication {
         engine.data.propagation.feeds_replicas = self.upstream.is_none() && self.primary.has_backlog();
         self.decide_on_writes(engine);
         self.note_write_delay(engine, effects);
+        self.mark_journal(engine);
         engine.node_status.replication_buffers = ReplicationBuffers {
             stream_bytes: self.primary.backlog().map_or(0, Backlog::memory_bytes),
             backlog_bytes_max: engine.config.repl_backlog_bytes_max,

@@ -81,6 +81,20 @@ impl Replication {
         }
     }
 
+    /// A replica is ready while it is in sync. It stays ready when its primary becomes unreachable: it could take over, and
+    /// its reads are all that clients have.
+    pub fn check_readiness(&self, engine: &Engine) -> Result<(), &'static str> {
+        if !self.upstream.is_broken() {
+            Ok(())
+        } else if !self.has_streamed || self.incoming().is_some() {
+            Err("this replica has not finished its sync with the primary")
+        } else if self.is_connected_to_primary() || !engine.config.replica_serve_stale_data {
+            Err("the link to the primary is down")
+        } else {
+            Ok(())
+        }
+    }
+
     /// How many replicas INFO calls `online`.
     pub fn replicas_online(&self) -> usize {
         self.primary.replicas_with_dataset()

@@ -6,15 +6,15 @@
 //!            remembered, and sent     will have it
 //!            when the slot is done
 //! ```
+//! The libraries of functions go first, because clients call them for these keys.
 //! A command's keys share a slot, so what is sent as it is finds at the target all that it reads. Nothing is
 //! kept for long: what waits is bounded by the connection, not by how long the copy takes.
 
 use std::collections::BTreeSet;
 
 use bytes::BytesMut;
-use squall_commands::Engine;
-use squall_commands::table::CommandLookup;
-use squall_resp::{Args, encode_command};
+use squall_commands::{Change, Engine};
+use squall_resp::encode_command;
 use squall_store::rdb::VersionSeries;
 use squall_store::{Cursor, Slot, slot_of};
 
@@ -27,6 +27,15 @@ const SLICE_BYTES: usize = 64 << 10;
 /// Keys copied in one step.
 const KEYS_PER_STEP: usize = 64;
 
+/// A batch of this server's writes.
+#[derive(Default)]
+pub(crate) struct Writes<'a> {
+    /// The encoded commands that have keys, each after its database and its slot.
+    pub commands: Vec<(usize, Slot, &'a [u8])>,
+    /// What they have changed. `None` while a request is unfinished: a later batch has these changes, too.
+    pub changes: Option<Vec<Change<'a>>>,
+}
+
 pub(crate) struct Copier {
     slots: Vec<Slot>,
     /// The index in `slots` of the slot that is being copied, and the position within it.
@@ -36,6 +45,9 @@ pub(crate) struct Copier {
     begun: bool,
     /// Keys of that slot that have changed since its copy began.
     changed: BTreeSet<(usize, Vec<u8>)>,
+    /// Slots whose commands were sent since the last changes came.
+    forwarded: BTreeSet<Slot>,
+    has_sent_functions: bool,
     /// The database that is selected at the target.
     target_db: usize,
     series: VersionSeries,
@@ -50,6 +62,9 @@ impl Copier {
             cursor: Cursor::START,
             begun: false,
             changed: BTreeSet::new(),
+            forwarded: BTreeSet::new(),
+            // Valkey moves none.
+            has_sent_functions: series != VersionSeries::Redis,
             target_db: 0,
             series,
         }
@@ -61,6 +76,11 @@ impl Copier {
 
     /// Copies a slice of the keys into `out`.
     pub fn copy(&mut self, engine: &Engine, out: &mut BytesMut) {
+        if !std::mem::replace(&mut self.has_sent_functions, true) {
+            for code in engine.function_library_codes() {
+                encode_command(out, [&b"FUNCTION"[..], b"LOAD", b"REPLACE", &code].into_iter());
+            }
+        }
         let end = out.len() + SLICE_BYTES;
         while !self.is_done() && out.len() < end {
             self.step(engine, out);
@@ -98,18 +118,40 @@ impl Copier {
         }
     }
 
-    /// A command of this server's replication stream, executed in `db`.
-    pub fn forward(&mut self, engine: &Engine, db: usize, args: Args<'_>, out: &mut BytesMut) {
-        let CommandLookup::Row(row) = engine.table.find(args) else { return };
-        let Some(keys) = row.command.find_keys(args) else { return };
-        let Some(slot) = keys.first().map(|key| slot_of(args.at(key.index))) else { return };
-        let Ok(place) = self.slots.binary_search(&slot) else { return };
-        if place < self.at {
-            self.select(db, out);
-            encode_command(out, args.iter());
-        } else if place == self.at && self.begun {
-            self.changed.extend(keys.iter().map(|key| (db, args.at(key.index).to_vec())));
+    /// Sends a batch of this server's writes, as far as they concern slots that have been copied, and remembers the keys
+    /// that it has changed in the slot that is being copied.
+    pub fn forward(&mut self, engine: &Engine, writes: &Writes<'_>, out: &mut BytesMut) {
+        for (db, slot, command) in &writes.commands {
+            if self.place_of(*slot).is_some_and(|place| place < self.at) {
+                self.select(*db, out);
+                out.extend_from_slice(command);
+                self.forwarded.insert(*slot);
+            }
         }
+        let Some(changes) = &writes.changes else { return };
+        let mut forwarded = std::mem::take(&mut self.forwarded);
+        if changes.contains(&Change::BeyondKeys) {
+            // A command without keys is not forwarded, and may have changed any of them.
+            forwarded.clear();
+        }
+        let mut missed = BTreeSet::new();
+        for change in changes {
+            let Change::Key(db, key) = *change else { continue };
+            let slot = slot_of(key);
+            match self.place_of(slot) {
+                Some(place) if place == self.at && self.begun => _ = self.changed.insert((db, key.to_vec())),
+                Some(place) if place < self.at && !forwarded.contains(&slot) => _ = missed.insert((db, key)),
+                _ => {}
+            }
+        }
+        for (db, key) in missed {
+            self.select(db, out);
+            put_key(engine, db, key, Form::Cheapest(self.series), out);
+        }
+    }
+
+    fn place_of(&self, slot: Slot) -> Option<usize> {
+        self.slots.binary_search(&slot).ok()
     }
 
     fn select(&mut self, db: usize, out: &mut BytesMut) {

@@ -17,7 +17,7 @@ mod slot_migration;
 use bytes::Bytes;
 use rand_core::Rng;
 use squall_clock::{Mono, Now, soonest};
-use squall_cluster::{Cluster, ClusterProbes, ReplicationInfo};
+use squall_cluster::{Cluster, ClusterProbes, ReplicationInfo, SlotSet};
 use squall_commands::cluster::Routing;
 use squall_commands::config::ConfigSaveBehavior;
 use squall_commands::{Engine, Role};
@@ -115,7 +115,10 @@ impl Subsystems {
         // Keys are deleted through the shard's replication stream, which only its primary writes.
         if engine.data.role == Role::Primary {
             self.drop_lost_keys(engine);
-            self.advance_migrations(engine);
+            // A copy would hold the first writes of a suspended script, and they are forwarded when it ends.
+            if !engine.scripts.is_suspended() {
+                self.advance_migrations(engine);
+            }
         }
         self.advance_bridges(engine);
         self.advance_set_slot(engine);
@@ -126,7 +129,8 @@ impl Subsystems {
         let (now, leads) = (engine.data.now.mono, engine.data.role == Role::Primary);
         let slice = (leads && !cluster_state.lost_slots.is_empty()).then_some(now);
         let cluster = Some(cluster_state.cluster.poll_timeout());
-        let migrator = self.slot_migrator.next_timeout(&self.effects.links, now).filter(|_| leads);
+        let migrator = self.slot_migrator.next_timeout(&self.effects.links, now);
+        let migrator = migrator.filter(|_| leads && !engine.scripts.is_suspended());
         let orders = match cluster_state.set_slot.waiting.iter().any(|order| self.is_acknowledged(order)) {
             true => Some(now),
             false => cluster_state.set_slot.next_timeout(now),
@@ -197,7 +201,7 @@ impl Subsystems {
                 self.cluster_state.begin(|file| ClusterState::new(engine, cluster, file));
                 self.cron.begin_anew(engine.data.now.mono);
                 if !engine.data.loading {
-                    self.mark_stray_slots_lost(engine);
+                    self.reconcile_slots(engine);
                 }
             }
             Err(error) => {
@@ -216,27 +220,47 @@ impl Subsystems {
             cluster_state.has_synced = !engine.data.keyspace.is_empty();
         }
         self.report_records(engine);
-        self.mark_stray_slots_lost(engine);
+        self.reconcile_slots(engine);
         self.report_dataset(engine);
         self.poll_cluster(engine);
     }
 
-    /// The dataset may be older than nodes.conf. Keys in slots that belong to other nodes now are outdated.
-    fn mark_stray_slots_lost(&mut self, engine: &Engine) {
+    /// Compares the loaded keys with nodes.conf. Keys in slots of other nodes are outdated. Slots that have keys and no owner
+    /// are taken, as after a restore from a backup.
+    fn reconcile_slots(&mut self, engine: &Engine) {
         let Some(cluster_state) = self.cluster_state.running_mut() else { return };
-        let cluster = &cluster_state.cluster;
+        let cluster = &mut cluster_state.cluster;
         if !cluster.myself().is_primary() {
             return;
         }
         let (me, noted) = (cluster.myself().id, cluster.recorded_slots());
-        let is_stray = |slot: &Slot| {
-            let owner = cluster.owner(*slot).map(|node| node.id);
-            let is_on_its_way = noted.contains(*slot) || cluster.importing_from(*slot).is_some();
-            owner.is_some_and(|owner| owner != me) && !is_on_its_way
-        };
+        let (mut foreign, mut unowned) = (SlotSet::default(), SlotSet::default());
         let slots = (0..squall_store::SLOT_COUNT as u64).filter_map(Slot::checked);
-        let stray = slots.filter(|slot| engine.data.keys_in_slot(*slot) > 0).filter(is_stray);
-        cluster_state.lost_slots.extend(stray);
+        for slot in slots.filter(|slot| engine.data.keys_in_slot(*slot) > 0) {
+            match cluster.owner(slot).map(|node| node.id) {
+                _ if noted.contains(slot) || cluster.importing_from(slot).is_some() => {}
+                Some(owner) if owner == me => {}
+                Some(_) => _ = foreign.insert(slot),
+                None => _ = unowned.insert(slot),
+            }
+        }
+        let described = |slots: &SlotSet| {
+            let keys: usize = slots.iter().map(|slot| engine.data.keys_in_slot(slot)).sum();
+            format!("{keys} loaded keys in {}", shown_slots(slots))
+        };
+        if !foreign.is_empty() {
+            self.effects.warning(format!("Deleting {}, which belong to other nodes", described(&foreign)));
+            cluster_state.lost_slots.extend(foreign.iter());
+        }
+        // The members of a group would each take them.
+        if !unowned.is_empty() && engine.config.group_members.is_empty() {
+            if cluster.add_slots(&unowned, engine.data.now).is_ok() {
+                self.effects.warning(format!(
+                    "There are {} without an owner: this node takes them",
+                    described(&unowned)
+                ));
+            }
+        }
     }
 
     /// Probes that this node has reached in its cluster.
@@ -256,4 +280,15 @@ impl Subsystems {
         let options = options::options(&engine.config);
         self.tell_cluster(engine, |cluster, now| cluster.set_options(options, now));
     }
+}
+
+/// `3 slots (0-1 7)`, with the first few ranges.
+fn shown_slots(slots: &SlotSet) -> String {
+    const RANGES_MAX: usize = 10;
+    let ranges = slots.ranges();
+    let shown =
+        |(first, last): &(_, _)| if first == last { format!("{first}") } else { format!("{first}-{last}") };
+    let text: Vec<String> = ranges.iter().take(RANGES_MAX).map(shown).collect();
+    let more = if ranges.len() > RANGES_MAX { " ..." } else { "" };
+    format!("{} slots ({}{more})", slots.len(), text.join(" "))
 }

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use bytes::BytesMut;
 use squall_cluster::{JobId, MigrationLink, MigrationMessage, MigrationOrder, MigrationRecord};
 use squall_commands::session::BlockedOn;
+use squall_commands::table::CommandLookup;
 use squall_commands::{ClientId, CommandError, CommandResult, Engine, Role, Session};
 use squall_resp::{Args, Limits, Parsed, Reply, RequestParser};
 use squall_store::Slot;
@@ -13,13 +14,14 @@ use squall_store::Slot;
 use crate::cluster::slot_migration::commands::{
     SelectedJobs, redis_reply, requested_slots, selected_jobs, slots, valkey_reply,
 };
-use crate::cluster::slot_migration::copier::Copier;
+use crate::cluster::slot_migration::copier::{Copier, Writes};
 use crate::cluster::slot_migration::incoming::{Applier, Incoming, write_answer};
 use crate::cluster::slot_migration::outgoing::{CHANGES_BYTES_MAX, LINE_BYTES_MAX, Outgoing};
 use crate::cluster::slot_migration::records::{parse, parse_foreign, text_of};
 use crate::cluster::slot_migration::{KEYS_PER_SLICE, LinkEnd, Recording, incoming};
 use crate::effect::{Effect, LinkId};
 use crate::node::turn::Subsystems;
+use crate::replication::trim_journal;
 
 impl Subsystems {
     pub(super) fn handle_migration_order(&mut self, engine: &mut Engine, order: MigrationOrder) {
@@ -27,11 +29,14 @@ impl Subsystems {
             self.carry_out_order(engine, order);
         }
         engine.data.propagation.feeds_slot_migration = self.slot_migrator.watches_stream();
+        engine.data.journal.keep_unread(self.slot_migrator.watches_stream());
     }
 
     /// Everything before this moment belongs to the copy.
     pub(super) fn prepare_copy(&mut self, engine: &mut Engine) {
         self.flush_writes(engine, None);
+        engine.data.propagation.feeds_slot_migration = true;
+        engine.data.journal.keep_unread(true);
         self.slot_migrator.stream_db = engine.data.propagation.stream_database().unwrap_or(0);
     }
 
@@ -227,38 +232,45 @@ impl Subsystems {
         });
     }
 
-    /// Forwards the writes of this server's clients to the targets of their slots. It parses the stream, so that writes
-    /// need not say where their keys are while no slot moves.
+    /// Forwards the writes of this server's clients to the targets of their slots.
+    #[inline]
     pub fn forward_to_targets(&mut self, engine: &mut Engine, stream: &[u8]) {
-        let migrator = &mut self.slot_migrator;
-        if !migrator.watches_stream() {
-            return;
+        if engine.data.propagation.feeds_slot_migration {
+            self.forward_writes(engine, stream);
         }
-        let (mut parser, limits, mut rest) = (RequestParser::new(), Limits::default(), stream);
-        let mut flushed = false;
-        while let Ok(Parsed::Command { consumed }) = parser.parse(rest, &limits) {
+    }
+
+    fn forward_writes(&mut self, engine: &mut Engine, stream: &[u8]) {
+        let migrator = &mut self.slot_migrator;
+        let is_unfinished = engine.data.propagation.has_unfinished_request();
+        let unread = if is_unfinished { None } else { engine.data.journal.take_unread() };
+        let changes = unread.and_then(|position| engine.data.journal.since(position));
+        let changes = changes.map(|changes| changes.map(|(change, _)| change).collect());
+        let mut writes = Writes { commands: Vec::new(), changes };
+        let (mut parser, mut rest, mut flushed) = (RequestParser::new(), stream, false);
+        while let Ok(Parsed::Command { consumed }) = parser.parse(rest, &Limits::OF_SERVERS) {
             let args = parser.args(rest);
-            let name = args.at(0).to_ascii_lowercase();
-            match name.as_slice() {
+            match args.at(0).to_ascii_lowercase().as_slice() {
                 b"select" => {
                     let number = args.get(1).and_then(squall_store::parse_i64).unwrap_or(0);
                     migrator.stream_db = usize::try_from(number).unwrap_or(0);
                 }
                 b"flushall" | b"flushdb" | b"swapdb" => flushed = true,
-                b"multi" | b"exec" => {}
                 _ => {
-                    for bridge in migrator.bridges.values_mut() {
-                        bridge.forward(engine, migrator.stream_db, args);
-                    }
-                    for outgoing in migrator.outgoing.values_mut() {
-                        if let Some(copier) = &mut outgoing.copier {
-                            copier.forward(engine, migrator.stream_db, args, &mut outgoing.commands);
-                        }
-                    }
+                    let command = slot_of_command(engine, args)
+                        .map(|slot| (migrator.stream_db, slot, &rest[..consumed]));
+                    writes.commands.extend(command);
                 }
             }
             rest = &rest[consumed..];
         }
+        migrator.bridges.values_mut().for_each(|bridge| bridge.forward(engine, &writes));
+        for outgoing in migrator.outgoing.values_mut() {
+            if let Some(copier) = &mut outgoing.copier {
+                copier.forward(engine, &writes, &mut outgoing.commands);
+            }
+        }
+        trim_journal(engine);
         let mut slow = Vec::new();
         for (id, outgoing) in &mut migrator.outgoing {
             let Some(output) = self.effects.links.output_mut(*id) else { continue };
@@ -412,6 +424,7 @@ impl Subsystems {
         if !session.is_primary_link() {
             return Err(CommandError::line("ERR Notes are made by a primary for its replicas"));
         }
+        engine.data.journal.record_beyond_keys();
         let text = |word: &[u8]| String::from_utf8_lossy(word).into_owned();
         let words: Vec<String> = args.iter().skip(3).map(text).collect();
         let (Some(job), rest) = (words.first(), words.get(1..).unwrap_or_default().join(" ")) else {
@@ -506,8 +519,14 @@ impl Subsystems {
     }
 }
 
+fn slot_of_command(engine: &Engine, args: Args<'_>) -> Option<Slot> {
+    let CommandLookup::Row(row) = engine.table.find(args) else { return None };
+    row.command.find_keys(args)?.first().map(|key| squall_store::slot_of(args.at(key.index)))
+}
+
 /// Keeps a record for snapshots; `None` deletes it.
 fn keep_record(engine: &mut Engine, job: JobId, record: Option<&MigrationRecord>) {
+    engine.data.journal.record_beyond_keys();
     match record {
         Some(record) => engine.slot_migration_notes.insert(job.to_string(), text_of(record)),
         None => engine.slot_migration_notes.remove(&job.to_string()),

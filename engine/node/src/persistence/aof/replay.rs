@@ -10,7 +10,7 @@ use squall_resp::{Args, Output};
 use squall_store::rdb::{Aux, NO_DATASET_ID, ReplicationAux};
 
 use super::scanner::{Damage, Item, Scanned, Scanner};
-use crate::persistence::RecentCommands;
+use crate::replication::trim_journal;
 
 pub(super) struct Replay {
     session: Session,
@@ -27,7 +27,6 @@ pub(super) struct Replay {
     db: usize,
     /// The metadata of the base.
     base: Aux,
-    pub recent_commands: RecentCommands,
     limits: TailLimits,
 }
 
@@ -49,7 +48,10 @@ pub(crate) enum Replayed {
 }
 
 impl Replay {
-    pub fn beginning(engine: &mut Engine, recent_commands: RecentCommands) -> Replay {
+    pub fn beginning(engine: &mut Engine) -> Replay {
+        // A server that is started again after a crash may have writes that the new primary never got.
+        engine.data.journal.forget_history();
+        engine.data.journal.keep_history(true);
         let id = engine.clients.next_id();
         Replay {
             session: Session::primary_link(id, "append-only file".to_owned(), engine.data.now),
@@ -61,7 +63,6 @@ impl Replay {
             position: None,
             db: 0,
             base: Aux::default(),
-            recent_commands,
             limits: TailLimits {
                 truncated: engine.config.aof_load_truncated,
                 corrupt_bytes_max: engine.config.aof_load_corrupt_tail_bytes_max,
@@ -76,13 +77,6 @@ impl Replay {
         let id = ReplId::parse(aux.id.as_bytes());
         self.position = id.map(|id| Position { id, offset: ReplOffset(aux.offset) });
         self.db = aux.stream_db.unwrap_or(0) as usize;
-        self.note_recent_offset();
-    }
-
-    fn note_recent_offset(&mut self) {
-        if let Some(position) = self.position {
-            self.recent_commands.reached(position.offset, self.session.db);
-        }
     }
 
     /// The commands of a file begin at `offset`. Each file selects its database again.
@@ -157,15 +151,13 @@ impl Replay {
                     if let Err(reason) = self.take(engine, control, item, rest) {
                         break Err(Replayed::Refused(format!("{reason} at byte {}", self.scanner.offset())));
                     }
-                    if matches!(item, Item::Command) {
-                        self.recent_commands.push(&rest[..len]);
-                    }
                     self.scanner.pass(item, &rest[..len]);
                     passed += len;
                 }
             }
         };
         std::mem::swap(&mut engine.stats, &mut self.stats);
+        trim_journal(engine);
         input.advance(passed);
         result
     }
@@ -190,10 +182,12 @@ impl Replay {
             Item::Offset(offset) => {
                 let known = self.history.zip(offset).filter(|_| self.unit.is_none());
                 self.position = known.map(|(id, offset)| Position { id, offset: ReplOffset(offset) });
-                self.note_recent_offset();
             }
             Item::Command => {
                 let begins = self.scanner.offset();
+                if let Some(position) = self.position.filter(|_| self.unit.is_none()) {
+                    engine.data.journal.reached(position.offset.0);
+                }
                 self.execute_one(engine, control, rest)?;
                 match self.session.transaction {
                     Some(_) => self.unit = self.unit.or(Some(begins)),

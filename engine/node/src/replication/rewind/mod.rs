@@ -1,27 +1,45 @@
 //! A replica whose history has parted from its primary's, such as an old primary after a failover: it gives up the
 //! writes that the new primary never got, and takes only the keys that differ. `squall-replication` has the messages.
 //!
-//! - `changed_keys`: the keys that a part of the stream may have changed;
+//! - `changed_keys`: the keys that have changed since a replication offset;
 //! - `source`: the primary's side; `target`: the replica's side.
 
 mod changed_keys;
 mod source;
 mod target;
 
-use squall_commands::config::Config;
+use squall_commands::Engine;
 
 pub(super) use self::changed_keys::KeyInDb;
 pub(super) use self::source::Rewind;
 pub(crate) use self::target::Changes;
 pub(super) use self::target::IncomingChanges;
-use super::options::primary_options;
+use super::Replication;
+use super::primary_link::PrimaryLink;
 
 /// With more keys than this that differ, in bytes, the whole dataset is sent.
 const CHANGES_BYTES_MAX: usize = 16 << 20;
-/// Of its own history, a replica reads no more than this. With more to give up, it requests the whole dataset.
-const OWN_BYTES_MAX: u64 = 16 << 20;
+/// The journal reaches as far back as the backlog, but takes no more memory than this.
+const JOURNAL_BYTES_MAX: u64 = 64 << 20;
 
-/// How much of the append-only file is kept at start for a rewind: as much as fits into a backlog.
-pub(crate) fn recent_bytes_max(config: &Config) -> usize {
-    primary_options(config).backlog_bytes.min(OWN_BYTES_MAX) as usize
+pub(crate) fn trim_journal(engine: &mut Engine) {
+    let backlog_bytes = super::options::primary_options(&engine.config).backlog_bytes;
+    engine.data.journal.trim(backlog_bytes, JOURNAL_BYTES_MAX);
+}
+
+impl Replication {
+    /// Tells the journal at which offset the dataset is, unless the dataset is ahead of the stream just now.
+    pub(super) fn mark_journal(&self, engine: &mut Engine) {
+        let data = &mut engine.data;
+        if !data.loading {
+            data.journal.keep_history(self.primary.has_backlog());
+            let is_ahead = !data.propagation.is_empty()
+                || data.propagation.has_unfinished_request()
+                || self.upstream.link().is_some_and(PrimaryLink::is_executing);
+            if !is_ahead {
+                data.journal.reached(self.offset());
+            }
+        }
+        trim_journal(engine);
+    }
 }

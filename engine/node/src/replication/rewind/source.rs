@@ -1,15 +1,15 @@
 //! The primary's side of a rewind: copies the keys that the replica has changed, and those that have changed here since
 //! the histories parted.
 //!
-//! Clients go on writing meanwhile. A key that changes after it was copied is found in the stream, and copied again. When
-//! nothing is left to copy and the stream has been read to its end, the copies are the keys as they are at that offset.
+//! Clients go on writing meanwhile. A key that changes after it was copied is found in the journal, and copied again. When
+//! nothing is left to copy and the journal has been read to its end, the copies are the keys as they are at that offset.
 
 use std::collections::BTreeMap;
 
 use bytes::{Bytes, BytesMut};
 use squall_clock::Mono;
 use squall_commands::Engine;
-use squall_replication::{Primary, ReplOffset, ReplicaKey};
+use squall_replication::{ReplOffset, ReplicaKey};
 use squall_resp::{Args, encode_command};
 
 use super::super::Replication;
@@ -21,42 +21,40 @@ use crate::effect::Effects;
 use crate::key_copy::{Form, put_key, put_select};
 use crate::probes::Probe;
 
+/// Changes of the journal that are read in one slice.
+const CHANGES_PER_SLICE: usize = 2_000;
+
 pub(crate) struct Rewind {
     replica: ReplicaKey,
     /// The keys that have changed and have not been copied since.
     changed: ChangedKeys,
-    /// How far the stream has been read.
-    read: ReplOffset,
     copies: BTreeMap<KeyInDb, Bytes>,
     copies_bytes: usize,
 }
 
 impl Rewind {
     /// `keys` are the arguments of PSYNC after REWIND: each key follows the number of its database.
-    fn new(engine: &Engine, replica: ReplicaKey, from: ReplOffset, keys: Args<'_>) -> Option<Rewind> {
-        let mut changed = ChangedKeys::default();
-        for at in (0..keys.len()).step_by(2) {
+    fn new(
+        engine: &Engine,
+        replica: ReplicaKey,
+        from: ReplOffset,
+        keys: Args<'_>,
+    ) -> Result<Rewind, &'static str> {
+        let mut changed = ChangedKeys::since(engine, from)?;
+        let key_at = |at| {
             let db = std::str::from_utf8(keys.at(at)).ok()?.parse().ok()?;
             let is_known = db < engine.data.keyspace.databases();
-            changed.keys.insert((db, keys.get(at + 1).filter(|_| is_known)?.to_vec()));
+            Some((db, keys.get(at + 1).filter(|_| is_known)?.to_vec()))
+        };
+        for at in (0..keys.len()).step_by(2) {
+            changed.keys.insert(key_at(at).ok_or("it names no valid keys")?);
         }
-        Some(Rewind { replica, changed, read: from, copies: BTreeMap::new(), copies_bytes: 0 })
+        Ok(Rewind { replica, changed, copies: BTreeMap::new(), copies_bytes: 0 })
     }
 
     /// Reads and copies a part. True when nothing is left; the error is why the whole dataset is needed.
-    fn advance(&mut self, engine: &Engine, primary: &Primary) -> Result<bool, String> {
-        let backlog = primary.backlog().expect("a replica reads it");
-        let mut left = SLICE_BYTES;
-        for piece in backlog.pieces(self.read) {
-            let part = &piece[..piece.len().min(left)];
-            self.changed.read(engine, part)?;
-            self.read.0 += part.len() as u64;
-            left -= part.len();
-            if left == 0 {
-                break;
-            }
-        }
-        self.changed.place(engine, None);
+    fn advance(&mut self, engine: &Engine) -> Result<bool, String> {
+        let is_read = self.changed.read(engine, CHANGES_PER_SLICE)?;
         let mut left = SLICE_BYTES;
         while left > 0
             && let Some((db, key)) = self.changed.keys.pop_first()
@@ -74,7 +72,7 @@ impl Rewind {
         // A script that waits for its next time slice has changed keys that the stream does not name yet.
         let is_settled =
             engine.data.propagation.is_empty() && !engine.data.propagation.has_unfinished_request();
-        Ok(is_settled && self.read == backlog.end() && self.changed.keys.is_empty())
+        Ok(is_settled && is_read && self.changed.keys.is_empty())
     }
 
     /// The copies as commands, after a header with what belongs to the offset.
@@ -105,8 +103,8 @@ impl Replication {
         keys: Args<'_>,
     ) {
         match Rewind::new(engine, replica, from, keys) {
-            Some(rewind) => self.rewinds.push_back(rewind),
-            None => self.primary.give_up_rewind(replica, "it names no valid keys", engine.data.now.mono),
+            Ok(rewind) => self.rewinds.push_back(rewind),
+            Err(reason) => self.primary.give_up_rewind(replica, reason, engine.data.now.mono),
         }
     }
 
@@ -121,9 +119,9 @@ impl Replication {
         if !self.primary.is_rewinding(replica) {
             return;
         }
-        match rewind.advance(engine, &self.primary) {
+        match rewind.advance(engine) {
             Ok(false) => {
-                self.primary.rewind_read(replica, rewind.read);
+                self.primary.rewind_read(replica, ReplOffset(self.offset()));
                 self.rewinds.push_back(rewind);
             }
             Ok(true) => {

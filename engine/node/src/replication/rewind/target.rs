@@ -11,8 +11,8 @@ use squall_resp::{Args, Limits, Output, Parsed, RequestParser};
 use squall_store::rdb;
 
 use super::super::Replication;
+use super::CHANGES_BYTES_MAX;
 use super::changed_keys::{ChangedKeys, KeyInDb};
-use super::{CHANGES_BYTES_MAX, OWN_BYTES_MAX};
 use crate::effect::Effects;
 use crate::persistence::{Persistence, Recorded};
 
@@ -21,6 +21,8 @@ pub(super) const HEADER: [&[u8]; 2] = [b"REPLCONF", b"REWIND"];
 
 /// A replica that has changed more keys requests the whole dataset.
 const OWN_KEYS_MAX: usize = 200_000;
+/// So does one that has made more changes: they are read in one turn.
+const OWN_CHANGES_MAX: usize = 500_000;
 
 /// Changes that are being received.
 pub(crate) struct IncomingChanges {
@@ -123,29 +125,13 @@ impl Replication {
         theirs: &[Position],
     ) -> Option<(Position, BTreeSet<KeyInDb>)> {
         let from = last_common_position(&self.primary.ids(), theirs)?;
-        Some((from, self.keys_changed_since(engine, from.offset)?))
+        Some((from, Self::keys_changed_since(engine, from.offset)?))
     }
 
     /// The keys that this server may have changed after `offset`; None if that cannot be told.
-    fn keys_changed_since(&self, engine: &Engine, offset: ReplOffset) -> Option<BTreeSet<KeyInDb>> {
-        let backlog = self.primary.backlog()?;
-        let mut changed = ChangedKeys::default();
-        if offset < backlog.first() {
-            // The backlog began where the append-only file ended at start, and may have lost its beginning since.
-            let recent = self.recent_commands.as_ref().filter(|recent| recent.end() >= backlog.first())?;
-            for (db, commands) in recent.since(offset)? {
-                changed.select(db);
-                changed.read(engine, commands).ok()?;
-            }
-        }
-        let from = offset.max(backlog.first());
-        if backlog.end().bytes_since(from) > OWN_BYTES_MAX {
-            return None;
-        }
-        for piece in backlog.pieces(from) {
-            changed.read(engine, piece).ok()?;
-        }
-        changed.place(engine, Some(self.stream_db));
+    fn keys_changed_since(engine: &Engine, offset: ReplOffset) -> Option<BTreeSet<KeyInDb>> {
+        let mut changed = ChangedKeys::since(engine, offset).ok()?;
+        changed.read(engine, OWN_CHANGES_MAX).ok().filter(|is_read| *is_read)?;
         (changed.keys.len() <= OWN_KEYS_MAX).then_some(changed.keys)
     }
 
@@ -161,7 +147,8 @@ impl Replication {
         let Changes { position, commands, stream_db, group_records } = changes;
         let now = engine.data.now.mono;
         self.primary.adopt_history(position, now);
-        self.recent_commands = None;
+        engine.data.journal.forget_history();
+        engine.data.journal.reached(position.offset.0);
         self.advance_full_sync(engine, effects);
         self.stream_db = stream_db;
         self.has_new_dataset = true;

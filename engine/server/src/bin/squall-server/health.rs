@@ -2,7 +2,8 @@
 //! other program for its checks.
 //!
 //! A server that replies is alive, whatever it replies: one that loads its dataset, executes a long script or has as many
-//! clients as it may have must not be restarted. It is ready if it serves requests.
+//! clients as it may have must not be restarted. Whether it is ready, the server itself says in its reply to READY,
+//! which needs no password. A Sentinel, Redis or an earlier release is ready if it answers PING.
 
 use std::io::{self, ErrorKind};
 
@@ -20,24 +21,33 @@ pub enum Expected {
 
 /// An error says what is missing.
 pub fn check(server: &ServerAddress, expected: Expected) -> Result<(), String> {
-    let asked = RealHost::run(".", async |host| match ping(&host, server).await {
+    let asked = RealHost::run(".", async |host| match ask(&host, server, expected).await {
         // Whoever can't read the certificates can still see whether something answers.
         Err(error) if error.kind() == ErrorKind::InvalidInput && expected == Expected::Life => {
-            ping(&host, &server.without_tls()).await
+            ask(&host, &server.without_tls(), expected).await
         }
         asked => asked,
     });
     judge(expected, asked.and_then(|reply| reply)).map_err(|why| format!("{server}: {why}"))
 }
 
-async fn ping(host: &RealHost, server: &ServerAddress) -> io::Result<Value> {
-    Client::connect(host, server).await?.ask(&["PING"]).await
+async fn ask(host: &RealHost, server: &ServerAddress, expected: Expected) -> io::Result<Value> {
+    let mut client = Client::connect(host, server).await?;
+    if expected == Expected::Life {
+        return client.ask(&["PING"]).await;
+    }
+    match client.ask(&["READY"]).await? {
+        Value::Error(error) if error.starts_with("ERR unknown command") || error.starts_with("NOAUTH") => {
+            Client::open(host, server).await?.ask(&["PING"]).await
+        }
+        reply => Ok(reply),
+    }
 }
 
 fn judge(expected: Expected, reply: io::Result<Value>) -> Result<(), String> {
     match reply {
         Ok(Value::Simple(_)) => Ok(()),
-        // It is well, and asks for a password.
+        // Without READY and without its password, no more can be known.
         Ok(Value::Error(text)) if text.starts_with("NOAUTH") => Ok(()),
         Ok(_) if expected == Expected::Life => Ok(()),
         Ok(Value::Error(text)) => Err(text),
@@ -71,6 +81,7 @@ mod tests {
         for (reply, is_alive, is_ready) in [
             (Ok(Value::Simple("PONG".to_owned())), true, true),
             (error("NOAUTH Authentication required."), true, true),
+            (error("NOTREADY this node has not joined a cluster"), true, false),
             (error("LOADING Squall is loading the dataset in memory"), true, false),
             (error("BUSY a script is running"), true, false),
             (error("MISCONF the disk is full"), true, false),

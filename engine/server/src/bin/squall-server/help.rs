@@ -21,7 +21,8 @@ Usage: squall-server [FILE | -] [--PARAMETER VALUE ...]
                        what can't be loaded at its end, and keeps that beside it
 
   --backup TARGET      copies the data of a server, while it runs, to a folder or to s3://, gs:// or az://; FILE or
-                       --dir DIR tells which server; --keep 7 or 30d removes older backups; --limit 50mb a second
+                       --dir DIR tells which server; --keep 7 or 30d removes older backups; --limit 50mb a second;
+                       --new-dataset accepts a target that holds the backups of another dataset
   --list-backups TARGET, --verify-backups TARGET
                        what there is to restore, and whether it is whole
   --restore TARGET --dir DIR [--restore-to '2026-12-20 14:03:05']
@@ -30,7 +31,7 @@ Usage: squall-server [FILE | -] [--PARAMETER VALUE ...]
   --health-check [HOST:PORT]
                        whether a server is alive: any reply will do
   --ready-check [HOST:PORT]
-                       whether it serves requests, and is not loading, for example
+                       whether it serves requests and, as a replica, could take over; needs no password
   --container ...      for the entry point of a container image: passes over a first word 'redis-server', and
                        serves other machines without a password unless the configuration says otherwise
 
@@ -60,7 +61,7 @@ Usage: squall-server status [HOST:PORT] [FILE] [--PARAMETER VALUE ...]
   REDISCLI_AUTH        the password, in an environment variable
 
 It shows the role and the lag of replicas, the group or cluster, memory, the last save and the last backup.
-At the end it says in words what is wrong, if anything.
+At the end it says in words what is wrong, if anything: refused or paused writes, failed nodes, open slots and more.
 
 Exit status: 0 if all is well, 1 if something is wrong, 2 if no server answers or it wants a password.
 
@@ -76,7 +77,7 @@ Usage: squall-server --check [FILE | -] [--PARAMETER VALUE ...]
 
 It reads each line, and then tries what the server would need: that the directories can be written to, that the
 certificates and keys can be read and belong together, and that the ports are free. A port counts as free if the
-server that uses it runs with the same FILE.
+server that uses it runs with the same FILE. A file with `sentinel` lines is checked as a Sentinel would read it.
 
 Run it as the user of the server: sudo -u squall squall-server --check /etc/squall/squall.conf
 

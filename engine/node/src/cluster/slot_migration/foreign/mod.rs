@@ -16,11 +16,11 @@ use bytes::{Buf, BytesMut};
 use squall_clock::{Mono, Nanos};
 use squall_cluster::NodeId;
 use squall_commands::{Engine, NodeControl};
-use squall_resp::{Args, Limits, Parsed, RequestParser, Value, decode};
+use squall_resp::{Limits, Parsed, RequestParser, Value, decode};
 
 use self::translator::{Channel, Expected, Failure, Outbox, Translated, Translator};
 use super::LinkEnd;
-use super::copier::{Copier, WAITING_BYTES_MAX};
+use super::copier::{Copier, WAITING_BYTES_MAX, Writes};
 use super::incoming::Applier;
 use crate::links::Links;
 
@@ -120,13 +120,12 @@ impl Bridge {
         }
     }
 
-    /// A command of this server's replication stream, executed in `db`.
-    pub fn forward(&mut self, engine: &Engine, db: usize, args: Args<'_>) {
+    pub fn forward(&mut self, engine: &Engine, writes: &Writes<'_>) {
         let Some(copier) = &mut self.copier else { return };
         let channel = self.translator.data_channel();
         let out = &mut self.outbox.bytes[channel as usize];
         let before = out.len();
-        copier.forward(engine, db, args, out);
+        copier.forward(engine, writes, out);
         if channel == Channel::Main {
             self.outbox.offset += (out.len() - before) as u64;
         }

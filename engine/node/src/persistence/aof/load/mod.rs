@@ -25,7 +25,6 @@ use crate::effect::{
     DiskDone, DiskError, DiskOp, DiskOwner, DiskQueue, DiskResult, DiskTicket, Effect, Effects, FileId,
     OpenFor,
 };
-use crate::persistence::RecentCommands;
 use crate::persistence::load::NOTE_PERIOD;
 use crate::probes::Probe;
 use damaged_tail::TailCheck;
@@ -127,8 +126,8 @@ pub(crate) enum LogLoaded {
 const CHUNK_BYTES: usize = 256 * 1024;
 
 impl LogLoad {
-    pub fn begin(engine: &mut Engine, effects: &mut Effects, recent_bytes_max: usize) -> LogLoad {
-        LogLoad::new(engine, recent_bytes_max).read_manifest(effects)
+    pub fn begin(engine: &mut Engine, effects: &mut Effects) -> LogLoad {
+        LogLoad::new(engine).read_manifest(effects)
     }
 
     fn read_manifest(self, effects: &mut Effects) -> LogLoad {
@@ -136,7 +135,7 @@ impl LogLoad {
         LogLoad { stage: Stage::Manifest(reading), ..self }
     }
 
-    fn new(engine: &mut Engine, recent_bytes_max: usize) -> LogLoad {
+    fn new(engine: &mut Engine) -> LogLoad {
         LogLoad {
             names: FileNames::of(&engine.config),
             is_preload: false,
@@ -147,7 +146,7 @@ impl LogLoad {
             offset: 0,
             input: BytesMut::new(),
             content: Content::Unknown,
-            replay: Replay::beginning(engine, RecentCommands::new(recent_bytes_max)),
+            replay: Replay::beginning(engine),
             started: engine.data.now.mono,
             next_note: engine.data.now.mono + NOTE_PERIOD,
         }
@@ -165,11 +164,6 @@ impl LogLoad {
             Stage::Judging(judging) => judging.owns(own),
             Stage::Over => false,
         }
-    }
-
-    /// The newest commands that have been executed.
-    pub fn into_recent_commands(self) -> Option<RecentCommands> {
-        (!self.is_preload).then_some(self.replay.recent_commands)
     }
 
     /// Bytes read so far, and the total. Zero until the files have been measured.
@@ -330,7 +324,7 @@ impl LogLoad {
 
     fn begin_reading(&mut self, engine: &mut Engine, effects: &mut Effects) {
         self.current = 0;
-        self.replay = Replay::beginning(engine, self.replay.recent_commands.emptied());
+        self.replay = Replay::beginning(engine);
         self.begin_file(effects);
     }
 

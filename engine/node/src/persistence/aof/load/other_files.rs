@@ -12,7 +12,7 @@ impl LogLoad {
             "The dataset is that of {path}, at every start until 'preload-file' is removed"
         ));
         let name = path.rsplit('/').next().unwrap_or(path);
-        let mut load = LogLoad { is_preload: true, ..LogLoad::new(engine, 0) };
+        let mut load = LogLoad { is_preload: true, ..LogLoad::new(engine) };
         load.names.directory = directory_of(path).to_owned();
         if let Some(stem) = name.strip_suffix(".manifest") {
             load.names.file = stem.to_owned();

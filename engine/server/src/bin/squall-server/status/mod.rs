@@ -1,6 +1,8 @@
 //! `squall-server status`: how a running server is, and in words what is wrong with it. Everything comes from the server's
 //! own replies, so it works for any address.
 
+mod cluster_nodes;
+
 use std::fmt::Write;
 use std::io::{self, ErrorKind};
 use std::process::ExitCode;
@@ -30,6 +32,10 @@ struct Replies {
     info: String,
     /// CLUSTER INFO; empty without a cluster.
     cluster: String,
+    /// CLUSTER NODES.
+    nodes: String,
+    /// Why READY fails.
+    not_ready: Option<String>,
     /// GROUP MEMBERS: the fields of each member; empty without a group.
     members: Vec<Vec<(String, String)>>,
 }
@@ -43,6 +49,10 @@ pub fn run(server: &ServerAddress) -> ExitCode {
     let asked = RealHost::run(".", async |host| ask(&host, &server).await).and_then(|replies| replies);
     let replies = match asked {
         Ok(replies) => replies,
+        Err(error) if error.to_string().starts_with("BUSY") => {
+            log::say_plainly("WRONG: a script keeps the server busy: SCRIPT KILL or FUNCTION KILL ends it");
+            return ExitCode::from(FAULTY);
+        }
         Err(error) => {
             log::complain(&format!("{server}: {}", explained(&error)));
             return ExitCode::from(UNKNOWN);
@@ -67,6 +77,10 @@ async fn ask(host: &RealHost, server: &ServerAddress) -> io::Result<Replies> {
         Replies { info: text(client.ask(&["INFO", "everything"]).await?)?, ..Replies::default() };
     if replies.info.contains("cluster_enabled:1") {
         replies.cluster = text(client.ask(&["CLUSTER", "INFO"]).await?)?;
+        replies.nodes = text(client.ask(&["CLUSTER", "NODES"]).await?)?;
+    }
+    if let Value::Error(error) = client.ask(&["READY"]).await? {
+        replies.not_ready = error.strip_prefix("NOTREADY ").map(str::to_owned);
     }
     // Other servers and servers without a group answer with an error.
     if let Value::Array(members) = client.ask(&["GROUP", "MEMBERS"]).await? {
@@ -103,6 +117,9 @@ fn explained(error: &io::Error) -> String {
         }
         ErrorKind::InvalidData | ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset => {
             format!("{text}. If the port speaks TLS, name the configuration file of the server")
+        }
+        ErrorKind::TimedOut => {
+            format!("{text}: it is unreachable or overloaded, or CLIENT PAUSE or a script holds all requests")
         }
         _ => text,
     }
@@ -142,9 +159,14 @@ impl Page {
         );
         page.replication(info);
         page.cluster(Info(&replies.cluster));
+        page.faults.extend(cluster_nodes::faults(&replies.nodes));
         page.group(&replies.members, info.get("group_awaited"));
         page.memory(info);
         page.persistence(info, now, zone);
+        page.writes(info);
+        if let Some(reason) = replies.not_ready.as_ref().filter(|_| page.faults.is_empty()) {
+            page.fault(format!("the server is not ready: {reason}"));
+        }
         page
     }
 
@@ -248,6 +270,29 @@ impl Page {
         }
     }
 
+    /// What clients get for a write. `persistence` explains MISCONF.
+    fn writes(&mut self, info: Info<'_>) {
+        match info.get("squall_write_refusal") {
+            "NOREPLICAS" => self.fault(format!(
+                "writes are refused: {} replicas are in sync, fewer than min-replicas-to-write",
+                info.number("min_slaves_good_slaves")
+            )),
+            "OOM" => self.fault(format!(
+                "writes are refused: maxmemory is reached, and {} leaves no key to evict",
+                info.get("maxmemory_policy")
+            )),
+            _ => {}
+        }
+        let left = duration(info.number("paused_timeout_milliseconds").div_ceil(1000));
+        match info.get("paused_reason") {
+            "" | "none" => {}
+            "client_pause" => {
+                self.fault(format!("writes are paused for another {left}: CLIENT UNPAUSE ends it"))
+            }
+            reason => self.fault(format!("writes are paused: {}", reason.replace('_', " "))),
+        }
+    }
+
     fn memory(&mut self, info: Info<'_>) {
         let (used, most) = (info.number("used_memory"), info.number("maxmemory"));
         let policy = info.get("maxmemory_policy");
@@ -333,7 +378,7 @@ mod tests {
         squall_last_backup_time:1797768000\r\n";
 
     fn page(info: &str, cluster: &str) -> Page {
-        let replies = Replies { info: info.to_owned(), cluster: cluster.to_owned(), members: Vec::new() };
+        let replies = Replies { info: info.to_owned(), cluster: cluster.to_owned(), ..Replies::default() };
         Page::of("10.0.0.1:6379", &replies, 1_797_771_800, &TimeZone::UTC)
     }
 
@@ -384,6 +429,13 @@ last backup    2026-12-20 12:00:00, 63 min ago
             ("lag_ms=0", "lag_ms=70000", "10.0.0.2:6379 is 70 s behind"),
             ("used_memory:1048576", "used_memory:99000000", "94 % of maxmemory"),
             ("connected_clients:3", "connected_clients:9500", "9500 of 10000 clients"),
+            ("loading:0", "squall_write_refusal:NOREPLICAS", "fewer than min-replicas-to-write"),
+            ("loading:0", "squall_write_refusal:OOM", "noeviction leaves no key to evict"),
+            (
+                "loading:0",
+                "paused_reason:client_pause\r\npaused_timeout_milliseconds:599500",
+                "another 10 min",
+            ),
             ("loading:0", "loading:1", "still being loaded"),
             ("rdb_last_bgsave_status:ok", "rdb_last_bgsave_status:err", "the last snapshot failed"),
             ("aof_last_write_status:ok", "aof_last_write_status:err", "can't be written"),
