@@ -120,7 +120,10 @@ pub(super) fn merge(context: &mut DataContext<'_>) -> CommandResult {
     sources.splice(0..0, before);
     let most = sources.iter().map(TDigest::compression).max().expect("there is a source");
     let mut merged = new_digest(wanted.or(kept).unwrap_or(most))?;
-    sources.iter().for_each(|source| merged.absorb(source));
+    // Earlier releases have logged merges that overflow. These keep the sources that fit.
+    if sources.iter().try_for_each(|source| merged.absorb(source)).is_err() && !context.data.is_replaying() {
+        return Err(CommandError::line("ERR T-Digest: overflow detected"));
+    }
     if !is_there(context, ModuleType::TDigest)? {
         context.data.insert(db, key, merged.into_value(), None);
     } else {

@@ -16,6 +16,8 @@ const LN2_SQUARED: f64 = 0.480_453_013_918_201;
 const TIGHTENING: f64 = 0.5;
 /// A layer has a multiple of this many bits.
 const BITS_STEP: u64 = 64;
+/// Errors are not halved below the smallest positive number.
+const ERROR_MIN: f64 = f64::from_bits(1);
 const HASH_SEED: u64 = 0xc6a4_a793_5bd1_e995;
 
 /// What a full filter does.
@@ -47,6 +49,9 @@ pub struct BloomLayer {
     pub(super) bits_per_item: f64,
     /// How many bits an item sets.
     pub hashes: u32,
+    /// The bytes and the stored pieces of all layers before it. A filter can have thousands.
+    pub(super) first_byte: u64,
+    pub(super) first_piece: usize,
 }
 
 /// Why an item was not added.
@@ -67,8 +72,16 @@ impl BloomFilter {
     pub fn new(error: f64, capacity: u64, growth: Growth) -> Result<BloomFilter, TooLarge> {
         let error = if growth == Growth::Refused { error } else { error * TIGHTENING };
         let layer = BloomLayer::new(error, capacity, BYTES_MAX)?;
-        let layer_bytes = layer.heap_bytes();
-        Ok(BloomFilter { layers: vec![layer], items: 0, growth, layer_bytes })
+        let mut filter = BloomFilter { growth, ..BloomFilter::default() };
+        filter.push(layer);
+        Ok(filter)
+    }
+
+    pub(super) fn push(&mut self, mut layer: BloomLayer) {
+        layer.first_byte = self.data_bytes();
+        layer.first_piece = self.layers.last().map_or(0, |last| last.first_piece + last.bits.pieces());
+        self.layer_bytes += layer.heap_bytes();
+        self.layers.push(layer);
     }
 
     /// How many items were added.
@@ -96,41 +109,53 @@ impl BloomFilter {
         if self.layers.iter().rev().any(|layer| layer.contains(hash)) {
             return Ok(false);
         }
+        let items = self.items.checked_add(1).ok_or(BloomFull::TooLarge)?;
         let last = self.layers.last().expect("a filter has a layer");
         if last.items >= last.capacity {
             let Growth::By(factor) = self.growth else { return Err(BloomFull::Fixed) };
             let (error, capacity) = (last.error * TIGHTENING, last.capacity.checked_mul(factor.into()));
             let room = BYTES_MAX - self.data_bytes();
             let layer = capacity.ok_or(TooLarge).and_then(|capacity| BloomLayer::new(error, capacity, room));
-            let layer = layer.map_err(|TooLarge| BloomFull::TooLarge)?;
-            self.layer_bytes += layer.heap_bytes();
-            self.layers.push(layer);
+            self.push(layer.map_err(|TooLarge| BloomFull::TooLarge)?);
         }
         let last = self.layers.last_mut().expect("a filter has a layer");
         self.layer_bytes -= last.heap_bytes();
         last.insert(hash);
         self.layer_bytes += last.heap_bytes();
-        self.items += 1;
+        self.items = items;
         Ok(true)
     }
 
     /// The length of all bits in bytes, whether they take memory or not.
     pub fn data_bytes(&self) -> u64 {
-        self.layers.iter().map(|layer| layer.bits.len() as u64).sum()
+        self.layers.last().map_or(0, |last| last.first_byte + last.bits.len() as u64)
     }
 }
 
 impl BloomLayer {
     fn new(error: f64, capacity: u64, bytes_max: u64) -> Result<BloomLayer, TooLarge> {
+        let error = error.max(ERROR_MIN);
         let bits_per_item = -(ln(error) / LN2_SQUARED);
         let bits = capacity as f64 * bits_per_item;
         if !bits.is_finite() || bits / 8.0 > bytes_max as f64 {
             return Err(TooLarge);
         }
         let bits = (bits as u64).max(1).next_multiple_of(BITS_STEP);
-        let hashes = libm::ceil(std::f64::consts::LN_2 * bits_per_item) as u32;
+        if bits / 8 > bytes_max {
+            return Err(TooLarge);
+        }
+        let hashes = libm::ceil(std::f64::consts::LN_2 * bits_per_item).max(1.0) as u32;
         let bits = Pages::empty((bits / 8) as usize);
-        Ok(BloomLayer { bits, capacity, items: 0, error, bits_per_item, hashes })
+        Ok(BloomLayer {
+            bits,
+            capacity,
+            items: 0,
+            error,
+            bits_per_item,
+            hashes,
+            first_byte: 0,
+            first_piece: 0,
+        })
     }
 
     /// Its length in bytes, whether it takes memory or not.

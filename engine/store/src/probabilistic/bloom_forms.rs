@@ -116,32 +116,27 @@ pub(super) fn put_piece(filter: &BloomFilter, number: usize, out: &mut BytesMut,
         let (options, growth) = filter.options();
         put_module_integers(out, [filter.items, filter.layers.len() as u64, options.into(), growth.into()]);
     }
-    let mut first = 0;
-    for (index, layer) in filter.layers.iter().enumerate() {
-        let pieces = layer.bits.pieces();
-        let Some(piece) = number.checked_sub(first).filter(|piece| *piece < pieces) else {
-            first += pieces;
-            continue;
-        };
-        if piece == 0 {
-            put_module_integer(out, layer.capacity);
-            put_module_double(out, layer.error);
-            put_module_integer(out, layer.hashes.into());
-            put_module_double(out, layer.bits_per_item);
-            put_module_integer(out, layer.bits.len() as u64 * 8);
-            put_module_integer(out, 0);
-        }
-        layer.bits.put_piece(piece, out, compressed);
-        if piece + 1 < pieces {
-            return true;
-        }
-        put_module_integer(out, layer.items);
-        if index + 1 < filter.layers.len() {
-            return true;
-        }
+    let index = filter.layers.partition_point(|layer| layer.first_piece <= number) - 1;
+    let layer = &filter.layers[index];
+    let piece = number - layer.first_piece;
+    if piece == 0 {
+        put_module_integer(out, layer.capacity);
+        put_module_double(out, layer.error);
+        put_module_integer(out, layer.hashes.into());
+        put_module_double(out, layer.bits_per_item);
+        put_module_integer(out, layer.bits.len() as u64 * 8);
+        put_module_integer(out, 0);
     }
-    put_module_end(out);
-    false
+    layer.bits.put_piece(piece, out, compressed);
+    if piece + 1 < layer.bits.pieces() {
+        return true;
+    }
+    put_module_integer(out, layer.items);
+    let has_more = index + 1 < filter.layers.len();
+    if !has_more {
+        put_module_end(out);
+    }
+    has_more
 }
 
 /// Reads what precedes the layers.
@@ -205,13 +200,23 @@ fn push_layer(
     bits: impl FnOnce() -> Pages,
 ) -> Result<(), TooLarge> {
     let LayerNumbers { capacity, items, error, bits_per_item, hashes } = numbers;
-    let is_possible = error > 0.0 && error < 1.0 && (1..=HASHES_MAX).contains(&hashes) && bytes > 0;
+    // Earlier releases have halved errors down to zero.
+    let is_possible = error >= 0.0 && error < 1.0 && (1..=HASHES_MAX).contains(&hashes) && bytes > 0;
+    let is_possible = is_possible && bits_per_item.is_finite();
     if !is_possible || filter.data_bytes() + bytes as u64 > BYTES_MAX {
         return Err(TooLarge);
     }
-    let layer = BloomLayer { bits: bits(), capacity, items, error, bits_per_item, hashes: hashes as u32 };
-    filter.layer_bytes += layer.heap_bytes();
-    filter.layers.push(layer);
+    let hashes = hashes as u32;
+    filter.push(BloomLayer {
+        bits: bits(),
+        capacity,
+        items,
+        error,
+        bits_per_item,
+        hashes,
+        first_byte: 0,
+        first_piece: 0,
+    });
     Ok(())
 }
 

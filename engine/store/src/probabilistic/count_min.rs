@@ -59,7 +59,7 @@ impl CountMinSketch {
             self.counters.set_word(counter, count);
             estimate = estimate.min(count);
         }
-        self.total = self.total.wrapping_add(by as i64);
+        self.total = self.total.saturating_add_unsigned(by);
         estimate
     }
 
@@ -82,8 +82,9 @@ impl CountMinSketch {
                 Err(_) => return Err(MergeOverflow),
             }
         }
-        let total: i128 =
-            sources.iter().map(|(sketch, weight)| i128::from(sketch.total) * i128::from(*weight)).sum();
+        let mut totals =
+            sources.iter().map(|(sketch, weight)| i128::from(sketch.total) * i128::from(*weight));
+        let total = totals.try_fold(0, i128::checked_add).ok_or(MergeOverflow)?;
         merged.total = i64::try_from(total).ok().filter(|total| *total >= 0).ok_or(MergeOverflow)?;
         Ok(merged)
     }

@@ -156,7 +156,7 @@ impl CuckooFilter {
             }
             self.grow().map_err(|TooLarge| CuckooFull::TooLarge)?;
         }
-        self.items += 1;
+        self.items = self.items.saturating_add(1);
         Ok(())
     }
 
@@ -170,7 +170,7 @@ impl CuckooFilter {
             };
             self.set(number, slot, 0);
             self.items = self.items.saturating_sub(1);
-            self.deleted += 1;
+            self.deleted = self.deleted.saturating_add(1);
             if self.layers.len() > 1 && self.deleted as f64 > self.items as f64 * DELETED_SHARE_MAX {
                 self.compact(false);
             }
@@ -223,7 +223,7 @@ impl CuckooFilter {
         let factor = u64::from(self.expansion).checked_pow(self.layers.len() as u32);
         let buckets = factor.and_then(|factor| self.buckets.checked_mul(factor)).ok_or(TooLarge)?;
         let bytes = buckets.checked_mul(self.bucket_size.into()).ok_or(TooLarge)?;
-        if self.layers.len() == LAYERS_MAX || bytes > BYTES_MAX - self.data_bytes() {
+        if bytes == 0 || self.layers.len() == LAYERS_MAX || bytes > BYTES_MAX - self.data_bytes() {
             return Err(TooLarge);
         }
         let layer = Pages::empty(bytes as usize);

@@ -14,6 +14,9 @@ use crate::module::{ModuleType, ModuleValue};
 /// More would make a merge take long.
 const COMPRESSION_MAX: u64 = 1 << 16;
 
+/// How many numbers a merge of digests may have. Weights below twice this are added exactly, in any order.
+const MERGED_WEIGHT_MAX: f64 = (1u64 << 52) as f64;
+
 #[derive(Clone, Debug)]
 pub struct TDigest {
     pub(super) compression: u64,
@@ -33,6 +36,18 @@ pub struct TDigest {
 pub struct Centroid {
     pub mean: f64,
     pub weight: f64,
+}
+
+impl Centroid {
+    /// The mean of both centroids. `next` has no smaller mean.
+    fn mean_with(self, next: Centroid) -> f64 {
+        let weight = self.weight + next.weight;
+        let mean = match self.mean + (next.mean - self.mean) * next.weight / weight {
+            mean if mean.is_finite() => mean,
+            _ => self.mean * (self.weight / weight) + next.mean * (next.weight / weight),
+        };
+        mean.max(self.mean).min(next.mean)
+    }
 }
 
 impl TDigest {
@@ -96,7 +111,10 @@ impl TDigest {
     }
 
     /// Adds the numbers of another digest.
-    pub fn absorb(&mut self, other: &TDigest) {
+    pub fn absorb(&mut self, other: &TDigest) -> Result<(), TooLarge> {
+        if self.weight() + other.weight() > MERGED_WEIGHT_MAX {
+            return Err(TooLarge);
+        }
         self.merge();
         let mut other = other.clone();
         other.merge();
@@ -104,6 +122,7 @@ impl TDigest {
         centroids.for_each(|centroid| self.add(centroid.mean, centroid.weight));
         self.min = self.min.min(other.min);
         self.max = self.max.max(other.max);
+        Ok(())
     }
 
     /// All centroids in order of their means. Those of equal ones stay in the order in which they came.
@@ -129,8 +148,7 @@ impl TDigest {
             let weight = last.weight + next.weight;
             let (first, end) = (weight_before / total, (weight_before + weight) / total);
             if weight * scale <= first * (1.0 - first) && weight * scale <= end * (1.0 - end) {
-                last.weight = weight;
-                last.mean += (next.mean - last.mean) * next.weight / weight;
+                *last = Centroid { mean: last.mean_with(next), weight };
             } else {
                 weight_before += last.weight;
                 kept += 1;
@@ -140,7 +158,7 @@ impl TDigest {
         centroids.truncate(kept + 1);
         self.merged = Arc::new(centroids);
         (self.merged_weight, self.unmerged_weight) = (total, 0.0);
-        self.merges += 1;
+        self.merges = self.merges.saturating_add(1);
     }
 }
 

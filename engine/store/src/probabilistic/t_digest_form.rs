@@ -64,10 +64,11 @@ pub(crate) fn begin(
         return Err(MALFORMED.into());
     }
     let digest = TDigest::new(compression as u64).map_err(|TooLarge| MALFORMED)?;
-    if len > digest.capacity() as u64 {
+    let has_extremes = min.is_finite() && max.is_finite() && min <= max;
+    if len > u64::from(u32::MAX) || len > 0 && !has_extremes {
         return Err(MALFORMED.into());
     }
-    let digest = TDigest { min, max, merges, ..digest };
+    let digest = if len == 0 { TDigest { merges, ..digest } } else { TDigest { min, max, merges, ..digest } };
     Ok(ValueRead::Partial(Box::new(CentroidReader { digest, waits, len: len as usize, numbers: Vec::new() })))
 }
 
@@ -89,12 +90,11 @@ impl ElementReader for CentroidReader {
         reader.module_end(MALFORMED)?;
         let (means, weights) = self.numbers.split_at(self.len);
         let centroids = means.iter().zip(weights).map(|(&mean, &weight)| Centroid { mean, weight });
-        let centroids: Vec<Centroid> = centroids.collect();
-        let is_possible = |centroid: &Centroid| centroid.weight > 0.0 && centroid.weight.is_finite();
-        if !centroids.is_sorted_by(|one, other| one.mean <= other.mean) || !centroids.iter().all(is_possible)
-        {
+        let mut centroids: Vec<Centroid> = centroids.collect();
+        if centroids.iter().any(|centroid| centroid.weight <= 0.0) {
             return Err(MALFORMED.into());
         }
+        repair(&mut centroids, self.digest.min, self.digest.max);
         let weight = centroids.iter().map(|centroid| centroid.weight).sum();
         let mut digest = std::mem::take(&mut self.digest);
         match self.waits {
@@ -103,4 +103,18 @@ impl ElementReader for CentroidReader {
         }
         Ok(Some(digest.into_value()))
     }
+}
+
+/// Earlier releases and RedisBloom let means and weights overflow, and have saved the result. Brings them back into their ranges.
+fn repair(centroids: &mut [Centroid], min: f64, max: f64) {
+    const WEIGHT_MAX: f64 = u64::MAX as f64;
+    let is_too_heavy = !(0.0..=WEIGHT_MAX).contains(&centroids.iter().map(|centroid| centroid.weight).sum());
+    let share = (f64::from(u32::MAX) / centroids.len() as f64).ceil();
+    for Centroid { mean, weight } in centroids.iter_mut() {
+        *mean = if mean.is_nan() { min.midpoint(max) } else { mean.clamp(min, max) };
+        if is_too_heavy {
+            *weight = weight.min(share);
+        }
+    }
+    centroids.sort_by(|one, other| one.mean.total_cmp(&other.mean));
 }
