@@ -229,6 +229,12 @@ impl Engine {
         user.is_some_and(|user| user.may_use_prefixes(row, args, session.db, prefixes, writes))
     }
 
+    /// The same for one key, and for a user by name.
+    pub(crate) fn may_read_key(&self, user: &[u8], args: Args<'_>, db: usize, key: &[u8]) -> bool {
+        let crate::table::CommandLookup::Row(row) = self.table.find(args) else { return false };
+        self.acl.user(user).is_some_and(|user| user.may_read_key(row, args, db, key))
+    }
+
     /// Authenticates for AUTH or HELLO. `command` is the command's name as the client wrote it, for the log.
     pub(crate) fn authenticate(
         &mut self,

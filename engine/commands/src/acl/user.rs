@@ -135,6 +135,15 @@ impl User {
         selectors.any(|selector| selector.check(row, args, db).is_ok() && covers_all(selector))
     }
 
+    /// Whether the user may execute a request that reads this key, which its arguments do not name.
+    pub fn may_read_key(&self, row: &Row, args: Args<'_>, db: usize, key: &[u8]) -> bool {
+        let reads = |selector: &Selector| {
+            selector.keys.iter().any(|known| known.read && glob_match(&known.pattern, key))
+        };
+        let mut selectors = std::iter::once(&self.root).chain(&self.selectors);
+        selectors.any(|selector| reads(selector) && selector.check(row, args, db).is_ok())
+    }
+
     /// Whether the user may subscribe to a channel, or to all channels that match a pattern.
     pub fn may_subscribe(&self, channel: &[u8], is_pattern: bool) -> bool {
         std::iter::once(&self.root)

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use squall_clock::Nanos;
 use squall_resp::{Output, OwnedArgs, Reply, Value};
 
-use super::shards::{IN_TRANSACTION, error_of};
+use super::scatter::{IN_TRANSACTION, error_of};
 use super::tasks::{self, Task};
 use crate::cluster::{NodeAddress, Routing};
 use crate::context::ServerHandler;

@@ -2,19 +2,18 @@
 //!
 //! A node answers for those that it has, and names the nodes that have the others, as MOVED does. Of a slot that moves key by
 //! key, the source answers for the keys that it still has. The target is asked afterwards for all but these, as after ASK. Keys
-//! only move from the source to the target, so each document is found exactly once.
+//! only move from the source to the target, so each key is found exactly once.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 use squall_store::{SLOT_COUNT, Slot, slot_of};
 
-use super::follow::INDEXED_DB;
 use crate::cluster::{NodeAddress, Routing, SlotOwner};
 use crate::{CommandError, Engine};
 
 #[derive(Clone, Default, Serialize, Deserialize)]
-pub(super) struct Coverage {
+pub(crate) struct Coverage {
     /// The first and the last slot of each range, in order.
     ranges: Vec<(u16, u16)>,
     /// Slots whose source has answered, with the keys that it had.
@@ -22,11 +21,11 @@ pub(super) struct Coverage {
 }
 
 /// Slots for which another node has to be asked.
-pub(super) type Redirection = (NodeAddress, Coverage);
+pub(crate) type Redirection = (NodeAddress, Coverage);
 
 /// What a node makes of the slots that it is asked for.
 #[derive(Default)]
-pub(super) struct Division {
+pub(crate) struct Division {
     /// Its own share, if it has keys that are not in it.
     pub filter: Option<Coverage>,
     pub redirections: Vec<Redirection>,
@@ -72,7 +71,7 @@ impl Coverage {
         self.answered.extend(whole.answered.range(first..=last).map(|(slot, keys)| (*slot, keys.clone())));
     }
 
-    pub fn divide(&self, engine: &Engine) -> Result<Division, CommandError> {
+    pub fn divide(&self, engine: &Engine, db: usize) -> Result<Division, CommandError> {
         let routing = engine.routing.as_deref().filter(|_| self.is_valid());
         let routing = routing.ok_or(CommandError::line("ERR These are no slots of a cluster"))?;
         if !routing.cluster_is_up && !engine.config.cluster_allow_reads_when_down {
@@ -93,7 +92,7 @@ impl Coverage {
             };
             share.take_range(self, first, last);
         }
-        let db = engine.data.keyspace.db(INDEXED_DB);
+        let db = engine.data.keyspace.db(db);
         let mut asked = BTreeMap::<u16, Coverage>::new();
         for (slot, target) in routing.migrating.iter().filter(|(slot, _)| own.has_slot(slot.number())) {
             let rest = asked.entry(*target).or_default();
@@ -106,5 +105,12 @@ impl Coverage {
         let redirections = moved.into_iter().chain(asked).map(|(node, slots)| (routing.address(node), slots));
         let has_others = keys < db.len() || !own.answered.is_empty();
         Ok(Division { filter: has_others.then_some(own), redirections: redirections.collect() })
+    }
+}
+
+impl Engine {
+    /// Whether a query that can wait has to: the keys are half changed, or their slots are about to move.
+    pub(crate) fn is_in_flux(&self) -> bool {
+        self.scripts.is_suspended() || self.data.loading || self.has_paused_slots()
     }
 }

@@ -4,7 +4,7 @@
 //! - `follow.rs`: how indexes follow the keys;
 //! - `definitions.rs`: indexes and aliases; `info.rs`: FT.INFO;
 //! - `question.rs`: what all queries have in common; `tasks.rs`: how they run in slices;
-//! - `shards.rs`, `coverage.rs`: queries over a cluster; `broadcast.rs`: its indexes;
+//! - `shards.rs`, `scatter.rs`, `coverage.rs`: queries over a cluster; `broadcast.rs`: its indexes;
 //! - `options.rs`, `find.rs`, `results.rs`: FT.SEARCH;
 //! - `hybrid.rs`: FT.HYBRID;
 //! - `explain.rs`: FT.EXPLAIN and FT.PROFILE; `vocabulary.rs`: words, synonyms, spelling; `suggest.rs`: completions;
@@ -17,7 +17,7 @@
 mod aggregate;
 mod broadcast;
 mod command_table;
-mod coverage;
+pub(crate) mod coverage;
 mod cursors;
 mod definitions;
 mod documents;
@@ -29,10 +29,11 @@ mod info;
 mod options;
 mod question;
 mod results;
+pub(crate) mod scatter;
 mod settings;
 mod shards;
 mod suggest;
-mod tasks;
+pub(crate) mod tasks;
 mod vocabulary;
 
 pub use command_table::COMMANDS;

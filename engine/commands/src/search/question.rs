@@ -98,7 +98,7 @@ pub(super) fn ask<Q: Question>(context: &mut Context<'_>, missing: SearchError) 
     let index = index(context, context.arg(1), missing)?;
     let (words, config) = (context.args.skip(2), Arc::clone(&context.engine.config));
     let question = Q::read(&index, &words.iter().collect::<Vec<_>>(), &config)?;
-    let (id, shards) = (IndexId::of(&index), shards::owners(context)?);
+    let (id, shards) = (IndexId::of(&index), super::scatter::owners(context)?);
     let in_cluster = shards.map(|shards| (shards, OwnedArgs::from_args(words)));
     // A change would copy the index while this clone exists.
     drop(index);
@@ -173,8 +173,7 @@ impl Engine {
             Q::AWAITS_INDEX && engine.data.indexes.get(&id.name).is_some_and(|held| held.is_restoring())
         };
         let is_crowded = self.data.keyspace.db(INDEXED_DB).readers_len() >= VIEWS_MAX;
-        let is_changing = self.scripts.is_suspended() || self.data.loading || self.has_paused_slots();
-        if may_wait && (is_crowded || is_changing || is_incomplete(self)) {
+        if may_wait && (is_crowded || self.is_in_flux() || is_incomplete(self)) {
             return Ok(None);
         }
         while is_incomplete(self) {
@@ -183,7 +182,8 @@ impl Engine {
         self.data.catch_up_indexes();
         let held = self.data.indexes.get(&id.name).filter(|held| IndexId::of(&held.index) == *id);
         let held = held.ok_or_else(|| super::no_such_index(&id.name))?;
-        let division = coverage.map(|coverage| coverage.divide(self)).transpose()?.unwrap_or_default();
+        let division =
+            coverage.map(|coverage| coverage.divide(self, INDEXED_DB)).transpose()?.unwrap_or_default();
         let db = self.data.keyspace.db_mut(INDEXED_DB);
         db.begin_reading(reader);
         let (index, progress) = (Arc::clone(&held.index), held.progress(db.len()));

@@ -9,12 +9,12 @@
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
-use squall_clock::Nanos;
-use squall_resp::{Args, Value};
+use squall_resp::Args;
 use squall_search::SearchError;
 
-use super::coverage::{Coverage, Redirection};
+use super::coverage::Coverage;
 use super::question::{IndexId, Question, own_part};
+use super::scatter::{self, Owners, encode};
 use super::tasks::{self, Task};
 use super::{check_arity, index};
 use crate::cluster::NodeAddress;
@@ -23,14 +23,6 @@ use crate::{CommandError, CommandResult, Context};
 
 /// Changes with every type that travels in a request or a part.
 const FORMAT: &[u8] = b"1";
-/// Two nodes may name each other as the owner of a slot for a moment. The waits between the rounds add up to a second.
-const ROUNDS_MAX: u64 = 16;
-
-pub(super) const IN_TRANSACTION: &str =
-    "ERR This command asks other nodes of the cluster, which a transaction or a script cannot do";
-
-/// The nodes to ask, with their slots. `None` stands for this node.
-pub(super) type Owners = Vec<(Option<NodeAddress>, Coverage)>;
 
 #[derive(Serialize, Deserialize)]
 struct Request {
@@ -39,94 +31,21 @@ struct Request {
     coverage: Coverage,
 }
 
-/// `None` outside of a cluster.
-pub(super) fn owners(context: &Context<'_>) -> Result<Option<Owners>, CommandError> {
-    let Some(routing) = &context.engine.routing else { return Ok(None) };
-    if !routing.cluster_is_up && !context.engine.config.cluster_allow_reads_when_down {
-        return Err(CommandError::line("CLUSTERDOWN The cluster is down"));
-    }
-    Ok(Some(Coverage::of_owners(routing)))
-}
-
-/// The parts of all shards, in the order of their slots: equal documents then come in one order at every node.
+/// The parts of all shards, in the order of their slots.
 pub(super) fn gather<Q: Question>(
     task: &Task<'_>,
     question: &Q,
     index: &IndexId,
     words: Args<'_>,
-    mut owners: Owners,
+    owners: Owners,
     config: &Config,
 ) -> Result<Vec<Q::Part>, CommandError> {
-    let mut parts = Vec::new();
-    for round in 0..ROUNDS_MAX {
-        let (mut own, mut called) = (None, Vec::new());
-        for (node, coverage) in owners {
-            let Some(node) = node else {
-                own = Some(coverage);
-                continue;
-            };
-            if !task.may_wait {
-                return Err(CommandError::line(IN_TRANSACTION));
-            }
-            let first_slot = coverage.first_slot();
-            let request =
-                Request { index: index.clone(), default_dialect: config.search_default_dialect, coverage };
-            task.call(
-                &node,
-                [b"FT._SHARD", FORMAT, &encode(&request), Q::NAME].into_iter().chain(words.iter()),
-            );
-            called.push((first_slot, node));
-        }
-        let mut answers = Vec::new();
-        if let Some(coverage) = own {
-            // The other shards work meanwhile.
-            task.pause();
-            answers.push((coverage.first_slot(), own_part(task, question, index, Some(&coverage))?));
-        }
-        for ((first_slot, node), answer) in called.into_iter().zip(task.answers()) {
-            answers.push((first_slot, decode::<Q>(&node, answer)?));
-        }
-        owners = Vec::new();
-        for (first_slot, (part, redirections)) in answers {
-            parts.push((first_slot, part));
-            owners.extend(redirections.into_iter().map(|(node, slots)| (Some(node), slots)));
-        }
-        if owners.is_empty() {
-            parts.sort_by_key(|(first_slot, _)| *first_slot);
-            return Ok(parts.into_iter().map(|(_, part)| part).collect());
-        }
-        task.sleep(Nanos::from_millis(round * round));
-    }
-    Err(CommandError::line("TRYAGAIN The nodes do not agree on the owner of a slot"))
-}
-
-fn encode(value: &impl Serialize) -> Vec<u8> {
-    postcard::to_allocvec(value).expect("all sequences have a length")
-}
-
-fn decode<Q: Question>(
-    node: &NodeAddress,
-    answer: Value,
-) -> Result<(Q::Part, Vec<Redirection>), CommandError> {
-    let part = match answer {
-        Value::Error(error) => return Err(error_of(node, &error)),
-        Value::Bulk(bytes) => postcard::from_bytes(&bytes).ok(),
-        _ => None,
+    let call = |node: &NodeAddress, coverage| {
+        let request =
+            Request { index: index.clone(), default_dialect: config.search_default_dialect, coverage };
+        task.call(node, [b"FT._SHARD", FORMAT, &encode(&request), Q::NAME].into_iter().chain(words.iter()));
     };
-    part.ok_or_else(|| error_of(node, "its reply is no part of a query"))
-}
-
-/// Another node's error. Clients try again after CLUSTERDOWN, and would take NOAUTH for their own fault.
-pub(super) fn error_of((host, port): &NodeAddress, error: &str) -> CommandError {
-    CommandError::line(match error.split_once(' ') {
-        Some(("CLUSTERDOWN" | "LOADING" | "BUSY" | "READONLY", why)) => {
-            format!("CLUSTERDOWN Node {host}:{port}: {why}")
-        }
-        Some(("NOAUTH" | "WRONGPASS" | "NOPERM", _)) => {
-            format!("ERR Node {host}:{port} refuses this node. Check masteruser and masterauth: {error}")
-        }
-        _ => format!("ERR Node {host}:{port}: {error}"),
-    })
+    scatter::gather(task, owners, &call, &|coverage| own_part(task, question, index, Some(coverage)))
 }
 
 /// FT._SHARD.

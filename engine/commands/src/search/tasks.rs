@@ -68,7 +68,7 @@ enum Suspension {
 }
 
 /// What a task can ask for.
-pub(super) struct Task<'y> {
+pub(crate) struct Task<'y> {
     yielder: &'y Yielder<Vec<Value>, Suspension>,
     pub id: u64,
     /// False in a transaction or a script, where the task has to run to its end.
@@ -136,7 +136,7 @@ pub(super) fn may_wait(context: &Context<'_>) -> bool {
 }
 
 /// Lets a task answer the running command.
-pub(super) fn start(
+pub(crate) fn start(
     context: &mut Context<'_>,
     body: impl FnOnce(&Task<'_>, &mut Reply<'_>) -> CommandResult + 'static,
 ) -> CommandResult {

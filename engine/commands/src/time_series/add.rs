@@ -133,10 +133,16 @@ fn add_sample(
     let (db, data) = (context.db, &mut *context.data);
     // A series of an older release has no policy. It gets the configured one, and replicas learn that.
     let configured = data.config.ts_duplicate_policy;
-    let may_adopt = configured != DuplicatePolicy::Block && !data.is_replaying();
+    let is_replaying = data.is_replaying();
+    let may_adopt = configured != DuplicatePolicy::Block && !is_replaying;
     let add = |series: &mut TimeSeries, _: &_| {
         let policy = policy?.or(series.options.duplicates).unwrap_or(configured);
         let is_last = series.last().is_none_or(|last| last.time < sample.time);
+        if !is_last && !is_replaying && merges_nan(series, sample, policy) {
+            return Err(CommandError::line(
+                "ERR TSDB: Error at upsert, the policies MIN, MAX and SUM cannot combine NaN and a number",
+            ));
+        }
         let added = series.add(sample, policy).map_err(refusal)?;
         let adopts = may_adopt && series.options.duplicates.is_none() && matches!(added, Added::Done(_));
         if adopts {
@@ -159,6 +165,13 @@ fn add_sample(
             Ok(Some(sample.time))
         }
     }
+}
+
+/// Whether the policy would compute with a number and NaN.
+fn merges_nan(series: &TimeSeries, sample: Sample, policy: DuplicatePolicy) -> bool {
+    let differs = |old: Sample| old.time == sample.time && old.value.is_nan() != sample.value.is_nan();
+    matches!(policy, DuplicatePolicy::Min | DuplicatePolicy::Max | DuplicatePolicy::Sum)
+        && series.last_until(sample.time).is_some_and(differs)
 }
 
 fn refusal(refused: Refused) -> CommandError {
@@ -196,6 +209,9 @@ fn add_to_last(context: &mut DataContext<'_>, sign: f64, event: &'static str) ->
         return Err(CommandError::line(
             "TSDB: timestamp must be equal to or higher than the maximum existing timestamp",
         ));
+    }
+    if last.is_some_and(|last| last.value.is_nan()) && !context.data.is_replaying() {
+        return Err(CommandError::line("ERR TSDB: cannot increment/decrement NaN value"));
     }
     let value = last.map_or(0.0, |last| last.value) + sign * by;
     let sample = Sample { time, value };

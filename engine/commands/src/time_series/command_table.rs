@@ -1,6 +1,6 @@
 //! The commands of time series, as data.
 
-use super::{add, manage, many, range, read};
+use super::{add, manage, range, read, shards};
 use crate::context::{DataHandler, ServerHandler};
 use crate::table::{Argument, Category, Command, Flag, Group, KeyFlag, KeySpec};
 
@@ -73,6 +73,7 @@ const SHOWN_LABELS: Argument = Argument::one_of(
     ],
 )
 .optional();
+const EXCLUDE_EMPTY: Argument = Argument::pure_token("excludeempty", "EXCLUDEEMPTY").optional();
 const FILTERS: Argument = Argument::string("filter").token("FILTER").multiple();
 const GROUPS: Argument = Argument::block(
     "groups",
@@ -82,7 +83,7 @@ const GROUPS: Argument = Argument::block(
 
 const RANGE: &[Argument] = &[KEY, FROM, TO, LATEST, TIMES, VALUES, COUNT, AGGREGATION];
 const RANGES: &[Argument] =
-    &[FROM, TO, LATEST, TIMES, VALUES, SHOWN_LABELS, COUNT, AGGREGATION, FILTERS, GROUPS];
+    &[FROM, TO, LATEST, TIMES, VALUES, SHOWN_LABELS, COUNT, AGGREGATION, EXCLUDE_EMPTY, FILTERS, GROUPS];
 const RANGES_BESIDE: &[Argument] =
     &[Argument::integer("numkeys"), KEY.multiple(), FROM, TO, LATEST, TIMES, VALUES, COUNT, AGGREGATION];
 
@@ -108,6 +109,20 @@ const fn finding(name: &'static str, handler: ServerHandler) -> Command {
 }
 
 pub const COMMANDS: &[Command] = &[
+    finding("timeseries.refreshcluster", shards::refresh_cluster)
+        .complexity("O(1)")
+        .summary("Does nothing: a node always knows the other shards."),
+    Command::new("ts._shard", -1, shards::answer)
+        .group(Group::Module)
+        .flags(&[Flag::ReadOnly, Flag::Admin, Flag::NoScript])
+        .since("1.0.0")
+        .complexity(SERIES)
+        .summary("Finds time series in some slots. Nodes send it to each other.")
+        .arguments(&[
+            Argument::integer("format"),
+            Argument::string("request"),
+            Argument::string("command").multiple(),
+        ]),
     growing("ts.add", add::add)
         .complexity(RULES)
         .summary("Adds a sample to a time series, which is created with these options if necessary.")
@@ -186,13 +201,13 @@ pub const COMMANDS: &[Command] = &[
         .complexity("O(n*k) with n samples, and k rules of each series")
         .summary("Adds samples to time series.")
         .arguments(&[Argument::block("sample", &[KEY, TIME, VALUE]).multiple()]),
-    finding("ts.mget", many::mget)
+    finding("ts.mget", |context| shards::find(context, "ts.mget"))
         .summary("Returns the last samples of the time series with these labels.")
         .arguments(&[LATEST, SHOWN_LABELS, FILTERS]),
-    finding("ts.mrange", many::mrange)
+    finding("ts.mrange", |context| shards::find(context, "ts.mrange"))
         .summary("Returns a range of each time series with these labels.")
         .arguments(RANGES),
-    finding("ts.mrevrange", many::mrevrange)
+    finding("ts.mrevrange", |context| shards::find(context, "ts.mrevrange"))
         .summary("Returns a range of each time series with these labels, from the last sample on.")
         .arguments(RANGES),
     reading("ts.nrange", range::nrange)
@@ -207,10 +222,10 @@ pub const COMMANDS: &[Command] = &[
         .complexity(SAMPLES)
         .summary("The same as TS.NRANGE, from the last sample on.")
         .arguments(RANGES_BESIDE),
-    finding("ts.queryindex", many::query_index)
+    finding("ts.queryindex", |context| shards::find(context, "ts.queryindex"))
         .summary("Returns the keys of the time series with these labels.")
         .arguments(&[Argument::string("filter").multiple()]),
-    finding("ts.querylabels", many::query_labels)
+    finding("ts.querylabels", |context| shards::find(context, "ts.querylabels"))
         .since("8.10.0")
         .summary("Returns the labels of time series, or the values of a label.")
         .arguments(&[

@@ -4,9 +4,10 @@
 use squall_resp::Args;
 use squall_store::time_series::{Labels, TimeSeries};
 
-use crate::{CommandError, Context, Engine};
+use crate::{CommandError, Dataset};
 
-/// All have to be true of a series.
+/// All have to be true of a series. Without any, all series that have labels are found.
+#[derive(Default)]
 pub(super) struct Filters<'a>(Vec<Filter<'a>>);
 
 struct Filter<'a> {
@@ -33,21 +34,25 @@ impl<'a> Filters<'a> {
     }
 
     /// The keys of the series in a database, in order.
-    pub fn keys(&self, engine: &Engine, db: usize) -> Vec<Vec<u8>> {
-        let (data, now) = (&engine.data, engine.data.now.unix_ms());
+    pub fn keys(&self, data: &Dataset, db: usize) -> Vec<Vec<u8>> {
+        let now = data.now.unix_ms();
         let series = data.keyspace.db(db);
         let candidates = |(label, values): &(&[u8], &[&[u8]])| -> usize {
             values.iter().map(|value| series.series_with(label, value).len()).sum()
         };
-        let Some((label, values)) = self.matchers().min_by_key(candidates) else { return Vec::new() };
         let is_found = |key: &&[u8]| {
             let entry =
                 series.lookup(key).filter(|entry| !entry.is_expired(now) && !data.is_in_hidden_slot(key));
             let found = entry.and_then(|entry| entry.collection::<TimeSeries>());
             found.is_some_and(|found| self.0.iter().all(|filter| filter.accepts(found.labels())))
         };
-        let found = values.iter().flat_map(|value| series.series_with(label, value)).filter(is_found);
-        let mut keys: Vec<Vec<u8>> = found.map(<[u8]>::to_vec).collect();
+        let mut keys: Vec<Vec<u8>> = match self.matchers().min_by_key(candidates) {
+            Some((label, values)) => {
+                let found = values.iter().flat_map(|value| series.series_with(label, value));
+                found.filter(is_found).map(<[u8]>::to_vec).collect()
+            }
+            None => series.labelled_series().filter(is_found).map(<[u8]>::to_vec).collect(),
+        };
         keys.sort_unstable();
         keys.dedup();
         keys
@@ -81,19 +86,4 @@ fn parse_list(list: &[u8]) -> Option<Vec<&[u8]>> {
     }
     let values = list.split(|byte| *byte == b',').map(<[u8]>::trim_ascii_start);
     values.map(|value| (!value.is_empty()).then_some(value)).collect()
-}
-
-/// Refuses a request that finds keys which the user may not read.
-pub(super) fn check_permission(context: &Context<'_>, keys: &[Vec<u8>]) -> Result<(), CommandError> {
-    if keys.iter().all(|key| may_read(context, key)) {
-        return Ok(());
-    }
-    Err(CommandError::line(
-        "ERR TSDB: current user doesn't have read permission to one or more keys that match the specified filter",
-    ))
-}
-
-pub(super) fn may_read(context: &Context<'_>, key: &[u8]) -> bool {
-    let request = squall_resp::OwnedArgs::from_slices(&[b"TS.GET", key]);
-    context.engine.may_execute(context.session, request.as_args()) == Some(true)
 }

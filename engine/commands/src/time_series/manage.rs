@@ -84,6 +84,9 @@ pub(super) fn create_rule(context: &mut DataContext<'_>) -> CommandResult {
         return Err(wrong_arity(args));
     }
     let (db, source, target) = (context.db, args.at(1), args.at(2));
+    if args.at(4).contains(&b',') {
+        return Err(CommandError::line("ERR TSDB: a rule has exactly one aggregation type"));
+    }
     let aggregation = Aggregation::by_name(args.at(4));
     let aggregation = aggregation.ok_or(CommandError::line("ERR TSDB: Unknown aggregation type"))?;
     let duration = parse_i64(args.at(5)).ok_or(CommandError::line("ERR TSDB: Couldn't parse AGGREGATION"))?;

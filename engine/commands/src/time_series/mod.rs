@@ -5,6 +5,7 @@
 //! - `query.rs`: the options of a range and its samples; `range.rs`: TS.RANGE and others that name their keys;
 //!   `read.rs`: TS.GET, INFO and READ;
 //! - `filter.rs`: finding series by labels; `many.rs`: the commands that do; `groups.rs`: GROUPBY;
+//!   `shards.rs`: how they ask all shards of a cluster;
 //! - `command_table.rs`: the commands as data.
 //!
 //! As in RedisTimeSeries, the commands check the number of their arguments themselves.
@@ -21,6 +22,7 @@ mod options;
 mod query;
 mod range;
 mod read;
+mod shards;
 
 pub use command_table::COMMANDS;
 pub(crate) use manage::follow_rename;
@@ -71,7 +73,7 @@ fn parse_time(text: &[u8]) -> Option<u64> {
 
 /// A value as JSON writes numbers, or NaN.
 fn parse_value(text: &[u8]) -> Option<f64> {
-    if text.eq_ignore_ascii_case(b"nan") {
+    if text.strip_prefix(b"-").unwrap_or(text).eq_ignore_ascii_case(b"nan") {
         return Some(f64::NAN);
     }
     let digits = |text: &[u8]| text.iter().take_while(|byte| byte.is_ascii_digit()).count();

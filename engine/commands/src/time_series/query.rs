@@ -1,6 +1,8 @@
 //! The options of a range of samples: `from to [LATEST] [FILTER_BY_TS time …] [FILTER_BY_VALUE min max] [COUNT n]
 //! [[ALIGN time] AGGREGATION aggregation,… duration [BUCKETTIMESTAMP which] [EMPTY]]`, and its samples.
 
+use std::cell::Cell;
+
 use squall_resp::{Args, Reply};
 use squall_store::parse_i64;
 use squall_store::time_series::{
@@ -10,6 +12,9 @@ use squall_store::time_series::{
 use super::{parse_time, position, reply_value, wrong_arity};
 use crate::CommandError;
 use crate::float::parse_float;
+
+/// How many values of empty buckets one command may return.
+const EMPTY_VALUES_MAX: usize = 1 << 22;
 
 pub(super) struct Query {
     pub from: u64,
@@ -21,6 +26,7 @@ pub(super) struct Query {
     pub count: usize,
     pub grouping: Option<GroupingOptions>,
     pub is_reverse: bool,
+    empty_values_left: Cell<usize>,
 }
 
 pub(super) struct GroupingOptions {
@@ -55,7 +61,7 @@ impl Query {
             text => parse_time(text).ok_or(CommandError::line("ERR TSDB: wrong toTimestamp"))?,
         };
         let options = args.skip(2);
-        let count = parse_count(options)?;
+        let count = parse_count(options, series)?;
         let grouping = parse_grouping(options, series)?;
         let align = position(options, "ALIGN").map(|at| options.get(at + 1).unwrap_or_default());
         let grouping = match (grouping, align) {
@@ -79,6 +85,7 @@ impl Query {
             count,
             grouping,
             is_reverse,
+            empty_values_left: Cell::new(EMPTY_VALUES_MAX),
         })
     }
 
@@ -119,9 +126,16 @@ impl Query {
             buckets: grouping.buckets,
             aggregations: &grouping.aggregations[number.min(grouping.aggregations.len() - 1)],
             with_empty: grouping.with_empty,
-            count: if self.is_reverse { usize::MAX } else { self.count },
+            count: self.count,
+            empty_values_left: &self.empty_values_left,
         };
-        let selection = Selection { from: self.first_needed(series, &selection), ..selection };
+        let (selection, wanted) = match self.is_reverse {
+            true => (
+                Selection { from: series.start_of_last(&selection, &wanted), ..selection },
+                Grouping { count: usize::MAX, ..wanted },
+            ),
+            false => (selection, wanted),
+        };
         let buckets = series
             .aggregate(&selection, &wanted)
             .map_err(|TooManyBuckets| CommandError::line("ERR TSDB: too many empty buckets"))?;
@@ -130,26 +144,6 @@ impl Query {
             true => rows.rev().take(self.count).collect(),
             false => rows.collect(),
         })
-    }
-
-    /// From where on samples are needed for the last `count` buckets.
-    fn first_needed(&self, series: &TimeSeries, selection: &Selection<'_>) -> u64 {
-        let Some(grouping) =
-            self.grouping.as_ref().filter(|grouping| self.is_reverse && !grouping.with_empty)
-        else {
-            return self.from;
-        };
-        let (mut buckets, mut start) = (0, None);
-        for sample in series.samples_back(self.from, self.to).filter(|sample| selection.has(sample)) {
-            let own = grouping.buckets.start_of(sample.time);
-            if start != Some(own) {
-                if buckets == self.count {
-                    break;
-                }
-                (buckets, start) = (buckets + 1, Some(own));
-            }
-        }
-        start.unwrap_or(self.from).max(self.from)
     }
 
     /// The names of the aggregations.
@@ -171,20 +165,19 @@ pub(super) fn reply_rows(reply: &mut Reply<'_>, rows: &[Row]) {
 
 impl GroupingOptions {
     fn time_of(&self, start: u64) -> u64 {
-        match self.time {
-            BucketTime::Start => start,
-            BucketTime::Middle => start.saturating_add(self.buckets.duration / 2),
-            BucketTime::End => start.saturating_add(self.buckets.duration),
-        }
+        let offset = match self.time {
+            BucketTime::Start => 0,
+            BucketTime::Middle => self.buckets.duration / 2,
+            BucketTime::End => self.buckets.duration,
+        };
+        start.saturating_add(offset).min(i64::MAX as u64)
     }
 }
 
-fn parse_count(options: Args<'_>) -> Result<usize, CommandError> {
-    // COUNT may also be the name of the aggregation.
-    let is_count = |(at, word): &(usize, &[u8])| {
-        let before = at.checked_sub(1).and_then(|before| options.get(before)).unwrap_or_default();
-        word.eq_ignore_ascii_case(b"COUNT") && !before.eq_ignore_ascii_case(b"AGGREGATION")
-    };
+fn parse_count(options: Args<'_>, series: usize) -> Result<usize, CommandError> {
+    // COUNT may also be the name of an aggregation.
+    let names = position(options, "AGGREGATION").map_or(0..0, |at| at + 1..at + 1 + series);
+    let is_count = |(at, word): &(usize, &[u8])| word.eq_ignore_ascii_case(b"COUNT") && !names.contains(at);
     let Some((at, _)) = options.iter().enumerate().find(is_count) else { return Ok(usize::MAX) };
     let count = options.get(at + 1).ok_or(CommandError::line("ERR TSDB: COUNT argument is missing"))?;
     let count = parse_i64(count).ok_or(CommandError::line("ERR TSDB: Couldn't parse COUNT"))?;
@@ -235,11 +228,24 @@ fn parse_grouping(options: Args<'_>, series: usize) -> Result<Option<GroupingOpt
     let Some(at) = position(options, "AGGREGATION") else { return Ok(None) };
     let unreadable = || CommandError::line("ERR TSDB: Couldn't parse AGGREGATION");
     let behind = options.skip((at + 1).min(options.len()));
+    let lists = behind.iter().position(|argument| parse_i64(argument).is_some());
+    if series > 1 && lists.is_some_and(|lists| lists != series) {
+        return Err(CommandError::line(
+            "ERR TSDB: the number of AGGREGATION arguments must be equal to numkeys",
+        ));
+    }
     if behind.len() <= series {
         return Err(unreadable());
     }
     let duration = parse_i64(behind.at(series)).ok_or_else(unreadable)?;
     let names = |words: &[u8]| words.split(|byte| *byte == b',').map(Aggregation::by_name).collect();
+    if behind
+        .first(series)
+        .iter()
+        .any(|list| list.contains(&b',') && list.split(|byte| *byte == b',').any(<[u8]>::is_empty))
+    {
+        return Err(CommandError::line("ERR TSDB: Empty aggregation type in list"));
+    }
     let aggregations: Option<Vec<Vec<Aggregation>>> = behind.first(series).iter().map(names).collect();
     let aggregations = aggregations.ok_or(CommandError::line("ERR TSDB: Unknown aggregation type"))?;
     if duration <= 0 {

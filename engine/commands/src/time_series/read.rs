@@ -148,11 +148,12 @@ pub(super) fn read(context: &mut DataContext<'_>) -> CommandResult {
     };
     let options = ReadOptions::parse(args.skip(3))?;
     let found = context.data.read::<TimeSeries>(context.db, args.at(1)).map_err(wrong_type)?;
+    let exists = found.is_some();
     let samples = found.into_iter().flat_map(|found| found.samples(from, u64::MAX));
     let samples: Vec<_> = samples.take(options.count).collect();
     if let Some((ms, wanted)) = options.block
-        && samples.len() < wanted.min(options.count)
-        && wait(context, from, ms)
+        && samples.len() < wanted
+        && wait(context, from, ms, exists)?
     {
         return Ok(());
     }
@@ -162,18 +163,19 @@ pub(super) fn read(context: &mut DataContext<'_>) -> CommandResult {
 }
 
 /// Blocks the client until the series changes or its time is up. Returns false if it does not have to wait.
-fn wait(context: &mut DataContext<'_>, from: u64, ms: u64) -> bool {
+fn wait(context: &mut DataContext<'_>, from: u64, ms: u64, exists: bool) -> Result<bool, CommandError> {
     let client = context.data.caller.id;
     let is_due = client.is_some_and(|client| context.data.blocked_clients.is_due(client));
-    if is_due && ms > 0 {
-        return false;
+    let is_new = !client.is_some_and(|client| context.data.blocked_clients.contains(client));
+    // The deletion of the series ends the wait, too.
+    if is_due && ms > 0 || !is_new && !exists {
+        return Ok(false);
     }
     // The words for times mean those at the first execution.
     let from = from.to_string();
     let mut words: Vec<&[u8]> = context.args.iter().collect();
     words[2] = from.as_bytes();
     let request = OwnedArgs::from_slices(&words);
-    let is_new = !client.is_some_and(|client| context.data.blocked_clients.contains(client));
     let wait = KeyWait {
         kind: DataType::Module(ModuleType::TimeSeries),
         unblocks_on_key_loss: true,
@@ -181,13 +183,15 @@ fn wait(context: &mut DataContext<'_>, from: u64, ms: u64) -> bool {
         deadline: None,
     };
     if !context.block_on_keys([context.args.at(1)].into_iter(), wait, request) {
-        return false;
+        return Err(CommandError::line(
+            "ERR TSDB: blocking TS.READ is not allowed inside MULTI, EVAL, or a deny-blocking context",
+        ));
     }
     if let Some(client) = client.filter(|_| is_new && ms > 0) {
         let deadline = Mono(context.data.now.mono.0.saturating_add(Nanos::from_millis(ms).0));
         context.data.blocked_clients.retry_at(client, Some(deadline));
     }
-    true
+    Ok(true)
 }
 
 impl ReadOptions {
@@ -209,6 +213,12 @@ impl ReadOptions {
                 return Err(CommandError::Syntax);
             }
         }
-        Ok(options)
+        match (options.block.map_or(1, |(_, wanted)| wanted), options.count) {
+            (0, _) | (_, 0) => Err(CommandError::line("ERR TSDB: min_count and max_count must be positive")),
+            (wanted, count) if wanted > count => {
+                Err(CommandError::line("ERR TSDB: min_count must not exceed max_count"))
+            }
+            _ => Ok(options),
+        }
     }
 }

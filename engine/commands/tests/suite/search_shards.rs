@@ -92,6 +92,10 @@ impl Shards {
 
     fn ask(&mut self, node: usize, line: &str) -> String {
         let client = self.nodes[node].connect();
+        self.ask_as(node, client, line)
+    }
+
+    fn ask_as(&mut self, node: usize, client: ClientId, line: &str) -> String {
         let reply = self.nodes[node].ask(client, line);
         while self.nodes[node].session(client).blocked.is_some() {
             let (at, draw) = (self.rng.next_u32() as usize % NODES, self.rng.next_u32() as usize);
@@ -173,7 +177,7 @@ impl Shards {
     }
 
     /// Plans the move of the slot with these documents to the next node.
-    fn plan_move(&mut self, documents: &[usize], is_whole: bool) {
+    fn plan_move(&mut self, documents: &[usize], is_whole: bool, document: fn(usize) -> String) {
         let slot = slot_of(key(documents[0]).as_bytes());
         let [from, to, third] = [0, 1, 2].map(|later| (first_owner(slot) + later) % NODES);
         let copy = |number: &usize| Step::Command(to, document(*number));
@@ -213,7 +217,7 @@ fn every_node_answers_as_one_server_would_while_slots_move() {
             shards.ask(first_owner(slot_of(key(number).as_bytes())), &document(number));
         }
         for tag in 0..8 {
-            shards.plan_move(&(tag..DOCUMENTS).step_by(8).collect::<Vec<_>>(), seed % 3 == 0);
+            shards.plan_move(&(tag..DOCUMENTS).step_by(8).collect::<Vec<_>>(), seed % 3 == 0, document);
             while !shards.steps.is_empty() {
                 let [node, query] = [NODES, QUERIES.len()].map(|end| shards.rng.next_u32() as usize % end);
                 assert_eq!(
@@ -266,4 +270,69 @@ fn a_script_asks_no_other_node() {
     for request in ["FT._LOCAL SET a b", "FT._SHARD 1 damaged SEARCH *", "FT._SHARD 2 x SEARCH *"] {
         assert!(shards.ask(0, request).starts_with("-ERR"), "{request}");
     }
+}
+
+fn series(number: usize) -> String {
+    format!("TS.ADD {} {} 0.{number}1 LABELS all x group g{}", key(number), number % 4, number % 3)
+}
+
+fn with_series(seed: u64, len: usize) -> Shards {
+    let mut shards = Shards::new(seed);
+    for number in 0..len {
+        shards.ask(first_owner(slot_of(key(number).as_bytes())), &series(number));
+    }
+    shards
+}
+
+#[test]
+fn series_are_found_on_all_shards_while_slots_move() {
+    const SERIES: usize = 24;
+    let queries = [
+        "TS.MRANGE - + WITHLABELS FILTER all=x GROUPBY group REDUCE sum",
+        "TS.MREVRANGE 1 2 AGGREGATION max 2 EXCLUDEEMPTY FILTER group=(g0,g1)",
+        "TS.MGET SELECTED_LABELS group FILTER all=x",
+        "TS.QUERYINDEX all=x",
+        "TS.QUERYLABELS VALUES group",
+    ];
+    let mut single = World::start();
+    let client = single.connect();
+    (0..SERIES).for_each(|number| drop(single.ask(client, &series(number))));
+    let expected = queries.map(|query| single.ask(client, query));
+    assert!(expected.iter().all(|reply| reply.starts_with('*') && reply.len() > 20), "{expected:?}");
+    for seed in 0..12 {
+        let mut shards = with_series(seed, SERIES);
+        for tag in 0..8 {
+            shards.plan_move(&(tag..SERIES).step_by(8).collect::<Vec<_>>(), seed % 3 == 0, series);
+            while !shards.steps.is_empty() {
+                let [node, query] = [NODES, queries.len()].map(|end| shards.rng.next_u32() as usize % end);
+                assert_eq!(
+                    shards.ask(node, queries[query]),
+                    expected[query],
+                    "seed {seed}: {}",
+                    queries[query]
+                );
+            }
+        }
+    }
+}
+
+#[test]
+fn a_part_of_the_series_is_never_the_answer() {
+    let (mut shards, query) = (with_series(1, 8), "TS.MGET FILTER all=x");
+    assert_eq!(shards.ask(0, "timeseries.REFRESHCLUSTER"), "+OK\r\n");
+    let client = shards.nodes[0].connect();
+    let replies = ["MULTI", query, "EXEC"].map(|request| shards.ask_as(0, client, request));
+    assert!(replies[2].starts_with("*1\r\n-ERR This command asks other nodes"), "{replies:?}");
+
+    // The user may read all series of this node, but not those of the others.
+    let own = (0..8).map(key).filter(|key| first_owner(slot_of(key.as_bytes())) == 0);
+    shards.ask(
+        0,
+        &format!("ACL SETUSER u on nopass +@all {}", own.map(|key| format!("~{key} ")).collect::<String>()),
+    );
+    shards.ask_as(0, client, "AUTH u any");
+    assert!(shards.ask_as(0, client, query).contains("doesn't have read permission"));
+
+    shards.down = Some(2);
+    assert_eq!(shards.ask(0, query), "-CLUSTERDOWN Node node:2: refused\r\n");
 }

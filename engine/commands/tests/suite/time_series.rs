@@ -165,3 +165,86 @@ fn bad_input_changes_nothing() {
     let reply = world.ask(client, "TS.RANGE far - + AGGREGATION sum 1 EMPTY");
     assert_eq!(reply, "-ERR TSDB: too many empty buckets\r\n");
 }
+
+#[test]
+fn nan_counts_only_where_it_is_asked_for() {
+    expect(&[
+        ("TS.CREATE a DUPLICATE_POLICY sum", "+OK"),
+        ("TS.CREATE sums", "+OK"),
+        ("TS.CREATERULE a sums AGGREGATION sum 100", "+OK"),
+        ("TS.MADD a 0 4 a 110 -nan a 200 8", "*3 :0 :110 :200"),
+        ("TS.RANGE a - + AGGREGATION sum 100", "*2 *2 :0 +4 *2 :200 +8"),
+        ("TS.RANGE sums - +", "*1 *2 :0 +4"),
+        ("TS.RANGE a - + AGGREGATION twa 100 EMPTY", "*3 *2 :0 +5 *2 :100 +7 *2 :200 +8"),
+        ("TS.REVRANGE a - 199 COUNT 1 AGGREGATION max 100", "*1 *2 :0 +4"),
+        ("TS.RANGE a 100 199 AGGREGATION countNaN,last,sum 100", "*1 *4 :100 +1 +4 +0"),
+        (
+            "TS.ADD a 110 1",
+            "-ERR TSDB: Error at upsert, the policies MIN, MAX and SUM cannot combine NaN and a number",
+        ),
+        ("TS.ADD a 300 nan", ":300"),
+        ("TS.INCRBY a 1", "-ERR TSDB: cannot increment/decrement NaN value"),
+    ]);
+}
+
+#[test]
+fn empty_buckets_lie_between_samples() {
+    expect(&[
+        ("TS.CREATE g LABELS l x", "+OK"),
+        ("TS.CREATE h LABELS l x", "+OK"),
+        (
+            "TS.MADD g 10 1 g 50 5 g 9000000000000 99 h 1 1.6e308 h 2 1.6e308",
+            "*5 :10 :50 :9000000000000 :1 :2",
+        ),
+        ("TS.RANGE g 20 39 AGGREGATION last 10 EMPTY", "*2 *2 :20 +1 *2 :30 +1"),
+        ("TS.RANGE g 0 9 AGGREGATION twa 5 EMPTY", "*0"),
+        ("TS.RANGE g 45 + FILTER_BY_VALUE 0 9 AGGREGATION sum 10 EMPTY", "*2 *2 :40 +0 *2 :50 +5"),
+        (
+            "TS.REVRANGE g - + COUNT 2 AGGREGATION last 1 EMPTY",
+            "*2 *2 :9000000000000 +99 *2 :8999999999999 +5",
+        ),
+        ("TS.RANGE h - + AGGREGATION avg 10", "*1 *2 :0 +1.6E308"),
+        ("TS.MRANGE 10 10 EXCLUDEEMPTY FILTER l=x", "*1 *3 $1 g *0 *1 *2 :10 +1"),
+        ("TS.NRANGE 2 g h 0 10 AGGREGATION count count 100", "*1 *2 :0 *2 +1 +2"),
+    ]);
+}
+
+#[test]
+fn deleting_the_last_bucket_opens_the_one_before() {
+    expect(&[
+        ("TS.CREATE raw", "+OK"),
+        ("TS.CREATE sums", "+OK"),
+        ("TS.CREATERULE raw sums AGGREGATION sum 100", "+OK"),
+        ("TS.MADD raw 10 1 raw 20 2 raw 150 4", "*3 :10 :20 :150"),
+        ("TS.DEL raw 100 200", ":1"),
+        ("TS.RANGE sums - +", "*0"),
+        ("TS.MADD raw 30 8 raw 250 1", "*2 :30 :250"),
+        ("TS.RANGE sums - +", "*1 *2 :0 +11"),
+    ]);
+}
+
+#[test]
+fn a_reader_returns_when_its_series_is_deleted() {
+    let mut world = World::start();
+    let (reader, writer) = (world.connect(), world.connect());
+    world.ask(writer, "TS.ADD a 1 1");
+    assert_eq!(world.ask(reader, "TS.READ a 99 BLOCK 0 1"), "");
+    world.ask(writer, "DEL a");
+    assert_eq!(world.received(reader), "*0\r\n");
+}
+
+#[test]
+fn finding_series_needs_the_command_and_their_keys() {
+    expect(&[
+        ("TS.ADD own:1 1 1 LABELS l x", ":1"),
+        ("TS.ADD other 1 1 LABELS l y", ":1"),
+        ("ACL SETUSER u on nopass %R~own:* -@all +ts.mget +ts.querylabels", "+OK"),
+        ("AUTH u any", "+OK"),
+        ("TS.MGET FILTER l=x", "*1 *3 $5 own:1 *0 *2 :1 +1"),
+        (
+            "TS.MGET FILTER l=(x,y)",
+            "-ERR TSDB: current user doesn't have read permission to one or more keys that match the specified filter",
+        ),
+        ("TS.QUERYLABELS VALUES l", "*1 $1 x"),
+    ]);
+}

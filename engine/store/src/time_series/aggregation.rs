@@ -37,12 +37,21 @@ impl Aggregation {
         (Aggregation::VarP, "var.p"),
         (Aggregation::VarS, "var.s"),
         (Aggregation::Twa, "twa"),
-        (Aggregation::CountNan, "countNaN"),
-        (Aggregation::CountAll, "countAll"),
+        (Aggregation::CountNan, "countnan"),
+        (Aggregation::CountAll, "countall"),
     ];
 
     pub fn name(self) -> &'static str {
         Aggregation::ALL[self as usize - 1].1
+    }
+
+    /// Whether a value counts for this aggregation.
+    pub fn counts(self, value: f64) -> bool {
+        match self {
+            Aggregation::CountAll => true,
+            Aggregation::CountNan => value.is_nan(),
+            _ => !value.is_nan(),
+        }
     }
 
     pub fn by_name(name: &[u8]) -> Option<Aggregation> {
@@ -59,6 +68,8 @@ pub struct Aggregator {
     pub(super) numbers: u64,
     pub(super) others: u64,
     pub(super) sum: f64,
+    /// The sum of an average has overflowed, so `sum` holds the average itself.
+    pub(super) sum_is_average: bool,
     pub(super) squares: f64,
     pub(super) min: f64,
     pub(super) max: f64,
@@ -81,7 +92,7 @@ impl Area {
         match self.last {
             None => self.start = sample.time,
             Some(last) => {
-                self.size += (last.value + sample.value) * (sample.time - last.time) as f64 / 2.0;
+                self.size += (last.value + sample.value) * sample.time.saturating_sub(last.time) as f64 / 2.0;
             }
         }
         self.last = Some(sample);
@@ -91,7 +102,7 @@ impl Area {
     fn average(&self) -> f64 {
         match self.last {
             None => f64::NAN,
-            Some(last) if last.time == self.start => last.value,
+            Some(last) if last.time <= self.start => last.value,
             Some(last) => self.size / (last.time - self.start) as f64,
         }
     }
@@ -104,6 +115,7 @@ impl Aggregator {
             numbers: 0,
             others: 0,
             sum: 0.0,
+            sum_is_average: false,
             squares: 0.0,
             min: f64::MAX,
             max: -f64::MAX,
@@ -113,28 +125,35 @@ impl Aggregator {
         }
     }
 
-    /// Whether there was no sample.
-    pub fn is_empty(&self) -> bool {
-        self.numbers == 0 && self.others == 0
+    /// Whether there was a value that [counts](Aggregation::counts).
+    pub fn has_result(&self) -> bool {
+        match self.aggregation {
+            Aggregation::CountAll => self.numbers > 0 || self.others > 0,
+            Aggregation::CountNan => self.others > 0,
+            _ => self.numbers > 0,
+        }
     }
 
     #[inline]
     pub fn push(&mut self, sample: Sample) {
         let value = sample.value;
         if value.is_nan() {
-            self.others += 1;
+            self.others = self.others.saturating_add(1);
             return;
         }
         if self.numbers == 0 {
             self.first = value;
         }
-        self.numbers += 1;
+        self.numbers = self.numbers.saturating_add(1);
         self.last = value;
         match self.aggregation {
             Aggregation::Min | Aggregation::Max | Aggregation::Range => {
                 (self.min, self.max) = (self.min.min(value), self.max.max(value));
             }
             Aggregation::Twa => self.area.push(sample),
+            Aggregation::Avg if self.sum_is_average || (self.sum + value).is_infinite() => {
+                self.push_huge(value)
+            }
             _ => {
                 self.sum += value;
                 self.squares += value * value;
@@ -142,18 +161,28 @@ impl Aggregator {
         }
     }
 
+    #[cold]
+    fn push_huge(&mut self, value: f64) {
+        let numbers = self.numbers as f64;
+        let before = if self.sum_is_average { self.sum } else { self.sum / (numbers - 1.0).max(1.0) };
+        let is_finite = before.is_finite() && value.is_finite();
+        self.sum = if is_finite { before + (value / numbers - before / numbers) } else { before + value };
+        self.sum_is_average = true;
+    }
+
     /// The result; no number without a value.
     pub fn result(&self) -> f64 {
         match self.aggregation {
             Aggregation::Count => self.numbers as f64,
             Aggregation::CountNan => self.others as f64,
-            Aggregation::CountAll => (self.numbers + self.others) as f64,
+            Aggregation::CountAll => self.numbers.saturating_add(self.others) as f64,
             Aggregation::Twa => self.area.average(),
             _ if self.numbers == 0 => f64::NAN,
             Aggregation::Min => self.min,
             Aggregation::Max => self.max,
             Aggregation::Range => self.max - self.min,
             Aggregation::Sum => self.sum,
+            Aggregation::Avg if self.sum_is_average => self.sum,
             Aggregation::Avg => self.sum / self.numbers as f64,
             Aggregation::First => self.first,
             Aggregation::Last => self.last,
@@ -191,6 +220,6 @@ impl Aggregator {
 
 /// The value at a time on the line through two samples.
 pub(super) fn between(one: Sample, other: Sample, time: u64) -> Sample {
-    let (distance, all) = ((time - one.time) as f64, (other.time - one.time) as f64);
+    let (distance, all) = (time.saturating_sub(one.time) as f64, other.time.saturating_sub(one.time) as f64);
     Sample { time, value: one.value + distance * (other.value - one.value) / all }
 }

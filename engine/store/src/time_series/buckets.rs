@@ -1,8 +1,10 @@
 //! Buckets: equal spans of time, of which a query or a compaction aggregates the samples.
 
+use std::cell::Cell;
+
 use super::TimeSeries;
 use super::aggregation::{Aggregation, Aggregator, between};
-use super::chunk::Sample;
+use super::chunk::{Sample, is_number};
 
 /// How time is divided.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -60,10 +62,12 @@ impl Selection<'_> {
 pub struct Grouping<'a> {
     pub buckets: Buckets,
     pub aggregations: &'a [Aggregation],
-    /// Whether buckets between others have a result without samples.
+    /// Whether buckets without samples have a result if there is a sample before them and one after them.
     pub with_empty: bool,
     /// How many buckets are wanted.
     pub count: usize,
+    /// How many values of empty buckets the command may still make.
+    pub empty_values_left: &'a Cell<usize>,
 }
 
 /// A bucket's start, with a result for each aggregation.
@@ -73,8 +77,6 @@ pub type Aggregated = (u64, Vec<f64>);
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct TooManyBuckets;
 
-const EMPTY_BUCKETS_MAX: usize = 1 << 22;
-
 impl TimeSeries {
     /// Aggregates the selected samples in buckets, from the first one on.
     pub fn aggregate(
@@ -82,6 +84,9 @@ impl TimeSeries {
         selection: &Selection<'_>,
         grouping: &Grouping<'_>,
     ) -> Result<Vec<Aggregated>, TooManyBuckets> {
+        if selection.from > selection.to {
+            return Ok(Vec::new());
+        }
         let mut run = Run::new(self, selection, grouping);
         for sample in self.samples(selection.from, selection.to).filter(|sample| selection.has(sample)) {
             run.push(sample)?;
@@ -95,6 +100,27 @@ impl TimeSeries {
         Ok(run.results)
     }
 
+    /// From which time on the last `grouping.count` buckets of a selection lie.
+    pub fn start_of_last(&self, selection: &Selection<'_>, grouping: &Grouping<'_>) -> u64 {
+        let Grouping { buckets, aggregations, count, .. } = *grouping;
+        let back = |to| self.samples_back(selection.from, to).filter(|sample| selection.has(sample));
+        let start = match grouping.with_empty {
+            _ if count == usize::MAX => None,
+            true => back(u64::MAX).next().map(|last| {
+                let earlier = buckets.duration.saturating_mul(count.saturating_sub(1) as u64);
+                buckets.start_of(last.time.min(selection.to)).saturating_sub(earlier)
+            }),
+            false => {
+                let counts = |sample: &Sample| aggregations.iter().any(|each| each.counts(sample.value));
+                let mut starts =
+                    back(selection.to).filter(counts).map(|sample| buckets.start_of(sample.time));
+                let last = starts.next();
+                std::iter::successors(last, |later| starts.find(|start| start < later)).take(count).last()
+            }
+        };
+        start.unwrap_or(0).max(selection.from)
+    }
+
     /// Aggregates the samples of one bucket, as a compaction does; `None` if it has none.
     pub(super) fn aggregate_bucket(
         &self,
@@ -103,140 +129,148 @@ impl TimeSeries {
         aggregation: Aggregation,
     ) -> Option<Aggregator> {
         let mut state = Aggregator::new(aggregation);
-        let samples = self.samples(start, end.saturating_sub(1));
-        if aggregation != Aggregation::Twa {
-            samples.for_each(|sample| state.push(sample));
-            return (!state.is_empty()).then_some(state);
-        }
-        let before = start.checked_sub(1).and_then(|time| self.last_until(time));
-        for sample in samples {
-            if let Some(before) = before.filter(|_| state.is_empty() && sample.time > start) {
-                state.area.push(between(before, sample, start));
-            }
+        let is_weighted = aggregation == Aggregation::Twa;
+        let before = start.checked_sub(1).filter(|_| is_weighted).and_then(|time| self.number_until(time));
+        for sample in self.samples(start, end.saturating_sub(1)) {
+            state.begin_line(before, sample, start);
             state.push(sample);
         }
-        (!state.is_empty()).then_some(state)
+        state.has_result().then_some(state)
     }
 }
 
-/// Aggregates samples as they come.
+impl Aggregator {
+    /// Lets the line of a weighted average begin at a time, if `sample` is its first number and `before` the one before.
+    #[inline]
+    fn begin_line(&mut self, before: Option<Sample>, sample: Sample, begin: u64) {
+        if self.numbers == 0
+            && self.aggregation == Aggregation::Twa
+            && let Some(before) = before.filter(|_| is_number(&sample) && sample.time > begin)
+        {
+            self.area.push(between(before, sample, begin));
+        }
+    }
+}
+
+/// Aggregates samples as they come. Those that the selection's filters refuse do not exist for it, in its range or outside.
 struct Run<'a> {
     series: &'a TimeSeries,
     selection: &'a Selection<'a>,
     grouping: &'a Grouping<'a>,
     /// The start of the current bucket, if it has samples.
     start: Option<u64>,
+    /// The start of the first bucket after all samples so far. `None` before the first sample.
+    gap: Option<u64>,
     states: Vec<Aggregator>,
-    last: Option<Sample>,
+    last_number: Option<Sample>,
+    /// The number after `last_number`, once it has been looked for.
+    next_number: Option<Option<Sample>>,
     results: Vec<Aggregated>,
 }
 
 impl<'a> Run<'a> {
     fn new(series: &'a TimeSeries, selection: &'a Selection<'a>, grouping: &'a Grouping<'a>) -> Run<'a> {
         let states = grouping.aggregations.iter().map(|aggregation| Aggregator::new(*aggregation)).collect();
-        Run { series, selection, grouping, start: None, states, last: None, results: Vec::new() }
+        let looks_back =
+            grouping.with_empty || !matches!(grouping.aggregations, [one] if *one != Aggregation::Twa);
+        let earlier = selection.from.checked_sub(1).filter(|_| looks_back).into_iter();
+        let earlier = earlier.flat_map(|time| series.samples_back(0, time));
+        let mut earlier = earlier.filter(|sample| selection.has(sample)).peekable();
+        let gap = earlier.peek().map(|_| grouping.buckets.start_of(selection.from));
+        let last_number = earlier.find(is_number);
+        Run {
+            series,
+            selection,
+            grouping,
+            start: None,
+            gap,
+            states,
+            last_number,
+            next_number: None,
+            results: Vec::new(),
+        }
     }
 
     fn push(&mut self, sample: Sample) -> Result<(), TooManyBuckets> {
         let start = self.grouping.buckets.start_of(sample.time);
         if self.start != Some(start) {
-            self.close(Some(sample));
-            match self.last {
-                Some(last) => {
-                    self.fill(self.grouping.buckets.next(self.grouping.buckets.start_of(last.time)), start)?
-                }
-                // Only lines are known outside of the samples.
-                None if self.has_line() => self.fill(self.first_start(), start)?,
-                None => {}
+            if is_number(&sample) {
+                self.next_number = Some(Some(sample));
             }
-            self.open(start, sample);
+            self.close();
+            self.fill(start)?;
+            (self.start, self.gap) = (Some(start), Some(self.grouping.buckets.next(start)));
         }
-        self.states.iter_mut().for_each(|state| state.push(sample));
-        self.last = Some(sample);
+        for state in &mut self.states {
+            state.begin_line(self.last_number, sample, start.max(self.selection.from));
+            state.push(sample);
+        }
+        if is_number(&sample) {
+            (self.last_number, self.next_number) = (Some(sample), None);
+        }
         Ok(())
     }
 
     fn finish(&mut self) -> Result<(), TooManyBuckets> {
-        self.close(None);
-        if self.has_line() {
-            let next = match self.last {
-                Some(last) => self.grouping.buckets.next(self.grouping.buckets.start_of(last.time)),
-                None => self.first_start(),
-            };
-            let end = self.selection.to.min(self.series.last().map_or(0, |last| last.time));
-            if next <= end && self.series.first_visible().is_some_and(|first| first <= end) {
-                self.fill(next, end.saturating_add(1))?;
-            }
+        self.close();
+        let end = self.selection.to.saturating_add(1);
+        if self.grouping.with_empty && self.selected_from(end).next().is_some() {
+            self.fill(end)?;
         }
         Ok(())
     }
 
-    fn has_line(&self) -> bool {
-        self.grouping.with_empty && self.grouping.aggregations.contains(&Aggregation::Twa)
+    fn selected_from(&self, time: u64) -> impl Iterator<Item = Sample> {
+        self.series.samples(time, u64::MAX).filter(|sample| self.selection.has(sample))
     }
 
-    /// The start of the first bucket of which anything can be known.
-    fn first_start(&self) -> u64 {
-        let first = self.series.first_visible().unwrap_or(u64::MAX);
-        self.grouping.buckets.start_of(self.selection.from.max(first))
-    }
-
-    /// Begins a bucket with its first sample. The line of an average begins where the bucket or the query does.
-    fn open(&mut self, start: u64, sample: Sample) {
-        self.start = Some(start);
-        let begin = start.max(self.selection.from);
-        let is_weighted = |state: &&mut Aggregator| state.aggregation == Aggregation::Twa;
-        for state in self.states.iter_mut().filter(is_weighted) {
-            let before = sample.time.checked_sub(1).and_then(|time| self.series.last_until(time));
-            if let Some(before) = before.filter(|_| sample.time > begin) {
-                state.area.push(between(before, sample, begin));
-            }
+    /// Ends the current bucket.
+    fn close(&mut self) {
+        let Some(start) = self.start.take() else { return };
+        if self.grouping.with_empty || self.states.iter().any(Aggregator::has_result) {
+            self.report(start);
         }
-    }
-
-    /// Ends the current bucket. `next`: the first sample behind it, if one was selected.
-    fn close(&mut self, next: Option<Sample>) {
-        let (Some(start), Some(last)) = (self.start.take(), self.last) else { return };
-        let end = self.grouping.buckets.next(start).min(self.selection.to);
-        for state in &mut self.states {
-            let next = next.or_else(|| self.series.first_from(last.time + 1));
-            if let Some(next) = next.filter(|_| state.aggregation == Aggregation::Twa && last.time < end) {
-                state.area.push(between(last, next, end));
-            }
-        }
-        self.results.push((start, self.states.iter().map(Aggregator::result).collect()));
         self.states.iter_mut().for_each(|state| *state = Aggregator::new(state.aggregation));
     }
 
-    /// Adds the buckets without samples from `start` up to `end`.
-    fn fill(&mut self, mut start: u64, end: u64) -> Result<(), TooManyBuckets> {
-        while self.grouping.with_empty && start < end && self.results.len() < self.grouping.count {
-            if self.results.len() == EMPTY_BUCKETS_MAX {
-                return Err(TooManyBuckets);
-            }
-            let before = self.last.map_or(f64::NAN, |last| last.value);
-            let result = |aggregation: &Aggregation| match aggregation {
-                Aggregation::Twa => self.average_line(start),
-                _ => Aggregator::of_empty(*aggregation, before),
-            };
-            self.results.push((start, self.grouping.aggregations.iter().map(result).collect()));
-            start = self.grouping.buckets.next(start);
+    /// Adds the buckets without samples that begin before `end`.
+    fn fill(&mut self, end: u64) -> Result<(), TooManyBuckets> {
+        let Grouping { buckets, aggregations, with_empty, count, empty_values_left } = *self.grouping;
+        let Some(mut start) = self.gap.filter(|_| with_empty) else { return Ok(()) };
+        let len = end.saturating_sub(start).div_ceil(buckets.duration) as usize;
+        let values = len.min(count.saturating_sub(self.results.len())).saturating_mul(aggregations.len());
+        empty_values_left.set(empty_values_left.get().checked_sub(values).ok_or(TooManyBuckets)?);
+        while start < end && self.results.len() < count {
+            self.report(start);
+            start = buckets.next(start);
         }
         Ok(())
     }
 
-    /// The average of the line between two samples over a bucket between them.
-    fn average_line(&self, start: u64) -> f64 {
-        let begin = start.max(self.selection.from);
+    fn report(&mut self, start: u64) {
+        let before = self.last_number.map_or(f64::NAN, |last| last.value);
+        let len = self.states.len();
+        let result = |at: usize| match self.states[at] {
+            state if state.aggregation == Aggregation::Twa => self.weighted_average(state, start),
+            state if state.has_result() => state.result(),
+            state => Aggregator::of_empty(state.aggregation, before),
+        };
+        let values = (0..len).map(result).collect();
+        self.results.push((start, values));
+    }
+
+    /// The line goes on towards the next number, up to where the bucket or the query ends.
+    fn weighted_average(&mut self, mut state: Aggregator, start: u64) -> f64 {
+        let Some(last) = self.last_number else { return f64::NAN };
+        let next = self.next_number.unwrap_or_else(|| self.selected_from(last.time + 1).find(is_number));
+        self.next_number = Some(next);
         let end = self.grouping.buckets.next(start).min(self.selection.to);
-        let (before, next) = (self.series.last_until(begin), self.series.first_from(end));
-        let (Some(before), Some(next)) = (before, next) else { return f64::NAN };
-        if before.time == next.time {
-            return before.value;
+        if let Some(next) = next.filter(|_| last.time < end) {
+            if !state.has_result() {
+                state.area.push(between(last, next, start.max(self.selection.from)));
+            }
+            state.area.push(between(last, next, end));
         }
-        let mut state = Aggregator::new(Aggregation::Twa);
-        state.area.push(between(before, next, begin));
-        state.area.push(between(before, next, end));
         state.result()
     }
 }

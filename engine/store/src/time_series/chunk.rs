@@ -19,6 +19,10 @@ pub struct Sample {
     pub value: f64,
 }
 
+pub(super) fn is_number(sample: &Sample) -> bool {
+    !sample.value.is_nan()
+}
+
 /// The widths of changed distances, and how many ones precede them.
 const TIERS: [(u32, u32); 6] = [(5, 1), (8, 2), (11, 3), (15, 4), (32, 5), (64, 6)];
 const ONES_MAX: u32 = 6;

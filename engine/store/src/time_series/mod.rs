@@ -192,6 +192,12 @@ impl TimeSeries {
         sample.filter(|sample| sample.time >= self.oldest_kept())
     }
 
+    /// The last sample up to a time that is not NaN.
+    fn number_until(&self, time: u64) -> Option<Sample> {
+        let last = self.last_until(time)?;
+        if chunk::is_number(&last) { Some(last) } else { self.samples_back(0, time).find(chunk::is_number) }
+    }
+
     /// The first sample from a time on.
     pub fn first_from(&self, time: u64) -> Option<Sample> {
         self.samples(time, u64::MAX).next()
@@ -326,7 +332,7 @@ fn merged(old: f64, new: f64, policy: DuplicatePolicy) -> Option<f64> {
         DuplicatePolicy::Block => return None,
         DuplicatePolicy::First => old,
         DuplicatePolicy::Last => new,
-        // A value that is no number gives way.
+        // Clients cannot merge a number and NaN. In logs of earlier releases, NaN gives way.
         DuplicatePolicy::Min => old.min(new),
         DuplicatePolicy::Max => old.max(new),
         DuplicatePolicy::Sum if old.is_nan() => new,

@@ -10,6 +10,9 @@
 //!         | first_time:int samples:int bytes:int data:text                                               encoding 1
 //! ```
 //! The key is that of the series. It is empty without a source and rules, where it does not matter.
+//!
+//! That is version 8, which is written. Version 7, of Redis Stack 7.2, lacks `ignored_distance` and `ignored_change`. Version 9, of
+//! Redis 8.6, has one more integer after a rule's `start`: whether its bucket has a sample that counts.
 
 use std::sync::Arc;
 
@@ -91,22 +94,23 @@ fn put_rule(rule: &Rule, out: &mut BytesMut) {
     put_module_integers(out, [duration, align, rule.aggregation as u64, start.unwrap_or(NO_START)]);
     let state = &rule.state;
     match rule.aggregation {
-        Aggregation::Min => put_module_doubles(out, [-f64::MAX, state.min]),
-        Aggregation::Max => put_module_doubles(out, [state.max, f64::MAX]),
-        Aggregation::Range => put_module_doubles(out, [state.max, state.min]),
-        Aggregation::Sum => put_module_double(out, state.sum),
+        Aggregation::Min | Aggregation::Max | Aggregation::Range => {
+            put_module_doubles(out, [state.max, state.min])
+        }
+        // No sum that begins with zero is a negative zero.
+        Aggregation::Sum => put_module_double(out, if state.has_result() { state.sum } else { -0.0 }),
         Aggregation::Count | Aggregation::CountNan | Aggregation::CountAll => {
-            put_module_double(out, if start.is_some() { state.result() } else { 0.0 });
+            put_module_double(out, state.result())
         }
         Aggregation::Avg => {
             put_module_doubles(out, [state.sum, state.numbers as f64]);
-            put_module_integer(out, 0);
+            put_module_integer(out, state.sum_is_average.into());
         }
         Aggregation::First => {
             put_module_double(out, state.first);
             put_module_integer(out, (state.numbers == 0).into());
         }
-        Aggregation::Last => put_module_double(out, state.last),
+        Aggregation::Last => put_module_double(out, state.result()),
         Aggregation::StdP | Aggregation::StdS | Aggregation::VarP | Aggregation::VarS => {
             put_module_doubles(out, [state.sum, state.squares]);
             put_module_integer(out, state.numbers);
@@ -148,7 +152,7 @@ fn put_chunk(chunk: Option<&Arc<Chunk>>, options: &SeriesOptions, out: &mut Byte
 
 /// Reads all but the chunks.
 pub(crate) fn begin(
-    _version: u64,
+    version: u64,
     reader: &mut Reader<'_>,
     _limits: &EncodingLimits,
 ) -> Result<ValueRead, ReadError> {
@@ -162,9 +166,12 @@ pub(crate) fn begin(
         0 => None,
         _ => Some(Arc::from(&*reader.module_string(MALFORMED)?)),
     };
-    let ignored_distance = integer(reader)?;
-    let ignored_change = reader.module_double(MALFORMED)?;
-    if !CHUNK_BYTES.contains(&chunk_bytes) || !matches!(encoding, COMPRESSED | UNCOMPRESSED) {
+    let (ignored_distance, ignored_change) = match version {
+        7 => (0, 0.0),
+        _ => (integer(reader)?, reader.module_double(MALFORMED)?),
+    };
+    // A compressed series that RedisTimeSeries 1.4 has created keeps the encoding zero.
+    if !CHUNK_BYTES.contains(&chunk_bytes) || encoding > COMPRESSED || ignored_change.is_nan() {
         return Err(MALFORMED.into());
     }
     let mut labels: Vec<(Bytes, Bytes)> = Vec::new();
@@ -173,12 +180,12 @@ pub(crate) fn begin(
     }
     let mut rules = Vec::new();
     for _ in 0..integer(reader)? {
-        rules.push(read_rule(reader)?);
+        rules.push(read_rule(version, reader)?);
     }
     let options = SeriesOptions {
         retention,
         chunk_bytes: chunk_bytes as u32,
-        is_compressed: encoding == COMPRESSED,
+        is_compressed: encoding != UNCOMPRESSED,
         duplicates: DuplicatePolicy::ALL
             .into_iter()
             .map(|(policy, _)| policy)
@@ -192,7 +199,7 @@ pub(crate) fn begin(
     Ok(ValueRead::Partial(Box::new(ChunkReader { series, left: integer(reader)? })))
 }
 
-fn read_rule(reader: &mut Reader<'_>) -> Result<Rule, ReadError> {
+fn read_rule(version: u64, reader: &mut Reader<'_>) -> Result<Rule, ReadError> {
     let target = reader.module_string(MALFORMED)?;
     let mut numbers = [0; 4];
     for number in &mut numbers {
@@ -202,36 +209,46 @@ fn read_rule(reader: &mut Reader<'_>) -> Result<Rule, ReadError> {
     let aggregation = Aggregation::ALL.into_iter().map(|(own, _)| own).find(|own| *own as u64 == aggregation);
     let aggregation = aggregation.filter(|_| duration > 0).ok_or(MALFORMED)?;
     let start = Some(start).filter(|start| *start != NO_START);
+    let is_known_empty = version >= 9 && reader.module_integer(MALFORMED)? == 0;
     let state = read_state(reader, aggregation, start.is_some())?;
+    let state = if is_known_empty { Aggregator::new(aggregation) } else { state };
     Ok(Rule { start, state, ..Rule::new(&target, Buckets { duration, align }, aggregation) })
 }
 
 fn read_state(
     reader: &mut Reader<'_>,
     aggregation: Aggregation,
-    has_samples: bool,
+    has_start: bool,
 ) -> Result<Aggregator, ReadError> {
     let double = |reader: &mut Reader<'_>| reader.module_double(MALFORMED);
     let integer = |reader: &mut Reader<'_>| reader.module_integer(MALFORMED);
     let mut state = Aggregator::new(aggregation);
-    // How many there were does not matter for most aggregations.
-    state.numbers = has_samples.into();
+    // Most aggregations only tell whether there were values, and not how many.
     match aggregation {
         Aggregation::Min | Aggregation::Max | Aggregation::Range => {
-            (state.max, state.min) = (double(reader)?, double(reader)?);
+            let extremes = (double(reader)?, double(reader)?);
+            state.numbers = (extremes != (state.max, state.min)).into();
+            (state.max, state.min) = extremes;
         }
-        Aggregation::Sum => state.sum = double(reader)?,
+        Aggregation::Sum => {
+            let sum = double(reader)?;
+            state.numbers = (sum != 0.0 || has_start && sum.is_sign_positive()).into();
+            state.sum += sum;
+        }
         Aggregation::Count | Aggregation::CountAll => state.numbers = double(reader)? as u64,
         Aggregation::CountNan => state.others = double(reader)? as u64,
         Aggregation::Avg => {
             (state.sum, state.numbers) = (double(reader)?, double(reader)? as u64);
-            integer(reader)?;
+            state.sum_is_average = integer(reader)? != 0;
         }
         Aggregation::First => {
             state.first = double(reader)?;
             state.numbers = (integer(reader)? == 0).into();
         }
-        Aggregation::Last => state.last = double(reader)?,
+        Aggregation::Last => {
+            state.last = double(reader)?;
+            state.numbers = (!state.last.is_nan() && (has_start || state.last != 0.0)).into();
+        }
         Aggregation::StdP | Aggregation::StdS | Aggregation::VarP | Aggregation::VarS => {
             (state.sum, state.squares) = (double(reader)?, double(reader)?);
             state.numbers = integer(reader)?;
@@ -246,7 +263,7 @@ fn read_state(
                 return Err(MALFORMED.into());
             }
             state.numbers = numbers;
-            state.area = Area { size, start, last: has_samples.then_some(last) };
+            state.area = Area { size, start, last: (numbers > 0).then_some(last) };
         }
     }
     Ok(state)
@@ -263,6 +280,7 @@ impl ElementReader for ChunkReader {
         let series = &mut self.series;
         if self.left == 0 {
             reader.module_end(MALFORMED)?;
+            series.restart_rules_ahead();
             return Ok(Some(std::mem::take(series).into_value()));
         }
         let chunk = match series.options.is_compressed {
@@ -270,7 +288,8 @@ impl ElementReader for ChunkReader {
             false => read_uncompressed(reader)?,
         };
         if let Some(chunk) = chunk {
-            if series.last().is_some_and(|last| last.time >= chunk.first.time) {
+            let is_in_order = series.last().is_none_or(|last| last.time < chunk.first.time);
+            if !is_in_order || i64::try_from(chunk.last().time).is_err() {
                 return Err(MALFORMED.into());
             }
             series.len += chunk.len();

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use super::TimeSeries;
 use super::aggregation::{Aggregation, Aggregator, between};
 use super::buckets::Buckets;
-use super::chunk::Sample;
+use super::chunk::{Sample, is_number};
 
 #[derive(Clone, Debug)]
 pub struct Rule {
@@ -39,15 +39,24 @@ impl Rule {
 
     /// The result of the last bucket so far.
     pub fn latest(&self) -> Option<Sample> {
-        self.start.map(|time| Sample { time, value: self.state.result() })
+        self.start.filter(|_| self.state.has_result()).map(|time| Sample { time, value: self.state.result() })
     }
 
     /// Takes a sample behind all others; `last` is the one before. Returns the result of the bucket that this ends.
     fn push(&mut self, last: Option<Sample>, sample: Sample) -> Option<Sample> {
+        // The line of a weighted average only goes through numbers, so only a number ends its bucket.
+        let is_weighted = self.aggregation == Aggregation::Twa;
+        if is_weighted && sample.value.is_nan() {
+            return None;
+        }
+        let last = if is_weighted {
+            last.filter(|last| !last.value.is_nan()).or(self.state.area.last)
+        } else {
+            last
+        };
         let start = self.buckets.start_of(sample.time);
         let mut ended = None;
         if self.start != Some(start) {
-            let is_weighted = self.aggregation == Aggregation::Twa;
             if let (Some(old), Some(last)) = (self.start, last) {
                 if is_weighted {
                     self.state.area.push(between(last, sample, self.buckets.next(old)));
@@ -60,7 +69,9 @@ impl Rule {
                 self.state = Aggregator::new(self.aggregation);
             }
             self.start = Some(start);
-            if let Some(last) = last.filter(|_| is_weighted && sample.time > start && self.state.is_empty()) {
+            if let Some(last) =
+                last.filter(|_| is_weighted && sample.time > start && !self.state.has_result())
+            {
                 self.state.area.push(between(last, sample, start));
             }
         }
@@ -87,6 +98,16 @@ impl TimeSeries {
         &mut self.rules
     }
 
+    /// Makes rules begin anew whose state, read from outside, is about samples that the series does not have.
+    pub(super) fn restart_rules_ahead(&mut self) {
+        let last = self.last().map(|last| last.time);
+        for rule in &mut self.rules {
+            if rule.start.max(rule.state.area.last.map(|sample| sample.time)) > last {
+                (rule.start, rule.state) = (None, Aggregator::new(rule.aggregation));
+            }
+        }
+    }
+
     /// Tells the rules of a sample that was appended; `last` is the one before. Returns what has to happen to their targets.
     pub(super) fn compact_appended(&mut self, last: Option<Sample>, sample: Sample) -> CompactedTargets {
         let ended = |rule: &mut Rule| {
@@ -101,7 +122,9 @@ impl TimeSeries {
         let mut rules = std::mem::take(&mut self.rules);
         let mut compacted = Vec::new();
         for rule in &mut rules {
-            let new_last = self.last().map(|last| rule.buckets.start_of(last.time));
+            let newest =
+                if rule.aggregation == Aggregation::Twa { self.number_until(u64::MAX) } else { self.last() };
+            let new_last = newest.map(|last| rule.buckets.start_of(last.time));
             let last = rule.start.or(new_last).unwrap_or(u64::MAX);
             let (first, end) = (rule.buckets.start_of(from), rule.buckets.start_of(to));
             // Buckets within the range are empty, since their samples were deleted. So only those at its ends are read.
@@ -115,13 +138,16 @@ impl TimeSeries {
                 }
             }
             if end >= last {
-                // If nothing is left of the last bucket, the one before is the last again.
+                // If nothing is left of the last bucket, the one before is open again, and leaves the target.
                 let state = new_last.and_then(|start| {
                     self.aggregate_bucket(start, rule.buckets.next(start), rule.aggregation)
                 });
                 if rule.start.is_some_and(|start| new_last.is_none_or(|last| last < start)) {
-                    compacted
-                        .push((rule.target.clone(), Compacted::Deleted(last, rule.buckets.next(last) - 1)));
+                    let open = Compacted::Deleted(new_last.unwrap_or(last), rule.buckets.next(last) - 1);
+                    compacted.push((rule.target.clone(), open));
+                } else if rule.start.is_some() && new_last > rule.start {
+                    // A number has come late, after the last one and before a NaN. It ends the bucket of a weighted average.
+                    compacted.push((rule.target.clone(), self.recompacted(rule, last)));
                 }
                 rule.start = rule.start.and(new_last);
                 rule.state = state.unwrap_or(Aggregator::new(rule.aggregation));
@@ -136,7 +162,7 @@ impl TimeSeries {
         let Some(mut state) = self.aggregate_bucket(start, end, rule.aggregation) else {
             return Compacted::Deleted(start, end - 1);
         };
-        if let (Some(last), Some(next)) = (state.area.last, self.first_from(end)) {
+        if let (Some(last), Some(next)) = (state.area.last, self.samples(end, u64::MAX).find(is_number)) {
             state.area.push(between(last, next, end));
         }
         Compacted::Sample(Sample { time: start, value: state.result() })
