@@ -76,12 +76,11 @@ const VALUES: &[&str] = &[
     "{}",
     "[1,2,3,\"x\"]",
     "[[1],{\"a\":1}]",
-    "{\"a\":1,\"b\":null}",
+    "{\"a\":1,\"b\":null,\"kept\":0}",
     "{\"l\":[3,1],\"a\":{\"b\":2},\"x y\":0,\"größe\":\"é\",\"o\":{\"名\":[\"ü\",[]]}}",
     "{\"a\":1,\"l\":[1,2.5,\"x\",true],\"o\":{\"a\":5,\"b\":\"y\",\"l\":[]},\"n\":{}}",
 ];
-const NO_VALUES: &[&str] =
-    &["", "{", "[1,]", "nul", "01", "\"", "{\"a\" 1}", "1 2", "'x'", "[1 2]", "\"\\x\""];
+const NO_VALUES: &[&str] = &["", "{", "[1,]", "nul", "01", "\"", "{\"a\" 1}", "'x'", "[1 2]", "\"\\x\""];
 const NUMBERS: &[&str] = &["1", "-1", "0.5", "2", "0", "x", "\"1\"", "3"];
 const INDEXES: &[&str] = &["0", "1", "-1", "2", "-9", "9", "x"];
 
@@ -150,7 +149,10 @@ pub fn replies_match(words: &[Vec<u8>], one: &Value, other: &Value) -> bool {
     // RedisJSON garbles other characters than those of ASCII in errors.
     let names_path =
         |reply| error_text(reply).is_some_and(|line| line.contains("ERR Path") && !line.is_ascii());
-    names_path(one) && names_path(other)
+    // Since Redis 8.8, JSON.MSET tells that it has skipped a path.
+    let has_skipped = words[0] == b"JSON.MSET" && error_text(one).is_none() && *other == Value::Null;
+    has_skipped
+        || names_path(one) && names_path(other)
         || says("wrong number of arguments") && error_text(one).is_some()
         || says("Error occurred on position") && is_null
         || has_several_paths && parsed(one).is_some() && parsed(one) == parsed(other)

@@ -57,6 +57,9 @@ pub(super) fn restore(context: &mut DataContext<'_>) -> CommandResult {
 fn refusal(error: RdbError) -> CommandError {
     CommandError::line(match error.fault {
         RdbFault::Footer => "ERR DUMP payload version or checksum are wrong",
+        fault @ RdbFault::ModuleVersion { .. } => {
+            return CommandError::line(format!("ERR Bad data format: {fault}"));
+        }
         _ => "ERR Bad data format",
     })
 }

@@ -6,7 +6,8 @@ use squall_store::document::{Document, View};
 use squall_store::parse_i64;
 
 use super::edit::{Refusal, edit_matches, edit_some_matches, value_at};
-use super::{PathArgument, check_arity, parse_value, text_of};
+use super::expanded::Format;
+use super::{PathArgument, check_arity, parse_value};
 use crate::{CommandError, CommandResult, DataContext};
 
 pub(super) const NO_INTEGER: CommandError = CommandError::Line(Cow::Borrowed("Couldn't parse as integer"));
@@ -37,7 +38,12 @@ pub(super) fn reply_numbers(context: &mut DataContext<'_>, path: &PathArgument<'
 
 /// The values from an argument on, and how deep the deepest one nests.
 fn values(context: &DataContext<'_>, first: usize) -> Result<(Vec<Document>, usize), CommandError> {
-    let parsed = context.args.skip(first).iter().map(parse_value).collect::<Result<Vec<_>, _>>()?;
+    let parsed = context
+        .args
+        .skip(first)
+        .iter()
+        .map(|text| parse_value(context.data, text))
+        .collect::<Result<Vec<_>, _>>()?;
     let depth = parsed.iter().map(|parsed| parsed.depth).max().unwrap_or(0);
     Ok((parsed.into_iter().map(|parsed| parsed.value).collect(), depth))
 }
@@ -94,11 +100,24 @@ pub(super) fn arrinsert(context: &mut DataContext<'_>) -> CommandResult {
     Ok(())
 }
 
-/// JSON.ARRPOP key [path [index]]. An index beyond either end is that end.
+/// JSON.ARRPOP key [FORMAT format] [path [index]]. An index beyond either end is that end.
 pub(super) fn arrpop(context: &mut DataContext<'_>) -> CommandResult {
     check_arity(context, 2)?;
-    let path = PathArgument::parse(context, 2)?;
-    let index = context.args.get(3).and_then(parse_i64).unwrap_or(-1);
+    // FORMAT may also be a legacy path, which only an index follows.
+    let has_format = context.args.get(2).is_some_and(|word| word.eq_ignore_ascii_case(b"FORMAT"));
+    let name = context.args.get(3).filter(|name| has_format && parse_i64(name).is_none());
+    let format = match name {
+        // Who only applies the command does not read its reply.
+        Some(name) if !context.data.is_replaying() => Format::parse(&context.reply, name, b"STRINGS")?,
+        _ => Format::Text,
+    };
+    let path_at = if name.is_some() { 4 } else { 2 };
+    let text = context.args.get(path_at).unwrap_or(if name.is_some() { b"$" } else { b"." });
+    let path = PathArgument::for_key(context, 1, text, 0)?;
+    if name.is_some() && path.path.is_legacy {
+        return Err(CommandError::line("ERR Legacy paths are not supported with FORMAT"));
+    }
+    let index = context.args.get(path_at + 1).and_then(parse_i64).unwrap_or(-1);
     let results = edit_some_matches(
         context,
         &path,
@@ -113,25 +132,27 @@ pub(super) fn arrpop(context: &mut DataContext<'_>) -> CommandResult {
                 Err(_) => len.saturating_sub(index.unsigned_abs() as usize),
             };
             let element = value_at(document, location).children().nth_child(number);
-            let text = element.map(text_of);
+            let element = element.map(Document::copy);
             document.splice(location, number..number + 1, Vec::new());
-            Some(text)
+            Some(element)
         },
     )?;
-    let reply = &mut context.reply;
-    let mut texts = results.into_iter().map(Option::flatten);
-    let mut one = |text: Option<Vec<u8>>| match text {
-        Some(text) => reply.bulk(&text),
-        None => reply.null(),
-    };
-    if path.path.is_legacy {
-        one(texts.rfind(Option::is_some).flatten());
-        return Ok(());
+    if name.is_some() && results.iter().flatten().any(Option::is_some) {
+        context.data.propagation.replace(&[
+            context.arg(0),
+            context.arg(1),
+            text,
+            index.to_string().as_bytes(),
+        ]);
     }
-    context.reply.array(texts.len());
-    for text in texts {
-        match text {
-            Some(text) => context.reply.bulk(&text),
+    let mut popped: Vec<Option<Document>> = results.into_iter().map(Option::flatten).collect();
+    match path.path.is_legacy {
+        true => popped = vec![popped.into_iter().rfind(Option::is_some).flatten()],
+        false => context.reply.array(popped.len()),
+    }
+    for element in popped {
+        match element {
+            Some(element) => format.reply(&mut context.reply, element.value()),
             None => context.reply.null(),
         }
     }

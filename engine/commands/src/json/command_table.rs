@@ -63,6 +63,7 @@ pub const COMMANDS: &[Command] = &[
     reading("json.arrlen", arrlen).summary("Returns the lengths of arrays.").arguments(&[KEY, OPTIONAL_PATH]),
     changing("json.arrpop", arrpop).summary("Removes and returns an element of arrays.").arguments(&[
         KEY,
+        Argument::string("format").token("FORMAT").optional(),
         OPTIONAL_PATH,
         Argument::integer("index").optional(),
     ]),
@@ -143,6 +144,7 @@ pub const COMMANDS: &[Command] = &[
         VALUE,
         Argument::one_of("condition", &[Argument::pure_token("nx", "NX"), Argument::pure_token("xx", "XX")])
             .optional(),
+        Argument::string("precision").token("FPHA").optional(),
     ]),
     growing("json.strappend", strappend).summary("Appends to strings.").arguments(&[
         KEY,

@@ -1,10 +1,46 @@
-//! Values as replies of their own kinds: JSON.RESP, and JSON.GET with FORMAT EXPAND.
+//! Values as replies of their own kinds: JSON.RESP, and FORMAT of JSON.GET and JSON.ARRPOP.
 
 use squall_resp::Reply;
 use squall_store::document::{JsonValue, Number, View};
 
-use super::{PathArgument, check_arity, read};
-use crate::{CommandResult, DataContext};
+use super::{Query, check_arity, read, text_of};
+use crate::{CommandError, CommandResult, DataContext};
+
+/// How values are returned in RESP3.
+#[derive(Clone, Copy, PartialEq, Eq, Default)]
+pub(super) enum Format {
+    #[default]
+    Text,
+    /// EXPAND1: only arrays and objects as text.
+    ScalarsExpanded,
+    Expanded,
+}
+
+impl Format {
+    /// `text` is the command's name for the default.
+    pub fn parse(reply: &Reply<'_>, name: &[u8], text: &[u8]) -> Result<Format, CommandError> {
+        let format = match name {
+            _ if name == text => Format::Text,
+            b"EXPAND1" => Format::ScalarsExpanded,
+            b"EXPAND" => Format::Expanded,
+            _ => return Err(CommandError::line("ERR wrong reply format")),
+        };
+        if reply.is_resp3() {
+            Ok(format)
+        } else {
+            Err(CommandError::line("ERR FORMAT argument is not supported on RESP2"))
+        }
+    }
+
+    pub fn reply(self, reply: &mut Reply<'_>, value: JsonValue<'_>) {
+        match (self, value.view()) {
+            (Format::Text, _) | (Format::ScalarsExpanded, View::Array(_) | View::Object(_)) => {
+                reply.bulk(&text_of(value))
+            }
+            _ => reply_expanded(reply, value),
+        }
+    }
+}
 
 pub(super) fn reply_number(reply: &mut Reply<'_>, number: Number) {
     match number {
@@ -14,7 +50,7 @@ pub(super) fn reply_number(reply: &mut Reply<'_>, number: Number) {
 }
 
 /// As RESP3 has it.
-pub(super) fn reply_expanded(reply: &mut Reply<'_>, value: JsonValue<'_>) {
+fn reply_expanded(reply: &mut Reply<'_>, value: JsonValue<'_>) {
     match value.view() {
         View::Null => reply.null(),
         View::Bool(value) => reply.boolean(value),
@@ -37,26 +73,28 @@ pub(super) fn reply_expanded(reply: &mut Reply<'_>, value: JsonValue<'_>) {
 /// JSON.RESP: the form of the first RedisJSON. Arrays and objects are arrays that begin with their bracket.
 pub(super) fn resp(context: &mut DataContext<'_>) -> CommandResult {
     check_arity(context, 2)?;
-    let path = PathArgument::parse(context, 2)?;
     let reply = &mut context.reply;
     let Some(document) = read(context.data, context.db, context.args.at(1))? else {
         reply.null();
         return Ok(());
     };
-    if path.path.is_legacy {
-        let value = path.path.first(document.value()).ok_or_else(|| path.error("does not exist"))?;
-        reply_with_brackets(reply, value);
-        return Ok(());
-    }
-    let matches = reply.deferred_array();
-    let mut len = 0;
-    path.path.for_each(document.value(), &mut |_, value| {
-        reply_with_brackets(reply, value);
-        len += 1;
-        true
-    });
-    reply.set_length(matches, len);
-    Ok(())
+    let query = Query::parse(context.args.get(2).unwrap_or(b"."))?;
+    let path = &query.path;
+    query.run(document.value(), |root| {
+        if path.path.is_legacy {
+            reply_with_brackets(reply, path.path.first(root).ok_or_else(|| path.error("does not exist"))?);
+            return Ok(());
+        }
+        let matches = reply.deferred_array();
+        let mut len = 0;
+        path.path.for_each(root, &mut |_, value| {
+            reply_with_brackets(reply, value);
+            len += 1;
+            true
+        });
+        reply.set_length(matches, len);
+        Ok(())
+    })
 }
 
 fn reply_with_brackets(reply: &mut Reply<'_>, value: JsonValue<'_>) {

@@ -2,17 +2,16 @@
 
 use bytes::Bytes;
 use squall_resp::{Args, Reply};
-use squall_store::document::{JsonValue, Layout, print, print_string};
+use squall_store::document::{Document, JsonValue, Layout, print, print_string};
 
-use super::expanded::reply_expanded;
-use super::{PathArgument, check_arity, read, wrong_arity};
+use super::expanded::Format;
+use super::{PathArgument, Query, check_arity, read, wrong_arity};
 use crate::{CommandError, CommandResult, DataContext};
 
 #[derive(Default)]
 struct GetOptions<'a> {
     layout: Layout<'a>,
-    /// FORMAT EXPAND: not as text.
-    is_expanded: bool,
+    format: Format,
     paths: Vec<&'a [u8]>,
 }
 
@@ -24,26 +23,36 @@ pub(super) fn get(context: &mut DataContext<'_>) -> CommandResult {
         return Ok(());
     };
     let root = document.value();
-    if options.is_expanded {
+    if options.format != Format::Text {
         return get_expanded(&mut context.reply, root, &options);
     }
     let mut text = Vec::new();
     match options.paths[..] {
         [] => print(root, &options.layout, 0, &mut text),
-        [path] => {
-            let path = PathArgument::within(path, root)?;
-            match path.path.is_legacy {
-                true => {
-                    let value = path.path.first(root).ok_or_else(|| path.error("does not exist"))?;
-                    print(value, &options.layout, 0, &mut text);
-                }
-                false => print_matches(root, &path, &options.layout, 0, &mut text),
-            }
-        }
+        [path] => print_query(root, &Query::parse(path)?, &options.layout, &mut text)?,
         _ => print_several(root, &options, &mut text)?,
     }
     reply_text(&mut context.reply, text);
     Ok(())
+}
+
+/// The first match of a legacy path, or all results as an array.
+fn print_query(
+    root: JsonValue<'_>,
+    query: &Query<'_>,
+    layout: &Layout<'_>,
+    text: &mut Vec<u8>,
+) -> CommandResult {
+    let path = &query.path;
+    query.run(root, |root| {
+        match path.path.is_legacy {
+            true => {
+                print(path.path.first(root).ok_or_else(|| path.error("does not exist"))?, layout, 0, text)
+            }
+            false => print_matches(root, path, layout, 0, text),
+        }
+        Ok(())
+    })
 }
 
 /// A long text is not copied.
@@ -82,13 +91,15 @@ fn print_matches(
 
 /// An object with a member for each path. One path with `$` makes all results arrays.
 fn print_several(root: JsonValue<'_>, options: &GetOptions<'_>, text: &mut Vec<u8>) -> CommandResult {
-    let paths =
-        options.paths.iter().map(|path| PathArgument::within(path, root)).collect::<Result<Vec<_>, _>>()?;
-    let are_legacy = paths.iter().all(|path| path.path.is_legacy);
+    let queries = options.paths.iter().map(|path| Query::parse(path)).collect::<Result<Vec<_>, _>>()?;
+    let is_legacy = |query: &Query<'_>| {
+        query.path.path.is_legacy || query.projection.is_some() && !query.path.text.contains('$')
+    };
+    let are_legacy = queries.iter().all(is_legacy);
     let layout = &options.layout;
     text.push(b'{');
-    for (index, path) in paths.iter().enumerate() {
-        if paths[..index].iter().any(|other| other.text == path.text) {
+    for (index, query @ Query { path, .. }) in queries.iter().enumerate() {
+        if queries[..index].iter().any(|other| other.path.text == path.text) {
             continue;
         }
         if index > 0 {
@@ -98,12 +109,18 @@ fn print_several(root: JsonValue<'_>, options: &GetOptions<'_>, text: &mut Vec<u
         print_string(path.text.as_bytes(), text);
         text.push(b':');
         text.extend_from_slice(layout.space);
-        if are_legacy {
-            let value = path.path.first(root).ok_or_else(|| path.plain_error("does not exist"))?;
-            print(value, layout, 1, text);
-        } else {
-            print_matches(root, path, layout, 1, text);
-        }
+        query.run(root, |root| {
+            match are_legacy && path.path.is_legacy {
+                true => print(
+                    path.path.first(root).ok_or_else(|| path.plain_error("does not exist"))?,
+                    layout,
+                    1,
+                    text,
+                ),
+                false => print_matches(root, path, layout, 1, text),
+            }
+            Ok(())
+        })?;
     }
     layout.start_line(text, 0);
     text.push(b'}');
@@ -113,16 +130,21 @@ fn print_several(root: JsonValue<'_>, options: &GetOptions<'_>, text: &mut Vec<u
 /// For each path an array of its matches, as replies of their own kinds.
 fn get_expanded(reply: &mut Reply<'_>, root: JsonValue<'_>, options: &GetOptions<'_>) -> CommandResult {
     let paths: &[&[u8]] = if options.paths.is_empty() { &[b"$"] } else { &options.paths };
-    let paths = paths.iter().map(|path| PathArgument::within(path, root)).collect::<Result<Vec<_>, _>>()?;
-    reply.array(paths.len());
-    for path in paths {
+    let queries = paths.iter().map(|path| Query::parse(path)).collect::<Result<Vec<_>, _>>()?;
+    // An error has to come before the reply begins.
+    queries.iter().try_for_each(|query| query.run(root, |_| Ok(())))?;
+    reply.array(queries.len());
+    for query @ Query { path: PathArgument { path, .. }, .. } in &queries {
         let matches = reply.deferred_array();
         let mut len = 0;
-        path.path.for_each(root, &mut |_, value| {
-            reply_expanded(reply, value);
-            len += 1;
-            !path.path.is_legacy
-        });
+        query.run(root, |root| {
+            path.for_each(root, &mut |_, value| {
+                options.format.reply(reply, value);
+                len += 1;
+                !path.is_legacy
+            });
+            Ok(())
+        })?;
         reply.set_length(matches, len);
     }
     Ok(())
@@ -143,14 +165,7 @@ impl<'a> GetOptions<'a> {
                 // Nothing is escaped that need not be.
                 _ if word.eq_ignore_ascii_case(b"NOESCAPE") => {}
                 _ if word.eq_ignore_ascii_case(b"FORMAT") => {
-                    if !context.reply.is_resp3() {
-                        return Err(CommandError::line("ERR FORMAT argument is not supported on RESP2"));
-                    }
-                    options.is_expanded = match value()? {
-                        b"STRING" => false,
-                        b"EXPAND" | b"EXPAND1" => true,
-                        _ => return Err(CommandError::line("ERR wrong reply format")),
-                    };
+                    options.format = Format::parse(&context.reply, value()?, b"STRING")?;
                 }
                 _ => options.paths.push(word),
             }
@@ -170,27 +185,17 @@ pub(super) fn mget(context: &mut DataContext<'_>) -> CommandResult {
     check_arity(context, 3)?;
     let path_at = context.args.len() - 1;
     let keys: Args<'_> = context.args.skip(1).first(path_at - 1);
-    let path = PathArgument::of(context.arg(path_at)).ok();
+    let query = Query::parse(context.arg(path_at)).ok();
     context.reply.array(keys.len());
     for key in keys.iter() {
-        let document = read(context.data, context.db, key).ok().flatten();
-        let (Some(document), Some(path)) = (document, &path) else {
-            context.reply.null();
-            continue;
+        let (document, mut text) = (read(context.data, context.db, key).ok().flatten(), Vec::new());
+        let print = |(document, query): (&Document, _)| {
+            print_query(document.value(), query, &Layout::default(), &mut text).ok()
         };
-        let mut text = Vec::new();
-        if !path.path.is_affordable(document.value(), 0) {
-            context.reply.null();
-            continue;
-        } else if !path.path.is_legacy {
-            print_matches(document.value(), path, &Layout::default(), 0, &mut text);
-        } else if let Some(value) = path.path.first(document.value()) {
-            print(value, &Layout::default(), 0, &mut text);
-        } else {
-            context.reply.null();
-            continue;
+        match document.zip(query.as_ref()).and_then(print) {
+            Some(()) => reply_text(&mut context.reply, text),
+            None => context.reply.null(),
         }
-        reply_text(&mut context.reply, text);
     }
     Ok(())
 }

@@ -10,7 +10,7 @@ use crate::{CommandError, CommandResult, DataContext};
 pub(super) fn merge(context: &mut DataContext<'_>) -> CommandResult {
     check_arity(context, 4)?;
     let (db, key, path) = (context.db, context.arg(1), utf8(context.arg(2))?);
-    let Parsed { value, depth } = parse_value(context.arg(3))?;
+    let Parsed { value, depth } = parse_value(context.data, context.arg(3))?;
     if !exists(context.data, db, key)? {
         if !matches!(path, "$" | ".") {
             return Err(CommandError::line("ERR new objects must be created at the root"));

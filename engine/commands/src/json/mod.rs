@@ -22,13 +22,17 @@ mod set;
 
 pub use command_table::COMMANDS;
 
-use squall_store::document::path::Path;
-use squall_store::document::{Document, JsonValue, View, print};
+use squall_store::document::path::{Path, Projection};
+use squall_store::document::{Document, JsonFault, JsonValue, View, print};
 
 use crate::{CommandError, DataContext, Dataset};
 
 const NO_KEY: CommandError = CommandError::Line(std::borrow::Cow::Borrowed(
     "ERR could not perform this operation on a key that doesn't exist",
+));
+
+const NO_PLACE: CommandError = CommandError::Line(std::borrow::Cow::Borrowed(
+    "ERR only JSON.GET, JSON.MGET and JSON.RESP accept a path that computes its values",
 ));
 
 const TOO_COSTLY: CommandError = CommandError::Line(std::borrow::Cow::Borrowed(
@@ -79,17 +83,24 @@ impl<'a> PathArgument<'a> {
     /// The path at this index, which follows a key. Without one it is the root, as an older path. That the key has no
     /// document is said before that the path is wrong: the root stands in for such a path.
     fn parse(context: &mut DataContext<'a>, index: usize) -> Result<PathArgument<'a>, CommandError> {
-        let text = context.args.get(index).unwrap_or(b".");
+        let added_bytes = context.args.iter().skip(index + 1).map(<[u8]>::len).sum();
+        PathArgument::for_key(context, index - 1, context.args.get(index).unwrap_or(b"."), added_bytes)
+    }
+
+    /// The same for the key at `key_at`. `added_bytes`: what each match gets.
+    fn for_key(
+        context: &mut DataContext<'a>,
+        key_at: usize,
+        text: &'a [u8],
+        added_bytes: usize,
+    ) -> Result<PathArgument<'a>, CommandError> {
+        let key = context.arg(key_at);
         match PathArgument::of(text) {
-            Err(_) if !exists(context.data, context.db, context.args.at(index - 1))? => {
+            Err(_) if !exists(context.data, context.db, key)? => {
                 let root = PathArgument::of(if text.starts_with(b"$") { b"$" } else { b"." })?;
                 Ok(PathArgument { text: utf8(text)?, ..root })
             }
-            Err(error) => Err(error),
-            Ok(path) => {
-                let added_bytes = context.args.iter().skip(index + 1).map(<[u8]>::len).sum();
-                path.checked(context, context.args.at(index - 1), added_bytes)
-            }
+            path => path?.checked(context, key, added_bytes),
         }
     }
 
@@ -102,6 +113,13 @@ impl<'a> PathArgument<'a> {
         key: &[u8],
         added_bytes: usize,
     ) -> Result<Self, CommandError> {
+        // Earlier releases have taken such a path for a name.
+        if Projection::is_possible(self.text)
+            && !context.data.is_replaying()
+            && Projection::parse(self.text).is_some()
+        {
+            return Err(NO_PLACE);
+        }
         if self.path.may_be_costly(added_bytes)
             && !context.data.caller.is_primary_link
             && let Some(entry) = context.data.lookup_no_notify(context.db, key)
@@ -113,14 +131,12 @@ impl<'a> PathArgument<'a> {
         Ok(self)
     }
 
-    /// A path that is only read in this document.
-    fn within(text: &'a [u8], root: JsonValue<'_>) -> Result<PathArgument<'a>, CommandError> {
-        Some(PathArgument::of(text)?).filter(|path| path.path.is_affordable(root, 0)).ok_or(TOO_COSTLY)
-    }
-
     fn of(text: &'a [u8]) -> Result<PathArgument<'a>, CommandError> {
         let text = utf8(text)?;
-        let path = Path::parse(text).map_err(|fault| CommandError::line(fault.to_string()))?;
+        let path = Path::parse(text).map_err(|fault| match Projection::parse(text) {
+            Some(_) => NO_PLACE,
+            None => CommandError::line(fault.to_string()),
+        })?;
         Ok(PathArgument { text, path })
     }
 
@@ -145,9 +161,44 @@ impl<'a> PathArgument<'a> {
     }
 }
 
-/// Reads a value of a document from an argument. What follows the value is ignored, as in RedisJSON.
-fn parse_value(text: &[u8]) -> Result<Parsed, CommandError> {
-    let parsed = Document::parse(utf8(text)?).map_err(|fault| CommandError::line(fault.to_string()))?;
+/// The path of a command that returns values. It may be a projection.
+struct Query<'a> {
+    /// For a projection, the path to the elements of its result.
+    path: PathArgument<'a>,
+    projection: Option<Projection>,
+}
+
+impl<'a> Query<'a> {
+    fn parse(text: &'a [u8]) -> Result<Query<'a>, CommandError> {
+        let (path, text) = (PathArgument::of(text), utf8(text)?);
+        let may_compute = path.is_err() || Projection::is_possible(text);
+        match may_compute.then(|| Projection::parse(text)).flatten() {
+            None => Ok(Query { path: path?, projection: None }),
+            projection => Ok(Query { path: PathArgument { text, path: Path::children() }, projection }),
+        }
+    }
+
+    /// Calls `read` with the value in which the query's path finds the results.
+    fn run<R>(
+        &self,
+        root: JsonValue<'_>,
+        read: impl FnOnce(JsonValue<'_>) -> Result<R, CommandError>,
+    ) -> Result<R, CommandError> {
+        match &self.projection {
+            Some(projection) => read(projection.evaluate(root).ok_or(TOO_COSTLY)?.value()),
+            None if self.path.path.is_affordable(root, 0) => read(root),
+            None => Err(TOO_COSTLY),
+        }
+    }
+}
+
+/// Reads a value of a document from an argument. RedisJSON 2 and earlier releases have ignored what follows the value, and logged it.
+fn parse_value(data: &Dataset, text: &[u8]) -> Result<Parsed, CommandError> {
+    let (text, error) = (utf8(text)?, |fault: JsonFault| CommandError::line(fault.to_string()));
+    let parsed = Document::parse(text).map_err(error)?;
+    if !parsed.rest.is_empty() && !data.is_replaying() {
+        parsed.check_end(text).map_err(error)?;
+    }
     Ok(Parsed { value: parsed.document, depth: parsed.depth })
 }
 

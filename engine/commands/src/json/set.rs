@@ -1,7 +1,7 @@
 //! JSON.SET, JSON.MSET, JSON.DEL and JSON.CLEAR.
 
 use squall_store::document::path::{Missing, Path};
-use squall_store::document::{Document, Number, View};
+use squall_store::document::{Document, Number, Precision, View};
 use squall_store::{Collection, LazyFreeQueue};
 
 use super::edit::{change_each, check_depth, edit, outermost, remove_each, value_at};
@@ -23,10 +23,16 @@ enum Condition {
 
 pub(super) fn set(context: &mut DataContext<'_>) -> CommandResult {
     check_arity(context, 4)?;
-    let condition = condition(context)?;
+    let (condition, precision) = options(context)?;
     let (db, key, path) = (context.db, context.arg(1), utf8(context.arg(2))?);
     let is_there = exists(context.data, db, key)?;
-    let parsed = parse_value(context.arg(3))?;
+    let mut parsed = parse_value(context.data, context.arg(3))?;
+    if let Some(precision) = precision {
+        parsed.value = parsed
+            .value
+            .with_precision(precision)
+            .ok_or(CommandError::line("ERR value out of range for the FPHA type"))?;
+    }
     let is_set = match is_there {
         false if condition == Condition::Exists => false,
         false if !is_root(path) => return Err(CommandError::line(NOT_ROOT)),
@@ -47,7 +53,7 @@ pub(super) fn set(context: &mut DataContext<'_>) -> CommandResult {
     };
     match is_set {
         true => {
-            if condition != Condition::Always {
+            if condition != Condition::Always && precision.is_none() {
                 let words: Vec<&[u8]> = context.args.iter().take(4).collect();
                 context.data.propagation.replace(&words);
             }
@@ -58,8 +64,9 @@ pub(super) fn set(context: &mut DataContext<'_>) -> CommandResult {
     Ok(())
 }
 
-fn condition(context: &DataContext<'_>) -> Result<Condition, CommandError> {
-    let mut condition = Condition::Always;
+/// `[NX | XX] [FPHA type] [FORMAT JSON]`
+fn options(context: &DataContext<'_>) -> Result<(Condition, Option<Precision>), CommandError> {
+    let (mut condition, mut precision) = (Condition::Always, None);
     let mut words = context.args.skip(4).iter();
     while let Some(word) = words.next() {
         condition = match word {
@@ -70,10 +77,22 @@ fn condition(context: &DataContext<'_>) -> Result<Condition, CommandError> {
                 Some(_) => return Err(CommandError::line("ERR wrong format")),
                 None => return Err(wrong_arity(context)),
             },
+            _ if word.eq_ignore_ascii_case(b"FPHA") => {
+                precision = Some(
+                    match words.next().ok_or_else(|| wrong_arity(context))?.to_ascii_uppercase().as_slice() {
+                        b"BF16" => Precision::Bf16,
+                        b"FP16" => Precision::Fp16,
+                        b"FP32" => Precision::Fp32,
+                        b"FP64" => Precision::Fp64,
+                        _ => return Err(CommandError::line("ERR invalid FPHA type")),
+                    },
+                );
+                condition
+            }
             _ => return Err(CommandError::Syntax),
         };
     }
-    Ok(condition)
+    Ok((condition, precision))
 }
 
 fn is_root(path: &str) -> bool {
@@ -151,7 +170,8 @@ pub(super) fn add_member(document: &mut Document, path: &Path, parsed: Parsed) -
     Ok(true)
 }
 
-/// JSON.MSET key path value […]. All arguments are checked before anything is set; a path that finds no place is skipped.
+/// JSON.MSET key path value […]. All arguments are checked before anything is set; a path that finds no place is skipped, and
+/// the reply is null then.
 pub(super) fn mset(context: &mut DataContext<'_>) -> CommandResult {
     check_arity(context, 4)?;
     let args = context.args.skip(1);
@@ -176,16 +196,17 @@ pub(super) fn mset(context: &mut DataContext<'_>) -> CommandResult {
         {
             missing_member(&path.path)?;
         }
-        writes.push((key, path.path, parse_value(args.at(at + 2))?));
+        writes.push((key, path.path, parse_value(context.data, args.at(at + 2))?));
     }
-    let changes_before = context.data.dirty;
+    let (changes_before, mut is_all_set) = (context.data.dirty, true);
     for (key, path, parsed) in writes {
         if context.data.lookup_no_notify(db, key).is_some() {
             let set = |document: &mut Document, _: &_| set_at(document, &path, parsed, Condition::Always);
             let replaced = context.data.edit(db, key, set).map_err(wrong_type)?;
-            // What cannot be set here is skipped, as the reference does.
             if free_later(context.data, replaced.and_then(Result::ok).flatten()) {
                 context.data.record_write(db, key, 1, EventClass::Module, "json.mset");
+            } else {
+                is_all_set = false;
             }
         } else {
             create(context.data, db, key, parsed.value, "json.mset");
@@ -193,11 +214,14 @@ pub(super) fn mset(context: &mut DataContext<'_>) -> CommandResult {
     }
     // The command counts as one change.
     context.data.dirty = context.data.dirty.min(changes_before + 1);
-    context.reply.ok();
+    match is_all_set {
+        true => context.reply.ok(),
+        false => context.reply.null(),
+    }
     Ok(())
 }
 
-/// JSON.DEL and JSON.FORGET. The root takes its key with it.
+/// JSON.DEL and JSON.FORGET. The root takes its key with it, and so does its last member.
 pub(super) fn del(context: &mut DataContext<'_>) -> CommandResult {
     check_arity(context, 2)?;
     let path = PathArgument::parse(context, 2)?;
@@ -214,15 +238,25 @@ pub(super) fn del(context: &mut DataContext<'_>) -> CommandResult {
         let locations = path.path.locations(document.value());
         let places = outermost(&locations);
         remove_each(document, &places);
-        Ok((places.len(), !places.is_empty()))
+        let is_emptied = matches!(document.value().view(), View::Object(members) if members.is_empty());
+        Ok(((places.len(), is_emptied), !places.is_empty()))
     })?;
-    context.reply.integer(deleted.unwrap_or(0) as i64);
+    let (deleted, is_emptied) = deleted.unwrap_or_default();
+    // Before Redis 8 the empty object stays, and later commands of a log may rely on that.
+    if deleted > 0 && is_emptied && !context.data.is_replaying() {
+        context.data.delete(db, key);
+        context.data.propagation.replace(&[context.arg(0), key, b"$"]);
+    }
+    context.reply.integer(deleted as i64);
     Ok(())
 }
 
 /// JSON.CLEAR: empties arrays and objects, and sets numbers to zero. Counts those that were not so already.
 pub(super) fn clear(context: &mut DataContext<'_>) -> CommandResult {
     check_arity(context, 2)?;
+    if context.args.len() > 3 && !context.data.is_replaying() {
+        return Err(wrong_arity(context));
+    }
     let path = PathArgument::parse(context, 2)?;
     let cleared = edit(context, "json.clear", |document| {
         let locations = path.path.locations(document.value());

@@ -105,10 +105,10 @@ fn numbers_are_as_precise_as_they_were_written() {
         &[
             (&format!("JSON.SET k $ {written}"), "+OK"),
             ("JSON.GET k", printed),
-            ("JSON.NUMINCRBY k $[5] 1", "[9.223372036854776e18]"),
+            ("JSON.NUMINCRBY k $[5] 1", "[9223372036854775808]"),
             ("JSON.SET k $ 2", "+OK"),
             ("JSON.NUMPOWBY k $ 62", "[4611686018427387904]"),
-            ("JSON.NUMPOWBY k $ 62", "-ERR result is not a number"),
+            ("JSON.NUMPOWBY k $ 62", "-ERR numeric overflow"),
             ("JSON.GET k", "4611686018427387904"),
         ],
     );

@@ -72,7 +72,9 @@ fn a_restart_does_not_hide_what_has_to_be_taken_back() {
 
 #[test]
 fn a_change_of_more_than_keys_needs_the_whole_dataset() {
-    for (at, words) in [(A, ["SWAPDB", "0", "5"]), (B, ["SWAPDB", "0", "5"]), (B, ["FT.DICTADD", "words", "one"])] {
+    for (at, words) in
+        [(A, ["SWAPDB", "0", "5"]), (B, ["SWAPDB", "0", "5"]), (B, ["FT.DICTADD", "words", "one"])]
+    {
         let mut mesh = parted(&[]);
         mesh.call(at, &words);
         mesh.replica_of(A, B);

@@ -4,16 +4,19 @@
 //!   `builder.rs` makes either of them from a value's pieces;
 //! - `value.rs` reads, `parse.rs` and `print.rs` are for text, and `fault.rs` says what is wrong with one;
 //! - `path/`: which values a JSONPath means;
-//! - `rdb.rs`: the stored form, which is RedisJSON's.
+//! - `rdb.rs`: the stored form, which is RedisJSON's; `cbor.rs` reads its newer one;
+//! - `precision.rs`: floating-point types of arrays.
 //!
 //! A place in a document is a list of numbers: which child of the root, which child of that, and so on.
 
 mod branch;
 mod builder;
+mod cbor;
 mod fault;
 mod packed;
 mod parse;
 pub mod path;
+mod precision;
 mod print;
 pub(crate) mod rdb;
 mod value;
@@ -27,6 +30,7 @@ use crate::digest::Mixer;
 use crate::module::{ModuleType, ModuleValue};
 use branch::{Node, Replacement, Single, TextLen};
 pub use fault::JsonFault;
+pub use precision::Precision;
 pub use print::{Layout, print, print_number, print_string};
 pub use value::{Children, JsonValue, Number, View};
 
@@ -49,6 +53,20 @@ pub struct ParsedText<'t> {
     pub rest: &'t [u8],
 }
 
+impl ParsedText<'_> {
+    /// Refuses anything but blanks after the value. `text` is the whole text.
+    pub fn check_end(&self, text: &str) -> Result<(), JsonFault> {
+        match self.rest.iter().position(|byte| !matches!(byte, b' ' | b'\n' | b'\r' | b'\t')) {
+            Some(at) => Err(JsonFault::at(
+                text.as_bytes(),
+                text.len() - self.rest.len() + at + 1,
+                "trailing characters",
+            )),
+            None => Ok(()),
+        }
+    }
+}
+
 impl Document {
     /// Reads the value that a text begins with. The text has to be UTF-8.
     pub fn parse(text: &str) -> Result<ParsedText<'_>, JsonFault> {
@@ -59,12 +77,7 @@ impl Document {
     /// Reads a text that has nothing behind its value.
     pub fn parse_whole(text: &str) -> Result<Document, JsonFault> {
         let parsed = Document::parse(text)?;
-        let blanks =
-            parsed.rest.iter().take_while(|byte| matches!(byte, b' ' | b'\n' | b'\r' | b'\t')).count();
-        if blanks < parsed.rest.len() {
-            let read = text.len() - parsed.rest.len() + blanks + 1;
-            return Err(JsonFault::at(text.as_bytes(), read, "trailing characters"));
-        }
+        parsed.check_end(text)?;
         Ok(parsed.document)
     }
 

@@ -1,4 +1,5 @@
-//! Documents in RDB files: the module `ReJSON-RL`, whose data is the text as one string.
+//! Documents in RDB files: the module `ReJSON-RL`, whose data is the text as one string. That is version 3, which is written. In
+//! version 4, of Redis 8.8, the string is CBOR.
 //!
 //! The length of a string precedes it. So the pieces of a large document come in two rounds: the first measures the text
 //! of each part and writes nothing, the second writes it. Parts keep their measure for the next file.
@@ -7,6 +8,7 @@ use bytes::{Bytes, BytesMut};
 
 use super::Document;
 use super::branch::{Branch, Node, Part};
+use super::cbor::CborReader;
 use super::parse::Parser;
 use super::print::{print_children, print_compact, print_string};
 use super::value::Children;
@@ -135,11 +137,17 @@ fn part_text_len(part: &Part, is_object: bool) -> usize {
 
 /// Reads the text, and begins to read the document from it.
 pub(crate) fn begin(
-    _version: u64,
+    version: u64,
     reader: &mut Reader<'_>,
     _limits: &EncodingLimits,
 ) -> Result<ValueRead, ReadError> {
     let text = reader.module_string(MALFORMED)?;
+    if version >= 4 {
+        return Ok(ValueRead::Partial(Box::new(BinaryReader {
+            items: CborReader::new(text),
+            is_read: false,
+        })));
+    }
     if std::str::from_utf8(&text).is_err() {
         return Err(MALFORMED.into());
     }
@@ -166,5 +174,22 @@ impl ElementReader for DocumentReader {
         reader.module_end(MALFORMED)?;
         let parser = std::mem::replace(&mut self.parser, Parser::new(0, 0));
         Ok(Some(Document { root: parser.finish().node }.into_value()))
+    }
+}
+
+/// Reads a document from the rest of its CBOR.
+struct BinaryReader {
+    items: CborReader,
+    is_read: bool,
+}
+
+impl ElementReader for BinaryReader {
+    fn read_next(&mut self, reader: &mut Reader<'_>, _: &EncodingLimits) -> Result<Option<Value>, ReadError> {
+        if !self.is_read {
+            self.is_read = self.items.read(PIECE_TOKENS).ok_or(MALFORMED)?;
+            return Ok(None);
+        }
+        reader.module_end(MALFORMED)?;
+        Ok(Some(Document { root: self.items.take_root() }.into_value()))
     }
 }

@@ -28,10 +28,10 @@ module_types! {
     BloomFilter: Row::of("MBbloom--", 4..=4, crate::probabilistic::bloom_forms::begin),
     CountMinSketch: Row::of("CMSk-TYPE", 0..=0, crate::probabilistic::count_min::begin),
     CuckooFilter: Row::of("MBbloomCF", 4..=4, crate::probabilistic::cuckoo_forms::begin),
-    Json: Row::of("ReJSON-RL", 3..=3, crate::document::rdb::begin),
-    Suggestions: Row::of("trietype0", 1..=1, crate::suggestions::rdb::begin),
+    Json: Row::of("ReJSON-RL", 3..=4, crate::document::rdb::begin).written_as(3),
+    Suggestions: Row::of("trietype0", 1..=2, crate::suggestions::rdb::begin).written_as(1),
     TDigest: Row::of("TDIS-TYPE", 0..=0, crate::probabilistic::t_digest_form::begin),
-    TimeSeries: Row::of("TSDB-TYPE", 8..=8, crate::time_series::rdb::begin),
+    TimeSeries: Row::of("TSDB-TYPE", 7..=9, crate::time_series::rdb::begin).written_as(8),
     TopK: Row::of("TopK-TYPE", 0..=0, crate::probabilistic::top_k_form::begin),
     VectorSet: Row::of("vectorset", 0..=0, crate::vector_set::rdb::begin),
 }
@@ -42,8 +42,9 @@ struct Row {
     name: &'static str,
     /// The module's id, for version zero.
     id: u64,
-    /// The versions of the data that can be read. The last one is written.
+    /// The versions of the data that can be read.
     versions: RangeInclusive<u64>,
+    written: u64,
     begin: Begin,
 }
 
@@ -53,7 +54,12 @@ type Begin = fn(u64, &mut Reader<'_>, &EncodingLimits) -> Result<ValueRead, Read
 impl Row {
     /// The name has nine characters: letters, digits, `-` and `_`.
     const fn of(name: &'static str, versions: RangeInclusive<u64>, begin: Begin) -> Row {
-        Row { name, id: module_id(name), versions, begin }
+        Row { name, id: module_id(name), written: *versions.end(), versions, begin }
+    }
+
+    /// An older version than the last one is written, since more servers read it.
+    const fn written_as(self, written: u64) -> Row {
+        Row { written, ..self }
     }
 }
 
@@ -72,8 +78,9 @@ impl ModuleType {
 pub(crate) fn begin(reader: &mut Reader<'_>, limits: &EncodingLimits) -> Result<ValueRead, ReadError> {
     let id = reader.length()?;
     let version = id & MODULE_VERSION_MASK;
-    match ROWS.iter().find(|row| row.id == id - version && row.versions.contains(&version)) {
-        Some(row) => (row.begin)(version, reader, limits),
+    match ROWS.iter().find(|row| row.id == id - version) {
+        Some(row) if row.versions.contains(&version) => (row.begin)(version, reader, limits),
+        Some(row) => Err(RdbFault::ModuleVersion { module: row.name, version: version as u16 }.into()),
         None => Err(RdbFault::ModuleValue(module_name(id)).into()),
     }
 }
@@ -87,7 +94,7 @@ pub(crate) fn put_piece(
 ) -> bool {
     if number == 0 {
         let row = value.module_type().row();
-        put_length(out, row.id | row.versions.end());
+        put_length(out, row.id | row.written);
     }
     value.put_piece(number, out, compress_strings)
 }

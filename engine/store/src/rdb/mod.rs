@@ -166,6 +166,11 @@ pub enum RdbFault {
     UnsupportedType(&'static str),
     /// A value of the module with this name.
     ModuleValue(String),
+    /// A value of a known type, in an encoding that is too old or too new.
+    ModuleVersion {
+        module: &'static str,
+        version: u16,
+    },
     /// A database number that does not exist.
     Database(u64),
     DuplicateKey,
@@ -210,6 +215,9 @@ impl fmt::Display for RdbFault {
             RdbFault::UnsupportedType(name) => write!(f, "values of type {name} are not supported"),
             RdbFault::ModuleValue(module) => {
                 write!(f, "values of the module {module} are not supported")
+            }
+            RdbFault::ModuleVersion { module, version } => {
+                write!(f, "encoding version {version} of the module type {module} is not supported")
             }
             RdbFault::Database(number) => write!(f, "database {number} does not exist"),
             RdbFault::DuplicateKey => write!(f, "a key occurs twice"),

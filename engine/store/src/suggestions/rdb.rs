@@ -1,4 +1,5 @@
 //! Suggestions in RDB files: their number, then for each its text, score and payload. Texts end with a zero byte.
+//! Version 2, of Redis 8.8, has a number of documents after each payload, which suggestions do not use.
 
 use bytes::{Bytes, BytesMut};
 
@@ -31,12 +32,17 @@ pub(super) fn put_piece(all: &Suggestions, number: usize, out: &mut BytesMut, co
     false
 }
 
-pub(crate) fn begin(_: u64, reader: &mut Reader<'_>, _: &EncodingLimits) -> Result<ValueRead, ReadError> {
+pub(crate) fn begin(
+    version: u64,
+    reader: &mut Reader<'_>,
+    _: &EncodingLimits,
+) -> Result<ValueRead, ReadError> {
     let left = reader.module_integer(MALFORMED)?;
-    Ok(ValueRead::Partial(Box::new(SuggestionReader { left, read: Suggestions::default() })))
+    Ok(ValueRead::Partial(Box::new(SuggestionReader { version, left, read: Suggestions::default() })))
 }
 
 struct SuggestionReader {
+    version: u64,
     left: u64,
     read: Suggestions,
 }
@@ -54,6 +60,9 @@ impl ElementReader for SuggestionReader {
         let text = without_end(reader.module_string(MALFORMED)?)?;
         let score = reader.module_double(MALFORMED)?;
         let payload = without_end(reader.module_string(MALFORMED)?)?;
+        if self.version >= 2 {
+            reader.module_integer(MALFORMED)?;
+        }
         if text.is_empty() || score.is_nan() {
             return Err(MALFORMED.into());
         }

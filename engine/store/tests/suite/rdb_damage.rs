@@ -113,10 +113,12 @@ fn module_data_is_skipped_and_reported() {
     let (keyspace, loaded) = load(&file_of(&[&aux[..], &aux, with_key_data].concat())).unwrap();
     assert_eq!(keyspace.db(0).len(), 1);
     assert_eq!(loaded.aux.skipped, ["data of the module testmodul", "what modules know of keys"]);
-    for module in [b"testmodul", b"vectorset"] {
+    for (module, expected) in [
+        (b"testmodul", "values of the module testmodul are not supported"),
+        (b"vectorset", "encoding version 1000 of the module type vectorset is not supported"),
+    ] {
         let value = [b"\x07\x01m\x81", &module_id(module).to_be_bytes()[..], b"\x00"].concat();
         let error = load(&file_of(&value)).err().unwrap().to_string();
-        let expected = format!("values of the module {} are not supported", module.escape_ascii());
         assert_eq!(error, format!("{expected} at byte 9, in the key \"m\""));
     }
 }

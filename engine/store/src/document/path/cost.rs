@@ -2,9 +2,13 @@
 
 use std::cell::Cell;
 
+use super::super::Document;
+use super::super::builder::Builder;
 use super::super::value::JsonValue;
+use super::expression::Scope;
+use super::operand::Operand;
 use super::select::Selection;
-use super::{Path, Selector, Step};
+use super::{Path, Projection, Selector, Step};
 
 /// A step is the visit of one value. A large document may take more of them.
 const STEPS_MAX: usize = 4 << 20;
@@ -20,6 +24,11 @@ pub(super) struct Budget(Cell<usize>);
 impl Budget {
     pub fn unlimited() -> Budget {
         Budget(Cell::new(usize::MAX))
+    }
+
+    /// The steps and the bytes for one path in this document.
+    fn for_document(root: JsonValue<'_>) -> [Budget; 2] {
+        [STEPS_MAX, BYTES_MAX].map(|limit| Budget(Cell::new(limit + LIMITS_PER_BYTE * root.stored_bytes())))
     }
 
     /// False if the search has to stop.
@@ -51,12 +60,25 @@ impl Path {
     }
 
     fn keeps_within_limits(&self, root: JsonValue<'_>, added_bytes: usize) -> bool {
-        let more = LIMITS_PER_BYTE * root.stored_bytes();
-        let (budget, bytes) = (Budget(Cell::new(STEPS_MAX + more)), Budget(Cell::new(BYTES_MAX + more)));
+        let [budget, bytes] = Budget::for_document(root);
         let visit = &mut |location: &[u32], value: JsonValue<'_>| {
             bytes.spend(size_of_val(location) + value.stored_bytes() + added_bytes)
         };
         Selection { root, location: Vec::new(), visit, budget: &budget }.select(root, &self.steps)
             && budget.spend(0)
+    }
+}
+
+impl Projection {
+    /// An array of the values that the expression has in a document. `None` if they cannot be computed within the limits.
+    pub fn evaluate(&self, root: JsonValue<'_>) -> Option<Document> {
+        let [budget, bytes] = Budget::for_document(root);
+        let values = Operand::List(self.0.values(Scope { current: root, root, budget: &budget }));
+        if !budget.spend(0) || !bytes.spend(values.stored_bytes()) {
+            return None;
+        }
+        let mut builder = Builder::default();
+        values.build(&mut builder);
+        Some(Document { root: builder.finish() })
     }
 }

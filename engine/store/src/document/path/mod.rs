@@ -5,20 +5,44 @@
 //! step     := ["." | ".."] selector               ".." selects in all values below, too
 //! selector := name | "*" | "[" list "]"           a name needs a dot
 //! list     := string ("," string)* | int ("," int)* | [int] ":" [int] [":" [step]] | "*" | "?" filter
-//! filter   := and ("||" and)*      and := one ("&&" one)*      one := "(" filter ")" | term [operator term]
-//! term     := number | string | "true" | "false" | "null" | "@" step* | "$" step*
+//! filter   := and ("||" and)*      and := one ("&&" one)*      one := "!" one | sum [comparison sum]
+//! sum      := product (("+" | "-") product)*                   product := signed (("*" | "/" | "%") signed)*
+//! signed   := "-" signed | term "~" | term ("." name "(" sums ")")*
+//! term     := literal | "[" sums "]" | "@" step* | "$" step* | name "(" sums ")" | "(" filter ")"
 //! ```
-//! `parse.rs` reads it, `select.rs` finds what it means, `filter.rs` has the conditions, and `cost.rs` the limits.
+//! A projection is a `sum` in place of a path.
+//!
+//! `parse.rs` and `parse_expression.rs` read it, and `select.rs` finds what it means. `expression.rs`, `operand.rs`, `functions.rs`
+//! and `pattern.rs` compute, and `cost.rs` has the limits.
 
 mod cost;
-mod filter;
+mod expression;
+mod functions;
+mod operand;
 mod parse;
+mod parse_expression;
+mod pattern;
 mod select;
 
 use super::value::JsonValue;
 use cost::Budget;
-use filter::Filter;
+use expression::Expression;
 pub use parse::PathFault;
+
+/// An expression that computes values from a document, such as `$.price * 2` or `$.items.length()`.
+#[derive(Debug)]
+pub struct Projection(Expression);
+
+impl Projection {
+    /// Whether a text that is a valid [`Path`] may be meant as a projection: names can end with `~`, and begin with `-`.
+    pub fn is_possible(text: &str) -> bool {
+        text.ends_with('~') || text.starts_with('-') && (text.contains("$.") || text.contains("$["))
+    }
+
+    pub fn parse(text: &str) -> Option<Projection> {
+        parse::projection(text).map(Projection)
+    }
+}
 
 /// A path that was read. It finds values without making text or copies.
 #[derive(Debug)]
@@ -35,6 +59,18 @@ struct Step {
     selector: Selector,
 }
 
+impl Step {
+    /// Whether it has one match at most.
+    fn means_one(&self) -> bool {
+        !self.is_deep
+            && match &self.selector {
+                Selector::Name(_) => true,
+                Selector::Indexes(indexes) => indexes.len() == 1,
+                _ => false,
+            }
+    }
+}
+
 #[derive(Debug)]
 enum Selector {
     Name(Box<[u8]>),
@@ -47,7 +83,7 @@ enum Selector {
         step: usize,
     },
     All,
-    Filter(Filter),
+    Filter(Expression),
 }
 
 /// What a path leads to that does not exist yet.
@@ -98,6 +134,11 @@ impl Path {
         Path { steps: Vec::new(), is_legacy }
     }
 
+    /// `$[*]`.
+    pub fn children() -> Path {
+        Path { steps: vec![Step { is_deep: false, selector: Selector::All }], is_legacy: false }
+    }
+
     pub fn parse(text: &str) -> Result<Path, PathFault> {
         parse::parse(text)
     }
@@ -143,16 +184,8 @@ impl Path {
 
     /// What is missing where the path means nothing.
     pub fn missing(&self) -> Missing<'_> {
-        let means_one = |step: &Step| {
-            !step.is_deep
-                && match &step.selector {
-                    Selector::Name(_) => true,
-                    Selector::Indexes(indexes) => indexes.len() == 1,
-                    _ => false,
-                }
-        };
         match self.steps.last() {
-            _ if !self.steps.iter().all(means_one) => Missing::Several,
+            _ if !self.steps.iter().all(Step::means_one) => Missing::Several,
             Some(Step { selector: Selector::Name(name), .. }) => Missing::Member(name),
             _ => Missing::Element,
         }

@@ -3,14 +3,13 @@
 
 use std::fmt;
 
-use super::super::value::Number;
-use super::filter::{Filter, Operator, Pattern, Term};
+use super::expression::Expression;
 use super::{Path, Selector, Step};
-use crate::document::parse;
+use crate::document::DEPTH_MAX;
 use crate::parse_i64;
 
-/// How deep parentheses and paths in filters may nest.
-const DEPTH_MAX: usize = 32;
+/// How many steps may follow each other, with those in the filters on the way. Each takes room on the stack.
+const NESTED_STEPS_MAX: usize = DEPTH_MAX + 64;
 /// How many `..` a path may have, with those in its filters. Each multiplies the values that are visited by the depth of
 /// the document.
 const DEEP_STEPS_MAX: usize = 3;
@@ -21,11 +20,19 @@ pub struct PathFault {
     path: String,
     at: usize,
     expected: Vec<Expected>,
+    /// The limit that the path exceeds.
+    limit: Option<Limit>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Limit {
+    Steps,
+    DeepSteps,
 }
 
 /// What could have stood there, in the order in which errors name it.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-enum Expected {
+pub(super) enum Expected {
     End,
     Name,
     Strings,
@@ -61,8 +68,12 @@ impl Expected {
 
 impl fmt::Display for PathFault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if self.expected.is_empty() {
-            return write!(f, "ERR a path can have '..' {DEEP_STEPS_MAX} times at most");
+        match self.limit {
+            Some(Limit::Steps) => return write!(f, "ERR a path can have {NESTED_STEPS_MAX} steps at most"),
+            Some(Limit::DeepSteps) => {
+                return write!(f, "ERR a path can have '..' {DEEP_STEPS_MAX} times at most");
+            }
+            None => {}
         }
         let (before, after) = self.path.split_at(self.at);
         write!(f, "Error occurred on position {}, \"{before}", self.at)?;
@@ -83,7 +94,7 @@ pub(super) fn parse(text: &str) -> Result<Path, PathFault> {
         _ if text == "." => return Ok(Path::root(true)),
         false => text,
         true => {
-            owned = format!("{}{text}", if text.starts_with('.') { "$" } else { "$." });
+            owned = with_root(text);
             &owned
         }
     };
@@ -96,22 +107,42 @@ pub(super) fn parse(text: &str) -> Result<Path, PathFault> {
     // Once more, to find out what is wrong.
     let mut parser = Parser::of(text, true);
     let _ = parser.steps().is_some() && parser.at_end();
-    if parser.deep_steps > DEEP_STEPS_MAX {
-        parser.expected.clear();
-    }
     parser.expected.sort();
     parser.expected.dedup();
     // A position within a character is one that no path reaches; it cannot be shown.
     let at = (0..=parser.farthest).rev().find(|at| text.is_char_boundary(*at)).unwrap_or(0);
-    Err(PathFault { path: text.to_owned(), at, expected: parser.expected })
+    Err(PathFault { path: text.to_owned(), at, expected: parser.expected, limit: parser.limit })
+}
+
+/// Reads a whole text as an expression that computes its result. `None` for a wrong one, and for a plain path.
+pub(super) fn projection(text: &str) -> Option<Expression> {
+    let read = |text: &str| {
+        let mut parser = Parser { at: 0, ends_names_at_tilde: true, ..Parser::of(text, false) };
+        parser
+            .sum()
+            .filter(|expression| parser.at_end() && (expression.steps().is_none() || text.starts_with('(')))
+    };
+    let rooted = if text.contains('$') { read(text) } else { None };
+    rooted.or_else(|| read(&with_root(text)))
+}
+
+/// A legacy path as one with `$`.
+fn with_root(text: &str) -> String {
+    format!("{}{text}", if text.starts_with('.') { "$" } else { "$." })
 }
 
 /// Its functions return `None` where the text is wrong.
-struct Parser<'t> {
-    text: &'t [u8],
-    at: usize,
-    depth: usize,
+pub(super) struct Parser<'t> {
+    pub source: &'t str,
+    pub text: &'t [u8],
+    pub at: usize,
+    /// How deep expressions nest here.
+    pub depth: usize,
+    nested_steps: usize,
     deep_steps: usize,
+    limit: Option<Limit>,
+    /// Whether a `~` at the end of a name asks for keys.
+    ends_names_at_tilde: bool,
     /// Whether it notes what could have stood where it stops.
     explains: bool,
     farthest: usize,
@@ -122,10 +153,14 @@ impl Parser<'_> {
     /// Reads from behind the `$`.
     fn of(text: &str, explains: bool) -> Parser<'_> {
         Parser {
+            source: text,
             text: text.as_bytes(),
             at: 1,
             depth: 0,
+            nested_steps: 0,
             deep_steps: 0,
+            limit: None,
+            ends_names_at_tilde: false,
             explains,
             farthest: 0,
             expected: Vec::new(),
@@ -133,7 +168,7 @@ impl Parser<'_> {
     }
 
     /// Notes what could have stood here.
-    fn expect(&mut self, expected: Expected) {
+    pub fn expect(&mut self, expected: Expected) {
         if !self.explains {
             return;
         }
@@ -146,18 +181,18 @@ impl Parser<'_> {
         }
     }
 
-    fn wrong<T>(&mut self, expected: Expected) -> Option<T> {
+    pub fn wrong<T>(&mut self, expected: Expected) -> Option<T> {
         self.expect(expected);
         None
     }
 
-    fn skip_blanks(&mut self) {
+    pub fn skip_blanks(&mut self) {
         while self.text.get(self.at) == Some(&b' ') {
             self.at += 1;
         }
     }
 
-    fn takes(&mut self, word: &[u8]) -> bool {
+    pub fn takes(&mut self, word: &[u8]) -> bool {
         let is_next = self.text[self.at..].starts_with(word);
         if is_next {
             self.at += word.len();
@@ -173,14 +208,21 @@ impl Parser<'_> {
         self.at == self.text.len()
     }
 
-    fn steps(&mut self) -> Option<Vec<Step>> {
-        let mut steps = Vec::new();
+    pub fn steps(&mut self) -> Option<Vec<Step>> {
+        let (mut steps, outer_steps) = (Vec::new(), self.nested_steps);
         loop {
             let before = self.at;
+            if self.method().is_some() {
+                (self.at, self.nested_steps) = (before, outer_steps);
+                return Some(steps);
+            }
             self.skip_blanks();
             let is_deep = self.takes(b"..");
             self.deep_steps += usize::from(is_deep);
-            if self.deep_steps > DEEP_STEPS_MAX {
+            self.nested_steps += 1;
+            if self.deep_steps > DEEP_STEPS_MAX || self.nested_steps > NESTED_STEPS_MAX {
+                self.limit =
+                    Some(if self.deep_steps > DEEP_STEPS_MAX { Limit::DeepSteps } else { Limit::Steps });
                 return None;
             }
             if !is_deep {
@@ -198,7 +240,7 @@ impl Parser<'_> {
             } else if has_dot {
                 steps.push(Step { is_deep, selector: self.name()? });
             } else {
-                self.at = before;
+                (self.at, self.nested_steps) = (before, outer_steps);
                 return Some(steps);
             }
         }
@@ -210,6 +252,7 @@ impl Parser<'_> {
         }
         let rest = &self.text[self.at..];
         let len = rest.iter().take_while(|byte| is_in_name(**byte)).count();
+        let len = len - usize::from(self.ends_names_at_tilde && rest[..len].ends_with(b"~"));
         if len == 0 {
             self.expect(Expected::Name);
             return self.wrong(Expected::All);
@@ -244,8 +287,7 @@ impl Parser<'_> {
         }
         self.expect(Expected::All);
         if self.takes(b"?") {
-            self.skip_blanks();
-            return self.filter().map(Selector::Filter);
+            return self.nested(Parser::filter).map(Selector::Filter);
         }
         None
     }
@@ -304,7 +346,7 @@ impl Parser<'_> {
     }
 
     /// An integer without leading zeros. One that is too large for any array counts as the largest.
-    fn integer(&mut self) -> Option<i64> {
+    pub fn integer(&mut self) -> Option<i64> {
         let rest = &self.text[self.at..];
         let sign = usize::from(rest.first() == Some(&b'-'));
         let digits = rest[sign..].iter().take_while(|byte| byte.is_ascii_digit()).count();
@@ -319,7 +361,7 @@ impl Parser<'_> {
     }
 
     /// A string in either quotes. A backslash precedes a quote or another backslash, and nothing else.
-    fn string(&mut self) -> Option<Box<[u8]>> {
+    pub fn string(&mut self) -> Option<Box<[u8]>> {
         let quote = *self.text.get(self.at).filter(|byte| matches!(byte, b'"' | b'\''))?;
         let mut text = Vec::new();
         let mut rest = &self.text[self.at + 1..];
@@ -340,114 +382,6 @@ impl Parser<'_> {
                 }
             }
         }
-    }
-
-    fn filter(&mut self) -> Option<Filter> {
-        let mut any = Vec::new();
-        loop {
-            let mut all = vec![self.single_filter()?];
-            while self.joint(b"&&") {
-                all.push(self.single_filter()?);
-            }
-            any.push(if all.len() == 1 { all.remove(0) } else { Filter::All(all) });
-            if !self.joint(b"||") {
-                self.expect(Expected::Joint);
-                return Some(if any.len() == 1 { any.remove(0) } else { Filter::Any(any) });
-            }
-        }
-    }
-
-    fn joint(&mut self, word: &[u8]) -> bool {
-        self.skip_blanks();
-        let is_next = self.takes(word);
-        self.skip_blanks();
-        is_next
-    }
-
-    fn single_filter(&mut self) -> Option<Filter> {
-        let start = self.at;
-        if self.depth == DEPTH_MAX {
-            return self.wrong(Expected::Filter);
-        }
-        self.depth += 1;
-        let filter = if self.takes(b"(") {
-            self.skip_blanks();
-            let filter = self.filter()?;
-            self.skip_blanks();
-            self.takes(b")").then_some(filter)
-        } else {
-            self.comparison(start)
-        };
-        self.depth -= 1;
-        filter
-    }
-
-    fn comparison(&mut self, start: usize) -> Option<Filter> {
-        let Some(one) = self.term() else {
-            // At its start, the filter as a whole is what is missing.
-            return if self.at == start { self.wrong(Expected::Filter) } else { None };
-        };
-        let before = self.at;
-        self.skip_blanks();
-        let Some(operator) = self.operator() else {
-            self.expect(Expected::Operator);
-            self.at = before;
-            return Some(Filter::Exists(one));
-        };
-        self.skip_blanks();
-        let start = self.at;
-        match (self.term(), operator) {
-            (None, _) if self.at == start => self.wrong(Expected::Term),
-            (None, _) => None,
-            (Some(other), Some(operator)) => Some(Filter::Compare(one, operator, other)),
-            (Some(other), None) => Some(Filter::Matches(one, Pattern::of(other))),
-        }
-    }
-
-    /// `Some(None)` for a regular expression.
-    fn operator(&mut self) -> Option<Option<Operator>> {
-        let operators: [(&[u8], _); 7] = [
-            (b">=", Some(Operator::GreaterOrEqual)),
-            (b">", Some(Operator::Greater)),
-            (b"<=", Some(Operator::LessOrEqual)),
-            (b"<", Some(Operator::Less)),
-            (b"==", Some(Operator::Equal)),
-            (b"!=", Some(Operator::Unequal)),
-            (b"=~", None),
-        ];
-        operators.into_iter().find(|(word, _)| self.takes(word)).map(|(_, operator)| operator)
-    }
-
-    fn term(&mut self) -> Option<Term> {
-        let words: [(&[u8], _); 3] =
-            [(b"true", Term::Bool(true)), (b"false", Term::Bool(false)), (b"null", Term::Null)];
-        if let Some((_, term)) = words.into_iter().find(|(word, _)| self.takes(word)) {
-            return Some(term);
-        }
-        match *self.text.get(self.at)? {
-            b'"' | b'\'' => self.string().map(Term::String),
-            b'@' => {
-                self.at += 1;
-                self.steps().map(Term::Current)
-            }
-            b'$' => {
-                self.at += 1;
-                self.steps().map(Term::Root)
-            }
-            _ => self.decimal().map(Term::Number),
-        }
-    }
-
-    fn decimal(&mut self) -> Option<Number> {
-        let start = self.at;
-        self.integer()?;
-        if let [b'.', b'0'..=b'9', ..] = self.text[self.at..] {
-            self.at += 1;
-            while let Some(b'0'..=b'9') = self.text.get(self.at) {
-                self.at += 1;
-            }
-        }
-        parse::number(&self.text[start..self.at])
     }
 }
 

@@ -2,6 +2,7 @@
 //! selects further down.
 
 use super::super::value::{Children, JsonValue, View};
+use super::expression::{Expression, Scope};
 use super::{Budget, Selector, Step};
 
 /// A search that is under way. Its functions return false when it is to stop.
@@ -46,14 +47,14 @@ impl<'a> Selection<'_, 'a> {
             }
             // A value without children is tested itself, unless `..` has tested it as a child.
             Selector::Filter(filter) if !matches!(value.view(), View::Array(_) | View::Object(_)) => {
-                step.is_deep || !filter.accepts(value, self.root, self.budget) || self.select(value, rest)
+                step.is_deep || !self.accepts(filter, value) || self.select(value, rest)
             }
-            Selector::Filter(filter) => value.children().enumerate().all(|(number, (_, child))| match filter
-                .accepts(child, self.root, self.budget)
-            {
-                true => self.enter(number, child, rest),
-                false => self.budget.spend(1),
-            }),
+            Selector::Filter(filter) => {
+                value.children().enumerate().all(|(number, (_, child))| match self.accepts(filter, child) {
+                    true => self.enter(number, child, rest),
+                    false => self.budget.spend(1),
+                })
+            }
             Selector::Indexes(indexes) => {
                 let View::Array(elements) = value.view() else { return true };
                 indexes.iter().all(|index| match element(elements, *index) {
@@ -73,6 +74,10 @@ impl<'a> Selection<'_, 'a> {
                     .all(|(number, (_, child))| self.enter(number, child, rest))
             }
         }
+    }
+
+    fn accepts(&self, filter: &Expression, current: JsonValue<'a>) -> bool {
+        filter.is_true(Scope { current, root: self.root, budget: self.budget })
     }
 
     fn member(&mut self, value: JsonValue<'a>, name: &[u8], rest: &[Step]) -> bool {
