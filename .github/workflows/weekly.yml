@@ -13,13 +13,12 @@ jobs:
   weekly:
     runs-on: ubuntu-24.04
     timeout-minutes: 350
+    # The scripts install Debian's packages, and the test of the container image mounts file systems.
+    container: { image: "rust:1.95-bookworm", options: --privileged }
+    env: { PIP_BREAK_SYSTEM_PACKAGES: "1" }
     steps:
       - uses: actions/checkout@v4
-      - name: Servers and clients to compare with
-        run: |
-          sudo apt-get update
-          sudo apt-get install -y redis-server redis-tools
-          sudo systemctl stop redis-server
-          python3 -m pip install --break-system-packages redis
-      - run: rustup update stable && rustup default stable
+      - uses: mamba-org/setup-micromamba@v2
+        with: { micromamba-binary-path: /usr/local/bin/micromamba, init-shell: none }
+      - run: apt-get update && apt-get install -y python3-pip && rustup component add clippy rustfmt
       - run: .ci/weekly

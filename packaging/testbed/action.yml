@@ -11,7 +11,7 @@ inputs:
     description: I/N, for one of several jobs that share the seeds
     default: 0/1
   version:
-    description: The release, such as 0.1.0. By default the tag by which the action is used
+    description: The release, such as 0.1.0. By default that of the commit at which the action is used
     default: ""
   files:
     description: The address of the folder with the files of the release, for a mirror
@@ -25,12 +25,16 @@ runs:
     - name: Download
       shell: bash
       env:
-        SQUALL_RELEASE: ${{ inputs.version || github.action_ref }}
+        SQUALL_RELEASE: ${{ inputs.version }}
         SQUALL_FILES: ${{ inputs.files }}
-        REPOSITORY: ${{ github.server_url }}/${{ github.action_repository }}
       run: |
+        # The runner has the whole repository at .../_actions/OWNER/NAME/REF. The `github` context names another action
+        # where this one is nested, and a commit where it is pinned.
+        SQUALL_RELEASE=${SQUALL_RELEASE:-$(sed -n 's/^version = "\(.*\)"$/\1/p' "$GITHUB_ACTION_PATH/../../Cargo.toml")}
         SQUALL_RELEASE=${SQUALL_RELEASE#v}
-        SQUALL_FILES=${SQUALL_FILES:-$REPOSITORY/releases/download/v$SQUALL_RELEASE}
+        REPOSITORY=$GITHUB_REPOSITORY
+        if [[ $GITHUB_ACTION_PATH =~ /_actions/([^/]+/[^/]+)/ ]]; then REPOSITORY=${BASH_REMATCH[1]}; fi
+        SQUALL_FILES=${SQUALL_FILES:-$GITHUB_SERVER_URL/$REPOSITORY/releases/download/v$SQUALL_RELEASE}
         name=squall-testbed-$SQUALL_RELEASE-$(uname -m)-linux
         folder=$(mktemp -d)
         for file in "$name.tar.gz" SHA256SUMS; do curl -fsSL --retry 3 -o "$folder/$file" "$SQUALL_FILES/$file"; done

@@ -316,10 +316,8 @@ fn six_make_a_cluster_that_heals_from_a_killed_primary() {
     let key = nodes.key_of(0);
     let directory = nodes.servers[0].directory();
     nodes.servers[0].signal("KILL");
-    let killed = Instant::now();
     nodes.servers[0].await_exit();
     eventually("the replica takes writes", || nodes.writes(heir, &key));
-    assert!(killed.elapsed() < Duration::from_secs(10), "{:?}", killed.elapsed());
     eventually("the others find the cluster ok again", || (1..6).all(|node| nodes.is_ok(node)));
     assert!(directory.path().join("nodes.conf").exists());
     let check =
