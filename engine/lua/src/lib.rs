@@ -1,113 +1,172 @@
-//! Functions for Lua 5.1 that work on its stack. `mlua` gives each string and table a counted handle, which takes longer
-//! than creating it. What scripts call all day goes through this crate instead.
+//! Functions for Lua 5.1 that work on its stack. All that scripts can call goes through this crate: the callbacks of `mlua` give
+//! each string and table a counted handle, which takes longer than creating it, and their errors are userdata with finalizers.
 //!
 //! Lua raises an error by a long jump, which must not pass a frame of Rust that owns something. So nothing raises one while such a
 //! function runs:
 //!
 //! - The VM's memory limit is off. [`Stack`] checks the limit itself.
-//! - [`Stack`] checks each place, type and key, and uses no metamethods. Scripts cannot make values with finalizers.
+//! - [`Stack`] checks each place, type and key, calls no function and uses no metamethods.
+//! - The garbage collector calls no finalizer, whose call could fail at the limits of depth: errors are plain values, functions
+//!   live as long as the VM, and scripts cannot make userdata. So the VM must get no callback or userdata from `mlua`.
 //! - The function's error is raised after it has returned.
 //!
 //! In return a function uses the VM only through its [`Stack`].
 
+mod scoped_fn;
 mod stack;
 
-use std::cell::Cell;
-use std::ffi::c_int;
+use std::any::Any;
+use std::cell::{Cell, RefCell};
+use std::ffi::{c_int, c_void};
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::rc::Rc;
 
-use mlua::{Error, Function, Lua, Result, WeakLua, ffi};
-pub use stack::{Item, Stack};
+use mlua::{Error, Function, LightUserData, Lua, Result, WeakLua, ffi};
+pub use scoped_fn::ScopedFn;
+pub use stack::{Frame, Item, KeptFunction, Stack};
 
 /// Finds its arguments on the stack. Returns how many values on top of it are its results.
-pub type Body<'b> = dyn Fn(&mut Stack<'_>) -> Result<usize> + 'b;
+type Body = dyn Fn(&mut Stack<'_>) -> Result<usize>;
+/// Pushes the value that scripts see of an error.
+type PushError = dyn Fn(&mut Stack<'_>, &Error) -> Result<()>;
 
-struct Closure {
+/// What the functions of one VM share.
+struct Shared {
     lua: WeakLua,
-    /// `None` after the end of its scope.
-    body: Cell<Option<*const Body<'static>>>,
-    /// Keeps a body without a scope alive.
-    _owned: Option<Rc<Body<'static>>>,
-    /// The error or the panic of the last call, until it is raised.
-    failure: Cell<Option<std::thread::Result<Error>>>,
+    push_error: Box<PushError>,
+    /// A panic cannot pass Lua's frames. It waits here, and all calls fail until it is resumed.
+    panic: RefCell<Option<Box<dyn Any + Send>>>,
     unchecked_bytes: Cell<usize>,
 }
 
+struct Closure {
+    shared: Rc<Shared>,
+    body: Box<Body>,
+}
+
+/// The VM's application data, which it drops when it closes.
+struct Owner {
+    shared: Rc<Shared>,
+    closures: Vec<Rc<Closure>>,
+}
+
+/// Its address is the key of the hook's closure in the registry.
+static HOOK_KEY: u8 = 0;
+
+/// Prepares a VM for the other functions of this crate. Once only.
+pub fn install(lua: &Lua, push_error: impl Fn(&mut Stack<'_>, &Error) -> Result<()> + 'static) {
+    assert!(lua.app_data_ref::<Owner>().is_none(), "the functions of a VM live as long as it does");
+    let (panic, unchecked_bytes) = Default::default();
+    let shared =
+        Rc::new(Shared { lua: lua.weak(), push_error: Box::new(push_error), panic, unchecked_bytes });
+    lua.set_app_data(Owner { shared, closures: Vec::new() });
+}
+
+/// A function that lives as long as the VM.
 pub fn function(lua: &Lua, body: impl Fn(&mut Stack<'_>) -> Result<usize> + 'static) -> Result<Function> {
-    let body: Rc<Body<'static>> = Rc::new(body);
-    Ok(create(lua, Rc::as_ptr(&body), Some(body))?.0)
-}
-
-/// A function whose body borrows something. It fails when it is called after `scope` has ended.
-pub fn scoped<R>(lua: &Lua, body: &Body<'_>, scope: impl FnOnce(Function) -> Result<R>) -> Result<R> {
-    struct Scope(Rc<Closure>);
-    impl Drop for Scope {
-        fn drop(&mut self) {
-            self.0.body.set(None);
-        }
-    }
-    // SAFETY: Only the lifetime changes. `Scope` removes the pointer before the borrow ends.
-    let body = unsafe { std::mem::transmute::<*const Body<'_>, *const Body<'static>>(body) };
-    let (function, closure) = create(lua, body, None)?;
-    let _scope = Scope(closure);
-    scope(function)
-}
-
-fn create(
-    lua: &Lua,
-    body: *const Body<'static>,
-    owned: Option<Rc<Body<'static>>>,
-) -> Result<(Function, Rc<Closure>)> {
-    let (body, failure, unchecked_bytes) = (Cell::new(Some(body)), Cell::new(None), Cell::new(0));
-    let closure = Rc::new(Closure { lua: lua.weak(), body, _owned: owned, failure, unchecked_bytes });
-    let failed = Rc::clone(&closure);
-    let raise = lua.create_function(move |_, ()| match failed.failure.take() {
-        Some(Ok(error)) => Err(error),
-        Some(Err(panic)) => resume_unwind(panic),
-        None => Ok(()),
-    })?;
-    let upvalues = (mlua::LightUserData(Rc::as_ptr(&closure).cast_mut().cast()), raise);
+    let upvalues = (own(lua, Box::new(body)), mlua::Nil);
     // SAFETY: `exec_raw` pushes the two upvalues, and protects the call.
-    let function = unsafe { lua.exec_raw(upvalues, |state| ffi::lua_pushcclosure(state, enter, 2)) }?;
-    Ok((function, closure))
+    unsafe { lua.exec_raw(upvalues, |state| ffi::lua_pushcclosure(state, enter, 2)) }
 }
 
-unsafe extern "C-unwind" fn enter(state: *mut ffi::lua_State) -> c_int {
-    // SAFETY: The first upvalue points to a `Closure`, which the second one keeps alive. This frame owns nothing when the
-    // second one raises the error.
+/// Calls `body` after each so many instructions, also in coroutines that are created later. It needs no call in Lua, so it works
+/// at any depth.
+pub fn set_hook(
+    lua: &Lua,
+    instructions: u32,
+    body: impl Fn(&mut Stack<'_>) -> Result<()> + 'static,
+) -> Result<()> {
+    let entry = (LightUserData(hook_key()), own(lua, Box::new(move |stack| body(stack).map(|()| 0))));
+    // SAFETY: `exec_raw` pushes the key and the value, and protects the call.
+    unsafe {
+        lua.exec_raw(entry, |state| {
+            ffi::lua_rawset(state, ffi::LUA_REGISTRYINDEX);
+            ffi::lua_sethook(state, Some(enter_hook), ffi::LUA_MASKCOUNT, instructions as c_int);
+        })
+    }
+}
+
+/// Goes on with the panic of a function, if there was one. To be called when Lua has returned.
+pub fn resume_panic(lua: &Lua) {
+    let panic = lua.app_data_ref::<Owner>().and_then(|owner| owner.shared.panic.take());
+    if let Some(panic) = panic {
+        resume_unwind(panic);
+    }
+}
+
+fn hook_key() -> *mut c_void {
+    (&raw const HOOK_KEY).cast_mut().cast()
+}
+
+/// Gives the VM a closure, and returns its address.
+fn own(lua: &Lua, body: Box<Body>) -> LightUserData {
+    let mut owner = lua.app_data_mut::<Owner>().expect("`install` was called");
+    let closure = Rc::new(Closure { shared: Rc::clone(&owner.shared), body });
+    let address = Rc::as_ptr(&closure).cast_mut().cast();
+    owner.closures.push(closure);
+    LightUserData(address)
+}
+
+/// The first upvalue points to a `Closure`. The second one is for [`Stack::push_binding`].
+pub(crate) unsafe extern "C-unwind" fn enter(state: *mut ffi::lua_State) -> c_int {
+    // SAFETY: The VM owns the closure. This frame owns nothing when it raises the error.
     unsafe {
         let closure = &*ffi::lua_touserdata(state, ffi::lua_upvalueindex(1)).cast::<Closure>();
-        if let Some(results) = closure.call(state) {
-            return results;
+        match closure.call(state, false) {
+            Some(results) => results,
+            None => ffi::lua_error(state),
         }
-        ffi::lua_settop(state, 0);
-        ffi::lua_pushvalue(state, ffi::lua_upvalueindex(2));
-        ffi::lua_call(state, 0, 0);
-        0
+    }
+}
+
+unsafe extern "C-unwind" fn enter_hook(state: *mut ffi::lua_State, _: *mut ffi::lua_Debug) {
+    // SAFETY: `set_hook` has stored the address of a closure, which the VM owns. This frame owns nothing when it raises the
+    // error.
+    unsafe {
+        ffi::lua_pushlightuserdata(state, hook_key());
+        ffi::lua_rawget_(state, ffi::LUA_REGISTRYINDEX);
+        let closure = &*ffi::lua_touserdata(state, -1).cast::<Closure>();
+        ffi::lua_pop(state, 1);
+        if closure.call(state, true).is_none() {
+            ffi::lua_error(state);
+        }
     }
 }
 
 impl Closure {
-    /// `None` if it has failed.
+    /// `None` if it has failed. The error is on top of the stack then.
     ///
     /// # Safety
-    /// Lua has just called a function of C with `state`.
-    unsafe fn call(&self, state: *mut ffi::lua_State) -> Option<c_int> {
-        let outcome = catch_unwind(AssertUnwindSafe(|| {
-            let (lua, body) = (self.lua.upgrade(), self.body.get().ok_or(Error::CallbackDestructed)?);
-            let limit = lua.set_memory_limit(0)?;
-            // SAFETY: The limit is off, and the body lives as long as its pointer is there.
-            let (mut stack, body) = unsafe { (Stack::new(state, limit, &self.unchecked_bytes), &*body) };
-            let results = body(&mut stack);
-            lua.set_memory_limit(limit)?;
-            results.inspect(|results| assert!(*results <= stack.top(), "the results are on the stack"))
-        }));
-        self.failure.set(Some(match outcome {
-            Ok(Ok(results)) => return Some(results as c_int),
-            Ok(Err(error)) => Ok(error),
-            Err(panic) => Err(panic),
-        }));
+    /// Lua has just called a function of C, or the hook, with `state`.
+    unsafe fn call(&self, state: *mut ffi::lua_State, is_hook: bool) -> Option<c_int> {
+        let shared = &*self.shared;
+        // SAFETY: Lua has called us. Below a hook lie the values of the function that it interrupts.
+        let floor = if is_hook { unsafe { ffi::lua_gettop(state) } } else { 0 };
+        if shared.panic.borrow().is_none() {
+            let outcome = catch_unwind(AssertUnwindSafe(|| {
+                let lua = shared.lua.upgrade();
+                let limit = lua.set_memory_limit(0).expect("the VM has mlua's allocator");
+                // SAFETY: The limit is off until the stack is dropped.
+                let mut stack = unsafe { Stack::new(state, is_hook, limit, &shared.unchecked_bytes) };
+                let results = (self.body)(&mut stack).map_err(|error| {
+                    stack.begin_error(floor as usize);
+                    (shared.push_error)(&mut stack, &error).expect("there is room for an error");
+                    assert!(stack.top() > floor as usize, "the error is on the stack");
+                });
+                assert!(results.unwrap_or(0) <= stack.top(), "the results are on the stack");
+                lua.set_memory_limit(limit).expect("the VM has mlua's allocator");
+                results.ok().map(|results| results as c_int)
+            }));
+            match outcome {
+                Ok(results) => return results,
+                Err(panic) => *shared.panic.borrow_mut() = Some(panic),
+            }
+        }
+        // SAFETY: Lua has reserved places above the floor, and nil takes no memory.
+        unsafe {
+            ffi::lua_settop(state, floor);
+            ffi::lua_pushnil(state);
+        }
         None
     }
 }

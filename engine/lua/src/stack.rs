@@ -4,9 +4,9 @@
 //! checked before its use, and the VM has no memory limit meanwhile.
 
 use std::cell::Cell;
-use std::ffi::c_int;
+use std::ffi::{CStr, c_int};
 
-use mlua::{Error, Result, ffi};
+use mlua::{Error, Function, Lua, Result, ffi};
 
 /// Memory is compared with the limit after so many new bytes.
 const UNCHECKED_BYTES_MAX: usize = 16 << 10;
@@ -40,8 +40,34 @@ impl Item<'_> {
     }
 }
 
+/// A call of a function that is written in Lua.
+pub struct Frame {
+    /// The name of its chunk, and the same as Lua's messages show it.
+    pub source: String,
+    pub short_source: String,
+    pub line: usize,
+}
+
+/// A function that [`Stack::keep_function`] has put into the VM's registry.
+#[must_use = "the registry keeps the function until it is taken"]
+pub struct KeptFunction(c_int);
+
+impl KeptFunction {
+    /// Takes it from the registry. Not while a function of this crate runs.
+    pub fn take(self, lua: &Lua) -> Result<Function> {
+        // `exec_raw` protects the calls.
+        unsafe {
+            lua.exec_raw((), |state| {
+                ffi::lua_rawgeti_(state, ffi::LUA_REGISTRYINDEX, self.0);
+                ffi::luaL_unref(state, ffi::LUA_REGISTRYINDEX, self.0);
+            })
+        }
+    }
+}
+
 pub struct Stack<'c> {
     state: *mut ffi::lua_State,
+    is_hook: bool,
     top: usize,
     room: usize,
     /// The key of the innermost walk over a table. It and all below it stay as they are.
@@ -52,14 +78,37 @@ pub struct Stack<'c> {
 
 impl<'c> Stack<'c> {
     /// # Safety
-    /// Lua has just called a function of C with `state`, and its allocations do not fail.
+    /// Lua has just called a function of C or the hook with `state`, and its allocations do not fail.
     pub(crate) unsafe fn new(
         state: *mut ffi::lua_State,
+        is_hook: bool,
         bytes_max: usize,
         unchecked_bytes: &'c Cell<usize>,
     ) -> Self {
         let top = unsafe { ffi::lua_gettop(state) } as usize;
-        Stack { state, top, room: top + ffi::LUA_MINSTACK as usize, pinned: 0, bytes_max, unchecked_bytes }
+        // A hook finds the values of the function that it interrupts.
+        let pinned = if is_hook { top } else { 0 };
+        Stack {
+            state,
+            is_hook,
+            top,
+            room: top + ffi::LUA_MINSTACK as usize,
+            pinned,
+            bytes_max,
+            unchecked_bytes,
+        }
+    }
+
+    /// Makes room for an error, which no limit may refuse.
+    pub(crate) fn begin_error(&mut self, top: usize) {
+        self.truncate(top);
+        self.bytes_max = 0;
+    }
+
+    /// The argument at a place, if there are so many.
+    #[inline]
+    pub fn argument(&self, place: usize) -> Option<Item<'_>> {
+        (place <= self.top).then(|| self.get(place))
     }
 
     /// The highest place. At first it is the number of arguments.
@@ -128,6 +177,12 @@ impl<'c> Stack<'c> {
             }
         }
         Ok(())
+    }
+
+    /// Pushes the only result of a function.
+    #[inline]
+    pub fn returns(&mut self, item: Item<'_>) -> Result<usize> {
+        self.push(item).map(|()| 1)
     }
 
     /// A table with room for so many elements and other fields. Returns its place.
@@ -237,6 +292,68 @@ impl<'c> Stack<'c> {
         goes_on.map(drop)
     }
 
+    /// Pushes a function that does the same as one of [`crate::function`], and is bound to the value at another place.
+    pub fn push_bound(&mut self, function: usize, binding: usize) -> Result<()> {
+        let (function, binding) = (self.checked(function), self.checked(binding));
+        let ours: ffi::lua_CFunction = crate::enter;
+        let is_ours = unsafe { ffi::lua_tocfunction(self.state, function) }
+            .is_some_and(|its| std::ptr::fn_addr_eq(its, ours));
+        assert!(is_ours, "the place has a function of this crate");
+        self.count_bytes(2 * VALUE_BYTES)?;
+        self.grow()?;
+        unsafe { ffi::lua_getupvalue(self.state, function, 1) };
+        self.push_copy(binding as usize)?;
+        self.top -= 1;
+        unsafe { ffi::lua_pushcclosure(self.state, crate::enter, 2) };
+        Ok(())
+    }
+
+    /// Pushes the value that the running function is bound to, or nil. Returns its place.
+    #[inline]
+    pub fn push_binding(&mut self) -> Result<usize> {
+        assert!(!self.is_hook, "a hook has no upvalues");
+        self.grow()?;
+        unsafe { ffi::lua_pushvalue(self.state, ffi::lua_upvalueindex(2)) };
+        Ok(self.top)
+    }
+
+    /// `None` if the place has no function.
+    pub fn keep_function(&mut self, place: usize) -> Result<Option<KeptFunction>> {
+        if self.get(place) != Item::Other("function") {
+            return Ok(None);
+        }
+        self.count_bytes(VALUE_BYTES)?;
+        // The registry's list of free entries takes another place.
+        self.push_copy(place)?;
+        self.push(Item::Nil)?;
+        self.pop();
+        self.top -= 1;
+        Ok(Some(KeptFunction(unsafe { ffi::luaL_ref(self.state, ffi::LUA_REGISTRYINDEX) })))
+    }
+
+    /// The call so many levels above the running one. `None` if there is none, or if it is no function of Lua.
+    pub fn frame(&self, level: usize) -> Option<Frame> {
+        // These two take no memory of the VM. The texts belong to a function that is running.
+        unsafe {
+            let mut record: ffi::lua_Debug = std::mem::zeroed();
+            if ffi::lua_getstack(self.state, c_int::try_from(level).ok()?, &mut record) == 0 {
+                return None;
+            }
+            ffi::lua_getinfo(self.state, c"Sl".as_ptr(), &mut record);
+            let line = usize::try_from(record.currentline).ok()?;
+            let text = |text| CStr::from_ptr(text).to_string_lossy().into_owned();
+            Some(Frame { source: text(record.source), short_source: text(record.short_src.as_ptr()), line })
+        }
+    }
+
+    pub fn used_bytes(&self) -> usize {
+        (unsafe { ffi::lua_gc(self.state, ffi::LUA_GCCOUNT, 0) } as usize) << 10
+    }
+
+    pub fn collect_garbage(&mut self) {
+        unsafe { ffi::lua_gc(self.state, ffi::LUA_GCCOLLECT, 0) };
+    }
+
     #[inline]
     fn checked(&self, place: usize) -> c_int {
         assert!((1..=self.top).contains(&place), "the place is on the stack");
@@ -282,14 +399,12 @@ impl<'c> Stack<'c> {
     /// Lua's own allocations fail at the limit without a look for garbage, so some room stays for them.
     #[cold]
     fn check_memory(&mut self, more: usize) -> Result<()> {
-        let collector = |order| unsafe { ffi::lua_gc(self.state, order, 0) } as usize;
-        let fits = || {
-            self.bytes_max == 0 || (collector(ffi::LUA_GCCOUNT) << 10) + more + (1 << 20) <= self.bytes_max
-        };
-        if !fits() {
-            collector(ffi::LUA_GCCOLLECT);
+        let fits =
+            |stack: &Self| stack.bytes_max == 0 || stack.used_bytes() + more + (1 << 20) <= stack.bytes_max;
+        if !fits(self) {
+            self.collect_garbage();
         }
-        fits()
+        fits(self)
             .then(|| self.unchecked_bytes.set(0))
             .ok_or_else(|| Error::MemoryError("not enough memory".to_owned()))
     }

@@ -4,13 +4,14 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use mlua::{Function, MultiValue, Table, Value};
+use mlua::Function;
+use squall_lua::{Item, KeptFunction, Stack};
 use squall_resp::{Protocol, split_line};
 
 use crate::CommandError;
 use crate::engine::Engine;
 use crate::scripts::coroutine::Step;
-use crate::scripts::errors::LuaError;
+use crate::scripts::errors::{self, LuaError};
 use crate::scripts::vm::{EngineResponse, ScriptChannel, ScriptRequest};
 use crate::scripts::{ScriptCoroutine, ScriptFlags};
 
@@ -19,14 +20,14 @@ pub(crate) struct Library {
     pub functions: BTreeMap<Vec<u8>, LibraryFunction>,
 }
 
-pub(crate) struct LibraryFunction {
-    pub callback: Function,
+pub(crate) struct LibraryFunction<Callback = Function> {
+    pub callback: Callback,
     pub flags: ScriptFlags,
     pub description: Option<Vec<u8>>,
 }
 
 /// The functions registered so far by a library that is being loaded.
-pub(crate) type LoadingLibrary = BTreeMap<Vec<u8>, LibraryFunction>;
+pub(crate) type LoadingLibrary = BTreeMap<Vec<u8>, LibraryFunction<KeptFunction>>;
 
 /// Time limit for loading a library, in time slices: half a second.
 const LOAD_SLICES_MAX: usize = 500;
@@ -85,7 +86,7 @@ impl Library {
         })?;
         *vm.channel.loading_library.borrow_mut() = Some(LoadingLibrary::new());
         vm.set_loading(true);
-        let mut coroutine = ScriptCoroutine::new(vm, main, None, Protocol::Resp2, 0.0);
+        let mut coroutine = ScriptCoroutine::new(vm, main, None, Protocol::Resp2);
         let (mut slices, mut answer) = (0, None);
         let ended = loop {
             match coroutine.resume_without_commands(answer.take()) {
@@ -104,11 +105,19 @@ impl Library {
         coroutine.retire(vm);
         vm.set_loading(false);
         let functions = vm.channel.loading_library.borrow_mut().take().expect("the library is being loaded");
+        // All are taken from the VM, also those of a library that has failed.
+        let functions: Vec<_> = (functions.into_iter())
+            .map(|(name, LibraryFunction { callback, flags, description })| {
+                Ok((name, LibraryFunction { callback: callback.take(&vm.lua)?, flags, description }))
+            })
+            .collect();
         if let Err(failure) = ended {
             return Err(CommandError::Bytes(
                 [b"ERR Error registering functions: ", failure.line.as_slice()].concat(),
             ));
         }
+        let functions: BTreeMap<_, _> = (functions.into_iter().collect::<mlua::Result<_>>())
+            .map_err(|_| CommandError::line("ERR Error registering functions: not enough memory"))?;
         if functions.is_empty() {
             return Err(CommandError::line("ERR No functions registered"));
         }
@@ -123,29 +132,27 @@ fn is_name(name: &[u8]) -> bool {
 }
 
 /// `redis.register_function(name, callback)`, or with a table of named arguments.
-pub(crate) fn register(channel: &ScriptChannel, args: &MultiValue) -> mlua::Result<()> {
-    let refused = |line: &str| Err(LuaError::line(line.as_bytes()).into());
+pub(crate) fn register(stack: &mut Stack<'_>, channel: &ScriptChannel) -> mlua::Result<usize> {
     let mut loading_library = channel.loading_library.borrow_mut();
     let Some(loading_library) = loading_library.as_mut() else {
         return refused("ERR redis.register_function can only be called on FUNCTION LOAD command");
     };
-    let (name, function) = match (args.len(), args.front(), args.get(1)) {
-        (1, Some(Value::Table(table)), _) => by_named_arguments(table)?,
-        (1, ..) => {
+    let (name, LibraryFunction { callback, flags, description }) = match stack.top() {
+        1 if stack.get(1) == Item::Table => by_named_arguments(stack)?,
+        1 => {
             return refused(
                 "ERR calling redis.register_function with a single argument is only applicable to Lua table \
                  (representing named arguments).",
             );
         }
-        (2, Some(name), Some(callback)) => {
-            let Some(name) = text(name) else {
+        2 => {
+            let Some(name) = text(stack, 1) else {
                 return refused("ERR first argument to redis.register_function must be a string");
             };
-            let Value::Function(callback) = callback else {
+            if stack.get(2) != FUNCTION {
                 return refused("ERR second argument to redis.register_function must be a function");
-            };
-            let flags = ScriptFlags::default();
-            (name, LibraryFunction { callback: callback.clone(), flags, description: None })
+            }
+            (name, LibraryFunction { callback: 2, flags: ScriptFlags::default(), description: None })
         }
         _ => return refused("ERR wrong number of arguments to redis.register_function"),
     };
@@ -155,84 +162,70 @@ pub(crate) fn register(channel: &ScriptChannel, args: &MultiValue) -> mlua::Resu
     if loading_library.contains_key(&name) {
         return refused("ERR Function already exists in the library");
     }
-    loading_library.insert(name, function);
-    Ok(())
+    let callback = stack.keep_function(callback)?.expect("its type was checked");
+    loading_library.insert(name, LibraryFunction { callback, flags, description });
+    Ok(0)
 }
 
-fn by_named_arguments(table: &Table) -> mlua::Result<(Vec<u8>, LibraryFunction)> {
-    let refused = |line: &str| Err(LuaError::line(line.as_bytes()).into());
-    let (mut name, mut callback, mut flags, mut description) = (None, None, ScriptFlags::default(), None);
-    for pair in table.pairs::<Value, Value>() {
-        let (key, value) = pair?;
-        let Value::String(key) = key else {
-            return refused("ERR unknown argument given to redis.register_function");
-        };
-        match &key.as_bytes()[..] {
-            b"function_name" => match text(&value) {
-                Some(given) => name = Some(given),
-                None => {
-                    return refused(
-                        "ERR function_name argument given to redis.register_function must be a string",
-                    );
-                }
-            },
-            b"description" => match text(&value) {
-                Some(given) => description = Some(given),
-                None => {
-                    return refused(
-                        "ERR description argument given to redis.register_function must be a string",
-                    );
-                }
-            },
-            b"callback" => match value {
-                Value::Function(given) => callback = Some(given),
-                _ => {
-                    return refused(
-                        "ERR callback argument given to redis.register_function must be a function",
-                    );
-                }
-            },
-            b"flags" => match value {
-                Value::Table(names) => flags = flags_of(&names)?,
-                _ => {
-                    return refused(
-                        "ERR flags argument to redis.register_function must be a table representing function flags",
-                    );
-                }
-            },
+const FUNCTION: Item<'_> = Item::Other("function");
+
+fn refused<T>(line: &str) -> mlua::Result<T> {
+    Err(LuaError::line(line.as_bytes()).into())
+}
+
+/// Reads the table at the first place. The callback is named by its place.
+fn by_named_arguments(stack: &mut Stack<'_>) -> mlua::Result<(Vec<u8>, LibraryFunction<usize>)> {
+    let (mut name, mut flags, mut description) = (None, ScriptFlags::default(), None);
+    stack.walk(1, |stack, key| {
+        let value = key + 1;
+        match (stack.get(key), text(stack, value)) {
+            (Item::String(b"function_name"), given @ Some(_)) => name = given,
+            (Item::String(b"description"), given @ Some(_)) => description = given,
+            (Item::String(argument @ (b"function_name" | b"description")), None) => {
+                let argument = argument.escape_ascii();
+                return refused(&format!("ERR {argument} argument given to redis.register_function must be a string"));
+            }
+            (Item::String(b"callback"), _) if stack.get(value) == FUNCTION => {}
+            (Item::String(b"callback"), _) => {
+                return refused("ERR callback argument given to redis.register_function must be a function");
+            }
+            (Item::String(b"flags"), _) if stack.get(value) == Item::Table => flags = flags_at(stack, value)?,
+            (Item::String(b"flags"), _) => {
+                return refused(
+                    "ERR flags argument to redis.register_function must be a table representing function flags",
+                );
+            }
             _ => return refused("ERR unknown argument given to redis.register_function"),
         }
-    }
+        Ok(true)
+    })?;
     let Some(name) = name else {
         return refused("ERR redis.register_function must get a function name argument");
     };
-    let Some(callback) = callback else {
+    if stack.push_field(1, "callback")? != FUNCTION {
         return refused("ERR redis.register_function must get a callback argument");
-    };
-    Ok((name, LibraryFunction { callback, flags, description }))
+    }
+    Ok((name, LibraryFunction { callback: stack.top(), flags, description }))
 }
 
-fn flags_of(names: &Table) -> mlua::Result<ScriptFlags> {
+fn flags_at(stack: &mut Stack<'_>, table: usize) -> mlua::Result<ScriptFlags> {
     let mut flags = ScriptFlags::default();
     for index in 1.. {
-        let flag = match names.raw_get::<Value>(index)? {
-            Value::Nil => break,
-            Value::String(name) => ScriptFlags::by_name(&name.as_bytes()),
-            _ => None,
-        };
-        match flag {
-            Some(flag) => flags = flags.with(flag),
-            None => return Err(LuaError::line(b"ERR unknown flag given").into()),
+        stack.push_element(table, index)?;
+        match stack.last() {
+            Item::Nil => break,
+            Item::String(name) if let Some(flag) = ScriptFlags::by_name(name) => flags = flags.with(flag),
+            _ => return refused("ERR unknown flag given"),
         }
+        stack.pop();
     }
     Ok(flags)
 }
 
-/// The value as text, if it is a string or a number.
-fn text(value: &Value) -> Option<Vec<u8>> {
-    match value {
-        Value::String(text) => Some(text.as_bytes().to_vec()),
-        Value::Integer(number) => Some(number.to_string().into_bytes()),
-        _ => None,
+/// The value as text, if it is a string or an integer.
+fn text(stack: &Stack<'_>, place: usize) -> Option<Vec<u8>> {
+    match stack.get(place) {
+        Item::String(text) => Some(text.to_vec()),
+        _ => errors::integer_at(stack, place).map(|number| number.to_string().into_bytes()),
     }
 }

@@ -2,14 +2,14 @@
 
 use std::rc::Rc;
 
-use mlua::{Lua, MultiValue, Table, Value};
-use squall_lua::{Item, Stack};
+use mlua::{Lua, Table};
+use squall_lua::{Item, Stack, function};
 use squall_resp::{OwnedArgs, Protocol};
 
 use super::errors::{self, LuaError};
 use super::from_reply;
 use super::number_format::with_argument;
-use super::vm::{EngineResponse, ScriptChannel, ScriptRequest, VmKind};
+use super::vm::{EngineResponse, ScriptChannel, ScriptRequest, VmKind, with_channel};
 use crate::node_control::LogLevel;
 use crate::{REDIS_VERSION, functions};
 
@@ -29,13 +29,14 @@ const REPL_ALL: i64 = REPL_AOF | REPL_REPLICA;
 /// The `redis` table for running scripts.
 pub(crate) fn redis(lua: &Lua, channel: &Rc<ScriptChannel>, kind: VmKind) -> mlua::Result<Table> {
     let redis = with_constants(lua, channel)?;
-    redis.set("error_reply", lua.create_function(error_reply)?)?;
-    redis.set("status_reply", lua.create_function(status_reply)?)?;
-    redis.set("sha1hex", lua.create_function(sha1hex)?)?;
-    let shared = channel.clone();
-    redis.set("setresp", lua.create_function(move |_, args| set_protocol(&shared, &args))?)?;
-    let recording = channel.clone();
-    redis.set("set_repl", lua.create_function(move |_, args| set_recording(&recording, &args))?)?;
+    redis.set("error_reply", function(lua, error_reply)?)?;
+    redis.set("status_reply", function(lua, status_reply)?)?;
+    redis.set("sha1hex", function(lua, sha1hex)?)?;
+    redis.set("call", with_channel(lua, channel, |stack, channel| call(stack, channel, true))?)?;
+    redis.set("pcall", with_channel(lua, channel, |stack, channel| call(stack, channel, false))?)?;
+    redis.set("acl_check_cmd", with_channel(lua, channel, check_permission)?)?;
+    redis.set("setresp", with_channel(lua, channel, set_protocol)?)?;
+    redis.set("set_repl", with_channel(lua, channel, set_recording)?)?;
     for (name, bits) in [
         ("REPL_NONE", 0),
         ("REPL_AOF", REPL_AOF),
@@ -46,10 +47,10 @@ pub(crate) fn redis(lua: &Lua, channel: &Rc<ScriptChannel>, kind: VmKind) -> mlu
         redis.set(name, bits)?;
     }
     if kind == VmKind::Eval {
-        redis.set("replicate_commands", lua.create_function(|_, ()| Ok(true))?)?;
+        redis.set("replicate_commands", function(lua, |stack| stack.returns(Item::Boolean(true)))?)?;
         // There is no debugger, so breakpoints have no effect.
-        redis.set("breakpoint", lua.create_function(|_, ()| Ok(false))?)?;
-        redis.set("debug", lua.create_function(|_, _: MultiValue| Ok(()))?)?;
+        redis.set("breakpoint", function(lua, |stack| stack.returns(Item::Boolean(false)))?)?;
+        redis.set("debug", function(lua, |_| Ok(0))?)?;
     }
     Ok(redis)
 }
@@ -57,24 +58,23 @@ pub(crate) fn redis(lua: &Lua, channel: &Rc<ScriptChannel>, kind: VmKind) -> mlu
 /// The `redis` table while a function library is loaded.
 pub(crate) fn loading(lua: &Lua, channel: &Rc<ScriptChannel>) -> mlua::Result<Table> {
     let redis = with_constants(lua, channel)?;
-    let registering = channel.clone();
-    let register = move |_: &Lua, args: MultiValue| functions::register(&registering, &args);
-    redis.set("register_function", lua.create_function(register)?)?;
+    redis.set("register_function", with_channel(lua, channel, functions::register)?)?;
     Ok(redis)
 }
 
-/// `os.clock`, which Redis also provides. The time stands still while a script runs.
+/// `os.clock`, which Redis also provides. It advances from one time slice to the next.
 pub(crate) fn os(lua: &Lua, channel: &Rc<ScriptChannel>) -> mlua::Result<Table> {
     let os = lua.create_table()?;
-    let clock = channel.clone();
-    os.set("clock", lua.create_function(move |_, ()| Ok(clock.clock_s.get()))?)?;
+    os.set(
+        "clock",
+        with_channel(lua, channel, |stack, channel| stack.returns(Item::Number(channel.clock_s.get())))?,
+    )?;
     Ok(os)
 }
 
 fn with_constants(lua: &Lua, channel: &Rc<ScriptChannel>) -> mlua::Result<Table> {
     let redis = lua.create_table()?;
-    let logging = channel.clone();
-    redis.set("log", lua.create_function(move |_, args| log(&logging, &args))?)?;
+    redis.set("log", with_channel(lua, channel, log)?)?;
     for (number, (name, _)) in LOG_LEVELS.iter().enumerate() {
         redis.set(*name, number)?;
     }
@@ -89,12 +89,7 @@ fn version_number() -> u32 {
 }
 
 /// `redis.call` and `redis.pcall`. The second returns an error instead of raising it.
-pub(crate) fn call(
-    stack: &mut Stack<'_>,
-    channel: &ScriptChannel,
-    raises: bool,
-    suspend: impl FnOnce(),
-) -> mlua::Result<usize> {
+fn call(stack: &mut Stack<'_>, channel: &ScriptChannel, raises: bool) -> mlua::Result<usize> {
     let mut call = channel.call.borrow_mut();
     let read = read_request(stack, &mut call.request);
     (call.protocol, call.recorded) = (channel.protocol.get(), channel.recorded.get());
@@ -106,7 +101,7 @@ pub(crate) fn call(
         Err(line) => return from_reply::push_record(stack, &[("err", Item::String(line))]).map(|()| 1),
     }
     channel.is_calling.set(true);
-    suspend();
+    channel.suspend().inspect_err(|_| channel.is_calling.set(false))?;
     let mut call = channel.call.borrow_mut();
     let reply = call.reply.contiguous();
     let pushed = match reply.strip_prefix(b"-") {
@@ -141,10 +136,8 @@ fn read_request(stack: &Stack<'_>, request: &mut OwnedArgs) -> Result<(), &'stat
 }
 
 /// `redis.error_reply(text)`. Adds the code `ERR` if the text has none, and trims line breaks.
-fn error_reply(lua: &Lua, args: MultiValue) -> mlua::Result<Value> {
-    let Some(text) = single_string(&args) else {
-        return errors::error_table(lua, b"ERR wrong number or type of arguments");
-    };
+fn error_reply(stack: &mut Stack<'_>) -> mlua::Result<usize> {
+    let Some(text) = single_string(stack) else { return reply_table(stack, "err", WRONG_ARGUMENTS) };
     let text = text.strip_prefix(b"-").unwrap_or(&text);
     let (code, mut rest) = match text.iter().position(|byte| *byte == b' ') {
         Some(blank) => (&text[..blank], &text[blank + 1..]),
@@ -153,73 +146,74 @@ fn error_reply(lua: &Lua, args: MultiValue) -> mlua::Result<Value> {
     while let [b'\r' | b'\n', inner @ ..] | [inner @ .., b'\r' | b'\n'] = rest {
         rest = inner;
     }
-    errors::error_table(lua, &[code, b" ", rest].concat())
+    reply_table(stack, "err", &[code, b" ", rest].concat())
 }
 
-fn status_reply(lua: &Lua, args: MultiValue) -> mlua::Result<Value> {
-    let Some(text) = single_string(&args) else {
-        return errors::error_table(lua, b"ERR wrong number or type of arguments");
-    };
-    let table = lua.create_table_with_capacity(0, 1)?;
-    table.raw_set("ok", lua.create_string(text)?)?;
-    Ok(Value::Table(table))
+fn status_reply(stack: &mut Stack<'_>) -> mlua::Result<usize> {
+    match single_string(stack) {
+        Some(text) => reply_table(stack, "ok", &text),
+        None => reply_table(stack, "err", WRONG_ARGUMENTS),
+    }
 }
 
-fn single_string(args: &MultiValue) -> Option<Vec<u8>> {
-    match args.front() {
-        Some(Value::String(text)) if args.len() == 1 => Some(text.as_bytes().to_vec()),
+const WRONG_ARGUMENTS: &[u8] = b"ERR wrong number or type of arguments";
+
+fn reply_table(stack: &mut Stack<'_>, field: &str, text: &[u8]) -> mlua::Result<usize> {
+    from_reply::push_record(stack, &[(field, Item::String(text))]).map(|()| 1)
+}
+
+fn single_string(stack: &Stack<'_>) -> Option<Vec<u8>> {
+    match stack.argument(1) {
+        Some(Item::String(text)) if stack.top() == 1 => Some(text.to_vec()),
         _ => None,
     }
 }
 
-fn sha1hex(_: &Lua, args: MultiValue) -> mlua::Result<String> {
-    if args.len() != 1 {
+fn sha1hex(stack: &mut Stack<'_>) -> mlua::Result<usize> {
+    if stack.top() != 1 {
         return Err(LuaError::line(b"ERR wrong number of arguments").into());
     }
-    let text = errors::string_argument(&args, 0, "sha1hex").unwrap_or_default();
-    Ok(super::ScriptDigest::of(&text).to_string())
+    let text = errors::string_at(stack, 1, "sha1hex").unwrap_or_default();
+    stack.returns(Item::String(super::ScriptDigest::of(&text).to_string().as_bytes()))
 }
 
 /// `redis.log(level, text, ...)`
-fn log(channel: &ScriptChannel, args: &MultiValue) -> mlua::Result<()> {
-    if args.len() < 2 {
+fn log(stack: &mut Stack<'_>, channel: &ScriptChannel) -> mlua::Result<usize> {
+    if stack.top() < 2 {
         return Err(LuaError::line(b"ERR redis.log() requires two arguments or more.").into());
     }
-    let number = match args.front() {
-        Some(Value::Integer(number)) => *number,
-        Some(Value::Number(number)) => *number as i64,
-        _ => return Err(LuaError::line(b"ERR First argument must be a number (log level).").into()),
+    let Item::Number(number) = stack.get(1) else {
+        return Err(LuaError::line(b"ERR First argument must be a number (log level).").into());
     };
-    let level = usize::try_from(number).ok().and_then(|number| LOG_LEVELS.get(number));
+    let level = usize::try_from(number as i64).ok().and_then(|number| LOG_LEVELS.get(number));
     let Some((_, level)) = level else {
         return Err(LuaError::line(b"ERR Invalid debug level.").into());
     };
     let texts: Vec<Vec<u8>> =
-        (1..args.len()).filter_map(|index| errors::string_argument(args, index, "log").ok()).collect();
-    channel.ask(ScriptRequest::Log(*level, texts.join(&b' ')))?;
-    Ok(())
+        (2..=stack.top()).filter_map(|place| errors::string_at(stack, place, "log").ok()).collect();
+    channel.ask(ScriptRequest::Log(*level, texts.join(&b' '))).map(|_| 0)
 }
 
-fn set_protocol(channel: &ScriptChannel, args: &MultiValue) -> mlua::Result<()> {
-    if args.len() != 1 {
+fn set_protocol(stack: &mut Stack<'_>, channel: &ScriptChannel) -> mlua::Result<usize> {
+    if stack.top() != 1 {
         return Err(LuaError::line(b"ERR redis.setresp() requires one argument.").into());
     }
-    match args.front() {
-        Some(Value::Integer(2)) => channel.protocol.set(Protocol::Resp2),
-        Some(Value::Integer(3)) => channel.protocol.set(Protocol::Resp3),
+    match errors::integer_at(stack, 1) {
+        Some(2) => channel.protocol.set(Protocol::Resp2),
+        Some(3) => channel.protocol.set(Protocol::Resp3),
         _ => return Err(LuaError::line(b"ERR RESP version must be 2 or 3.").into()),
     }
-    Ok(())
+    Ok(0)
 }
 
 /// `redis.set_repl(flags)`. Replicas and the append-only file share one stream, so effects are recorded for
 /// both or for neither.
-fn set_recording(channel: &ScriptChannel, args: &MultiValue) -> mlua::Result<()> {
-    if args.len() != 1 {
+fn set_recording(stack: &mut Stack<'_>, channel: &ScriptChannel) -> mlua::Result<usize> {
+    if stack.top() != 1 {
         return Err(LuaError::line(b"ERR redis.set_repl() requires one argument.").into());
     }
-    match args.front() {
-        Some(Value::Integer(flags)) if flags & !REPL_ALL == 0 => channel.recorded.set(*flags != 0),
+    match errors::integer_at(stack, 1) {
+        Some(flags) if flags & !REPL_ALL == 0 => channel.recorded.set(flags != 0),
         _ => {
             return Err(LuaError::line(
                 b"ERR Invalid replication flags. Use REPL_AOF, REPL_REPLICA, REPL_ALL or REPL_NONE.",
@@ -227,15 +221,11 @@ fn set_recording(channel: &ScriptChannel, args: &MultiValue) -> mlua::Result<()>
             .into());
         }
     }
-    Ok(())
+    Ok(0)
 }
 
 /// `redis.acl_check_cmd(command, ...)`
-pub(super) fn check_permission(
-    stack: &mut Stack<'_>,
-    channel: &ScriptChannel,
-    suspend: impl FnOnce(),
-) -> mlua::Result<usize> {
+fn check_permission(stack: &mut Stack<'_>, channel: &ScriptChannel) -> mlua::Result<usize> {
     let mut request = OwnedArgs::default();
     let read = match stack.top() == 0 {
         true => {
@@ -246,7 +236,7 @@ pub(super) fn check_permission(
         }),
     };
     read.map_err(LuaError::line)?;
-    match channel.ask_by(ScriptRequest::Permission(request), suspend)? {
+    match channel.ask(ScriptRequest::Permission(request))? {
         EngineResponse::Permission(Some(allowed)) => stack.push(Item::Boolean(allowed)).map(|()| 1),
         EngineResponse::Permission(None) => {
             Err(LuaError::line(b"ERR Invalid command passed to redis.acl_check_cmd()").into())

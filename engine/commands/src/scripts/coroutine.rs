@@ -7,10 +7,10 @@ use std::rc::Rc;
 use corosensei::stack::DefaultStack;
 use corosensei::{Coroutine, CoroutineResult, Yielder};
 use mlua::{Function, Lua, Value};
-use squall_lua::{Item, Stack, scoped};
+use squall_clock::Nanos;
+use squall_lua::{Item, Stack};
 use squall_resp::{OwnedArgs, Protocol, Reply};
 
-use super::api;
 use super::errors::{self, Failure};
 use super::to_reply::{self, Reader};
 use super::vm::{EngineResponse, ScriptCall, ScriptChannel, ScriptRequest, Vm};
@@ -20,7 +20,7 @@ pub(crate) type Ended = Result<(), Failure>;
 
 /// Stack size of a script. Only used pages take memory. It must be large enough for 200 nested calls through
 /// C, for the deepest reply, and for the recursion of the longest pattern.
-const STACK_BYTES: usize = 16 << 20;
+const STACK_BYTES: usize = 32 << 20;
 
 /// The command that has called a script, and how many of its arguments are keys.
 pub(crate) type Arguments = (Rc<OwnedArgs>, usize);
@@ -34,27 +34,20 @@ pub(crate) struct Job {
 }
 
 /// A coroutine that runs scripts. Between two scripts it is suspended.
-pub(crate) struct Runner(Coroutine<(), (), mlua::Result<()>, DefaultStack>);
+pub(crate) struct Runner(Coroutine<(), (), (), DefaultStack>);
 
 /// The place of a VM's runner while no script runs.
 pub(crate) type IdleRunner = Rc<RefCell<Option<Runner>>>;
 
 impl Runner {
-    /// `run` calls a script with an error handler. `set_calls` gets the functions of `redis` that suspend it.
-    pub fn new(
-        lua: &Lua,
-        channel: &Rc<ScriptChannel>,
-        run: Function,
-        set_calls: Function,
-    ) -> mlua::Result<Runner> {
+    /// `run` calls a script with an error handler.
+    pub fn new(lua: &Lua, channel: &Rc<ScriptChannel>, run: Function) -> Runner {
         let (lua, channel) = (lua.clone(), channel.clone());
-        let body = move |yielder: &Yielder<(), ()>, ()| serve(yielder, &lua, &channel, &run, &set_calls);
+        let body = move |yielder: &Yielder<(), ()>, ()| serve(yielder, &lua, &channel, &run);
         let stack = DefaultStack::new(STACK_BYTES).expect("there is address space for a script's stack");
         let mut coroutine = Coroutine::with_stack(stack, body);
-        match coroutine.resume(()) {
-            CoroutineResult::Yield(()) => Ok(Runner(coroutine)),
-            CoroutineResult::Return(ended) => Err(ended.expect_err("a runner without a fault goes on")),
-        }
+        coroutine.resume(());
+        Runner(coroutine)
     }
 }
 
@@ -68,53 +61,26 @@ impl Drop for Runner {
 }
 
 /// Runs jobs until there is none when it is resumed.
-fn serve(
-    yielder: &Yielder<(), ()>,
-    lua: &Lua,
-    channel: &Rc<ScriptChannel>,
-    run: &Function,
-    set_calls: &Function,
-) -> mlua::Result<()> {
+fn serve(yielder: &Yielder<(), ()>, lua: &Lua, channel: &ScriptChannel, run: &Function) {
     let suspend = || yielder.suspend(());
-    scoped(lua, &|stack| api::call(stack, channel, true, suspend), |call| {
-        scoped(lua, &|stack| api::call(stack, channel, false, suspend), |pcall| {
-            scoped(lua, &|stack| api::check_permission(stack, channel, suspend), |check| {
-                set_calls.call::<()>((call, pcall, check))?;
-                run_jobs(lua, channel, run, &suspend)
+    loop {
+        suspend();
+        let Some(function) = channel.job.borrow().as_ref().map(|job| job.function.clone()) else { return };
+        channel.is_running.set(true);
+        let outcome = channel.suspender.lend(&suspend, || run.call::<Value>(function));
+        channel.is_running.set(false);
+        channel.job.take();
+        // A script that has not reached `finish` has failed.
+        channel.ended.borrow_mut().get_or_insert_with(|| {
+            squall_lua::resume_panic(lua);
+            Err(match outcome {
+                Ok(reason) => channel.failure.take().unwrap_or_else(|| Failure::without_position(&reason)),
+                Err(error) => {
+                    Failure { line: [b"ERR ", errors::message(&error).as_slice()].concat(), position: None }
+                }
             })
-        })
-    })
-}
-
-fn run_jobs(lua: &Lua, channel: &ScriptChannel, run: &Function, suspend: &dyn Fn()) -> mlua::Result<()> {
-    lua.scope(|scope| {
-        let suspending = scope.create_function(move |_, ()| {
-            suspend();
-            Ok(())
-        })?;
-        loop {
-            suspend();
-            let Some(function) = channel.job.borrow().as_ref().map(|job| job.function.clone()) else {
-                return Ok(());
-            };
-            *channel.suspend.borrow_mut() = Some(suspending.clone());
-            let outcome = run.call::<Value>(function);
-            channel.suspend.take();
-            channel.job.take();
-            // A script that has not reached `finish` has failed.
-            channel.ended.borrow_mut().get_or_insert_with(|| {
-                Err(match outcome {
-                    Ok(reason) => {
-                        channel.failure.take().unwrap_or_else(|| Failure::without_position(&reason))
-                    }
-                    Err(error) => Failure {
-                        line: [b"ERR ", errors::message(&error).as_slice()].concat(),
-                        position: None,
-                    },
-                })
-            });
-        }
-    })
+        });
+    }
 }
 
 /// For `prelude.lua`: KEYS and ARGV.
@@ -165,18 +131,21 @@ impl ScriptCoroutine {
         function: Function,
         arguments: Option<Arguments>,
         client: Protocol,
-        clock_s: f64,
     ) -> ScriptCoroutine {
         let channel = vm.channel.clone();
         channel.killed.set(None);
         channel.protocol.set(Protocol::Resp2);
         channel.recorded.set(true);
-        channel.clock_s.set(clock_s);
         *channel.failure.borrow_mut() = None;
         *channel.job.borrow_mut() = Some(Job { function, arguments, client });
         let runner = vm.runner.borrow_mut().take();
         assert!(runner.is_some(), "a VM runs one script at a time");
         ScriptCoroutine { runner, home: vm.runner.clone(), channel }
+    }
+
+    /// Sets the time that `os.clock` returns.
+    pub fn set_clock(&self, uptime: Nanos) {
+        self.channel.clock_s.set(uptime.as_micros() as f64 / 1e6);
     }
 
     /// Resumes the script. `answer` is the response to its last request, or `None` at the start. `execute` gives each of its
@@ -225,7 +194,7 @@ impl Drop for ScriptCoroutine {
             return;
         }
         self.channel.job.take();
-        let is_running = self.channel.suspend.borrow().is_some();
+        let is_running = self.channel.is_running.get();
         if is_running {
             self.channel.killed.set(Some(GONE));
             while let Step::Asks(_) = self.resume_without_commands(Some(EngineResponse::Kill(GONE))) {}

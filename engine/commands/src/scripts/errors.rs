@@ -6,8 +6,11 @@
 
 use std::fmt;
 
-use mlua::{Error, Lua, MultiValue, Value};
-use squall_lua::{Item, Stack};
+use mlua::{Error, Value};
+use squall_lua::{Frame, Item, Stack};
+
+use super::from_reply::push_record;
+use super::number_format::format_g;
 
 /// An error that a function of the server raises in Lua.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -79,23 +82,34 @@ pub(crate) const OWN_SOURCE: &str = "=squall";
 const FRAMES_MAX: usize = 16;
 
 impl Failure {
-    /// Must be called while the stack of the error still exists. `one_line` is true for scripts with a single
-    /// line.
-    pub fn of(lua: &Lua, reason: Value, one_line: bool) -> Failure {
-        let position = position(lua, one_line);
-        let line = match with_position(lua, reason, position.as_ref()) {
-            Value::Table(table) => match table.raw_get::<Value>("err") {
-                Ok(Value::String(line)) => line.as_bytes().to_vec(),
-                _ => b"ERR unknown error".to_vec(),
+    /// Of the error at the first place. Must be called while the stack of the error still exists. `one_line` is true for
+    /// scripts with a single line.
+    pub fn of(stack: &mut Stack<'_>, one_line: bool) -> mlua::Result<Failure> {
+        let position = position(stack, one_line);
+        let reason = match stack.argument(1).unwrap_or(Item::Nil) {
+            Item::Table => {
+                let line = match stack.push_field(1, "err")? {
+                    Item::String(line) => line.to_vec(),
+                    _ => b"ERR unknown error".to_vec(),
+                };
+                return Ok(Failure { line, position });
+            }
+            Item::String(text) => match of_prelude(text) {
+                Some(rest) => positioned(rest, position.as_ref()),
+                None => text.to_vec(),
             },
-            reason => [b"ERR ", text_of(&reason).as_slice()].concat(),
+            Item::Number(number) => format_g(number, 14).into_bytes(),
+            Item::Nil => b"nil".to_vec(),
+            Item::Boolean(truth) => truth.to_string().into_bytes(),
+            other => format!("(error object is a {} value)", other.type_name()).into_bytes(),
         };
-        Failure { line, position }
+        Ok(Failure { line: [b"ERR ", reason.as_slice()].concat(), position })
     }
 
     /// For errors without a stack: out of memory, or an error in an error handler.
     pub fn without_position(reason: &Value) -> Failure {
-        Failure { line: [b"ERR ", text_of(reason).as_slice()].concat(), position: None }
+        let reason = reason.as_string().map_or(b"unknown error".to_vec(), |text| text.as_bytes().to_vec());
+        Failure { line: [b"ERR ", reason.as_slice()].concat(), position: None }
     }
 
     /// The error line for the client. `name` is the script's digest or the function's name.
@@ -109,13 +123,27 @@ impl Failure {
     }
 }
 
-/// Converts an error raised by Rust or Lua to the form that scripts see.
-pub(crate) fn plain(lua: &Lua, reason: Value, one_line: bool) -> mlua::Result<Value> {
-    let position = match reason {
-        Value::Error(_) => position(lua, one_line),
-        _ => None,
+/// Pushes the error of a function of the server, in the form that scripts see.
+pub(crate) fn push_error(stack: &mut Stack<'_>, error: &Error, one_line: bool) -> mlua::Result<()> {
+    let text = match error.downcast_ref::<LuaError>() {
+        Some(LuaError::Line(line)) => return push_record(stack, &[("err", Item::String(line))]),
+        Some(LuaError::Text(text)) => positioned(text.as_bytes(), position(stack, one_line).as_ref()),
+        Some(LuaError::Bare(text)) => text.as_bytes().to_vec(),
+        None => message(error),
     };
-    Ok(with_position(lua, reason, position.as_ref()))
+    stack.push(Item::String(&text))
+}
+
+/// For `prelude.lua`: returns a caught error without its position in the prelude.
+pub(crate) fn plain(stack: &mut Stack<'_>) -> mlua::Result<usize> {
+    match stack.argument(1) {
+        Some(Item::String(text)) if let Some(rest) = of_prelude(text).map(<[u8]>::to_vec) => {
+            stack.push(Item::String(&rest))?
+        }
+        Some(_) => stack.push_copy(1)?,
+        None => stack.push(Item::Nil)?,
+    }
+    Ok(1)
 }
 
 /// The message of an error from the compiler or from mlua.
@@ -124,60 +152,37 @@ pub(crate) fn message(error: &Error) -> Vec<u8> {
         Error::SyntaxError { message, .. } | Error::RuntimeError(message) | Error::MemoryError(message) => {
             message.clone().into_bytes()
         }
-        Error::CallbackError { cause, .. } => message(cause),
         other => other.to_string().into_bytes(),
     }
-}
-
-/// The argument at `index` as a number. The error is the one of Lua's own functions.
-pub(crate) fn number_argument(_: &Lua, args: &MultiValue, index: usize, name: &str) -> mlua::Result<f64> {
-    let number = match args.get(index) {
-        Some(Value::Integer(number)) => Some(*number as f64),
-        Some(Value::Number(number)) => Some(*number),
-        Some(Value::String(text)) => number_of_text(&text.as_bytes()),
-        _ => None,
-    };
-    number.ok_or_else(|| bad_argument(args, index, name, "number"))
-}
-
-/// The argument at `index` as a string. Numbers are converted.
-pub(crate) fn string_argument(args: &MultiValue, index: usize, name: &str) -> mlua::Result<Vec<u8>> {
-    match args.get(index) {
-        Some(Value::String(text)) => Ok(text.as_bytes().to_vec()),
-        Some(Value::Integer(number)) => Ok(number.to_string().into_bytes()),
-        Some(Value::Number(number)) => Ok(super::number_format::format_g(*number, 14).into_bytes()),
-        _ => Err(bad_argument(args, index, name, "string")),
-    }
-}
-
-pub(crate) fn bad_argument(args: &MultiValue, index: usize, name: &str, expected: &str) -> Error {
-    let actual = args.get(index).map_or("no value", |value| match value {
-        Value::Integer(_) | Value::Number(_) => "number",
-        Value::LightUserData(_) => "userdata",
-        value => value.type_name(),
-    });
-    wrong_type(index + 1, name, expected, actual)
 }
 
 fn wrong_type(place: usize, name: &str, expected: &str, actual: &str) -> Error {
     LuaError::text(format!("bad argument #{place} to '{name}' ({expected} expected, got {actual})")).into()
 }
 
-/// [`string_argument`] at a place of the stack.
+/// The argument at a place as a string. Numbers are converted. The error is the one of Lua's own functions.
 pub(crate) fn string_at(stack: &Stack<'_>, place: usize, name: &str) -> mlua::Result<Vec<u8>> {
-    match (place <= stack.top()).then(|| stack.get(place)) {
+    match stack.argument(place) {
         Some(Item::String(text)) => Ok(text.to_vec()),
-        Some(Item::Number(number)) => Ok(super::number_format::format_g(number, 14).into_bytes()),
+        Some(Item::Number(number)) => Ok(format_g(number, 14).into_bytes()),
         other => Err(wrong_type(place, name, "string", other.as_ref().map_or("no value", Item::type_name))),
     }
 }
 
-/// [`number_argument`] at a place of the stack.
+/// The same for a number.
 pub(crate) fn number_at(stack: &Stack<'_>, place: usize, name: &str) -> mlua::Result<f64> {
-    match (place <= stack.top()).then(|| stack.get(place)) {
+    match stack.argument(place) {
         Some(Item::Number(number)) => Ok(number),
         Some(Item::String(text)) if let Some(number) = number_of_text(text) => Ok(number),
         other => Err(wrong_type(place, name, "number", other.as_ref().map_or("no value", Item::type_name))),
+    }
+}
+
+/// The argument at a place, if it is a number without a fraction.
+pub(crate) fn integer_at(stack: &Stack<'_>, place: usize) -> Option<i64> {
+    match stack.argument(place)? {
+        Item::Number(number) if number as i64 as f64 == number => Some(number as i64),
+        _ => None,
     }
 }
 
@@ -198,64 +203,23 @@ pub(crate) fn as_integer(number: f64) -> i32 {
 }
 
 /// The innermost position in the script, ignoring frames of the prelude.
-fn position(lua: &Lua, one_line: bool) -> Option<Position> {
-    let found = (0..FRAMES_MAX).find_map(|level| {
-        lua.inspect_stack(level, |frame| {
-            let line = frame.current_line()?;
-            let names = frame.source();
-            let (source, short) = (names.source?.into_owned(), names.short_src?.into_owned());
-            (source != OWN_SOURCE).then_some(Position { source, short, line })
-        })
-        .flatten()
-    });
+fn position(stack: &Stack<'_>, one_line: bool) -> Option<Position> {
+    let frame =
+        (0..FRAMES_MAX).filter_map(|level| stack.frame(level)).find(|frame| frame.source != OWN_SOURCE);
+    let found =
+        frame.map(|Frame { source, short_source, line }| Position { source, short: short_source, line });
     found.or_else(|| one_line.then(Position::only_one))
 }
 
-fn with_position(lua: &Lua, reason: Value, position: Option<&Position>) -> Value {
-    let at = |text: &[u8]| match position {
+fn positioned(text: &[u8], position: Option<&Position>) -> Vec<u8> {
+    match position {
         Some(position) => [format!("{}:{}: ", position.short, position.line).as_bytes(), text].concat(),
         None => text.to_vec(),
-    };
-    match reason {
-        Value::Error(error) => match error.downcast_ref::<LuaError>() {
-            Some(LuaError::Line(line)) => error_table(lua, line).unwrap_or(Value::Nil),
-            Some(LuaError::Text(text)) => string(lua, &at(text.as_bytes())),
-            Some(LuaError::Bare(text)) => string(lua, text.as_bytes()),
-            None => string(lua, &message(&error)),
-        },
-        // An error of a Lua function that the prelude called for the script. Its position in the prelude is
-        // replaced.
-        Value::String(text) if text.as_bytes().starts_with(b"squall:") => {
-            let bytes = text.as_bytes();
-            let rest = bytes
-                .splitn(3, |&byte| byte == b':')
-                .nth(2)
-                .map_or(&bytes[..], |rest| rest.trim_ascii_start());
-            string(lua, &at(rest))
-        }
-        reason => reason,
     }
 }
 
-/// The table `{err = line}`.
-pub(crate) fn error_table(lua: &Lua, line: &[u8]) -> mlua::Result<Value> {
-    let table = lua.create_table_with_capacity(0, 1)?;
-    table.raw_set("err", lua.create_string(line)?)?;
-    Ok(Value::Table(table))
-}
-
-fn string(lua: &Lua, text: &[u8]) -> Value {
-    lua.create_string(text).map_or(Value::Nil, Value::String)
-}
-
-fn text_of(reason: &Value) -> Vec<u8> {
-    match reason {
-        Value::String(text) => text.as_bytes().to_vec(),
-        Value::Integer(number) => number.to_string().into_bytes(),
-        Value::Number(number) => super::number_format::format_g(*number, 14).into_bytes(),
-        Value::Error(error) => message(error),
-        Value::Nil => b"nil".to_vec(),
-        Value::Boolean(truth) => truth.to_string().into_bytes(),
-        other => format!("(error object is a {} value)", other.type_name()).into_bytes(),
-    }
+/// The text behind the position, if this is the error of a Lua function that the prelude called for the script.
+fn of_prelude(text: &[u8]) -> Option<&[u8]> {
+    let rest = text.strip_prefix(b"squall:")?.splitn(2, |&byte| byte == b':').nth(1);
+    Some(rest.map_or(text, <[u8]>::trim_ascii_start))
 }

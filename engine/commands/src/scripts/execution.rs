@@ -5,8 +5,8 @@
 //! script ends, no other request is executed. After `busy-reply-threshold`, other clients get `-BUSY`, and
 //! may kill the script if it has not written anything.
 //!
-//! The time stands still for a script, except that TIME returns the current time after
-//! `busy-reply-threshold`. All changes of a script are propagated together. While it is suspended, they are
+//! The time stands still for a script, except that `os.clock` advances with each slice, and TIME returns the current
+//! time after `busy-reply-threshold`. All changes of a script are propagated together. While it is suspended, they are
 //! set aside, so that another request cannot end the group.
 
 use std::rc::Rc;
@@ -76,12 +76,11 @@ impl ScriptSpec {
     /// Runs the script for a command, of whose arguments so many are keys.
     pub fn run(self, context: &mut Context<'_>, function: mlua::Function, keys: usize) -> CommandResult {
         let Context { engine, session, reply, args, node } = context;
-        let clock_s = engine.data.now.mono.since(engine.started.mono).as_micros() as f64 / 1e6;
         let mut command = engine.scripts.spare_command.take().unwrap_or_default();
         Rc::make_mut(&mut command).copy_from(*args);
         let vm = engine.scripts.vm(self.vm_kind);
         let coroutine =
-            ScriptCoroutine::new(vm, function, Some((Rc::clone(&command), keys)), session.protocol, clock_s);
+            ScriptCoroutine::new(vm, function, Some((Rc::clone(&command), keys)), session.protocol);
         engine.start_script(session, reply, command, *node, self, coroutine)
     }
 }
@@ -227,6 +226,8 @@ impl Engine {
         let mut script = self.scripts.active.take().expect("a script is active");
         let turn = std::mem::replace(&mut self.data.now, script.started);
         script.last_slice = turn;
+        let mut uptime = turn.mono.since(self.started.mono);
+        coroutine.set_clock(uptime);
         let ended = loop {
             match coroutine
                 .resume(answer.take(), |call| self.call_for_script(&mut script, session, node, call))
@@ -237,6 +238,8 @@ impl Engine {
                     if may_suspend {
                         break None;
                     }
+                    uptime = uptime + SLICE;
+                    coroutine.set_clock(uptime);
                     answer = Some(EngineResponse::GoOn);
                 }
                 Step::Asks(ScriptRequest::Log(level, text)) => {

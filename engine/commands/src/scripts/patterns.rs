@@ -6,9 +6,9 @@
 
 use std::ops::Range;
 
-use mlua::{IntoLua, Lua, LuaString, MultiValue, Value};
+use squall_lua::{Item, Stack};
 
-use super::errors::LuaError;
+use super::errors::{self, LuaError};
 use super::vm::ScriptChannel;
 
 /// About a millisecond.
@@ -54,38 +54,49 @@ pub fn find(
 
 /// `search(subject, pattern, start, anchors)` for the prelude. Returns the first and last position of the
 /// match, counted from 1, and its captures.
-pub(super) fn search(
-    lua: &Lua,
-    channel: &ScriptChannel,
-    (subject, pattern, start, anchors): (LuaString, LuaString, usize, bool),
-) -> mlua::Result<MultiValue> {
-    let (bytes, pattern) = (subject.as_bytes(), pattern.as_bytes());
-    let Some(found) = find(&bytes, &pattern, start - 1, anchors, &mut || channel.pause())? else {
-        return Ok(MultiValue::from_iter([Value::Nil]));
+pub(super) fn search(stack: &mut Stack<'_>, channel: &ScriptChannel) -> mlua::Result<usize> {
+    let (subject, pattern, start) = search_arguments(stack)?;
+    let anchors = stack.argument(4) == Some(Item::Boolean(true));
+    let Some(found) = find(subject, pattern, start, anchors, &mut || channel.pause())? else {
+        return stack.returns(Item::Nil);
     };
-    let mut values = vec![(found.range.start + 1).into_lua(lua)?, found.range.end.into_lua(lua)?];
-    for capture in found.captures {
-        values.push(match capture {
-            Capture::Text(range) => Value::String(lua.create_string(&bytes[range])?),
-            Capture::Position(at) => (at + 1).into_lua(lua)?,
-        });
+    push_range(stack, found.range)?;
+    for capture in &found.captures {
+        match capture {
+            Capture::Text(range) => {
+                let text = search_arguments(stack)?.0[range.clone()].to_vec();
+                stack.push(Item::String(&text))?;
+            }
+            Capture::Position(at) => stack.push(Item::Number((at + 1) as f64))?,
+        }
     }
-    Ok(MultiValue::from_iter(values))
+    Ok(2 + found.captures.len())
 }
 
 /// `search_plain(subject, text, start)` for the prelude. Searches for a text without special characters, in
 /// linear time.
-pub(super) fn search_plain(
-    lua: &Lua,
-    (subject, text, start): (LuaString, LuaString, usize),
-) -> mlua::Result<MultiValue> {
-    let (subject, text) = (subject.as_bytes(), text.as_bytes());
-    Ok(match memchr::memmem::find(&subject[start - 1..], &text) {
-        Some(at) => {
-            MultiValue::from_iter([(start + at).into_lua(lua)?, (start + at + text.len() - 1).into_lua(lua)?])
+pub(super) fn search_plain(stack: &mut Stack<'_>) -> mlua::Result<usize> {
+    let (subject, text, start) = search_arguments(stack)?;
+    match memchr::memmem::find(&subject[start..], text).map(|at| start + at..start + at + text.len()) {
+        Some(range) => push_range(stack, range).map(|()| 2),
+        None => stack.returns(Item::Nil),
+    }
+}
+
+/// The subject, the pattern, and the offset at which the search begins.
+fn search_arguments<'s>(stack: &'s Stack<'_>) -> mlua::Result<(&'s [u8], &'s [u8], usize)> {
+    match (stack.argument(1), stack.argument(2), errors::integer_at(stack, 3)) {
+        (Some(Item::String(subject)), Some(Item::String(pattern)), Some(start @ 1..)) => {
+            Ok((subject, pattern, subject.len().min(start as usize - 1)))
         }
-        None => MultiValue::from_iter([Value::Nil]),
-    })
+        _ => Err(LuaError::Bare("invalid arguments of a search").into()),
+    }
+}
+
+/// The first and the last position, counted from 1.
+fn push_range(stack: &mut Stack<'_>, range: Range<usize>) -> mlua::Result<()> {
+    stack.push(Item::Number((range.start + 1) as f64))?;
+    stack.push(Item::Number(range.end as f64))
 }
 
 struct Matcher<'a> {

@@ -160,7 +160,7 @@ local function setmetatable(...)
     return raw.setmetatable(t, metatable)
 end
 
--- Errors. Those raised by Rust are userdata, and are converted to a string or a table.
+-- Errors. `host.plain` takes away their position in this file, and raises again in a script that was killed.
 local function settle(ok, ...)
     if ok then return true, ... end
     local reason = host.plain((...))
@@ -478,11 +478,6 @@ function prelude.run_script(f)
     content.KEYS, content.ARGV = arguments()
     local ok, result = raw_xpcall(f, host.handler)
     if ok then finish(result) else return result end
-end
-
-function prelude.set_calls(...)
-    local server = host.libraries.redis
-    server.call, server.pcall, server.acl_check_cmd = ...
 end
 
 return prelude

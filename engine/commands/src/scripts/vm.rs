@@ -11,7 +11,8 @@ use std::rc::Rc;
 
 use mlua::chunk::ChunkMode;
 use mlua::state::{GcIncParams, GcMode};
-use mlua::{Function, HookTriggers, Lua, LuaOptions, MultiValue, StdLib, Table, Value, VmState};
+use mlua::{Function, Lua, LuaOptions, StdLib, Table, Value};
+use squall_lua::{Item, ScopedFn, Stack, function};
 use squall_resp::{Output, OwnedArgs, Protocol};
 
 use super::coroutine::{Ended, IdleRunner, Job, Runner, finish, push_arguments};
@@ -30,6 +31,8 @@ const ROOM_BYTES_MIN: usize = MEMORY_BYTES_MAX / 16;
 /// How much of the memory a step of the garbage collector looks at, as a multiple of what was allocated since the
 /// last step. By its own choice Lua falls behind a script that creates long strings.
 const COLLECTOR_SPEED: i32 = 100_000;
+/// A collection begins when the memory has grown to this percentage. It is Lua's default.
+const COLLECTOR_PAUSE: i32 = 200;
 /// A time slice, about a millisecond.
 const INSTRUCTIONS_PER_SLICE: u32 = 100_000;
 /// Maximum length of a pattern, since each item may need a stack frame.
@@ -77,8 +80,10 @@ pub(crate) struct ScriptChannel {
     pub is_calling: Cell<bool>,
     pub ask: RefCell<Option<ScriptRequest>>,
     pub answer: RefCell<Option<EngineResponse>>,
-    /// Suspends the running script. `None` while no script runs.
-    pub suspend: RefCell<Option<Function>>,
+    /// Suspends the running script.
+    pub suspender: ScopedFn,
+    /// A script has begun and not ended.
+    pub is_running: Cell<bool>,
     /// Set when the script fails.
     pub failure: RefCell<Option<Failure>>,
     /// Whether the script of EVAL has only one line.
@@ -90,7 +95,7 @@ pub(crate) struct ScriptChannel {
     /// `redis.set_repl`: whether effects are propagated.
     pub recorded: Cell<bool>,
     pub random: Cell<Rand48>,
-    /// The time in seconds for `os.clock`, constant while a script runs.
+    /// The time in seconds for `os.clock`, constant within a time slice.
     pub clock_s: Cell<f64>,
     /// Set when a script has called `collectgarbage`, which may have stopped the garbage collector.
     pub touched_collector: Cell<bool>,
@@ -105,18 +110,13 @@ impl ScriptChannel {
     pub fn ask(&self, ask: ScriptRequest) -> mlua::Result<EngineResponse> {
         self.check_alive()?;
         *self.ask.borrow_mut() = Some(ask);
-        let suspend = self.suspend.borrow().clone();
-        // Only a running script can get here, except for a coroutine left over from an earlier one.
-        suspend.ok_or_else(|| LuaError::line(b"ERR no script is running"))?.call::<()>(())?;
+        self.suspend().inspect_err(|_| drop(self.ask.take()))?;
         self.take_response()
     }
 
-    /// [`ScriptChannel::ask`] for a function on Lua's stack, which suspends the script itself.
-    pub fn ask_by(&self, ask: ScriptRequest, suspend: impl FnOnce()) -> mlua::Result<EngineResponse> {
-        self.check_alive()?;
-        *self.ask.borrow_mut() = Some(ask);
-        suspend();
-        self.take_response()
+    #[inline]
+    pub fn suspend(&self) -> mlua::Result<()> {
+        if self.suspender.call() { Ok(()) } else { Err(LuaError::line(b"ERR no script is running").into()) }
     }
 
     /// Fails if the script was killed.
@@ -137,16 +137,14 @@ impl ScriptChannel {
 
     /// Collects garbage when the memory limit comes near. Lua 5.1 fails at the limit without
     /// having looked for garbage.
-    pub fn make_room(&self, lua: &Lua) {
-        if lua.used_memory() <= self.collects_above_bytes.get() {
+    /// `collect` returns the bytes that are in use afterwards.
+    fn make_room(&self, used_bytes: usize, collect: impl FnOnce() -> Option<usize>) {
+        if used_bytes <= self.collects_above_bytes.get() {
             return;
         }
-        if lua.gc_collect().is_err() {
-            return;
-        }
+        let Some(live_bytes) = collect() else { return };
         // The next collection is due when half of the room is used up, and none if there is hardly any. A script with many
         // values would spend its time collecting otherwise.
-        let live_bytes = lua.used_memory();
         let room_bytes = MEMORY_BYTES_MAX.saturating_sub(live_bytes);
         self.collects_above_bytes.set(match room_bytes {
             0..ROOM_BYTES_MIN => usize::MAX,
@@ -156,8 +154,7 @@ impl ScriptChannel {
 
     /// Ends the time slice. Does nothing if no script is running.
     pub fn pause(&self) -> mlua::Result<()> {
-        let runs = self.suspend.borrow().is_some();
-        if runs { self.ask(ScriptRequest::Pause).map(drop) } else { Ok(()) }
+        if self.is_running.get() { self.ask(ScriptRequest::Pause).map(drop) } else { Ok(()) }
     }
 }
 
@@ -195,7 +192,8 @@ impl Vm {
             is_calling: Cell::new(false),
             ask: RefCell::new(None),
             answer: RefCell::new(None),
-            suspend: RefCell::new(None),
+            suspender: ScopedFn::default(),
+            is_running: Cell::new(false),
             failure: RefCell::new(None),
             one_line: Cell::new(false),
             killed: Cell::new(None),
@@ -207,6 +205,10 @@ impl Vm {
             loading_library: RefCell::new(None),
             collects_above_bytes: Cell::new(RELAXED_BYTES_MAX),
         });
+        let shared = channel.clone();
+        squall_lua::install(&lua, move |stack, error| {
+            errors::push_error(stack, error, shared.one_line.get())
+        });
         let host = host_table(&lua, &channel, kind)?;
         let prelude: Table = lua
             .load(include_str!("prelude.lua"))
@@ -215,17 +217,19 @@ impl Vm {
             .call(host)?;
         lua.set_globals(prelude.get("globals")?)?;
         let shared = channel.clone();
-        let triggers = HookTriggers::new().every_nth_instruction(INSTRUCTIONS_PER_SLICE);
-        lua.set_global_hook(triggers, move |lua, _| {
-            shared.make_room(lua);
-            shared.pause().map(|()| VmState::Continue)
+        squall_lua::set_hook(&lua, INSTRUCTIONS_PER_SLICE, move |stack| {
+            shared.make_room(stack.used_bytes(), || {
+                stack.collect_garbage();
+                Some(stack.used_bytes())
+            });
+            shared.pause()
         })?;
-        lua.gc_set_mode(GcMode::Incremental(GcIncParams::default().step_multiplier(COLLECTOR_SPEED)));
+        set_collector(&lua);
         let run = match kind {
             VmKind::Eval => prelude.get("run_script")?,
             VmKind::Functions => prelude.get("run_function")?,
         };
-        let runner = Runner::new(&lua, &channel, run, prelude.get("set_calls")?)?;
+        let runner = Runner::new(&lua, &channel, run);
         let vm = Vm {
             library_globals: prelude.get("library_globals")?,
             begin_loading: prelude.get("begin_loading")?,
@@ -262,20 +266,38 @@ impl Vm {
         switch.call::<()>(()).expect("a table is given another metatable's field");
     }
 
-    /// Makes room for the next script, and restarts the garbage collector if the last one may have stopped it. Each restart
+    /// Makes room for the next script, and resets the garbage collector if the last one may have changed it. Each restart
     /// begins a collection.
     pub fn reset(&self) {
         if self.channel.touched_collector.take() {
             self.lua.gc_restart();
+            set_collector(&self.lua);
         }
         let above = self.channel.collects_above_bytes.get();
         self.channel.collects_above_bytes.set(if above == usize::MAX { RELAXED_BYTES_MAX } else { above });
-        self.channel.make_room(&self.lua);
+        self.channel.make_room(self.used_bytes(), || self.lua.gc_collect().ok().map(|()| self.used_bytes()));
     }
 
     pub fn used_bytes(&self) -> usize {
         self.lua.used_memory()
     }
+}
+
+fn set_collector(lua: &Lua) {
+    let parameters = GcIncParams::default().pause(COLLECTOR_PAUSE).step_multiplier(COLLECTOR_SPEED);
+    lua.gc_set_mode(GcMode::Incremental(parameters));
+}
+
+type ChannelFunction = fn(&mut Stack<'_>, &ScriptChannel) -> mlua::Result<usize>;
+
+/// A function for scripts that needs the channel.
+pub(super) fn with_channel(
+    lua: &Lua,
+    channel: &Rc<ScriptChannel>,
+    body: impl Fn(&mut Stack<'_>, &ScriptChannel) -> mlua::Result<usize> + 'static,
+) -> mlua::Result<Function> {
+    let channel = channel.clone();
+    function(lua, move |stack| body(stack, &channel))
 }
 
 /// The values and functions that `prelude.lua` uses.
@@ -284,48 +306,31 @@ fn host_table(lua: &Lua, channel: &Rc<ScriptChannel>, kind: VmKind) -> mlua::Res
     host.set("null", Value::NULL)?;
     host.set("pattern_bytes_max", PATTERN_BYTES_MAX)?;
     host.set("no_order", table_order::NO_ORDER)?;
-    host.set("has_order", squall_lua::function(lua, table_order::has_order)?)?;
-    let (begun, ended) = (channel.clone(), channel.clone());
-    host.set("arguments", squall_lua::function(lua, move |stack| push_arguments(stack, &begun))?)?;
-    host.set("finish", squall_lua::function(lua, move |stack| finish(stack, &ended))?)?;
-    let touched = channel.clone();
-    host.set(
-        "touch_collector",
-        lua.create_function(move |_, ()| {
-            touched.touched_collector.set(true);
-            Ok(())
-        })?,
-    )?;
-    let killed = channel.clone();
-    host.set(
-        "plain",
-        lua.create_function(move |lua, reason: Value| match killed.killed.get() {
-            Some(line) => Err(LuaError::line(line.as_bytes()).into()),
-            None => errors::plain(lua, reason, killed.one_line.get()),
-        })?,
-    )?;
-    let failed = channel.clone();
-    host.set(
-        "handler",
-        lua.create_function(move |lua, reason: Value| {
-            *failed.failure.borrow_mut() = Some(Failure::of(lua, reason, failed.one_line.get()));
-            Ok(())
-        })?,
-    )?;
-    let shared = channel.clone();
-    host.set("search", lua.create_function(move |lua, words| patterns::search(lua, &shared, words))?)?;
-    host.set("search_plain", lua.create_function(patterns::search_plain)?)?;
-    let random = channel.clone();
-    host.set("random", lua.create_function(move |_, args: MultiValue| random_number(&random, &args))?)?;
-    let seeded = channel.clone();
-    host.set(
-        "randomseed",
-        lua.create_function(move |lua, args: MultiValue| {
-            let seed = errors::number_argument(lua, &args, 0, "randomseed")?;
-            seeded.random.set(Rand48::of_seed(errors::as_integer(seed)));
-            Ok(())
-        })?,
-    )?;
+    host.set("has_order", function(lua, table_order::has_order)?)?;
+    host.set("search_plain", function(lua, patterns::search_plain)?)?;
+    let with_channels: [(&str, ChannelFunction); 8] = [
+        ("arguments", push_arguments),
+        ("finish", finish),
+        ("search", patterns::search),
+        ("random", random_number),
+        ("randomseed", |stack, channel| {
+            let seed = errors::number_at(stack, 1, "randomseed")?;
+            channel.random.set(Rand48::of_seed(errors::as_integer(seed)));
+            Ok(0)
+        }),
+        ("touch_collector", |_, channel| {
+            channel.touched_collector.set(true);
+            Ok(0)
+        }),
+        ("plain", |stack, channel| channel.check_alive().and_then(|()| errors::plain(stack))),
+        ("handler", |stack, channel| {
+            *channel.failure.borrow_mut() = Some(Failure::of(stack, channel.one_line.get())?);
+            Ok(0)
+        }),
+    ];
+    for (name, body) in with_channels {
+        host.set(name, with_channel(lua, channel, body)?)?;
+    }
     let content = lua.create_table()?;
     content.set("redis", api::redis(lua, channel, kind)?)?;
     content.set("os", api::os(lua, channel)?)?;
@@ -339,19 +344,16 @@ fn host_table(lua: &Lua, channel: &Rc<ScriptChannel>, kind: VmKind) -> mlua::Res
 }
 
 /// `math.random`
-fn random_number(channel: &ScriptChannel, args: &MultiValue) -> mlua::Result<f64> {
+fn random_number(stack: &mut Stack<'_>, channel: &ScriptChannel) -> mlua::Result<usize> {
     let mut random = channel.random.get();
     let fraction = random.fraction();
     channel.random.set(random);
-    let bound = |index: usize| {
-        args.get(index).and_then(|value| match value {
-            Value::Integer(number) => Some(*number as f64),
-            Value::Number(number) => Some(number.trunc()),
-            _ => None,
-        })
+    let bound = |place: usize| match stack.argument(place) {
+        Some(Item::Number(number)) => Some(number.trunc()),
+        _ => None,
     };
     let between = |from: f64, to: f64| (fraction * (to - from + 1.0)).floor() + from;
-    match (args.len(), bound(0), bound(1)) {
+    let drawn: mlua::Result<f64> = match (stack.top(), bound(1), bound(2)) {
         (0, ..) => Ok(fraction),
         (1, Some(to), _) if to >= 1.0 => Ok(between(1.0, to)),
         (2, Some(from), Some(to)) if from <= to => Ok(between(from, to)),
@@ -361,5 +363,6 @@ fn random_number(channel: &ScriptChannel, args: &MultiValue) -> mlua::Result<f64
         }
         (1 | 2, ..) => Err(LuaError::text("bad argument #1 to 'random' (number expected)").into()),
         _ => Err(LuaError::text("wrong number of arguments").into()),
-    }
+    };
+    stack.returns(Item::Number(drawn?))
 }

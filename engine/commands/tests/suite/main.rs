@@ -30,6 +30,7 @@ mod probabilistic;
 mod pubsub;
 mod replies;
 mod scans;
+mod script_limits;
 mod scripts;
 mod search;
 mod search_limits;

@@ -176,3 +176,15 @@ fn libraries_are_saved_and_loaded() {
     let client = world.connect();
     assert_eq!(world.call(client, &["FCALL", "f", "1", "key"]), bulk("key"));
 }
+
+#[test]
+fn the_clock_of_a_script_advances_with_its_slices() {
+    let mut world = World::new(&[]);
+    let client = world.connect();
+    let wait = "local begun = os.clock() while os.clock() - begun < 0.02 do end return 'over'";
+    assert_eq!(world.try_call(client, &["EVAL", wait, "0"]), None);
+    world.advance(Nanos::from_millis(15));
+    assert_eq!(world.reply(client), None);
+    world.advance(Nanos::from_millis(10));
+    assert_eq!(world.reply(client), Some(bulk("over")));
+}

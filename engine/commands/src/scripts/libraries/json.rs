@@ -1,12 +1,10 @@
 //! `cjson`: the library's table and settings. `json_encode` and `json_decode` contain the conversions.
 
-use std::cell::Cell;
-use std::rc::Rc;
-
-use mlua::{Lua, MultiValue, Table, Value};
+use mlua::{Lua, Table};
 use squall_lua::{Item, Stack, function};
 
 use super::super::errors::{self, LuaError};
+use super::super::from_reply::push_record;
 use super::{json_decode, json_encode};
 
 /// Settings that scripts can change.
@@ -53,55 +51,119 @@ const DEFAULTS: Settings = Settings {
 /// The metatable of a marked array has this field.
 pub(super) const ARRAY_MARK: &str = "__is_cjson_array";
 
-type Shared = Rc<Cell<Settings>>;
+type Method = fn(&mut Stack<'_>) -> mlua::Result<usize>;
+
+/// Each instance has these functions, bound to a table with its settings.
+const METHODS: [(&str, Method); 11] = [
+    ("encode", encode),
+    ("decode", decode),
+    ("encode_max_depth", |stack| {
+        integer_setting(stack, "encode_max_depth", i32::MAX, |s| &mut s.encode_depth_max)
+    }),
+    ("decode_max_depth", |stack| {
+        integer_setting(stack, "decode_max_depth", i32::MAX, |s| &mut s.decode_depth_max)
+    }),
+    ("encode_number_precision", |stack| {
+        integer_setting(stack, "encode_number_precision", 14, |s| &mut s.precision)
+    }),
+    ("encode_keep_buffer", |stack| boolean_setting(stack, |s| &mut s.keep_buffer)),
+    ("decode_invalid_numbers", |stack| boolean_setting(stack, |s| &mut s.decode_invalid)),
+    ("decode_array_with_array_mt", marks_arrays),
+    ("encode_invalid_numbers", encode_invalid),
+    ("encode_sparse_array", sparse),
+    ("new", |stack| {
+        let settings = stack.push_binding()?;
+        stack.push_element(settings, METHODS_INDEX)?;
+        instance(stack)
+    }),
+];
+
+/// The table of settings has numbers from 1 on, and here a list of the unbound functions.
+const METHODS_INDEX: i32 = 0;
+
+impl Settings {
+    /// Those of the running function's instance.
+    fn load(stack: &mut Stack<'_>) -> mlua::Result<Settings> {
+        let (table, mut numbers) = (stack.push_binding()?, [0; 7]);
+        for (number, index) in numbers.iter_mut().zip(1..) {
+            stack.push_element(table, index)?;
+            *number = errors::integer_at(stack, stack.top()).expect("`store` wrote it");
+            stack.pop();
+        }
+        stack.pop();
+        let [sparse_ratio, sparse_safe, encode_depth_max, decode_depth_max, precision, invalid, flags] =
+            numbers;
+        let [sparse_convert, decode_invalid, keep_buffer, marks_arrays] =
+            [0, 1, 2, 3].map(|bit| flags >> bit & 1 == 1);
+        Ok(Settings {
+            sparse_convert,
+            sparse_ratio,
+            sparse_safe,
+            encode_depth_max,
+            decode_depth_max,
+            precision,
+            encode_invalid: [Invalid::Refused, Invalid::Written, Invalid::Null][invalid as usize],
+            decode_invalid,
+            keep_buffer,
+            marks_arrays,
+        })
+    }
+
+    fn store(self, stack: &mut Stack<'_>, table: usize) -> mlua::Result<()> {
+        let flags = [self.sparse_convert, self.decode_invalid, self.keep_buffer, self.marks_arrays];
+        let flags = flags.iter().rev().fold(0, |bits, flag| bits << 1 | i64::from(*flag));
+        let (depths, invalid) = ([self.encode_depth_max, self.decode_depth_max], self.encode_invalid as i64);
+        let numbers =
+            [self.sparse_ratio, self.sparse_safe, depths[0], depths[1], self.precision, invalid, flags];
+        numbers.into_iter().zip(1..).try_for_each(|(number, index)| {
+            stack.push(Item::Number(number as f64))?;
+            stack.set_element(table, index)
+        })
+    }
+
+    /// Makes them those of the running function's instance.
+    fn apply(self, stack: &mut Stack<'_>) -> mlua::Result<()> {
+        let table = stack.push_binding()?;
+        self.store(stack, table).map(|()| stack.pop())
+    }
+}
 
 pub(in super::super) fn cjson(lua: &Lua) -> mlua::Result<Table> {
-    let settings: Shared = Rc::new(Cell::new(DEFAULTS));
-    let table = lua.create_table()?;
-    let shared = settings.clone();
-    table.set(
-        "encode",
-        function(lua, move |stack| {
-            single(stack, "encode")?;
-            let mut text = Vec::with_capacity(256);
-            json_encode::write(stack, &shared.get(), &mut text, 1, 0)?;
-            stack.push(Item::String(&text)).map(|()| 1)
-        })?,
-    )?;
-    let shared = settings.clone();
-    table.set(
-        "decode",
-        function(lua, move |stack| {
-            single(stack, "decode")?;
-            let text = errors::string_at(stack, 1, "decode")?;
-            json_decode::push(stack, shared.get(), &text).map(|()| 1)
-        })?,
-    )?;
-    integer_setting(lua, &table, &settings, "encode_max_depth", 1, i64::from(i32::MAX), |s| {
-        &mut s.encode_depth_max
-    })?;
-    integer_setting(lua, &table, &settings, "decode_max_depth", 1, i64::from(i32::MAX), |s| {
-        &mut s.decode_depth_max
-    })?;
-    integer_setting(lua, &table, &settings, "encode_number_precision", 1, 14, |s| &mut s.precision)?;
-    table.set("encode_keep_buffer", boolean_setting(lua, &settings, |s| &mut s.keep_buffer)?)?;
-    table.set("decode_invalid_numbers", boolean_setting(lua, &settings, |s| &mut s.decode_invalid)?)?;
-    let shared = settings.clone();
-    table.set(
-        "decode_array_with_array_mt",
-        lua.create_function(move |_, args| marks_arrays(&shared, &args))?,
-    )?;
-    let shared = settings.clone();
-    table.set(
-        "encode_invalid_numbers",
-        lua.create_function(move |lua, args| encode_invalid(lua, &shared, &args))?,
-    )?;
-    table.set("encode_sparse_array", lua.create_function(move |_, args| sparse(&settings, &args))?)?;
-    table.set("new", lua.create_function(|lua, ()| cjson(lua))?)?;
-    table.set("null", Value::NULL)?;
-    table.set("_NAME", "cjson")?;
-    table.set("_VERSION", "2.1.0")?;
-    Ok(table)
+    let methods: mlua::Result<Vec<_>> = METHODS.iter().map(|(_, method)| function(lua, *method)).collect();
+    function(lua, instance)?.call(methods?)
+}
+
+/// Returns a library with default settings. The list of the unbound functions is on top of the stack.
+fn instance(stack: &mut Stack<'_>) -> mlua::Result<usize> {
+    let (methods, settings) = (stack.top(), stack.push_table(7, 1)?);
+    DEFAULTS.store(stack, settings)?;
+    stack.push_copy(methods)?;
+    stack.set_element(settings, METHODS_INDEX)?;
+    let constants =
+        [("null", Item::Null), ("_NAME", Item::String(b"cjson")), ("_VERSION", Item::String(b"2.1.0"))];
+    push_record(stack, &constants)?;
+    let library = stack.top();
+    for ((name, _), index) in METHODS.iter().zip(1..) {
+        stack.push_element(methods, index)?;
+        stack.push(Item::String(name.as_bytes()))?;
+        stack.push_bound(library + 1, settings)?;
+        stack.set(library)?;
+        stack.pop();
+    }
+    Ok(1)
+}
+
+fn encode(stack: &mut Stack<'_>) -> mlua::Result<usize> {
+    single(stack, "encode")?;
+    let (settings, mut text) = (Settings::load(stack)?, Vec::with_capacity(256));
+    json_encode::write(stack, &settings, &mut text, 1, 0)?;
+    stack.returns(Item::String(&text))
+}
+
+fn decode(stack: &mut Stack<'_>) -> mlua::Result<usize> {
+    single(stack, "decode")?;
+    let (text, settings) = (errors::string_at(stack, 1, "decode")?, Settings::load(stack)?);
+    json_decode::push(stack, settings, &text).map(|()| 1)
 }
 
 fn single(stack: &Stack<'_>, name: &str) -> mlua::Result<()> {
@@ -112,95 +174,80 @@ fn single(stack: &Stack<'_>, name: &str) -> mlua::Result<()> {
 }
 
 fn integer_setting(
-    lua: &Lua,
-    table: &Table,
-    settings: &Shared,
-    name: &'static str,
-    min: i64,
-    max: i64,
+    stack: &mut Stack<'_>,
+    name: &str,
+    max: i32,
     field: fn(&mut Settings) -> &mut i64,
-) -> mlua::Result<()> {
-    let settings = settings.clone();
-    let function = move |lua: &Lua, args: MultiValue| {
-        let mut changed = settings.get();
-        if args.front().is_some_and(|value| !value.is_nil()) {
-            let number = errors::number_argument(lua, &args, 0, name)? as i64;
-            if !(min..=max).contains(&number) {
-                let text = format!("bad argument #1 to '{name}' (expected integer between {min} and {max})");
-                return Err(LuaError::text(text).into());
-            }
-            *field(&mut changed) = number;
-            settings.set(changed);
+) -> mlua::Result<usize> {
+    let mut settings = Settings::load(stack)?;
+    if stack.argument(1).is_some_and(|value| value != Item::Nil) {
+        let number = errors::number_at(stack, 1, name)? as i64;
+        if !(1..=i64::from(max)).contains(&number) {
+            let text = format!("bad argument #1 to '{name}' (expected integer between 1 and {max})");
+            return Err(LuaError::text(text).into());
         }
-        Ok(*field(&mut changed))
-    };
-    table.set(name, lua.create_function(function)?)
+        *field(&mut settings) = number;
+        settings.apply(stack)?;
+    }
+    stack.returns(Item::Number(*field(&mut settings) as f64))
 }
 
-fn boolean_setting(
-    lua: &Lua,
-    settings: &Shared,
-    field: fn(&mut Settings) -> &mut bool,
-) -> mlua::Result<mlua::Function> {
-    let settings = settings.clone();
-    lua.create_function(move |_, args: MultiValue| {
-        let mut changed = settings.get();
-        if let Some(Value::Boolean(value)) = args.front() {
-            *field(&mut changed) = *value;
-            settings.set(changed);
-        }
-        Ok(*field(&mut changed))
-    })
+fn boolean_setting(stack: &mut Stack<'_>, field: fn(&mut Settings) -> &mut bool) -> mlua::Result<usize> {
+    let mut settings = Settings::load(stack)?;
+    if let Some(Item::Boolean(value)) = stack.argument(1) {
+        *field(&mut settings) = value;
+        settings.apply(stack)?;
+    }
+    stack.returns(Item::Boolean(*field(&mut settings)))
 }
 
-fn encode_invalid(lua: &Lua, settings: &Shared, args: &MultiValue) -> mlua::Result<Value> {
-    let mut changed = settings.get();
-    match args.front() {
-        None | Some(Value::Nil) => {}
-        Some(Value::Boolean(true)) => changed.encode_invalid = Invalid::Written,
-        Some(Value::Boolean(false)) => changed.encode_invalid = Invalid::Refused,
-        Some(Value::String(word)) if word.as_bytes() == b"null" => changed.encode_invalid = Invalid::Null,
+fn encode_invalid(stack: &mut Stack<'_>) -> mlua::Result<usize> {
+    let mut settings = Settings::load(stack)?;
+    match stack.argument(1) {
+        None | Some(Item::Nil) => {}
+        Some(Item::Boolean(true)) => settings.encode_invalid = Invalid::Written,
+        Some(Item::Boolean(false)) => settings.encode_invalid = Invalid::Refused,
+        Some(Item::String(b"null")) => settings.encode_invalid = Invalid::Null,
         _ => {
             return Err(LuaError::text("bad argument #1 to 'encode_invalid_numbers' (invalid option)").into());
         }
     }
-    settings.set(changed);
-    Ok(match changed.encode_invalid {
-        Invalid::Refused => Value::Boolean(false),
-        Invalid::Written => Value::Boolean(true),
-        Invalid::Null => Value::String(lua.create_string("null")?),
+    settings.apply(stack)?;
+    stack.returns(match settings.encode_invalid {
+        Invalid::Refused => Item::Boolean(false),
+        Invalid::Written => Item::Boolean(true),
+        Invalid::Null => Item::String(b"null"),
     })
 }
 
-fn marks_arrays(settings: &Shared, args: &MultiValue) -> mlua::Result<bool> {
+fn marks_arrays(stack: &mut Stack<'_>) -> mlua::Result<usize> {
     const NAME: &str = "decode_array_with_array_mt";
     let refusal =
         |index: usize, why: &str| LuaError::text(format!("bad argument #{index} to '{NAME}' ({why})"));
-    let mut changed = settings.get();
-    match args.front() {
-        _ if args.len() > 1 => return Err(refusal(2, "found too many arguments").into()),
-        None | Some(Value::Nil) => {}
-        Some(Value::Boolean(marks)) => changed.marks_arrays = *marks,
-        Some(Value::String(word)) => {
-            return Err(refusal(1, &format!("invalid option '{}'", word.to_string_lossy())).into());
+    let mut settings = Settings::load(stack)?;
+    match stack.argument(1) {
+        _ if stack.top() > 1 => return Err(refusal(2, "found too many arguments").into()),
+        None | Some(Item::Nil) => {}
+        Some(Item::Boolean(marks)) => settings.marks_arrays = marks,
+        Some(Item::String(word)) => {
+            return Err(refusal(1, &format!("invalid option '{}'", String::from_utf8_lossy(word))).into());
         }
         Some(_) => return Err(refusal(1, "string expected").into()),
     }
-    settings.set(changed);
-    Ok(changed.marks_arrays)
+    settings.apply(stack)?;
+    stack.returns(Item::Boolean(settings.marks_arrays))
 }
 
-fn sparse(settings: &Shared, args: &MultiValue) -> mlua::Result<(bool, i64, i64)> {
-    let mut changed = settings.get();
-    if let Some(Value::Boolean(convert)) = args.front() {
-        changed.sparse_convert = *convert;
+fn sparse(stack: &mut Stack<'_>) -> mlua::Result<usize> {
+    let mut settings = Settings::load(stack)?;
+    if let Some(Item::Boolean(convert)) = stack.argument(1) {
+        settings.sparse_convert = convert;
     }
-    if let Some(Value::Integer(ratio)) = args.get(1) {
-        changed.sparse_ratio = (*ratio).max(0);
-    }
-    if let Some(Value::Integer(safe)) = args.get(2) {
-        changed.sparse_safe = (*safe).max(0);
-    }
-    settings.set(changed);
-    Ok((changed.sparse_convert, changed.sparse_ratio, changed.sparse_safe))
+    let limit_at = |place| errors::integer_at(stack, place).map(|number| number.clamp(0, i32::MAX.into()));
+    settings.sparse_ratio = limit_at(2).unwrap_or(settings.sparse_ratio);
+    settings.sparse_safe = limit_at(3).unwrap_or(settings.sparse_safe);
+    settings.apply(stack)?;
+    stack.push(Item::Boolean(settings.sparse_convert))?;
+    stack.push(Item::Number(settings.sparse_ratio as f64))?;
+    stack.push(Item::Number(settings.sparse_safe as f64)).map(|()| 3)
 }

@@ -1,6 +1,7 @@
 //! `struct`: values as bytes of C structures, described by a format string (see `struct_format`).
 
-use mlua::{Lua, MultiValue, Table, Value};
+use mlua::{Lua, Table};
+use squall_lua::{Item as Value, Stack, function};
 
 use super::super::errors::{self, LuaError};
 use super::msgpack_unpack::VALUES_MAX;
@@ -11,17 +12,17 @@ const BYTES_MAX: usize = 512 << 20;
 
 pub(in super::super) fn structs(lua: &Lua) -> mlua::Result<Table> {
     let table = lua.create_table()?;
-    table.set("pack", lua.create_function(pack)?)?;
-    table.set("unpack", lua.create_function(unpack)?)?;
-    table.set("size", lua.create_function(size)?)?;
+    table.set("pack", function(lua, pack)?)?;
+    table.set("unpack", function(lua, unpack)?)?;
+    table.set("size", function(lua, size)?)?;
     Ok(table)
 }
 
-fn pack(lua: &Lua, args: MultiValue) -> mlua::Result<mlua::LuaString> {
-    let text = errors::string_argument(&args, 0, "pack")?;
+fn pack(stack: &mut Stack<'_>) -> mlua::Result<usize> {
+    let text = errors::string_at(stack, 1, "pack")?;
     let mut format = Format::new(&text, "pack");
     let mut out: Vec<u8> = Vec::new();
-    let mut index = 1;
+    let mut place = 2;
     while let Some(placed) = format.next(out.len())? {
         if out.len() + placed.alignment_gap + placed.bytes > BYTES_MAX {
             return Err(LuaError::text("format result too large").into());
@@ -33,49 +34,49 @@ fn pack(lua: &Lua, args: MultiValue) -> mlua::Result<mlua::LuaString> {
         }
         match placed.item {
             Item::Integer { bytes, .. } => {
-                let number = errors::number_argument(lua, &args, index, "pack")?;
+                let number = errors::number_at(stack, place, "pack")?;
                 push_integer(&mut out, integer(number), bytes, format.big_endian);
             }
             Item::Float => {
-                let number = errors::number_argument(lua, &args, index, "pack")? as f32;
+                let number = errors::number_at(stack, place, "pack")? as f32;
                 push_bytes(&mut out, number.to_le_bytes(), format.big_endian);
             }
             Item::Double => {
-                let number = errors::number_argument(lua, &args, index, "pack")?;
+                let number = errors::number_at(stack, place, "pack")?;
                 push_bytes(&mut out, number.to_le_bytes(), format.big_endian);
             }
             Item::Characters(count) => {
-                let string = errors::string_argument(&args, index, "pack")?;
+                let string = errors::string_at(stack, place, "pack")?;
                 let count = if count == 0 { string.len() } else { count };
                 let Some(characters) = string.get(..count) else {
-                    let text = format!("bad argument #{} to 'pack' (string too short)", index + 2);
+                    let text = format!("bad argument #{} to 'pack' (string too short)", place + 1);
                     return Err(LuaError::text(text).into());
                 };
                 out.extend(characters);
             }
             Item::ZeroTerminated => {
-                out.extend(errors::string_argument(&args, index, "pack")?);
+                out.extend(errors::string_at(stack, place, "pack")?);
                 out.push(0);
             }
             Item::Padding => unreachable!("padding takes no value"),
         }
-        index += 1;
+        place += 1;
     }
-    lua.create_string(out)
+    stack.returns(Value::String(&out))
 }
 
-fn unpack(lua: &Lua, args: MultiValue) -> mlua::Result<MultiValue> {
-    let text = errors::string_argument(&args, 0, "unpack")?;
-    let data = errors::string_argument(&args, 1, "unpack")?;
-    let start = if args.len() > 2 { errors::number_argument(lua, &args, 2, "unpack")? as i64 } else { 1 };
-    let mut position = match usize::try_from(start - 1) {
+fn unpack(stack: &mut Stack<'_>) -> mlua::Result<usize> {
+    let text = errors::string_at(stack, 1, "unpack")?;
+    let data = errors::string_at(stack, 2, "unpack")?;
+    let start = if stack.top() > 2 { errors::number_at(stack, 3, "unpack")? as i64 } else { 1 };
+    let mut position = match usize::try_from(start.saturating_sub(1)) {
         Ok(position) => position,
         Err(_) => {
             return Err(LuaError::text("bad argument #3 to 'unpack' (offset must be 1 or greater)").into());
         }
     };
     let mut format = Format::new(&text, "unpack");
-    let mut values: Vec<Value> = Vec::new();
+    let mut values: Vec<Value<'_>> = Vec::new();
     while let Some(placed) = format.next(position)? {
         position = position.saturating_add(placed.alignment_gap);
         let rest = data.get(position..).filter(|rest| rest.len() >= placed.bytes).ok_or_else(too_short)?;
@@ -94,30 +95,30 @@ fn unpack(lua: &Lua, args: MultiValue) -> mlua::Result<MultiValue> {
             Item::Double => values.push(Value::Number(f64::from_le_bytes(ordered(rest, format.big_endian)))),
             Item::Characters(0) => {
                 let count = match values.pop() {
-                    Some(Value::Integer(count)) => Ok(usize::try_from(count).unwrap_or(usize::MAX)),
+                    Some(Value::Number(count)) if count < 0.0 => Ok(usize::MAX),
                     Some(Value::Number(count)) => Ok(count as usize),
                     _ => Err(LuaError::text("format 'c0' needs a previous size")),
                 }?;
                 let characters = rest.get(..count).ok_or_else(too_short)?;
-                values.push(Value::String(lua.create_string(characters)?));
+                values.push(Value::String(characters));
                 used = count;
             }
-            Item::Characters(count) => values.push(Value::String(lua.create_string(&rest[..count])?)),
+            Item::Characters(count) => values.push(Value::String(&rest[..count])),
             Item::ZeroTerminated => {
                 let end = rest.iter().position(|&byte| byte == 0);
                 let end = end.ok_or_else(|| LuaError::text("unfinished string in data"))?;
-                values.push(Value::String(lua.create_string(&rest[..end])?));
+                values.push(Value::String(&rest[..end]));
                 used = end + 1;
             }
         }
         position += used;
     }
-    values.push(Value::Integer(position as i64 + 1));
-    Ok(MultiValue::from_iter(values))
+    values.push(Value::Number(position as f64 + 1.0));
+    values.iter().try_for_each(|value| stack.push(*value)).map(|()| values.len())
 }
 
-fn size(_: &Lua, args: MultiValue) -> mlua::Result<usize> {
-    let text = errors::string_argument(&args, 0, "size")?;
+fn size(stack: &mut Stack<'_>) -> mlua::Result<usize> {
+    let text = errors::string_at(stack, 1, "size")?;
     let mut format = Format::new(&text, "size");
     let mut position: usize = 0;
     while let Some(placed) = format.next(position)? {
@@ -133,7 +134,7 @@ fn size(_: &Lua, args: MultiValue) -> mlua::Result<usize> {
             _ => position = position.saturating_add(placed.alignment_gap + placed.bytes),
         }
     }
-    Ok(position)
+    stack.returns(Value::Number(position as f64))
 }
 
 fn too_short() -> mlua::Error {
@@ -175,7 +176,7 @@ fn ordered<const N: usize>(rest: &[u8], big_endian: bool) -> [u8; N] {
     bytes
 }
 
-fn read_integer(bytes: &[u8], signed: bool, big_endian: bool) -> Value {
+fn read_integer(bytes: &[u8], signed: bool, big_endian: bool) -> Value<'static> {
     let step = |number: u64, &byte: &u8| number << 8 | u64::from(byte);
     let number = if big_endian { bytes.iter().fold(0, step) } else { bytes.iter().rev().fold(0, step) };
     if !signed {
