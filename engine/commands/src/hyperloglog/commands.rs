@@ -69,9 +69,11 @@ pub(super) fn pfcount(context: &mut DataContext<'_>) -> CommandResult {
     merge_registers(&mut registers, bytes)?;
     let cardinality = estimate::cardinality(&registers);
     context.reply.integer(cardinality as i64);
-    // Caches the result in the string. A replica does not, so that it stays identical to its primary.
+    // Caches the result in the string. That is a write, which a replica makes only when its primary has.
     // At a site, a read must not outlast a delete.
-    if context.data.role == Role::Primary && context.data.site.is_none() {
+    let data = &*context.data;
+    let may_write = data.role == Role::Primary && !data.write_holds.holds_writes(data.now.mono);
+    if (may_write || data.caller.is_primary_link) && data.site.is_none() {
         let mut entry = context.data.lookup_write(db, key).expect("the key was just read");
         cache_cardinality(entry.string_bytes_mut(0), cardinality);
         drop(entry);

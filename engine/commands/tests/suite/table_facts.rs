@@ -17,8 +17,8 @@ const FACTS_OF_REDIS_8_10: &str = include_str!("facts/commands-redis-8.10.tsv");
 /// Commands that only Valkey has, or describes differently.
 const FACTS_OF_VALKEY: &str = include_str!("facts/commands-valkey-9.1.tsv");
 
-/// Containers of commands that neither server has: those of a group, and SENTINEL, which only Sentinels have.
-const OWN_FAMILIES: [&str; 3] = ["group", "sentinel", "sites"];
+/// Commands that neither server has, and SENTINEL, which only Sentinels have.
+const OWN_FAMILIES: [&str; 4] = ["group", "ready", "sentinel", "sites"];
 /// Nothing is recorded of this version.
 const UNRECORDED: &str = "8.12.0";
 

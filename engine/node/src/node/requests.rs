@@ -347,7 +347,7 @@ fn execute_requests(
     client: &mut Client,
     input: &[u8],
 ) -> Taken {
-    let mut limits = limits_of(engine, &client.session);
+    let mut limits = limits_of(engine, subsystems, &client.session);
     let mut consumed_total = 0;
     let mut warmed = 0;
     let mut is_incomplete = false;
@@ -392,7 +392,7 @@ fn execute_requests(
                     subsystems.flush_writes(engine, Some(&mut client.session));
                 }
                 if client.session.authenticated != limits.authenticated {
-                    limits = limits_of(engine, &client.session);
+                    limits = limits_of(engine, subsystems, &client.session);
                 }
                 if !limits.authenticated && client.output.len() > STRANGERS_BATCH_BYTES_MAX {
                     close_for_unread_output(engine, subsystems, client);
@@ -430,8 +430,10 @@ fn close_over_query_limit(
 }
 
 /// The limits on one request. They are low until the client has authenticated.
-fn limits_of(engine: &Engine, session: &Session) -> Limits {
+fn limits_of(engine: &Engine, subsystems: &Subsystems, session: &Session) -> Limits {
     match session.authenticated {
+        // The source of a slot migration sends many keys in one argument, and a collection of any size as one payload.
+        true if subsystems.slot_migrator.incoming.contains_key(&session.id) => Limits::OF_SERVERS,
         true => Limits {
             bulk_bytes_max: engine.config.proto_bulk_bytes_max,
             query_buffer_bytes_max: engine.config.client_query_buffer_bytes_max,

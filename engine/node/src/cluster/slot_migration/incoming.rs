@@ -50,7 +50,7 @@ impl Applier {
         control: &mut dyn NodeControl,
         commands: &[u8],
     ) -> Result<(), String> {
-        let (mut parser, limits, mut rest) = (RequestParser::new(), Limits::default(), commands);
+        let (mut parser, limits, mut rest) = (RequestParser::new(), Limits::OF_SERVERS, commands);
         while !rest.is_empty() {
             let Ok(Parsed::Command { consumed }) = parser.parse(rest, &limits) else {
                 return Err("this is no sequence of commands".to_owned());
