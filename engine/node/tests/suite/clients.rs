@@ -331,6 +331,24 @@ fn users_live_in_a_file() {
     assert_eq!(World::on(&["--aclfile", "users.acl"], disk, crate::common::START).exit, Some(1));
 }
 
+#[test]
+fn a_client_that_acl_load_dismisses_gets_its_reply_first() {
+    let mut disk = crate::common::MemoryDisk::default();
+    disk.files.insert("users.acl".into(), b"user default on nopass ~* &* +@all\n".to_vec());
+    let mut world = World::on(&["--aclfile", "users.acl"], disk, crate::common::START);
+    world.exchanges = true;
+    let client = world.connect();
+    world.call(client, &["HELLO", "3"]);
+    world.call(client, &["SUBSCRIBE", "news"]);
+    world.disk.files.insert("users.acl".into(), b"user default on nopass ~* resetchannels +@all\n".to_vec());
+    world.hold_disk = true;
+    assert_eq!(world.try_call(client, &["ACL", "LOAD"]), None);
+    world.hold_disk = false;
+    world.settle();
+    assert_eq!(world.reply(client), Some(ok()));
+    assert_eq!(world.closed, [client]);
+}
+
 /// CONFIG REWRITE, ACL SAVE and ACL LOAD wait for the disk; the replies of a transaction keep the order of its
 /// commands.
 #[test]

@@ -224,3 +224,20 @@ fn a_scan_goes_on_at_the_new_primary() {
         assert_eq!(scan(&mut mesh, B, 300), 300, "filled first: {filled_first}");
     }
 }
+
+/// An eviction is a write: it would move the offset that the replica has to reach.
+#[test]
+fn no_key_is_evicted_while_the_role_moves() {
+    let mut mesh = pair(&["--maxmemory-policy", "allkeys-lru"]);
+    mesh.wires.get_mut(&only_wire(&mesh, B)).expect("it is open").stalled = true;
+    for number in 0..200 {
+        mesh.call(A, &["SETRANGE", &format!("key:{number}"), "20000", "x"]);
+    }
+    assert_eq!(mesh.text(A, &["FAILOVER"]), "OK");
+    assert_eq!(mesh.text(A, &["CONFIG", "SET", "maxmemory", "2mb"]), "OK");
+    mesh.run(seconds(1));
+    assert_eq!(mesh.info(A, "evicted_keys"), "0");
+    assert_eq!(mesh.text(A, &["FAILOVER", "ABORT"]), "OK");
+    mesh.run(seconds(1));
+    assert_ne!(mesh.info(A, "evicted_keys"), "0");
+}

@@ -16,6 +16,7 @@ mod metrics;
 mod migrate;
 mod pacing;
 mod persistence;
+mod readiness;
 mod replication;
 mod replication_histories;
 mod replication_roles;

@@ -125,3 +125,66 @@ fn all_faults_of_a_configuration_are_found_at_once() {
     client.send(b"SHUTDOWN NOSAVE\r\n");
     assert!(server.wait().expect("a child of ours").success());
 }
+
+#[test]
+fn the_file_of_a_sentinel_is_checked_as_one_and_no_password_is_shown() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let path = path_text(directory.path());
+    let file = format!("{path}/sentinel.conf");
+    let right =
+        format!("port {}\nbind 127.0.0.1\ndir {path}\nsentinel monitor main 127.0.0.1 6379 2\n", free_port());
+    fs::write(&file, &right).expect("written");
+    for option in ["", " --sentinel"] {
+        let output = squall(&format!("--check {file}{option}"));
+        assert!(output.status.success(), "{}", said(&output));
+    }
+    let wrong = "sentinel down-after-milliseconds main soon\nsentinel auth-pass other sesame\nrequirepass open sesame\n";
+    fs::write(&file, right + wrong).expect("written");
+    let faults = said(&squall(&format!("--check {file}")));
+    assert!(faults.contains("3 faults") && !faults.contains("sesame"), "{faults}");
+}
+
+#[test]
+fn an_argument_that_is_not_utf_8_gets_a_message() {
+    use std::os::unix::ffi::OsStrExt;
+    let argument = std::ffi::OsStr::from_bytes(b"caf\xe9.conf");
+    let output = std::process::Command::new(SQUALL).arg(argument).output().expect("it starts");
+    assert_eq!(
+        (output.status.code(), said(&output).trim()),
+        (Some(1), "squall-server: argument 1 is not valid UTF-8")
+    );
+}
+
+#[test]
+fn shards_do_not_share_a_target_and_a_restored_one_has_its_slots() {
+    let [first, second] = [["0", "8000"], ["8001", "16383"]].map(|[from, to]| {
+        let server =
+            Server::squall(&["--cluster-enabled", "yes", "--cluster-port", &free_port().to_string()]);
+        let mut client = server.client();
+        eventually("it has its slots", || {
+            !matches!(client.ask(&["CLUSTER", "ADDSLOTSRANGE", from, to]), Value::Error(_))
+        });
+        client.done(&["CLUSTER", "SAVECONFIG"]);
+        client.done(&["SAVE"]);
+        server
+    });
+    let directory = tempfile::tempdir().expect("a directory");
+    let path = path_text(directory.path());
+    let back_up = |server: &Server, more: &str| {
+        let Value::Array(pair) = server.client().ask(&["CONFIG", "GET", "dir"]) else { panic!("a pair") };
+        let Value::Bulk(folder) = &pair[1] else { panic!("a path") };
+        squall(&format!("--backup {path}/target --dir {}{more}", String::from_utf8_lossy(folder)))
+    };
+    assert!(back_up(&first, "").status.success() && back_up(&first, " --keep 1").status.success());
+    let refused = back_up(&second, " --keep 1");
+    assert!(
+        refused.status.code() == Some(2) && said(&refused).contains("slots 0-8000"),
+        "{}",
+        said(&refused)
+    );
+    assert!(said(&squall(&format!("--list-backups {path}/target"))).contains("slots 0-8000"));
+    assert!(squall(&format!("--restore {path}/target --dir {path}/restored")).status.success());
+    let nodes_conf = fs::read_to_string(format!("{path}/restored/nodes.conf")).expect("it was written");
+    assert!(nodes_conf.contains("myself,master") && nodes_conf.contains(" 0-8000\n"), "{nodes_conf}");
+    assert!(back_up(&second, " --new-dataset").status.success() && back_up(&second, "").status.success());
+}

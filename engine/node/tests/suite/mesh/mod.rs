@@ -15,7 +15,7 @@ use crate::common::{MemoryDisk, START};
 pub struct Mesh {
     pub now: Now,
     pub servers: Vec<Server>,
-    /// Connections from replicas to primaries, numbered in the order in which they opened.
+    /// Connections, numbered in the order in which they opened. The server that dials counts as their replica.
     pub wires: BTreeMap<usize, Wire>,
     opened: usize,
 }
@@ -43,7 +43,7 @@ pub struct Wire {
     pub replica: usize,
     pub primary: usize,
     link: LinkId,
-    client: ClientId,
+    end: End,
     up_input: BytesMut,
     down_input: BytesMut,
     /// Total bytes from the primary.
@@ -51,6 +51,16 @@ pub struct Wire {
     /// The connection is stalled.
     pub stalled: bool,
 }
+
+/// What a connection is to the server that has accepted it.
+#[derive(Clone, Copy, PartialEq)]
+enum End {
+    Client(ClientId),
+    Bus(LinkId),
+}
+
+const FIRST_PORT: usize = 7000;
+const BUS_PORT_OFFSET: usize = 10_000;
 
 pub const A: usize = 0;
 pub const B: usize = 1;
@@ -80,7 +90,7 @@ pub fn pair(settings: &[&str]) -> Mesh {
 
 /// The port of the server with this index.
 pub fn port(at: usize) -> String {
-    (7000 + at).to_string()
+    (FIRST_PORT + at).to_string()
 }
 
 impl Mesh {
@@ -165,6 +175,11 @@ impl Mesh {
         Some(value)
     }
 
+    /// Whether the client has received bytes that `reply` has not returned.
+    pub fn has_output(&self, at: usize) -> bool {
+        !self.servers[at].client_output.is_empty()
+    }
+
     /// Later commands to this server use another connection. The old one may still wait for a reply.
     pub fn another_client(&mut self, at: usize) {
         let server = &mut self.servers[at];
@@ -245,13 +260,21 @@ impl Mesh {
 
     pub fn cut(&mut self, number: usize) {
         if let Some(wire) = self.wires.remove(&number) {
-            self.servers[wire.primary].node.client_closed(wire.client, self.now);
+            self.close_end(&wire);
             self.servers[wire.replica].node.link_closed(
                 wire.link,
                 &ErrorKind::ConnectionReset.into(),
                 self.now,
             );
             self.settle();
+        }
+    }
+
+    fn close_end(&mut self, wire: &Wire) {
+        let node = &mut self.servers[wire.primary].node;
+        match wire.end {
+            End::Client(client) => node.client_closed(client, self.now),
+            End::Bus(link) => node.link_closed(link, &ErrorKind::ConnectionReset.into(), self.now),
         }
     }
 
@@ -323,7 +346,10 @@ impl Mesh {
     ) -> usize {
         let Some(wire) = self.wires.get_mut(&number).filter(|wire| !wire.stalled) else { return 0 };
         let mut slices = [IoSlice::new(&[]); 8];
-        let filled = self.servers[wire.primary].node.output_slices(wire.client, &mut slices);
+        let filled = match wire.end {
+            End::Client(client) => self.servers[wire.primary].node.output_slices(client, &mut slices),
+            End::Bus(link) => self.servers[wire.primary].node.link_output_slices(link, &mut slices),
+        };
         let mut bytes = gathered(&slices[..filled], count);
         if bytes.is_empty() {
             return 0;
@@ -332,9 +358,12 @@ impl Mesh {
         change(&mut bytes);
         wire.down_bytes += moved;
         wire.down_input.extend_from_slice(&bytes);
-        let (replica, primary, link, client) = (wire.replica, wire.primary, wire.link, wire.client);
+        let (replica, primary, link, end) = (wire.replica, wire.primary, wire.link, wire.end);
         let mut input = std::mem::take(&mut wire.down_input);
-        self.servers[primary].node.output_written(client, moved, self.now);
+        match end {
+            End::Client(client) => self.servers[primary].node.output_written(client, moved, self.now),
+            End::Bus(link) => self.servers[primary].node.link_output_written(link, moved, self.now),
+        }
         self.servers[replica].node.link_data(link, &mut input, self.now);
         if let Some(wire) = self.wires.get_mut(&number) {
             wire.down_input = input;
@@ -353,10 +382,13 @@ impl Mesh {
             return 0;
         }
         wire.up_input.extend_from_slice(&bytes);
-        let (replica, primary, link, client) = (wire.replica, wire.primary, wire.link, wire.client);
+        let (replica, primary, link, end) = (wire.replica, wire.primary, wire.link, wire.end);
         let mut input = std::mem::take(&mut wire.up_input);
         self.servers[replica].node.link_output_written(link, bytes.len(), self.now);
-        self.servers[primary].node.client_data(client, &mut input, self.now);
+        match end {
+            End::Client(client) => self.servers[primary].node.client_data(client, &mut input, self.now),
+            End::Bus(link) => self.servers[primary].node.link_data(link, &mut input, self.now),
+        }
         if let Some(wire) = self.wires.get_mut(&number) {
             wire.up_input = input;
         }
@@ -403,9 +435,10 @@ impl Mesh {
 
     fn carry_out(&mut self, at: usize, effect: Effect) {
         match effect {
-            Effect::Connect { link, port, .. } => self.connect(at, link, usize::from(port) - 7000),
+            Effect::Connect { link, port, .. } => self.connect(at, link, usize::from(port) - FIRST_PORT),
             Effect::CloseClient(client) => {
-                let wire = self.wires.iter().find(|(_, wire)| wire.primary == at && wire.client == client);
+                let wire =
+                    self.wires.iter().find(|(_, wire)| wire.primary == at && wire.end == End::Client(client));
                 match wire.map(|(number, _)| *number) {
                     Some(number) => self.cut(number),
                     None => self.servers[at].node.client_closed(client, self.now),
@@ -415,12 +448,25 @@ impl Mesh {
                 let wire = self.wires.iter().find(|(_, wire)| wire.replica == at && wire.link == link);
                 if let Some(number) = wire.map(|(number, _)| *number) {
                     let wire = self.wires.remove(&number).expect("found a line above");
-                    self.servers[wire.primary].node.client_closed(wire.client, self.now);
+                    self.close_end(&wire);
+                }
+                let wire =
+                    self.wires.iter().find(|(_, wire)| wire.primary == at && wire.end == End::Bus(link));
+                if let Some(number) = wire.map(|(number, _)| *number) {
+                    let wire = self.wires.remove(&number).expect("found a line above");
+                    self.servers[wire.replica].node.link_closed(
+                        wire.link,
+                        &ErrorKind::ConnectionReset.into(),
+                        self.now,
+                    );
                 }
             }
             Effect::WakeClient(client) => {
                 // Offers postponed input again.
-                let wire = self.wires.values_mut().find(|wire| wire.primary == at && wire.client == client);
+                let wire = self
+                    .wires
+                    .values_mut()
+                    .find(|wire| wire.primary == at && wire.end == End::Client(client));
                 if let Some(wire) = wire.filter(|wire| !wire.up_input.is_empty()) {
                     self.servers[at].node.client_data(client, &mut wire.up_input, self.now);
                 }
@@ -440,7 +486,8 @@ impl Mesh {
         }
     }
 
-    fn connect(&mut self, replica: usize, link: LinkId, primary: usize) {
+    fn connect(&mut self, replica: usize, link: LinkId, port: usize) {
+        let primary = port % BUS_PORT_OFFSET;
         if self.servers[primary].deaf || self.servers[primary].isolated || self.servers[replica].isolated {
             return self.servers[replica].node.link_closed(
                 link,
@@ -450,11 +497,18 @@ impl Mesh {
         }
         let peer = format!("10.0.0.{replica}:40000");
         let local = peer.clone();
-        let client = self.servers[primary].node.client_opened(peer, "10.0.0.9:7000".to_string(), self.now);
+        let node = &mut self.servers[primary].node;
+        let end = match port < BUS_PORT_OFFSET {
+            true => End::Client(node.client_opened(peer, "10.0.0.9:7000".to_string(), self.now)),
+            false => End::Bus(node.link_accepted(
+                &peer,
+                &format!("10.0.0.{primary}:{}", FIRST_PORT + port),
+                self.now,
+            )),
+        };
         self.opened += 1;
         let (up_input, down_input) = (BytesMut::new(), BytesMut::new());
-        let wire =
-            Wire { replica, primary, link, client, up_input, down_input, down_bytes: 0, stalled: false };
+        let wire = Wire { replica, primary, link, end, up_input, down_input, down_bytes: 0, stalled: false };
         self.wires.insert(self.opened, wire);
         self.servers[replica].node.link_opened(link, local, self.now);
     }
@@ -507,5 +561,9 @@ impl Server {
 }
 
 fn gathered(slices: &[IoSlice<'_>], count: usize) -> Vec<u8> {
-    slices.iter().flat_map(|slice| slice.iter().copied()).take(count).collect()
+    let mut bytes = Vec::new();
+    for slice in slices {
+        bytes.extend_from_slice(&slice[..slice.len().min(count - bytes.len())]);
+    }
+    bytes
 }

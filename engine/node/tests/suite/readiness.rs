@@ -1,0 +1,101 @@
+//! READY, and what else tells an operator how a server is: INFO, and the log of a start with keys in the wrong slots.
+
+use squall_clock::Nanos;
+use squall_node::DiskQueue;
+use squall_resp::Value;
+
+use crate::common::{START, World, ok};
+use crate::mesh::{A, B, Mesh, port, seconds};
+
+fn ready(mesh: &mut Mesh, at: usize) -> String {
+    mesh.text(at, &["READY"])
+}
+
+#[test]
+fn a_server_with_a_password_tells_anybody_that_it_is_loading() {
+    let mut world =
+        World::holding(&[DiskQueue::Load], &["--requirepass", "secret"], Default::default(), START);
+    let client = world.connect();
+    assert_eq!(world.call(client, &["READY"]), Value::Error("NOTREADY the dataset is being loaded".into()));
+    world.held.clear();
+    world.settle();
+    assert_eq!(world.call(client, &["READY"]), ok());
+}
+
+#[test]
+fn a_replica_is_ready_when_it_could_take_over() {
+    let mut mesh = Mesh::of(2, &["--repl-diskless-sync-delay", "5"]);
+    mesh.call(A, &["SET", "k", "1"]);
+    mesh.replica_of(B, A);
+    mesh.run(seconds(1));
+    assert_eq!(ready(&mut mesh, B), "NOTREADY this replica has not finished its sync with the primary");
+    mesh.run(seconds(6));
+    assert_eq!(ready(&mut mesh, B), "OK");
+    mesh.take_away(A);
+    mesh.run(seconds(2));
+    assert_eq!(ready(&mut mesh, B), "OK", "it has the only data that clients can reach");
+    mesh.call(B, &["SAVE"]);
+    mesh.restart(B, &["--replicaof", &format!("primary {}", port(A))]);
+    mesh.run(seconds(2));
+    assert!(ready(&mut mesh, B).starts_with("NOTREADY"), "its file may be of any age");
+}
+
+#[test]
+fn a_node_is_ready_when_its_cluster_is_up() {
+    let mut mesh = Mesh::of(2, &["--cluster-enabled", "yes"]);
+    assert_eq!(ready(&mut mesh, A), "NOTREADY this node has not joined a cluster");
+    mesh.call(A, &["CLUSTER", "MEET", "10.0.0.1", &port(B)]);
+    mesh.run(seconds(3));
+    assert_eq!(ready(&mut mesh, A), "NOTREADY the cluster is down, as this node sees it");
+    mesh.call(A, &["CLUSTER", "ADDSLOTSRANGE", "0", "16383"]);
+    mesh.run(seconds(3));
+    assert_eq!([A, B].map(|at| ready(&mut mesh, at)), ["OK", "OK"]);
+}
+
+#[test]
+fn info_tells_why_writes_fail_or_wait() {
+    let mut world = World::new(&["--maxmemory", "2mb", "--maxmemory-policy", "volatile-lru"]);
+    let client = world.connect();
+    assert_eq!(world.info(client, "squall_write_refusal"), "none");
+    world.call(client, &["SETRANGE", "large", "3000000", "x"]);
+    assert_eq!(world.info(client, "squall_write_refusal"), "OOM");
+    world.call(client, &["CONFIG", "SET", "min-replicas-to-write", "1"]);
+    assert_eq!(world.info(client, "squall_write_refusal"), "NOREPLICAS");
+    world.call(client, &["CLIENT", "PAUSE", "5000", "WRITE"]);
+    world.advance(Nanos::from_secs(1));
+    let fields = ["paused_reason", "paused_actions", "paused_timeout_milliseconds"];
+    assert_eq!(fields.map(|field| world.info(client, field)), ["client_pause", "write", "4000"]);
+}
+
+/// `b` is in slot 3300, and `a` in 15495.
+#[test]
+fn a_node_takes_the_unowned_slots_of_its_keys_and_says_which_keys_it_deletes() {
+    let mut old = World::new(&[]);
+    let client = old.connect();
+    old.call(client, &["MSET", "a", "1", "b", "2"]);
+    old.call(client, &["SAVE"]);
+    let mut mesh = Mesh::of(2, &["--cluster-enabled", "yes", "--cluster-require-full-coverage", "no"]);
+    mesh.call(B, &["CLUSTER", "ADDSLOTS", "15495"]);
+    mesh.call(A, &["CLUSTER", "MEET", "10.0.0.1", &port(B)]);
+    mesh.run(seconds(3));
+    mesh.servers[A].disk.files.insert("dump.rdb".into(), old.disk.files["dump.rdb"].clone());
+    mesh.restart(A, &[]);
+    mesh.run(seconds(10));
+    assert_eq!((mesh.text(A, &["GET", "b"]), mesh.text(A, &["DBSIZE"])), ("2".into(), "1".into()));
+    assert!(mesh.has_logged(A, "Deleting 1 loaded keys in 1 slots (15495)"), "{:?}", mesh.servers[A].logs);
+}
+
+#[test]
+fn functions_move_with_slots() {
+    let mut mesh = Mesh::of(2, &["--cluster-enabled", "yes"]);
+    mesh.call(A, &["CLUSTER", "ADDSLOTSRANGE", "0", "16383"]);
+    mesh.call(A, &["CLUSTER", "MEET", "10.0.0.1", &port(B)]);
+    mesh.run(seconds(3));
+    let library =
+        "#!lua name=shop\nredis.register_function('count', function(k) return redis.call('INCR', k[1]) end)";
+    mesh.call(A, &["FUNCTION", "LOAD", library]);
+    assert_eq!(mesh.text(A, &["FCALL", "count", "1", "b"]), "1");
+    mesh.call(B, &["CLUSTER", "MIGRATION", "IMPORT", "0", "8000"]);
+    mesh.run(seconds(3));
+    assert_eq!(mesh.text(B, &["FCALL", "count", "1", "b"]), "2");
+}
