@@ -176,7 +176,7 @@ impl Engine {
                     }
                 }
                 Notification::Changed { key, readers } => self.send_invalidations(&readers, &[key]),
-                Notification::ManyDocuments => self.data.catch_up_indexes(),
+                Notification::Documents => self.data.catch_up_indexes(),
                 Notification::EverythingChanged { clients } => {
                     clients.into_iter().for_each(|client| self.send_invalidation(client, None));
                 }

@@ -25,6 +25,11 @@ impl Place {
         is_on_map.then_some(Place { longitude, latitude })
     }
 
+    /// The middle of a query may also lie nearer to a pole.
+    pub fn on_earth(longitude: f64, latitude: f64) -> Option<Place> {
+        (longitude.abs() <= LONGITUDE_MAX && latitude.abs() <= 90.0).then_some(Place { longitude, latitude })
+    }
+
     pub fn key(self) -> u64 {
         let step = |degrees: f64, end: f64| ((degrees + end) / (2.0 * end) * STEPS).round() as u64;
         step(self.latitude, 90.0) << 32 | step(self.longitude, LONGITUDE_MAX)
@@ -52,14 +57,20 @@ impl Place {
 }
 
 /// Reads `longitude,latitude`.
-pub fn place_of(text: &[u8]) -> Option<Place> {
+fn coordinates(text: &[u8]) -> Option<(f64, f64)> {
     let at = text.iter().position(|byte| matches!(byte, b',' | b' '))?;
-    let latitude = text[at + 1..].trim_ascii_start();
-    Place::checked(parse_float(&text[..at])?, parse_float(latitude)?)
+    Some((parse_float(&text[..at])?, parse_float(text[at + 1..].trim_ascii_start())?))
 }
 
-pub fn parse_place(text: &[u8]) -> Option<u64> {
-    place_of(text).map(Place::key)
+pub fn place_of(text: &[u8]) -> Option<Place> {
+    coordinates(text).and_then(|(longitude, latitude)| Place::checked(longitude, latitude))
+}
+
+/// The key of a document's place, or why it has none.
+pub fn parse_place(text: &[u8]) -> Result<u64, String> {
+    let (longitude, latitude) = coordinates(text).ok_or("Invalid geo string")?;
+    let place = Place::checked(longitude, latitude);
+    place.map(Place::key).ok_or_else(|| format!("Invalid geo coordinates: {longitude:.6}, {latitude:.6}"))
 }
 
 /// The length of a unit in metres.

@@ -4,13 +4,14 @@ use std::collections::BTreeSet;
 
 use crate::index::Index;
 use crate::query::{Node, Pattern, Query, Tree};
-use crate::text::{Language, SOUNDED_BYTES_MIN, Sound, Token, tokens};
+use crate::text::{Language, Sound, TextSettings, Token, tokens};
 
 /// Found words that are so near to each other are shown together.
 const JOINED_WORDS: usize = 10;
 
 /// The words that a query looks for.
 pub struct SoughtWords {
+    settings: TextSettings,
     language: Language,
     words: BTreeSet<Vec<u8>>,
     /// Stems of words of which every form is sought.
@@ -40,7 +41,7 @@ impl Default for Summary {
 impl SoughtWords {
     pub fn of(index: &Index, query: &Query, language: Language) -> SoughtWords {
         let (words, stems, sounds, patterns) = Default::default();
-        let mut sought = SoughtWords { language, words, stems, sounds, patterns };
+        let mut sought = SoughtWords { settings: index.settings, language, words, stems, sounds, patterns };
         sought.add(&query.root, index);
         sought
     }
@@ -49,11 +50,12 @@ impl SoughtWords {
         match &tree.node {
             Node::Word(word) => {
                 if word.is_expanded {
-                    self.stems.insert(self.language.stem(&word.text));
+                    self.stems.insert(index.stem(&word.text, self.language));
                     self.words.extend(index.synonyms.of(&word.text).map(<[u8]>::to_vec));
                 }
                 self.sounds.extend(word.sound);
                 self.words.insert(word.text.clone());
+                self.words.extend(word.parts.iter().cloned());
             }
             Node::Phrase(words) => self.words.extend(words.iter().cloned()),
             Node::Pattern(pattern) => self.patterns.push(pattern.clone()),
@@ -63,19 +65,20 @@ impl SoughtWords {
         }
     }
 
-    fn has(&self, word: &[u8]) -> bool {
+    pub(crate) fn has(&self, word: &[u8]) -> bool {
         self.words.contains(word)
             || self.patterns.iter().any(|pattern| pattern.fits(word))
-            || (!self.stems.is_empty() && self.stems.contains(&self.language.stem(word)))
+            || (!self.stems.is_empty()
+                && self.stems.contains(&self.language.stem(word, self.settings.stem_bytes_min)))
             || (!self.sounds.is_empty()
-                && word.len() >= SOUNDED_BYTES_MIN
+                && word.len() >= self.settings.phonetic_bytes_min
                 && Sound::of(word).is_some_and(|sound| self.sounds.contains(&sound)))
     }
 
     /// The text with marks around the words.
-    pub fn highlight(&self, text: &[u8], marks: &Marks) -> Vec<u8> {
+    pub fn highlight(&self, text: &[u8], language: Language, marks: &Marks) -> Vec<u8> {
         let (mut marked, mut copied) = (Vec::with_capacity(text.len()), 0);
-        for token in tokens(text).filter(|token| self.has(&token.word)) {
+        for token in tokens(text, language).filter(|token| self.has(&token.word)) {
             marked.extend(&text[copied..token.place.start]);
             marked.extend(&marks.0);
             marked.extend(&text[token.place.clone()]);
@@ -87,8 +90,14 @@ impl SoughtWords {
     }
 
     /// The parts of a text that have the words, or its beginning if it has none.
-    pub fn summarize(&self, text: &[u8], summary: &Summary, marks: Option<&Marks>) -> Vec<u8> {
-        let words: Vec<Token<'_>> = tokens(text).collect();
+    pub fn summarize(
+        &self,
+        text: &[u8],
+        language: Language,
+        summary: &Summary,
+        marks: Option<&Marks>,
+    ) -> Vec<u8> {
+        let words: Vec<Token<'_>> = tokens(text, language).collect();
         let found: Vec<usize> = (0..words.len()).filter(|place| self.has(&words[*place].word)).collect();
         if found.is_empty() {
             let len = summary.len.saturating_mul(summary.fragments_max).min(words.len());
@@ -112,7 +121,7 @@ impl SoughtWords {
             };
             let fragment = &text[words[from].place.start..end];
             match marks {
-                Some(marks) => shown.extend(self.highlight(fragment, marks)),
+                Some(marks) => shown.extend(self.highlight(fragment, language, marks)),
                 None => shown.extend(fragment),
             }
             shown.extend(&summary.separator);

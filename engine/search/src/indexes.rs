@@ -13,10 +13,12 @@ use squall_clock::{Mono, UnixMs};
 use squall_store::{Cursor, Entry};
 
 use crate::error::{Result, SearchError};
+use crate::fields::Snapshot;
 use crate::index::{DocumentView, Index};
 use crate::meter::SLICE_STEPS;
+use crate::query::Dialect;
 use crate::schema::Definition;
-use crate::value::Snapshot;
+use crate::text::TextSettings;
 
 /// Keys that a walk takes from the database at once, and the steps for each.
 const WALKED_KEYS: usize = 128;
@@ -24,6 +26,8 @@ const KEY_STEPS: usize = 10;
 
 #[derive(Clone, Default)]
 pub struct Indexes {
+    /// For the indexes that are built from now on.
+    pub settings: TextSettings,
     by_name: BTreeMap<Vec<u8>, HeldIndex>,
     aliases: BTreeMap<Vec<u8>, Vec<u8>>,
     /// Lists of words for spell checks.
@@ -40,6 +44,8 @@ pub struct HeldIndex {
     pub index: Arc<Index>,
     walk: Option<Walk>,
     pub uses: u64,
+    /// The dialects of its queries so far, one bit each.
+    dialects: u8,
     /// The first call of [`Indexes::unused`] after its last use.
     idle_since: Option<Mono>,
 }
@@ -104,6 +110,10 @@ impl Expiring {
 }
 
 impl Indexes {
+    pub fn new(settings: TextSettings) -> Indexes {
+        Indexes { settings, ..Indexes::default() }
+    }
+
     /// Whether there is no index. Then changes need not be noted.
     #[inline]
     pub fn is_empty(&self) -> bool {
@@ -170,7 +180,8 @@ impl Indexes {
         }
         let definition = Definition::parse(command)?;
         let walk = (!definition.skips_initial_scan).then(Walk::default);
-        let held = HeldIndex { index: Arc::new(Index::new(definition)), walk, uses: 0, idle_since: None };
+        let index = Arc::new(Index::new(definition, self.settings));
+        let held = HeldIndex { index, walk, uses: 0, dialects: 0, idle_since: None };
         self.by_name.insert(held.index.definition.name.clone(), held);
         Ok(())
     }
@@ -206,8 +217,8 @@ impl Indexes {
 
     /// Removes all indexes and dictionaries, as FLUSHALL does.
     pub fn clear(&mut self) {
-        let Indexes { by_name, dropped, .. } = std::mem::take(self);
-        self.dropped = dropped;
+        let Indexes { by_name, dropped, settings, .. } = std::mem::take(self);
+        (self.dropped, self.settings) = (dropped, settings);
         self.dropped.extend(by_name.into_values().map(|held| held.index));
     }
 
@@ -226,6 +237,28 @@ impl Indexes {
 
     pub fn remove_alias(&mut self, alias: &[u8]) -> Result<()> {
         self.aliases.remove(alias).map(drop).ok_or_else(|| SearchError::new("Alias does not exist"))
+    }
+
+    /// The index that an alias stands for.
+    pub fn aliased(&self, alias: &[u8]) -> Option<&HeldIndex> {
+        self.by_name.get(self.aliases.get(alias)?)
+    }
+
+    pub fn aliases_of<'a>(&'a self, name: &'a [u8]) -> impl Iterator<Item = &'a [u8]> {
+        self.aliases.iter().filter(move |(_, index)| *index == name).map(|(alias, _)| alias.as_slice())
+    }
+
+    pub fn note_dialect(&mut self, name: &[u8], dialect: Dialect) {
+        if self.get(name).is_some_and(|held| !held.has_dialect(dialect))
+            && let Some(held) = self.use_index(name)
+        {
+            held.dialects |= 1 << dialect;
+        }
+    }
+
+    /// Whether some index has had a query in this dialect.
+    pub fn has_dialect(&self, dialect: Dialect) -> bool {
+        self.by_name.values().any(|held| held.has_dialect(dialect))
     }
 
     pub fn has_alias(&self, alias: &[u8]) -> bool {
@@ -275,13 +308,14 @@ impl Indexes {
         }
     }
 
-    /// Notes that a key has changed.
+    /// Notes that a key has changed. Returns whether an index may have it.
     #[inline]
-    pub fn note(&mut self, key: &[u8]) {
+    pub fn note(&mut self, key: &[u8]) -> bool {
         let is_wanted = self.by_name.values().any(|held| held.index.definition.has_prefix_of(key));
         if is_wanted && self.changed.last().is_none_or(|last| **last != *key) {
             self.changed.push(key.into());
         }
+        is_wanted
     }
 
     /// All documents may have changed, for example because other keys have taken the place of all.
@@ -289,16 +323,11 @@ impl Indexes {
         self.changed = Vec::new();
         self.expiring = Expiring::default();
         for held in self.by_name.values_mut() {
-            let mut empty = Index::new(held.index.definition.clone());
+            let mut empty = Index::new(held.index.definition.clone(), self.settings);
             empty.synonyms = held.index.synonyms.clone();
             self.dropped.push(std::mem::replace(&mut held.index, Arc::new(empty)));
             held.walk = Some(Walk { restores: true, ..Walk::default() });
         }
-    }
-
-    /// How many changed keys wait.
-    pub fn changed_len(&self) -> usize {
-        self.changed.len()
     }
 
     /// Brings all indexes up to date with what has changed or expired.
@@ -338,7 +367,7 @@ impl Indexes {
         let mut followed = self.clone();
         followed.catch_up(snapshot);
         followed.by_name.values().filter(is_whole).find_map(|held| {
-            let mut fresh = Index::new(held.index.definition.clone());
+            let mut fresh = Index::new(held.index.definition.clone(), held.index.settings);
             snapshot.db.scan(Cursor::START, usize::MAX, |entry| {
                 if fresh.definition.has_prefix_of(entry.key()) {
                     fresh.update(entry.key(), Some(entry), snapshot.now);
@@ -408,6 +437,10 @@ impl Walk {
 impl HeldIndex {
     pub fn index_mut(&mut self) -> &mut Index {
         Arc::make_mut(&mut self.index)
+    }
+
+    pub fn has_dialect(&self, dialect: Dialect) -> bool {
+        self.dialects & 1 << dialect != 0
     }
 
     /// Which part of the keys a new index has visited.

@@ -6,7 +6,7 @@
 //! - `aggregate/`: rows made of documents, grouped and computed;
 //! - `highlight.rs` and `spelling.rs`: why a document was found, and what was meant;
 //! - `view.rs`, `meter.rs`, `shared.rs`: how a long query sees one moment, and pauses for other clients;
-//! - `indexes.rs`: all indexes of a server, and how they follow its keys; `value.rs`: values of documents.
+//! - `indexes.rs`: all indexes of a server, and how they follow its keys; `value.rs`, `fields.rs`: values, and how they are read.
 //!
 //! The crate knows no commands and reads no clock. The same calls give the same results on every machine.
 #![forbid(unsafe_code)]
@@ -15,6 +15,7 @@
 pub mod aggregate;
 mod error;
 pub mod execute;
+mod fields;
 mod first_items;
 mod geo;
 mod highlight;
@@ -35,12 +36,13 @@ mod view;
 mod words;
 
 pub use error::{Result, SearchError};
+pub use fields::{Fields, JsonForm, Property, Snapshot};
 pub use highlight::{Marks, SoughtWords, Summary};
 pub use index::Index;
 pub use indexes::{HeldIndex, Indexes};
 pub use meter::{Meter, SLICE_STEPS, STEPS_PER_MS};
 pub use spelling::{NearWords, WordLists};
-pub use value::{Snapshot, SortKey, format_number};
+pub use value::{JsonMatches, Value, format_number};
 pub use vectors::Neighbour;
 pub use view::{IndexView, KeyFilter};
 pub use words::{Words, bad, parse_float};

@@ -80,10 +80,6 @@ impl<T: Clone> Cells<T> {
         &mut self[number]
     }
 
-    pub fn iter(&self) -> impl Iterator<Item = &T> {
-        self.chunks.iter().flat_map(|chunk| chunk.iter())
-    }
-
     /// Frees the last chunk. False if there was none.
     pub fn free_part(&mut self) -> bool {
         self.chunks.pop().map(|chunk| self.len -= chunk.len()).is_some()

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::query::{Node, Tree};
 use crate::text::{DISTANCE_STEPS, distance_within};
 use crate::view::IndexView;
 
@@ -15,31 +16,49 @@ pub struct WordLists<'a> {
     pub excluded: Vec<&'a BTreeSet<Vec<u8>>>,
 }
 
+impl Tree {
+    /// Appends the words of a query, each with the text fields in which it counts.
+    pub fn words_to_check(&self, index: &crate::Index, fields: u128, words: &mut Vec<(Vec<u8>, u128)>) {
+        let fields =
+            if self.fields.is_empty() { fields } else { fields & index.text_fields_of(&self.fields) };
+        match &self.node {
+            Node::Word(word) => words.push((word.text.clone(), fields)),
+            Node::Phrase(phrase) => words.extend(phrase.iter().map(|word| (word.clone(), fields))),
+            _ => self.parts().iter().for_each(|part| part.words_to_check(index, fields, words)),
+        }
+    }
+}
+
 impl IndexView<'_> {
-    /// The words of the index that differ in few letters. Only the word itself, if the index has it.
-    pub fn near_words(&self, word: &[u8], distance_max: usize) -> NearWords {
+    /// The words in these text fields that differ in few letters. Only the word itself, if the index has it.
+    pub fn near_words(&self, word: &[u8], fields: u128, distance_max: usize) -> NearWords {
         let dictionary = &self.index.dictionary;
-        let counted = |term| (dictionary.term(term).text.to_vec(), dictionary.term(term).postings.len());
-        if let Some(term) = dictionary.find(word) {
-            return NearWords::from([counted(term)]);
+        let counted = |term| {
+            let postings = &dictionary.term(term).postings;
+            let is_in_fields = |(_, code): &(u32, u32)| self.index.patterns.get(*code).fields & fields != 0;
+            let is_wanted =
+                fields == u128::MAX || self.meter.each(1, postings.iter()).any(|entry| is_in_fields(&entry));
+            is_wanted.then(|| (dictionary.term(term).text.to_vec(), postings.len()))
+        };
+        if dictionary.find(word).is_some() {
+            return NearWords::from([(word.to_vec(), 0)]);
         }
         let is_near =
             |term: &u32| distance_within(&dictionary.term(*term).text, word, distance_max).is_some();
         let terms = self.meter.each(DISTANCE_STEPS, dictionary.iter());
-        terms.take_while(|_| !self.meter.has_timed_out()).filter(is_near).map(counted).collect()
+        terms.take_while(|_| !self.meter.has_timed_out()).filter(is_near).filter_map(counted).collect()
     }
 }
 
 impl WordLists<'_> {
-    /// Suggestions for a word, the likeliest first, with a score for how many of all documents have them. `None` if the
+    /// Suggestions for a word, the likeliest first, with the number of documents that have them. `None` if the
     /// word is right.
     pub fn suggest(
         &self,
         word: &[u8],
         distance_max: usize,
         mut near: NearWords,
-        documents: usize,
-    ) -> Option<Vec<(f64, Vec<u8>)>> {
+    ) -> Option<Vec<(Vec<u8>, usize)>> {
         let is_excluded = |word: &[u8]| self.excluded.iter().any(|list| list.contains(word));
         if near.contains_key(word) || is_excluded(word) {
             return None;
@@ -48,10 +67,8 @@ impl WordLists<'_> {
         for other in listed.filter(|other| distance_within(other, word, distance_max).is_some()) {
             near.entry(other.clone()).or_insert(0);
         }
-        near.retain(|word, _| !is_excluded(word));
-        let score = |having: usize| having as f64 * having as f64 / documents.max(1) as f64;
-        let mut suggestions: Vec<_> = near.into_iter().map(|(word, having)| (score(having), word)).collect();
-        suggestions.sort_by(|one, other| other.0.total_cmp(&one.0));
+        let mut suggestions: Vec<_> = near.into_iter().collect();
+        suggestions.sort_by_key(|(_, having)| std::cmp::Reverse(*having));
         Some(suggestions)
     }
 }

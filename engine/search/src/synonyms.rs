@@ -12,7 +12,7 @@ pub struct Synonyms {
 impl Synonyms {
     pub fn add(&mut self, group: &[u8], words: &[&[u8]]) {
         let known = Arc::make_mut(&mut self.groups).entry(group.to_vec()).or_default();
-        known.extend(words.iter().map(|word| word.to_ascii_lowercase()));
+        known.extend(words.iter().map(|word| crate::text::lowercase(word)));
     }
 
     pub fn groups(&self) -> impl Iterator<Item = (&Vec<u8>, &BTreeSet<Vec<u8>>)> {

@@ -1,152 +1,200 @@
-//! Values of documents' fields, as results have them and as they are sorted.
+//! The values of fields and expressions. Results, sorting, grouping and filters all use this one model.
 
-use std::borrow::Cow;
 use std::cmp::Ordering;
 
-use serde::{Deserialize, Serialize};
-use squall_clock::UnixMs;
-use squall_store::Db;
-use squall_store::document::{JsonValue, Number, View, print};
+use serde::{Deserialize, Deserializer, Serialize};
 
-use crate::index::{Column, DocumentView, FieldValues, number_of};
-use crate::schema::{DocumentKind, FieldKind, Source};
-use crate::view::IndexView;
+use crate::postings::put_varint;
+use crate::words::parse_float;
 
-/// What documents are sorted by.
-#[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
-pub enum SortKey {
+#[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
+pub enum Value {
+    /// The document has no such field.
+    #[default]
+    Missing,
+    Null,
     Number(f64),
     Text(Vec<u8>),
-    /// Comes last in both directions.
+    List(#[serde(deserialize_with = "scalars")] Vec<Value>),
+    Json(Box<JsonMatches>),
+    /// A row of COLLECT. It is made after the shards have answered.
+    #[serde(skip_deserializing)]
+    Map(Vec<(Vec<u8>, Value)>),
+}
+
+/// What a JSON path matches, where the reply has another form than the value that is computed with.
+#[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
+pub struct JsonMatches {
+    #[serde(deserialize_with = "scalar")]
+    pub first: Value,
+    /// JSON text.
+    pub printed: Vec<u8>,
+}
+
+/// A shard sends no values within values within values. Reading them could overflow the stack.
+#[derive(Deserialize)]
+enum Scalar {
     Missing,
+    Null,
+    Number(f64),
+    Text(Vec<u8>),
 }
 
-impl SortKey {
-    pub fn compare(&self, other: &SortKey, is_descending: bool) -> Ordering {
-        let order = match (self, other) {
-            (SortKey::Missing, SortKey::Missing) => return Ordering::Equal,
-            (SortKey::Missing, _) => return Ordering::Greater,
-            (_, SortKey::Missing) => return Ordering::Less,
-            (SortKey::Number(one), SortKey::Number(other)) => one.total_cmp(other),
-            (SortKey::Text(one), SortKey::Text(other)) => one.cmp(other),
-            (SortKey::Number(_), SortKey::Text(_)) => Ordering::Less,
-            (SortKey::Text(_), SortKey::Number(_)) => Ordering::Greater,
-        };
-        if is_descending { order.reverse() } else { order }
-    }
-}
-
-/// The keys of the database that an index is about, at one moment.
-#[derive(Clone, Copy)]
-pub struct Snapshot<'d> {
-    pub db: &'d Db,
-    pub now: UnixMs,
-}
-
-impl<'d> Snapshot<'d> {
-    pub fn document(&self, key: &[u8], kind: DocumentKind) -> Option<DocumentView<'d>> {
-        let entry = self.db.lookup(key).filter(|entry| !entry.is_expired(self.now))?;
-        DocumentView::of(entry, kind, self.now)
-    }
-}
-
-/// A field's name and its value.
-type NamedValue<'e> = (Cow<'e, [u8]>, Cow<'e, [u8]>);
-
-impl<'e> DocumentView<'e> {
-    /// The value of a field as text: of a hash the bytes, of a JSON document the first match. With `all_matches` they
-    /// are an array.
-    pub fn text(&self, source: &Source, all_matches: bool) -> Option<Cow<'e, [u8]>> {
-        let document = match self {
-            DocumentView::Hash(hash, now) => {
-                return hash.get_live(&source.text, *now).map(crate::index::bytes_of);
-            }
-            DocumentView::Json(document) => document,
-        };
-        let path = source.path.as_ref().filter(|path| path.is_affordable(document.value(), 0))?;
-        if !all_matches || path.is_legacy {
-            return path.first(document.value()).and_then(json_text);
-        }
-        let mut text = b"[".to_vec();
-        path.for_each(document.value(), &mut |_, value| {
-            if text.len() > 1 {
-                text.push(b',');
-            }
-            print(value, &Default::default(), 0, &mut text);
-            true
-        });
-        text.push(b']');
-        (text.len() > 2).then_some(Cow::Owned(text))
-    }
-
-    /// All fields of a hash, or the whole document as `$`.
-    pub fn all(&self, all_matches: bool) -> Vec<NamedValue<'e>> {
-        match self {
-            DocumentView::Hash(hash, now) => {
-                let pair = |(field, value)| (crate::index::bytes_of(field), crate::index::bytes_of(value));
-                hash.iter_live(*now).map(pair).collect()
-            }
-            DocumentView::Json(document) => {
-                let mut text = Vec::new();
-                print(document.value(), &Default::default(), 0, &mut text);
-                if all_matches {
-                    text = [b"[", text.as_slice(), b"]"].concat();
-                }
-                vec![(Cow::Borrowed(b"$"), Cow::Owned(text))]
-            }
+impl From<Scalar> for Value {
+    fn from(scalar: Scalar) -> Value {
+        match scalar {
+            Scalar::Missing => Value::Missing,
+            Scalar::Null => Value::Null,
+            Scalar::Number(number) => Value::Number(number),
+            Scalar::Text(text) => Value::Text(text),
         }
     }
 }
 
-/// A value within JSON as results have it: strings without quotes, and nothing for null.
-fn json_text(value: JsonValue<'_>) -> Option<Cow<'_, [u8]>> {
-    Some(match value.view() {
-        View::Null => return None,
-        View::String(text) => Cow::Borrowed(text),
-        View::Bool(value) => Cow::Borrowed(if value { b"1" } else { b"0" }),
-        View::Number(Number::Float(number)) => Cow::Owned(format_number(number).into_bytes()),
-        // Of several values the first one counts.
-        View::Array(mut children) => return children.next().and_then(|(_, first)| json_text(first)),
-        _ => {
-            let mut text = Vec::new();
-            print(value, &Default::default(), 0, &mut text);
-            Cow::Owned(text)
-        }
-    })
+fn scalar<'d, D: Deserializer<'d>>(from: D) -> Result<Value, D::Error> {
+    Scalar::deserialize(from).map(Value::from)
 }
 
-impl<'v> IndexView<'v> {
-    /// The values of a numeric field, if the index has them.
-    pub(crate) fn sorted_numbers(&self, field: usize) -> Option<&'v Column<u64>> {
-        let definition = &self.index.definition.fields[field];
-        let is_kept = !definition.is_unindexed || definition.is_sortable;
-        match (&definition.kind, &self.index.fields[field].values) {
-            (FieldKind::Numeric, FieldValues::Numbers(numbers)) if is_kept => Some(&numbers.values),
+fn scalars<'d, D: Deserializer<'d>>(from: D) -> Result<Vec<Value>, D::Error> {
+    Ok(Vec::<Scalar>::deserialize(from)?.into_iter().map(Value::from).collect())
+}
+
+impl Value {
+    pub fn text(text: impl Into<Vec<u8>>) -> Value {
+        Value::Text(text.into())
+    }
+
+    pub fn boolean(value: bool) -> Value {
+        Value::Number(f64::from(u8::from(value)))
+    }
+
+    /// The value to compute with, without its printed form.
+    #[inline]
+    pub fn plain(&self) -> &Value {
+        if let Value::Json(matches) = self { &matches.first } else { self }
+    }
+
+    pub fn into_plain(self) -> Value {
+        if let Value::Json(matches) = self { matches.first } else { self }
+    }
+
+    /// Whether it is missing or null.
+    #[inline]
+    pub fn is_absent(&self) -> bool {
+        matches!(self.plain(), Value::Missing | Value::Null)
+    }
+
+    /// A text that is a number counts as one.
+    pub fn number(&self) -> Option<f64> {
+        match self.plain() {
+            Value::Number(number) => Some(*number),
+            Value::Text(text) => parse_float(text),
             _ => None,
         }
     }
 
-    /// What a document is sorted by, in a field of the schema.
-    pub fn sort_key(&self, field: usize, document: u32) -> SortKey {
-        let index = &self.index.fields[field];
-        if let Some(sorted) = &index.sorted {
-            return sorted.get(document).map_or(SortKey::Missing, |text| SortKey::Text(text.to_vec()));
+    pub fn is_true(&self) -> bool {
+        match self.plain() {
+            Value::Number(number) => *number != 0.0,
+            Value::Text(text) => !text.is_empty(),
+            Value::List(values) => !values.is_empty(),
+            other => !other.is_absent(),
         }
-        let definition = &self.index.definition.fields[field];
-        let is_numeric = matches!(definition.kind, FieldKind::Numeric);
-        if let Some(numbers) = self.sorted_numbers(field) {
-            return numbers
-                .get(document)
-                .first()
-                .map_or(SortKey::Missing, |key| SortKey::Number(number_of(*key)));
+    }
+
+    /// The value as the argument of a text function.
+    pub fn to_bytes(&self) -> Vec<u8> {
+        match self.plain() {
+            Value::Number(number) => format_number(*number).into_bytes(),
+            Value::Text(text) => text.clone(),
+            Value::List(values) => values.iter().map(Value::to_bytes).collect::<Vec<_>>().join(&b','),
+            _ => Vec::new(),
         }
-        let stored = self.stored(document);
-        match stored.as_ref().and_then(|stored| self.read(stored).text(&definition.source, false)) {
-            Some(text) if is_numeric => {
-                crate::words::parse_float(&text).map_or(SortKey::Missing, SortKey::Number)
+    }
+
+    /// About the memory that it takes.
+    pub fn size(&self) -> usize {
+        size_of::<Value>()
+            + match self {
+                Value::Text(text) => text.len(),
+                Value::Json(matches) => matches.printed.len() + matches.first.size(),
+                Value::List(values) => values.iter().map(Value::size).sum(),
+                Value::Map(fields) => fields.iter().map(|(name, value)| name.len() + value.size()).sum(),
+                _ => 0,
             }
-            Some(text) => SortKey::Text(text.to_ascii_lowercase()),
-            None => SortKey::Missing,
+    }
+
+    /// Null comes before numbers, and these before texts. A text is compared with a number as one, if it is one.
+    #[inline]
+    pub fn compare(&self, other: &Value) -> Ordering {
+        match (self.plain(), other.plain()) {
+            // Both zeros are one number.
+            (Value::Number(one), Value::Number(other)) => (one + 0.0).total_cmp(&(other + 0.0)),
+            (Value::Text(one), Value::Text(other)) => one.cmp(other),
+            (one, other) => one.compare_mixed(other),
+        }
+    }
+
+    fn compare_mixed(&self, other: &Value) -> Ordering {
+        if let (Value::List(one), Value::List(other)) = (self, other) {
+            let differing =
+                one.iter().zip(other).map(|(one, other)| one.compare(other)).find(|order| order.is_ne());
+            return differing.unwrap_or(one.len().cmp(&other.len()));
+        }
+        match (self.number(), other.number()) {
+            _ if self.is_absent() || other.is_absent() => other.is_absent().cmp(&self.is_absent()),
+            (Some(one), Some(other)) => (one + 0.0).total_cmp(&(other + 0.0)),
+            (Some(_), None) => Ordering::Less,
+            (None, Some(_)) => Ordering::Greater,
+            (None, None) => self.to_bytes().cmp(&other.to_bytes()),
+        }
+    }
+
+    /// The order of SORTBY: what a document does not have comes last in both directions.
+    #[inline]
+    pub fn sort_order(&self, other: &Value, is_descending: bool) -> Ordering {
+        match (self, other) {
+            (Value::Missing, Value::Missing) => Ordering::Equal,
+            (Value::Missing, _) => Ordering::Greater,
+            (_, Value::Missing) => Ordering::Less,
+            _ if is_descending => other.compare(self),
+            _ => self.compare(other),
+        }
+    }
+
+    /// By which equal values are found.
+    pub fn hash_key(&self) -> Vec<u8> {
+        let mut key = Vec::new();
+        self.append_hash_key(&mut key);
+        key
+    }
+
+    /// The keys of several values may follow each other.
+    pub fn append_hash_key(&self, key: &mut Vec<u8>) {
+        let mut head = |kind: u64, len: usize| put_varint(key, (len as u64) << 3 | kind);
+        match self {
+            Value::Missing | Value::Null => head(0, 0),
+            Value::Number(number) => {
+                head(1, 0);
+                key.extend(if number.is_nan() { f64::NAN } else { number + 0.0 }.to_le_bytes());
+            }
+            Value::Text(text) => {
+                head(2, text.len());
+                key.extend_from_slice(text);
+            }
+            Value::List(values) => {
+                head(3, values.len());
+                values.iter().for_each(|value| value.append_hash_key(key));
+            }
+            Value::Json(matches) => matches.first.append_hash_key(key),
+            Value::Map(fields) => {
+                head(4, fields.len());
+                for (name, value) in fields {
+                    put_varint(key, name.len() as u64);
+                    key.extend(name);
+                    value.append_hash_key(key);
+                }
+            }
         }
     }
 }

@@ -49,6 +49,11 @@ impl<'a> Words<'a> {
         found
     }
 
+    /// Reads `ASC` or `DESC`, if one comes next.
+    pub fn is_descending(&mut self) -> bool {
+        !self.take("ASC") && self.take("DESC")
+    }
+
     /// The next word, which belongs to the option `of`.
     pub fn text(&mut self, of: &str) -> Result<&'a [u8]> {
         self.word().ok_or_else(|| bad(of, MISSING))

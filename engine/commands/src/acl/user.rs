@@ -120,7 +120,8 @@ impl User {
             .any(|selector| reads_all(selector) && selector.check(row, args, db).is_ok())
     }
 
-    /// Whether the user may execute a request that reads all keys with these prefixes, which its arguments do not name.
+    /// Whether the user may execute a request that reads all keys of database 0 with these prefixes, which its arguments do not
+    /// name. Indexes belong to that database, whichever is selected.
     pub fn may_use_prefixes(
         &self,
         row: &Row,
@@ -129,8 +130,10 @@ impl User {
         prefixes: &[Vec<u8>],
         writes: bool,
     ) -> bool {
-        let covers_all =
-            |selector: &Selector| prefixes.iter().all(|prefix| selector.may_use_prefix(prefix, writes));
+        let covers_all = |selector: &Selector| {
+            selector.databases.as_ref().is_none_or(|allowed| allowed.contains(&0))
+                && prefixes.iter().all(|prefix| selector.may_use_prefix(prefix, writes))
+        };
         let mut selectors = std::iter::once(&self.root).chain(&self.selectors);
         selectors.any(|selector| selector.check(row, args, db).is_ok() && covers_all(selector))
     }

@@ -103,7 +103,12 @@ fn info(context: &mut Context<'_>) -> CommandResult {
     let mut text = Vec::with_capacity(4096);
     let is_site = !source.engine.config.site_id.is_empty();
     for section in SECTIONS.iter().filter(|section| is_site || section.name != "sites") {
-        if every || named(section.name) || defaults && section.by_default {
+        // In Redis, the sections of modules belong to `modules`.
+        if every
+            || named(section.name)
+            || section.name == "search" && named("modules")
+            || defaults && section.by_default
+        {
             if !text.is_empty() {
                 text.extend(b"\r\n");
             }

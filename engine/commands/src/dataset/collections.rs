@@ -132,6 +132,7 @@ impl Dataset {
     /// Applies a changed configuration.
     pub(crate) fn set_config(&mut self, config: Arc<Config>) {
         set_encoding_limits(&config, self.keyspace.limits_mut());
+        self.indexes.settings = crate::search::text_settings(&config);
         self.config = config;
     }
 }

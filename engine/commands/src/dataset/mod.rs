@@ -170,6 +170,7 @@ impl Dataset {
         Dataset {
             keyspace: new_keyspace(&config, databases, rng.next_u64(), now),
             site: (!config.site_id.is_empty()).then(Box::default),
+            indexes: Indexes::new(crate::search::text_settings(&config)),
             config,
             now,
             rng,
@@ -184,7 +185,7 @@ impl Dataset {
             stats: DataStats::default(),
             write_holds: WriteHolds::default(),
             hidden_slots: BTreeSet::new(),
-            indexes: Indexes::default(),
+
             cursors: Cursors::default(),
             active_expire: true,
             notifications: Vec::new(),

@@ -19,8 +19,8 @@ pub(crate) enum Notification {
     Changed { key: Bytes, readers: Vec<ClientId> },
     /// These clients have to clear their caches.
     EverythingChanged { clients: Vec<ClientId> },
-    /// Many documents have changed, which indexes have to read.
-    ManyDocuments,
+    /// Documents have changed, which indexes have to read.
+    Documents,
 }
 
 impl Dataset {
@@ -35,8 +35,8 @@ impl Dataset {
 
     /// Lets the indexes read what has changed when the command has ended.
     pub(crate) fn catch_up_later(&mut self) {
-        if !matches!(self.notifications.last(), Some(Notification::ManyDocuments)) {
-            self.notifications.push(Notification::ManyDocuments);
+        if !matches!(self.notifications.last(), Some(Notification::Documents)) {
+            self.notifications.push(Notification::Documents);
         }
     }
 

@@ -50,7 +50,7 @@ pub(super) fn reply_number(reply: &mut Reply<'_>, number: Number) {
 }
 
 /// As RESP3 has it.
-fn reply_expanded(reply: &mut Reply<'_>, value: JsonValue<'_>) {
+pub(crate) fn reply_expanded(reply: &mut Reply<'_>, value: JsonValue<'_>) {
     match value.view() {
         View::Null => reply.null(),
         View::Bool(value) => reply.boolean(value),

@@ -21,6 +21,7 @@ mod scalars;
 mod set;
 
 pub use command_table::COMMANDS;
+pub(crate) use expanded::reply_expanded;
 
 use squall_store::document::path::{Path, Projection};
 use squall_store::document::{Document, JsonFault, JsonValue, View, print};

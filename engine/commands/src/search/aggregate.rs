@@ -1,15 +1,15 @@
 //! FT.AGGREGATE: `index query LOAD … APPLY … GROUPBY … SORTBY … LIMIT … [WITHCURSOR]`.
 
 use squall_resp::Reply;
-use squall_search::aggregate::{Part, Pipeline, Rows, Steps, Value};
-use squall_search::execute::{Request, Scorer};
-use squall_search::query::{Dialect, Parameters, Query, ReadOptions};
-use squall_search::{Index, Meter, Result, SearchError, Words};
+use squall_search::aggregate::{Part, Pipeline, Rows, Steps};
+use squall_search::execute::Scorer;
+use squall_search::query::Query;
+use squall_search::{Index, Meter, Result, SearchError, SoughtWords, Words};
 
 use super::cursors::CursorOptions;
-use super::options::{default_request, dialect, fail_if_partial, limit, parameters, scorer, timeout_ms};
+use super::options::{QueryOptions, bounds, fail_if_partial, limit};
 use super::question::{Question, Replier, Shard, ask};
-use super::results::{begin_results, end_results};
+use super::results::{begin_results, end_results, reply_fields, reply_sort_key};
 use super::{check_arity, no_such_index};
 use crate::config::Config;
 use crate::{CommandResult, Context};
@@ -17,20 +17,17 @@ use crate::{CommandResult, Context};
 pub(super) struct Aggregation {
     index: Vec<u8>,
     pub query: Query,
-    pub request: Request,
     steps: Steps,
-    options: AggregateOptions,
+    pub options: AggregateOptions,
 }
 
 /// What is said beside the steps.
-struct AggregateOptions {
-    parameters: Parameters,
-    dialect: Dialect,
-    reading: ReadOptions,
-    scorer: Option<Scorer>,
+pub(super) struct AggregateOptions {
+    pub common: QueryOptions,
     adds_scores: bool,
-    timeout_ms: u64,
-    cursor: Option<CursorOptions>,
+    /// WITHSORTKEYS: the column of the key.
+    sort_column: Option<usize>,
+    pub cursor: Option<CursorOptions>,
 }
 
 pub(super) fn aggregate(context: &mut Context<'_>) -> CommandResult {
@@ -47,33 +44,40 @@ impl Question for Aggregation {
             return Err(SearchError::new("No query string provided"));
         };
         // The steps may name what the query defines, and the query needs parameters that stand behind them.
-        let (_, options) = read(Pipeline::preview(index), steps, config)?;
-        let query = Query::parse(index, text, &options.parameters, options.dialect, options.reading)?;
+        let mut options = read(index, &mut Pipeline::preview(index, bounds(config)), steps, config)?;
+        let query = options.common.parse_query(index, text)?;
         let distances = query.distance_names().into_iter().map(<[u8]>::to_vec).collect();
-        let mut pipeline = Pipeline::new(index, distances);
+        let mut pipeline = Pipeline::new(index, distances, bounds(config));
         if options.adds_scores {
             pipeline.add_scores();
         }
-        let (pipeline, _) = read(pipeline, steps, config)?;
-        let mut request = default_request(index, config);
-        request.scorer = options.scorer.unwrap_or(request.scorer);
-        request.needs_scores = pipeline.needs_scores();
-        let steps = pipeline.finish(options.dialect);
-        Ok(Aggregation { index: index.definition.name.clone(), query, request, steps, options })
+        options = read(index, &mut pipeline, steps, config)?;
+        let common = &mut options.common;
+        common.request.needs_scores = pipeline.needs_scores();
+        let mut steps =
+            pipeline.finish(common.form(), || SoughtWords::of(index, &query, common.request.language));
+        steps.is_total_exact = common.counts_exactly;
+        Ok(Aggregation { index: index.definition.name.clone(), query, steps, options })
     }
 
-    fn timeout_ms(&self) -> u64 {
-        self.options.timeout_ms
+    fn options(&self) -> Option<&QueryOptions> {
+        Some(&self.options.common)
     }
 
-    fn part(&self, shard: &Shard<'_>) -> Result<Part> {
-        let matches = shard.view.matches(&self.query, &self.request)?;
-        self.steps.part(&shard.view, matches, self.query.nearest_count())
+    fn part(&self, Shard { view, .. }: &Shard<'_>) -> Result<Part> {
+        let request = &self.options.common.request;
+        let mut matches = view.matches(&self.query, request)?;
+        if request.needs_scores && request.scorer == Scorer::Bm25StdNorm {
+            let best = view.matches(&self.query, request)?.map(|found| found.score).fold(0.0, f64::max);
+            matches.score_divisor = Some(best).filter(|best| *best > 0.0);
+        }
+        self.steps.part(view, matches, self.query.nearest_count())
     }
 
     fn reply(&self, parts: Vec<Part>, to: &mut Replier<'_, '_>) -> CommandResult {
         let mut rows = self.steps.join(parts, self.query.nearest_count(), to.meter)?;
-        fail_if_partial(rows.is_partial, to.config)?;
+        fail_if_partial(rows.warnings, to.config)?;
+        rows.sort_column = self.options.sort_column;
         let Some(cursor) = self.options.cursor else {
             reply_rows(to.reply, &mut rows, usize::MAX, to.meter);
             return Ok(());
@@ -85,40 +89,39 @@ impl Question for Aggregation {
     }
 }
 
-fn read<'i>(
-    mut pipeline: Pipeline<'i>,
+fn read(
+    index: &Index,
+    pipeline: &mut Pipeline<'_>,
     steps: &[&[u8]],
     config: &Config,
-) -> Result<(Pipeline<'i>, AggregateOptions)> {
+) -> Result<AggregateOptions> {
     let mut options = AggregateOptions {
-        parameters: Parameters::new(),
-        dialect: config.search_default_dialect,
-        reading: ReadOptions::default(),
-        scorer: None,
+        common: QueryOptions::new(index, config),
         adds_scores: false,
-        timeout_ms: config.search_timeout_ms,
+        sort_column: None,
         cursor: None,
     };
-    let mut words = Words::new(steps);
+    let (mut words, mut shows_sort_keys) = (Words::new(steps), false);
     while let Some(word) = words.word() {
         // The query has the place before the first step.
         let place = words.position();
-        if pipeline.read(word, &mut words)? {
+        if pipeline.read(word, &mut words)? || options.common.read(word, &mut words)? {
             continue;
         }
         match word.to_ascii_uppercase().as_slice() {
             b"LIMIT" => {
-                let (offset, count) = limit(&mut words, config)?;
+                let (offset, count) = limit(&mut words, bounds(config).rows_max)?;
                 pipeline.limit(offset, count);
             }
-            b"VERBATIM" => options.reading.is_verbatim = true,
             b"ADDSCORES" => options.adds_scores = true,
-            b"PARAMS" => options.parameters = parameters(&mut words)?,
-            b"DIALECT" => options.dialect = dialect(&mut words)?,
-            b"SCORER" => options.scorer = Some(scorer(&mut words)?),
-            b"TIMEOUT" => options.timeout_ms = timeout_ms(&mut words)?,
+            b"WITHSORTKEYS" => shows_sort_keys = true,
+            // A row has no content beside what its steps load.
+            b"NOCONTENT" => {}
             b"WITHCURSOR" => {
                 options.cursor = Some(CursorOptions::parse(&mut words, config.search_cursor_idle_max_ms)?)
+            }
+            option @ (b"RETURN" | b"SUMMARIZE" | b"HIGHLIGHT") => {
+                return Err(SearchError::about("", option, " is not supported on FT.AGGREGATE"));
             }
             _ => {
                 let after = format!("` at position {place} for <main>");
@@ -126,44 +129,37 @@ fn read<'i>(
             }
         }
     }
-    Ok((pipeline, options))
+    options.sort_column = shows_sort_keys.then(|| pipeline.sort_column().unwrap_or(usize::MAX));
+    Ok(options)
 }
 
 /// Takes up to `count` rows. Only the first reply of a cursor has their total number.
 pub(super) fn reply_rows(reply: &mut Reply<'_>, rows: &mut Rows, count: usize, meter: &Meter<'_>) {
-    let (total, count) = (std::mem::take(&mut rows.total), count.min(rows.rows.len()));
-    let shown = meter.each(50, rows.rows.by_ref().take(count)).map(|row| row.shown(&rows.columns));
+    let (total, count, form) = (std::mem::take(&mut rows.total), count.min(rows.rows.len()), rows.form);
+    let each = 1 + usize::from(rows.sort_column.is_some());
+    let shown = meter.each(50, rows.rows.by_ref().take(count)).map(|row| {
+        (rows.sort_column.map(|column| row.value(column).plain().clone()), row.shown(&rows.columns))
+    });
     if !reply.is_resp3() {
-        reply.array(1 + count);
+        reply.array(1 + each * count);
         reply.integer(total as i64);
-        return shown.for_each(|fields| reply_values(reply, &fields));
+        for (sort_key, fields) in shown {
+            sort_key.iter().for_each(|key| reply_sort_key(reply, key));
+            reply_fields(reply, &fields, form);
+        }
+        return;
     }
-    begin_results(reply, total, count);
-    for fields in shown {
-        reply.map(2);
+    begin_results(reply, total, count, form);
+    for (sort_key, fields) in shown {
+        reply.map(each + 1);
+        if let Some(key) = &sort_key {
+            reply.simple("sortkey");
+            reply_sort_key(reply, key);
+        }
         reply.simple("extra_attributes");
-        reply_values(reply, &fields);
+        reply_fields(reply, &fields, form);
         reply.simple("values");
         reply.array(0);
     }
-    end_results(reply, rows.is_partial);
-}
-
-pub(super) fn reply_values(reply: &mut Reply<'_>, fields: &[(Vec<u8>, Value)]) {
-    reply.map(fields.len());
-    for (name, value) in fields {
-        reply.bulk(name);
-        reply_value(reply, value);
-    }
-}
-
-fn reply_value(reply: &mut Reply<'_>, value: &Value) {
-    match value {
-        Value::Missing | Value::Null => reply.null(),
-        Value::List(values) => {
-            reply.array(values.len());
-            values.iter().for_each(|value| reply_value(reply, value));
-        }
-        other => reply.bulk(&other.to_bytes()),
-    }
+    end_results(reply, rows.warnings);
 }

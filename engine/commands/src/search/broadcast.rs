@@ -85,7 +85,10 @@ pub(super) fn only_here(context: &mut Context<'_>) -> CommandResult {
         }
         _ => None,
     };
-    let row = row.filter(|row| row.command.flags.has(Flag::Write) && !row.full_name.starts_with("ft.sug"));
+    // Commands with keys go to the node of their slot.
+    let has_keys =
+        |row: &crate::table::Row| row.command.find_keys(command).is_none_or(|keys| !keys.is_empty());
+    let row = row.filter(|row| row.command.flags.has(Flag::Write) && !has_keys(row));
     let row = row.ok_or(CommandError::line("ERR This command changes no index"))?;
     engine.check_permission(session, row, command)?;
     engine.data.propagation.suppress();

@@ -49,6 +49,23 @@ const fn growing(name: &'static str, handler: ServerHandler) -> Command {
         .complexity("O(N) with N the keys, over later turns")
 }
 
+const fn adding(name: &'static str) -> Command {
+    const DOCUMENT: &[KeySpec] = &[KeySpec::one(2, &[KeyFlag::Rw, KeyFlag::Access, KeyFlag::Update])];
+    const ARGUMENTS: &[Argument] = &[
+        INDEX,
+        KEY,
+        Argument::double("score"),
+        OPTIONS,
+        Argument::string("field").token("FIELDS").multiple(),
+    ];
+    growing(name, documents::add)
+        .keys(DOCUMENT)
+        .complexity("O(N) with N the fields")
+        .summary("Writes a hash as a document of an index.")
+        .arguments(ARGUMENTS)
+        .deprecated("2.0.0", "`HSET`")
+}
+
 /// A command on suggestions, which are under a key.
 const fn completing(
     name: &'static str,
@@ -75,10 +92,15 @@ pub const COMMANDS: &[Command] = &[
     growing("ft._createifnx", |context| everywhere(context, create_unless_there))
         .summary("Creates an index unless there is one with this name.")
         .arguments(&[INDEX, OPTIONS, FIELDS]),
-    defining("ft._dropifx", |context| everywhere(context, drop_index_if_there))
-        .summary("Deletes an index if there is one.")
-        .arguments(&[INDEX]),
-    defining("ft._dropindexifx", |context| everywhere(context, drop_index_if_there))
+    growing("ft._alterifnx", |context| everywhere(context, alter_unless_there))
+        .summary("Adds fields to an index unless it has them.")
+        .arguments(&[INDEX, Argument::string("field").token("SCHEMA ADD").multiple()]),
+    defining("ft._dropifx", |context| {
+        everywhere(context, |context| drop_if_there(context, drop_with_documents))
+    })
+    .summary("Deletes an index with its documents, if there is one.")
+    .arguments(&[INDEX]),
+    defining("ft._dropindexifx", |context| everywhere(context, |context| drop_if_there(context, drop_index)))
         .summary("Deletes an index if there is one.")
         .arguments(&[INDEX]),
     defining("ft._aliasaddifnx", |context| everywhere(context, alias_add_unless_there))
@@ -104,6 +126,13 @@ pub const COMMANDS: &[Command] = &[
     reading("ft._list", list)
         .complexity("O(N) with N the indexes")
         .summary("Returns the names of all indexes."),
+    adding("ft.add"),
+    adding("ft.safeadd"),
+    reading("ft.aliaslist", alias_list)
+        .since("8.10.0")
+        .complexity("O(N) with N the aliases")
+        .summary("Returns the aliases of an index.")
+        .arguments(&[INDEX]),
     reading("ft.aggregate", aggregate)
         .summary("Groups, sorts and computes what a query finds.")
         .arguments(&[INDEX, QUERY, OPTIONS]),

@@ -13,15 +13,14 @@ use super::{check_arity, check_permission};
 use crate::{CommandError, CommandResult, Context, Dataset};
 
 const ROWS_DEFAULT: usize = 1000;
-/// Cursors of one index that wait at the same time.
-pub(super) const CURSORS_MAX: usize = 128;
 
 /// The cursors of all indexes, by their ids.
 #[derive(Default)]
 pub struct Cursors(BTreeMap<u64, Cursor>);
 
 struct Cursor {
-    index: Vec<u8>,
+    /// `None` once the index is dropped.
+    index: Option<Vec<u8>>,
     rows: Rows,
     options: CursorOptions,
     expires: Mono,
@@ -50,9 +49,13 @@ impl CursorOptions {
 }
 
 impl Cursors {
+    pub(super) fn len(&self) -> usize {
+        self.0.len()
+    }
+
     /// How many cursors there are, and how many belong to this index.
     pub(super) fn counts(&self, index: &[u8]) -> (usize, usize) {
-        (self.0.len(), self.0.values().filter(|cursor| cursor.index == index).count())
+        (self.0.len(), self.0.values().filter(|cursor| cursor.index.as_deref() == Some(index)).count())
     }
 
     pub(crate) fn clear(&mut self) {
@@ -60,7 +63,9 @@ impl Cursors {
     }
 
     pub(crate) fn forget_index(&mut self, index: &[u8]) {
-        self.0.retain(|_, cursor| cursor.index != index);
+        for cursor in self.0.values_mut().filter(|cursor| cursor.index.as_deref() == Some(index)) {
+            (cursor.index, cursor.rows) = Default::default();
+        }
     }
 
     fn drop_expired(&mut self, now: Mono) {
@@ -101,7 +106,7 @@ impl Dataset {
 
     fn check_cursor_room(&mut self, index: &[u8], count: usize) -> Result<()> {
         self.cursors.drop_expired(self.now.mono);
-        match self.cursors.counts(index).1 + count > CURSORS_MAX {
+        match self.cursors.counts(index).1 + count > self.config.search_cursors_max as usize {
             true => Err(SearchError::new("Too many cursors allocated for index")),
             false => Ok(()),
         }
@@ -112,16 +117,17 @@ impl Dataset {
         loop {
             let id = u64::from(self.rng.next_u32() >> 1);
             if id != 0 && !self.cursors.0.contains_key(&id) {
-                return (id, Cursor { index, rows, options, expires });
+                return (id, Cursor { index: Some(index), rows, options, expires });
             }
         }
     }
 
-    /// Replies with the next rows. The cursor ends with the last one.
+    /// Replies with the next rows. As in RediSearch, the cursor ends with the first reply that is not full.
     fn advance_cursor(&mut self, reply: &mut Reply<'_>, id: u64, mut cursor: Cursor, count: usize) {
+        let has_ended = cursor.rows.rows.len() < count;
         reply.array(2);
         reply_rows(reply, &mut cursor.rows, count, &Meter::new(0, &|| {}));
-        if cursor.rows.rows.len() == 0 {
+        if has_ended {
             reply.integer(0);
             return;
         }
@@ -131,15 +137,17 @@ impl Dataset {
     }
 }
 
-/// `FT.CURSOR READ index id [COUNT count]` and `FT.CURSOR DEL index id`.
+/// `FT.CURSOR READ index id [COUNT count]`, `FT.CURSOR DEL index id`, and `FT.CURSOR GC index 0`, which ends expired cursors.
 pub(super) fn cursor(context: &mut Context<'_>) -> CommandResult {
     check_arity(context, 4, 6)?;
     let data = &mut context.engine.data;
+    let before = data.cursors.0.len();
     data.cursors.drop_expired(data.now.mono);
+    let expired = before - data.cursors.0.len();
     let id = squall_store::parse_i64(context.args.at(3)).and_then(|id| u64::try_from(id).ok());
     let id = id.ok_or(CommandError::line("Bad cursor ID"))?;
     let data = &context.engine.data;
-    if let Some(held) = data.cursors.0.get(&id).and_then(|cursor| data.indexes.get(&cursor.index)) {
+    if let Some(held) = data.cursors.0.get(&id).and_then(|cursor| data.indexes.get(cursor.index.as_ref()?)) {
         check_permission(context, &held.index, false)?;
     }
     let data = &mut context.engine.data;
@@ -155,7 +163,8 @@ pub(super) fn cursor(context: &mut Context<'_>) -> CommandResult {
                 _ => return Err(CommandError::line("Unknown argument")),
             };
             let cursor = data.cursors.0.remove(&id).ok_or(CommandError::line("Cursor not found"))?;
-            data.indexes.use_index(&cursor.index);
+            let dropped = CommandError::line("The index was dropped while the cursor was idle");
+            data.indexes.use_index(cursor.index.as_ref().ok_or(dropped)?);
             let count = count.unwrap_or(cursor.options.count);
             data.advance_cursor(&mut context.reply, id, cursor, count);
         }
@@ -163,6 +172,7 @@ pub(super) fn cursor(context: &mut Context<'_>) -> CommandResult {
             data.cursors.0.remove(&id).ok_or(CommandError::line("Cursor does not exist"))?;
             context.reply.ok();
         }
+        b"GC" => context.reply.integer(if before == 0 { -1 } else { expired as i64 }),
         _ => return Err(CommandError::line("Unknown subcommand")),
     }
     Ok(())

@@ -4,7 +4,8 @@ use squall_search::schema::Definition;
 use squall_search::{Index, SearchError};
 
 use super::follow::INDEXED_DB;
-use super::{check_arity, check_permission, words};
+use super::results::reply_name;
+use super::{check_arity, check_named_index, check_permission, check_prefixes, words};
 use crate::dataset::removal::Removal;
 use crate::{CommandError, CommandResult, Context, Dataset, Role};
 
@@ -15,11 +16,16 @@ pub(super) fn create(context: &mut Context<'_>) -> CommandResult {
     }
     if let Ok(definition) = Definition::parse(&words_of(context.args)) {
         // Logs of earlier releases may have such an index.
-        if definition.fields.is_empty()
-            && !context.session.is_primary_link()
-            && !context.engine.search_tasks.is_forwarded
-        {
-            return Err(CommandError::line("Fields arguments are missing"));
+        if is_from_client(context) {
+            if definition.fields.is_empty() {
+                return Err(CommandError::line("Fields arguments are missing"));
+            }
+            if let Some(field) =
+                definition.fields.iter().find(|field| field.is_unindexed && field.indexes_missing)
+            {
+                let after = "` cannot be defined with both `NOINDEX` and `INDEXMISSING`'";
+                return Err(SearchError::about("'Field `", &field.name, after).into());
+            }
         }
         // A temporary index deletes its documents in the end.
         if definition.temporary_s.is_some()
@@ -27,6 +33,9 @@ pub(super) fn create(context: &mut Context<'_>) -> CommandResult {
         {
             return Err(CommandError::line("NOPERM User may not delete the documents of a temporary index"));
         }
+        check_prefixes(context, &definition.prefixes, false)?;
+        // The name would hide an alias of that index.
+        check_named_index(context, &definition.name)?;
     }
     let data = &mut context.engine.data;
     data.indexes.create(&words_of(context.args))?;
@@ -36,6 +45,11 @@ pub(super) fn create(context: &mut Context<'_>) -> CommandResult {
     Ok(())
 }
 
+/// False for what a primary, a log or another node of the cluster sends.
+fn is_from_client(context: &Context<'_>) -> bool {
+    !context.session.is_primary_link() && !context.engine.search_tasks.is_forwarded
+}
+
 fn words_of(args: squall_resp::Args<'_>) -> Vec<&[u8]> {
     args.iter().collect()
 }
@@ -43,15 +57,28 @@ fn words_of(args: squall_resp::Args<'_>) -> Vec<&[u8]> {
 /// FT._CREATEIFNX.
 pub(super) fn create_unless_there(context: &mut Context<'_>) -> CommandResult {
     check_arity(context, 5, usize::MAX)?;
-    if context.engine.data.indexes.get(context.arg(1)).is_some() {
+    if context.engine.data.indexes.names().any(|name| name == context.arg(1)) {
+        check_named_index(context, context.arg(1))?;
         context.reply.ok();
         return Ok(());
     }
     create(context)
 }
 
+/// FT._ALTERIFNX, as which RediSearch replicates FT.ALTER.
+pub(super) fn alter_unless_there(context: &mut Context<'_>) -> CommandResult {
+    match alter(context) {
+        Err(error) if error.text().starts_with(b"Duplicate field") => {
+            context.reply.ok();
+            Ok(())
+        }
+        result => result,
+    }
+}
+
 pub(super) fn alter(context: &mut Context<'_>) -> CommandResult {
-    check_arity(context, 6, usize::MAX)?;
+    check_arity(context, 5, usize::MAX)?;
+    check_named_index(context, context.arg(1))?;
     let data = &mut context.engine.data;
     data.indexes.alter(&words_of(context.args))?;
     data.begin_index_walk();
@@ -68,24 +95,41 @@ pub(super) fn drop_index(context: &mut Context<'_>) -> CommandResult {
         data.indexes.get(context.arg(1)).is_some_and(|held| held.index.definition.temporary_s.is_some());
     // In the stream of a primary and in the log, the deletions follow.
     let is_first = !context.session.is_primary_link();
-    let says_so = context.args.get(2).is_some_and(|word| word.eq_ignore_ascii_case(b"DD"));
-    remove(context, says_so || is_temporary && is_first)
+    match has_option(context, "DD")? {
+        _ if context.args.get(2) == Some(KEEPS_DOCUMENTS) => remove(context, false),
+        says_so => remove(context, says_so || is_temporary && is_first),
+    }
+}
+
+/// With which RediSearch replicates the end of an index.
+const KEEPS_DOCUMENTS: &[u8] = b"_FORCEKEEPDOCS";
+
+/// Whether the argument behind the index is this option. Clients send an empty one for none.
+fn has_option(context: &Context<'_>, option: &str) -> Result<bool, CommandError> {
+    match context.args.get(2) {
+        Some(word) if word.eq_ignore_ascii_case(option.as_bytes()) => Ok(true),
+        None | Some(b"" | KEEPS_DOCUMENTS) => Ok(false),
+        Some(word) if is_from_client(context) => {
+            Err(SearchError::about("Unknown argument `", word, "`").into())
+        }
+        Some(_) => Ok(false),
+    }
 }
 
 /// FT.DROP, which deletes the documents unless KEEPDOCS is said.
 pub(super) fn drop_with_documents(context: &mut Context<'_>) -> CommandResult {
     check_arity(context, 2, 3)?;
-    let keeps = context.args.get(2).is_some_and(|word| word.eq_ignore_ascii_case(b"KEEPDOCS"));
+    let keeps = has_option(context, "KEEPDOCS")? || context.args.get(2) == Some(KEEPS_DOCUMENTS);
     remove(context, !keeps)
 }
 
-pub(super) fn drop_index_if_there(context: &mut Context<'_>) -> CommandResult {
+pub(super) fn drop_if_there(context: &mut Context<'_>, drop: crate::context::ServerHandler) -> CommandResult {
     check_arity(context, 2, 3)?;
     if context.engine.data.indexes.get(context.arg(1)).is_none() {
         context.reply.ok();
         return Ok(());
     }
-    drop_index(context)
+    drop(context)
 }
 
 fn remove(context: &mut Context<'_>, deletes_documents: bool) -> CommandResult {
@@ -148,8 +192,27 @@ pub(super) fn list(context: &mut Context<'_>) -> CommandResult {
     check_arity(context, 1, 1)?;
     let indexes = &context.engine.data.indexes;
     context.reply.set(indexes.len());
-    indexes.names().for_each(|name| context.reply.simple_bytes(name));
+    indexes.names().for_each(|name| reply_name(&mut context.reply, name));
     Ok(())
+}
+
+/// `FT.ALIASLIST index`.
+pub(super) fn alias_list(context: &mut Context<'_>) -> CommandResult {
+    check_arity(context, 2, 2)?;
+    let (indexes, name) = (&context.engine.data.indexes, context.args.at(1));
+    if indexes.names().all(|known| known != name) {
+        return Err(SearchError::about("SEARCH_INDEX_NOT_FOUND Index not found: ", name, "").into());
+    }
+    check_named_index(context, name)?;
+    context.reply.set(indexes.aliases_of(name).count());
+    indexes.aliases_of(name).for_each(|alias| context.reply.bulk(alias));
+    Ok(())
+}
+
+/// The user has to be allowed to query the index that loses an alias.
+fn check_alias(context: &Context<'_>) -> CommandResult {
+    let held = context.engine.data.indexes.aliased(context.arg(1));
+    held.map_or(Ok(()), |held| check_permission(context, &held.index, false))
 }
 
 pub(super) fn alias_add(context: &mut Context<'_>) -> CommandResult {
@@ -172,6 +235,8 @@ pub(super) fn alias_add_unless_there(context: &mut Context<'_>) -> CommandResult
 fn set_alias(context: &mut Context<'_>, replaces: bool) -> CommandResult {
     check_arity(context, 3, 3)?;
     let words = words(context);
+    check_alias(context)?;
+    check_named_index(context, words[2])?;
     context.engine.data.indexes.add_alias(words[1], words[2], replaces)?;
     context.engine.data.dirty += 1;
     context.reply.ok();
@@ -180,6 +245,7 @@ fn set_alias(context: &mut Context<'_>, replaces: bool) -> CommandResult {
 
 pub(super) fn alias_delete(context: &mut Context<'_>) -> CommandResult {
     check_arity(context, 2, 2)?;
+    check_alias(context)?;
     context.engine.data.indexes.remove_alias(context.arg(1))?;
     context.engine.data.dirty += 1;
     context.reply.ok();

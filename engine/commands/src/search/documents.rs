@@ -1,11 +1,116 @@
-//! FT.GET, FT.MGET and FT.DEL, from the time before indexes followed the keys.
+//! FT.ADD, FT.GET, FT.MGET and FT.DEL, from the time before indexes followed the keys.
+
+use squall_resp::{Output, OwnedArgs};
+use squall_search::aggregate::Expression;
+use squall_search::schema::DocumentKind;
+use squall_search::text::Language;
+use squall_search::{Index, JsonForm, SearchError, Words, parse_float};
 
 use super::follow::INDEXED_DB;
-use super::results::reply_fields;
+use super::results::reply_value;
 use super::{check_arity, check_permission, index, unknown_index, words};
 use crate::config::EventClass;
 use crate::dataset::removal::Removal;
-use crate::{CommandResult, Context};
+use crate::table::CommandLookup;
+use crate::{CommandError, CommandResult, Context};
+
+/// The options of FT.ADD.
+#[derive(Default)]
+struct Addition<'a> {
+    replaces: bool,
+    is_partial: bool,
+    must_exist: bool,
+    condition: Option<Expression>,
+    /// The arguments of HSET behind the key.
+    pairs: Vec<&'a [u8]>,
+}
+
+impl<'a> Addition<'a> {
+    /// Reads the arguments behind the key.
+    fn parse(index: &'a Index, arguments: &'a [&'a [u8]]) -> Result<Addition<'a>, SearchError> {
+        let (definition, mut addition) = (&index.definition, Addition::default());
+        let mut words = Words::new(&arguments[1..]);
+        let score =
+            parse_float(arguments[0]).ok_or_else(|| SearchError::new("Could not parse document score"))?;
+        if !(0.0..=1.0).contains(&score) {
+            return Err(SearchError::new("Score must be between 0 and 1"));
+        }
+        let mut metadata = Vec::new();
+        while !words.take("FIELDS") {
+            let word = words.word().ok_or_else(|| SearchError::new("No field list found"))?;
+            match word.to_ascii_uppercase().as_slice() {
+                b"REPLACE" => addition.replaces = true,
+                b"PARTIAL" => addition.is_partial = true,
+                b"NOCREATE" => addition.must_exist = true,
+                b"IF" => addition.condition = Some(Expression::parse(words.text("IF")?)?),
+                b"PAYLOAD" => metadata.push((definition.payload_name(), words.text("PAYLOAD")?)),
+                b"LANGUAGE" => {
+                    let name = words.text("LANGUAGE")?;
+                    Language::by_name(name).ok_or_else(|| SearchError::new("Unsupported language"))?;
+                    metadata.push((definition.language_name(), name));
+                }
+                _ => return Err(SearchError::about("Unknown keyword `", word, "` provided")),
+            }
+        }
+        if words.len() % 2 == 1 {
+            return Err(SearchError::new("Fields must be specified in FIELD VALUE pairs"));
+        }
+        addition.pairs.extend(std::iter::from_fn(|| words.word()));
+        if score != definition.score || addition.is_partial || addition.pairs.is_empty() {
+            metadata.push((definition.score_name(), arguments[0]));
+        }
+        addition
+            .pairs
+            .extend(metadata.into_iter().filter_map(|(name, value)| Some([name?, value])).flatten());
+        Ok(addition)
+    }
+}
+
+/// `FT.ADD index key score [REPLACE [PARTIAL] [NOCREATE]] [LANGUAGE language] [PAYLOAD payload] [IF condition] FIELDS field value …`.
+pub(super) fn add(context: &mut Context<'_>) -> CommandResult {
+    check_arity(context, 4, usize::MAX)?;
+    let arguments = words(context);
+    let (index, key) = (index(context, arguments[1], unknown_index())?, arguments[2]);
+    if index.definition.kind != DocumentKind::Hash || context.session.db != INDEXED_DB {
+        return Err(CommandError::line("FT.ADD writes only hashes of database 0"));
+    }
+    let addition = Addition::parse(&index, &arguments[3..])?;
+    if context.engine.data.lookup_write(INDEXED_DB, key).is_some_and(|entry| entry.hash().is_none()) {
+        return Err(CommandError::WrongType);
+    }
+    let old = context.engine.data.indexed_snapshot().document(key, DocumentKind::Hash);
+    match (&old, &addition.condition) {
+        (None, _) if addition.must_exist => return Err(CommandError::line("Document does not exist")),
+        (Some(_), _) if !addition.replaces => return Err(CommandError::line("Document already exists")),
+        (Some(old), Some(condition)) => {
+            let names = &condition.properties;
+            if let Some(name) = names.iter().find(|name| index.definition.field(name).is_none()) {
+                return Err(SearchError::about("Property `", name, "` not loaded nor in pipeline").into());
+            }
+            if !condition
+                .holds(&|place| old.value(&index.definition.property(&names[place]), JsonForm::First))
+            {
+                context.reply.simple("NOADD");
+                return Ok(());
+            }
+        }
+        _ => {}
+    }
+    let deletion = (old.is_some() && !addition.is_partial).then(|| OwnedArgs::from_slices(&[b"DEL", key]));
+    let write = OwnedArgs::from_slices(&[&[b"HSET", key], &addition.pairs[..]].concat());
+    // A change would copy the index while this clone exists.
+    drop(index);
+    let Context { engine, session, node, .. } = context;
+    engine.data.propagation.suppress();
+    for command in deletion.iter().chain([&write]).map(OwnedArgs::as_args) {
+        let CommandLookup::Row(row) = engine.table.find(command) else {
+            return Err(CommandError::line("ERR FT.ADD needs the commands HSET and DEL"));
+        };
+        engine.call(row, session, &mut Output::new(), command, *node);
+    }
+    context.reply.ok();
+    Ok(())
+}
 
 /// Replies with the fields of a document, or null.
 fn reply_document(context: &mut Context<'_>, name: &[u8], key: &[u8]) {
@@ -13,13 +118,15 @@ fn reply_document(context: &mut Context<'_>, name: &[u8], key: &[u8]) {
     let index = &data.indexes.get(name).expect("the caller has found it").index;
     let document = index.documents.find(key).filter(|_| !data.is_in_hidden_slot(key)).and_then(|_| {
         let view = data.indexed_snapshot().document(key, index.definition.kind)?;
-        let fields = view.all(false).into_iter();
-        Some(fields.map(|(name, value)| (name.into_owned(), value.into_owned())).collect::<Vec<_>>())
+        Some(view.all(&index.definition, JsonForm::First))
     });
     match document {
         Some(fields) => {
             context.reply.array(2 * fields.len());
-            reply_fields(&mut context.reply, &fields);
+            for (name, value) in &fields {
+                context.reply.bulk(name);
+                reply_value(&mut context.reply, value, JsonForm::First);
+            }
         }
         None => context.reply.null(),
     }
@@ -28,7 +135,7 @@ fn reply_document(context: &mut Context<'_>, name: &[u8], key: &[u8]) {
 pub(super) fn get(context: &mut Context<'_>) -> CommandResult {
     check_arity(context, 3, 3)?;
     let arguments = words(context);
-    index(context, arguments[1], unknown_index())?;
+    index(context, arguments[1], SearchError::new("Unknown Index name"))?;
     reply_document(context, arguments[1], arguments[2]);
     Ok(())
 }
@@ -36,7 +143,7 @@ pub(super) fn get(context: &mut Context<'_>) -> CommandResult {
 pub(super) fn get_many(context: &mut Context<'_>) -> CommandResult {
     check_arity(context, 3, usize::MAX)?;
     let arguments = words(context);
-    index(context, arguments[1], unknown_index())?;
+    index(context, arguments[1], SearchError::new("Unknown Index name"))?;
     context.reply.array(arguments.len() - 2);
     arguments[2..].iter().for_each(|key| reply_document(context, arguments[1], key));
     Ok(())
@@ -49,6 +156,7 @@ pub(super) fn delete(context: &mut Context<'_>) -> CommandResult {
     let index = index(context, arguments[1], unknown_index())?;
     check_permission(context, &index, true)?;
     let is_there = index.documents.find(arguments[2]).is_some();
+    drop(index);
     let data = &mut context.engine.data;
     let is_deleted = is_there
         && !data.is_in_hidden_slot(arguments[2])

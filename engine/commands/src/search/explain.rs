@@ -9,8 +9,9 @@ use squall_search::{Index, STEPS_PER_MS, SearchError, Words};
 
 use super::aggregate::Aggregation;
 use super::find::{Best, Search};
-use super::options::SearchOptions;
+use super::options::{QueryOptions, SearchOptions};
 use super::question::{Question, Replier, Shard, ask};
+use super::results::reply_name;
 use super::{check_arity, index, no_such_index, words};
 use crate::config::Config;
 use crate::{CommandError, CommandResult, Context};
@@ -21,7 +22,7 @@ fn explained(context: &mut Context<'_>) -> Result<String, CommandError> {
     let arguments = words(context);
     let index = index(context, arguments[1], no_such_index(arguments[1]))?;
     let options = SearchOptions::parse(&index, &arguments[2..], &context.engine.config)?;
-    Ok(options.query(&index)?.explain(&index, options.request.language))
+    Ok(options.query(&index)?.explain(&index, options.common.request.language))
 }
 
 pub(super) fn explain(context: &mut Context<'_>) -> CommandResult {
@@ -35,7 +36,7 @@ pub(super) fn explain_lines(context: &mut Context<'_>) -> CommandResult {
     let text = explained(context)?;
     let lines: Vec<&str> = text.split('\n').collect();
     context.reply.array(lines.len());
-    lines.iter().for_each(|line| context.reply.simple(line));
+    lines.iter().for_each(|line| reply_name(&mut context.reply, line.as_bytes()));
     Ok(())
 }
 
@@ -65,8 +66,8 @@ pub(super) struct ShardProfile {
 impl Profile {
     fn query(&self) -> (&Query, &Request) {
         match self {
-            Profile::Search(search) => (&search.query, &search.options.request),
-            Profile::Aggregation(aggregation) => (&aggregation.query, &aggregation.request),
+            Profile::Search(search) => (&search.query, &search.options.common.request),
+            Profile::Aggregation(aggregation) => (&aggregation.query, &aggregation.options.common.request),
         }
     }
 }
@@ -90,14 +91,19 @@ impl Question for Profile {
         let rest = &arguments[words.position()..];
         Ok(match is_search {
             true => Profile::Search(Box::new(Search::read(index, rest, config)?)),
-            false => Profile::Aggregation(Box::new(Aggregation::read(index, rest, config)?)),
+            false => match Aggregation::read(index, rest, config)? {
+                aggregation if aggregation.options.cursor.is_none() => {
+                    Profile::Aggregation(Box::new(aggregation))
+                }
+                _ => return Err(SearchError::new("FT.PROFILE does not support cursor")),
+            },
         })
     }
 
-    fn timeout_ms(&self) -> u64 {
+    fn options(&self) -> Option<&QueryOptions> {
         match self {
-            Profile::Search(search) => search.timeout_ms(),
-            Profile::Aggregation(aggregation) => aggregation.timeout_ms(),
+            Profile::Search(search) => search.options(),
+            Profile::Aggregation(aggregation) => aggregation.options(),
         }
     }
 
@@ -207,6 +213,7 @@ fn reply_measured(reply: &mut Reply<'_>, measured: Measured) {
 fn reply_part(reply: &mut Reply<'_>, measures: &mut std::vec::IntoIter<Measured>, tree: &Tree) {
     let (kind, term): (&str, Option<String>) = match &tree.node {
         Node::Word(word) => ("TEXT", Some(String::from_utf8_lossy(&word.text).into_owned())),
+        Node::EmptyText => ("TEXT", Some(String::new())),
         Node::Phrase(_) => ("EXACT", None),
         Node::Pattern(Pattern::Prefix(_)) => ("PREFIX", None),
         Node::Pattern(Pattern::Fuzzy(..)) => ("FUZZY", None),
@@ -231,7 +238,7 @@ fn reply_part(reply: &mut Reply<'_>, measures: &mut std::vec::IntoIter<Measured>
     reply.simple(kind);
     if let Some(term) = &term {
         reply.simple("Term");
-        reply.simple_bytes(term.as_bytes());
+        reply_name(reply, term.as_bytes());
     }
     reply_measured(reply, measured);
     if let Some(size) = size {

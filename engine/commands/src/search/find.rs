@@ -1,11 +1,11 @@
 //! FT.SEARCH.
 
 use serde::{Deserialize, Serialize};
-use squall_search::execute::{Found, Order, Scorer};
+use squall_search::execute::{Found, Order, Scorer, Warnings};
 use squall_search::query::Query;
 use squall_search::{Index, Result, SearchError};
 
-use super::options::{SearchOptions, fail_if_partial};
+use super::options::{QueryOptions, SearchOptions, fail_if_partial};
 use super::question::{Question, Replier, Shard, ask};
 use super::results::{ShownDocument, reply_found, shown_documents};
 use super::{check_arity, no_such_index};
@@ -28,7 +28,7 @@ pub(super) struct Search {
 pub(super) struct Best {
     pub total: usize,
     pub documents: Vec<ShownDocument>,
-    pub is_partial: bool,
+    pub warnings: Warnings,
     score_max: f64,
     /// The documents are those that the client has asked for.
     is_final: bool,
@@ -41,14 +41,17 @@ impl Search {
         let count =
             self.query.nearest_count().filter(|_| !shard.is_only).unwrap_or(options.offset + options.count);
         let mut found = match &shard.other_thread {
-            Some(thread) if view.can_sort_by_index(&self.order) => {
+            Some(thread)
+                if view.can_sort_by_index(&self.order)
+                    && options.common.request.scorer != Scorer::Hamming =>
+            {
                 let (query, request, order) =
-                    (self.query.clone(), options.request.clone(), self.order.clone());
+                    (self.query.clone(), options.common.request.clone(), self.order.clone());
                 thread.run(move |view| {
                     view.matches(&query, &request).map(|all| view.best(all, &order, count))
                 })?
             }
-            _ => view.best(view.matches(&self.query, &options.request)?, &self.order, count),
+            _ => view.best(view.matches(&self.query, &options.common.request)?, &self.order, count),
         };
         if shard.is_only {
             found.hits.drain(..options.offset.min(found.hits.len()));
@@ -57,9 +60,9 @@ impl Search {
     }
 
     pub fn shown(&self, shard: &Shard<'_>, found: Found) -> Result<Best> {
-        let (total, is_partial, score_max) = (found.total, found.is_partial, found.score_max);
+        let (total, warnings, score_max) = (found.total, found.warnings, found.score_max);
         let documents = shown_documents(&shard.view, &self.query, found, &self.options)?;
-        Ok(Best { total, documents, is_partial, score_max, is_final: shard.is_only })
+        Ok(Best { total, documents, warnings, score_max, is_final: shard.is_only })
     }
 }
 
@@ -90,8 +93,8 @@ impl Question for Search {
         Ok(Search { query, options, order })
     }
 
-    fn timeout_ms(&self) -> u64 {
-        self.options.timeout_ms
+    fn options(&self) -> Option<&QueryOptions> {
+        Some(&self.options.common)
     }
 
     fn part(&self, shard: &Shard<'_>) -> Result<Best> {
@@ -102,12 +105,12 @@ impl Question for Search {
         let mut all = Best::default();
         for part in parts {
             all.total = all.total.saturating_add(part.total);
-            all.is_partial |= part.is_partial;
+            all.warnings.add(part.warnings);
             all.is_final = part.is_final;
             all.score_max = all.score_max.max(part.score_max);
             all.documents.extend(to.meter.each(2, part.documents));
         }
-        fail_if_partial(all.is_partial, to.config)?;
+        fail_if_partial(all.warnings, to.config)?;
         if !all.is_final {
             if let Some(count) = self.query.nearest_count() {
                 to.meter.sort(&mut all.documents, &|one, other| one.distance.total_cmp(&other.distance));
@@ -120,7 +123,7 @@ impl Question for Search {
             all.documents =
                 to.meter.each(5, all.documents).skip(self.options.offset).take(self.options.count).collect();
         }
-        if self.options.request.scorer == Scorer::Bm25StdNorm && all.score_max > 0.0 {
+        if self.options.common.request.scorer == Scorer::Bm25StdNorm && all.score_max > 0.0 {
             all.documents.iter_mut().for_each(|document| document.score /= all.score_max);
         }
         reply_found(to, all, &self.options);

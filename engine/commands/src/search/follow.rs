@@ -1,12 +1,10 @@
-//! How indexes follow the keys: a changed key is noted where every change passes, and its document is read before the
-//! next query, or at the end of a command that changed many.
+//! How indexes follow the keys: a changed key is noted where every change passes, and its document is read at the end of the
+//! command.
 
+use squall_search::text::TextSettings;
 use squall_search::{STEPS_PER_MS, Snapshot};
 
 use crate::Dataset;
-
-/// Keys are worked off at the end of a command when so many wait.
-const CHANGED_MAX: usize = 8;
 
 /// How long a new index reads documents at once. A small dataset is done with it.
 const FIRST_WALK_STEPS: usize = 20 * STEPS_PER_MS;
@@ -14,16 +12,21 @@ const FIRST_WALK_STEPS: usize = 20 * STEPS_PER_MS;
 /// The database whose keys are indexed.
 pub(super) const INDEXED_DB: usize = 0;
 
+pub(crate) fn text_settings(config: &crate::config::Config) -> TextSettings {
+    TextSettings {
+        stem_bytes_min: config.search_stem_len_min as usize,
+        phonetic_bytes_min: config.search_phonetic_len_min as usize,
+        value_gap: config.search_multi_text_slop,
+    }
+}
+
 impl Dataset {
     /// Whether a changed key may matter to an index.
     #[inline]
     pub(crate) fn note_for_indexes(&mut self, db: usize, key: &[u8]) {
-        if !self.indexes.is_empty() && db == INDEXED_DB {
-            self.indexes.note(key);
-            if self.indexes.changed_len() > CHANGED_MAX {
-                // The command may not have completed the document yet.
-                self.catch_up_later();
-            }
+        if !self.indexes.is_empty() && db == INDEXED_DB && self.indexes.note(key) {
+            // The command may not have completed the document yet.
+            self.catch_up_later();
         }
     }
 

@@ -1,9 +1,10 @@
 //! FT.HYBRID: documents found by words and by a vector, rated by both.
 //!
 //! ```text
-//! FT.HYBRID index SEARCH query [SCORER scorer] [YIELD_SCORE_AS name]
+//! FT.HYBRID index [2] SEARCH query [SCORER scorer] [YIELD_SCORE_AS name]
 //!     VSIM @field $vector [KNN n [K k] [EF_RUNTIME n]] [RANGE n RADIUS r] [FILTER [n] query] [YIELD_SCORE_AS name]
-//!     [COMBINE RRF n [CONSTANT c] [WINDOW w] | LINEAR n [ALPHA a] [BETA b] [WINDOW w]] steps of FT.AGGREGATE …
+//!     [COMBINE RRF n [CONSTANT c] [WINDOW w] | LINEAR n [ALPHA a] [BETA b] [WINDOW w] [YIELD_SCORE_AS name]]
+//!     steps of FT.AGGREGATE …
 //!     [WITHCURSOR [COUNT count] [MAXIDLE ms]]
 //! ```
 //!
@@ -13,21 +14,23 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 use squall_search::aggregate::{Pipeline, Row, Rows, Steps};
-use squall_search::execute::{Order, Request};
+use squall_search::execute::{Order, Scorer, Warnings};
 use squall_search::index::FieldValues;
-use squall_search::query::{Parameters, Query, ReadOptions};
+use squall_search::query::Query;
 use squall_search::schema::Metric;
-use squall_search::{Index, Meter, Result, SearchError, SortKey, Words};
+use squall_search::{Index, Meter, Result, STEPS_PER_MS, SearchError, SoughtWords, Value, Words};
 
-use super::aggregate::reply_values;
 use super::cursors::CursorOptions;
-use super::options::{default_request, fail_if_partial, limit, parameters, scorer};
+use super::options::{QueryOptions, bounds, fail_if_partial, limit, scorer};
 use super::question::{Question, Replier, Shard, ask};
+use super::results::reply_fields;
 use super::{check_arity, no_such_index};
 use crate::config::Config;
 use crate::{CommandResult, Context};
 
-const DIALECT: u8 = 2;
+const DIALECT_MIN: u8 = 2;
+const NO_DIALECT: &str = "DIALECT is not supported in FT.HYBRID or any of its subqueries. Please check the documentation on \
+     search-default-dialect configuration.";
 const SHOWN_DEFAULT: usize = 10;
 
 pub(super) struct Hybrid {
@@ -42,8 +45,9 @@ pub(super) struct Hybrid {
 
 /// What is said beside the steps.
 struct HybridOptions {
-    parameters: Parameters,
-    timeout_ms: u64,
+    common: QueryOptions,
+    /// A step loads or groups. Otherwise a row has the document's key and its score.
+    names_columns: bool,
     cursor: Option<CursorOptions>,
 }
 
@@ -55,16 +59,26 @@ pub(super) struct Candidate {
     row: Row,
 }
 
-/// What is asked for, before the steps.
+#[derive(Serialize, Deserialize)]
+pub(super) struct Candidates {
+    all: Vec<Candidate>,
+    warnings: Warnings,
+    /// The work of finding them.
+    steps: usize,
+}
+
+/// What is asked for, beside the steps.
 struct Clauses {
     text: Vec<u8>,
-    request: Request,
+    scorer: Option<Scorer>,
     text_score: Option<Vec<u8>>,
     field: Vec<u8>,
     vector: Vec<u8>,
     /// `KNN` or `RANGE`, as a query has it.
     wanted: VectorsWanted,
     filter: Option<Vec<u8>>,
+    /// Further options of the search for vectors, as the attributes of a query.
+    attributes: Vec<u8>,
     vector_score: Option<Vec<u8>>,
     combination: Combination,
     window: usize,
@@ -72,7 +86,7 @@ struct Clauses {
 }
 
 enum VectorsWanted {
-    Nearest { count: usize, kept: Option<usize> },
+    Nearest(usize),
     Within(f64),
 }
 
@@ -84,17 +98,22 @@ enum Combination {
 }
 
 impl Clauses {
-    fn parse(index: &Index, words: &mut Words<'_>, config: &Config) -> Result<Clauses> {
+    /// Reads the two searches.
+    fn parse(words: &mut Words<'_>) -> Result<Clauses> {
+        if words.peek().and_then(squall_store::parse_i64).is_some() && !words.take("2") {
+            return Err(SearchError::new("FT.HYBRID currently supports only two subqueries"));
+        }
         if !words.take("SEARCH") {
             return Err(SearchError::new("SEARCH argument is required"));
         }
         let mut hybrid = Clauses {
             text: words.text("SEARCH")?.to_vec(),
-            request: default_request(index, config),
+            scorer: None,
+            attributes: Vec::new(),
             text_score: None,
             field: Vec::new(),
             vector: Vec::new(),
-            wanted: VectorsWanted::Nearest { count: 10, kept: None },
+            wanted: VectorsWanted::Nearest(10),
             filter: None,
             vector_score: None,
             combination: Combination::Ranks(60.0),
@@ -103,7 +122,9 @@ impl Clauses {
         };
         while !words.take("VSIM") {
             if words.take("SCORER") {
-                hybrid.request.scorer = scorer(words)?;
+                hybrid.scorer = Some(scorer(words)?);
+            } else if words.take("DIALECT") {
+                return Err(SearchError::new(NO_DIALECT));
             } else if words.take("YIELD_SCORE_AS") {
                 hybrid.text_score = Some(words.text("YIELD_SCORE_AS")?.to_vec());
             } else {
@@ -116,36 +137,58 @@ impl Clauses {
             vector.strip_prefix(b"$").ok_or_else(|| SearchError::new("VSIM expects a parameter: $name"))?;
         hybrid.vector = name.to_vec();
         hybrid.read_vector_options(words)?;
-        if words.take("COMBINE") {
-            hybrid.read_combination(words)?;
-        }
+
         Ok(hybrid)
+    }
+
+    fn add_attribute(&mut self, name: &[u8], value: &[u8]) {
+        self.attributes.extend([b"$", name, b":\"", &escaped(value), b"\";"].concat());
+    }
+
+    /// `query`, or `count query [POLICY ADHOC | BATCHES] [BATCH_SIZE size]`.
+    fn read_filter(&mut self, words: &mut Words<'_>) -> Result<()> {
+        if words.peek().and_then(squall_store::parse_i64).is_none() {
+            self.filter = Some(words.text("FILTER")?.to_vec());
+            return Ok(());
+        }
+        let mut options = Words::new(words.list("FILTER")?);
+        self.filter = Some(options.text("FILTER")?.to_vec());
+        while let Some(option) = options.word() {
+            match option.to_ascii_uppercase().as_slice() {
+                b"POLICY" if options.take("ADHOC") => self.add_attribute(b"HYBRID_POLICY", b"ADHOC_BF"),
+                b"POLICY" if options.take("BATCHES") => self.add_attribute(b"HYBRID_POLICY", b"BATCHES"),
+                b"POLICY" => return Err(SearchError::new("POLICY: Invalid value for argument")),
+                b"BATCH_SIZE" => self.add_attribute(option, options.text("BATCH_SIZE")?),
+                _ => return Err(SearchError::about("Unknown argument `", option, "` in FILTER")),
+            }
+        }
+        Ok(())
     }
 
     fn read_vector_options(&mut self, words: &mut Words<'_>) -> Result<()> {
         loop {
             if words.take("KNN") {
                 let mut options = Words::new(words.list("KNN")?);
-                let (mut count, mut kept) = (10, None);
+                let mut count = 10;
                 while let Some(option) = options.word() {
                     match option.to_ascii_uppercase().as_slice() {
                         b"K" => count = options.positive("K")?,
-                        b"EF_RUNTIME" => kept = Some(options.positive("EF_RUNTIME")?),
+                        b"EF_RUNTIME" | b"SHARD_K_RATIO" => self.add_attribute(option, options.text("KNN")?),
                         b"YIELD_SCORE_AS" => {
                             self.vector_score = Some(options.text("YIELD_SCORE_AS")?.to_vec())
                         }
-                        b"SHARD_K_RATIO" => drop(options.float("SHARD_K_RATIO")?),
+
                         _ => return Err(SearchError::about("Unknown argument `", option, "` in KNN")),
                     }
                 }
-                self.wanted = VectorsWanted::Nearest { count, kept };
+                self.wanted = VectorsWanted::Nearest(count);
             } else if words.take("RANGE") {
                 let mut options = Words::new(words.list("RANGE")?);
                 let mut radius = None;
                 while let Some(option) = options.word() {
                     match option.to_ascii_uppercase().as_slice() {
                         b"RADIUS" => radius = Some(options.float("RADIUS")?),
-                        b"EPSILON" => drop(options.float("EPSILON")?),
+                        b"EPSILON" => self.add_attribute(option, options.text("EPSILON")?),
                         b"YIELD_SCORE_AS" => {
                             self.vector_score = Some(options.text("YIELD_SCORE_AS")?.to_vec())
                         }
@@ -155,7 +198,7 @@ impl Clauses {
                 let radius = radius.ok_or_else(|| SearchError::new("Missing required argument RADIUS"))?;
                 self.wanted = VectorsWanted::Within(radius);
             } else if self.filter.is_none() && words.take("FILTER") {
-                self.filter = Some(read_filter(words)?.to_vec());
+                self.read_filter(words)?;
             } else if words.take("YIELD_SCORE_AS") {
                 self.vector_score = Some(words.text("YIELD_SCORE_AS")?.to_vec());
             } else {
@@ -168,22 +211,32 @@ impl Clauses {
         let method = words.text("COMBINE")?;
         let is_linear = method.eq_ignore_ascii_case(b"LINEAR");
         if !is_linear && !method.eq_ignore_ascii_case(b"RRF") {
-            return Err(SearchError::about("Unknown COMBINE method `", method, "`"));
+            return Err(SearchError::new("COMBINE: Invalid value for argument"));
         }
         let mut options = Words::new(words.list("COMBINE")?);
-        let (mut constant, mut alpha, mut beta) = (60.0, 0.3, 0.7);
+        let (mut constant, mut alpha, mut beta) = (60.0, None, None);
         while let Some(option) = options.word() {
             match option.to_ascii_uppercase().as_slice() {
                 b"CONSTANT" if !is_linear => constant = options.float("CONSTANT")?,
-                b"ALPHA" if is_linear => alpha = options.float("ALPHA")?,
-                b"BETA" if is_linear => beta = options.float("BETA")?,
+                b"ALPHA" if is_linear => alpha = Some(options.float("ALPHA")?),
+                b"BETA" if is_linear => beta = Some(options.float("BETA")?),
                 b"WINDOW" => self.window = options.positive("WINDOW")?,
                 b"YIELD_SCORE_AS" => self.combined_score = Some(options.text("YIELD_SCORE_AS")?.to_vec()),
                 _ => return Err(SearchError::about("Unknown argument `", option, "` in COMBINE")),
             }
         }
-        self.combination =
-            if is_linear { Combination::Weights(alpha, beta) } else { Combination::Ranks(constant) };
+        if self.combined_score.is_none() && words.take("YIELD_SCORE_AS") {
+            let name =
+                words.word().ok_or_else(|| SearchError::new("Missing argument value for YIELD_SCORE_AS"))?;
+            self.combined_score = Some(name.to_vec());
+        }
+        self.combination = match (alpha, beta) {
+            _ if !is_linear => Combination::Ranks(constant),
+            (Some(alpha), Some(beta)) => Combination::Weights(alpha, beta),
+            (None, None) => Combination::Weights(0.3, 0.7),
+            (Some(_), None) => return Err(SearchError::new("Missing value for BETA")),
+            (None, Some(_)) => return Err(SearchError::new("Missing value for ALPHA")),
+        };
         Ok(())
     }
 
@@ -193,16 +246,16 @@ impl Clauses {
         let field = [b"@", escaped(self.field.strip_prefix(b"@").unwrap_or(&self.field)).as_slice()].concat();
         let vector = escaped(&self.vector);
         match self.wanted {
-            VectorsWanted::Nearest { count, kept } => {
-                let kept = kept.map_or(String::new(), |kept| format!(" EF_RUNTIME {kept}"));
-                let count = format!(")=>[KNN {} ", count);
-                [b"(", filter, count.as_bytes(), &field, b" $", &vector, kept.as_bytes(), b"]"].concat()
+            VectorsWanted::Nearest(count) => {
+                let count = format!(")=>[KNN {count} ");
+                [b"(", filter, count.as_bytes(), &field, b" $", &vector, b"]=>{", &self.attributes, b"}"]
+                    .concat()
             }
             VectorsWanted::Within(radius) => {
                 let range = format!(":[VECTOR_RANGE {radius} $");
                 let filter = if filter == b"*" { Vec::new() } else { [b"(", filter, b") "].concat() };
-                let end = b"]=>{$yield_distance_as: __distance}";
-                [filter.as_slice(), &field, range.as_bytes(), &vector, end].concat()
+                let end = [b"]=>{", self.attributes.as_slice(), b"$yield_distance_as: __distance}"].concat();
+                [filter.as_slice(), &field, range.as_bytes(), &vector, &end].concat()
             }
         }
     }
@@ -211,7 +264,7 @@ impl Clauses {
     fn combine(&self, candidates: Vec<Candidate>, meter: &Meter<'_>) -> Vec<(f64, Candidate)> {
         let mut rated: Vec<(f64, Candidate)> =
             candidates.into_iter().map(|candidate| (0.0, candidate)).collect();
-        let nearest = if let VectorsWanted::Nearest { count, .. } = self.wanted { count } else { usize::MAX };
+        let nearest = if let VectorsWanted::Nearest(count) = self.wanted { count } else { usize::MAX };
         for (way, window) in [self.window, self.window.min(nearest)].into_iter().enumerate() {
             let mut ranked: Vec<_> =
                 rated.iter_mut().filter_map(|one| Some((one.1.scores[way].take()?, one))).collect();
@@ -233,30 +286,13 @@ impl Clauses {
         [&self.text_score, &self.vector_score, &self.combined_score].map(Option::as_deref)
     }
 
-    fn metric(&self, index: &Index) -> Metric {
+    fn metric(&self, index: &Index) -> Result<Metric> {
         let field = self.field.strip_prefix(b"@").and_then(|name| index.definition.field(name));
         match field.map(|field| &index.fields[field].values) {
-            Some(FieldValues::Vector(vectors)) => vectors.options.metric,
-            _ => Metric::L2,
+            Some(FieldValues::Vector(vectors)) => Ok(vectors.options.metric),
+            _ => Err(SearchError::about("Expected a VECTOR field `", &self.field, "`")),
         }
     }
-}
-
-/// `query`, or `count query [POLICY policy] [BATCH_SIZE size]`. The better policy is chosen while the search runs.
-fn read_filter<'a>(words: &mut Words<'a>) -> Result<&'a [u8]> {
-    if words.peek().and_then(squall_store::parse_i64).is_none() {
-        return words.text("FILTER");
-    }
-    let mut options = Words::new(words.list("FILTER")?);
-    let query = options.text("FILTER")?;
-    while let Some(option) = options.word() {
-        match option.to_ascii_uppercase().as_slice() {
-            b"POLICY" => drop(options.text("POLICY")?),
-            b"BATCH_SIZE" => drop(options.positive("BATCH_SIZE")?),
-            _ => return Err(SearchError::about("Unknown argument `", option, "` in FILTER")),
-        }
-    }
-    Ok(query)
 }
 
 /// A name as a query has it, whatever it consists of.
@@ -277,62 +313,85 @@ pub(super) fn hybrid(context: &mut Context<'_>) -> CommandResult {
 }
 
 impl Question for Hybrid {
-    /// With whether the timeout has ended the search.
-    type Part = (Vec<Candidate>, bool);
+    type Part = Candidates;
     const NAME: &'static [u8] = b"HYBRID";
 
     fn read(index: &Index, arguments: &[&[u8]], config: &Config) -> Result<Hybrid> {
         let mut words = Words::new(arguments);
-        let clauses = Clauses::parse(index, &mut words, config)?;
-        let names = clauses.score_names().into_iter().flatten().map(<[u8]>::to_vec).collect();
-        let (pipeline, options) = read(Pipeline::new(index, names), &arguments[words.position()..], config)?;
-        let query =
-            |text: &[u8]| Query::parse(index, text, &options.parameters, DIALECT, ReadOptions::default());
-        let (by_text, by_vector) = (query(&clauses.text)?, query(&clauses.vector_query())?);
+        let mut clauses = Clauses::parse(&mut words)?;
+        let rest = &arguments[words.position()..];
+        // COMBINE may name a score behind a step that uses it.
+        let preview = read(index, &mut clauses, &mut Pipeline::preview(index, bounds(config)), rest, config)?;
+        let mut pipeline = Pipeline::new(index, Vec::new(), bounds(config));
+        if !preview.names_columns {
+            pipeline.add_keys();
+            if clauses.combined_score.is_none() {
+                pipeline.add_scores();
+            }
+        }
+        pipeline.add_distances(clauses.score_names().into_iter().flatten().map(<[u8]>::to_vec).collect());
+        pipeline.needs_prefixes = true;
+        clauses.combined_score = None;
+        let options = read(index, &mut clauses, &mut pipeline, rest, config)?;
+        let common = &options.common;
+        let by_text = common.parse_query(index, &clauses.text)?;
+        let by_vector = common.parse_query(index, &clauses.vector_query())?;
+        if !by_text.distance_names().is_empty() {
+            return Err(SearchError::new("Vector expressions are not allowed in FT.HYBRID SEARCH"));
+        }
+        let mut steps =
+            pipeline.finish(common.form(), || SoughtWords::of(index, &by_text, common.request.language));
+        steps.is_total_exact = true;
         Ok(Hybrid {
             by_text,
             by_vector,
-            metric: clauses.metric(index),
-            steps: pipeline.finish(DIALECT),
+            metric: clauses.metric(index)?,
+            steps,
             index: index.definition.name.clone(),
             options,
             clauses,
         })
     }
 
-    fn timeout_ms(&self) -> u64 {
-        self.options.timeout_ms
+    fn options(&self) -> Option<&QueryOptions> {
+        Some(&self.options.common)
     }
 
     fn part(&self, shard: &Shard<'_>) -> Result<Self::Part> {
-        let (view, Clauses { request, window, .. }) = (&shard.view, &self.clauses);
+        let (view, request, window) = (&shard.view, &self.options.common.request, &self.clauses.window);
         let by_text = view.best(view.matches(&self.by_text, request)?, &Order::Score, *window);
         let name = self.by_vector.distance_names().first().copied().unwrap_or_default().to_vec();
         let by_vector =
             view.best(view.matches(&self.by_vector, request)?, &Order::Distance(name, false), *window);
         let mut scores: BTreeMap<u32, [Option<f64>; 2]> = BTreeMap::new();
+        let is_normalized = request.scorer == Scorer::Bm25StdNorm && by_text.score_max > 0.0;
+        let divisor = if is_normalized { by_text.score_max } else { 1.0 };
         for hit in by_text.hits {
-            scores.entry(hit.found.document).or_default()[0] = Some(hit.found.score);
+            scores.entry(hit.found.document).or_default()[0] = Some(hit.found.score / divisor);
         }
         for hit in by_vector.hits {
-            let SortKey::Number(distance) = hit.key else { continue };
+            let Value::Number(distance) = hit.key else { continue };
             scores.entry(hit.found.document).or_default()[1] = Some(match self.metric {
                 Metric::L2 => 1.0 / (1.0 + distance),
                 Metric::Cosine | Metric::InnerProduct => 1.0 - distance / 2.0,
             });
         }
         let candidate = |(document, scores)| Candidate { scores, row: self.steps.row_of(view, document) };
-        Ok((scores.into_iter().map(candidate).collect(), by_text.is_partial || by_vector.is_partial))
+        let (all, mut warnings) = (scores.into_iter().map(candidate).collect(), by_text.warnings);
+        warnings.add(by_vector.warnings);
+        Ok(Candidates { all, warnings, steps: view.meter.spent() })
     }
 
     fn reply(&self, parts: Vec<Self::Part>, to: &mut Replier<'_, '_>) -> CommandResult {
-        let is_partial = parts.iter().any(|(_, is_partial)| *is_partial);
-        fail_if_partial(is_partial, to.config)?;
-        let candidates = parts.into_iter().flat_map(|(candidates, _)| candidates).collect();
+        let (mut warnings, steps) =
+            (Warnings::default(), parts.iter().map(|part| part.steps).max().unwrap_or(0));
+        parts.iter().for_each(|part| warnings.add(part.warnings));
+        fail_if_partial(warnings, to.config)?;
+        let candidates = parts.into_iter().flat_map(|part| part.all).collect();
         let rated = self.clauses.combine(candidates, to.meter);
         let Some(cursor) = self.options.cursor else {
             let rows = rated.iter().map(|(score, candidate)| self.rated_row(candidate, *score)).collect();
-            reply_rows(to, Rows { is_partial, ..self.steps.run_on(rows, to.meter)? });
+            reply_rows(to, Rows { warnings, ..self.steps.run_on(rows, to.meter)? }, steps);
             return Ok(());
         };
         let results = [0, 1].into_iter().map(|way| {
@@ -340,7 +399,7 @@ impl Question for Hybrid {
                 rated.iter().filter_map(|(_, one)| Some((one.scores[way]?, one))).collect();
             to.meter.sort(&mut found, &|one, other| other.0.total_cmp(&one.0));
             let rows = found.into_iter().map(|(score, candidate)| self.rated_row(candidate, score)).collect();
-            Ok(Rows { is_partial, ..self.steps.run_on(rows, to.meter)? })
+            Ok(Rows { warnings, ..self.steps.run_on(rows, to.meter)? })
         });
         let (results, index) = (results.collect::<Result<_>>()?, self.index.clone());
         to.task.reply_with_engine(to.reply, move |engine, reply| {
@@ -364,61 +423,63 @@ impl Hybrid {
     }
 }
 
-/// Reads the steps. Without any that loads or groups, a row has the document's key and its score.
-fn read<'i>(
-    mut pipeline: Pipeline<'i>,
+/// Reads all that follows the two searches.
+fn read(
+    index: &Index,
+    clauses: &mut Clauses,
+    pipeline: &mut Pipeline<'_>,
     steps: &[&[u8]],
     config: &Config,
-) -> Result<(Pipeline<'i>, HybridOptions)> {
+) -> Result<HybridOptions> {
     let mut options =
-        HybridOptions { parameters: Parameters::new(), timeout_ms: config.search_timeout_ms, cursor: None };
-    let (mut loads, mut is_limited) = (false, false);
-    let mut words = Words::new(steps);
+        HybridOptions { common: QueryOptions::new(index, config), names_columns: false, cursor: None };
+    options.common.dialect = options.common.dialect.max(DIALECT_MIN);
+    options.common.request.scorer = clauses.scorer.unwrap_or(options.common.request.scorer);
+    let (mut words, mut seen) = (Words::new(steps), std::collections::BTreeSet::new());
     while let Some(word) = words.word() {
-        loads |= word.eq_ignore_ascii_case(b"LOAD") || word.eq_ignore_ascii_case(b"GROUPBY");
-        if pipeline.read(word, &mut words)? {
-            continue;
-        }
-        match word.to_ascii_uppercase().as_slice() {
+        let keyword = word.to_ascii_uppercase();
+        match keyword.as_slice() {
+            b"COMBINE" if !seen.contains(&keyword) => clauses.read_combination(&mut words)?,
             b"LIMIT" => {
-                let (offset, count) = limit(&mut words, config)?;
+                let (offset, count) = limit(&mut words, config.search_results_max as usize)?;
                 pipeline.limit(offset, count);
-                is_limited = true;
             }
-            b"PARAMS" => options.parameters = parameters(&mut words)?,
-            b"TIMEOUT" => options.timeout_ms = words.count("TIMEOUT")? as u64,
+            b"PARAMS" | b"TIMEOUT" | b"FORMAT" => drop(options.common.read(word, &mut words)?),
             b"WITHCURSOR" => {
                 options.cursor = Some(CursorOptions::parse(&mut words, config.search_cursor_idle_max_ms)?)
             }
+            // It allows any order.
             b"NOSORT" => {}
-            b"FORMAT" | b"DIALECT" => drop(words.text("FORMAT")?),
-            _ => return Err(SearchError::about("Unknown argument `", word, "`")),
+            b"DIALECT" => return Err(SearchError::new(NO_DIALECT)),
+            _ if pipeline.read(word, &mut words)? => {}
+            _ => return Err(SearchError::about("", word, ": Unknown argument")),
         }
+        seen.insert(keyword);
     }
-    if !loads {
-        pipeline.add_keys_and_scores();
+    let has = |keyword: &str| seen.contains(keyword.as_bytes());
+    if has("NOSORT") && has("SORTBY") {
+        return Err(SearchError::new("NOSORT is not allowed with SORTBY"));
     }
-    if !is_limited && options.cursor.is_none() {
-        pipeline.limit(0, SHOWN_DEFAULT);
+    options.names_columns = has("LOAD") || has("GROUPBY");
+    if !pipeline.has_limit() && options.cursor.is_none() {
+        pipeline.limit_result(SHOWN_DEFAULT);
     }
-    Ok((pipeline, options))
+    Ok(options)
 }
 
 /// The same in both protocols: pairs of names and values.
-fn reply_rows(to: &mut Replier<'_, '_>, rows: Rows) {
+fn reply_rows(to: &mut Replier<'_, '_>, rows: Rows, steps: usize) {
     let reply = &mut *to.reply;
     reply.map(4);
     reply.bulk_str("total_results");
     reply.integer(rows.total as i64);
     reply.bulk_str("results");
     reply.array(rows.rows.len());
-    to.meter.each(50, rows.rows).for_each(|row| reply_values(reply, &row.shown(&rows.columns)));
+    to.meter.each(50, rows.rows).for_each(|row| reply_fields(reply, &row.shown(&rows.columns), rows.form));
     reply.bulk_str("warnings");
-    reply.array(usize::from(rows.is_partial));
-    if rows.is_partial {
-        reply.bulk_str("Timeout limit was reached");
-    }
-    // Queries read no clock.
+    reply.array(rows.warnings.texts().len());
+    rows.warnings.texts().into_iter().for_each(|text| reply.bulk_str(text));
+    // Queries read no clock, so this is their counted work.
     reply.bulk_str("execution_time");
-    reply.double(0.0);
+    reply.double(steps.saturating_add(to.meter.spent()) as f64 / STEPS_PER_MS as f64);
 }

@@ -1,15 +1,14 @@
 //! FT.INFO: what an index is about, how much it holds, and what could not be indexed.
 
-use std::fmt::Write as _;
-
 use serde::{Deserialize, Serialize};
 use squall_resp::Reply;
 use squall_search::index::{Failures, FieldValues};
+use squall_search::query::DIALECT_MAX;
 use squall_search::schema::{Algorithm, DocumentKind, Field, FieldKind};
 use squall_search::{Index, SearchError};
 
-use super::cursors::CURSORS_MAX;
 use super::question::{Question, Replier, Shard, ask};
+use super::results::reply_name;
 use super::{check_arity, unknown_index};
 use crate::config::Config;
 use crate::{CommandResult, Context, Dataset};
@@ -28,7 +27,7 @@ impl<'a> Map<'_, 'a> {
     }
 
     fn text(&mut self, name: &str, text: &[u8]) {
-        self.name(name).simple_bytes(text);
+        reply_name(self.name(name), text);
     }
 
     fn count(&mut self, name: &str, count: usize) {
@@ -122,14 +121,18 @@ fn reply_info(reply: &mut Reply<'_>, data: &Dataset, name: &[u8], counts: &Count
                 "total_cycles",
                 "average_cycle_time_ms",
                 "last_run_time_ms",
+                "gc_numeric_trees_missed",
+                "gc_blocks_denied",
             ];
-            names.iter().for_each(|name| collector.number(name, 0.0));
+            names.iter().for_each(|name| {
+                collector.number(name, if name.starts_with("average") { f64::NAN } else { 0.0 })
+            });
         });
         info.map("cursor_stats", |cursors| {
             let (all, own) = data.cursors.counts(&index.definition.name);
             cursors.count("global_idle", all);
             cursors.count("global_total", all);
-            cursors.count("index_capacity", CURSORS_MAX);
+            cursors.count("index_capacity", data.config.search_cursors_max as usize);
             cursors.count("index_total", own);
         });
         if let Some(stop_words) = &index.definition.stop_words {
@@ -137,6 +140,11 @@ fn reply_info(reply: &mut Reply<'_>, data: &Dataset, name: &[u8], counts: &Count
             reply.array(stop_words.len());
             stop_words.iter().for_each(|word| reply.bulk(word));
         }
+        info.map("dialect_stats", |dialects| {
+            for dialect in 1..=DIALECT_MAX {
+                dialects.count(&format!("dialect_{dialect}"), usize::from(held.has_dialect(dialect)));
+            }
+        });
         info.map("Index Errors", |errors| describe_failures(errors, &index.failures));
         let reply = info.name("field statistics");
         reply.array(index.fields.len());
@@ -149,19 +157,6 @@ fn reply_info(reply: &mut Reply<'_>, data: &Dataset, name: &[u8], counts: &Count
         }
     });
     Ok(())
-}
-
-impl Dataset {
-    /// The section of INFO.
-    pub(crate) fn describe_indexes(&self, text: &mut String) {
-        let documents = self.indexes.iter().map(|index| index.documents.len()).sum::<usize>();
-        let _ = write!(
-            text,
-            "search_number_of_indexes:{}\r\nsearch_total_docs:{documents}\r\nsearch_used_memory_indexes:{}\r\n",
-            self.indexes.len(),
-            self.indexes.heap_bytes(),
-        );
-    }
 }
 
 fn describe_failures(errors: &mut Map<'_, '_>, failures: &Failures) {
@@ -185,7 +180,7 @@ fn describe(info: &mut Map<'_, '_>, index: &Index) {
         about.text("key_type", kind.as_bytes());
         let reply = about.name("prefixes");
         reply.array(definition.prefixes.len());
-        definition.prefixes.iter().for_each(|prefix| reply.simple_bytes(prefix));
+        definition.prefixes.iter().for_each(|prefix| reply_name(reply, prefix));
         if let Some((text, _)) = &definition.filter {
             about.text("filter", text);
         }
@@ -201,6 +196,9 @@ fn describe(info: &mut Map<'_, '_>, index: &Index) {
         }
         if let Some(field) = &definition.payload_field {
             about.text("payload_field", field);
+        }
+        if let Some(indexes_all) = definition.indexes_all {
+            about.text("indexes_all", indexes_all.to_string().as_bytes());
         }
     });
     let reply = info.name("attributes");
@@ -279,13 +277,18 @@ fn flags_of(field: &Field) -> Vec<&'static str> {
 
 fn measure(info: &mut Map<'_, '_>, index: &Index, counts: &Counts) {
     let documents = index.documents.len();
-    let (mut tags, mut shapes, mut vectors, mut sorted, mut records) =
-        (0, 0, 0, 0, index.documents.records());
+    let (mut tags, mut shapes, mut vectors, mut sorted, mut records) = (0, 0, 0, 0, index.word_records);
     for field in &index.fields {
         match &field.values {
-            FieldValues::Tag(values) => tags += values.heap_bytes(),
+            FieldValues::Tag(values) => {
+                tags += values.heap_bytes();
+                records += values.records;
+            }
             FieldValues::Shape(values) => shapes += values.heap_bytes(),
-            FieldValues::Vector(values) => vectors += values.heap_bytes(),
+            FieldValues::Vector(values) => {
+                vectors += values.heap_bytes();
+                records += values.len();
+            }
             FieldValues::Numbers(numbers) => {
                 sorted += numbers.heap_bytes();
                 records += numbers.len();
@@ -294,7 +297,8 @@ fn measure(info: &mut Map<'_, '_>, index: &Index, counts: &Counts) {
         }
         sorted += field.sorted.as_ref().map_or(0, |texts| texts.heap_bytes());
     }
-    let (text, each) = (index.text_bytes(), |amount: usize| amount as f64 / documents.max(1) as f64);
+    let (text, each) = (index.text_bytes(), |amount: usize| amount as f64 / documents as f64);
+    let per_record = |amount: usize| if records == 0 { f64::NAN } else { amount as f64 / records as f64 };
     info.count("num_docs", counts.documents);
     info.count("max_doc_id", index.documents.end() as usize);
     info.count("num_terms", index.dictionary.len());
@@ -312,9 +316,9 @@ fn measure(info: &mut Map<'_, '_>, index: &Index, counts: &Counts) {
     info.megabytes("total_index_memory_sz_mb", index.heap_bytes());
     info.megabytes("geoshapes_sz_mb", shapes);
     info.number("records_per_doc_avg", each(records));
-    info.number("bytes_per_record_avg", (text + tags) as f64 / records.max(1) as f64);
-    info.number("offsets_per_term_avg", 0.0);
-    info.number("offset_bits_per_record_avg", 0.0);
+    info.number("bytes_per_record_avg", per_record(text + tags));
+    info.number("offsets_per_term_avg", per_record(0));
+    info.number("offset_bits_per_record_avg", per_record(0));
     info.count("hash_indexing_failures", counts.failures);
     info.number("total_indexing_time", 0.0);
 }

@@ -2,7 +2,7 @@
 //! `squall-search`.
 //!
 //! - `follow.rs`: how indexes follow the keys;
-//! - `definitions.rs`: indexes and aliases; `info.rs`: FT.INFO;
+//! - `definitions.rs`: indexes and aliases; `info.rs`: FT.INFO; `statistics.rs`: INFO;
 //! - `question.rs`: what all queries have in common; `tasks.rs`: how they run in slices;
 //! - `shards.rs`, `scatter.rs`, `coverage.rs`: queries over a cluster; `broadcast.rs`: its indexes;
 //! - `options.rs`, `find.rs`, `results.rs`: FT.SEARCH;
@@ -32,12 +32,14 @@ mod results;
 pub(crate) mod scatter;
 mod settings;
 mod shards;
+mod statistics;
 mod suggest;
 pub(crate) mod tasks;
 mod vocabulary;
 
 pub use command_table::COMMANDS;
 pub use cursors::Cursors;
+pub(crate) use follow::text_settings;
 pub use tasks::{CallId, SearchTasks, ShardCall};
 
 use std::sync::Arc;
@@ -75,17 +77,25 @@ fn unknown_index() -> SearchError {
 
 /// An index that the user may read, up to date. It counts as used.
 fn index(context: &mut Context<'_>, name: &[u8], missing: SearchError) -> Result<Arc<Index>, CommandError> {
+    check_named_index(context, name)?;
     context.engine.data.catch_up_indexes();
     let held = context.engine.data.indexes.use_index(name).ok_or(missing)?;
     held.uses += 1;
-    let index = Arc::clone(&held.index);
-    check_permission(context, &index, false).map(|()| index)
+    Ok(Arc::clone(&held.index))
+}
+
+/// Whoever names an index, by its name or an alias, has to be allowed to query it.
+fn check_named_index(context: &Context<'_>, name: &[u8]) -> Result<(), CommandError> {
+    context.engine.data.indexes.get(name).map_or(Ok(()), |held| check_permission(context, &held.index, false))
 }
 
 /// An index shows what is in all documents that it may have. `deletes`: the command deletes some of them.
 fn check_permission(context: &Context<'_>, index: &Index, deletes: bool) -> Result<(), CommandError> {
-    match context.engine.may_use_prefixes(context.session, context.args, &index.definition.prefixes, deletes)
-    {
+    check_prefixes(context, &index.definition.prefixes, deletes)
+}
+
+fn check_prefixes(context: &Context<'_>, prefixes: &[Vec<u8>], deletes: bool) -> Result<(), CommandError> {
+    match context.engine.may_use_prefixes(context.session, context.args, prefixes, deletes) {
         true => Ok(()),
         false => {
             Err(CommandError::line("NOPERM User does not have the required permissions to query the index"))

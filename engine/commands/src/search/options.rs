@@ -1,22 +1,127 @@
-//! The options of FT.SEARCH.
+//! The options of FT.SEARCH, and those that all queries have.
 
 use std::collections::BTreeSet;
 
-use squall_search::execute::{Limits, Request, Scorer};
+use squall_resp::Protocol;
+use squall_search::aggregate::Bounds;
+use squall_search::execute::{Limits, Request, Scorer, Warnings};
 use squall_search::query::{DIALECT_MAX, Dialect, Node, Parameters, Query, Range, ReadOptions, Tree};
+use squall_search::schema::DocumentKind;
 use squall_search::text::Language;
-use squall_search::{Index, Marks, Result, SearchError, Summary, Words, parse_float};
+use squall_search::{Index, JsonForm, Marks, Result, SearchError, Summary, Words, parse_float};
 
 use crate::config::{Choice as _, Config, SearchOnTimeout};
 
-/// How FT.SEARCH is to answer. FT.EXPLAIN takes the same options.
-pub(super) struct SearchOptions {
-    pub query: Vec<u8>,
-    pub parameters: Parameters,
+/// What FT.SEARCH, FT.AGGREGATE and FT.HYBRID all take.
+pub(super) struct QueryOptions {
+    pub parameters: Option<Parameters>,
     pub dialect: Dialect,
     pub reading: ReadOptions,
     pub request: Request,
     pub timeout_ms: u64,
+    /// FORMAT EXPAND.
+    expands: bool,
+    names_dialect: bool,
+    /// WITHCOUNT. Documents are always counted exactly, so it matters only to what FILTER drops.
+    pub counts_exactly: bool,
+}
+
+impl QueryOptions {
+    pub fn new(index: &Index, config: &Config) -> QueryOptions {
+        let limits = Limits {
+            expansions_max: config.search_expansions_max as usize,
+            prefix_min: config.search_prefix_bytes_min as usize,
+        };
+        let scorer = Scorer::by_name(config.search_default_scorer.name().as_bytes()).unwrap_or_default();
+        let mut request = Request::new(index.definition.language, scorer, limits);
+        request.tanh_factor = f64::from(config.search_bm25std_tanh_factor);
+        QueryOptions {
+            parameters: None,
+            dialect: config.search_default_dialect,
+            reading: ReadOptions::default(),
+            request,
+            timeout_ms: config.search_timeout_ms,
+            expands: false,
+            names_dialect: false,
+            counts_exactly: false,
+        }
+    }
+
+    /// Reads an option. False if `word` begins none of these.
+    pub fn read(&mut self, word: &[u8], words: &mut Words<'_>) -> Result<bool> {
+        match word.to_ascii_uppercase().as_slice() {
+            b"VERBATIM" => self.reading.is_verbatim = true,
+            b"NOSTOPWORDS" => self.reading.keeps_stop_words = true,
+            b"INORDER" => self.request.in_order = true,
+            b"WITHCOUNT" => self.counts_exactly = true,
+            b"WITHOUTCOUNT" => self.counts_exactly = false,
+            b"PARAMS" => {
+                if self.parameters.replace(parameters(words)?).is_some() {
+                    return Err(SearchError::new(
+                        "Multiple PARAMS are not allowed. Parameters can be defined only once",
+                    ));
+                }
+            }
+            b"DIALECT" => (self.dialect, self.names_dialect) = (dialect(words)?, true),
+            b"LANGUAGE" => {
+                let language = Language::by_name(words.text("LANGUAGE")?);
+                self.request.language = language.ok_or_else(|| SearchError::new("No such language"))?;
+                self.reading.language = language;
+            }
+            b"SCORER" => self.request.scorer = scorer(words)?,
+            b"BM25STD_TANH_FACTOR" => {
+                let factor =
+                    words.count("BM25STD_TANH_FACTOR").ok().filter(|factor| (1..=10_000).contains(factor));
+                let fault = || SearchError::new("BM25STD_TANH_FACTOR must be between 1 and 10000 inclusive");
+                self.request.tanh_factor = factor.ok_or_else(fault)? as f64;
+            }
+            b"SLOP" => self.request.slop = usize::try_from(words.integer("SLOP")?).ok(),
+            b"TIMEOUT" => self.timeout_ms = timeout_ms(words)?,
+            b"FORMAT" => {
+                let format = words.word().ok_or_else(|| SearchError::new("Need an argument for FORMAT"))?;
+                self.expands = format.eq_ignore_ascii_case(b"EXPAND");
+                if !self.expands && !format.eq_ignore_ascii_case(b"STRING") {
+                    return Err(SearchError::about("FORMAT ", format, " is not supported"));
+                }
+            }
+            _ => return Ok(false),
+        }
+        Ok(true)
+    }
+
+    pub fn parse_query(&self, index: &Index, text: &[u8]) -> Result<Query> {
+        Query::parse(
+            index,
+            text,
+            self.parameters.as_ref().unwrap_or(&Parameters::new()),
+            self.dialect,
+            self.reading,
+        )
+    }
+
+    pub fn form(&self) -> JsonForm {
+        if self.expands { JsonForm::Expanded } else { JsonForm::of_dialect(self.dialect) }
+    }
+
+    /// Whether the client can get the format that it asks for.
+    pub fn check_format(&self, index: &Index, protocol: Protocol) -> Result<()> {
+        match (self.expands, protocol, index.definition.kind) {
+            (true, ..) if self.names_dialect && self.dialect < 3 => {
+                Err(SearchError::new("EXPAND format requires dialect 3 or greater"))
+            }
+            (true, Protocol::Resp2, _) => Err(SearchError::new("EXPAND format is only supported with RESP3")),
+            (true, _, DocumentKind::Hash) => {
+                Err(SearchError::new("EXPAND format is only supported with JSON"))
+            }
+            _ => Ok(()),
+        }
+    }
+}
+
+/// How FT.SEARCH is to answer. FT.EXPLAIN takes the same options.
+pub(super) struct SearchOptions {
+    pub query: Vec<u8>,
+    pub common: QueryOptions,
     /// FILTER and GEOFILTER.
     pub filters: Vec<Tree>,
     pub sort_by: Option<(Vec<u8>, bool)>,
@@ -54,21 +159,18 @@ impl SearchOptions {
         let Some(query) = words.word() else { return Err(SearchError::new("No query string provided")) };
         let mut options = SearchOptions {
             query: query.to_vec(),
-            parameters: Parameters::new(),
-            dialect: config.search_default_dialect,
-            reading: ReadOptions::default(),
-            request: default_request(index, config),
-            timeout_ms: config.search_timeout_ms,
+            common: QueryOptions::new(index, config),
             filters: Vec::new(),
             sort_by: None,
             offset: 0,
-            count: 10,
+            count: config.search_results_max.min(10) as usize,
             shown: Shown::default(),
         };
         while let Some(word) = words.word() {
             let place = words.position() - 1;
             if !options.read_flag(word)
                 && !options.read(word, &mut words, config)?
+                && !options.common.read(word, &mut words)?
                 && !options.narrow(word, &mut words)?
             {
                 let after = format!("` at position {place} for <main>");
@@ -78,7 +180,9 @@ impl SearchOptions {
         if options.shown.explanations && !options.shown.scores {
             return Err(SearchError::new("EXPLAINSCORE must be accompanied with WITHSCORES"));
         }
-        options.request.needs_scores =
+        let results_max = config.search_results_max as usize;
+        options.count = options.count.min(results_max.saturating_sub(options.offset));
+        options.common.request.needs_scores =
             options.count > 0 && (options.sort_by.is_none() || options.shown.scores);
         Ok(options)
     }
@@ -86,13 +190,10 @@ impl SearchOptions {
     fn read_flag(&mut self, word: &[u8]) -> bool {
         match word.to_ascii_uppercase().as_slice() {
             b"NOCONTENT" => self.shown.no_content = true,
-            b"VERBATIM" => self.reading.is_verbatim = true,
-            b"NOSTOPWORDS" => self.reading.keeps_stop_words = true,
             b"WITHSCORES" => self.shown.scores = true,
             b"EXPLAINSCORE" => self.shown.explanations = true,
             b"WITHPAYLOADS" => self.shown.payloads = true,
             b"WITHSORTKEYS" => self.shown.sort_keys = true,
-            b"INORDER" => self.request.in_order = true,
             _ => return false,
         }
         true
@@ -110,12 +211,10 @@ impl SearchOptions {
                 if self.sort_by.is_some() {
                     return Err(SearchError::new("Multiple SORTBY steps are not allowed"));
                 }
-                let is_descending = words.take("DESC");
-                if !is_descending {
-                    words.take("ASC");
+                self.sort_by = Some((field.to_vec(), words.is_descending()));
+                if words.take("MAX") {
+                    return Err(SearchError::new("SORTBY MAX is not supported by FT.SEARCH"));
                 }
-                self.sort_by = Some((field.to_vec(), is_descending));
-                words.take("WITHCOUNT");
             }
             b"HIGHLIGHT" => {
                 self.shown.highlight = Some(highlight(words).ok_or_else(|| bad_arguments("HIGHLIGHT"))?)
@@ -123,19 +222,18 @@ impl SearchOptions {
             b"SUMMARIZE" => {
                 self.shown.summary = Some(summary(words).ok_or_else(|| bad_arguments("SUMMARIZE"))?)
             }
-            b"LIMIT" => (self.offset, self.count) = limit(words, config)?,
-            b"PARAMS" => self.parameters = parameters(words)?,
-            b"DIALECT" => self.dialect = dialect(words)?,
-            b"LANGUAGE" => {
-                let language = Language::by_name(words.text("LANGUAGE")?);
-                self.request.language = language.ok_or_else(|| SearchError::new("No such language"))?;
+            b"LIMIT" => (self.offset, self.count) = limit(words, config.search_results_max as usize)?,
+            b"EXPANDER" => {
+                // These are parts of the default expansion.
+                let name = words.text("EXPANDER")?;
+                if !["DEFAULT", "SBSTEM", "SYNONYM", "PHONETIC"]
+                    .iter()
+                    .any(|known| name.eq_ignore_ascii_case(known.as_bytes()))
+                {
+                    return Err(SearchError::about("No such expander ", name, ""));
+                }
             }
-            b"SCORER" => self.request.scorer = scorer(words)?,
-            b"SLOP" => self.request.slop = usize::try_from(words.integer("SLOP")?).ok(),
-            b"TIMEOUT" => self.timeout_ms = timeout_ms(words)?,
-            // Synonyms and stems are always expanded, and there are no payloads to compare.
-            b"EXPANDER" => drop(words.text("EXPANDER")?),
-            b"PAYLOAD" => drop(words.text("PAYLOAD")?),
+            b"PAYLOAD" => self.common.request.payload = words.text("PAYLOAD")?.to_vec(),
             _ => return Ok(false),
         }
         Ok(true)
@@ -144,8 +242,11 @@ impl SearchOptions {
     /// Options that say which documents count.
     fn narrow(&mut self, word: &[u8], words: &mut Words<'_>) -> Result<bool> {
         match word.to_ascii_uppercase().as_slice() {
-            b"INKEYS" => self.request.in_keys = Some(owned(words.list("INKEYS")?)),
-            b"INFIELDS" => self.request.in_fields = Some(owned(words.list("INFIELDS")?)),
+            b"INKEYS" => self.common.request.in_keys = Some(owned(words.list("INKEYS")?)),
+            b"INFIELDS" => {
+                self.common.request.in_fields =
+                    Some(owned(words.list("INFIELDS")?)).filter(|fields| !fields.is_empty())
+            }
             b"FILTER" => {
                 let [Some(field), Some(from), Some(to)] = [words.word(), words.word(), words.word()] else {
                     return Err(SearchError::new("FILTER requires 3 arguments"));
@@ -170,7 +271,7 @@ impl SearchOptions {
 
     /// The query together with the filters.
     pub fn query(&self, index: &Index) -> Result<Query> {
-        let mut query = Query::parse(index, &self.query, &self.parameters, self.dialect, self.reading)?;
+        let mut query = self.common.parse_query(index, &self.query)?;
         if !self.filters.is_empty() {
             let root = std::mem::replace(&mut query.root, Tree::new(Node::Empty));
             query.root =
@@ -235,6 +336,9 @@ fn returned(words: &[&[u8]]) -> Result<Vec<(Vec<u8>, Vec<u8>)>> {
         } else {
             field
         };
+        if name.eq_ignore_ascii_case(b"AS") && name != field {
+            return Err(SearchError::new("Alias for RETURN cannot be `AS`"));
+        }
         if names.insert(name) {
             fields.push((field.to_vec(), name.to_vec()));
         }
@@ -242,8 +346,7 @@ fn returned(words: &[&[u8]]) -> Result<Vec<(Vec<u8>, Vec<u8>)>> {
     Ok(fields)
 }
 
-pub(super) fn limit(words: &mut Words<'_>, config: &Config) -> Result<(usize, usize)> {
-    let results_max = config.search_results_max as usize;
+pub(super) fn limit(words: &mut Words<'_>, results_max: usize) -> Result<(usize, usize)> {
     if words.len() < 2 {
         return Err(SearchError::new("LIMIT requires two arguments"));
     }
@@ -260,7 +363,7 @@ pub(super) fn limit(words: &mut Words<'_>, config: &Config) -> Result<(usize, us
     Ok((offset, count))
 }
 
-pub(super) fn parameters(words: &mut Words<'_>) -> Result<Parameters> {
+fn parameters(words: &mut Words<'_>) -> Result<Parameters> {
     let pairs = words.list("PARAMS")?;
     if pairs.len() % 2 == 1 {
         return Err(SearchError::new("Parameters must be specified in PARAM VALUE pairs"));
@@ -274,7 +377,7 @@ pub(super) fn parameters(words: &mut Words<'_>) -> Result<Parameters> {
     Ok(parameters)
 }
 
-pub(super) fn dialect(words: &mut Words<'_>) -> Result<Dialect> {
+fn dialect(words: &mut Words<'_>) -> Result<Dialect> {
     if words.is_empty() {
         return Err(SearchError::new("Need an argument for DIALECT"));
     }
@@ -301,23 +404,24 @@ pub(super) fn scorer(words: &mut Words<'_>) -> Result<Scorer> {
     Scorer::by_name(name).ok_or_else(|| SearchError::about("No such scorer ", name, ""))
 }
 
-pub(super) fn timeout_ms(words: &mut Words<'_>) -> Result<u64> {
+fn timeout_ms(words: &mut Words<'_>) -> Result<u64> {
+    if words.is_empty() {
+        return Err(SearchError::new("Need argument for TIMEOUT"));
+    }
     let timeout = words.count("TIMEOUT").map(|timeout| timeout as u64);
     timeout.map_err(|_| SearchError::new("TIMEOUT requires a non negative integer"))
 }
 
-pub(super) fn default_request(index: &Index, config: &Config) -> Request {
-    let limits = Limits {
-        expansions_max: config.search_expansions_max as usize,
-        prefix_min: config.search_prefix_bytes_min as usize,
-    };
-    let scorer = Scorer::by_name(config.search_default_scorer.name().as_bytes()).unwrap_or_default();
-    Request::new(index.definition.language, scorer, limits)
+pub(super) fn bounds(config: &Config) -> Bounds {
+    Bounds {
+        rows_max: config.search_aggregate_results_max as usize,
+        groups_max: config.search_aggregate_groups_max as usize,
+    }
 }
 
 /// `search-on-timeout` decides whether a query that has timed out shows what it has.
-pub(super) fn fail_if_partial(is_partial: bool, config: &Config) -> Result<()> {
-    match is_partial && config.search_on_timeout == SearchOnTimeout::Fail {
+pub(super) fn fail_if_partial(warnings: Warnings, config: &Config) -> Result<()> {
+    match warnings.has_timed_out && config.search_on_timeout == SearchOnTimeout::Fail {
         true => Err(SearchError::new("Timeout limit was reached")),
         false => Ok(()),
     }

@@ -11,6 +11,7 @@ use squall_search::{Index, IndexView, Meter, SearchError};
 
 use super::coverage::{Coverage, Division, Redirection};
 use super::follow::INDEXED_DB;
+use super::options::QueryOptions;
 use super::tasks::{self, Task};
 use super::{index, shards};
 use crate::config::Config;
@@ -32,8 +33,13 @@ pub(super) trait Question: Sized + 'static {
     /// Reads the arguments behind the name of the index.
     fn read(index: &Index, words: &[&[u8]], config: &Config) -> Result<Self, SearchError>;
 
+    /// `None` if it has no query.
+    fn options(&self) -> Option<&QueryOptions> {
+        None
+    }
+
     fn timeout_ms(&self) -> u64 {
-        0
+        self.options().map_or(0, |options| options.timeout_ms)
     }
 
     fn part(&self, shard: &Shard<'_>) -> Result<Self::Part, SearchError>;
@@ -98,6 +104,10 @@ pub(super) fn ask<Q: Question>(context: &mut Context<'_>, missing: SearchError) 
     let index = index(context, context.arg(1), missing)?;
     let (words, config) = (context.args.skip(2), Arc::clone(&context.engine.config));
     let question = Q::read(&index, &words.iter().collect::<Vec<_>>(), &config)?;
+    if let Some(options) = question.options() {
+        options.check_format(&index, context.reply.protocol())?;
+        context.engine.data.indexes.note_dialect(&index.definition.name, options.dialect);
+    }
     let (id, shards) = (IndexId::of(&index), super::scatter::owners(context)?);
     let in_cluster = shards.map(|shards| (shards, OwnedArgs::from_args(words)));
     // A change would copy the index while this clone exists.

@@ -2,27 +2,28 @@
 
 use serde::{Deserialize, Serialize};
 use squall_resp::Reply;
-use squall_search::execute::Found;
+use squall_search::execute::{Explanation, Found, Warnings};
 use squall_search::query::Query;
-use squall_search::schema::{Definition, DocumentKind, FieldKind, Source};
-use squall_search::{Index, IndexView, Result, SortKey, SoughtWords, format_number};
+use squall_search::schema::FieldKind;
+use squall_search::text::Language;
+use squall_search::{
+    Fields, Index, IndexView, JsonForm, Property, Result, SoughtWords, Value, format_number,
+};
+use squall_store::document::Document;
 
 use super::find::Best;
 use super::options::SearchOptions;
 use super::question::Replier;
-
-/// Names and values, as the client gets them.
-pub(super) type Fields = Vec<(Vec<u8>, Vec<u8>)>;
 
 /// All that the reply may say of a document.
 #[derive(Serialize, Deserialize)]
 pub(super) struct ShownDocument {
     key: Vec<u8>,
     pub score: f64,
-    /// EXPLAINSCORE: the whole, and then its parts.
-    explanation: Vec<String>,
+    explanation: Explanation,
     pub distance: f64,
-    pub sort_key: SortKey,
+    pub sort_key: Value,
+    payload: Option<Vec<u8>>,
     fields: Fields,
 }
 
@@ -37,7 +38,7 @@ struct Results<'a> {
 }
 
 enum ShownField {
-    Document(Source),
+    Document(Property),
     Distance(Vec<u8>),
     Key,
 }
@@ -52,21 +53,25 @@ pub(super) fn shown_documents(
     let sources = shown.fields.as_ref().map(|fields| {
         fields.iter().map(|(field, name)| (name.clone(), shown_field(index, &found, field))).collect()
     });
-    let sought = shown.marks_words().then(|| SoughtWords::of(index, query, options.request.language));
+    let sought = shown.marks_words().then(|| SoughtWords::of(index, query, options.common.request.language));
     let results = Results { index, sought, found: &found, options, sources };
     let explanations = match shown.explanations {
-        true => {
-            view.explain_scores(query, &options.request, hits.iter().map(|hit| hit.found.document).collect())?
-        }
+        true => view.explain_scores(
+            query,
+            &options.common.request,
+            hits.iter().map(|hit| hit.found.document).collect(),
+        )?,
         false => Vec::new(),
     };
     let mut explanations = explanations.into_iter();
     let documents = hits.into_iter().map(|hit| {
-        let fields = (!shown.no_content)
-            .then(|| results.fields(view, hit.found.document))
-            .flatten()
-            .unwrap_or_default();
-        let bytes: usize = fields.iter().map(|(_, value)| value.len()).sum();
+        let number = hit.found.document;
+        let stored = (!shown.no_content || shown.payloads).then(|| view.stored(number)).flatten();
+        let content = stored.as_ref().map(|stored| view.read(stored));
+        let fields =
+            content.filter(|_| !shown.no_content).map(|content| results.fields(view, number, &content));
+        let fields = fields.unwrap_or_default();
+        let bytes: usize = fields.iter().map(|(_, value)| value.size()).sum();
         view.meter.spend(20 * (1 + fields.len()) + if shown.marks_words() { 10 * bytes } else { bytes / 16 });
         ShownDocument {
             key: index.documents.key(hit.found.document).to_vec(),
@@ -74,7 +79,10 @@ pub(super) fn shown_documents(
             explanation: explanations.next().unwrap_or_default(),
             distance: hit.found.distance,
             sort_key: hit.key,
-            fields: results.marked(fields),
+            payload: content
+                .filter(|_| shown.payloads)
+                .and_then(|content| content.payload(&index.definition)),
+            fields: results.marked(fields, number),
         }
     });
     Ok(documents.collect())
@@ -82,8 +90,8 @@ pub(super) fn shown_documents(
 
 pub(super) fn reply_found(to: &mut Replier<'_, '_>, best: Best, options: &SearchOptions) {
     let (reply, shown) = (&mut *to.reply, &options.shown);
-    let has_sort_key = shown.sort_keys && options.sort_by.is_some();
-    let each = 1 + [shown.scores, shown.payloads, has_sort_key, !shown.no_content]
+    let form = options.common.form();
+    let each = 1 + [shown.scores, shown.payloads, shown.sort_keys, !shown.no_content]
         .into_iter()
         .filter(|flag| *flag)
         .count();
@@ -94,7 +102,7 @@ pub(super) fn reply_found(to: &mut Replier<'_, '_>, best: Best, options: &Search
         }
     };
     if is_map {
-        begin_results(reply, best.total, best.documents.len());
+        begin_results(reply, best.total, best.documents.len(), form);
     } else {
         reply.array(1 + each * best.documents.len());
         reply.integer(best.total as i64);
@@ -112,16 +120,18 @@ pub(super) fn reply_found(to: &mut Replier<'_, '_>, best: Best, options: &Search
         }
         if shown.payloads {
             name(reply, "payload");
-            reply.null();
+            match &document.payload {
+                Some(payload) => reply.bulk(payload),
+                None => reply.null(),
+            }
         }
-        if has_sort_key {
+        if shown.sort_keys {
             name(reply, "sortkey");
             reply_sort_key(reply, &document.sort_key);
         }
         if !shown.no_content {
             name(reply, "extra_attributes");
-            reply.map(document.fields.len());
-            reply_fields(reply, &document.fields);
+            reply_fields(reply, &document.fields, form);
         }
         if is_map {
             reply.simple("values");
@@ -129,7 +139,7 @@ pub(super) fn reply_found(to: &mut Replier<'_, '_>, best: Best, options: &Search
         }
     }
     if is_map {
-        end_results(reply, best.is_partial);
+        end_results(reply, best.warnings);
     }
 }
 
@@ -139,24 +149,64 @@ fn reply_score(reply: &mut Reply<'_>, document: &ShownDocument, explains: bool) 
     }
     reply.array(2);
     reply.double(document.score);
-    let mut lines = document.explanation.iter();
-    reply.array(2);
-    reply.bulk_str(lines.next().map_or("", String::as_str));
-    reply.array(lines.len());
-    lines.for_each(|line| reply.bulk_str(line));
-}
-
-pub(super) fn reply_fields(reply: &mut Reply<'_>, fields: &Fields) {
-    for (name, value) in fields {
-        reply.bulk(name);
-        reply.bulk(value);
+    // A line with others below it is a pair of itself and the list of those.
+    let lines = &document.explanation;
+    for (place, (depth, line)) in lines.iter().enumerate() {
+        let below = lines[place + 1..].iter().take_while(|(other, _)| other > depth);
+        let children = below.filter(|(other, _)| other - 1 == *depth).count();
+        if children > 0 {
+            reply.array(2);
+        }
+        reply_name(reply, line.as_bytes());
+        if children > 0 {
+            reply.array(children);
+        }
+    }
+    if lines.is_empty() {
+        reply.null();
     }
 }
 
-fn reply_sort_key(reply: &mut Reply<'_>, key: &SortKey) {
+pub(super) fn reply_fields(reply: &mut Reply<'_>, fields: &Fields, form: JsonForm) {
+    reply.map(fields.len());
+    for (name, value) in fields {
+        reply.bulk(name);
+        reply_value(reply, value, form);
+    }
+}
+
+pub(super) fn reply_value(reply: &mut Reply<'_>, value: &Value, form: JsonForm) {
+    let expands = form == JsonForm::Expanded;
+    match value {
+        Value::Missing | Value::Null => reply.null(),
+        Value::Number(number) if expands && *number as i64 as f64 == *number => reply.integer(*number as i64),
+        Value::Number(number) if expands => reply.double(*number),
+        Value::Number(number) => reply.bulk_str(&format_number(*number)),
+        Value::Text(text) => reply.bulk(text),
+        Value::List(values) => {
+            reply.array(values.len());
+            values.iter().for_each(|value| reply_value(reply, value, form));
+        }
+        Value::Map(fields) => reply_fields(reply, fields, form),
+        Value::Json(matches) => {
+            let text = expands.then(|| std::str::from_utf8(&matches.printed).ok()).flatten();
+            match text.and_then(|text| Document::parse_whole(text).ok()) {
+                Some(document) => crate::json::reply_expanded(reply, document.value()),
+                None => reply.bulk(&matches.printed),
+            }
+        }
+    }
+}
+
+/// A text that a client has chosen, such as a name. RediSearch sends it as a simple string, which cannot hold a line break.
+pub(super) fn reply_name(reply: &mut Reply<'_>, name: &[u8]) {
+    if name.contains(&b'\r') || name.contains(&b'\n') { reply.bulk(name) } else { reply.simple_bytes(name) }
+}
+
+pub(super) fn reply_sort_key(reply: &mut Reply<'_>, key: &Value) {
     match key {
-        SortKey::Number(number) => reply.bulk_str(&format!("#{}", format_number(*number))),
-        SortKey::Text(text) => reply.bulk(&[b"$", text.as_slice()].concat()),
+        Value::Number(number) => reply.bulk_str(&format!("#{}", format_number(*number))),
+        Value::Text(text) => reply.bulk(&[b"$", text.as_slice()].concat()),
         _ => reply.null(),
     }
 }
@@ -166,65 +216,68 @@ fn shown_field(index: &Index, found: &Found, name: &[u8]) -> ShownField {
     if found.distances.names().any(|known| known == name) {
         return ShownField::Distance(name.to_vec());
     }
-    match index.definition.field(name) {
-        Some(field) => ShownField::Document(index.definition.fields[field].source.clone()),
-        None if name == b"__key" => ShownField::Key,
-        None => ShownField::Document(source_of(&index.definition, name)),
-    }
-}
-
-/// A field that is not in the schema.
-pub(super) fn source_of(definition: &Definition, name: &[u8]) -> Source {
-    match definition.kind {
-        DocumentKind::Hash => Source::of_hash(name),
-        DocumentKind::Json => Source::of_json(name),
+    match name {
+        b"__key" if index.definition.field(name).is_none() => ShownField::Key,
+        _ => ShownField::Document(index.definition.property(name)),
     }
 }
 
 impl Results<'_> {
     /// What is shown of a document.
-    fn fields(&self, view: &IndexView<'_>, number: u32) -> Option<Fields> {
-        let definition = &self.index.definition;
-        let stored = view.stored(number)?;
-        let document = view.read(&stored);
-        let all_matches = self.options.dialect >= 3;
-        let distance = |name: &[u8]| {
-            let distance = self.found.distances.get(name, number)?;
-            Some(format_number(distance).into_bytes())
-        };
-        let Some(sources) = &self.sources else {
-            // What the query has computed or sorted by comes first.
-            let distances = self.found.distances.names();
-            let mut fields: Fields =
-                distances.filter_map(|name| Some((name.to_vec(), distance(name)?))).collect();
-            let sorted = self.options.sort_by.as_ref().and_then(|(name, _)| definition.field(name));
-            if let Some(field) = sorted.map(|field| &definition.fields[field])
-                && let Some(value) = document.text(&field.source, false)
-            {
-                fields.push((field.name.clone(), value.into_owned()));
+    fn fields(
+        &self,
+        view: &IndexView<'_>,
+        number: u32,
+        content: &squall_search::index::DocumentView<'_>,
+    ) -> Fields {
+        let (definition, form) = (&self.index.definition, self.options.common.form());
+        let distance =
+            |name: &[u8]| self.found.distances.get(name, number).map_or(Value::Missing, Value::Number);
+        let mut fields: Fields = match &self.sources {
+            Some(sources) => {
+                let value = |field: &ShownField| match field {
+                    ShownField::Document(property) => view.named_value(number, content, property, form),
+                    ShownField::Distance(name) => distance(name),
+                    ShownField::Key => Value::text(self.index.documents.key(number)),
+                };
+                sources.iter().map(|(name, field)| (name.clone(), value(field))).collect()
             }
-            let first = fields.len();
-            for (name, value) in document.all(all_matches) {
-                if !fields[..first].iter().any(|(known, _)| *known == *name) {
-                    fields.push((name.into_owned(), value.into_owned()));
+            None => {
+                // What the query has computed or sorted by comes first.
+                let mut first: Fields =
+                    self.found.distances.names().map(|name| (name.to_vec(), distance(name))).collect();
+                if let Some((name, _)) = &self.options.sort_by
+                    && let Some(field) = definition.field(name)
+                {
+                    let value = match definition.fields[field].is_sortable && form == JsonForm::First {
+                        true => view.sort_key(field, number),
+                        false => view.named_value(number, content, &definition.property(name), form),
+                    };
+                    first.push((name.clone(), value));
                 }
+                let mut all = content.all(definition, form);
+                if first.is_empty() {
+                    return all;
+                }
+                for (name, value) in &mut first {
+                    let own = all.iter().position(|(own, _)| own == name).map(|place| all.remove(place).1);
+                    if let Some(own) = own.filter(|_| self.found.distances.names().all(|known| known != name))
+                    {
+                        *value = own;
+                    }
+                }
+                first.extend(all);
+                first
             }
-            return Some(fields);
         };
-        let shown = sources.iter().filter_map(|(name, field)| {
-            let value = match field {
-                ShownField::Document(source) => document.text(source, all_matches)?.into_owned(),
-                ShownField::Distance(name) => distance(name)?,
-                ShownField::Key => self.index.documents.key(number).to_vec(),
-            };
-            Some((name.clone(), value))
-        });
-        Some(shown.collect())
+        fields.retain(|(_, value)| *value != Value::Missing);
+        fields
     }
 
     /// Marks the words of the query, and leaves out what is far from them.
-    fn marked(&self, mut fields: Fields) -> Fields {
+    fn marked(&self, mut fields: Fields, document: u32) -> Fields {
         let Some(sought) = &self.sought else { return fields };
+        let language: Language = self.index.documents.language(document);
         let definition = &self.index.definition;
         let is_text = |name: &[u8]| {
             let field = definition.field(name).map(|field| &definition.fields[field].kind);
@@ -236,13 +289,14 @@ impl Results<'_> {
         };
         let shown = &self.options.shown;
         for (name, value) in &mut fields {
+            let Value::Text(value) = value else { continue };
             let marks =
                 shown.highlight.as_ref().filter(|(wanted, _)| names(wanted, name)).map(|(_, marks)| marks);
             let summary = shown.summary.as_ref().filter(|(wanted, _)| names(wanted, name));
             if let Some((_, summary)) = summary {
-                *value = sought.summarize(value, summary, marks);
+                *value = sought.summarize(value, language, summary, marks);
             } else if let Some(marks) = marks {
-                *value = sought.highlight(value, marks);
+                *value = sought.highlight(value, language, marks);
             }
         }
         fields
@@ -250,22 +304,20 @@ impl Results<'_> {
 }
 
 /// The start of a reply in RESP3: as many documents follow.
-pub(super) fn begin_results(reply: &mut Reply<'_>, total: usize, shown: usize) {
+pub(super) fn begin_results(reply: &mut Reply<'_>, total: usize, shown: usize, form: JsonForm) {
     reply.map(5);
     reply.simple("attributes");
     reply.array(0);
     reply.simple("total_results");
     reply.integer(total as i64);
     reply.simple("format");
-    reply.simple("STRING");
+    reply.simple(if form == JsonForm::Expanded { "EXPAND" } else { "STRING" });
     reply.simple("results");
     reply.array(shown);
 }
 
-pub(super) fn end_results(reply: &mut Reply<'_>, is_partial: bool) {
+pub(super) fn end_results(reply: &mut Reply<'_>, warnings: Warnings) {
     reply.simple("warning");
-    reply.array(usize::from(is_partial));
-    if is_partial {
-        reply.simple("Timeout limit was reached");
-    }
+    reply.array(warnings.texts().len());
+    warnings.texts().into_iter().for_each(|text| reply.simple(text));
 }

@@ -1,53 +1,95 @@
 //! FT.CONFIG, the older way to the parameters that CONFIG calls `search-*`.
 
 use super::check_arity;
-use crate::config::Parameter;
+use crate::config::{Config, Parameter, Property, modules::SEARCH_NAMES};
 use crate::{CommandError, CommandResult, Context};
 
-/// The names of FT.CONFIG, and those of the parameters.
-const NAMES: &[(&str, &str)] = &[
-    ("CURSOR_MAX_IDLE", "search-cursor-max-idle"),
-    ("DEFAULT_DIALECT", "search-default-dialect"),
-    ("MAXEXPANSIONS", "search-max-prefix-expansions"),
-    ("MAXPREFIXEXPANSIONS", "search-max-prefix-expansions"),
-    ("MAXSEARCHRESULTS", "search-max-search-results"),
-    ("MINPREFIX", "search-min-prefix"),
-    ("ON_TIMEOUT", "search-on-timeout"),
-    ("TIMEOUT", "search-timeout"),
-];
+/// The limit of results that stands for none.
+const UNLIMITED: &str = "2147483648";
 
-/// `FT.CONFIG GET option`, where `*` stands for all, and `FT.CONFIG SET option value`.
+/// `FT.CONFIG GET option` and `FT.CONFIG HELP option`, where `*` stands for all, and `FT.CONFIG SET option value`.
 pub(super) fn config(context: &mut Context<'_>) -> CommandResult {
     check_arity(context, 3, 4)?;
     let option = context.arg(2);
-    let known =
-        NAMES.iter().filter(|(name, _)| option == b"*" || option.eq_ignore_ascii_case(name.as_bytes()));
+    let known = SEARCH_NAMES
+        .iter()
+        .filter(|(name, _)| option == b"*" || option.eq_ignore_ascii_case(name.as_bytes()));
     let known: Vec<(&str, &Parameter)> = known
         .filter_map(|(name, parameter)| Some((*name, Parameter::by_name(parameter.as_bytes())?)))
         .collect();
-    match (context.arg(1).to_ascii_uppercase().as_slice(), context.args.get(3)) {
-        (b"GET", _) => {
-            let is_resp3 = context.reply.is_resp3();
-            match is_resp3 {
-                true => context.reply.map(known.len()),
-                false => context.reply.array(known.len()),
-            }
-            for (name, parameter) in known {
-                if !is_resp3 {
-                    context.reply.array(2);
-                }
-                context.reply.simple(name);
-                context.reply.bulk_str(&parameter.show(&context.engine.config));
-            }
+    match context.arg(1).to_ascii_uppercase().as_slice() {
+        action @ (b"GET" | b"HELP") => {
+            reply_options(context, &known, action == b"HELP");
             Ok(())
         }
-        (b"SET", Some(value)) => {
+        b"SET" => {
             let [(_, parameter)] = known[..] else { return Err(CommandError::line("Invalid option")) };
-            let set = context.engine.configure(|config| parameter.set_value(config, value));
+            if parameter.properties.has(Property::Immutable) {
+                return Err(CommandError::line("Not modifiable at runtime"));
+            }
+            let value =
+                context.args.get(3).ok_or(CommandError::line("Expected an argument, but none provided"))?;
+            let set = context.engine.configure(|config| parameter.set_old_value(config, value));
             set.map_err(|_| CommandError::line("Could not convert argument to expected type"))?;
             context.reply.ok();
             Ok(())
         }
         _ => Err(CommandError::line("No such configuration action")),
     }
+}
+
+fn reply_options(context: &mut Context<'_>, options: &[(&str, &Parameter)], has_help: bool) {
+    let (reply, config) = (&mut context.reply, &context.engine.config);
+    let is_resp3 = reply.is_resp3();
+    if is_resp3 {
+        reply.map(options.len())
+    } else {
+        reply.array(options.len())
+    }
+    for (name, parameter) in options {
+        if !is_resp3 {
+            reply.array(if has_help { 5 } else { 2 });
+        }
+        reply.simple(name);
+        if has_help {
+            if is_resp3 {
+                reply.map(2);
+            }
+            reply.simple("Description");
+            reply.simple(&description(name, parameter));
+            reply.simple("Value");
+        }
+        match shown(parameter, config) {
+            Some(value) => reply.bulk_str(&value),
+            None => reply.null(),
+        }
+    }
+}
+
+/// What FT.CONFIG HELP says. Options that change no answer only name their parameter.
+fn description(name: &str, parameter: &Parameter) -> String {
+    match name {
+        "CURSOR_MAX_IDLE" => "Longest idle time of a cursor, in milliseconds",
+        "DEFAULT_DIALECT" => "Dialect of queries that name none",
+        "MAXAGGREGATERESULTS" => "Most rows of FT.AGGREGATE",
+        "MAXEXPANSIONS" | "MAXPREFIXEXPANSIONS" => "Most terms that a pattern stands for",
+        "MAXSEARCHRESULTS" => "Most results of FT.SEARCH",
+        "MINPREFIX" => "Shortest prefix that is searched for",
+        "MINSTEMLEN" => "Shortest word that is stemmed",
+        "ON_TIMEOUT" => "Whether a query that times out returns what it has, or fails",
+        "TIMEOUT" => "Query (search) timeout",
+        _ => return format!("The parameter {}", parameter.name),
+    }
+    .to_owned()
+}
+
+fn shown(parameter: &Parameter, config: &Config) -> Option<String> {
+    let value = parameter.show(config);
+    Some(match value.as_str() {
+        "" => return None,
+        "yes" => "true".to_owned(),
+        "no" => "false".to_owned(),
+        UNLIMITED if parameter.name.ends_with("-results") => "unlimited".to_owned(),
+        _ => value,
+    })
 }

@@ -22,7 +22,7 @@ use crate::config::Config;
 use crate::{CommandError, CommandResult, Context};
 
 /// Changes with every type that travels in a request or a part.
-const FORMAT: &[u8] = b"1";
+const FORMAT: &[u8] = b"2";
 
 #[derive(Serialize, Deserialize)]
 struct Request {

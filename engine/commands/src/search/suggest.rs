@@ -10,6 +10,8 @@ use crate::{CommandError, CommandResult, DataContext};
 const EXACT: f64 = 2_147_483_648.0;
 /// How much less likely a text is that differs in a letter: e⁻².
 const OTHER_LETTER: f64 = 0.135_335_283_236_612_7;
+/// TRIM drops the texts that are so many times less likely than the best.
+const TRIM_FACTOR: f64 = 10.0;
 const SHOWN_DEFAULT: usize = 5;
 
 fn check_arity(context: &DataContext<'_>, least: usize, most: usize) -> CommandResult {
@@ -71,14 +73,15 @@ pub(super) fn len(context: &mut DataContext<'_>) -> CommandResult {
     Ok(())
 }
 
-/// `FT.SUGGET key prefix [FUZZY] [WITHSCORES] [WITHPAYLOADS] [MAX count]`.
+/// `FT.SUGGET key prefix [FUZZY] [WITHSCORES] [WITHPAYLOADS] [TRIM] [MAX count]`.
 pub(super) fn get(context: &mut DataContext<'_>) -> CommandResult {
     check_arity(context, 3, 10)?;
     let (mut is_fuzzy, mut scores, mut payloads, mut count) = (false, false, false, SHOWN_DEFAULT);
-    let mut options = context.args.skip(3).iter();
+    let (mut options, mut trims) = (context.args.skip(3).iter(), false);
     while let Some(option) = options.next() {
         match option.to_ascii_uppercase().as_slice() {
             b"FUZZY" => is_fuzzy = true,
+            b"TRIM" => trims = true,
             b"WITHSCORES" => scores = true,
             b"WITHPAYLOADS" => payloads = true,
             b"MAX" => {
@@ -92,7 +95,7 @@ pub(super) fn get(context: &mut DataContext<'_>) -> CommandResult {
     }
     let prefix = folded(context.arg(2));
     let Some(all) = context.data.read::<Suggestions>(context.db, context.args.at(1))? else {
-        context.reply.null();
+        context.reply.array(0);
         return Ok(());
     };
     let mut found: Vec<(f64, &Suggestion)> = match is_fuzzy {
@@ -104,6 +107,9 @@ pub(super) fn get(context: &mut DataContext<'_>) -> CommandResult {
     };
     found.sort_by(|one, other| other.0.total_cmp(&one.0));
     found.truncate(count);
+    if let Some(&(best, _)) = found.first().filter(|_| trims) {
+        found.retain(|(score, _)| *score >= best / TRIM_FACTOR);
+    }
     context.reply.array(found.len() * (1 + usize::from(scores) + usize::from(payloads)));
     for (score, suggestion) in found {
         context.reply.bulk(&suggestion.text);
@@ -124,8 +130,10 @@ fn distance(text: &[u8], prefix: &[u8]) -> Option<usize> {
     if text.starts_with(prefix) {
         return Some(0);
     }
-    let ends = [prefix.len().saturating_sub(1), prefix.len(), prefix.len() + 1];
-    let beginnings = ends.into_iter().filter_map(|end| text.get(..end));
+    let is_start = |byte: &u8| byte & 0xc0 != 0x80;
+    let letters = prefix.iter().filter(|byte| is_start(byte)).count();
+    let ends = (0..=text.len()).filter(|end| text.get(*end).is_none_or(is_start));
+    let beginnings = ends.take(letters + 2).skip(letters.saturating_sub(1)).map(|end| &text[..end]);
     beginnings.filter_map(|beginning| distance_within(beginning, prefix, 1)).min()
 }
 

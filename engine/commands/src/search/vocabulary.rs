@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 
 use squall_resp::Reply;
 use squall_search::index::FieldValues;
-use squall_search::text::tokens;
-use squall_search::{Index, NearWords, SearchError, WordLists};
+use squall_search::{Index, NearWords, SearchError, WordLists, Words};
 
+use super::options::QueryOptions;
 use super::question::{Question, Replier, Shard, ask};
-use super::{check_arity, index, unknown_index, words};
+use super::{check_arity, check_named_index, index, unknown_index, words};
 use crate::config::Config;
 use crate::{CommandError, CommandResult, Context};
 
@@ -52,6 +52,7 @@ impl Question for TagValues {
 pub(super) fn add_synonyms(context: &mut Context<'_>) -> CommandResult {
     check_arity(context, 4, usize::MAX)?;
     let arguments = words(context);
+    check_named_index(context, arguments[1])?;
     let skips = usize::from(arguments[3].eq_ignore_ascii_case(b"SKIPINITIALSCAN"));
     let data = &mut context.engine.data;
     let held = data.indexes.use_index(arguments[1]).ok_or_else(unknown_index)?;
@@ -110,19 +111,21 @@ pub(super) fn dump_dictionary(context: &mut Context<'_>) -> CommandResult {
     Ok(())
 }
 
-/// `FT.SPELLCHECK index query [DISTANCE distance] [TERMS INCLUDE | EXCLUDE dictionary] …`.
+/// `FT.SPELLCHECK index query [DISTANCE distance] [TERMS INCLUDE | EXCLUDE dictionary] … [FULLSCOREINFO]`.
 pub(super) fn check_spelling(context: &mut Context<'_>) -> CommandResult {
     check_arity(context, 3, usize::MAX)?;
     ask::<SpellCheck>(context, unknown_index())
 }
 
-#[derive(Clone)]
 pub(super) struct SpellCheck {
-    words: Vec<Vec<u8>>,
+    /// Each with the text fields in which it counts.
+    words: Vec<(Vec<u8>, u128)>,
     distance: usize,
     /// Names of dictionaries, each with whether it is included.
     dictionaries: Vec<(Vec<u8>, bool)>,
-    timeout_ms: u64,
+    /// Scores are numbers of documents instead of shares, and the reply has the number of all.
+    shows_counts: bool,
+    options: QueryOptions,
 }
 
 impl Question for SpellCheck {
@@ -131,22 +134,20 @@ impl Question for SpellCheck {
     const NAME: &'static [u8] = b"SPELLCHECK";
 
     fn read(index: &Index, arguments: &[&[u8]], config: &Config) -> Result<SpellCheck, SearchError> {
-        let (mut distance, mut dictionaries) = (1, Vec::new());
-        let mut options = arguments.iter();
-        let words =
-            options.next().into_iter().flat_map(|text| tokens(text)).map(|token| token.word.into_owned());
-        let words = words.filter(|word| !index.is_stop_word(word)).collect();
-        while let Some(option) = options.next() {
+        let (mut distance, mut dictionaries, mut shows_counts) = (1, Vec::new(), false);
+        let (mut options, mut common) = (Words::new(arguments), QueryOptions::new(index, config));
+        let query = options.text("query")?;
+        while let Some(option) = options.word() {
             match option.to_ascii_uppercase().as_slice() {
                 b"DISTANCE" => {
-                    let number = options.next().and_then(|text| squall_store::parse_i64(text));
+                    let number = options.word().and_then(squall_store::parse_i64);
                     let number = number.filter(|number| (1..=4).contains(number));
                     distance = number.ok_or(SearchError::new(
                         "bad distance given, distance must be a natural number between 1 to 4",
                     ))? as usize;
                 }
                 b"TERMS" => {
-                    let [Some(kind), Some(name)] = [options.next(), options.next()] else {
+                    let [Some(kind), Some(name)] = [options.word(), options.word()] else {
                         return Err(SearchError::new("TERM arg is missing"));
                     };
                     let is_included = match kind.to_ascii_uppercase().as_slice() {
@@ -160,26 +161,30 @@ impl Question for SpellCheck {
                     };
                     dictionaries.push((name.to_vec(), is_included));
                 }
-                b"DIALECT" => drop(options.next()),
-                _ => return Err(SearchError([b"Unknown argument `", *option, b"`"].concat())),
+                b"FULLSCOREINFO" => shows_counts = true,
+                b"DIALECT" | b"PARAMS" => drop(common.read(option, &mut options)?),
+                _ => return Err(SearchError::about("Unknown argument `", option, "`")),
             }
         }
-        Ok(SpellCheck { words, distance, dictionaries, timeout_ms: config.search_timeout_ms })
+        let mut words = Vec::new();
+        common.parse_query(index, query)?.root.words_to_check(index, u128::MAX, &mut words);
+        Ok(SpellCheck { words, distance, dictionaries, shows_counts, options: common })
     }
 
-    fn timeout_ms(&self) -> u64 {
-        self.timeout_ms
+    fn options(&self) -> Option<&QueryOptions> {
+        Some(&self.options)
     }
 
     fn part(&self, Shard { view, .. }: &Shard<'_>) -> Result<Self::Part, SearchError> {
         Ok((
             view.index.documents.len(),
-            self.words.iter().map(|word| view.near_words(word, self.distance)).collect(),
+            self.words.iter().map(|(word, fields)| view.near_words(word, *fields, self.distance)).collect(),
         ))
     }
 
     fn reply(&self, parts: Vec<Self::Part>, to: &mut Replier<'_, '_>) -> CommandResult {
-        let SpellCheck { words, distance, dictionaries, .. } = self.clone();
+        let (words, dictionaries) = (self.words.clone(), self.dictionaries.clone());
+        let (distance, shows_counts) = (self.distance, self.shows_counts);
         let (mut documents, mut near) = (0, vec![NearWords::new(); words.len()]);
         for (count, found) in parts {
             documents = count.saturating_add(documents);
@@ -198,10 +203,12 @@ impl Question for SpellCheck {
                     known.ok_or_else(|| SearchError::about("the given dict ", name, " does not exist"))?,
                 );
             }
-            let checked = words.into_iter().zip(near).filter_map(|(word, near)| {
-                lists.suggest(&word, distance, near, documents).map(|suggestions| (word, suggestions))
+            let divisor = if shows_counts { 1.0 } else { documents.max(1) as f64 };
+            let checked = words.into_iter().zip(near).filter_map(|((word, _), near)| {
+                let suggestions = lists.suggest(&word, distance, near)?.into_iter();
+                Some((word, suggestions.map(|(text, having)| (having as f64 / divisor, text)).collect()))
             });
-            reply_suggestions(reply, checked.collect());
+            reply_suggestions(reply, checked.collect(), shows_counts.then_some(documents));
             Ok(())
         })
     }
@@ -210,9 +217,13 @@ impl Question for SpellCheck {
 /// A word, and what may have been meant, with scores.
 type Suggestions = (Vec<u8>, Vec<(f64, Vec<u8>)>);
 
-fn reply_suggestions(reply: &mut Reply<'_>, checked: Vec<Suggestions>) {
+fn reply_suggestions(reply: &mut Reply<'_>, checked: Vec<Suggestions>, documents: Option<usize>) {
     if reply.is_resp3() {
-        reply.map(1);
+        reply.map(1 + usize::from(documents.is_some()));
+        if let Some(documents) = documents {
+            reply.simple("total_docs");
+            reply.integer(documents as i64);
+        }
         reply.simple("results");
         reply.map(checked.len());
         for (word, suggestions) in checked {
@@ -226,7 +237,8 @@ fn reply_suggestions(reply: &mut Reply<'_>, checked: Vec<Suggestions>) {
         }
         return;
     }
-    reply.array(checked.len());
+    reply.array(checked.len() + usize::from(documents.is_some()));
+    documents.into_iter().for_each(|documents| reply.integer(documents as i64));
     for (word, suggestions) in checked {
         reply.array(3);
         reply.simple("TERM");

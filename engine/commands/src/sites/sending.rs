@@ -75,6 +75,8 @@ fn classify(row: &Row) -> Sending {
         | "xgroup|delconsumer"
         | "xcfgset"
         | "xidmprecord" => return Sending::WithinSite,
+        // FT.ADD calls the commands that write.
+        "ft.aliaslist" | "ft.add" | "ft.safeadd" => return Sending::NotAtAll,
         _ if name.starts_with("ft.") && DEFINING.iter().any(|word| name.contains(word)) => {
             return Sending::Definitions;
         }

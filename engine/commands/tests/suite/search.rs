@@ -260,7 +260,9 @@ fn a_score_is_explained_by_its_words() {
     world.ask(client, "HSET d:1 t 'red red shoe'");
     world.ask(client, "HSET d:2 t shoe");
     let reply = world.ask(client, "FT.SEARCH i 'red shoe' WITHSCORES EXPLAINSCORE NOCONTENT");
-    for line in ["0.87 for red (frequency 2, in 1 of 2 documents)", "0.16 for shoe", "BM25STD 1.03 from"] {
+    for line in
+        ["red: (0.84 = Weight 1.00 * IDF 0.69 * (F 2.00", "shoe: (0.15 = ", "Final BM25 : words BM25 0.99 *"]
+    {
         assert!(reply.contains(line), "{reply}");
     }
 }
@@ -296,9 +298,12 @@ fn a_hybrid_query_has_a_cursor_for_each_way() {
     let lines: Vec<&str> = reply.split("\r\n").collect();
     assert_eq!([lines[2], lines[5]], ["SEARCH", "VSIM"]);
     let [by_text, by_vector] = [&lines[3][1..], &lines[6][1..]];
-    for (id, keys, is_last) in
-        [(by_text, "d:2d:1", true), (by_vector, "d:1d:3", false), (by_vector, "d:2", true)]
-    {
+    for (id, keys, is_last) in [
+        (by_text, "d:2d:1", false),
+        (by_text, "", true),
+        (by_vector, "d:1d:3", false),
+        (by_vector, "d:2", true),
+    ] {
         let reply = world.ask(client, &format!("FT.CURSOR READ h {id}"));
         assert_eq!(reply.split("\r\n").filter(|line| line.starts_with("d:")).collect::<String>(), keys);
         assert_eq!(reply.ends_with("\r\n:0\r\n"), is_last, "{reply}");

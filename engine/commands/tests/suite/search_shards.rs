@@ -15,7 +15,9 @@ const NODES: usize = 3;
 const CREATE: &str = "FT.CREATE i SCHEMA t TEXT g TAG SORTABLE n NUMERIC SORTABLE \
                       v VECTOR FLAT 6 TYPE UINT8 DIM 1 DISTANCE_METRIC L2";
 /// Their replies have one right order.
-const QUERIES: [&str; 12] = [
+const QUERIES: [&str; 14] = [
+    "FT.AGGREGATE i * LOAD 1 @t APPLY split(@t) AS w GROUPBY 1 @w REDUCE COUNT 0 SORTBY 1 @w",
+    "FT.AGGREGATE i * GROUPBY 1 @g REDUCE COLLECT 11 FIELDS 1 @t SORTBY 2 @n DESC LIMIT 1 2 DISTINCT SORTBY 1 @g",
     "FT.SEARCH i * SORTBY n LIMIT 0 100",
     "FT.SEARCH i red SORTBY n DESC LIMIT 3 4 HIGHLIGHT WITHSORTKEYS",
     "FT.SEARCH i '@g:{g1}=>[KNN 5 @v $q AS d]' SORTBY n DESC LIMIT 1 3 PARAMS 2 q 0 DIALECT 2",
@@ -220,9 +222,11 @@ fn every_node_answers_as_one_server_would_while_slots_move() {
             shards.plan_move(&(tag..DOCUMENTS).step_by(8).collect::<Vec<_>>(), seed % 3 == 0, document);
             while !shards.steps.is_empty() {
                 let [node, query] = [NODES, QUERIES.len()].map(|end| shards.rng.next_u32() as usize % end);
+                // Each shard does its own share of the work.
+                let untimed = |reply: &str| reply.split("execution_time").next().map(str::to_owned);
                 assert_eq!(
-                    shards.ask(node, QUERIES[query]),
-                    expected[query],
+                    untimed(&shards.ask(node, QUERIES[query])),
+                    untimed(&expected[query]),
                     "seed {seed}: {}",
                     QUERIES[query]
                 );

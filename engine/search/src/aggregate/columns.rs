@@ -3,13 +3,15 @@
 use foldhash::fast::FixedState;
 use hashbrown::HashMap;
 
-use super::Value;
 use super::groups::Groups;
 use super::reducers::{Reducer, State};
 use super::steps::{Loaded, Step};
+use crate::error::Result;
 use crate::execute::Matches;
+use crate::fields::JsonForm;
 use crate::index::{Cell, Column, TextColumn, number_of};
 use crate::postings::BLOCK;
+use crate::value::Value;
 use crate::view::IndexView;
 
 const NO_GROUP: u32 = u32::MAX;
@@ -61,9 +63,16 @@ impl GroupedField<'_> {
 
 impl<'v> ColumnGroups<'v> {
     /// `None` if the steps before GROUPBY compute or load something, or a reducer reads more than one numeric field.
-    pub fn new(view: IndexView<'v>, before: &[Step], by: &[usize], reducers: &[Reducer]) -> Option<Self> {
+    pub fn new(
+        view: IndexView<'v>,
+        before: &[Step],
+        by: &[usize],
+        reducers: &[Reducer],
+        form: JsonForm,
+    ) -> Option<Self> {
+        let is_whole = |field: usize| form == JsonForm::First || view.index.fields[field].lists.is_unused();
         let sorted = |step: &Step| match step {
-            Step::Load { loaded: Loaded::Sorted(field), into } => Some((*into, *field)),
+            Step::Load { loaded: Loaded::Sorted(field), into } if is_whole(*field) => Some((*into, *field)),
             _ => None,
         };
         let loaded: Vec<(usize, usize)> = before.iter().map(sorted).collect::<Option<_>>()?;
@@ -77,7 +86,7 @@ impl<'v> ColumnGroups<'v> {
         let reduced = |reducer: &Reducer| {
             let numbers = match reducer.start() {
                 State::Count(_) => None,
-                State::First(_) => return None,
+                State::First(_) | State::Rows(_) => return None,
                 _ => Some(view.sorted_numbers(field_of(reducer.column)?)?),
             };
             let sums = matches!(reducer.start(), State::Count(_) | State::Sum { .. }).then(Vec::new);
@@ -89,12 +98,13 @@ impl<'v> ColumnGroups<'v> {
     }
 
     /// Adds all documents to their groups. Returns how many they are.
-    pub fn add_all(mut self, matches: &mut Matches<'_>, groups: &mut Groups<'_>) -> usize {
+    pub fn add_all(mut self, matches: &mut Matches<'_>, groups: &mut Groups<'_>) -> Result<usize> {
         let (mut count, mut places, mut keys) = (0, [0; BLOCK], [0; BLOCK]);
         while let Some(documents) = matches.next_batch().map(|batch| batch.documents()) {
             count += documents.len();
             let places = &mut places[..documents.len()];
             self.find_places(documents, places, groups);
+            groups.check_size()?;
             for (number, ColumnReducer { numbers, sums }) in self.reducers.iter_mut().enumerate() {
                 self.view.meter.spend(1 + documents.len() / 4);
                 if let Some(numbers) = numbers {
@@ -125,7 +135,7 @@ impl<'v> ColumnGroups<'v> {
                 };
             }
         }
-        count
+        Ok(count)
     }
 
     /// Writes the group of each document.

@@ -4,13 +4,18 @@ use foldhash::fast::FixedState;
 use hashbrown::HashMap;
 use serde::{Deserialize, Serialize};
 
-use super::Value;
 use super::reducers::{Reducer, State};
 use super::rows::Row;
+use crate::error::{Result, SearchError};
 use crate::meter::Meter;
+use crate::value::Value;
 
 /// The work of beginning, merging or finishing a group.
 const GROUP_STEPS: usize = 40;
+/// A row with lists joins at most so many groups.
+const COMBINATIONS_MAX: usize = 1 << 16;
+/// What the COLLECT reducers of one step may hold. Each further GROUPBY could multiply it.
+const COLLECTED_BYTES_MAX: usize = 512 << 20;
 
 #[derive(Serialize, Deserialize)]
 pub struct Group {
@@ -27,20 +32,79 @@ pub struct Groups<'g> {
     places: HashMap<Vec<u8>, usize, FixedState>,
     /// Room for the key of one group.
     key: Vec<u8>,
+    groups_max: usize,
+    collected_bytes: isize,
 }
 
 impl<'g> Groups<'g> {
-    pub fn new(by: &'g [usize], reducers: &'g [Reducer], meter: &'g Meter<'g>) -> Groups<'g> {
-        Groups { by, reducers, meter, all: Vec::new(), places: HashMap::default(), key: Vec::new() }
+    pub fn new(
+        by: &'g [usize],
+        reducers: &'g [Reducer],
+        groups_max: usize,
+        meter: &'g Meter<'g>,
+    ) -> Groups<'g> {
+        let (all, places, key) = Default::default();
+        Groups { by, reducers, meter, all, places, key, groups_max, collected_bytes: 0 }
     }
 
     #[inline]
-    pub fn add(&mut self, row: &Row) {
-        self.meter.spend(2);
-        let place = self.place_of(self.by.iter().map(|column| row.value(*column)));
-        for (reducer, state) in self.reducers.iter().zip(&mut self.all[place].states) {
-            reducer.add(state, row, self.meter);
+    pub fn check_size(&self) -> Result<()> {
+        if self.all.len() > self.groups_max {
+            let limit = self.groups_max;
+            return Err(SearchError::new(format!(
+                "GROUPBY exceeds the MAX_AGGREGATE_GROUPS limit of {limit} groups"
+            )));
         }
+        match self.collected_bytes > COLLECTED_BYTES_MAX as isize {
+            true => Err(SearchError::new("The result of COLLECT is too large")),
+            false => Ok(()),
+        }
+    }
+
+    #[inline]
+    pub fn add(&mut self, row: &Row) -> Result<()> {
+        self.meter.spend(2);
+        let values = self.by.iter().map(|column| row.value(*column));
+        if values.clone().any(|value| matches!(value, Value::List(_))) {
+            return self.add_to_each(row);
+        }
+        let place = self.place_of(values);
+        self.add_to(place, row)
+    }
+
+    /// A row with lists joins a group for each combination of their elements.
+    fn add_to_each(&mut self, row: &Row) -> Result<()> {
+        let choices = self.by.iter().map(|column| match row.value(*column) {
+            Value::List(elements) if elements.is_empty() => std::slice::from_ref(&Value::Null),
+            Value::List(elements) => elements,
+            value => std::slice::from_ref(value),
+        });
+        let choices: Vec<&[Value]> = choices.collect();
+        let count = choices.iter().map(|choice| choice.len()).fold(1, usize::saturating_mul);
+        if count > COMBINATIONS_MAX && choices.iter().all(|choice| choice.len() < count) {
+            return Err(SearchError::new(format!(
+                "The lists of one row make more than {COMBINATIONS_MAX} groups"
+            )));
+        }
+        for combination in self.meter.each(2 * choices.len(), 0..count) {
+            let place = self.place_of(choices.iter().scan(combination, |rest, choice| {
+                let value = &choice[*rest % choice.len()];
+                *rest /= choice.len();
+                Some(value)
+            }));
+            self.add_to(place, row)?;
+        }
+        Ok(())
+    }
+
+    #[inline]
+    fn add_to(&mut self, place: usize, row: &Row) -> Result<()> {
+        for number in 0..self.reducers.len() {
+            self.collected_bytes +=
+                self.reducers[number].add(&mut self.all[place].states[number], row, self.meter);
+            self.check_size()?;
+        }
+        self.check_size()
     }
 
     /// Gives a number to one reducer of a group.
@@ -86,7 +150,7 @@ impl<'g> Groups<'g> {
         }
         self.meter.spend(GROUP_STEPS);
         let values =
-            values.map(|value| if value.is_missing() { Value::Null } else { value.clone() }).collect();
+            values.map(|value| if value.is_absent() { Value::Null } else { value.clone() }).collect();
         self.places.insert(self.key.clone(), self.all.len());
         self.all.push(Group { values, states: self.reducers.iter().map(Reducer::start).collect() });
         self.all.len() - 1

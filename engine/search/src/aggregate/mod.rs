@@ -1,8 +1,9 @@
 //! Aggregations: documents become rows, which pass through a chain of steps.
 //!
 //! `steps.rs` reads the steps and knows the columns between them, `rows.rs` makes rows of documents, `run.rs` executes the
-//! steps, `groups.rs`, `columns.rs` and `reducers.rs` make one row of many, and `expression/` computes.
+//! steps, `groups.rs`, `columns.rs`, `reducers.rs` and `collect.rs` make one row of many, and `expression/` computes.
 
+mod collect;
 mod columns;
 mod expression;
 mod groups;
@@ -10,11 +11,8 @@ mod reducers;
 mod rows;
 mod run;
 mod steps;
-mod value;
 
 pub use expression::Expression;
 pub use rows::{Row, Rows};
 pub use run::Part;
-pub(crate) use run::is_accepted;
-pub use steps::{Pipeline, Steps};
-pub use value::Value;
+pub use steps::{Bounds, Pipeline, Steps};

@@ -4,10 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
+use super::collect::{Collect, CollectedRows};
 use super::rows::Row;
-use super::value::Value;
+use super::steps::Pipeline;
 use crate::error::{Result, SearchError};
 use crate::meter::Meter;
+use crate::value::Value;
 use crate::words::{Words, parse_float};
 
 const SAMPLE_MAX: usize = 1000;
@@ -33,6 +35,7 @@ enum Kind {
     /// Sorted by a column, and whether in descending order.
     FirstValue(Option<(usize, bool)>),
     RandomSample(usize),
+    Collect(Box<Collect>),
 }
 
 /// What a reducer has seen of a group.
@@ -56,17 +59,15 @@ pub enum State {
     First(Option<(Value, Value)>),
     /// The values with the lowest hashes.
     Sample(BTreeMap<(u64, u64), Value>, u64),
+    Rows(CollectedRows),
 }
-
-/// Finds the column of a property.
-type ColumnOf<'a> = dyn FnMut(&[u8]) -> Result<usize> + 'a;
 
 impl Reducer {
     /// The reducer, and what its column is called if nothing else is said.
     pub fn parse(
         name: &[u8],
         arguments: &[&[u8]],
-        column_of: &mut ColumnOf<'_>,
+        pipeline: &mut Pipeline<'_>,
     ) -> Result<(Reducer, Vec<u8>)> {
         let upper = name.to_ascii_uppercase();
         let plain: Vec<&[u8]> =
@@ -78,6 +79,11 @@ impl Reducer {
                 false => Err(SearchError::new("Count accepts 0 values only")),
             };
         }
+        if upper == b"COLLECT" {
+            let kind = Kind::Collect(Box::new(Collect::parse(arguments, pipeline)?));
+            return Ok((Reducer { kind, column: usize::MAX }, alias));
+        }
+        let mut column_of = |name: &[u8]| pipeline.reduced_column(name.strip_prefix(b"@").unwrap_or(name));
         let mut words = Words::new(arguments);
         let missing = || SearchError::about("Missing arguments for ", &upper, "");
         let is_known = [
@@ -127,11 +133,7 @@ impl Reducer {
                 false => None,
                 true => {
                     let by = column_of(words.word().ok_or_else(missing)?)?;
-                    let is_descending = words.take("DESC");
-                    if !is_descending {
-                        words.take("ASC");
-                    }
-                    Some((by, is_descending))
+                    Some((by, words.is_descending()))
                 }
             }),
         };
@@ -152,17 +154,24 @@ impl Reducer {
             Kind::ToList => State::List(Vec::new(), BTreeSet::new()),
             Kind::FirstValue(_) => State::First(None),
             Kind::RandomSample(_) => State::Sample(BTreeMap::new(), 0),
+            Kind::Collect(_) => State::Rows(CollectedRows::default()),
         }
     }
 
+    /// Returns by how many bytes the rows of COLLECT have grown.
     #[inline]
-    pub fn add(&self, state: &mut State, row: &Row, meter: &Meter<'_>) {
+    pub fn add(&self, state: &mut State, row: &Row, meter: &Meter<'_>) -> isize {
         match (&mut *state, row.value(self.column)) {
             (State::Count(count), _) => *count += 1,
             (State::Sum { count, sum }, Value::Number(number)) => {
                 (*count, *sum) = (*count + 1.0, *sum + number)
             }
-            (_, Value::Missing | Value::Null) => {}
+            (State::Rows(rows), _) => {
+                if let Kind::Collect(collect) = &self.kind {
+                    return collect.add(rows, row, meter);
+                }
+            }
+            (_, value) if value.is_absent() => {}
             (_, value) => {
                 meter.spend(20);
                 let by =
@@ -170,6 +179,7 @@ impl Reducer {
                 self.add_value(state, value, row.value(by));
             }
         }
+        0
     }
 
     /// `key`: what FIRST_VALUE sorts by.
@@ -179,7 +189,7 @@ impl Reducer {
                 let Some(number) = value.number() else { return };
                 (*count, *sum) = (*count + 1.0, *sum + number);
             }
-            State::Count(_) => {}
+            State::Count(_) | State::Rows(_) => {}
             State::Distinct(seen) => drop(seen.insert(value.hash_key())),
             State::Moments { count, mean, squares } => {
                 let Some(number) = value.number() else { return };
@@ -207,8 +217,8 @@ impl Reducer {
                 let is_better = match (&*first, by) {
                     (None, _) => true,
                     (Some(_), None) => false,
-                    (Some((known, _)), Some(_)) if known.is_missing() => !key.is_missing(),
-                    (Some(_), Some(_)) if key.is_missing() => false,
+                    (Some((known, _)), Some(_)) if known.is_absent() => !key.is_absent(),
+                    (Some(_), Some(_)) if key.is_absent() => false,
                     (Some((known, _)), Some((_, is_descending))) => {
                         let order = key.compare(known);
                         if *is_descending { order.is_gt() } else { order.is_lt() }
@@ -247,6 +257,7 @@ impl Reducer {
                 *count += more;
             }
             (State::Numbers(numbers), State::Numbers(more)) => numbers.extend(more),
+            (State::Rows(rows), State::Rows(more)) => Collect::merge(rows, more),
             (State::Sample(sample, count), State::Sample(more, counted)) => {
                 let Kind::RandomSample(size) = self.kind else { return };
                 let behind =
@@ -283,6 +294,10 @@ impl Reducer {
                 Value::Number(numbers.get(place.saturating_sub(1)).copied().unwrap_or(0.0))
             }
             State::List(values, _) => Value::List(values),
+            State::Rows(rows) => match &self.kind {
+                Kind::Collect(collect) => collect.finish(rows, meter),
+                _ => Value::Null,
+            },
             State::First(first) => first.map_or(Value::Null, |(_, value)| value),
             State::Sample(sample, _) => Value::List(sample.into_values().collect()),
         }

@@ -5,21 +5,21 @@ use std::cell::OnceCell;
 use serde::{Deserialize, Serialize};
 use squall_store::StoredDocument;
 
-use super::Value;
+use super::expression::MATCHED_TERMS;
 use super::steps::{Loaded, Step};
-use crate::execute::{Distances, Match};
+use crate::execute::{Distances, Match, Warnings};
+use crate::fields::{Fields, JsonForm, Property};
+use crate::highlight::SoughtWords;
 use crate::index::DocumentView;
-use crate::schema::DocumentKind;
-use crate::value::SortKey;
+use crate::value::Value;
 use crate::view::IndexView;
-use crate::words::parse_float;
 
 /// A document or a group, with its values by column.
 #[derive(Clone, Default, Debug, Serialize, Deserialize)]
 pub struct Row {
     pub(super) values: Vec<Value>,
     /// All fields of the document, if they were asked for.
-    pub(super) fields: Vec<(Vec<u8>, Vec<u8>)>,
+    pub(super) fields: Fields,
 }
 
 /// The result of an aggregation.
@@ -27,22 +27,24 @@ pub struct Row {
 pub struct Rows {
     /// How many there were before the last limit.
     pub total: usize,
-    /// Whether the timeout has ended the search.
-    pub is_partial: bool,
+    pub warnings: Warnings,
+    pub form: JsonForm,
+    /// WITHSORTKEYS: the column that is shown before each row.
+    pub sort_column: Option<usize>,
     pub columns: Vec<Vec<u8>>,
     pub rows: std::vec::IntoIter<Row>,
 }
 
 impl Row {
     /// The names and values, as they are shown.
-    pub fn shown(self, columns: &[Vec<u8>]) -> Vec<(Vec<u8>, Value)> {
-        let values = columns.iter().cloned().zip(self.values).filter(|(_, value)| *value != Value::Missing);
-        let others = self.fields.into_iter().filter(|(name, _)| !columns.contains(name));
-        values.chain(others.map(|(name, value)| (name, Value::Text(value)))).collect()
+    pub fn shown(self, columns: &[Vec<u8>]) -> Fields {
+        let values = columns.iter().cloned().zip(self.values);
+        let values = values.filter(|(name, value)| *value != Value::Missing && name != MATCHED_TERMS);
+        values.chain(self.fields.into_iter().filter(|(name, _)| !columns.contains(name))).collect()
     }
 
     #[inline]
-    pub(super) fn value(&self, column: usize) -> &Value {
+    pub fn value(&self, column: usize) -> &Value {
         self.values.get(column).unwrap_or(&Value::Missing)
     }
 
@@ -60,7 +62,8 @@ pub(super) struct Loader<'l> {
     pub view: &'l IndexView<'l>,
     pub distances: &'l Distances,
     pub found: Match,
-    pub all_matches: bool,
+    pub form: JsonForm,
+    pub sought: Option<&'l SoughtWords>,
     /// The document is looked up once, and only if the index does not have the values.
     pub stored: OnceCell<Option<StoredDocument>>,
 }
@@ -72,9 +75,9 @@ impl Loader<'_> {
         match step {
             Step::Load { loaded, into } => self.load_value(loaded, row.value_mut(*into)),
             Step::LoadAll => {
-                let fields = self.document().into_iter().flat_map(|document| document.all(self.all_matches));
-                let fields = self.view.meter.each(20, fields);
-                row.fields = fields.map(|(name, value)| (name.into_owned(), value.into_owned())).collect();
+                let all = |document: DocumentView<'_>| document.all(&self.view.index.definition, self.form);
+                row.fields = self.document().map(all).unwrap_or_default();
+                self.view.meter.spend(20 * row.fields.len());
             }
             _ => {}
         }
@@ -86,6 +89,7 @@ impl Loader<'_> {
         self.view.meter.spend(1);
         // Most rows are dropped or grouped, and the next one uses their memory.
         if let (Loaded::Sorted(field), Value::Text(room)) = (loaded, &mut *into)
+            && self.view.column_suffices(*field, document, self.form)
             && let Some(text) = index.fields[*field].sorted.as_ref().and_then(|texts| texts.get(document))
         {
             room.clear();
@@ -97,23 +101,36 @@ impl Loader<'_> {
             Loaded::Distance(name) => {
                 self.distances.get(name, document).map_or(Value::Missing, Value::Number)
             }
-            Loaded::Sorted(field) => match self.view.sort_key(*field, document) {
-                SortKey::Number(number) => Value::Number(number),
-                SortKey::Text(text) => Value::Text(text),
-                SortKey::Missing => Value::Missing,
-            },
-            Loaded::Field(source) | Loaded::Number(source) => {
-                match self.document().and_then(|document| document.text(source, self.all_matches)) {
-                    Some(text) if matches!(loaded, Loaded::Number(_)) => {
-                        parse_float(&text).map_or_else(|| Value::text(text), Value::Number)
-                    }
-                    Some(text) => Value::Text(text.into_owned()),
-                    // A null within JSON is shown.
-                    None if index.definition.kind == DocumentKind::Json => Value::Null,
-                    None => Value::Missing,
-                }
+            Loaded::Sorted(field) if self.view.column_suffices(*field, document, self.form) => {
+                self.view.sort_key(*field, document)
             }
+            Loaded::Sorted(field) => {
+                self.named(&index.definition.property(&index.definition.fields[*field].name))
+            }
+            Loaded::Field(property) => self.named(property),
+            Loaded::Terms => self.matched_terms(),
         };
+    }
+
+    fn named(&self, property: &Property) -> Value {
+        let value = |content| self.view.named_value(self.found.document, &content, property, self.form);
+        self.document().map(value).unwrap_or_default()
+    }
+
+    /// The document's words that the query looks for, each once. Null if there are none.
+    fn matched_terms(&self) -> Value {
+        let (index, mut seen) = (self.view.index, std::collections::BTreeSet::new());
+        let words = self
+            .view
+            .meter
+            .each(20, index.placed_words(self.found.document))
+            .filter(|word| seen.insert(word.term));
+        let texts = words.map(|word| &*index.dictionary.term(word.term).text);
+        let terms: Vec<Value> = texts
+            .filter(|text| self.sought.is_some_and(|sought| sought.has(text)))
+            .map(Value::text)
+            .collect();
+        if terms.is_empty() { Value::Null } else { Value::List(terms) }
     }
 
     fn document(&self) -> Option<DocumentView<'_>> {

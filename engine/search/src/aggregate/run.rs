@@ -8,17 +8,16 @@ use std::cmp::Ordering;
 
 use serde::{Deserialize, Serialize};
 
-use super::Value;
 use super::columns::ColumnGroups;
 use super::groups::{Group, Groups};
 use super::rows::{Loader, Row, Rows};
 use super::steps::{Loaded, Step, Steps};
 use crate::error::Result;
-use crate::execute::{Distances, Match, Matches};
+use crate::execute::{Distances, Match, Matches, Warnings};
 use crate::first_items::FirstItems;
 use crate::meter::Meter;
+use crate::value::Value;
 use crate::view::IndexView;
-use crate::words::parse_float;
 
 /// The work of computing an expression, or of keeping a row.
 const ROW_STEPS: usize = 20;
@@ -30,7 +29,7 @@ pub struct Part {
     pub found: usize,
     /// Rows that a sort has dropped already.
     dropped: usize,
-    is_partial: bool,
+    warnings: Warnings,
     /// Each with the distance of its document.
     rows: Vec<(f64, Row)>,
     groups: Vec<Group>,
@@ -63,9 +62,9 @@ impl Steps {
         let (mut part, mut kept) = (Part::default(), Vec::new());
         match late.first().filter(|_| nearest.is_none()) {
             Some(Step::Group { by, reducers }) => {
-                let mut groups = Groups::new(by, reducers, view.meter);
-                part.found = match ColumnGroups::new(*view, early, by, reducers) {
-                    Some(columns) => columns.add_all(&mut matches, &mut groups),
+                let mut groups = Groups::new(by, reducers, self.bounds.groups_max, view.meter);
+                part.found = match ColumnGroups::new(*view, early, by, reducers, self.form) {
+                    Some(columns) => columns.add_all(&mut matches, &mut groups)?,
                     None => {
                         self.each_row(view, &mut matches, early, usize::MAX, |(_, row)| groups.add(row))?
                     }
@@ -81,6 +80,7 @@ impl Steps {
                         view.meter.spend(ROW_STEPS);
                         first.push(row.clone());
                     }
+                    Ok(())
                 })?;
                 kept = first.finish();
                 part.dropped = offered - kept.len();
@@ -93,6 +93,7 @@ impl Steps {
                 part.found = self.each_row(view, &mut matches, early, wanted, |(found, row)| {
                     view.meter.spend(ROW_STEPS);
                     kept.push((*found, std::mem::take(row)));
+                    Ok(())
                 })?;
             }
         }
@@ -102,7 +103,7 @@ impl Steps {
             before_groups(late).for_each(|step| loader.load(step, &mut row));
             part.rows.push((found.distance, row));
         }
-        Ok(Part { is_partial: matches.is_partial, ..part })
+        Ok(Part { warnings: matches.warnings, ..part })
     }
 
     /// Gives `take` the first `wanted` rows that pass the steps. Returns how many documents there are.
@@ -112,10 +113,12 @@ impl Steps {
         matches: &mut Matches<'_>,
         steps: &[Step],
         mut wanted: usize,
-        mut take: impl FnMut(&mut (Match, Row)),
+        mut take: impl FnMut(&mut (Match, Row)) -> Result<()>,
     ) -> Result<usize> {
         let (mut count, mut row) = (0, (Match { document: 0, score: 0.0, distance: 0.0 }, Row::default()));
-        'documents: while wanted > 0
+        let counts_filtered =
+            self.is_total_exact && steps.iter().any(|step| matches!(step, Step::Filter { .. }));
+        'documents: while (wanted > 0 || counts_filtered)
             && let Some(found) = matches.next()
         {
             count += 1;
@@ -126,17 +129,27 @@ impl Steps {
                 if matches!(step, Step::Apply { .. } | Step::Filter { .. })
                     && !compute(step, &mut row.1, view.meter)?
                 {
+                    count -= usize::from(counts_filtered);
                     continue 'documents;
                 }
             }
-            wanted -= 1;
-            take(&mut row);
+            if wanted > 0 {
+                wanted -= 1;
+                take(&mut row)?;
+            }
         }
         Ok(count + matches.count_rest())
     }
 
-    fn loader<'l>(&self, view: &'l IndexView<'l>, distances: &'l Distances, found: Match) -> Loader<'l> {
-        Loader { view, distances, found, all_matches: self.all_matches, stored: OnceCell::new() }
+    fn loader<'l>(&'l self, view: &'l IndexView<'l>, distances: &'l Distances, found: Match) -> Loader<'l> {
+        Loader {
+            view,
+            distances,
+            found,
+            form: self.form,
+            sought: self.sought.as_ref(),
+            stored: OnceCell::new(),
+        }
     }
 
     /// Joins the parts of all shards, and executes the steps that are left.
@@ -145,7 +158,7 @@ impl Steps {
         for part in parts {
             all.found = all.found.saturating_add(part.found);
             all.dropped = all.dropped.saturating_add(part.dropped);
-            all.is_partial |= part.is_partial;
+            all.warnings.add(part.warnings);
             all.rows.extend(meter.each(2, part.rows));
             all.groups.extend(meter.each(2, part.groups));
         }
@@ -190,9 +203,10 @@ impl Steps {
             match step {
                 Step::Load { .. } | Step::LoadAll => {}
                 Step::Group { by, reducers } => {
-                    let mut groups = Groups::new(by, reducers, meter);
+                    let mut groups = Groups::new(by, reducers, self.bounds.groups_max, meter);
                     groups.merge(std::mem::take(&mut all.groups));
-                    meter.each(ROW_STEPS, rows).for_each(|row| groups.add(&row));
+                    groups.check_size()?;
+                    meter.each(ROW_STEPS, rows).try_for_each(|row| groups.add(&row))?;
                     rows = groups.finish();
                     total = rows.len();
                 }
@@ -210,13 +224,22 @@ impl Steps {
                     for mut row in std::mem::take(&mut rows) {
                         if compute(step, &mut row, meter)? {
                             rows.push(row);
+                        } else if self.is_total_exact {
+                            total = total.saturating_sub(1);
                         }
                     }
                 }
             }
         }
-        let (is_partial, columns) = (all.is_partial, self.columns.clone());
-        Ok(Rows { total, is_partial, columns, rows: rows.into_iter() })
+        rows.truncate(self.bounds.rows_max);
+        Ok(Rows {
+            total,
+            warnings: all.warnings,
+            form: self.form,
+            sort_column: None,
+            columns: self.columns.clone(),
+            rows: rows.into_iter(),
+        })
     }
 }
 
@@ -241,23 +264,8 @@ fn compute(step: &Step, row: &mut Row, meter: &Meter<'_>) -> Result<bool> {
 }
 
 fn compare(by: &[(usize, bool)], one: &Row, other: &Row) -> Ordering {
-    let mut orders =
-        by.iter().map(|(column, is_descending)| match (one.value(*column), other.value(*column)) {
-            (Value::Missing, Value::Missing) => Ordering::Equal,
-            // What a document does not have comes last in both directions.
-            (Value::Missing, _) => Ordering::Greater,
-            (_, Value::Missing) => Ordering::Less,
-            (one, other) if *is_descending => other.compare(one),
-            (one, other) => one.compare(other),
-        });
-    orders.find(|order| order.is_ne()).unwrap_or(Ordering::Equal)
-}
-
-/// Whether a document belongs to an index with a FILTER. `field` gives the value of a property.
-pub fn is_accepted(expression: &super::Expression, field: &dyn Fn(&[u8]) -> Option<Vec<u8>>) -> bool {
-    let value = |place: usize| match field(&expression.properties[place]) {
-        Some(text) => parse_float(&text).map_or(Value::Text(text), Value::Number),
-        None => Value::Missing,
+    let order = |(column, is_descending): &(usize, bool)| {
+        one.value(*column).sort_order(other.value(*column), *is_descending)
     };
-    expression.evaluate(&value).is_ok_and(|value| value.is_true())
+    by.iter().map(order).find(|order| order.is_ne()).unwrap_or(Ordering::Equal)
 }

@@ -1,14 +1,17 @@
 //! The steps of an aggregation in the order of its words: LOAD, APPLY, FILTER, GROUPBY, SORTBY and LIMIT.
 
 use super::Expression;
+use super::collect::prefixed_name;
+use super::expression::MATCHED_TERMS;
 use super::reducers::Reducer;
 use crate::error::{Result, SearchError};
+use crate::fields::{JsonForm, Property};
+use crate::highlight::SoughtWords;
 use crate::index::Index;
-use crate::schema::{DocumentKind, FieldKind, Source};
 use crate::words::{Words, bad};
 
 /// Without MAX or LIMIT, sorting keeps so many rows.
-const SORTED_DEFAULT: usize = 10;
+pub(super) const SORTED_DEFAULT: usize = 10;
 /// Steps and columns of an aggregation. Names are searched one by one, and each GROUPBY can put lists into a list.
 const PARTS_MAX: usize = 4096;
 
@@ -46,9 +49,9 @@ pub enum Step {
 #[derive(Debug)]
 pub enum Loaded {
     /// As the document has it.
-    Field(Source),
-    /// A numeric field of the schema.
-    Number(Source),
+    Field(Property),
+    /// For `matched_terms()`.
+    Terms,
     /// As documents are sorted by it.
     Sorted(usize),
     Key,
@@ -57,17 +60,31 @@ pub enum Loaded {
     Distance(Vec<u8>),
 }
 
+/// What the configuration limits.
+#[derive(Clone, Copy, Debug)]
+pub struct Bounds {
+    pub rows_max: usize,
+    pub groups_max: usize,
+}
+
 /// The steps, and the columns that rows have after them.
 pub struct Steps {
     pub(super) steps: Vec<Step>,
     pub(super) columns: Vec<Vec<u8>>,
-    /// Dialect 3 shows all matches of a JSON path.
-    pub(super) all_matches: bool,
+    pub(super) form: JsonForm,
+    pub(super) bounds: Bounds,
+    /// What the query looks for, if a step asks.
+    pub(super) sought: Option<SoughtWords>,
+    /// The total leaves out what FILTER drops (WITHCOUNT).
+    pub is_total_exact: bool,
 }
 
 /// Reads steps.
 pub struct Pipeline<'i> {
     index: &'i Index,
+    pub(super) bounds: Bounds,
+    /// LOAD takes no name without `@` or `$` before it.
+    pub needs_prefixes: bool,
     distances: Vec<Vec<u8>>,
     steps: Vec<Step>,
     columns: Vec<Vec<u8>>,
@@ -80,9 +97,11 @@ pub struct Pipeline<'i> {
 
 impl<'i> Pipeline<'i> {
     /// `distances`: what the query calls distances of vectors. They are columns from the beginning.
-    pub fn new(index: &'i Index, distances: Vec<Vec<u8>>) -> Pipeline<'i> {
+    pub fn new(index: &'i Index, distances: Vec<Vec<u8>>, bounds: Bounds) -> Pipeline<'i> {
         let mut pipeline = Pipeline {
             index,
+            bounds,
+            needs_prefixes: false,
             distances: Vec::new(),
             steps: Vec::new(),
             columns: Vec::new(),
@@ -90,16 +109,20 @@ impl<'i> Pipeline<'i> {
             has_all_fields: false,
             accepts_any: false,
         };
-        for name in &distances {
-            pipeline.load(name, Loaded::Distance(name.clone()));
-        }
-        pipeline.distances = distances;
+        pipeline.add_distances(distances);
         pipeline
     }
 
+    pub fn add_distances(&mut self, names: Vec<Vec<u8>>) {
+        for name in &names {
+            self.load(name, Loaded::Distance(name.clone()));
+        }
+        self.distances.extend(names);
+    }
+
     /// Reads steps without knowing yet what the query calls distances.
-    pub fn preview(index: &'i Index) -> Pipeline<'i> {
-        Pipeline { accepts_any: true, ..Pipeline::new(index, Vec::new()) }
+    pub fn preview(index: &'i Index, bounds: Bounds) -> Pipeline<'i> {
+        Pipeline { accepts_any: true, ..Pipeline::new(index, Vec::new(), bounds) }
     }
 
     /// Adds a column with the score (ADDSCORES).
@@ -107,14 +130,25 @@ impl<'i> Pipeline<'i> {
         self.load(b"__score", Loaded::Score);
     }
 
-    /// Adds the columns that FT.HYBRID shows if nothing else is asked for.
-    pub fn add_keys_and_scores(&mut self) {
+    pub fn add_keys(&mut self) {
         self.load(b"__key", Loaded::Key);
-        self.add_scores();
     }
 
-    pub fn finish(self, dialect: u8) -> Steps {
-        Steps { steps: self.steps, columns: self.columns, all_matches: dialect >= 3 }
+    /// `sought` is called if a step needs the words of the query.
+    pub fn finish(self, form: JsonForm, sought: impl FnOnce() -> SoughtWords) -> Steps {
+        let sought = self
+            .steps
+            .iter()
+            .any(|step| matches!(step, Step::Load { loaded: Loaded::Terms, .. }))
+            .then(sought);
+        Steps {
+            steps: self.steps,
+            columns: self.columns,
+            form,
+            bounds: self.bounds,
+            sought,
+            is_total_exact: false,
+        }
     }
 
     pub fn needs_scores(&self) -> bool {
@@ -140,19 +174,61 @@ impl<'i> Pipeline<'i> {
 
     fn check_size(&self) -> Result<()> {
         match self.steps.len().max(self.columns.len()) > PARTS_MAX {
-            true => {
-                Err(SearchError::new(format!("An aggregation has at most {PARTS_MAX} steps and properties")))
-            }
+            true => Err(too_many_parts()),
             false => Ok(()),
         }
     }
 
+    /// The places of the last SORTBY and of its LIMIT, behind the last GROUPBY. They are one step, wherever each of them is written.
+    fn arrangement(&self) -> (Option<usize>, Option<usize>) {
+        let start =
+            self.steps.iter().rposition(|step| matches!(step, Step::Group { .. } | Step::Sort { .. }));
+        let limit = self.steps.iter().rposition(|step| matches!(step, Step::Limit { .. }));
+        (
+            start.filter(|start| matches!(self.steps[*start], Step::Sort { .. })),
+            limit.filter(|_| limit > start),
+        )
+    }
+
+    pub fn has_limit(&self) -> bool {
+        self.arrangement().1.is_some()
+    }
+
     pub fn limit(&mut self, offset: usize, count: usize) {
-        // Sorting has to keep what is skipped, too.
-        if let Some(Step::Sort { max, .. }) = self.steps.last_mut() {
+        let (limit, (sort, earlier)) = (Step::Limit { offset, count }, self.arrangement());
+        if let Some(Step::Sort { max, .. }) = sort.map(|place| &mut self.steps[place]) {
+            // Sorting has to keep what is skipped, too.
             *max = offset.saturating_add(count);
         }
-        self.steps.push(Step::Limit { offset, count });
+        match earlier {
+            Some(earlier) => self.steps[earlier] = limit,
+            None => self.steps.insert(sort.map_or(self.steps.len(), |sort| sort + 1), limit),
+        }
+    }
+
+    /// The first column that the last SORTBY sorts by.
+    pub fn sort_column(&self) -> Option<usize> {
+        match &self.steps[self.arrangement().0?] {
+            Step::Sort { by, .. } => by.first().map(|(column, _)| *column),
+            _ => None,
+        }
+    }
+
+    /// Keeps the first rows behind all steps.
+    pub fn limit_result(&mut self, count: usize) {
+        self.steps.push(Step::Limit { offset: 0, count });
+    }
+
+    /// The columns so far, with their names.
+    pub(super) fn shown_columns(&self) -> Vec<(Vec<u8>, usize)> {
+        self.columns.iter().cloned().zip(0..).filter(|(name, _)| name != MATCHED_TERMS).collect()
+    }
+
+    /// The column that a reducer reads.
+    pub(super) fn reduced_column(&mut self, name: &[u8]) -> Result<usize> {
+        self.check_size()?;
+        self.known_column(name, true)
+            .ok_or_else(|| SearchError::about("Property `", name, "` not present in document or pipeline"))
     }
 
     fn column(&mut self, name: &[u8]) -> usize {
@@ -173,7 +249,7 @@ impl<'i> Pipeline<'i> {
         into
     }
 
-    /// The column with this name. One that a document can be sorted by is loaded.
+    /// The column with this name. A sortable field is loaded, and with `loads_any` every field of the schema.
     fn known_column(&mut self, name: &[u8], loads_any: bool) -> Option<usize> {
         if let Some(known) = self.columns.iter().position(|column| column == name) {
             return Some(known);
@@ -187,16 +263,16 @@ impl<'i> Pipeline<'i> {
         match name {
             b"__key" => return Some(self.load(name, Loaded::Key)),
             b"__score" => return Some(self.load(name, Loaded::Score)),
+            MATCHED_TERMS => return Some(self.load(name, Loaded::Terms)),
             _ => {}
         }
         let Some(number) = self.index.definition.field(name) else {
             return self.has_all_fields.then(|| self.load(name, self.field(name)));
         };
-        let field = &self.index.definition.fields[number];
-        match field.is_sortable {
-            true => Some(self.load(name, Loaded::Sorted(number))),
-            false if loads_any || self.has_all_fields => Some(self.load(name, self.field(name))),
-            false => None,
+        match self.index.definition.fields[number].is_sortable {
+            true if !self.has_all_fields => Some(self.load(name, Loaded::Sorted(number))),
+            _ if loads_any || self.has_all_fields => Some(self.load(name, self.field(name))),
+            _ => None,
         }
     }
 
@@ -208,18 +284,14 @@ impl<'i> Pipeline<'i> {
         expression.properties.iter().map(column).collect()
     }
 
-    /// Where a document has a field: the schema says it, or it is the name itself.
     fn field(&self, name: &[u8]) -> Loaded {
-        let definition = &self.index.definition;
-        match definition.field(name).map(|known| &definition.fields[known]) {
-            Some(known) if matches!(known.kind, FieldKind::Numeric) => Loaded::Number(known.source.clone()),
-            Some(known) => Loaded::Field(known.source.clone()),
-            None if definition.kind == DocumentKind::Json => Loaded::Field(Source::of_json(name)),
-            None => Loaded::Field(Source::of_hash(name)),
-        }
+        Loaded::Field(self.index.definition.property(name))
     }
 
     fn read_load(&mut self, words: &mut Words<'_>) -> Result<()> {
+        if !self.has_documents {
+            return Err(SearchError::new("LOAD cannot be applied after projectors or reducers"));
+        }
         if words.take("*") {
             self.steps.push(Step::LoadAll);
             self.has_all_fields = true;
@@ -229,8 +301,13 @@ impl<'i> Pipeline<'i> {
             words.list("LOAD").map_err(|_| bad("LOAD", "Expected the number of fields, and the fields"))?;
         let mut fields = Words::new(fields);
         while let Some(written) = fields.word() {
-            let field = written.strip_prefix(b"@").unwrap_or(written);
-            let name = if fields.take("AS") { fields.text("LOAD")? } else { field };
+            let field = match self.needs_prefixes {
+                true => prefixed_name(written, "LOAD")?,
+                false => written.strip_prefix(b"@").unwrap_or(written),
+            };
+            let name = if fields.take("AS") { fields.word() } else { Some(field) };
+            let name =
+                name.ok_or_else(|| SearchError::new("LOAD path AS name - must be accompanied with NAME"))?;
             let loaded = match field {
                 b"__key" => Loaded::Key,
                 b"__score" => Loaded::Score,
@@ -276,14 +353,15 @@ impl<'i> Pipeline<'i> {
         while words.take("REDUCE") {
             let name = words.text("REDUCE")?;
             let arguments = words.list(&String::from_utf8_lossy(name))?;
-            let (kind, alias) = Reducer::parse(name, arguments, &mut |name| {
-                let name = name.strip_prefix(b"@").unwrap_or(name);
-                let column = self.known_column(name, true);
-                column.ok_or_else(|| {
-                    SearchError::about("Property `", name, "` not present in document or pipeline")
-                })
-            })?;
-            names.push(if words.take("AS") { words.text("AS")?.to_vec() } else { alias });
+            let (kind, alias) = Reducer::parse(name, arguments, self)?;
+            let name = if words.take("AS") { words.text("AS")?.to_vec() } else { alias };
+            if names.contains(&name) {
+                return Err(SearchError::about("Property `", &name, "` specified more than once"));
+            }
+            names.push(name);
+            if names.len() > PARTS_MAX {
+                return Err(too_many_parts());
+            }
             reducers.push(kind);
             self.check_size()?;
         }
@@ -294,6 +372,11 @@ impl<'i> Pipeline<'i> {
     }
 
     fn read_sort(&mut self, words: &mut Words<'_>) -> Result<()> {
+        if matches!(self.steps.last(), Some(Step::Sort { .. })) {
+            return Err(SearchError::new(
+                "Multiple SORTBY steps are not allowed. Sort multiple fields in a single step",
+            ));
+        }
         let mut by = Vec::new();
         let mut fields = Words::new(words.list("SORTBY")?);
         while let Some(written) = fields.word() {
@@ -303,15 +386,22 @@ impl<'i> Pipeline<'i> {
             let column = self.known_column(name, true);
             let column =
                 column.ok_or_else(|| SearchError::about("Property `", name, "` not loaded nor in schema"))?;
-            let is_descending = fields.take("DESC");
-            if !is_descending {
-                fields.take("ASC");
-            }
-            by.push((column, is_descending));
+            by.push((column, fields.is_descending()));
             self.check_size()?;
         }
-        let max = if words.take("MAX") { words.count("MAX")? } else { SORTED_DEFAULT };
-        self.steps.push(Step::Sort { by, max });
+        let max = words.take("MAX").then(|| words.count("MAX")).transpose()?;
+        let max = max.map(|max| if max == 0 { SORTED_DEFAULT } else { max });
+        let earlier =
+            if let (None, Some(limit)) = self.arrangement() { Some(self.steps.remove(limit)) } else { None };
+        self.steps.push(Step::Sort { by, max: max.unwrap_or(SORTED_DEFAULT) });
+        if let Some(Step::Limit { offset, count }) = earlier {
+            // The later of LIMIT and MAX counts. `LIMIT 0 0` asks only for the total.
+            self.limit(offset, max.filter(|_| count > 0).unwrap_or(count));
+        }
         Ok(())
     }
+}
+
+fn too_many_parts() -> SearchError {
+    SearchError::new(format!("An aggregation has at most {PARTS_MAX} steps and properties"))
 }

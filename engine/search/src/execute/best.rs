@@ -2,11 +2,11 @@
 
 use std::cmp::Ordering;
 
-use super::matches::{Distances, Match, Matches};
+use super::matches::{Distances, Match, Matches, Warnings};
 use crate::first_items::FirstItems;
 use crate::index::number_of;
 use crate::postings::BLOCK;
-use crate::value::SortKey;
+use crate::value::Value;
 use crate::view::IndexView;
 
 /// What comes first. The flag says that the largest value does.
@@ -28,25 +28,24 @@ pub struct Found {
     /// The largest score, kept or not.
     pub score_max: f64,
     pub distances: Distances,
-    /// Whether the timeout has ended the search.
-    pub is_partial: bool,
+    pub warnings: Warnings,
 }
 
 #[derive(Clone, Debug)]
 pub struct Hit {
     pub found: Match,
     /// Missing in the order by score.
-    pub key: SortKey,
+    pub key: Value,
 }
 
 impl Order {
     /// Compares two documents, each with its score and its sort key.
     #[inline]
-    pub fn compare(&self, one: (f64, &SortKey), other: (f64, &SortKey)) -> Ordering {
+    pub fn compare(&self, one: (f64, &Value), other: (f64, &Value)) -> Ordering {
         match self {
             Order::Score => other.0.total_cmp(&one.0),
             Order::Field(_, is_descending) | Order::Distance(_, is_descending) => {
-                one.1.compare(other.1, *is_descending)
+                one.1.sort_order(other.1, *is_descending)
             }
         }
     }
@@ -84,7 +83,7 @@ impl IndexView<'_> {
                 // One comparison of numbers rules out most documents.
                 let is_beaten = first.last().is_some_and(|last: &Hit| match (order, &last.key) {
                     (Order::Score, _) => score <= last.found.score,
-                    (Order::Field(_, is_descending), SortKey::Number(bar)) if numbers.is_some() => {
+                    (Order::Field(_, is_descending), Value::Number(bar)) if numbers.is_some() => {
                         if *is_descending {
                             number_of(key) < *bar
                         } else {
@@ -103,7 +102,7 @@ impl IndexView<'_> {
                 }
             }
         }
-        Found { total, hits: first.finish(), score_max, distances, is_partial: matches.is_partial }
+        Found { total, hits: first.finish(), score_max, distances, warnings: matches.warnings }
     }
 
     /// Whether [`IndexView::best`] loads no document for this order.
@@ -112,14 +111,12 @@ impl IndexView<'_> {
         self.index.fields[*field].sorted.is_some() || self.sorted_numbers(*field).is_some()
     }
 
-    fn key_in(&self, order: &Order, distances: &Distances, document: u32) -> SortKey {
+    fn key_in(&self, order: &Order, distances: &Distances, document: u32) -> Value {
         self.meter.spend(2);
         match order {
-            Order::Score => SortKey::Missing,
+            Order::Score => Value::Missing,
             Order::Field(field, _) => self.sort_key(*field, document),
-            Order::Distance(name, _) => {
-                distances.get(name, document).map_or(SortKey::Missing, SortKey::Number)
-            }
+            Order::Distance(name, _) => distances.get(name, document).map_or(Value::Missing, Value::Number),
         }
     }
 }

@@ -14,6 +14,10 @@ impl DocumentSet {
         DocumentSet { words }
     }
 
+    pub fn len(&self) -> usize {
+        self.words.iter().map(|word| word.count_ones() as usize).sum()
+    }
+
     #[inline]
     pub fn contains(&self, document: u32) -> bool {
         self.words[document as usize / 64] & 1 << (document % 64) != 0

@@ -4,10 +4,9 @@ use super::every::Every;
 use super::proximity::distance;
 use super::score::Scoring;
 use super::word::WordMatcher;
-use crate::index::{Index, PlacedWord, Weights, placed_words};
+use crate::index::{Index, Weights};
 use crate::meter::Meter;
 use crate::postings::{BLOCK, Cursor, END};
-use crate::view::IndexView;
 
 /// The work of finding the places of words in one document.
 pub const PLACES_STEPS: usize = 60;
@@ -185,9 +184,8 @@ impl<'i> Matcher<'i> {
         match self {
             Matcher::Nothing | Matcher::Not { .. } => 0.0,
             Matcher::Word(word, weight) => weight * word.current_score(scoring),
-            Matcher::All { index, .. } | Matcher::Tag(_, index, _) => {
-                scoring.of_other(index.documents.weights(document))
-            }
+            Matcher::All { index, .. } => scoring.of_all(index.documents.weights(document)),
+            Matcher::Tag(_, index, _) => scoring.of_other(index.documents.weights(document)),
             Matcher::List(list) => match list.scores.get(list.at) {
                 Some(score) => f64::from(*score),
                 None => scoring.of_other(list.index.documents.weights(document)),
@@ -216,6 +214,9 @@ impl<'i> Matcher<'i> {
                 word.score(scoring, weights, scores);
                 scores.iter_mut().for_each(|score| *score *= weight);
             }
+            Matcher::All { .. } => {
+                scores.iter_mut().zip(weights).for_each(|(score, weights)| *score = scoring.of_all(weights))
+            }
             Matcher::List(list) if !list.scores.is_empty() => {
                 scores
                     .iter_mut()
@@ -226,35 +227,6 @@ impl<'i> Matcher<'i> {
                 scores.iter_mut().zip(weights).for_each(|(score, weights)| *score = scoring.of_other(weights))
             }
         }
-    }
-
-    /// One line for each part that adds to the score of `document`.
-    pub fn explain(&self, view: &IndexView<'_>, document: u32, scoring: &Scoring, lines: &mut Vec<String>) {
-        let (index, score) = (view.index, self.score(document, scoring));
-        let parts = match self {
-            _ if score == 0.0 || view.meter.has_timed_out() => return,
-            Matcher::Every(every) if every.weight == 1.0 && every.tests.is_empty() => &every.parts,
-            Matcher::Any { parts, .. } => parts,
-            _ => {
-                let mut terms = Vec::new();
-                self.terms(document, &mut terms);
-                let words = placed_words(index.documents.words(document));
-                let described = view.meter.each(words.len() / 2, &terms).filter_map(|(term, fields)| {
-                    let counts = |word: &&PlacedWord| word.term == *term && fields & 1 << word.field != 0;
-                    let count = words.iter().filter(counts).count();
-                    let term = (count > 0).then(|| index.dictionary.term(*term))?;
-                    let (text, having) = (String::from_utf8_lossy(&term.text), term.postings.len());
-                    Some(format!(
-                        "{text} (frequency {count}, in {having} of {} documents)",
-                        index.documents.len()
-                    ))
-                });
-                let words = described.collect::<Vec<_>>().join(", ");
-                return lines
-                    .push(format!("{score:.2} for {}", if words.is_empty() { "a filter" } else { &words }));
-            }
-        };
-        parts.iter().for_each(|part| part.explain(view, document, scoring, lines));
     }
 
     /// The words by which `document` is found, with the fields in which they count.
@@ -302,7 +274,7 @@ pub fn places<'m, 'i: 'm>(
     document: u32,
     parts: impl Iterator<Item = &'m Matcher<'i>>,
 ) -> Vec<Vec<u32>> {
-    let words = placed_words(index.documents.words(document));
+    let words = index.placed_words(document);
     let mut all = Vec::new();
     for part in parts.take_while(|_| !meter.has_timed_out()) {
         let mut terms = Vec::new();
@@ -314,8 +286,9 @@ pub fn places<'m, 'i: 'm>(
         let is_here = |field: u8, term: u32| {
             terms.iter().any(|(wanted, fields)| *wanted == term && fields & 1 << field != 0)
         };
-        let places = words.iter().enumerate().filter(|(_, word)| is_here(word.field, word.term));
-        all.push(places.map(|(place, _)| place as u32).collect());
+        all.push(
+            words.iter().filter(|word| is_here(word.field, word.term)).map(|word| word.position).collect(),
+        );
     }
     all
 }

@@ -1,9 +1,12 @@
 //! The documents that fit a query, in batches or one after the other.
 
+use serde::{Deserialize, Serialize};
+
 use super::document_set::DocumentSet;
+use super::explanation::{Explainer, Explanation};
 use super::matcher::{Matcher, PLACES_STEPS};
 use super::plan::{Limits, Planner, query_vector};
-use super::score::{Scorer, Scoring};
+use super::score::{Scorer, Scoring, hamming};
 use crate::error::Result;
 use crate::index::Weights;
 use crate::meter::Meter;
@@ -18,6 +21,9 @@ use crate::view::IndexView;
 pub struct Request {
     pub language: Language,
     pub scorer: Scorer,
+    pub tanh_factor: f64,
+    /// What HAMMING compares the payloads of documents with.
+    pub payload: Vec<u8>,
     /// Otherwise all scores are zero.
     pub needs_scores: bool,
     pub limits: Limits,
@@ -33,7 +39,42 @@ pub struct Request {
 impl Request {
     pub fn new(language: Language, scorer: Scorer, limits: Limits) -> Request {
         let (slop, in_fields, in_keys) = (None, None, None);
-        Request { language, scorer, needs_scores: true, limits, slop, in_order: false, in_fields, in_keys }
+        let (tanh_factor, payload) = (4.0, Vec::new());
+        Request {
+            language,
+            scorer,
+            tanh_factor,
+            payload,
+            needs_scores: true,
+            limits,
+            slop,
+            in_order: false,
+            in_fields,
+            in_keys,
+        }
+    }
+}
+
+/// Why a result may lack documents.
+#[derive(Clone, Copy, Default, Debug, Serialize, Deserialize)]
+pub struct Warnings {
+    pub has_timed_out: bool,
+    /// A pattern stands for more words than were searched for.
+    pub has_cut_pattern: bool,
+}
+
+impl Warnings {
+    pub fn add(&mut self, other: Warnings) {
+        self.has_timed_out |= other.has_timed_out;
+        self.has_cut_pattern |= other.has_cut_pattern;
+    }
+
+    pub fn texts(self) -> Vec<&'static str> {
+        let all = [
+            (self.has_timed_out, "Timeout limit was reached"),
+            (self.has_cut_pattern, "Max prefix expansions limit was reached"),
+        ];
+        all.into_iter().filter_map(|(applies, text)| applies.then_some(text)).collect()
     }
 }
 
@@ -116,8 +157,11 @@ pub struct Matches<'v> {
     /// How many documents of the batch the caller has.
     taken: usize,
     pub distances: Distances,
-    /// Whether the timeout has ended the search.
-    pub is_partial: bool,
+    pub warnings: Warnings,
+    /// The payload of the query, if the scorer is HAMMING.
+    payload: Option<Vec<u8>>,
+    /// All scores are divided by it.
+    pub score_divisor: Option<f64>,
 }
 
 impl<'v> IndexView<'v> {
@@ -143,26 +187,16 @@ impl<'v> IndexView<'v> {
         Ok(matches)
     }
 
-    /// Says of each document how its score comes about: the whole in the first line, and its parts in the others.
+    /// Says of each document how its score comes about.
     pub fn explain_scores(
         &self,
         query: &Query,
         request: &Request,
         documents: Vec<u32>,
-    ) -> Result<Vec<Vec<String>>> {
+    ) -> Result<Vec<Explanation>> {
         let mut all = vec![Vec::new(); documents.len()];
         self.matches_of_tree(query, request)?.visit(documents, |at, place, document| {
-            let weights = self.index.documents.weights(document);
-            all[place].push(format!(
-                "{} {:.2} from parts {:.2}, document score {:.2}, length {} (average {:.2})",
-                request.scorer.name(),
-                at.score(document),
-                at.matcher.score(document, &at.scoring),
-                weights.score,
-                weights.length,
-                self.index.documents.average_length(),
-            ));
-            at.matcher.explain(self, document, &at.scoring, &mut all[place]);
+            all[place] = Explainer::explain(self, &at.matcher, &at.scoring, document);
         });
         Ok(all)
     }
@@ -170,8 +204,9 @@ impl<'v> IndexView<'v> {
     /// What the query finds without its KNN.
     fn matches_of_tree(&self, query: &Query, request: &Request) -> Result<Matches<'v>> {
         let (index, meter) = (self.index, self.meter);
-        let scoring = Scoring::new(request.scorer, index);
-        let mut planner = Planner { index, meter, request, scoring, distances: Distances::default() };
+        let scoring = Scoring::new(request, index);
+        let (distances, has_cut_pattern) = Default::default();
+        let mut planner = Planner { index, meter, request, scoring, distances, has_cut_pattern };
         let fields = request.in_fields.as_ref().map_or(u128::MAX, |names| index.text_fields_of(names));
         let mut matcher = planner.plan(&query.root, fields)?;
         if let Some(keys) = &request.in_keys {
@@ -188,7 +223,9 @@ impl<'v> IndexView<'v> {
             batch: Batch::new(),
             taken: 0,
             distances,
-            is_partial: false,
+            warnings: Warnings { has_timed_out: false, has_cut_pattern: planner.has_cut_pattern.get() },
+            payload: (request.scorer == Scorer::Hamming && needs_scores).then(|| request.payload.clone()),
+            score_divisor: None,
         })
     }
 
@@ -202,6 +239,10 @@ impl<'v> IndexView<'v> {
         let Some(accepted) = accepted else {
             return Ok(vectors.nearest(&elements, count, kept, None, self.meter));
         };
+        let is_exact = nearest.is_exact.unwrap_or_else(|| vectors.should_compare_all(accepted.len()));
+        if is_exact {
+            return Ok(vectors.nearest_among(&elements, count, &accepted.in_order(self.meter).0, self.meter));
+        }
         let accepts = |document| {
             self.meter.spend(1);
             accepted.contains(document)
@@ -243,8 +284,8 @@ impl Matches<'_> {
             nearest.take(BLOCK).for_each(|found| self.batch.push(found));
         }
         while self.batch.len == 0 && self.nearest.is_none() {
-            self.is_partial = self.view.meter.has_timed_out();
-            if self.is_partial || self.matcher.document() == END {
+            self.warnings.has_timed_out = self.view.meter.has_timed_out();
+            if self.warnings.has_timed_out || self.matcher.document() == END {
                 break;
             }
             self.fill();
@@ -257,8 +298,25 @@ impl Matches<'_> {
                 }
             }
         }
+        if self.payload.is_some() || self.score_divisor.is_some() {
+            self.rescore();
+        }
         self.taken = self.batch.len;
         (self.batch.len > 0).then_some(&self.batch)
+    }
+
+    #[cold]
+    fn rescore(&mut self) {
+        let (view, batch) = (&self.view, &mut *self.batch);
+        for (document, score) in batch.documents[..batch.len].iter().zip(&mut batch.scores) {
+            if let Some(payload) = &self.payload {
+                let own = view
+                    .stored(*document)
+                    .and_then(|stored| view.read(&stored).payload(&view.index.definition));
+                *score = own.map_or(0.0, |own| hamming(&own, payload));
+            }
+            *score /= self.score_divisor.unwrap_or(1.0);
+        }
     }
 
     fn fill(&mut self) {

@@ -1,13 +1,15 @@
 //! Finding the documents that fit a query.
 //!
 //! `plan.rs` makes a matcher of a query's tree. `matcher.rs`, `word.rs` and `every.rs` go through the documents in the order of
-//! their numbers, `score.rs` rates them, `matches.rs` gives them in batches, and `best.rs` keeps the best. `profile.rs` measures.
+//! their numbers, `score.rs` rates them, `matches.rs` gives them in batches, and `best.rs` keeps the best. `profile.rs` measures,
+//! and `explanation.rs` explains scores.
 //!
 //! A matcher shows the documents that it has at hand, mostly the rest of a block. Short loops over these do most of the work.
 
 mod best;
 mod document_set;
 mod every;
+mod explanation;
 mod matcher;
 mod matches;
 mod plan;
@@ -17,7 +19,8 @@ mod score;
 mod word;
 
 pub use best::{Found, Hit, Order};
-pub use matches::{Batch, Distances, Match, Matches, Request};
+pub use explanation::Explanation;
+pub use matches::{Batch, Distances, Match, Matches, Request, Warnings};
 pub use plan::Limits;
 pub use profile::Measured;
 pub use score::{Scorer, Scoring};

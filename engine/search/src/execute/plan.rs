@@ -1,5 +1,7 @@
 //! From a query's tree to a matcher: which lists to go through, the shortest first, and what is cheaper to look up.
 
+use std::cell::Cell;
+
 use super::document_set::DocumentSet;
 use super::every::{Every, Test};
 use super::matcher::{List, Matcher, PLACES_STEPS};
@@ -7,12 +9,12 @@ use super::matches::{Distances, Request};
 use super::score::Scoring;
 use super::word::{Wanted, WordMatcher};
 use crate::error::{Result, SearchError};
-use crate::index::{FieldValues, Index, Tag, Weights, key_of};
+use crate::index::{FieldValues, Index, PlacedWord, Tag, Weights, key_of};
 use crate::meter::Meter;
 use crate::postings::{BLOCK, Cursor, END, Postings, put_varint};
 use crate::query::{Nearest, Node, Pattern, Range, Tree, Wanted as WantedVectors};
 use crate::schema::FieldKind;
-use crate::text::Sound;
+use crate::text::{Sound, tokens};
 use crate::vectors::elements_of;
 
 /// What the configuration limits.
@@ -41,6 +43,8 @@ pub struct Planner<'i, 'r> {
     pub request: &'r Request,
     pub scoring: Scoring,
     pub distances: Distances,
+    /// A pattern stands for more words than the limit.
+    pub has_cut_pattern: Cell<bool>,
 }
 
 impl<'i> Planner<'i, '_> {
@@ -60,14 +64,18 @@ impl<'i> Planner<'i, '_> {
             Node::Word(word) => {
                 let mut any = vec![self.word(&word.text, word.is_expanded, fields, weight)];
                 for synonym in self.index.synonyms.of(&word.text).filter(|_| word.is_expanded) {
-                    any.push(self.word(synonym, false, fields, weight));
+                    any.push(self.synonym(synonym, fields, weight));
                 }
                 any.extend(word.sound.map(|sound| self.sounding(sound, fields, weight)));
+                if !word.parts.is_empty() {
+                    any.push(self.joined(vec![self.phrase(&word.parts, fields)], Vec::new(), weight, None));
+                }
                 return Ok(if any.len() == 1 { any.remove(0) } else { Matcher::any(any, self.meter) });
             }
+            Node::EmptyText => self.empty_texts(fields),
             Node::Pattern(pattern) => self.pattern(pattern, fields),
             Node::Phrase(words) => self.phrase(words, fields),
-            Node::Tags { field, any_of } => self.tags(field, any_of),
+            Node::Tags { field, any_of, .. } => self.tags(field, any_of),
             Node::Numbers { .. } | Node::Near { .. } => match self.test(&tree.node) {
                 Some(test) => self.list_of(&test),
                 None => Matcher::Nothing,
@@ -103,9 +111,45 @@ impl<'i> Planner<'i, '_> {
         Matcher::Word(Box::new(WordMatcher::new(self.index, self.meter, &wanted, &self.scoring)), weight)
     }
 
+    /// One of several words is found as their phrase.
+    fn synonym(&self, text: &[u8], fields: u128, weight: f64) -> Matcher<'i> {
+        let word = self.word(text, false, fields, weight);
+        let words: Vec<_> =
+            tokens(text, self.request.language).map(|token| token.word.into_owned()).collect();
+        if words.len() < 2 {
+            return word;
+        }
+        Matcher::any(
+            vec![word, self.joined(vec![self.phrase(&words, fields)], Vec::new(), weight, None)],
+            self.meter,
+        )
+    }
+
+    fn empty_texts(&self, fields: u128) -> Matcher<'i> {
+        let all = self.index.definition.fields.iter().zip(&self.index.fields);
+        let wanted = all.filter(
+            |(field, _)| matches!(&field.kind, FieldKind::Text(text) if fields & 1 << text.number != 0),
+        );
+        Matcher::any(wanted.map(|(_, values)| self.documents_on(&values.empty)).collect(), self.meter)
+    }
+
     fn every(&mut self, parts: &[Tree], tree: &Tree, fields: u128) -> Result<Matcher<'i>> {
-        let (mut matchers, mut tests) = (Vec::new(), Vec::new());
-        for part in parts {
+        let attributes = &tree.attributes;
+        let slop = attributes.slop.or(self.request.slop);
+        let in_order = attributes.in_order.unwrap_or(self.request.in_order);
+        let nearness = match (slop, in_order) {
+            (None, false) => None,
+            (slop, in_order) => Some((slop.unwrap_or(usize::MAX / 2), in_order)),
+        };
+        // Parentheses matter only to the distance of words.
+        let joins_groups = nearness.is_none() && !self.scoring.divides_by_distance();
+        let (mut matchers, mut tests, mut waiting) =
+            (Vec::new(), Vec::new(), parts.iter().rev().collect::<Vec<_>>());
+        while let Some(part) = waiting.pop() {
+            if let (Node::And(inner), true) = (&part.node, joins_groups && part.is_plain()) {
+                waiting.extend(inner.iter().rev());
+                continue;
+            }
             match self.test(&part.node).filter(|_| part.attributes.weight == 1.0) {
                 Some(test) => tests.push(test),
                 None => matchers.push(self.plan(part, fields)?),
@@ -120,13 +164,6 @@ impl<'i> Planner<'i, '_> {
                 matchers.push(self.list_of(&tests.remove(0)));
             }
         }
-        let attributes = &tree.attributes;
-        let slop = attributes.slop.or(self.request.slop);
-        let in_order = attributes.in_order.unwrap_or(self.request.in_order);
-        let nearness = match (slop, in_order) {
-            (None, false) => None,
-            (slop, in_order) => Some((slop.unwrap_or(usize::MAX / 2), in_order)),
-        };
         Ok(self.joined(matchers, tests, attributes.weight, nearness))
     }
 
@@ -175,10 +212,12 @@ impl<'i> Planner<'i, '_> {
             self.meter.spend(pattern.steps(text_of(item)));
             !self.meter.has_timed_out()
         };
-        all.take_while(is_paid)
-            .filter(|item| pattern.fits(text_of(item)))
-            .take(limits.expansions_max)
-            .collect()
+        let mut fitting = all.take_while(is_paid).filter(|item| pattern.fits(text_of(item)));
+        let first: Vec<T> = fitting.by_ref().take(limits.expansions_max).collect();
+        if first.len() == limits.expansions_max && fitting.next().is_some() {
+            self.has_cut_pattern.set(true);
+        }
+        first
     }
 
     /// The words with a sound. For scores they are one word.
@@ -285,14 +324,12 @@ impl<'i> Planner<'i, '_> {
 
     fn has_words_in_order(&self, document: u32, terms: &[u32], fields: u128) -> bool {
         self.meter.spend(PLACES_STEPS);
-        let words = crate::index::placed_words(self.index.documents.words(document));
-        let fits = |(word, term): (&crate::index::PlacedWord, &u32)| {
-            word.term == *term && fields & 1 << word.field != 0
-        };
-        let begins_phrase = |window: &[crate::index::PlacedWord]| {
+        let words = self.index.placed_words(document);
+        let fits = |(word, term): (&PlacedWord, &u32)| word.term == *term && fields & 1 << word.field != 0;
+        let begins_phrase = |window: &[PlacedWord]| {
             let count = window.iter().zip(terms).take_while(|pair| fits(*pair)).count();
             self.meter.spend(count / 4);
-            count == terms.len()
+            count == terms.len() && (window[count - 1].position - window[0].position) as usize == count - 1
         };
         words.windows(terms.len()).take_while(|_| !self.meter.has_timed_out()).any(begins_phrase)
     }
@@ -301,9 +338,6 @@ impl<'i> Planner<'i, '_> {
         let Some(number) = self.index.definition.field(field) else { return Matcher::Nothing };
         let field = &self.index.fields[number];
         let mut lists: Vec<&'i Postings> = Vec::new();
-        if any_of.contains(&Pattern::Exact(Vec::new())) {
-            lists.push(&field.empty);
-        }
         if let FieldValues::Tag(tags) = &field.values {
             let text_of = |tag: &&'i Tag| -> &'i [u8] { &tag.text };
             for pattern in self.meter.each(20, any_of).take_while(|_| !self.meter.has_timed_out()) {

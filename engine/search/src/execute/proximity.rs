@@ -7,7 +7,7 @@ pub fn are_near(places: &[Vec<u32>], slop: usize, in_order: bool, meter: &Meter<
     if places.iter().any(Vec::is_empty) {
         return false;
     }
-    let fits = |first: u32, last: u32| ((last - first) as usize) < places.len() + slop;
+    let fits = |first: u32, last: u32| ((last - first) as usize) < places.len().saturating_add(slop);
     if in_order {
         return meter.each(places.len(), &places[0]).take_while(|_| !meter.has_timed_out()).any(|first| {
             let mut last = *first;

@@ -5,16 +5,20 @@
 //!
 //! | scorer | formula, times the document's own score |
 //! | --- | --- |
-//! | BM25STD | ln(1 + (N − n + 0.5) / (n + 0.5)) · 2.2 f / (f + 1.2 (0.5 + 0.5 len / average)) |
+//! | BM25STD | ln(1 + (N − n + 0.5) / (n + 0.5)) · 2.2 f / (f + 1.2 (0.25 + 0.75 len / average)) |
 //! | TFIDF | ⌊log₂(1 + (N + 1) / n)⌋ · f / max |
 //! | TFIDF.DOCNORM | the same with len instead of max |
 //! | BM25 | ⌊log₂(1 + (N + 1) / n)⌋ · f / (f + 1.2 (0.5 + 0.5 average)) |
 //! | DISMAX | f, and for alternatives the largest one |
 //! | DOCSCORE | 1 |
+//! | HAMMING | 1 / (1 + the bits in which the payloads differ) |
 //!
 //! TFIDF and BM25 are divided by the distance of the words.
 
 use crate::index::{Index, Weights};
+
+/// k1 of BM25. RediSearch has it in single precision.
+const SATURATION: f32 = 1.2;
 
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
 pub enum Scorer {
@@ -29,7 +33,7 @@ pub enum Scorer {
     Bm25,
     DisMax,
     DocScore,
-    /// Compares payloads; there are none.
+    /// Compares payloads.
     Hamming,
 }
 
@@ -49,10 +53,6 @@ impl Scorer {
     pub fn by_name(name: &[u8]) -> Option<Scorer> {
         Scorer::NAMES.into_iter().find(|(known, _)| known.as_bytes() == name).map(|(_, scorer)| scorer)
     }
-
-    pub fn name(self) -> &'static str {
-        Scorer::NAMES.into_iter().find(|(_, scorer)| *scorer == self).map_or("", |(name, _)| name)
-    }
 }
 
 /// A scorer with what it needs to know of an index.
@@ -61,12 +61,14 @@ pub struct Scoring {
     pub scorer: Scorer,
     documents: f64,
     average_length: f64,
+    tanh_factor: f64,
 }
 
 impl Scoring {
-    pub fn new(scorer: Scorer, index: &Index) -> Scoring {
+    pub fn new(request: &super::Request, index: &Index) -> Scoring {
+        let (scorer, tanh_factor) = (request.scorer, request.tanh_factor);
         let average_length = index.documents.average_length().max(f64::MIN_POSITIVE);
-        Scoring { scorer, documents: index.documents.len() as f64, average_length }
+        Scoring { scorer, documents: index.documents.len() as f64, average_length, tanh_factor }
     }
 
     /// How much a word tells that this many documents have.
@@ -85,15 +87,14 @@ impl Scoring {
     pub fn of_word(&self, rarity: f64, frequency: f64, weights: &Weights) -> f64 {
         match self.scorer {
             Scorer::Bm25Std | Scorer::Bm25StdTanh | Scorer::Bm25StdNorm => {
-                let length = 0.5 + 0.5 * f64::from(weights.length) / self.average_length;
-                rarity * 2.2 * frequency / (frequency + 1.2 * length)
+                let length = 0.25 + 0.75 * f64::from(weights.length) / self.average_length;
+                rarity * frequency * f64::from(SATURATION + 1.0)
+                    / (frequency + f64::from(SATURATION) * length)
             }
             Scorer::Tfidf => rarity * frequency / f64::from(weights.frequency_max).max(1.0),
             Scorer::TfidfDocNorm => rarity * frequency / f64::from(weights.length).max(1.0),
             Scorer::Bm25 => {
-                // RediSearch has this number in single precision.
-                let saturation = f64::from(1.2f32);
-                rarity * frequency / (frequency + saturation * (0.5 + 0.5 * self.average_length))
+                rarity * frequency / (frequency + f64::from(SATURATION) * (0.5 + 0.5 * self.average_length))
             }
             Scorer::DisMax => frequency,
             Scorer::DocScore | Scorer::Hamming => 0.0,
@@ -109,6 +110,12 @@ impl Scoring {
         }
     }
 
+    /// What `*` adds: as much as one word that tells nothing special.
+    #[inline]
+    pub fn of_all(&self, weights: &Weights) -> f64 {
+        self.of_word(1.0, 1.0, weights)
+    }
+
     pub fn divides_by_distance(&self) -> bool {
         matches!(self.scorer, Scorer::Tfidf | Scorer::TfidfDocNorm | Scorer::Bm25)
     }
@@ -116,14 +123,22 @@ impl Scoring {
     /// The score of a document, whose parts have this sum.
     #[inline]
     pub fn total(&self, sum: f64, distance: usize, weights: &Weights) -> f64 {
-        const TANH_FACTOR: f64 = 4.0;
         let own = f64::from(weights.score);
         match self.scorer {
             Scorer::DocScore => own,
             Scorer::DisMax | Scorer::Hamming => sum,
-            Scorer::Bm25StdTanh => libm::tanh(sum * own / TANH_FACTOR),
+            Scorer::Bm25StdTanh => libm::tanh(sum * own / self.tanh_factor),
             _ if distance <= 1 => sum * own,
             _ => sum * own / distance as f64,
         }
     }
+}
+
+/// The score of HAMMING. Zero for payloads that cannot be compared.
+pub fn hamming(one: &[u8], other: &[u8]) -> f64 {
+    if one.is_empty() || one.len() != other.len() {
+        return 0.0;
+    }
+    let bits: u64 = one.iter().zip(other).map(|(one, other)| u64::from((one ^ other).count_ones())).sum();
+    1.0 / (1.0 + bits as f64)
 }

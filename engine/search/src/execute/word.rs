@@ -69,7 +69,7 @@ impl<'i> WordMatcher<'i> {
         let (dictionary, forms, rarities) = (&index.dictionary, Vec::new(), [0.0; 3]);
         let mut matcher = WordMatcher { index, meter, forms, merged: None, document: END, rarities, len: 0 };
         let exact = dictionary.find(wanted.text);
-        let stem = wanted.is_expanded.then(|| wanted.language.stem(wanted.text));
+        let stem = wanted.is_expanded.then(|| index.stem(wanted.text, wanted.language));
         if let Some(term) = exact {
             let is_inflected = stem.as_ref().is_some_and(|stem| stem != wanted.text);
             matcher.rarities[0] = scoring.rarity(dictionary.term(term).postings.len());
@@ -218,6 +218,19 @@ impl<'i> WordMatcher<'i> {
         let mut score = [0.0];
         self.score(scoring, &[*self.index.documents.weights(self.document)], &mut score);
         score[0]
+    }
+
+    /// Those of the three terms that the current document has: a form of the word, the frequency, and the rarity.
+    pub fn current_terms(&self) -> impl Iterator<Item = (&[u8], f64, f64)> {
+        let frequencies = match &self.merged {
+            Some(merged) => merged.frequencies[merged.at],
+            None => self.forms[0].frequencies(self.index.patterns.get(self.forms[0].cursor.code()).frequency),
+        };
+        (0..3).filter(move |at| frequencies[*at] > 0.0).map(move |at| {
+            let form = self.forms.iter().find(|form| form.shares[at] > 0.0 && form.term != NO_TERM);
+            let text = form.map_or(&[][..], |form| &self.index.dictionary.term(form.term).text);
+            (text, f64::from(frequencies[at]), self.rarities[at])
+        })
     }
 
     /// The forms, with the fields in which they count.

@@ -43,6 +43,11 @@ impl<T: Cell> Column<T> {
         }
     }
 
+    /// Whether no document has ever had a value.
+    pub fn is_unused(&self) -> bool {
+        self.cells.len() == 0
+    }
+
     /// The first value of each document, or [`Cell::NONE`].
     pub fn gather_first(&self, documents: &[u32], into: &mut [T]) {
         self.gather(documents, into);

@@ -19,19 +19,22 @@ use crate::words::parse_float;
 pub struct Content<'e> {
     /// By field number.
     pub values: Vec<Values<'e>>,
+    /// The sortable fields whose path matches an array, or several values.
+    pub lists: Vec<usize>,
     pub language: Language,
     pub score: f32,
 }
 
 pub enum Values<'e> {
     Missing,
+    /// The field is there, without a value.
+    Null,
     Texts(Vec<Cow<'e, [u8]>>),
-    /// In order, and different.
+    /// Different ones. The document's first one comes first.
     Numbers(Vec<u64>),
     Places(Vec<u64>, Cow<'e, [u8]>),
     Vectors(Vec<Vec<f64>>),
-    /// A text that is no shape is still a value to sort by.
-    Shape(Option<Box<Shape>>, Cow<'e, [u8]>),
+    Shape(Box<Shape>, Cow<'e, [u8]>),
 }
 
 /// Why a document is not indexed.
@@ -84,22 +87,28 @@ pub fn bytes_of(item: squall_store::listpack::Item<'_>) -> Cow<'_, [u8]> {
 
 impl<'e> Content<'e> {
     pub fn read(document: DocumentView<'e>, definition: &Definition) -> Result<Content<'e>, Fault> {
-        let mut values = Vec::with_capacity(definition.fields.len());
+        let (mut values, mut lists) = (Vec::with_capacity(definition.fields.len()), Vec::new());
         for (number, field) in definition.fields.iter().enumerate() {
             let read = match document {
                 DocumentView::Hash(hash, now) => match hash.get_live(&field.source.text, now) {
                     Some(item) => of_hash(bytes_of(item), field),
                     None => Ok(Values::Missing),
                 },
-                DocumentView::Json(document) => of_json(document.value(), field),
+                DocumentView::Json(document) => matches_of(document.value(), field).and_then(|matches| {
+                    if field.is_sortable && is_list(&matches) {
+                        lists.push(number);
+                    }
+                    of_json(matches, field)
+                }),
             };
             values.push(read.map_err(|text| Fault { field: number, text })?);
         }
-        let plain = |name: &Option<Vec<u8>>| name.as_ref().and_then(|name| document.plain(name));
-        let language = plain(&definition.language_field).and_then(|name| Language::by_name(&name));
-        let score = plain(&definition.score_field).and_then(|text| parse_float(&text));
+        let plain = |name: Option<&[u8]>| document.plain(name?);
+        let language = plain(definition.language_name()).and_then(|name| Language::by_name(&name));
+        let score = plain(definition.score_name()).and_then(|text| parse_float(&text));
         Ok(Content {
             values,
+            lists,
             language: language.unwrap_or(definition.language),
             score: score.unwrap_or(definition.score) as f32,
         })
@@ -113,8 +122,8 @@ fn of_hash<'e>(value: Cow<'e, [u8]>, field: &Field) -> Result<Values<'e>, String
             Some(number) if !number.is_nan() => Values::Numbers(vec![key_of(number)]),
             _ => return Err(format!("Invalid numeric value: '{}'", String::from_utf8_lossy(&value))),
         },
-        FieldKind::Geo => Values::Places(vec![geo::parse_place(&value).ok_or("Invalid geo string")?], value),
-        FieldKind::Shape { .. } => shape_of(value),
+        FieldKind::Geo => Values::Places(vec![geo::parse_place(&value)?], value),
+        FieldKind::Shape { .. } => shape_of(value)?,
         FieldKind::Vector(options) => {
             let elements = elements_of(&value, options.element, options.dimension).ok_or_else(|| {
                 let expected = options.dimension * options.element.bytes();
@@ -125,11 +134,16 @@ fn of_hash<'e>(value: Cow<'e, [u8]>, field: &Field) -> Result<Values<'e>, String
     })
 }
 
-fn shape_of(text: Cow<'_, [u8]>) -> Values<'_> {
-    Values::Shape(Shape::parse(&text).ok().map(Box::new), text)
+fn shape_of(text: Cow<'_, [u8]>) -> Result<Values<'_>, String> {
+    let shape = Shape::parse_valid(&text).map_err(|fault| format!("Error indexing geoshape: {fault}"))?;
+    Ok(Values::Shape(Box::new(shape), text))
 }
 
-fn of_json<'e>(root: JsonValue<'e>, field: &Field) -> Result<Values<'e>, String> {
+fn is_list(matches: &[JsonValue<'_>]) -> bool {
+    matches.len() > 1 || matches.first().is_some_and(|first| matches!(first.view(), View::Array(_)))
+}
+
+fn matches_of<'e>(root: JsonValue<'e>, field: &Field) -> Result<Vec<JsonValue<'e>>, String> {
     let mut matches = Vec::new();
     if let Some(path) = &field.source.path {
         if !path.is_affordable(root, 0) {
@@ -140,14 +154,21 @@ fn of_json<'e>(root: JsonValue<'e>, field: &Field) -> Result<Values<'e>, String>
             true
         });
     }
-    matches.retain(|value| !matches!(value.view(), View::Null));
+    Ok(matches)
+}
+
+fn of_json<'e>(mut matches: Vec<JsonValue<'e>>, field: &Field) -> Result<Values<'e>, String> {
     if matches.is_empty() {
         return Ok(Values::Missing);
+    }
+    matches.retain(|value| !matches!(value.view(), View::Null));
+    if matches.is_empty() {
+        return Ok(Values::Null);
     }
     if let FieldKind::Vector(options) = &field.kind {
         return vectors_of_json(&matches, options).map(Values::Vectors);
     }
-    let is_list = matches.len() > 1 || matches!(matches[0].view(), View::Array(_));
+    let is_list = is_list(&matches);
     if let ([list], true) = (&matches[..], is_list) {
         matches = children(*list);
     }
@@ -157,7 +178,8 @@ fn of_json<'e>(root: JsonValue<'e>, field: &Field) -> Result<Values<'e>, String>
             let numbers = matches.iter().map(|value| number_of(*value)).collect::<Option<Vec<f64>>>();
             let numbers = numbers.ok_or("NUMERIC fields can only contain numeric or nulls")?;
             let mut keys: Vec<u64> = numbers.into_iter().map(key_of).collect();
-            keys.sort_unstable();
+            let first = keys.first().copied();
+            keys.sort_unstable_by_key(|key| (Some(*key) != first, *key));
             keys.dedup();
             Ok(Values::Numbers(keys))
         }
@@ -182,18 +204,18 @@ fn of_json<'e>(root: JsonValue<'e>, field: &Field) -> Result<Values<'e>, String>
 
 fn of_texts<'e>(kind: &FieldKind, texts: Vec<Cow<'e, [u8]>>) -> Result<Values<'e>, String> {
     if matches!(kind, FieldKind::Shape { .. }) {
-        return Ok(texts.into_iter().next().map_or(Values::Missing, shape_of));
+        return texts.into_iter().next().map_or(Ok(Values::Null), shape_of);
     }
     if !matches!(kind, FieldKind::Geo) {
         return Ok(Values::Texts(texts));
     }
-    let places = texts.iter().map(|text| geo::parse_place(text)).collect::<Option<Vec<u64>>>();
-    let mut places = places.ok_or("Invalid geo string")?;
+    let places = texts.iter().map(|text| geo::parse_place(text)).collect::<Result<Vec<u64>, _>>();
+    let mut places = places?;
     places.sort_unstable();
     places.dedup();
     Ok(match texts.into_iter().next() {
         Some(first) => Values::Places(places, first),
-        None => Values::Missing,
+        None => Values::Null,
     })
 }
 

@@ -3,7 +3,7 @@
 
 use std::fmt::Write as _;
 
-use super::{FieldValues, Index, number_of, placed_words};
+use super::{FieldValues, Index, number_of};
 use crate::postings::Postings;
 
 impl Index {
@@ -59,7 +59,7 @@ impl Index {
 
     fn described(&self, document: u32) -> String {
         let mut text = format!("{:?}", self.documents.weights(document));
-        for word in placed_words(self.documents.words(document)) {
+        for word in self.placed_words(document) {
             let term = self.dictionary.term(word.term);
             let _ = write!(text, " {}@{}", String::from_utf8_lossy(&term.text), word.field);
         }

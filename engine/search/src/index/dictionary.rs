@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use crate::postings::Postings;
 use crate::shared::{ByHash, Cells, InOrder};
-use crate::text::{Language, SOUNDED_BYTES_MIN, Sound};
+use crate::text::{Language, Sound};
 
 const NO_SOUND: [u8; 8] = [0; 8];
 
@@ -82,11 +82,11 @@ impl Dictionary {
     }
 
     /// The number of a word, which is added if it is not known.
-    pub fn term_or_added(&mut self, word: &[u8], language: Language) -> u32 {
+    pub fn term_or_added(&mut self, word: &[u8], language: Language, stem_bytes_min: usize) -> u32 {
         if let Some(term) = self.find(word) {
             return term;
         }
-        let stem_text = language.stem(word);
+        let stem_text = language.stem(word, stem_bytes_min);
         let stem = self.stem_or_added(&stem_text);
         let (is_inflected, postings) = (stem_text != word, Postings::default());
         let term = Term { text: word.into(), stem, is_inflected, sound_key: NO_SOUND, postings };
@@ -103,7 +103,7 @@ impl Dictionary {
     /// Lets a word be found by its sound.
     pub fn add_sound(&mut self, number: u32) {
         let term = self.term(number);
-        if term.sound_key != NO_SOUND || term.text.len() < SOUNDED_BYTES_MIN {
+        if term.sound_key != NO_SOUND {
             return;
         }
         let Some(Sound(sound)) = Sound::of(&term.text) else { return };

@@ -63,7 +63,7 @@ impl Documents {
         self.all.len() * each + self.bytes
     }
 
-    /// For each text field that has words its number and their count; a zero byte; the words' numbers in order.
+    /// For each text that has words the number of its field and their count; a zero byte; the words' numbers in order.
     #[inline]
     pub fn words(&self, number: u32) -> &[u8] {
         self.all[number].key_and_words().1
@@ -116,11 +116,6 @@ impl Documents {
 
     pub fn average_length(&self) -> f64 {
         self.length_sum / self.len().max(1) as f64
-    }
-
-    /// How many words all documents have together, with repetitions.
-    pub fn records(&self) -> usize {
-        self.length_sum as usize
     }
 
     pub fn find(&self, key: &[u8]) -> Option<u32> {

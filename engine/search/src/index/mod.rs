@@ -28,19 +28,22 @@ pub use documents::{Documents, Weights};
 pub use numbers::{Numbers, key_of, number_of};
 pub use patterns::Patterns;
 pub use tags::{Tag, Tags};
-pub use words::{PlacedWord, placed_words};
+pub use words::PlacedWord;
 
-use crate::aggregate::is_accepted;
+use crate::fields::JsonForm;
 use crate::postings::{PLAIN, Postings};
 use crate::schema::{Algorithm, Definition, Field, FieldKind};
 use crate::shapes::Shapes;
 use crate::synonyms::Synonyms;
+use crate::text::{TextSettings, lowercase};
+use crate::value::Value;
 use crate::vectors::Vectors;
 
 /// A clone shares all parts with the original until one of the two changes them.
 #[derive(Clone)]
 pub struct Index {
     pub definition: Definition,
+    pub settings: TextSettings,
     pub documents: Documents,
     pub dictionary: Dictionary,
     pub patterns: Arc<Patterns>,
@@ -50,17 +53,21 @@ pub struct Index {
     pub failures: Failures,
     /// Memory of the lists of words' documents.
     postings_bytes: isize,
+    /// The entries of those lists.
+    pub word_records: usize,
 }
 
 /// What finds the documents of one field.
 #[derive(Clone)]
 pub struct FieldIndex {
     pub values: FieldValues,
-    /// The documents without the field, and those where it is empty. Kept only where the schema says so.
+    /// The documents without the field, and those with an empty text. Kept only where the schema says so.
     pub missing: Postings,
     pub empty: Postings,
     /// Texts to sort by.
     pub sorted: Option<TextColumn>,
+    /// Has an entry for each document of whose values a sortable column has only the first.
+    pub lists: Column<u32>,
     pub failures: Failures,
 }
 
@@ -105,6 +112,7 @@ impl FieldIndex {
             missing: Postings::default(),
             empty: Postings::default(),
             sorted: (field.is_sortable && has_texts).then(TextColumn::default),
+            lists: Column::default(),
             failures: Failures::default(),
         }
     }
@@ -117,15 +125,16 @@ impl FieldIndex {
             FieldValues::Shape(shapes) => shapes.heap_bytes(),
             FieldValues::Vector(vectors) => vectors.heap_bytes(),
         };
-        values + self.sorted.as_ref().map_or(0, TextColumn::heap_bytes)
+        values + self.lists.heap_bytes() + self.sorted.as_ref().map_or(0, TextColumn::heap_bytes)
     }
 }
 
 impl Index {
-    pub fn new(definition: Definition) -> Index {
+    pub fn new(definition: Definition, settings: TextSettings) -> Index {
         let fields = definition.fields.iter().map(FieldIndex::new).collect();
         Index {
             definition,
+            settings,
             documents: Documents::default(),
             dictionary: Dictionary::default(),
             patterns: Arc::default(),
@@ -133,6 +142,7 @@ impl Index {
             synonyms: Synonyms::default(),
             failures: Failures::default(),
             postings_bytes: 0,
+            word_records: 0,
         }
     }
 
@@ -186,7 +196,7 @@ impl Index {
     pub fn update(&mut self, key: &[u8], entry: Option<&Entry>, now: UnixMs) {
         let live = entry.filter(|entry| !entry.is_expired(now));
         let document = live.and_then(|entry| DocumentView::of(entry, self.definition.kind, now));
-        let Some(document) = document.filter(|document| self.accepts(document)) else {
+        let Some(document) = document.filter(|document| self.accepts(key, document)) else {
             return self.remove(key);
         };
         match Content::read(document, &self.definition) {
@@ -203,15 +213,11 @@ impl Index {
     }
 
     /// Whether the FILTER of the definition accepts a document.
-    fn accepts(&self, document: &DocumentView<'_>) -> bool {
+    fn accepts(&self, key: &[u8], document: &DocumentView<'_>) -> bool {
         let Some((_, filter)) = &self.definition.filter else { return true };
-        is_accepted(filter, &|name| {
-            let field = self.definition.field(name).map(|field| &self.definition.fields[field].source);
-            let value = match field {
-                Some(source) => document.text(source, false),
-                None => document.plain(name),
-            };
-            value.map(std::borrow::Cow::into_owned)
+        filter.holds(&|place| match filter.properties[place].as_slice() {
+            b"__key" => Value::text(key),
+            name => document.value(&self.definition.property(name), JsonForm::First),
         })
     }
 
@@ -220,16 +226,16 @@ impl Index {
         self.set_words(number, &[], self.definition.language);
         for (field, index) in self.definition.fields.iter().zip(&mut self.fields) {
             index.set(number, None, field);
+            index.lists.set(number, &[]);
         }
         self.documents.remove(number);
     }
 
     fn set(&mut self, number: u32, content: &Content<'_>) {
         self.set_words(number, &content.values, content.language);
-        for ((field, index), values) in
-            self.definition.fields.iter().zip(&mut self.fields).zip(&content.values)
-        {
-            index.set(number, Some(values), field);
+        for (place, (field, index)) in self.definition.fields.iter().zip(&mut self.fields).enumerate() {
+            index.set(number, Some(&content.values[place]), field);
+            index.lists.set(number, if content.lists.contains(&place) { &[0] } else { &[] });
         }
         let weights = Weights { score: content.score, ..*self.documents.weights(number) };
         self.documents.set_weights(number, weights);
@@ -241,7 +247,7 @@ impl FieldIndex {
     fn set(&mut self, number: u32, values: Option<&Values<'_>>, field: &Field) {
         let content = values.unwrap_or(&Values::Missing);
         let is_missing = values.is_some() && matches!(content, Values::Missing);
-        let is_empty = matches!(content, Values::Texts(texts) if texts.iter().all(|text| text.is_empty()));
+        let is_empty = matches!((content, &field.kind), (Values::Texts(texts), FieldKind::Text(_)) if texts.iter().any(|text| text.is_empty()));
         mark(&mut self.missing, number, is_missing && field.indexes_missing);
         mark(&mut self.empty, number, is_empty && field.indexes_empty);
         if let Some(sorted) = &mut self.sorted {
@@ -252,7 +258,7 @@ impl FieldIndex {
             };
             let normalized = text.map(|text| match field.is_unnormalized {
                 true => text.to_vec(),
-                false => text.to_ascii_lowercase(),
+                false => lowercase(text),
             });
             sorted.set(number, normalized.as_deref());
         }
@@ -262,7 +268,7 @@ impl FieldIndex {
         match (&mut self.values, &field.kind) {
             (FieldValues::Tag(tags), FieldKind::Tag(options)) => {
                 let texts = if let Values::Texts(texts) = content { &texts[..] } else { &[] };
-                tags.set(number, &options.tags_of(texts));
+                tags.set(number, &options.tags_of(texts, field.indexes_empty));
             }
             (FieldValues::Numbers(numbers), _) => numbers.set(
                 number,
@@ -272,8 +278,7 @@ impl FieldIndex {
                 },
             ),
             (FieldValues::Shape(shapes), _) => {
-                shapes
-                    .set(number, if let Values::Shape(shape, _) = content { shape.as_deref() } else { None });
+                shapes.set(number, if let Values::Shape(shape, _) = content { Some(shape) } else { None });
             }
             (FieldValues::Vector(vectors), _) => {
                 vectors.set(number, if let Values::Vectors(all) = content { all } else { &[] });

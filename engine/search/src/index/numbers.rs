@@ -61,7 +61,7 @@ impl Numbers {
         self.values.heap_bytes() + self.len * 14
     }
 
-    /// Replaces the values of a document. `keys` are in order, and different.
+    /// Replaces the values of a document. `keys` are different.
     pub fn set(&mut self, document: u32, keys: &[u64]) {
         let before = self.values.get(document).to_vec();
         if before == keys {

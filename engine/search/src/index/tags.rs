@@ -13,6 +13,8 @@ pub struct Tags {
     free: Cells<u32>,
     /// The tags of each document, by number.
     pub values: Column<u32>,
+    /// The entries of all lists.
+    pub records: usize,
     bytes: isize,
 }
 
@@ -69,6 +71,7 @@ impl Tags {
             self.bytes += Arc::make_mut(&mut self.all[*tag]).postings.remove(document);
             self.reclaim(*tag);
         }
+        self.records = self.records + after.len() - before.len();
         self.values.set(document, &after);
     }
 

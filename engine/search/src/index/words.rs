@@ -7,7 +7,7 @@ use super::patterns::FieldCount;
 use super::{Index, Values, Weights};
 use crate::postings::{put_varint, take_varint};
 use crate::schema::FieldKind;
-use crate::text::{Language, STOP_WORDS, tokens};
+use crate::text::{Language, STOP_WORDS, lowercase, tokens};
 
 /// A word of a document, with how often it is in which fields.
 type Counts = Vec<(u32, Vec<FieldCount>)>;
@@ -21,14 +21,24 @@ impl Index {
         }
     }
 
+    pub fn stem(&self, word: &[u8], language: Language) -> Vec<u8> {
+        language.stem(word, self.settings.stem_bytes_min)
+    }
+
+    /// The words of a document in order.
+    pub fn placed_words(&self, document: u32) -> Vec<PlacedWord> {
+        placed_words(self.documents.words(document), self.settings.value_gap)
+    }
+
     /// Replaces the words of a document.
     pub(super) fn set_words(&mut self, number: u32, values: &[Values<'_>], language: Language) {
-        let words = self.words_of(values);
+        let words = self.words_of(values, language);
         let (old_words, old_language) = (self.documents.words(number), self.documents.language(number));
         if words == old_words && language == old_language {
             return;
         }
         let (old, new) = (counts(old_words), counts(&words));
+        self.word_records = self.word_records + new.len() - old.len();
         self.change_stems(number, &old, old_language, false);
         self.change_stems(number, &new, language, true);
         let mut weights = Weights { score: self.documents.weights(number).score, ..Weights::default() };
@@ -60,7 +70,7 @@ impl Index {
     }
 
     /// The words as a document keeps them. Unknown ones are added.
-    fn words_of(&mut self, values: &[Values<'_>]) -> Vec<u8> {
+    fn words_of(&mut self, values: &[Values<'_>], language: Language) -> Vec<u8> {
         let (mut head, mut body) = (Vec::new(), Vec::new());
         for (place, values) in values.iter().enumerate() {
             let field = &self.definition.fields[place];
@@ -69,20 +79,24 @@ impl Index {
             else {
                 continue;
             };
-            let (text_number, mut count) = (options.number, 0);
-            for token in texts.iter().flat_map(|text| tokens(text)) {
-                if !self.is_stop_word(&token.word) {
-                    let term = self.dictionary.term_or_added(&token.word, self.definition.language);
-                    if options.phonetic.is_some() {
+            for text in texts {
+                let mut count = 0;
+                for token in tokens(text, language) {
+                    if self.is_stop_word(&token.word) {
+                        continue;
+                    }
+                    let (language, settings) = (self.definition.language, self.settings);
+                    let term = self.dictionary.term_or_added(&token.word, language, settings.stem_bytes_min);
+                    if options.phonetic.is_some() && token.word.len() >= settings.phonetic_bytes_min {
                         self.dictionary.add_sound(term);
                     }
                     put_varint(&mut body, u64::from(term));
                     count += 1;
                 }
-            }
-            if count > 0 {
-                put_varint(&mut head, u64::from(text_number) + 1);
-                put_varint(&mut head, count);
+                if count > 0 {
+                    put_varint(&mut head, u64::from(options.number) + 1);
+                    put_varint(&mut head, count);
+                }
             }
         }
         if !body.is_empty() {
@@ -113,7 +127,7 @@ impl Index {
         let stemmed = self.stemmed_fields();
         let mut stems: BTreeMap<u32, BTreeMap<u8, u32>> = BTreeMap::new();
         for (term, fields) in counts {
-            let stem = language.stem(&self.dictionary.term(*term).text);
+            let stem = self.stem(&self.dictionary.term(*term).text, language);
             for (field, count) in fields.iter().filter(|(field, _)| stemmed & 1 << field != 0) {
                 let stem = self.dictionary.stem_or_added(&stem);
                 *stems.entry(stem).or_default().entry(*field).or_default() += count;
@@ -154,15 +168,16 @@ impl Index {
     }
 }
 
-/// A word's place in a document: its number, and the field's.
+/// A word of a document: its number, the field's, and its position.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct PlacedWord {
     pub term: u32,
     pub field: u8,
+    pub position: u32,
 }
 
-/// The words of a document in order, as it keeps them.
-pub fn placed_words(words: &[u8]) -> Vec<PlacedWord> {
+/// The words of a document in order, as it keeps them. Two values of one field are `value_gap` positions apart.
+fn placed_words(words: &[u8], value_gap: u32) -> Vec<PlacedWord> {
     let (mut at, mut fields) = (0, Vec::new());
     while at < words.len() {
         match take_varint(words, &mut at) {
@@ -170,19 +185,26 @@ pub fn placed_words(words: &[u8]) -> Vec<PlacedWord> {
             field => fields.push((field as u8 - 1, take_varint(words, &mut at))),
         }
     }
-    let mut placed = Vec::with_capacity(words.len() - at);
+    let mut placed: Vec<PlacedWord> = Vec::with_capacity(words.len() - at);
     for (field, count) in fields {
-        placed.extend((0..count).map(|_| PlacedWord { term: take_varint(words, &mut at) as u32, field }));
+        let start = placed
+            .last()
+            .map_or(0, |last| last.position.saturating_add(if last.field == field { value_gap } else { 1 }));
+        placed.extend((0..count as u32).map(|offset| PlacedWord {
+            term: take_varint(words, &mut at) as u32,
+            field,
+            position: start.saturating_add(offset),
+        }));
     }
     placed
 }
 
 /// By term number.
 fn counts(words: &[u8]) -> Counts {
-    let mut placed = placed_words(words);
+    let mut placed = placed_words(words, 1);
     placed.sort_unstable_by_key(|word| (word.term, word.field));
     let mut counts = Counts::new();
-    for PlacedWord { term, field } in placed {
+    for PlacedWord { term, field, .. } in placed {
         match counts.last_mut() {
             Some((last, fields)) if *last == term => match fields.last_mut() {
                 Some((last, count)) if *last == field => *count += 1,
@@ -196,21 +218,20 @@ fn counts(words: &[u8]) -> Counts {
 
 impl crate::schema::TagOptions {
     /// The tags in the texts of a document, each once.
-    pub fn tags_of(&self, texts: &[impl AsRef<[u8]>]) -> Vec<Vec<u8>> {
+    pub fn tags_of(&self, texts: &[impl AsRef<[u8]>], keeps_empty: bool) -> Vec<Vec<u8>> {
         let mut tags = Vec::new();
-        for text in texts {
-            let text = text.as_ref();
-            let parts: Vec<&[u8]> = match self.separator {
-                Some(separator) => text.split(|byte| *byte == separator).collect(),
-                None => vec![text],
-            };
-            tags.extend(
-                parts
-                    .into_iter()
-                    .map(<[u8]>::trim_ascii)
-                    .filter(|tag| !tag.is_empty())
-                    .map(|tag| if self.is_case_sensitive { tag.to_vec() } else { tag.to_ascii_lowercase() }),
-            );
+        let mut add = |tag: &[u8]| {
+            if keeps_empty || !tag.is_empty() {
+                tags.push(if self.is_case_sensitive { tag.to_vec() } else { lowercase(tag) });
+            }
+        };
+        for text in texts.iter().map(AsRef::as_ref) {
+            match self.separator {
+                Some(separator) => {
+                    text.split(|byte| *byte == separator).map(<[u8]>::trim_ascii).for_each(&mut add)
+                }
+                None => add(text),
+            }
         }
         tags.sort_unstable();
         tags.dedup();

@@ -23,6 +23,7 @@ impl Parser<'_> {
                     self.parameter(&name)?
                 }
                 Kind::Word | Kind::Number => self.next().text,
+                Kind::Quoted => crate::text::unescape(&self.next().text),
                 _ => return Err(self.fault()),
             };
             pairs.push((name, value));

@@ -8,31 +8,25 @@ use crate::error::{Result, SearchError};
 use crate::geo::{Place, unit_m};
 use crate::schema::FieldKind;
 use crate::shapes::{Relation, Shape};
-use crate::text::unescape;
+use crate::text::{lowercase, unescape_punctuation};
 use crate::words::parse_float;
 
 /// A number between brackets, with whether it is excluded.
 struct Bound {
     text: Vec<u8>,
     is_excluded: bool,
+    /// The name of the parameter that has it.
+    parameter: Option<Vec<u8>>,
 }
 
 impl Parser<'_> {
     /// `@price>=10`.
     pub fn comparison(&mut self, field: Vec<u8>) -> Result<Tree> {
         let operator = self.next().text;
-        let text = match self.kind() {
-            Kind::Parameter => {
-                let name = self.next().text;
-                self.parameter(&name)?
-            }
-            Kind::Number | Kind::Word => self.peek().text.clone(),
-            _ => return Err(self.fault()),
-        };
-        let Some(number) = parse_float(&text) else { return Err(self.fault()) };
-        if matches!(self.kind(), Kind::Number | Kind::Word) {
-            self.next();
+        if self.kind() == Kind::Symbol(b'(') {
+            return Err(self.fault());
         }
+        let number = self.bound()?.number()?;
         let (from, to) = match operator[0] {
             b'<' => (f64::NEG_INFINITY, number),
             b'>' => (number, f64::INFINITY),
@@ -45,24 +39,21 @@ impl Parser<'_> {
 
     /// `{a | b* | "c d"}`.
     pub fn tags(&mut self, field: Vec<u8>) -> Result<Tree> {
-        let is_case_sensitive = match self.index.definition.field(&field) {
-            Some(number) => match &self.index.definition.fields[number].kind {
-                FieldKind::Tag(options) => options.is_case_sensitive,
-                _ => false,
-            },
-            None => false,
-        };
-        let folded = |text: Vec<u8>| if is_case_sensitive { text } else { text.to_ascii_lowercase() };
+        let known = self.index.definition.field(&field).map(|number| &self.index.definition.fields[number]);
+        let is_case_sensitive = known
+            .is_some_and(|field| matches!(&field.kind, FieldKind::Tag(options) if options.is_case_sensitive));
+        let folded = |text: Vec<u8>| if is_case_sensitive { text } else { lowercase(&text) };
         self.expect(b'{')?;
-        let mut any_of = Vec::new();
+        let (mut any_of, mut escapes_blanks) = (Vec::new(), false);
         loop {
+            escapes_blanks |= self.kind() == Kind::Word && self.peek().text.contains(&b' ');
             let tag = self.tag(&folded)?;
-            if tag == Pattern::Exact(Vec::new()) {
-                self.check_indexes_empty(&field)?;
+            if tag == Pattern::Exact(Vec::new()) && known.is_some_and(|field| !field.indexes_empty) {
+                return Err(super::empty_not_indexed());
             }
             any_of.push(tag);
             if self.take(b'}') {
-                return Ok(Tree::new(Node::Tags { field, any_of }));
+                return Ok(Tree::new(Node::Tags { field, any_of, escapes_blanks }));
             }
             self.expect(b'|')?;
         }
@@ -70,28 +61,29 @@ impl Parser<'_> {
 
     fn tag(&mut self, folded: &dyn Fn(Vec<u8>) -> Vec<u8>) -> Result<Pattern> {
         if self.kind() == Kind::Wildcard {
-            return Ok(Pattern::Wildcard(folded(self.next().text)));
-        }
-        if self.take(b'"') {
-            return self.quoted().map(|text| Pattern::Exact(folded(text)));
+            return Ok(Pattern::Wildcard(folded(self.wildcard()?)));
         }
         let has_star_before = self.take(b'*');
-        let (mut text, mut is_given) = (Vec::new(), false);
-        while matches!(self.kind(), Kind::Word | Kind::Number | Kind::Parameter) {
-            is_given = true;
-            // Dialect 1 knows no tags of several words.
-            if !text.is_empty() {
-                text.push(b' ');
+        let mut words = Vec::new();
+        while self.begins_text() {
+            // `{a-1}` is no list of two words, and quotes enclose a whole tag.
+            let has_sign = self.kind() == Kind::Number && matches!(self.peek().text[0], b'-' | b'+');
+            if !words.is_empty() && (self.kind() == Kind::Quoted || has_sign && self.is_attached(self.peek()))
+            {
+                return Err(self.fault());
             }
             let token = self.next();
-            match token.kind {
-                Kind::Parameter => text.extend(self.parameter(&token.text)?),
-                _ => text.extend(unescape(&token.text)),
+            let written =
+                if token.kind == Kind::Parameter { self.parameter(&token.text)? } else { token.text };
+            words.push(unescape_punctuation(&written));
+            if token.kind == Kind::Quoted {
+                break;
             }
         }
-        if !is_given {
+        if words.is_empty() {
             return Err(self.fault());
         }
+        let text = words.join(&b' ');
         let has_star_after = self.take(b'*');
         let text = folded(text);
         Ok(match (has_star_before, has_star_after) {
@@ -107,8 +99,7 @@ impl Parser<'_> {
         self.expect(b'[')?;
         if self.peek().text.eq_ignore_ascii_case(b"VECTOR_RANGE") {
             self.next();
-            let radius = self.bound()?;
-            let radius = parse_float(&radius.text).ok_or_else(|| self.fault())?;
+            let radius = self.bound()?.number()?;
             let range = self.vector_in(field, checked_radius(radius)?)?;
             self.expect(b']')?;
             return Ok(Tree::new(Node::VectorRange(Box::new(range))));
@@ -119,7 +110,7 @@ impl Parser<'_> {
             return self.shape(field, relation);
         }
         let first = self.bound()?;
-        if self.dialect >= 2 && self.take(b']') {
+        if self.dialect >= 2 && !first.is_excluded && self.take(b']') {
             let number = number_of(&first, "lower")?;
             let range = Range { from: number, to: number, excludes_from: false, excludes_to: false };
             return Ok(Tree::new(Node::Numbers { field, range }));
@@ -145,9 +136,7 @@ impl Parser<'_> {
         let name = self.next().text;
         let text = self.parameter(&name)?;
         self.expect(b']')?;
-        let too_few = || "invalid geometry: Geometry has too few points".to_owned();
-        let shape = Shape::parse(&text)
-            .and_then(|shape| if shape.has_enough_points() { Ok(shape) } else { Err(too_few()) })
+        let shape = Shape::parse_valid(&text)
             .map_err(|fault| SearchError::new(format!("Error querying geoshape index: {fault}")))?;
         Ok(Tree::new(Node::Shape { field, relation, shape: Box::new(shape), text }))
     }
@@ -159,16 +148,15 @@ impl Parser<'_> {
                 let name = self.next().text;
                 self.parameter(&name)?
             }
-            Kind::Word => self.next().text,
+            Kind::Word | Kind::Number => self.next().text,
             _ => return Err(self.fault()),
         };
         self.expect(b']')?;
         if unit_m(&unit).is_none() {
             return Err(SearchError::new("Invalid GeoFilter unit"));
         }
-        let numbers = [start[0], start[1], &radius].map(|bound| parse_float(&bound.text));
-        let [Some(longitude), Some(latitude), Some(radius)] = numbers else { return Err(self.fault()) };
-        let place = Place::checked(longitude, latitude)
+        let (longitude, latitude, radius) = (start[0].number()?, start[1].number()?, radius.number()?);
+        let place = Place::on_earth(longitude, latitude)
             .ok_or_else(|| SearchError::new("Invalid GeoFilter lat/lon"))?;
         if radius <= 0.0 {
             return Err(SearchError::new("Invalid GeoFilter radius"));
@@ -177,18 +165,38 @@ impl Parser<'_> {
     }
 
     fn bound(&mut self) -> Result<Bound> {
-        let is_excluded = self.take(b'(');
-        let text = match self.kind() {
-            Kind::Parameter => {
-                let name = self.next().text;
-                self.parameter(&name)?
-            }
-            Kind::Number => self.next().text,
-            Kind::Word if parse_float(&self.peek().text).is_some() => self.next().text,
-            _ => return Err(self.fault()),
-        };
-        Ok(Bound { text, is_excluded })
+        let mut is_excluded = self.take(b'(');
+        let is_negated = self.kind_after(1) == Kind::Parameter && self.take(b'-');
+        let is_number =
+            matches!(self.kind(), Kind::Number | Kind::Word) && parse_float(&self.peek().text).is_some();
+        if is_number {
+            return Ok(Bound { text: self.next().text, is_excluded, parameter: None });
+        }
+        if self.kind() != Kind::Parameter {
+            return Err(self.fault());
+        }
+        let name = self.next().text;
+        let mut text = self.parameter(&name)?;
+        if text.starts_with(b"(") && !is_excluded {
+            is_excluded = true;
+            text.remove(0);
+        }
+        if let Some(number) = parse_float(&text).filter(|_| is_negated) {
+            text = (-number).to_string().into_bytes();
+        }
+        Ok(Bound { text, is_excluded, parameter: Some(name) })
     }
+}
+
+impl Bound {
+    fn number(&self) -> Result<f64> {
+        parse_float(&self.text)
+            .ok_or_else(|| invalid_number(&self.text, self.parameter.as_deref().unwrap_or_default()))
+    }
+}
+
+pub fn invalid_number(value: &[u8], parameter: &[u8]) -> SearchError {
+    SearchError([b"Invalid numeric value (", value, b") for parameter `", parameter, b"`"].concat())
 }
 
 fn number_of(bound: &Bound, which: &str) -> Result<f64> {

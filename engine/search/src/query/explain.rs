@@ -64,19 +64,21 @@ impl Printer<'_> {
         match &tree.node {
             Node::Empty => self.line("<empty>"),
             Node::All => self.line("<WILDCARD>"),
-            Node::Word(word) => self.word(word, fields),
-            Node::Pattern(pattern) => self.line(&format!("{fields}{}", pattern.described())),
+            Node::EmptyText => self.line(&format!("{fields}\"\"")),
+            Node::Word(word) => self.word(word, fields, tree.attributes.weight),
+            Node::Pattern(pattern) => self.line(&format!("{fields}{}{end}", pattern.described())),
             Node::Phrase(words) => self.group(&format!("{fields}EXACT {{"), end, |printer| {
                 for word in words {
                     printer.line(&format!("{fields}{}", String::from_utf8_lossy(word)));
                 }
             }),
-            Node::Tags { field, any_of } => {
+            Node::Tags { field, any_of, escapes_blanks } => {
+                let blank = if *escapes_blanks { "\\ " } else { " " };
                 self.group(&format!("TAG:@{} {{", String::from_utf8_lossy(field)), end, |printer| {
-                    any_of.iter().for_each(|pattern| printer.line(&pattern.described()));
+                    any_of.iter().for_each(|pattern| printer.line(&pattern.described().replace(' ', blank)));
                 });
             }
-            Node::Numbers { field, range } => self.line(&range.described(field)),
+            Node::Numbers { field, range } => self.line(&(range.described(field) + end)),
             Node::Near { field, place, radius, unit } => self.line(&format!(
                 "GEO {}:{{{:.6},{:.6} --> {radius:.6} {}}}",
                 String::from_utf8_lossy(field),
@@ -108,15 +110,22 @@ impl Printer<'_> {
         }
     }
 
-    fn word(&mut self, word: &Word, fields: &str) {
-        let text = String::from_utf8_lossy(&word.text).into_owned();
+    fn word(&mut self, word: &Word, fields: &str, weight: f64) {
+        let mut text = String::from_utf8_lossy(&word.text).into_owned();
+        if weight != 1.0 {
+            let _ = write!(text, " => {{$weight: {weight};}}");
+        }
         if !word.is_expanded {
             return self.line(&format!("{fields}{text}"));
         }
-        let stem = self.language.stem(&word.text);
+        let stem = self.index.stem(&word.text, self.language);
         let stem_text = String::from_utf8_lossy(&stem).into_owned();
         self.group(&format!("{fields}UNION {{"), "", |printer| {
             printer.line(&format!("{fields}{text}"));
+            for (group, _) in printer.index.synonyms.groups().filter(|(_, words)| words.contains(&word.text))
+            {
+                printer.line(&format!("{fields}~{}(expanded)", String::from_utf8_lossy(group)));
+            }
             if let Some(sound) = word.sound {
                 printer.line(&format!("{fields}<{}(expanded)", sound.code()));
             }
@@ -151,11 +160,12 @@ impl Pattern {
     fn described(&self) -> String {
         let text = |text: &[u8]| String::from_utf8_lossy(text).into_owned();
         match self {
+            Pattern::Exact(tag) if tag.is_empty() => "\"\"".to_owned(),
             Pattern::Exact(tag) => text(tag),
             Pattern::Prefix(prefix) => format!("PREFIX{{{}*}}", text(prefix)),
             Pattern::Suffix(suffix) => format!("SUFFIX{{*{}}}", text(suffix)),
             Pattern::Infix(infix) => format!("INFIX{{*{}*}}", text(infix)),
-            Pattern::Wildcard(pattern) => format!("WILDCARD{{{}}}", text(pattern)),
+            Pattern::Wildcard(pattern) => format!("WILDCARD{{{}}}", text(&crate::text::unescape(pattern))),
             Pattern::Fuzzy(word, _) => format!("FUZZY{{{}}}", text(word)),
         }
     }

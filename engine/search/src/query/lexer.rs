@@ -13,12 +13,21 @@ pub enum Kind {
     Parameter,
     /// `w'pattern'`.
     Wildcard,
+    /// What stands between quotes.
+    Quoted,
     /// `==`, `!=`, `<`, `<=`, `>` or `>=` after a field.
     Comparison,
     /// `=>`.
     Arrow,
     Symbol(u8),
     End,
+}
+
+impl Kind {
+    /// Whether errors name such a token.
+    pub fn has_text(self) -> bool {
+        matches!(self, Kind::Word | Kind::Number | Kind::Field | Kind::Parameter | Kind::Quoted)
+    }
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -71,24 +80,46 @@ fn token_at(text: &[u8], at: usize, dialect: Dialect, after_field: bool) -> Opti
         return token(Kind::Number, 0, len);
     }
     match rest[0] {
-        b'@' | b'$' if rest.len() > 1 && !is_separator(rest[1]) && (rest[0] == b'@' || dialect >= 2) => {
+        b'@' | b'$' if rest.len() > 1 && !is_separator(rest[1]) => {
             let kind = if rest[0] == b'@' { Kind::Field } else { Kind::Parameter };
             let len = 1 + word_len(&rest[1..]);
             Some(Token { kind, text: unescape(&rest[1..len]), at, end: at + len })
         }
-        b'w' if dialect >= 2 && rest.starts_with(b"w'") => {
-            let len = rest[2..].iter().position(|byte| *byte == b'\'').map(|len| len + 3)?;
-            Some(Token { kind: Kind::Wildcard, text: rest[2..len - 1].to_vec(), at, end: at + len })
+        b'w' if dialect >= 2 && rest.starts_with(b"w'") => match quoted_len(&rest[1..]) {
+            Some(len) => {
+                Some(Token { kind: Kind::Wildcard, text: rest[2..len].to_vec(), at, end: at + len + 1 })
+            }
+            None => token(Kind::Word, 0, 1),
+        },
+        quote @ (b'"' | b'\'') if quote == b'"' || (dialect >= 2 && opens_quote(text, at)) => {
+            match quoted_len(rest) {
+                Some(len) => {
+                    Some(Token { kind: Kind::Quoted, text: rest[1..len - 1].to_vec(), at, end: at + len })
+                }
+                None if quote == b'"' => token(Kind::Symbol(quote), 0, 1),
+                None => None,
+            }
         }
-        // Two apostrophes are an empty text, as two quotes are.
-        b'\'' if dialect >= 2 && (rest.starts_with(b"''") || text[..at].ends_with(b"'")) => {
-            token(Kind::Symbol(b'"'), 0, 1)
-        }
+
         b'$' if dialect == 1 => token(Kind::Symbol(b'$'), 0, 1),
         symbol if SYMBOLS.contains(&symbol) => token(Kind::Symbol(symbol), 0, 1),
         byte if is_separator(byte) => None,
         _ => token(Kind::Word, 0, word_len(rest)),
     }
+}
+
+/// An apostrophe within a word is no quote.
+fn opens_quote(text: &[u8], at: usize) -> bool {
+    at == 0 || is_separator(text[at - 1])
+}
+
+/// The length of a text in quotes, with both of them.
+fn quoted_len(text: &[u8]) -> Option<usize> {
+    let mut at = 1;
+    while *text.get(at)? != text[0] {
+        at += if text[at] == b'\\' { 2 } else { 1 };
+    }
+    Some(at + 1)
 }
 
 /// How many bytes a word has, with its backslashes.
@@ -106,11 +137,16 @@ fn number_len(text: &[u8], at: usize) -> Option<usize> {
     let is_signed = matches!(rest[0], b'-' | b'+');
     let follows_word = at > 0 && !is_separator(text[at - 1]);
     let mut len = usize::from(is_signed);
-    if (is_signed && follows_word) || len == rest.len() {
+    if (rest[0] == b'.' && follows_word) || len == rest.len() {
         return None;
     }
     let ends = |len: usize| rest.get(len).is_none_or(|byte| is_separator(*byte));
-    if is_signed && rest[1..].len() >= 3 && rest[1..4].eq_ignore_ascii_case(b"inf") && ends(4) {
+    if is_signed
+        && !follows_word
+        && rest[1..].len() >= 3
+        && rest[1..4].eq_ignore_ascii_case(b"inf")
+        && ends(4)
+    {
         return Some(4);
     }
     let digits = |from: usize| rest[from..].iter().take_while(|byte| byte.is_ascii_digit()).count();

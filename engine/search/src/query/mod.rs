@@ -48,11 +48,19 @@ impl Query {
 
     /// What distances of vectors are called in the results.
     pub fn distance_names(&self) -> Vec<&[u8]> {
-        let mut names: Vec<&[u8]> =
-            self.nearest.iter().filter_map(|nearest| nearest.distance_name.as_deref()).collect();
-        self.root.distance_names(&mut names);
-        names
+        self.vector_searches().into_iter().filter_map(|search| search.distance_name.as_deref()).collect()
     }
+
+    /// Its KNN and its ranges of vectors.
+    fn vector_searches(&self) -> Vec<&Nearest> {
+        let mut searches = self.nearest.iter().collect();
+        self.root.vector_ranges(&mut searches);
+        searches
+    }
+}
+
+fn empty_not_indexed() -> SearchError {
+    SearchError::new("Use `INDEXEMPTY` in field creation in order to index and query for empty strings")
 }
 
 /// A part of a query, and what is said about it.
@@ -70,11 +78,15 @@ pub enum Node {
     Empty,
     All,
     Word(Word),
+    /// `""`: a text field without a character.
+    EmptyText,
     Pattern(Pattern),
     Phrase(Vec<Vec<u8>>),
     Tags {
         field: Vec<u8>,
         any_of: Vec<Pattern>,
+        /// The query has blanks behind backslashes, and FT.EXPLAIN prints them so.
+        escapes_blanks: bool,
     },
     Numbers {
         field: Vec<u8>,
@@ -103,6 +115,8 @@ pub enum Node {
 #[derive(Clone, PartialEq, Debug)]
 pub struct Word {
     pub text: Vec<u8>,
+    /// The words that the tokenizer makes of a number such as `1.5`, which is also found as their phrase.
+    pub parts: Vec<Vec<u8>>,
     /// Whether other forms of the word are searched for, too.
     pub is_expanded: bool,
     /// Its sound, if words that sound alike are searched for, too.
@@ -116,7 +130,7 @@ pub enum Pattern {
     Prefix(Vec<u8>),
     Suffix(Vec<u8>),
     Infix(Vec<u8>),
-    /// `*` for any bytes, `?` for one.
+    /// `*` for any characters, `?` for one.
     Wildcard(Vec<u8>),
     /// Differs in at most so many letters.
     Fuzzy(Vec<u8>, usize),
@@ -198,23 +212,34 @@ impl Tree {
         }
     }
 
-    /// Gives sounds to the words that are searched for in a field with PHONETIC. `phonetic`: those of these fields that the
-    /// trees around this one leave.
-    fn add_sounds(&mut self, index: &Index, mut phonetic: u128) -> Result<()> {
-        if phonetic != 0 && !self.fields.is_empty() {
-            phonetic &= index.text_fields_of(&self.fields);
+    /// Gives sounds to the words that are searched for in a field with PHONETIC, and checks that empty texts are indexed.
+    /// `fields` and `phonetic` are what the trees around this one say.
+    fn resolve_words(&mut self, index: &Index, mut fields: u128, phonetic: Option<bool>) -> Result<()> {
+        if !self.fields.is_empty() {
+            fields &= index.text_fields_of(&self.fields);
         }
-        if phonetic == 0 && self.attributes.phonetic.is_some() {
+        let (phonetic, has_sounds) =
+            (self.attributes.phonetic.or(phonetic), fields & index.phonetic_fields() != 0);
+        if !has_sounds && self.attributes.phonetic.is_some() {
             return Err(SearchError::new("field does not support phonetics"));
         }
-        if let Node::Word(word) = &mut self.node
-            && phonetic != 0
-            && word.is_expanded
-            && self.attributes.phonetic != Some(false)
-        {
-            word.sound = Sound::of(&word.text);
+        match &mut self.node {
+            Node::Word(word) if has_sounds && word.is_expanded && phonetic != Some(false) => {
+                word.sound = Sound::of(&word.text);
+            }
+            Node::EmptyText => {
+                let mut searched = index
+                    .definition
+                    .text_fields()
+                    .filter(|(_, text)| fields & 1 << text.number != 0)
+                    .peekable();
+                if searched.peek().is_some() && !searched.any(|(field, _)| field.indexes_empty) {
+                    return Err(empty_not_indexed());
+                }
+            }
+            _ => {}
         }
-        self.parts_mut().iter_mut().try_for_each(|part| part.add_sounds(index, phonetic))
+        self.parts_mut().iter_mut().try_for_each(|part| part.resolve_words(index, fields, phonetic))
     }
 
     /// Whether it gives documents different scores.
@@ -232,23 +257,25 @@ impl Tree {
         if crate::geo::unit_m(unit).is_none() {
             return Err(SearchError::about("Unknown distance unit ", unit, ""));
         }
-        let Some(place) = Place::checked(at.0, at.1) else {
+        let Some(place) = Place::on_earth(at.0, at.1) else {
             return Err(SearchError::new("Invalid GeoFilter lat/lon"));
         };
         Ok(Tree::new(Node::Near { field: field.to_vec(), place, radius, unit: unit.to_vec() }))
     }
 
-    /// What distances of vectors are called in it.
-    fn distance_names<'a>(&'a self, names: &mut Vec<&'a [u8]>) {
+    fn vector_ranges<'a>(&'a self, ranges: &mut Vec<&'a Nearest>) {
         match &self.node {
-            Node::VectorRange(range) => names.extend(range.distance_name.as_deref()),
-            Node::And(parts) | Node::Or(parts) => parts.iter().for_each(|part| part.distance_names(names)),
-            Node::Not(part) | Node::Optional(part) => part.distance_names(names),
-            _ => {}
+            Node::VectorRange(range) => ranges.push(range),
+            _ => self.parts().iter().for_each(|part| part.vector_ranges(ranges)),
         }
     }
 
-    /// All of the parts. A part that is such a list itself becomes a part of this one.
+    /// Whether nothing is said about it.
+    pub(crate) fn is_plain(&self) -> bool {
+        self.fields.is_empty() && self.attributes == Attributes::default()
+    }
+
+    /// All of the parts. If the first is such a list itself, the others continue it.
     fn all_of(parts: Vec<Tree>) -> Tree {
         Tree::joined(parts, Node::And, |node| match node {
             Node::And(parts) => Ok(parts),
@@ -270,7 +297,7 @@ impl Tree {
     ) -> Tree {
         let mut joined = Vec::new();
         for part in parts.into_iter().filter(|part| part.node != Node::Empty) {
-            if !part.fields.is_empty() || part.attributes != Attributes::default() {
+            if !joined.is_empty() || !part.is_plain() {
                 joined.push(part);
                 continue;
             }

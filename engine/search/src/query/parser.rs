@@ -10,10 +10,10 @@
 //! blank unless there are plain words on both sides.
 
 use super::lexer::{Kind, Token, tokens_of};
-use super::{Dialect, Node, Parameters, Pattern, Query, Tree};
+use super::{Dialect, Node, Parameters, Query, Tree};
 use crate::error::{Result, SearchError};
 use crate::index::Index;
-use crate::text::unescape;
+use crate::text::{Language, is_separator, unescape};
 
 /// Deeper queries are refused, since trees are visited by functions that call themselves.
 const DEPTH_MAX: usize = 100;
@@ -24,6 +24,7 @@ pub struct Parser<'a> {
     pub index: &'a Index,
     pub parameters: &'a Parameters,
     pub dialect: Dialect,
+    pub language: Language,
     /// VERBATIM.
     pub is_verbatim: bool,
     /// NOSTOPWORDS.
@@ -35,7 +36,7 @@ pub struct Parser<'a> {
     last_text: Vec<u8>,
     depth: usize,
     /// Whether what is read belongs to a field; there are no fields within it.
-    is_in_field: bool,
+    pub is_in_field: bool,
     /// What uses of parameters may still copy.
     bytes_left: usize,
 }
@@ -43,6 +44,8 @@ pub struct Parser<'a> {
 /// How a query is to be read.
 #[derive(Clone, Copy, Default, Debug)]
 pub struct ReadOptions {
+    /// `None` for that of the index.
+    pub language: Option<Language>,
     pub is_verbatim: bool,
     pub keeps_stop_words: bool,
 }
@@ -59,6 +62,7 @@ impl Query {
             index,
             parameters,
             dialect,
+            language: options.language.unwrap_or(index.definition.language),
             is_verbatim: options.is_verbatim,
             keeps_stop_words: options.keeps_stop_words,
             text,
@@ -81,8 +85,10 @@ impl Query {
             return Err(parser.fault());
         }
         let mut root = if nearest.is_some() { root.unexpanded() } else { root };
-        root.add_sounds(index, index.phonetic_fields())?;
-        Ok(Query { root, nearest })
+        root.resolve_words(index, u128::MAX, None)?;
+        let query = Query { root, nearest };
+        query.check_vector_searches(index)?;
+        Ok(query)
     }
 }
 
@@ -104,7 +110,7 @@ impl Parser<'_> {
         if token.kind != Kind::End {
             self.at += 1;
         }
-        if matches!(token.kind, Kind::Word | Kind::Number | Kind::Field | Kind::Parameter) {
+        if token.kind.has_text() {
             self.last_text.clone_from(&token.text);
         }
         token
@@ -116,6 +122,16 @@ impl Parser<'_> {
         found
     }
 
+    /// Whether this symbol stands before the last token that was read.
+    pub fn follows(&self, symbol: u8) -> bool {
+        self.at >= 2 && self.tokens[self.at - 2].kind == Kind::Symbol(symbol)
+    }
+
+    /// Whether a word ends where the token begins.
+    pub fn is_attached(&self, token: &Token) -> bool {
+        token.at > 0 && !is_separator(self.text[token.at - 1])
+    }
+
     pub fn expect(&mut self, symbol: u8) -> Result<()> {
         if self.take(symbol) { Ok(()) } else { Err(self.fault()) }
     }
@@ -123,12 +139,16 @@ impl Parser<'_> {
     /// The next token is wrong.
     pub fn fault(&self) -> SearchError {
         let token = self.peek();
-        let has_text = matches!(token.kind, Kind::Word | Kind::Number | Kind::Field | Kind::Parameter);
-        let near = if has_text { &token.text } else { &self.last_text };
+        let near = if token.kind.has_text() { &token.text } else { &self.last_text };
         SearchError::about(&format!("Syntax error at offset {} near ", token.at), near, "")
     }
 
     pub fn parameter(&mut self, name: &[u8]) -> Result<Vec<u8>> {
+        if self.dialect == 1 {
+            // This dialect has `$` only before the names of attributes.
+            self.at -= 1;
+            return Err(self.fault());
+        }
         let value =
             self.parameters.get(name).ok_or_else(|| SearchError::about("No such parameter `", name, "`"))?;
         let left = self.bytes_left.checked_sub(value.len());
@@ -140,7 +160,10 @@ impl Parser<'_> {
     /// Reads one level deeper.
     fn deeper<T>(&mut self, read: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
         if self.depth == DEPTH_MAX {
-            return Err(SearchError::new(format!("Syntax error: the query nests deeper than {DEPTH_MAX}")));
+            let at = self.peek().at;
+            return Err(SearchError::new(format!(
+                "Syntax error at offset {at}: Parser stack overflow. The query nests deeper than {DEPTH_MAX}"
+            )));
         }
         self.depth += 1;
         let result = read(self);
@@ -173,7 +196,7 @@ impl Parser<'_> {
     fn begins_part(&self) -> bool {
         let symbols = b"(\"-~*%";
         match self.kind() {
-            Kind::Word | Kind::Number | Kind::Field | Kind::Parameter | Kind::Wildcard => true,
+            Kind::Word | Kind::Number | Kind::Field | Kind::Parameter | Kind::Wildcard | Kind::Quoted => true,
             Kind::Symbol(symbol) => symbols.contains(&symbol),
             _ => false,
         }
@@ -192,7 +215,11 @@ impl Parser<'_> {
                 });
             }
         }
-        let mut unit = self.unit()?;
+        let unit = self.unit()?;
+        self.with_attributes(unit)
+    }
+
+    fn with_attributes(&mut self, mut unit: Tree) -> Result<Tree> {
         if self.kind() == Kind::Arrow && self.kind_after(1) == Kind::Symbol(b'{') {
             self.next();
             self.read_attributes(&mut unit)?;
@@ -222,8 +249,7 @@ impl Parser<'_> {
     fn begins_word(&self) -> bool {
         let next = self.tokens.get(self.at + 1);
         let has_star = next.is_some_and(|next| next.kind == Kind::Symbol(b'*') && next.at == self.peek().end);
-        let has_attributes = next.is_some_and(|next| next.kind == Kind::Arrow);
-        matches!(self.kind(), Kind::Word | Kind::Number) && !has_star && !has_attributes
+        matches!(self.kind(), Kind::Word | Kind::Number) && !has_star
     }
 
     /// Plain words, of which `|` parts all that stand before it.
@@ -234,7 +260,7 @@ impl Parser<'_> {
             while self.begins_word() {
                 words.push(self.unit()?);
             }
-            either.push(Tree::all_of(words));
+            either.push(self.with_attributes(Tree::all_of(words))?);
             let next_is_word = self.kind() == Kind::Symbol(b'|') && {
                 self.at += 1;
                 let begins = self.begins_word();
@@ -256,7 +282,12 @@ impl Parser<'_> {
                 self.expect(b')')?;
                 Ok(inner)
             }
-            Kind::Symbol(b'"') => self.phrase(),
+
+            // A quote without an end takes the rest of the query.
+            Kind::Symbol(b'"') => {
+                while self.next().kind != Kind::End {}
+                Err(self.fault())
+            }
             Kind::Field if self.is_in_field && self.dialect >= 2 => Err(self.fault()),
             Kind::Field => self.in_field(),
             Kind::Word
@@ -285,7 +316,9 @@ impl Parser<'_> {
         }
         self.expect(b':')?;
         if self.kind() == Kind::Symbol(b'{') {
-            return self.tags(fields.remove(0));
+            let tags = self.tags(fields.remove(0))?;
+            while self.dialect == 1 && self.take(b'}') {}
+            return Ok(tags);
         }
         if self.kind() == Kind::Symbol(b'[') {
             return self.range(fields.remove(0));
@@ -298,26 +331,8 @@ impl Parser<'_> {
         });
         self.is_in_field = false;
         let mut unit = unit?;
-        if let Node::Phrase(words) = &unit.node
-            && words.is_empty()
-        {
-            self.check_indexes_empty(&fields[0])?;
-            unit.node = Node::Tags { field: fields[0].clone(), any_of: vec![Pattern::Exact(Vec::new())] };
-            return Ok(unit);
-        }
-        restrict(&mut unit, &fields);
+        restrict(&mut unit, fields);
         Ok(unit)
-    }
-
-    /// Whether a query can find documents where the field is empty.
-    pub fn check_indexes_empty(&self, name: &[u8]) -> Result<()> {
-        let definition = &self.index.definition;
-        match definition.field(name).map(|field| &definition.fields[field]) {
-            Some(field) if !field.indexes_empty => Err(SearchError::new(
-                "Use `INDEXEMPTY` in field creation in order to index and query for empty strings",
-            )),
-            _ => Ok(()),
-        }
     }
 
     fn missing(&mut self) -> Result<Tree> {
@@ -340,26 +355,14 @@ impl Parser<'_> {
     }
 }
 
-impl Parser<'_> {
-    /// What stands between quotes, the first of which has been read.
-    pub fn quoted(&mut self) -> Result<Vec<u8>> {
-        let from = self.tokens[self.at - 1].end;
-        let mut end = from;
-        while self.text.get(end).is_some_and(|byte| *byte != b'"') {
-            end += if self.text[end] == b'\\' { 2 } else { 1 };
-        }
-        if end >= self.text.len() {
-            return Err(self.fault());
-        }
-        while self.kind() != Kind::End && self.peek().at <= end {
-            self.at += 1;
-        }
-        Ok(unescape(&self.text[from..end]))
+fn restrict(tree: &mut Tree, fields: Vec<Vec<u8>>) {
+    if tree.fields.is_empty() {
+        tree.fields = if tree.node == Node::Empty { Vec::new() } else { fields };
+        return;
     }
-}
-
-fn restrict(tree: &mut Tree, fields: &[Vec<u8>]) {
-    if tree.node != Node::Empty && tree.fields.is_empty() {
-        tree.fields = fields.to_vec();
+    tree.fields.retain(|field| fields.contains(field));
+    if tree.fields.is_empty() {
+        // No field has this name.
+        tree.fields.push(Vec::new());
     }
 }

@@ -47,6 +47,8 @@ pub struct Definition {
     /// After how many seconds without a use the index goes.
     pub temporary_s: Option<u64>,
     pub skips_initial_scan: bool,
+    /// INDEXALL, if it was given. Every index here has a list of all its documents.
+    pub indexes_all: Option<bool>,
     pub fields: Vec<Field>,
     /// The commands that make this index.
     pub commands: Vec<Vec<Vec<u8>>>,
@@ -136,6 +138,30 @@ impl Definition {
     #[inline]
     pub fn has_prefix_of(&self, key: &[u8]) -> bool {
         self.prefixes.iter().any(|prefix| key.starts_with(prefix))
+    }
+
+    /// Where a document has its score. A hash has it under the name that FT.ADD writes, unless the index names another.
+    pub fn score_name(&self) -> Option<&[u8]> {
+        self.named_or(&self.score_field, b"__score")
+    }
+
+    pub fn language_name(&self) -> Option<&[u8]> {
+        self.named_or(&self.language_field, b"__language")
+    }
+
+    pub fn payload_name(&self) -> Option<&[u8]> {
+        self.named_or(&self.payload_field, b"__payload")
+    }
+
+    fn named_or<'d>(&self, named: &'d Option<Vec<u8>>, default: &'d [u8]) -> Option<&'d [u8]> {
+        named.as_deref().or((self.kind == DocumentKind::Hash).then_some(default))
+    }
+
+    /// Whether a field of a hash is its score, language or payload, which replies do not show as content.
+    pub fn is_metadata(&self, name: &[u8]) -> bool {
+        self.kind == DocumentKind::Hash
+            && [self.score_name(), self.language_name(), self.payload_name()].contains(&Some(name))
+            && !self.fields.iter().any(|field| field.source.text == name)
     }
 
     /// The number of the field that queries call `name`.

@@ -10,7 +10,7 @@ use super::{
 };
 use crate::aggregate::Expression;
 use crate::error::{Result, SearchError};
-use crate::text::Language;
+use crate::text::{Language, lowercase};
 use crate::words::Words;
 
 const PHONETIC_FORMAT: &str = "Matcher Format: <2 chars algorithm>:<2 chars language>. Support algorithms: double metaphone \
@@ -36,6 +36,7 @@ impl Definition {
             options: Vec::new(),
             temporary_s: None,
             skips_initial_scan: false,
+            indexes_all: None,
             fields: Vec::new(),
             commands: vec![command.iter().map(|word| word.to_vec()).collect()],
         };
@@ -62,8 +63,12 @@ impl Definition {
         if !words.take("ADD") {
             return Err(SearchError::new("Unknown action passed to ALTER SCHEMA"));
         }
+        if words.is_empty() {
+            return Err(SearchError::new("No fields provided"));
+        }
         self.read_fields(&mut words)?;
-        self.commands.push(command.iter().map(|word| word.to_vec()).collect());
+        let arguments = command.iter().skip(1).map(|word| word.to_vec());
+        self.commands.push(std::iter::once(b"FT.ALTER".to_vec()).chain(arguments).collect());
         Ok(())
     }
 
@@ -97,18 +102,29 @@ impl Definition {
             b"PAYLOAD_FIELD" => self.payload_field = field("PAYLOAD_FIELD")?,
             b"STOPWORDS" => {
                 let stop_words = words.list("STOPWORDS")?.iter();
-                self.stop_words = Some(stop_words.map(|word| word.to_ascii_lowercase()).collect());
+                self.stop_words = Some(stop_words.map(|word| lowercase(word)).collect());
             }
             // RediSearch's word for an index that stays.
             b"TEMPORARY" if words.take("-1") => self.temporary_s = None,
             b"TEMPORARY" => self.temporary_s = Some(words.count("TEMPORARY")? as u64),
             b"SKIPINITIALSCAN" => self.skips_initial_scan = true,
+            // It allows an index to lag behind the writes. None does.
+            b"ASYNC" => {}
+            b"INDEXALL" => {
+                let is_enabled = words.take("ENABLE");
+                if !is_enabled && !words.take("DISABLE") {
+                    return Err(SearchError::new("Invalid argument for `INDEXALL`, use ENABLE/DISABLE"));
+                }
+                self.indexes_all = Some(is_enabled);
+            }
             other => {
                 let known = ["NOOFFSETS", "NOHL", "NOFIELDS", "NOFREQS", "MAXTEXTFIELDS"];
                 let Some(option) = known.into_iter().find(|option| option.as_bytes() == other) else {
                     return Err(SearchError::about("Unknown argument `", word, "`"));
                 };
-                self.options.push(option);
+                let implied = (option == "NOOFFSETS").then_some("NOHL");
+                self.options.retain(|known| *known != option && Some(*known) != implied);
+                self.options.extend(std::iter::once(option).chain(implied));
             }
         }
         Ok(())
@@ -128,10 +144,12 @@ impl Definition {
             if self.field(name).is_some() {
                 return Err(SearchError::about("Duplicate field in schema - ", name, ""));
             }
-            let field = Field::read(source, name, kind, self.kind, words);
-            self.fields.push(field);
-            if self.fields.len() > FIELDS_MAX || self.text_fields().count() > TEXT_FIELDS_MAX {
-                return Err(SearchError::new("Schema is limited to 1024 fields, 128 of them TEXT fields"));
+            self.fields.push(Field::read(source, name, kind, self.kind, words)?);
+            if self.fields.len() > FIELDS_MAX {
+                return Err(SearchError::new(format!("Schema is limited to {FIELDS_MAX} fields")));
+            }
+            if self.text_fields().count() > TEXT_FIELDS_MAX {
+                return Err(SearchError::new(format!("Schema is limited to {TEXT_FIELDS_MAX} TEXT fields")));
             }
         }
         Ok(())
@@ -162,8 +180,20 @@ impl Definition {
 
     fn read_kind(&self, kind: &[u8], name: &[u8], words: &mut Words<'_>) -> Result<FieldKind> {
         Ok(match kind.to_ascii_uppercase().as_slice() {
-            b"TEXT" => FieldKind::Text(TextOptions::read(self.text_fields().count() as u8, words)?),
-            b"TAG" => FieldKind::Tag(TagOptions::read(self.kind, words)?),
+            b"TEXT" => {
+                let number = self.text_fields().count() as u8;
+                FieldKind::Text(TextOptions {
+                    number,
+                    weight: 1.0,
+                    is_stemmed: true,
+                    phonetic: None,
+                    has_suffixes: false,
+                })
+            }
+            b"TAG" => {
+                let separator = (self.kind == DocumentKind::Hash).then_some(b',');
+                FieldKind::Tag(TagOptions { separator, is_case_sensitive: false, has_suffixes: false })
+            }
             b"NUMERIC" => FieldKind::Numeric,
             b"GEO" => FieldKind::Geo,
             b"GEOSHAPE" => {
@@ -178,58 +208,68 @@ impl Definition {
 }
 
 impl TextOptions {
-    fn read(number: u8, words: &mut Words<'_>) -> Result<TextOptions> {
-        let mut options =
-            TextOptions { number, weight: 1.0, is_stemmed: true, phonetic: None, has_suffixes: false };
-        loop {
-            if words.take("NOSTEM") {
-                options.is_stemmed = false;
-            } else if words.take("WEIGHT") {
-                options.weight = words.float("weight").map_err(|_| crate::words::wrong_kind("weight"))?;
-            } else if words.take("PHONETIC") {
-                let matcher =
-                    words.word().ok_or_else(|| SearchError::new("PHONETIC requires an argument"))?;
-                if ![&b"dm:en"[..], b"dm:fr", b"dm:pt", b"dm:es"].contains(&matcher) {
-                    return Err(SearchError::new(PHONETIC_FORMAT));
-                }
-                options.phonetic = Some(matcher.to_vec());
-            } else if words.take("WITHSUFFIXTRIE") {
-                options.has_suffixes = true;
-            } else {
-                return Ok(options);
+    /// Reads one option. False if none follows.
+    fn read(&mut self, words: &mut Words<'_>) -> Result<bool> {
+        if words.take("NOSTEM") {
+            self.is_stemmed = false;
+        } else if words.take("WEIGHT") {
+            self.weight = words.float("weight").map_err(|_| crate::words::wrong_kind("weight"))?;
+        } else if words.take("PHONETIC") {
+            let matcher = words.word().ok_or_else(|| SearchError::new("PHONETIC requires an argument"))?;
+            if ![&b"dm:en"[..], b"dm:fr", b"dm:pt", b"dm:es"].contains(&matcher) {
+                return Err(SearchError::new(PHONETIC_FORMAT));
             }
+            self.phonetic = Some(matcher.to_vec());
+        } else if words.take("WITHSUFFIXTRIE") {
+            self.has_suffixes = true;
+        } else {
+            return Ok(false);
         }
+        Ok(true)
     }
 }
 
 impl TagOptions {
-    fn read(kind: DocumentKind, words: &mut Words<'_>) -> Result<TagOptions> {
-        let separator = (kind == DocumentKind::Hash).then_some(b',');
-        let mut options = TagOptions { separator, is_case_sensitive: false, has_suffixes: false };
-        loop {
-            if words.take("SEPARATOR") {
-                options.separator = match words.word() {
-                    Some(&[separator]) => Some(separator),
-                    Some(word) => {
-                        let before = "Tag separator must be a single character. Got `";
-                        return Err(SearchError::about(before, word, "`"));
-                    }
-                    None => return Err(SearchError::new("SEPARATOR requires an argument")),
-                };
-            } else if words.take("CASESENSITIVE") {
-                options.is_case_sensitive = true;
-            } else if words.take("WITHSUFFIXTRIE") {
-                options.has_suffixes = true;
-            } else {
-                return Ok(options);
-            }
+    /// Reads one option. False if none follows.
+    fn read(&mut self, words: &mut Words<'_>) -> Result<bool> {
+        if words.take("SEPARATOR") {
+            self.separator = match words.word() {
+                Some(&[separator]) => Some(separator),
+                Some(word) => {
+                    return Err(SearchError::about(
+                        "Tag separator must be a single character. Got `",
+                        word,
+                        "`",
+                    ));
+                }
+                None => return Err(SearchError::new("SEPARATOR requires an argument")),
+            };
+        } else if words.take("CASESENSITIVE") {
+            self.is_case_sensitive = true;
+        } else if words.take("WITHSUFFIXTRIE") {
+            self.has_suffixes = true;
+        } else {
+            return Ok(false);
         }
+        Ok(true)
     }
 }
 
+/// Whether a field follows that has the name of an option, as in `title TEXT INDEXEMPTY weight NUMERIC`.
+fn begins_field(mut words: Words<'_>) -> bool {
+    ["WEIGHT", "PHONETIC", "SEPARATOR"].iter().any(|option| words.take(option))
+        && ["AS", "TEXT", "TAG", "NUMERIC", "GEO", "GEOSHAPE", "VECTOR"].iter().any(|next| words.take(next))
+}
+
 impl Field {
-    /// Reads what fields of every kind may have.
-    fn read(source: Source, name: &[u8], kind: FieldKind, on: DocumentKind, words: &mut Words<'_>) -> Field {
+    /// Reads the options of a field.
+    fn read(
+        source: Source,
+        name: &[u8],
+        kind: FieldKind,
+        on: DocumentKind,
+        words: &mut Words<'_>,
+    ) -> Result<Field> {
         let mut field = Field {
             source,
             name: name.to_vec(),
@@ -245,7 +285,9 @@ impl Field {
         loop {
             if may_be_sorted && words.take("SORTABLE") {
                 field.is_sortable = true;
-                field.is_unnormalized = words.take("UNF") || !may_be_empty || on == DocumentKind::Json;
+                field.is_unnormalized |= !may_be_empty || on == DocumentKind::Json;
+            } else if field.is_sortable && words.take("UNF") {
+                field.is_unnormalized = true;
             } else if may_be_sorted && words.take("NOINDEX") {
                 field.is_unindexed = true;
             } else if words.take("INDEXMISSING") {
@@ -253,7 +295,18 @@ impl Field {
             } else if may_be_empty && words.take("INDEXEMPTY") {
                 field.indexes_empty = true;
             } else {
-                return field;
+                let has_option = match &mut field.kind {
+                    // They stand before these two.
+                    _ if field.is_sortable || field.is_unindexed || begins_field(words.clone()) => false,
+                    FieldKind::Text(options) => options.read(words)?,
+                    FieldKind::Tag(options) => options.read(words)?,
+                    _ => false,
+                };
+                if !has_option {
+                    field.is_unnormalized |=
+                        matches!(&field.kind, FieldKind::Tag(tag) if tag.is_case_sensitive);
+                    return Ok(field);
+                }
             }
         }
     }

@@ -196,6 +196,9 @@ impl VectorOptions {
             }
             (b"EPSILON", Algorithm::Hnsw | Algorithm::Vamana) => {
                 self.epsilon = words.float(&label("epsilon"))?;
+                if self.epsilon < 0.0 {
+                    return Err(crate::words::out_of_bounds(&label("epsilon")));
+                }
             }
             // How the original stores vectors.
             (b"COMPRESSION" | b"TRAINING_THRESHOLD" | b"REDUCE", Algorithm::Vamana) => {

@@ -74,9 +74,13 @@ impl Shape {
         self.rings.iter().map(Vec::len).sum()
     }
 
-    /// Whether it is a point, or all its rings have three corners.
-    pub fn has_enough_points(&self) -> bool {
-        self.points() == 1 || self.rings.iter().all(|ring| ring.len() > 3)
+    /// As [`Shape::parse`], and each ring of a polygon has three corners at least.
+    pub fn parse_valid(text: &[u8]) -> Result<Shape, String> {
+        let shape = Shape::parse(text)?;
+        match shape.points() == 1 || shape.rings.iter().all(|ring| ring.len() > 3) {
+            true => Ok(shape),
+            false => Err("invalid geometry: Geometry has too few points".to_owned()),
+        }
     }
 
     fn heap_bytes(&self) -> usize {

@@ -1,14 +1,33 @@
 //! Texts as words: what parts them, which of them count, their stems and their sounds.
 
+mod case;
 mod language;
 mod patterns;
 mod sound;
 mod tokens;
 
+pub use case::{lowercase, uppercase};
 pub use language::Language;
 pub use patterns::{DISTANCE_STEPS, distance_within, fits_wildcard};
-pub use sound::{SOUNDED_BYTES_MIN, Sound};
-pub use tokens::{Token, is_separator, lowered, tokens, unescape};
+pub use sound::Sound;
+pub use tokens::{Token, is_separator, lowered, tokens, unescape, unescape_punctuation};
+
+/// The server's settings for texts. An index keeps those with which it was built.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct TextSettings {
+    /// Shorter words are their own stems.
+    pub stem_bytes_min: usize,
+    /// Shorter words of documents are not found by their sound.
+    pub phonetic_bytes_min: usize,
+    /// The distance in words between two values of one field.
+    pub value_gap: u32,
+}
+
+impl Default for TextSettings {
+    fn default() -> TextSettings {
+        TextSettings { stem_bytes_min: 4, phonetic_bytes_min: 3, value_gap: 100 }
+    }
+}
 
 /// Words that are not indexed, unless an index has its own.
 pub const STOP_WORDS: [&str; 33] = [

@@ -1,6 +1,6 @@
 //! Comparing words: with wildcards, and by the letters in which they differ.
 
-/// Whether a text fits a pattern, in which `*` stands for any bytes and `?` for one.
+/// Whether a text fits a pattern, in which `*` stands for any characters and `?` for one.
 pub fn fits_wildcard(text: &[u8], pattern: &[u8]) -> bool {
     let (mut at, mut in_pattern) = (0, 0);
     // Where the last star is, and how far it reaches.
@@ -16,13 +16,17 @@ pub fn fits_wildcard(text: &[u8], pattern: &[u8]) -> bool {
                 star = Some((in_pattern, at));
                 in_pattern += 1;
             }
-            Some(byte) if byte == text[at] || (byte == b'?' && !escaped) => {
+            Some(b'?') if !escaped => {
+                in_pattern += 1;
+                at += character_len(&text[at..]);
+            }
+            Some(byte) if byte == text[at] => {
                 in_pattern += 1 + usize::from(escaped);
                 at += 1;
             }
             _ => match &mut star {
                 Some((place, reached)) => {
-                    *reached += 1;
+                    *reached += character_len(&text[*reached..]);
                     (in_pattern, at) = (*place + 1, *reached);
                 }
                 None => return false,
@@ -30,6 +34,12 @@ pub fn fits_wildcard(text: &[u8], pattern: &[u8]) -> bool {
         }
     }
     pattern[in_pattern..].iter().all(|byte| *byte == b'*')
+}
+
+/// The bytes of the first character. One if they are not UTF-8.
+fn character_len(text: &[u8]) -> usize {
+    let len = text[0].leading_ones() as usize;
+    if len > 1 && text.get(..len).is_some_and(|bytes| std::str::from_utf8(bytes).is_ok()) { len } else { 1 }
 }
 
 /// The work of comparing two words.

@@ -2,8 +2,6 @@
 
 use rphonetic::{DoubleMetaphone, Encoder as _};
 
-/// Shorter words of documents are not found by their sound.
-pub const SOUNDED_BYTES_MIN: usize = 3;
 /// The first letters decide a code of four.
 const READ_BYTES_MAX: usize = 64;
 

@@ -21,6 +21,12 @@ use rows::{MeteredRows, Rows};
 /// How many nodes a search with a filter visits for each one that it remembers.
 const VISITS_PER_KEPT: usize = 100;
 
+/// With a filter, a search along the graph remembers so many times as many nodes, since links lead to refused ones.
+const FILTERED_KEPT_FACTOR: usize = 8;
+/// A search with a filter compares with all accepted vectors if they are no more than these, or than this part of all.
+const COMPARED_MAX: usize = 30_000;
+const COMPARED_DIVISOR: usize = 10;
+
 #[derive(Clone)]
 pub struct Vectors {
     pub options: VectorOptions,
@@ -153,6 +159,27 @@ impl Vectors {
         }
     }
 
+    /// Whether the nearest among so many documents are better found by [`Vectors::nearest_among`] than along the graph.
+    pub fn should_compare_all(&self, accepted: usize) -> bool {
+        self.graph.is_none() || accepted <= COMPARED_MAX.max(self.len() / COMPARED_DIVISOR)
+    }
+
+    /// Exactly the `count` nearest of these documents, the nearest first.
+    pub fn nearest_among(
+        &self,
+        vector: &[f64],
+        count: usize,
+        documents: &[u32],
+        meter: &Meter<'_>,
+    ) -> Vec<Neighbour> {
+        let (vector, rows) = (self.rows.encode(vector, 0), MeteredRows(&self.rows, meter));
+        let best = |document: &u32| {
+            self.by_document.get(*document).iter().map(|node| rows.candidate(&vector, *node)).min()
+        };
+        let found = smallest(meter.each(1, documents).filter_map(best), count);
+        self.documents_of(&vector, found, count, meter)
+    }
+
     /// The accepted documents that are not farther than `radius`, the nearest first.
     pub fn within(&self, vector: &[f64], radius: f64, meter: &Meter<'_>) -> Vec<Neighbour> {
         const FIRST_WANTED: usize = 64;
@@ -210,39 +237,34 @@ impl Vectors {
             return Vec::new();
         }
         let Some(graph) = &self.graph else {
-            return self.compare_with_all(vector, count, accepts, meter);
+            let rows = MeteredRows(&self.rows, meter);
+            let nodes = (0..self.len() as u32)
+                .filter(|node| accepts.is_none_or(|accepts| accepts(self.owners[*node])));
+            return smallest(nodes.map(|node| rows.candidate(vector, node)), count);
         };
         let query = Query { vector, count, kept, exhaustive: false };
         match accepts {
             None => graph.search(&MeteredRows(&self.rows, meter), &query),
             Some(accepts) => {
-                let visits_max = kept.max(count).saturating_mul(VISITS_PER_KEPT);
+                let query = Query { kept: kept.max(count.saturating_mul(FILTERED_KEPT_FACTOR)), ..query };
+                let visits_max = query.kept.saturating_mul(VISITS_PER_KEPT);
                 let accepts = |node: u32| accepts(self.owners[node]);
                 graph.search_accepted(&MeteredRows(&self.rows, meter), &query, visits_max, accepts)
             }
         }
     }
+}
 
-    fn compare_with_all(
-        &self,
-        vector: &[u8],
-        count: usize,
-        accepts: Option<Accepts<'_>>,
-        meter: &Meter<'_>,
-    ) -> Vec<Candidate> {
-        let mut nearest = BinaryHeap::new();
-        for (node, owner) in self.owners.iter().enumerate() {
-            if accepts.is_some_and(|accepts| !accepts(*owner)) {
-                continue;
-            }
-            let candidate = MeteredRows(&self.rows, meter).candidate(vector, node as u32);
-            if nearest.len() < count {
-                nearest.push(candidate);
-            } else if nearest.peek().is_some_and(|farthest| candidate < *farthest) {
-                nearest.pop();
-                nearest.push(candidate);
-            }
+/// The `count` nearest candidates, in order.
+fn smallest(candidates: impl Iterator<Item = Candidate>, count: usize) -> Vec<Candidate> {
+    let mut nearest = BinaryHeap::new();
+    for candidate in candidates {
+        if nearest.len() < count {
+            nearest.push(candidate);
+        } else if nearest.peek().is_some_and(|farthest| candidate < *farthest) {
+            nearest.pop();
+            nearest.push(candidate);
         }
-        nearest.into_sorted_vec()
     }
+    nearest.into_sorted_vec()
 }

@@ -1,11 +1,11 @@
 //! Queries take documents in batches, and GROUPBY reads columns. Both give what the slow way gives.
 
 use squall_search::Words;
-use squall_search::aggregate::{Pipeline, Value};
+use squall_search::aggregate::{Bounds, Pipeline};
 use squall_search::execute::{Limits, Order, Request, Scorer};
 use squall_search::query::{Parameters, Query, ReadOptions};
 use squall_search::text::Language;
-use squall_search::{IndexView, SortKey};
+use squall_search::{IndexView, JsonForm, Value};
 
 use crate::store::Store;
 
@@ -60,7 +60,7 @@ fn the_best_few_are_the_first_of_all() {
     store().with_view("i", |view| {
         let (query, request) = read(&view, "run");
         for order in [Order::Score, Order::Field(2, false), Order::Field(2, true), Order::Field(1, true)] {
-            let best = |count| -> Vec<(u32, SortKey)> {
+            let best = |count| -> Vec<(u32, Value)> {
                 let found =
                     view.best(view.matches(&query, &request).expect("the query is valid"), &order, count);
                 found.hits.into_iter().map(|hit| (hit.found.document, hit.key)).collect()
@@ -75,11 +75,14 @@ fn the_best_few_are_the_first_of_all() {
 
 fn rows(view: &IndexView<'_>, query: &str, steps: &str) -> Vec<Vec<(Vec<u8>, Value)>> {
     let words: Vec<&[u8]> = steps.split(' ').map(str::as_bytes).collect();
-    let (mut words, mut pipeline) = (Words::new(&words), Pipeline::new(view.index, Vec::new()));
+    let bounds = Bounds { rows_max: usize::MAX, groups_max: usize::MAX };
+    let (mut words, mut pipeline) = (Words::new(&words), Pipeline::new(view.index, Vec::new(), bounds));
     while let Some(word) = words.word() {
         assert_eq!(pipeline.read(word, &mut words), Ok(true));
     }
-    let (steps, (query, request)) = (pipeline.finish(2), read(view, query));
+    let (query, request) = read(view, query);
+    let steps = pipeline
+        .finish(JsonForm::First, || squall_search::SoughtWords::of(view.index, &query, request.language));
     let part = view.matches(&query, &request).and_then(|matches| steps.part(view, matches, None));
     let rows = part.and_then(|part| steps.join(vec![part], None, view.meter)).expect("the steps are valid");
     rows.rows.map(|row| row.shown(&rows.columns)).collect()

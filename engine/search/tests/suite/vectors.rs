@@ -81,3 +81,32 @@ fn a_graph_finds_nearly_all_that_a_comparison_with_all_finds() {
         assert!(found > 475, "{found} of 500 with {filter}");
     }
 }
+
+#[test]
+fn a_filter_costs_no_recall_at_default_settings() {
+    let rng = &mut ChaCha8Rng::seed_from_u64(8);
+    let mut store = Store::new();
+    store.create(&format!(
+        "FT.CREATE i SCHEMA f VECTOR FLAT 6 TYPE FLOAT32 DIM {DIMENSION} DISTANCE_METRIC L2 g VECTOR HNSW 10 TYPE \
+         FLOAT32 DIM {DIMENSION} DISTANCE_METRIC L2 M 4 EF_CONSTRUCTION 20 n NUMERIC"
+    ));
+    for number in 0..2000 {
+        let vector = blob(&draw(rng));
+        store.set_hash(
+            &format!("d{number}"),
+            &[("f", &vector), ("g", &vector), ("n", (number % 100).to_string().as_bytes())],
+        );
+    }
+    for percent in [1, 10, 50, 90] {
+        let mut along_graph = 0;
+        for _ in 0..10 {
+            let vector = draw(rng);
+            let mut by =
+                |search: &str| nearest(&mut store, &format!("@n:[0 ({percent}]=>[KNN 10 {search}]"), &vector);
+            let exact = by("@f $v");
+            assert_eq!(by("@g $v"), exact, "{percent} %");
+            along_graph += by("@g $v HYBRID_POLICY BATCHES").iter().filter(|one| exact.contains(one)).count();
+        }
+        assert!(along_graph >= 95, "{along_graph} of 100 with {percent} %");
+    }
+}

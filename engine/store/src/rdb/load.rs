@@ -293,10 +293,13 @@ impl Loader {
                     keyspace.adopt_hash_seed(seed);
                 }
             }
-            opcode::MODULE_AUX => {
-                let module = reader.skip_module_aux()?;
-                self.loaded.aux.note_skipped(format!("data of the module {module}"));
-            }
+            opcode::MODULE_AUX => match reader.search_aux()? {
+                Some(commands) => self.loaded.aux.attachments.indexes.extend(commands),
+                None => {
+                    let module = reader.skip_module_aux()?;
+                    self.loaded.aux.note_skipped(format!("data of the module {module}"));
+                }
+            },
             opcode::FUNCTION => self.loaded.aux.attachments.functions.push(reader.string()?.into_bytes()),
             opcode::FUNCTION_PRE_RELEASE => {
                 return Err(RdbFault::UnsupportedType("function (pre-release)").into());

@@ -30,6 +30,7 @@ mod payload;
 #[doc(hidden)]
 pub mod prefetch;
 mod read;
+mod search_indexes;
 mod write;
 pub(crate) mod ziplist;
 pub(crate) mod zipmap;

@@ -4,7 +4,7 @@ use bytes::{BufMut, Bytes, BytesMut};
 
 use super::read::{RdbString, ReadError, Reader};
 use super::write::{put_length, put_string};
-use super::{RdbFault, opcode};
+use super::{RdbFault, opcode, search_indexes};
 
 const END: u64 = 0;
 const SIGNED: u64 = 1;
@@ -70,7 +70,39 @@ pub(crate) fn put_module_end(out: &mut BytesMut) {
     put_length(out, END);
 }
 
+/// One item of a module's data.
+pub(super) enum ModuleItem {
+    Integer(u64),
+    Double(f64),
+    String(Bytes),
+}
+
 impl<'a> Reader<'a> {
+    /// Reads auxiliary data if it is that of RediSearch in a known layout, and returns the commands that make its indexes.
+    pub(super) fn search_aux(&mut self) -> Result<Option<Vec<Vec<Vec<u8>>>>, ReadError> {
+        let mut ahead = self.clone();
+        let id = ahead.length()?;
+        if !search_indexes::is_of_search(&module_name(id)) {
+            return Ok(None);
+        }
+        let (_when_mark, _when, mut items) = (ahead.length()?, ahead.length()?, Vec::new());
+        loop {
+            items.push(match ahead.length()? {
+                END => break,
+                SIGNED | UNSIGNED => ModuleItem::Integer(ahead.length()?),
+                FLOAT => ModuleItem::Double(f32::from_le_bytes(ahead.array()?).into()),
+                DOUBLE => ModuleItem::Double(f64::from_le_bytes(ahead.array()?)),
+                STRING => ModuleItem::String(ahead.string()?.into_bytes()),
+                _ => return Err(RdbFault::ModuleData.into()),
+            });
+        }
+        let commands = search_indexes::commands(&module_name(id), id & MODULE_VERSION_MASK, &items);
+        if commands.is_some() {
+            *self = ahead;
+        }
+        Ok(commands)
+    }
+
     /// An unsigned integer of a module. Other items are refused as `malformed`, here and below.
     pub(crate) fn module_integer(&mut self, malformed: RdbFault) -> Result<u64, ReadError> {
         self.module_mark(UNSIGNED, malformed)?;

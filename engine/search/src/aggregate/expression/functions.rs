@@ -3,8 +3,8 @@
 use std::ops::RangeInclusive;
 
 use super::{numbers, text, time};
-use crate::aggregate::Value;
-use crate::error::Result;
+use crate::error::{Result, SearchError};
+use crate::value::Value;
 
 pub struct Function {
     name: &'static str,
@@ -39,6 +39,8 @@ static FUNCTIONS: &[Function] = &[
     function("contains", 2..=2, text::contains),
     function("format", 1..=64, text::format),
     function("lower", 1..=1, text::lower),
+    // The parser adds the terms as the first argument.
+    function("matched_terms", 1..=2, text::first_terms),
     function("split", 1..=3, text::split),
     function("startswith", 2..=2, text::starts_with),
     function("strlen", 1..=1, text::len),
@@ -57,6 +59,25 @@ static FUNCTIONS: &[Function] = &[
     function("timefmt", 1..=2, time::format),
     function("year", 1..=1, time::year),
 ];
+
+/// The error for an argument of the wrong type. It has RediSearch's number of the type.
+pub(super) fn wrong_type(function: &str, place: usize, value: &Value, more: &str) -> SearchError {
+    let kind = match value {
+        Value::Number(_) => 1,
+        Value::Text(_) => 3,
+        Value::List(_) => 6,
+        _ => 4,
+    };
+    SearchError::new(format!("Invalid type ({kind}) for argument {place} in function '{function}'.{more}"))
+}
+
+/// An argument that has to be a text.
+pub(super) fn text_argument<'v>(function: &str, arguments: &'v [Value], place: usize) -> Result<&'v [u8]> {
+    match &arguments[place] {
+        Value::Text(text) => Ok(text),
+        other => Err(wrong_type(function, place, other, " VALIDATE_ARG__STRING(v, 0) was false.")),
+    }
+}
 
 impl Function {
     pub fn by_name(name: &[u8]) -> Option<&'static Function> {

@@ -8,9 +8,14 @@ mod parser;
 mod text;
 mod time;
 
-use super::value::Value;
+use std::cmp::Ordering;
+
 use crate::error::{Result, SearchError};
+use crate::value::Value;
 use functions::Function;
+
+/// The property that `matched_terms()` reads. No user can write its name, and no reply shows it.
+pub(super) const MATCHED_TERMS: &[u8] = b"\0terms";
 
 /// An expression and the properties that it reads.
 #[derive(Clone, Debug)]
@@ -55,6 +60,22 @@ impl Expression {
         self.value(&self.root, value_of)
     }
 
+    /// Whether it is true as a condition on a document. A part that cannot be computed, such as a comparison with a missing
+    /// field, is false.
+    pub fn holds(&self, value_of: &dyn Fn(usize) -> Value) -> bool {
+        self.term_holds(&self.root, value_of)
+    }
+
+    fn term_holds(&self, term: &Term, value_of: &dyn Fn(usize) -> Value) -> bool {
+        let holds = |term| self.term_holds(term, value_of);
+        match term {
+            Term::Binary(Operator::And, one, other) => holds(one) && holds(other),
+            Term::Binary(Operator::Or, one, other) => holds(one) || holds(other),
+            Term::Not(inner) => !holds(inner),
+            _ => self.value(term, value_of).is_ok_and(|value| value.is_true()),
+        }
+    }
+
     fn value(&self, term: &Term, value_of: &dyn Fn(usize) -> Value) -> Result<Value> {
         Ok(match term {
             Term::Literal(value) => value.clone(),
@@ -71,8 +92,8 @@ impl Expression {
             },
             Term::Not(inner) => Value::boolean(!self.value(inner, value_of)?.is_true()),
             Term::Exists(inner) => match &**inner {
-                Term::Property(place) => Value::boolean(!value_of(*place).is_missing()),
-                other => Value::boolean(!self.value(other, value_of)?.is_missing()),
+                Term::Property(place) => Value::boolean(!value_of(*place).is_absent()),
+                other => Value::boolean(!self.value(other, value_of)?.is_absent()),
             },
             Term::Case(parts) => {
                 let [condition, one, other] = &**parts;
@@ -89,7 +110,8 @@ impl Expression {
                 operator.apply(&self.value(one, value_of)?, &self.value(other, value_of)?)?
             }
             Term::Call(function, arguments) => {
-                let values = arguments.iter().map(|argument| self.value(argument, value_of));
+                let values =
+                    arguments.iter().map(|argument| self.value(argument, value_of).map(Value::into_plain));
                 (function.call)(&values.collect::<Result<Vec<_>>>()?)?
             }
         })
@@ -98,18 +120,24 @@ impl Expression {
 
 impl Operator {
     fn apply(self, one: &Value, other: &Value) -> Result<Value> {
-        let order = || one.compare(other);
-        let are_equal = || match (one.is_missing(), other.is_missing()) {
-            (false, false) => order().is_eq(),
-            (one, other) => one == other,
+        // `None` if one is not a number (NaN).
+        let order = || match (one.plain(), other.plain()) {
+            (Value::Number(one), Value::Number(other)) => Ok(one.partial_cmp(other)),
+            (Value::Number(_), Value::Text(text)) | (Value::Text(text), Value::Number(_))
+                if crate::words::parse_float(text).is_none() =>
+            {
+                Err(SearchError::about("Error converting string '", text, "' to number"))
+            }
+            _ => Ok(Some(one.compare(other))),
         };
+        let are_equal = || order() == Ok(Some(Ordering::Equal));
         Ok(match self {
             Operator::Equal => Value::boolean(are_equal()),
             Operator::Unequal => Value::boolean(!are_equal()),
-            Operator::Less => Value::boolean(order().is_lt()),
-            Operator::LessOrEqual => Value::boolean(order().is_le()),
-            Operator::Greater => Value::boolean(order().is_gt()),
-            Operator::GreaterOrEqual => Value::boolean(order().is_ge()),
+            Operator::Less => Value::boolean(order()?.is_some_and(Ordering::is_lt)),
+            Operator::LessOrEqual => Value::boolean(order()?.is_some_and(Ordering::is_le)),
+            Operator::Greater => Value::boolean(order()?.is_some_and(Ordering::is_gt)),
+            Operator::GreaterOrEqual => Value::boolean(order()?.is_some_and(Ordering::is_ge)),
             _ => {
                 let fault = || SearchError::new("Could not convert value to a number");
                 let (one, other) = (one.number().ok_or_else(fault)?, other.number().ok_or_else(fault)?);
@@ -127,7 +155,7 @@ impl Operator {
             Operator::Divide if other == 0.0 => f64::NAN,
             Operator::Divide => one / other,
             Operator::Remainder if other.trunc() == 0.0 => f64::NAN,
-            Operator::Remainder => one.trunc() % other.trunc(),
+            Operator::Remainder => one.trunc() % other.trunc() + 0.0,
             Operator::Power => libm::pow(one, other),
             _ => f64::NAN,
         }

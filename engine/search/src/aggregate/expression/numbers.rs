@@ -1,8 +1,8 @@
 //! Functions of numbers. What is no number gives none.
 
-use crate::aggregate::Value;
 use crate::error::{Result, SearchError};
 use crate::geo::{Place, place_of};
+use crate::value::Value;
 
 fn of(arguments: &[Value], calculate: fn(f64) -> f64) -> Result<Value> {
     Ok(Value::Number(calculate(arguments[0].number().unwrap_or(f64::NAN))))

@@ -151,15 +151,19 @@ impl Parser<'_> {
                 if name.is_empty() {
                     return Err(self.fault());
                 }
-                let known = self.properties.iter().position(|property| *property == name);
-                Ok(Term::Property(known.unwrap_or_else(|| {
-                    self.properties.push(name);
-                    self.properties.len() - 1
-                })))
+                Ok(self.property(name))
             }
             Some(b'-' | b'+' | b'0'..=b'9' | b'.') => self.number(),
             _ => self.named(),
         }
+    }
+
+    fn property(&mut self, name: Vec<u8>) -> Term {
+        let known = self.properties.iter().position(|property| *property == name);
+        Term::Property(known.unwrap_or_else(|| {
+            self.properties.push(name);
+            self.properties.len() - 1
+        }))
     }
 
     fn number(&mut self) -> Result<Term> {
@@ -212,7 +216,8 @@ impl Parser<'_> {
                 return Ok(Term::Literal(Value::Null));
             }
             let written = &self.text[self.last.0..self.last.1];
-            return Err(SearchError::about("Unknown symbol '", written, "'"));
+            let unknown = SearchError::about("Unknown symbol '", written, "'");
+            return Err(if self.word().is_empty() { unknown } else { self.fault() });
         }
         let named = self.last;
         let mut arguments = Vec::new();
@@ -225,7 +230,13 @@ impl Parser<'_> {
                 self.expect(b',')?;
             }
         }
-        let wrong_number = || SearchError::about("Invalid arguments for function '", &name, "'");
+        if name == b"matched_terms" {
+            arguments.insert(0, self.property(super::MATCHED_TERMS.to_vec()));
+        }
+        let wrong_number = || match name.as_slice() {
+            b"split" => SearchError::new("Invalid number of arguments for split"),
+            _ => SearchError::about("Invalid arguments for function '", &name, "'"),
+        };
         match name.as_slice() {
             b"exists" => {
                 let [argument] = <[Term; 1]>::try_from(arguments).map_err(|_| wrong_number())?;

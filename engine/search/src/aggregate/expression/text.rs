@@ -1,7 +1,8 @@
 //! Functions of texts. What is no text gives null.
 
-use crate::aggregate::Value;
+use super::functions::{text_argument, wrong_type};
 use crate::error::{Result, SearchError};
+use crate::value::Value;
 
 /// A few steps that double a text would fill any memory.
 const FORMATTED_BYTES_MAX: usize = 16 << 20;
@@ -14,11 +15,20 @@ fn of(arguments: &[Value], change: fn(&[u8]) -> Vec<u8>) -> Result<Value> {
 }
 
 pub fn lower(arguments: &[Value]) -> Result<Value> {
-    of(arguments, <[u8]>::to_ascii_lowercase)
+    of(arguments, crate::text::lowercase)
 }
 
 pub fn upper(arguments: &[Value]) -> Result<Value> {
-    of(arguments, <[u8]>::to_ascii_uppercase)
+    of(arguments, crate::text::uppercase)
+}
+
+/// `matched_terms(count)`, with the terms before its argument.
+pub fn first_terms(arguments: &[Value]) -> Result<Value> {
+    const COUNT_MAX: usize = 100;
+    let Value::List(terms) = &arguments[0] else { return Ok(Value::Null) };
+    let count = arguments.get(1).and_then(Value::number).filter(|count| *count >= 1.0);
+    let count = count.map_or(COUNT_MAX, |count| COUNT_MAX.min(count as usize));
+    Ok(Value::List(terms.iter().take(count).cloned().collect()))
 }
 
 pub fn to_str(arguments: &[Value]) -> Result<Value> {
@@ -45,10 +55,12 @@ pub fn starts_with(arguments: &[Value]) -> Result<Value> {
 
 /// `substr(text, start, length)`. A negative start counts from the end, and so does the end with a negative length.
 pub fn substr(arguments: &[Value]) -> Result<Value> {
-    let Value::Text(text) = &arguments[0] else { return Ok(Value::Null) };
-    let (Some(start), Some(length)) = (arguments[1].number(), arguments[2].number()) else {
-        return Err(SearchError::new("Invalid type for substr. Expected number"));
+    let text = text_argument("substr", arguments, 0)?;
+    let number = |place: usize| match &arguments[place] {
+        Value::Number(number) => Ok(*number),
+        other => Err(wrong_type("substr", place, other, " Expected a number.")),
     };
+    let (start, length) = (number(1)?, number(2)?);
     let len = text.len() as i64;
     let start = if start < 0.0 { len.saturating_add(start as i64) } else { start as i64 }.clamp(0, len);
     let end = match length < 0.0 {
@@ -60,7 +72,7 @@ pub fn substr(arguments: &[Value]) -> Result<Value> {
 
 /// `%s` stands for the next argument.
 pub fn format(arguments: &[Value]) -> Result<Value> {
-    let (pattern, mut rest) = (arguments[0].to_bytes(), arguments[1..].iter());
+    let (pattern, mut rest) = (text_argument("format", arguments, 0)?, arguments[1..].iter());
     let (mut text, mut bytes) = (Vec::new(), pattern.iter());
     while let Some(&byte) = bytes.next() {
         if byte != b'%' {
@@ -71,7 +83,7 @@ pub fn format(arguments: &[Value]) -> Result<Value> {
             Some(b'%') => text.push(b'%'),
             Some(b's') => {
                 let value = rest.next().ok_or_else(|| SearchError::new("Not enough arguments for format"))?;
-                match value.is_missing() {
+                match value.is_absent() {
                     true => text.extend(b"(null)"),
                     false => text.extend(value.to_bytes()),
                 }

@@ -5,8 +5,9 @@ use jiff::civil::{Date, DateTime};
 use jiff::fmt::strtime;
 use jiff::tz::TimeZone;
 
-use crate::aggregate::Value;
+use super::functions::text_argument;
 use crate::error::Result;
+use crate::value::Value;
 
 const DEFAULT_FORMAT: &str = "%Y-%m-%dT%H:%M:%SZ";
 
@@ -72,16 +73,18 @@ pub fn year(arguments: &[Value]) -> Result<Value> {
 }
 
 pub fn format(arguments: &[Value]) -> Result<Value> {
-    let pattern = arguments.get(1).map_or(DEFAULT_FORMAT.as_bytes().to_vec(), Value::to_bytes);
+    let pattern =
+        if arguments.len() > 1 { text_argument("timefmt", arguments, 1)? } else { DEFAULT_FORMAT.as_bytes() };
     let formatted = timestamp(&arguments[0]).and_then(|time| {
-        strtime::format(std::str::from_utf8(&pattern).ok()?, &time.to_zoned(TimeZone::UTC)).ok()
+        strtime::format(std::str::from_utf8(pattern).ok()?, &time.to_zoned(TimeZone::UTC)).ok()
     });
     Ok(formatted.map_or(Value::Null, |text| Value::text(text.into_bytes())))
 }
 
 pub fn parse(arguments: &[Value]) -> Result<Value> {
-    let (text, pattern) = (arguments[0].to_bytes(), arguments[1].to_bytes());
-    let parsed = strtime::parse(&pattern, &text).ok().and_then(|parts| {
+    let (text, pattern) =
+        (text_argument("parsetime", arguments, 0)?, text_argument("parsetime", arguments, 1)?);
+    let parsed = strtime::parse(pattern, text).ok().and_then(|parts| {
         // A date without a time is its start.
         let time = parts.to_datetime().ok().or_else(|| Some(parts.to_date().ok()?.at(0, 0, 0, 0)))?;
         seconds(time)
