@@ -34,8 +34,8 @@ pub(crate) fn owners(context: &Context<'_>) -> Result<Option<Owners>, CommandErr
 pub(crate) fn gather<P: DeserializeOwned>(
     task: &Task<'_>,
     mut owners: Owners,
-    call: &dyn Fn(&NodeAddress, Coverage),
-    answer: &dyn Fn(&Coverage) -> Result<(P, Vec<Redirection>), CommandError>,
+    call: impl Fn(&NodeAddress, Coverage),
+    answer: impl Fn(&Coverage) -> Result<(P, Vec<Redirection>), CommandError>,
 ) -> Result<Vec<P>, CommandError> {
     let mut parts = Vec::new();
     for round in 0..ROUNDS_MAX {

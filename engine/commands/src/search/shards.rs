@@ -45,7 +45,7 @@ pub(super) fn gather<Q: Question>(
             Request { index: index.clone(), default_dialect: config.search_default_dialect, coverage };
         task.call(node, [b"FT._SHARD", FORMAT, &encode(&request), Q::NAME].into_iter().chain(words.iter()));
     };
-    scatter::gather(task, owners, &call, &|coverage| own_part(task, question, index, Some(coverage)))
+    scatter::gather(task, owners, call, |coverage| own_part(task, question, index, Some(coverage)))
 }
 
 /// FT._SHARD.

@@ -57,7 +57,7 @@ pub(super) fn find(context: &mut Context<'_>, name: &str) -> CommandResult {
             let request = encode(&Request { db, coverage });
             task.call(node, [b"TS._SHARD", FORMAT, &request].into_iter().chain(command.as_args().iter()));
         };
-        let parts = scatter::gather(task, owners, &call, &|coverage| own_part(task, &command, db, coverage))?;
+        let parts = scatter::gather(task, owners, call, |coverage| own_part(task, &command, db, coverage))?;
         let mut found: Vec<Found> = parts.into_iter().flatten().collect();
         found.sort_by(|one, other| one.key.cmp(&other.key));
         if let Some(restriction) = restriction {

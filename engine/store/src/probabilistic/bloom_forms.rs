@@ -201,7 +201,7 @@ fn push_layer(
 ) -> Result<(), TooLarge> {
     let LayerNumbers { capacity, items, error, bits_per_item, hashes } = numbers;
     // Earlier releases have halved errors down to zero.
-    let is_possible = error >= 0.0 && error < 1.0 && (1..=HASHES_MAX).contains(&hashes) && bytes > 0;
+    let is_possible = (0.0..1.0).contains(&error) && (1..=HASHES_MAX).contains(&hashes) && bytes > 0;
     let is_possible = is_possible && bits_per_item.is_finite();
     if !is_possible || filter.data_bytes() + bytes as u64 > BYTES_MAX {
         return Err(TooLarge);
