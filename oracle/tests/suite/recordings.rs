@@ -10,7 +10,7 @@ fn replies_equal_the_recorded_ones() {
         std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/recordings")).expect("the folder exists");
     let mut paths: Vec<_> = folder.map(|entry| entry.expect("it can be listed").path()).collect();
     paths.sort();
-    assert!(paths.len() >= 7, "JSON, time series and five probabilistic types");
+    assert!(paths.len() >= 10, "JSON, time series, five probabilistic types and three of search");
     let mut differences = Vec::new();
     for path in paths {
         let recording = std::fs::read_to_string(&path).expect("it is text");
