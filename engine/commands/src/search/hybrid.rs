@@ -31,6 +31,8 @@ use crate::{CommandResult, Context};
 const DIALECT_MIN: u8 = 2;
 const NO_DIALECT: &str = "DIALECT is not supported in FT.HYBRID or any of its subqueries. Please check the documentation on \
      search-default-dialect configuration.";
+/// The two queries, by their keywords.
+const CLAUSES: [&str; 2] = ["SEARCH", "VSIM"];
 const SHOWN_DEFAULT: usize = 10;
 
 pub(super) struct Hybrid {
@@ -62,7 +64,8 @@ pub(super) struct Candidate {
 #[derive(Serialize, Deserialize)]
 pub(super) struct Candidates {
     all: Vec<Candidate>,
-    warnings: Warnings,
+    /// Of each of the [`CLAUSES`].
+    warnings: [Warnings; 2],
     /// The work of finding them.
     steps: usize,
 }
@@ -377,21 +380,22 @@ impl Question for Hybrid {
             });
         }
         let candidate = |(document, scores)| Candidate { scores, row: self.steps.row_of(view, document) };
-        let (all, mut warnings) = (scores.into_iter().map(candidate).collect(), by_text.warnings);
-        warnings.add(by_vector.warnings);
-        Ok(Candidates { all, warnings, steps: view.meter.spent() })
+        let all = scores.into_iter().map(candidate).collect();
+        Ok(Candidates { all, warnings: [by_text.warnings, by_vector.warnings], steps: view.meter.spent() })
     }
 
     fn reply(&self, parts: Vec<Self::Part>, to: &mut Replier<'_, '_>) -> CommandResult {
-        let (mut warnings, steps) =
-            (Warnings::default(), parts.iter().map(|part| part.steps).max().unwrap_or(0));
-        parts.iter().for_each(|part| warnings.add(part.warnings));
-        fail_if_partial(warnings, to.config)?;
+        let steps = parts.iter().map(|part| part.steps).max().unwrap_or(0);
+        let mut warnings = [Warnings::default(); 2];
+        for (way, joined) in warnings.iter_mut().enumerate() {
+            parts.iter().for_each(|part| joined.add(part.warnings[way]));
+            fail_if_partial(*joined, to.config)?;
+        }
         let candidates = parts.into_iter().flat_map(|part| part.all).collect();
         let rated = self.clauses.combine(candidates, to.meter);
         let Some(cursor) = self.options.cursor else {
             let rows = rated.iter().map(|(score, candidate)| self.rated_row(candidate, *score)).collect();
-            reply_rows(to, Rows { warnings, ..self.steps.run_on(rows, to.meter)? }, steps);
+            reply_rows(to, self.steps.run_on(rows, to.meter)?, warnings, steps);
             return Ok(());
         };
         let results = [0, 1].into_iter().map(|way| {
@@ -399,13 +403,13 @@ impl Question for Hybrid {
                 rated.iter().filter_map(|(_, one)| Some((one.scores[way]?, one))).collect();
             to.meter.sort(&mut found, &|one, other| other.0.total_cmp(&one.0));
             let rows = found.into_iter().map(|(score, candidate)| self.rated_row(candidate, score)).collect();
-            Ok(Rows { warnings, ..self.steps.run_on(rows, to.meter)? })
+            Ok(Rows { warnings: warnings[way], ..self.steps.run_on(rows, to.meter)? })
         });
         let (results, index) = (results.collect::<Result<_>>()?, self.index.clone());
         to.task.reply_with_engine(to.reply, move |engine, reply| {
             let ids = engine.data.open_cursors(&index, results, cursor)?;
             reply.map(ids.len());
-            for (way, id) in ["SEARCH", "VSIM"].into_iter().zip(ids) {
+            for (way, id) in CLAUSES.into_iter().zip(ids) {
                 reply.bulk_str(way);
                 reply.integer(id as i64);
             }
@@ -468,7 +472,7 @@ fn read(
 }
 
 /// The same in both protocols: pairs of names and values.
-fn reply_rows(to: &mut Replier<'_, '_>, rows: Rows, steps: usize) {
+fn reply_rows(to: &mut Replier<'_, '_>, rows: Rows, warnings: [Warnings; 2], steps: usize) {
     let reply = &mut *to.reply;
     reply.map(4);
     reply.bulk_str("total_results");
@@ -477,8 +481,12 @@ fn reply_rows(to: &mut Replier<'_, '_>, rows: Rows, steps: usize) {
     reply.array(rows.rows.len());
     to.meter.each(50, rows.rows).for_each(|row| reply_fields(reply, &row.shown(&rows.columns), rows.form));
     reply.bulk_str("warnings");
-    reply.array(rows.warnings.texts().len());
-    rows.warnings.texts().into_iter().for_each(|text| reply.bulk_str(text));
+    let mut texts = Vec::new();
+    for (clause, warnings) in CLAUSES.into_iter().zip(warnings) {
+        texts.extend(warnings.texts().into_iter().map(|text| format!("{text} ({clause})")));
+    }
+    reply.array(texts.len());
+    texts.iter().for_each(|text| reply.bulk_str(text));
     // Queries read no clock, so this is their counted work.
     reply.bulk_str("execution_time");
     reply.double(steps.saturating_add(to.meter.spent()) as f64 / STEPS_PER_MS as f64);

@@ -92,3 +92,22 @@ fn a_path_that_costs_too_much_is_refused() {
     ask(&mut world, client, &format!("FT.CREATE;j;ON;JSON;PREFIX;1;nested;SCHEMA;${lists};AS;n;NUMERIC"));
     assert!(world.ask(client, "FT.INFO j").contains("+The path visits or matches too much"));
 }
+
+#[test]
+fn a_search_among_vectors_reports_its_timeout() {
+    let (mut world, client) = world();
+    let vector = "@".repeat(4 * 8192);
+    world.ask(
+        client,
+        "FT.CREATE j PREFIX 1 v SCHEMA t TEXT v VECTOR FLAT 6 TYPE FLOAT32 DIM 8192 DISTANCE_METRIC L2",
+    );
+    for key in 0..500 {
+        ask(&mut world, client, &format!("HSET;v{key};v;{vector}"));
+    }
+    let options = format!("PARAMS;2;p;{vector};TIMEOUT;1");
+    let reply = ask(&mut world, client, &format!("FT.SEARCH;j;*=>[KNN 1 @v $p];{options}"));
+    assert_eq!(reply, "-Timeout limit was reached\r\n");
+    world.ask(client, "CONFIG SET search-on-timeout return");
+    let reply = ask(&mut world, client, &format!("FT.HYBRID;j;SEARCH;a1;VSIM;@v;$p;{options}"));
+    assert!(reply.contains("*1\r\n$32\r\nTimeout limit was reached (VSIM)"), "{reply}");
+}

@@ -184,6 +184,7 @@ impl<'v> IndexView<'v> {
                 .visit(documents, |at, place, document| found[place].score = at.score(document));
         }
         matches.nearest = Some(found.into_iter());
+        matches.warnings.has_timed_out |= self.meter.has_timed_out();
         Ok(matches)
     }
 
