@@ -20,6 +20,10 @@ macro_rules! module_types {
             $($variant,)+
         }
 
+        impl ModuleType {
+            pub const ALL: &[ModuleType] = &[$(ModuleType::$variant,)+];
+        }
+
         static ROWS: &[Row] = &[$($row,)+];
     };
 }

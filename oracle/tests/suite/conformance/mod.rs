@@ -1,0 +1,15 @@
+//! What every data type and every command has to keep. The requests come from the command table, so a new row is covered
+//! without a change here; `coverage` fails if none of them makes it write.
+//!
+//! - `corpus`: the requests; `state`: what a server holds, and how a request is sent;
+//! - `copies`: the data arrives whole in files, replicas, rewinds and slot migrations;
+//! - `rights`: ACLs and databases; `payloads`: damaged payloads of RESTORE.
+//!
+//! `SQUALL_LONG=1` draws twenty times as many sequences, and `SQUALL_CASE=text` runs only the cases with that in their name.
+
+mod copies;
+mod corpus;
+mod coverage;
+mod payloads;
+mod rights;
+mod state;
