@@ -247,7 +247,8 @@ impl Checker<'_> {
                 self.check_node_name(group.span(), node)?;
             }
         }
-        Ok(())
+        let fault = self.scenario.shared_keys_fault();
+        fault.map_or(Ok(()), |(group, message)| Err(self.error_at(group.span(), message, None)))
     }
 
     fn check_times(&self) -> Result<(), ScenarioError> {

@@ -16,12 +16,13 @@ use squall_sim::{FinalData, OpId, Operation};
 
 use crate::amount::Amount;
 use crate::cluster_checks::ClusterChecks;
-use crate::lag::{LagPoint, lag_over_time};
+use crate::lag::Lag;
 use crate::latency::{PhaseLatencies, waits_for_elements};
 use crate::losses::Losses;
 use crate::run_record::RunRecord;
 use crate::sampler::StateSample;
 use crate::site_state::SiteState;
+use crate::statistics::quantile;
 
 pub(crate) struct CheckedRun<'a> {
     pub(crate) record: &'a RunRecord,
@@ -62,7 +63,7 @@ results! {
     pubsub(run): PubSubReport =
         check_pubsub(&run.record.history, &run.record.received_messages, &run.record.subscriptions);
     outage(run): Option<Outage> = longest_outage(&run.record.history, run.record.stopped);
-    lag(run): BTreeMap<String, Vec<LagPoint>> = lag_over_time(run.record);
+    lag(run): Lag = Lag::of(run.record);
     latencies(run): PhaseLatencies = PhaseLatencies::of(run.record);
     changes(run): SampleChanges = SampleChanges::between_samples(&run.record.samples, run.record.begin);
     impossible_offsets(run): Vec<ImpossibleOffset> = impossible_offsets(&positions(&run.record.samples));
@@ -107,8 +108,12 @@ impl<'a> CheckedRun<'a> {
             .unwrap_or(0)
     }
 
-    pub(crate) fn lags(&self) -> impl Iterator<Item = &LagPoint> {
-        self.lag().values().flatten()
+    /// Samples are too few to tell a quantile.
+    pub(crate) fn lag_quantile(&self, q: f64) -> Amount {
+        match self.lag().peak_at_most {
+            Some(_) => Amount::Unknown,
+            None => quantile(&self.lag().of_writes, q).map_or(Amount::Never, Amount::Time),
+        }
     }
 }
 

@@ -203,7 +203,9 @@ fn false_suspicions<'v>(views: &'v [ObservedView], record: &RunRecord) -> impl I
             .iter()
             .filter(move |(_, member)| member.is_failed || member.is_suspected && is_connected)
     });
-    silent.map(|(id, _)| id.as_str()).collect::<BTreeSet<_>>().into_iter()
+    // A member that has left for good is rightly suspected.
+    let is_running = |id: &&str| record.final_views.iter().any(|last| last.view.myself == *id);
+    silent.map(|(id, _)| id.as_str()).filter(is_running).collect::<BTreeSet<_>>().into_iter()
 }
 
 /// Counts the slots whose final owner was never in the shard of the first owner, by the first and the last view.

@@ -1,7 +1,9 @@
-//! Whether the nodes agree. Without a cluster, all must follow one primary. In a cluster, all must have the same view
+//! Whether the nodes agree. Without a cluster, all must follow one primary, or each its own
+//! where there are several from the start. In a cluster, all must have the same view
 //! of slots and roles, every slot must be served, and every replica must be linked.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use squall_sim::checkers::{ClusterView, ObservedView, replicas_of_replicas};
 
@@ -25,10 +27,40 @@ pub(crate) fn disagreement(scenario: &Scenario, states: &[(String, NodeState)]) 
     }
     match scenario.cluster {
         None if !scenario.sites.is_empty() => disagreement_of_sites(scenario, &states),
+        None if scenario.has_independent_primaries() => disagreement_of_replica_sets(scenario, &states),
         None if agree_on_primary(&states) => None,
         None => Some("not all follow one primary".to_owned()),
+        Some(_) if scenario.fault_phase.permanent && !scenario.recovery.without.is_empty() => {
+            let states: Vec<_> = states.iter().map(|state| without_departed(state, &states)).collect();
+            agree_on_views(&states.iter().collect::<Vec<_>>()).err()
+        }
         Some(_) => agree_on_views(&states).err(),
     }
+}
+
+/// The state without the members that have failed, have been replaced, and are none of the running nodes.
+fn without_departed(
+    (node, state): &(String, NodeState),
+    all: &[&(String, NodeState)],
+) -> (String, NodeState) {
+    let is_running =
+        |id: &str| all.iter().filter_map(|(_, state)| state.view.as_ref()).any(|view| view.myself == id);
+    let mut state = state.clone();
+    if let Some(view) = &mut state.view {
+        let members = &mut Arc::make_mut(view).members;
+        members.retain(|id, member| !member.is_failed || !member.slots.is_empty() || is_running(id));
+    }
+    (node.clone(), state)
+}
+
+/// Each of several independent primaries is judged alone, with its replicas. An order may have joined it to another.
+fn disagreement_of_replica_sets(scenario: &Scenario, states: &[&(String, NodeState)]) -> Option<String> {
+    let mut led = BTreeSet::new();
+    states.iter().find_map(|(node, state)| {
+        let set = scenario.replica_set_of(node);
+        let agrees = if state.is_primary { led.insert(set) } else { state.link_up && !state.syncing };
+        (!agrees).then(|| format!("{set} and its replicas do not follow one primary"))
+    })
 }
 
 /// Each site has one primary, which exchanges writes with all others.
@@ -77,6 +109,9 @@ fn view_problem(view: &ClusterView, state: &NodeState) -> Option<String> {
     let known = || view.members.values().filter(|member| !member.is_unconfirmed);
     if let Some(member) = known().find(|member| member.is_failed || member.is_suspected) {
         return Some(format!("marks {} as failed", member.address));
+    }
+    if view.members.values().any(|member| member.is_unconfirmed && !member.slots.is_empty()) {
+        return Some("knows no address of an owner of slots".to_owned());
     }
     if view.own_member().is_primary != state.is_primary {
         return Some("has not taken up its role".to_owned());

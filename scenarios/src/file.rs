@@ -277,6 +277,12 @@ pub enum Order {
         #[serde(default)]
         config: BTreeMap<String, Setting>,
     },
+    /// Restarts nodes one after the other, as a rolling update does: the next one as soon as the last one answers
+    /// `READY` with `OK`. The time of `[faults]` lasts until all are ready.
+    RollingRestart {
+        /// The nodes, in this order.
+        nodes: Vec<String>,
+    },
     /// Promotes a replica of a cluster: CLUSTER FAILOVER.
     Failover {
         /// The replica.
@@ -352,11 +358,15 @@ pub struct FaultPhase {
     /// All faults end after this time. Default: five seconds after the last fault and the last order.
     #[serde(alias = "lasting", default = "open_end", skip_serializing_if = "is_open_end")]
     pub duration: Span,
+    /// Faults without `for` never end, and the nodes have to recover in spite of them. A node that stays down belongs
+    /// into `without` of `[recovery]`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub permanent: bool,
 }
 
 impl Default for FaultPhase {
     fn default() -> FaultPhase {
-        FaultPhase { duration: open_end() }
+        FaultPhase { duration: open_end(), permanent: false }
     }
 }
 
@@ -609,6 +619,7 @@ impl Order {
             | Order::Await { node, .. } => vec![node],
             Order::Replicate { node, of } => vec![node, of],
             Order::Reshard { from, to, .. } => vec![from, to],
+            Order::RollingRestart { nodes } => nodes.iter().map(String::as_str).collect(),
             Order::Close { .. } | Order::Heal => Vec::new(),
         }
     }

@@ -72,6 +72,7 @@ impl FinalState {
         let mut clients = DatabaseClients {
             host: host.clone(),
             primaries: primaries.collect(),
+            homes: primaries_of_keys(host, scenario, &states, history),
             clustered,
             clients: BTreeMap::new(),
         };
@@ -99,7 +100,8 @@ fn check_in_sync(
     states: &[(String, NodeState)],
     offsets: &BTreeMap<String, (String, u64)>,
 ) -> Result<(), String> {
-    let primary_of = |node: &str, state: &NodeState| match scenario.cluster.is_some() {
+    let has_several = scenario.cluster.is_some() || scenario.has_independent_primaries();
+    let primary_of = |node: &str, state: &NodeState| match has_several {
         true => host.world().machine_name_at(&state.primary),
         false => states
             .iter()
@@ -120,20 +122,43 @@ fn check_in_sync(
     Err(format!("{name} is {}, and {primary}, which it follows, {}", places.0, places.1))
 }
 
-/// The clients that read the final data from the primaries, one for each database.
+/// With independent primaries: the one that holds each key now, which the key's clients have written to or follow.
+fn primaries_of_keys(
+    host: &impl TestbedHost,
+    scenario: &Scenario,
+    states: &[(String, NodeState)],
+    history: &History,
+) -> BTreeMap<String, String> {
+    if !scenario.has_independent_primaries() {
+        return BTreeMap::new();
+    }
+    let followed = |node: &String| {
+        let (_, state) = states.iter().find(|(name, state)| name == node && !state.is_primary)?;
+        host.world().machine_name_at(&state.primary)
+    };
+    let used: BTreeMap<String, String> = history.inspect(|operations| {
+        operations.iter().map(|operation| (operation.key.clone(), operation.node.clone())).collect()
+    });
+    let primary = |node| std::iter::successors(Some(node), followed).take(states.len()).last();
+    used.into_iter().filter_map(|(key, node)| Some((key, primary(node)?))).collect()
+}
+
+/// The clients that read the final data from the primaries, one for each database and independent primary.
 struct DatabaseClients<H: TestbedHost> {
     host: H,
     primaries: Vec<String>,
+    homes: BTreeMap<String, String>,
     clustered: bool,
-    clients: BTreeMap<u32, AnyClient<H>>,
+    clients: BTreeMap<(u32, Option<String>), AnyClient<H>>,
 }
 
 impl<H: TestbedHost> DatabaseClients<H> {
     fn of(&mut self, key: &str) -> &mut AnyClient<H> {
-        let DatabaseClients { host, primaries, clustered, clients } = self;
-        let database = database_of(key);
-        let client = || AnyClient::new(host, primaries, READ_TIMEOUT, *clustered, database);
-        clients.entry(database).or_insert_with(client)
+        let DatabaseClients { host, primaries, homes, clustered, clients } = self;
+        let (database, home) = (database_of(key), homes.get(key));
+        let nodes = home.map_or(&primaries[..], std::slice::from_ref);
+        let client = || AnyClient::new(host, nodes, READ_TIMEOUT, *clustered, database);
+        clients.entry((database, home.cloned())).or_insert_with(client)
     }
 }
 

@@ -220,7 +220,7 @@ impl Order {
             | Order::Failover { node, .. }
             | Order::Transaction { node, .. }
             | Order::Await { node, .. } => Some(node),
-            Order::Reshard { .. } | Order::Close { .. } | Order::Heal => None,
+            Order::RollingRestart { .. } | Order::Reshard { .. } | Order::Close { .. } | Order::Heal => None,
         }
     }
 

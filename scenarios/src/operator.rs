@@ -2,6 +2,7 @@
 //! repeats each one until the node accepts it. The observer, on another machine, asks all nodes for their state.
 
 use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use squall_clock::{Mono, Nanos};
@@ -117,6 +118,7 @@ impl<H: TestbedHost> Operator<H> {
                 let node = self.roles.resolve(node);
                 node.inspect(|node| self.starter.restart(node, config)).is_some()
             }
+            Order::RollingRestart { nodes } => self.restart_in_turn(nodes).await,
             Order::Failover { node, how } => self.fail_over(node, *how).await,
             Order::Reshard { from, to, slots } => self.slot_mover().reshard(from, to, *slots).await,
             Order::Close { slot } => {
@@ -144,6 +146,19 @@ impl<H: TestbedHost> Operator<H> {
                 return is_done;
             }
         }
+    }
+
+    /// Roles are resolved before the first restart, which may change them.
+    async fn restart_in_turn(&self, nodes: &[String]) -> bool {
+        let machines: Vec<_> = nodes.iter().map(|node| self.roles.resolve(node)).collect();
+        for machine in machines {
+            let Some(machine) = machine else { return false };
+            self.starter.restart(&machine, &BTreeMap::new());
+            if !send_until_accepted(&self.host, &machine, &[&["READY"]], self.deadline).await {
+                return false;
+            }
+        }
+        true
     }
 
     fn slot_mover(&self) -> SlotMover<'_, H> {

@@ -19,6 +19,7 @@ impl fmt::Display for Order {
             Order::Send { node, words } => write!(f, "{} to {node}", words.join(" ")),
             Order::SendOnce { node, words } => write!(f, "{} to {node}, once", words.join(" ")),
             Order::Restart { node, .. } => write!(f, "restart {node}"),
+            Order::RollingRestart { nodes } => write!(f, "restart {} in turn", nodes.join(", ")),
             Order::Failover { node, how: FailoverMode::Agreed } => write!(f, "fail over to {node}"),
             Order::Failover { node, .. } => write!(f, "fail over to {node} by force"),
             Order::Reshard { from, to, slots: [first, last] } => {

@@ -163,6 +163,7 @@ pub(crate) fn server_program(
             let boot_id = host.world().boot_id(host.machine());
             let environment = ProcessInfo { process_id: 1, boot_id, ..ProcessInfo::default() };
             let running = start(host.clone(), ServerOptions { config, environment, log: Box::new(log) });
+            samples.offsets.iter().for_each(|offsets| offsets.observe(&host, &running));
             let inspector = DirectInspector::new(running.clone(), samples.roles.is_clustered());
             let watched = inspector.clone();
             let registration = samples.roles.register(host.name(), Rc::new(move || watched.read_state()));

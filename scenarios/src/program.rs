@@ -9,9 +9,14 @@ use squall_clock::{Mono, Nanos};
 use crate::amount::{Amount, Seconds};
 use crate::statistics::quantile;
 
-/// A program that the runner starts with the faults, and awaits after them.
+/// Client libraries try these when they connect, and do without them. Their refusal is no error of the program.
+const OPTIONAL_COMMANDS: [&str; 3] = ["CLIENT MAINT_NOTIFICATIONS", "CLIENT SETINFO", "CLIENT CAPA"];
+
+/// A program that the runner starts before the faults, and awaits after them.
 pub(crate) trait Guest {
     fn start(&self);
+    /// Whether it has sent its first command.
+    fn has_sent(&self) -> bool;
     fn has_ended(&self) -> bool;
     /// Ends the program if it still runs.
     fn stop(&self);
@@ -30,6 +35,7 @@ pub struct ProgramRun {
     pub command: Option<String>,
     pub end: ProgramEnd,
     pub lasted: Nanos,
+    pub ended: Mono,
     pub commands: Vec<ProgramCommand>,
 }
 
@@ -63,6 +69,18 @@ impl ProgramRun {
             self.command.as_deref().unwrap_or_default(),
             self.place()
         ))
+    }
+
+    /// Why the run says nothing about the program, if it does not. The first fault or order lasts from `begin` to `end`.
+    pub(crate) fn missed_fault(&self, begin: Mono, end: Mono) -> Option<String> {
+        let (command, place) = (self.command.as_deref()?, self.place());
+        let how = match self.commands.first() {
+            Some(first) if first.sent <= end && self.ended >= begin => return None,
+            Some(first) if first.sent <= end && self.end != ProgramEnd::Passed => return None,
+            Some(first) if first.sent <= end => "ended before the first fault began",
+            _ => "sent nothing before the first fault ended",
+        };
+        Some(format!("the program `{command}` {place}{how}"))
     }
 
     fn place(&self) -> String {
@@ -111,7 +129,10 @@ impl ProgramRun {
     }
 
     fn errors(&self) -> usize {
-        self.commands.iter().filter(|command| command.error.is_some()).count()
+        let is_optional = |command: &ProgramCommand| {
+            OPTIONAL_COMMANDS.iter().any(|text| command.text.eq_ignore_ascii_case(text))
+        };
+        self.commands.iter().filter(|command| command.error.is_some() && !is_optional(command)).count()
     }
 
     fn unanswered(&self) -> usize {

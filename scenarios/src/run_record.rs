@@ -9,6 +9,7 @@ use squall_sim::checkers::{
 };
 use squall_sim::{Action, Fault, FinalData, InjectedFault, OpId, Operation, Vote};
 
+use crate::offset_log::Track;
 use crate::operator::CompletedOrder;
 use crate::program::ProgramRun;
 use crate::sampler::StateSample;
@@ -27,12 +28,14 @@ pub struct RunRecord {
     /// When all nodes agreed and had caught up, for the first time after the last fault.
     pub(crate) agreed: Option<Mono>,
     /// When the clients stopped, or the wait for them was given up.
-    pub(crate) stopped: Mono,
+    pub stopped: Mono,
     pub history: Vec<Operation>,
     pub(crate) lock_holds: Vec<LockHold>,
     pub(crate) received_messages: Vec<ReceivedMessage>,
     pub(crate) subscriptions: Vec<Subscription>,
     pub samples: Vec<StateSample>,
+    /// The exact times of all replication offsets, if the nodes could be observed.
+    pub(crate) offsets: Option<Vec<Track>>,
     /// Digests of the nodes' data during the run.
     pub(crate) digests: Vec<DatasetSample>,
     /// Memory usage of the nodes during the run.
@@ -51,11 +54,11 @@ pub struct RunRecord {
     pub(crate) final_datasets: Vec<DatasetSample>,
     pub(crate) final_data: Option<FinalData>,
     /// In a cluster: the final view of each node.
-    pub(crate) final_views: Vec<ObservedView>,
+    pub final_views: Vec<ObservedView>,
     /// Keys at a primary in slots that it does not own.
     pub(crate) stray_keys: u64,
     /// All votes on the cluster bus.
-    pub(crate) votes: Vec<Vote>,
+    pub votes: Vec<Vote>,
     /// The IDs of the cluster's nodes at the beginning.
     pub(crate) initial_members: BTreeSet<String>,
     /// The user's programs.

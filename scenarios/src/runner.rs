@@ -8,17 +8,21 @@ use std::sync::atomic::AtomicU64;
 
 use squall_clock::{Mono, Nanos};
 use squall_sim::{
-    FaultInjector, History, MachineId, Process, Program, Run, RunFailure, Testbed, TestbedHost, TraceSink,
-    World, WorldOptions, run,
+    FaultInjector, FaultPlan, History, MachineId, Process, Program, Run, RunFailure, Testbed, TestbedHost,
+    TraceSink, World, WorldOptions, run,
 };
 
 use crate::bootstrap::{form_by_commands, install_files};
-use crate::convergence::disagreement;
-use crate::file::{ClusterFormation, NodeSpec, PROGRAM, Route, Scenario};
+use crate::convergence::{disagreement, nodes_to_agree};
+use crate::file::{ClusterFormation, NodeSpec, Order, PROGRAM, Route, Scenario};
 use crate::final_state::FinalState;
 use crate::html_report::page_data;
-use crate::node_client::{NodeClient, POLL_INTERVAL, TIMEOUT, next_poll, query_roles, query_states};
+use crate::measures::LAG_MEASURES;
+use crate::node_client::{
+    NodeClient, POLL_INTERVAL, READ_TIMEOUT, TIMEOUT, next_poll, query_roles, query_states,
+};
 use crate::node_state::{NodeState, reply_text};
+use crate::offset_log::OffsetLog;
 use crate::operator::{CompletedOrder, Operator, run_on_machine, run_orders};
 use crate::processes::{ClientPool, NodeStarter, ReachedProbes, server_program, start_clients};
 use crate::program::Guest;
@@ -54,11 +58,21 @@ const SYNC_TIMEOUT: Nanos = Nanos::from_secs(60);
 /// Replicas must catch up within this time after the clients have stopped. A site waits a minute for a replica that has
 /// left its address, and keeps its log so long.
 const CATCH_UP_TIMEOUT: Nanos = Nanos::from_secs(90);
+const FIRST_COMMAND_POLL_INTERVAL: Nanos = Nanos::from_millis(2);
 /// Clients must finish their last operation within this time.
 const CLIENTS_FINISH_TIMEOUT: Nanos = Nanos::from_secs(300);
 
 /// Runs `scenario` in a simulated world and checks the results; `name` is its name for the report.
 pub fn play(name: &str, scenario: &Scenario, options: RunOptions) -> Result<Report, RunFailure> {
+    let (seed, html_report, detail) = (options.seed, options.html_report, options.detail);
+    let run = record(scenario, options)?;
+    let mut report = Report::new(name, scenario, seed, &run, detail);
+    report.page_data = html_report.then(|| page_data(scenario, &run, &report));
+    Ok(report)
+}
+
+/// Runs `scenario` in a simulated world, without judging it.
+pub fn record(scenario: &Scenario, options: RunOptions) -> Result<Run<RunRecord>, RunFailure> {
     let RunOptions { seed, trace, html_report, progress, detail } = options;
     let trace = trace.map(with_scenario_clock);
     let untraced = trace.is_none() && detail != Detail::Full;
@@ -66,13 +80,12 @@ pub fn play(name: &str, scenario: &Scenario, options: RunOptions) -> Result<Repo
         WorldOptions { links: scenario.links.clone(), trace, untraced, timeline: html_report, progress };
     let script = scenario.clone();
     let times_recovery = detail != Detail::Verdict || scenario.expects("recovery");
-    let run: Run<RunRecord> = run(seed, world, async move |world: World| {
-        let runner = Runner::simulated(world, &script, &Samples::new(&script.observe));
-        Runner { times_recovery, ..runner }.run().await
-    })?;
-    let mut report = Report::new(name, scenario, seed, &run, detail);
-    report.page_data = html_report.then(|| page_data(scenario, &run, &report));
-    Ok(report)
+    let times_lag = detail != Detail::Verdict || LAG_MEASURES.iter().any(|name| scenario.expects(name));
+    run(seed, world, async move |world: World| {
+        let mut samples = Samples::new(&script.observe);
+        samples.offsets = times_lag.then(OffsetLog::default);
+        Runner { times_recovery, ..Runner::simulated(world, &script, &samples) }.run().await
+    })
 }
 
 /// A scenario whose machines exist and whose nodes are running.
@@ -88,6 +101,8 @@ pub struct Runner<W: Testbed> {
     history: History,
     clients: ClientPool,
     faults: FaultInjector<W>,
+    /// The faults that are never healed.
+    permanent_faults: FaultInjector<W>,
     reached: ReachedProbes,
     pub(crate) orders: Rc<RefCell<Vec<CompletedOrder>>>,
     /// Whether to find out when the nodes agree again, for the measure.
@@ -151,6 +166,7 @@ impl<W: Testbed> Runner<W> {
             operator,
             observer,
             faults: FaultInjector::new(&world).with_roles(samples.roles.resolver()),
+            permanent_faults: FaultInjector::new(&world).with_roles(samples.roles.resolver()),
             scenario: Rc::new(scenario.clone()),
             starter,
             history: History::default(),
@@ -192,13 +208,15 @@ impl<W: Testbed> Runner<W> {
             received_messages: self.history.received_messages(),
             subscriptions: self.history.subscriptions(),
             samples: self.samples.take_states(),
+            offsets: self.samples.offsets.as_ref().map(OffsetLog::take),
             digests: self.samples.digests(),
             memory: self.samples.memory(),
-            injected_faults: self.faults.injected(),
+            injected_faults: [self.faults.injected(), self.permanent_faults.injected()].concat(),
             votes: self.world.votes(),
             elects_primaries: self.scenario.elects_primaries(),
             ..phases
         };
+        record.injected_faults.sort_by_key(|fault| fault.from);
         for guest in &self.guests {
             guest.stop();
             record.programs.push(guest.result());
@@ -215,10 +233,11 @@ impl<W: Testbed> Runner<W> {
     /// Runs all phases and records what each one returns. An error ends the run.
     async fn run_phases(&self, record: &mut RunRecord) -> Result<(), String> {
         self.form_cluster().await?;
-        if self.await_agreement(SYNC_TIMEOUT, None).await.is_none() {
+        if self.await_agreement(self.scenario_at_start(), SYNC_TIMEOUT, None).await.is_none() {
             let reason = self.disagreement.borrow_mut().take().unwrap_or_default();
             return Err(format!("the nodes were not in sync after {} s: {reason}", SYNC_TIMEOUT.as_secs()));
         }
+        self.start_guests().await;
         record.begin = self.world.now();
         let views = self.samples.roles.views();
         record.initial_members = views.into_values().map(|view| view.myself.clone()).collect();
@@ -239,6 +258,15 @@ impl<W: Testbed> Runner<W> {
         Ok(())
     }
 
+    /// Nodes that a permanent fault will take away have to agree at the start.
+    fn scenario_at_start(&self) -> Rc<Scenario> {
+        let mut scenario = Rc::clone(&self.scenario);
+        if scenario.fault_phase.permanent {
+            Rc::make_mut(&mut scenario).recovery.without.clear();
+        }
+        scenario
+    }
+
     /// Forms the cluster by commands, if the scenario asks for it.
     async fn form_cluster(&self) -> Result<(), String> {
         let Some(spec) = self.scenario.cluster.filter(|spec| spec.formed == ClusterFormation::ByCommands)
@@ -253,6 +281,22 @@ impl<W: Testbed> Runner<W> {
         }
     }
 
+    /// Starts the user's programs, and waits for the first command of each. A program may take long to start, and would
+    /// miss the faults.
+    async fn start_guests(&self) {
+        self.guests.iter().for_each(|guest| guest.start());
+        let deadline = self.deadline_of_guests();
+        let is_starting = |guest: &Rc<dyn Guest>| !guest.has_sent() && !guest.has_ended();
+        while self.guests.iter().any(is_starting) && self.world.now() < deadline {
+            self.world.sleep(FIRST_COMMAND_POLL_INTERVAL).await;
+        }
+    }
+
+    fn deadline_of_guests(&self) -> Mono {
+        let patience = self.guests.first().and_then(|guest| guest.patience());
+        patience.map_or(Mono(u64::MAX), |patience| self.world.now() + patience)
+    }
+
     fn watch_recovery(&self) -> AgreedSince {
         watch_recovery(&self.world, &self.scenario, &self.samples.roles, &self.faults)
     }
@@ -263,11 +307,16 @@ impl<W: Testbed> Runner<W> {
         let begin = self.world.now();
         self.world.annotate("*", format_args!("{BEGINNING}"));
         start_clients(&self.world, scenario, &self.history, &self.clients);
-        let plan = scenario.fault_plan(self.world.seed());
-        self.faults.schedule(&plan).expect("the scenario has been validated");
+        let steps = scenario.fault_plan(self.world.seed()).steps.into_iter();
+        let (permanent, passing) =
+            steps.partition(|step| scenario.fault_phase.permanent && step.lasting.is_none());
+        for (injector, steps) in [(&self.faults, passing), (&self.permanent_faults, permanent)] {
+            injector.schedule(&FaultPlan { steps }).expect("the scenario has been validated");
+        }
         let end = begin + scenario.fault_phase.duration.0;
         self.start_operator(begin, end + scenario.recovery.within.0);
         self.await_end_of_faults(end).await;
+        self.await_rolling_restarts(end + scenario.recovery.within.0).await;
         self.faults.heal_all();
         self.world.annotate("*", format_args!("chaos ends"));
         self.world.now()
@@ -278,8 +327,18 @@ impl<W: Testbed> Runner<W> {
         if self.guests.is_empty() {
             return self.world.sleep_until(end).await;
         }
-        self.guests.iter().for_each(|guest| guest.start());
         while self.world.now() < end && !(self.have_guests_ended() && self.scenario.clients.is_empty()) {
+            self.world.sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    /// Between two restarts the nodes agree for a moment, which must not count as their recovery.
+    async fn await_rolling_restarts(&self, deadline: Mono) {
+        let mut orders = self.scenario.operator.iter().map(|step| &step.get_ref().order);
+        let Some(last) = orders.rposition(|order| matches!(order, Order::RollingRestart { .. })) else {
+            return;
+        };
+        while self.orders.borrow().len() <= last && self.world.now() < deadline {
             self.world.sleep(POLL_INTERVAL).await;
         }
     }
@@ -290,8 +349,7 @@ impl<W: Testbed> Runner<W> {
     }
 
     async fn await_guests(&self) {
-        let Some(guest) = self.guests.first() else { return };
-        let deadline = guest.patience().map_or(Mono(u64::MAX), |patience| self.world.now() + patience);
+        let deadline = self.deadline_of_guests();
         while !self.have_guests_ended() && self.world.now() < deadline {
             self.world.sleep(POLL_INTERVAL).await;
         }
@@ -312,7 +370,13 @@ impl<W: Testbed> Runner<W> {
     /// Waits until all nodes agree and a write that began after `healed` has been acknowledged.
     async fn await_recovery(&self, healed: Mono) -> Option<Mono> {
         let history = (!self.scenario.clients.is_empty()).then(|| self.history.clone());
-        self.await_agreement(self.scenario.recovery.within.0, history.map(|history| (history, healed))).await
+        let scenario = Rc::clone(&self.scenario);
+        self.await_agreement(
+            scenario,
+            self.scenario.recovery.within.0,
+            history.map(|history| (history, healed)),
+        )
+        .await
     }
 
     async fn explain_failed_recovery(&self) -> String {
@@ -343,14 +407,19 @@ impl<W: Testbed> Runner<W> {
 
     /// Waits until all nodes agree and, if `served` is given, until a write that began after its time has been
     /// acknowledged.
-    async fn await_agreement(&self, within: Nanos, served: Option<(History, Mono)>) -> Option<Mono> {
-        let (scenario, deadline) = (Rc::clone(&self.scenario), self.world.now() + within);
+    async fn await_agreement(
+        &self,
+        scenario: Rc<Scenario>,
+        within: Nanos,
+        served: Option<(History, Mono)>,
+    ) -> Option<Mono> {
+        let deadline = self.world.now() + within;
         let (samples, found) = (self.samples.clone(), Rc::clone(&self.disagreement));
         run_on_machine(&self.world, self.observer, move |host| {
             let (scenario, served, samples) = (Rc::clone(&scenario), served.clone(), samples.clone());
             let found = Rc::clone(&found);
             async move {
-                let mut nodes = NodeClient::for_all(&host, &scenario, TIMEOUT);
+                let mut nodes = clients_of_observer(&host, &scenario);
                 let since = host.world().now();
                 loop {
                     let served =
@@ -422,6 +491,16 @@ impl<W: Testbed> Runner<W> {
         let seconds = CATCH_UP_TIMEOUT.as_secs();
         found.map_err(|reason| format!("the nodes had not converged after {seconds} s: {reason}"))
     }
+}
+
+/// Under permanent faults, nodes may be slow to answer, and those that need not agree may never do so.
+fn clients_of_observer<H: TestbedHost>(host: &H, scenario: &Scenario) -> Vec<NodeClient<H>> {
+    if !scenario.fault_phase.permanent {
+        return NodeClient::for_all(host, scenario, TIMEOUT);
+    }
+    let (mut nodes, wanted) = (NodeClient::for_all(host, scenario, READ_TIMEOUT), nodes_to_agree(scenario));
+    nodes.retain(|node| wanted.contains(&node.node));
+    nodes
 }
 
 /// Applies the scenario's link settings between zones.

@@ -11,6 +11,7 @@ use squall_sim::{Testbed, TestbedHost};
 
 use crate::file::Observe;
 use crate::node_state::{NodeInspector, NodeState};
+use crate::offset_log::OffsetLog;
 use crate::roles::RoleDirectory;
 
 /// One sample of one node.
@@ -35,6 +36,8 @@ pub struct Samples {
     digest_interval: Nanos,
     /// The roles of a cluster's nodes.
     pub roles: RoleDirectory,
+    /// Set if simulated nodes are to be observed after every turn.
+    pub(crate) offsets: Option<OffsetLog>,
 }
 
 impl Samples {
@@ -46,6 +49,7 @@ impl Samples {
             interval: observe.every.0,
             digest_interval: observe.digest_every.0,
             roles: RoleDirectory::default(),
+            offsets: None,
         }
     }
 

@@ -205,13 +205,15 @@ impl Answers {
             _ => "operator.1.at = \"11s\"\n",
         };
         let other = if self.servers == Servers::Redis { "squall" } else { "redis" };
+        let setup = self.setup.to_possible_value().expect("every set-up is an answer");
+        let setup = setup.get_name();
         let mut text = format!(
             "\n# Each variant changes the file above, and is a row of the table.\n[variant.as-it-is]\n\n\
              [variant.sooner]\n{sooner}\n[variant.min-replicas]\n{MIN_REPLICAS}\n[variant.wait]\n{WAIT}\n\
-             [variant.{other}]\ncompatible = \"{other}\"\n"
+             [variant.{other}-{setup}]\ncompatible = \"{other}\"\n"
         );
         if self.replicas.is_multiple_of(2) {
-            text.push_str("\n[variant.group]\ncompatible = \"squall\"\ngroup = true\n");
+            text.push_str("\n[variant.squall-group]\ncompatible = \"squall\"\ngroup = true\n");
             text.extend((self.setup == Setup::Replicas).then_some("operator = []\n"));
         }
         text

@@ -56,13 +56,20 @@ impl VariantRow<'_> {
         match spread(values) {
             _ if values.is_empty() => "-".to_owned(),
             Some([_, median, most]) if values.iter().all(|value| value.number().is_some()) => {
+                let total =
+                    measure.total.filter(|_| most != Amount::Count(0)).and_then(|name| self.median(name));
+                let total = total.map(|total| format!(" of {total}")).unwrap_or_default();
                 match measure.harm.is_some() && most != median {
-                    true => format!("{median} (up to {most})"),
-                    false => rounded(median),
+                    true => format!("{median}{total} (up to {most})"),
+                    false => rounded(median) + &total,
                 }
             }
             _ => median_and_range(values),
         }
+    }
+
+    fn median(&self, measure: &str) -> Option<Amount> {
+        spread(self.figures.values(measure)).map(|[_, median, _]| median)
     }
 
     fn is_harmed(&self, measure: &Measure) -> bool {
@@ -86,8 +93,48 @@ impl VariantTable<'_> {
                 }
             }
         }
+        measures.retain(|measure| {
+            let mut values = self.rows.iter().flat_map(|row| row.figures.values(measure.name));
+            let is_expected = self.rows.iter().any(|row| row.variant.scenario.expects(measure.name));
+            is_expected || values.any(|value| *value != Amount::Never)
+        });
         measures.sort_by_key(|measure| measure.harm.is_none());
         measures
+    }
+
+    /// Which variant to take, and its price against the first one. Of those that do no harm and pass in every seed, it
+    /// is the one with the shortest outage.
+    fn advice(&self, measures: &[&Measure]) -> String {
+        const PRICES: [(&str, &str); 2] =
+            [("longest-outage", "the longest outage"), ("latency-p50-before", "the median latency")];
+        let is_safe = |row: &&VariantRow<'_>| {
+            row.passed == row.runs && !measures.iter().any(|measure| row.is_harmed(measure))
+        };
+        let safe: Vec<&VariantRow<'_>> = self.rows.iter().filter(is_safe).collect();
+        let best = safe.iter().min_by_key(|row| row.median("longest-outage").and_then(Amount::number));
+        let Some((best, first)) = best.zip(self.rows.first()) else {
+            return "Every variant does harm, or fails, in some seed.".to_owned();
+        };
+        if safe.len() == self.rows.len() {
+            return "No variant does harm or fails in these seeds.".to_owned();
+        }
+        let reason = match safe.len() {
+            1 => "it alone does no harm and passes in every seed".to_owned(),
+            count => format!(
+                "of the {count} variants that do no harm and pass in every seed, it has the shortest outage"
+            ),
+        };
+        let prices = PRICES.iter().filter_map(|(name, what)| {
+            let (own, other) = best.median(name).zip(first.median(name))?;
+            // A tenth more is within the spread of seeds.
+            (own.as_f64()? > other.as_f64()? * 1.1)
+                .then(|| format!("{what} is {} instead of {}", rounded(own), rounded(other)))
+        });
+        let price = match prices.collect::<Vec<_>>().join(", and ") {
+            prices if prices.is_empty() => String::new(),
+            prices => format!(" The price, against {}: {prices}.", first.name()),
+        };
+        format!("Take {}: {reason}.{price}", best.name())
     }
 
     fn method(&self) -> String {
@@ -103,6 +150,7 @@ impl VariantTable<'_> {
         let title = if scenario.title.is_empty() { &self.file.name } else { &scenario.title };
         let mut page =
             page_head(title, &format!("{} variants, {}", self.rows.len(), self.method()), &scenario.about);
+        let _ = writeln!(page, "<p class=\"lead\"><b>{}</b></p>", escaped(&self.advice(&measures)));
         page.push_str("<figure><div class=\"panels\">\n");
         page.extend(measures.iter().map(|measure| self.panel(measure)));
         page.push_str("</div><figcaption>A bar is the median, its line reaches from the least to the greatest seed.</figcaption></figure>\n");
@@ -188,7 +236,7 @@ impl fmt::Display for VariantTable<'_> {
         if !self.file.scenario.title.is_empty() {
             writeln!(f, "{}", self.file.scenario.title)?;
         }
-        writeln!(f, "\n{}", aligned(&lines, 2))
+        writeln!(f, "\n{}\n{}\n", aligned(&lines, 2), self.advice(&measures))
     }
 }
 

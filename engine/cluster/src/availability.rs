@@ -48,7 +48,7 @@ impl Cluster {
     pub(crate) fn may_have_been_replaced(&self) -> bool {
         let now = self.now.mono;
         let me = self.members.me();
-        let has_voted = me.last_vote.is_some_and(|vote| now.since(vote.granted_at) < self.vote_lease());
+        let has_voted = me.last_vote.is_some_and(|vote| now.since(vote.granted_at) < self.vote_lease(vote));
         let may_step_down = self.failover_pause.is_some() || has_voted || self.follows_in_group();
         !me.slots.is_empty() && (may_step_down || self.availability.is_rejoining(now))
     }

@@ -220,11 +220,14 @@ impl Cluster {
     pub(crate) fn dial(&mut self, id: NodeId) {
         let now = self.now;
         let Some(node) = self.members.get_mut(id) else { return };
-        if node.dialled_host().is_empty() || node.outbound_link.is_some() {
+        if node.outbound_link.is_some() {
             return;
         }
-        // A node that cannot be reached counts as silent from the first attempt.
+        // A node that cannot be reached counts as silent from the first attempt, also one without an address.
         node.ping_sent.get_or_insert(now.mono);
+        if node.dialled_host().is_empty() {
+            return;
+        }
         let (host, port) = (node.dialled_host().to_owned(), node.ports.bus);
         let link = self.links.add(Link {
             direction: Direction::Outbound,
@@ -238,9 +241,7 @@ impl Cluster {
     }
 
     pub(crate) fn dial_unlinked(&mut self) {
-        let unlinked = self.members.peers();
-        let unlinked =
-            unlinked.filter(|node| node.outbound_link.is_none() && !node.dialled_host().is_empty());
+        let unlinked = self.members.peers().filter(|node| node.outbound_link.is_none());
         let unlinked: Vec<NodeId> = unlinked.map(|node| node.id).collect();
         unlinked.into_iter().for_each(|id| self.dial(id));
     }

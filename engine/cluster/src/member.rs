@@ -39,6 +39,8 @@ pub struct Vote {
     pub granted_at: Mono,
     /// How often the vote was renewed while another candidate was waiting.
     pub renewals: u32,
+    /// Earlier votes of this node since the primary failed.
+    pub earlier_votes: u32,
     /// The latest candidate that was refused because of this vote, and when.
     pub other_candidate: Option<(NodeId, Mono)>,
 }

@@ -14,7 +14,7 @@ use crate::recovery::{Past, Remains, is_best};
 use crate::{Address, LogEnd, MemberId, MemberList, Message, Record, Term};
 
 /// How often the time that votes may take is doubled.
-const DOUBLINGS_MAX: u32 = 5;
+const DOUBLINGS_MAX: u32 = 10;
 
 #[derive(Clone, Debug)]
 pub(crate) struct Election {
@@ -194,7 +194,9 @@ impl Group {
             stored.vote = Some(from);
             stored.recovers_in = by_all.then_some(term);
         });
-        self.promise.stands_at = self.now + self.options.timeout + self.jitter();
+        // This member's own disk may delay the vote. It must not stand against the candidate before the vote arrives.
+        self.failed_elections = self.failed_elections.saturating_add(u32::from(vote.is_none()));
+        self.promise.stands_at = self.now + (self.options.timeout + self.jitter()).max(self.patience());
         self.send_when_stored(from, Message::Vote { term });
         self.store();
     }
@@ -203,7 +205,7 @@ impl Group {
     /// of another candidate, would always overtake the votes.
     fn patience(&mut self) -> Nanos {
         let usual = self.beat_period().0 + self.jitter().0;
-        Nanos(usual << self.failed_elections.min(DOUBLINGS_MAX))
+        Nanos(usual.saturating_mul(1 << self.failed_elections.min(DOUBLINGS_MAX)))
     }
 
     pub(crate) fn voted(&mut self, from: MemberId, term: Term) {
@@ -286,7 +288,6 @@ impl Group {
             let own = self.own_address().and_then(|own| record.list.at(own)).map(|member| member.id);
             self.change(|stored| stored.id = own.unwrap_or(stored.id));
         }
-        self.failed_elections = 0;
         self.awaited.clear();
         self.role = Role::Primary(Leading::new(term, by_all, self.now));
         self.events.push_back(GroupEvent::Lead(record));

@@ -82,7 +82,7 @@ pub struct Group {
     pub(crate) has_data: bool,
     pub(crate) role: Role,
     pub(crate) promise: Promise,
-    /// Requests for votes that came to nothing since there was a primary.
+    /// Elections in which this member has stood or voted since something was last committed.
     pub(crate) failed_elections: u32,
     /// Candidates that were answered, with their terms and what this member had then.
     pub(crate) answered: BTreeMap<Address, (Term, LogEnd)>,

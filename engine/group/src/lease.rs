@@ -66,13 +66,15 @@ impl Group {
                 "group-timeout is {ours} here and {theirs} at the primary, which cannot count on this member"
             ));
         }
-        self.failed_elections = 0;
         let until = self.now + self.options.timeout;
         let stands_at = until + self.jitter();
         self.promise = Promise { until, stands_at, last: Some(Released { term, beat }) };
         if let Role::Replica(Replica { is_streaming: true, .. }) = &self.role {
             // Before this member follows the stream, the offset says nothing about its own data.
-            self.committed = self.committed.max(committed.min(self.end.offset));
+            let committed = committed.min(self.end.offset);
+            if committed > self.committed {
+                (self.committed, self.failed_elections) = (committed, 0);
+            }
             self.readmitted();
         }
         self.send(from, Message::Heard { term, beat });

@@ -193,7 +193,8 @@ impl Group {
         let needed = if leading.by_all { ends.len() } else { list.majority() };
         let reached = ends[needed - 1];
         if leading.opening.is_some_and(|opening| reached >= opening) && reached > self.committed {
-            self.committed = reached;
+            // Only now has the election been of use.
+            (self.committed, self.failed_elections) = (reached, 0);
             if let Role::Primary(leading) = &mut self.role
                 && std::mem::take(&mut leading.by_all)
             {

@@ -8,7 +8,7 @@ use crate::core::Core;
 use crate::group::Group;
 use crate::link::Request;
 use crate::peer::Peers;
-use crate::server::Role;
+use crate::server::{Role, Server};
 
 /// An answer about the primary counts for this many ask periods.
 const ANSWER_VALID_PERIODS: u64 = 5;
@@ -18,7 +18,12 @@ impl Group {
     pub fn detect_failures(&mut self, core: &mut Core, peers: &Peers) {
         let addresses: Vec<Address> = self.servers.keys().cloned().collect();
         for address in addresses {
-            let is_down = self.is_silent(core, &address) || self.has_lost_its_role(core, &address);
+            let is_down = self.is_silent(core, &address)
+                || self.has_lost_its_role(core, &address)
+                || self.has_lost_its_data(core, &address);
+            if !is_down && address == self.primary {
+                self.election_timeouts = 0;
+            }
             let now = core.now.mono;
             let server = self.servers.get_mut(&address).expect("it was listed");
             match (server.down_since, is_down) {
@@ -51,7 +56,7 @@ impl Group {
         }
     }
 
-    fn is_silent(&self, core: &Core, address: &Address) -> bool {
+    pub fn is_silent(&self, core: &Core, address: &Address) -> bool {
         let (server, now) = (&self.servers[address], core.now.mono);
         // A server that loads is alive. How long a primary may take for it, an operator can limit.
         let limit = Nanos::from_millis(self.settings.reboot_down_after_ms);
@@ -69,6 +74,19 @@ impl Group {
             && self.failover.is_none()
             && server.reported == Role::Replica
             && core.now.mono.since(server.reported_at) > patience
+    }
+
+    /// A primary that has restarted with another dataset counts as down while its replicas keep the former one. They
+    /// would never follow it.
+    fn has_lost_its_data(&self, core: &Core, address: &Address) -> bool {
+        let has_the_data = |replica: &Server| {
+            replica.info.refuses_dataset && replica.linked_at.is_some() && self.has_fresh_data(core, replica)
+        };
+        *address == self.primary
+            && !self.settings.is_redis_compatible
+            && self.primary().seen_before_restart.is_some()
+            && self.replicas().all(|replica| replica.is_down() || !replica.info.is_linked)
+            && self.replicas().any(|replica| !replica.is_down() && has_the_data(replica))
     }
 
     /// Updates whether enough sentinels agree that the primary is down.

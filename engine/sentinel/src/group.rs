@@ -34,6 +34,8 @@ pub(crate) struct Group {
     pub tried_at: Option<Mono>,
     /// The attempt after which the log was told that the next one has to wait.
     pub wait_logged_for: Option<Mono>,
+    /// Elections of this sentinel that have timed out since the primary was last up.
+    pub election_timeouts: u32,
 }
 
 impl Group {
@@ -58,6 +60,7 @@ impl Group {
             failover: None,
             tried_at: None,
             wait_logged_for: None,
+            election_timeouts: 0,
         }
     }
 
@@ -122,9 +125,11 @@ impl Group {
         // The failover that this sentinel has voted for is over, so the next one need not wait.
         self.voted_at = None;
         self.tried_at = None;
+        self.election_timeouts = 0;
         for server in self.servers.values_mut() {
             server.reconfiguration = None;
             server.down_since = None;
+            server.seen_before_restart = None;
             server.reported_at = now.mono;
             // INFO tells soon whether each server has the role that it should have.
             server.info_asked_at = None;

@@ -26,6 +26,7 @@ impl Group {
         if has_restarted {
             server.is_confirmed = false;
             server.was_linked = false;
+            server.seen_before_restart = server.info_at;
         }
         server.was_linked |= info.is_linked;
         server.is_confirmed |= confirmed;

@@ -236,7 +236,7 @@ impl Sentinel {
         let now = self.core.now.mono;
         let gap = now.since(self.last_tick);
         self.last_tick = now;
-        if self.minds_jump_of_wall_clock() || gap > Nanos::from_millis(self.core.timings.tilt_trigger_ms) {
+        if self.minds_jump_of_wall_clock() || gap > self.tilt_trigger() {
             self.core.tilt_since = Some(now);
             self.core.event(LogLevel::Warning, "+tilt", "#tilt mode entered");
         } else if self
@@ -249,6 +249,16 @@ impl Sentinel {
         }
     }
 
+    /// A pause that is short against `down-after-milliseconds` makes no server look down. If it caused TILT, sentinels
+    /// on overloaded machines would never fail over.
+    fn tilt_trigger(&self) -> Nanos {
+        let harmless = self.groups.values().map(|group| match group.settings.is_redis_compatible {
+            true => Nanos::ZERO,
+            false => Nanos(group.down_after().0 / 3),
+        });
+        Nanos::from_millis(self.core.timings.tilt_trigger_ms).max(harmless.min().unwrap_or_default())
+    }
+
     /// Whether the wall clock has jumped since the last tick, and a group wants what redis-sentinel does then.
     fn minds_jump_of_wall_clock(&mut self) -> bool {
         let now_us = self.core.now.unix_us;
@@ -259,10 +269,16 @@ impl Sentinel {
 
     fn connect_links(&mut self) {
         let core = &mut self.core;
+        // A new link has at least as long for its first reply as an old one has for any.
+        let period = Nanos::from_millis(core.timings.reconnect_period_min_ms);
+        let link_age_min = |group: &Group| match group.settings.is_redis_compatible {
+            true => period,
+            false => period.max(group.down_after()),
+        };
         for group in self.groups.values_mut() {
-            let half = Nanos(group.down_after().0 / 2);
+            let (half, age_min) = (Nanos(group.down_after().0 / 2), link_age_min(group));
             for (address, server) in &mut group.servers {
-                server.close_dead_links(core, half);
+                server.close_dead_links(core, half, age_min);
                 let owner = |is_feed| LinkOwner::Server {
                     group: group.name.clone(),
                     address: address.clone(),
@@ -272,10 +288,10 @@ impl Sentinel {
                 server.feed.connect_if_due(core, address, owner(true));
             }
         }
+        let age_min = self.groups.values().map(link_age_min).min().unwrap_or(period);
         for (id, peer) in self.peers.iter_mut() {
             let silence = peer.health.silence(peer.link.is_open(), core.now.mono);
-            let age_min = Nanos::from_millis(core.timings.reconnect_period_min_ms);
-            if silence > age_min && peer.link.is_older_than(age_min, core.now.mono) {
+            if silence > period && peer.link.is_older_than(age_min, core.now.mono) {
                 peer.link.close(core);
             }
             peer.link.connect_if_due(core, &peer.address, LinkOwner::Peer(id.clone()));
@@ -382,7 +398,11 @@ impl Group {
         let now = core.now.mono;
         let ping_period = core.timings.ping_period().min(self.down_after());
         // Replicas report every second while they may have to change their role.
-        let is_urgent = self.primary().is_down() || self.failover.is_some();
+        let is_recent = |seen: Mono| core.now.mono.since(seen).0 < 2 * core.timings.info_period().0;
+        let has_restarted = self.primary().seen_before_restart.is_some_and(is_recent);
+        let is_urgent = self.primary().is_down()
+            || self.failover.is_some()
+            || (has_restarted && !self.settings.is_redis_compatible);
         for server in self.servers.values_mut() {
             if !server.commands.is_open() {
                 if self.settings.is_redis_compatible {
@@ -471,9 +491,8 @@ fn random_id(rng: &mut ChaCha8Rng) -> String {
 
 impl crate::server::Server {
     /// Replaces links that may be dead although nobody has closed them.
-    fn close_dead_links(&mut self, core: &mut Core, patience: Nanos) {
+    fn close_dead_links(&mut self, core: &mut Core, patience: Nanos, age_min: Nanos) {
         let now = core.now.mono;
-        let age_min = Nanos::from_millis(core.timings.reconnect_period_min_ms);
         let is_silent = self.health.unanswered_since.is_some_and(|since| now.since(since) > patience)
             && now.since(self.health.answered_at) > patience;
         if is_silent && self.commands.is_older_than(age_min, now) {

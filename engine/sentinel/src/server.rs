@@ -45,6 +45,8 @@ pub(crate) struct Server {
     pub reported_at: Mono,
     /// When it last reported that it is a primary.
     pub led_at: Option<Mono>,
+    /// The last report of its previous process, if it has restarted since the last failover.
+    pub seen_before_restart: Option<Mono>,
     pub published_at: Option<Mono>,
     /// When the replica was last known to receive its primary's stream.
     pub linked_at: Option<Mono>,
@@ -88,6 +90,7 @@ impl Server {
             reported: role,
             reported_at: now.mono,
             led_at: None,
+            seen_before_restart: None,
             published_at: None,
             linked_at: None,
             was_linked: false,

@@ -14,6 +14,8 @@ pub(crate) struct ServerInfo {
     pub replicas: Vec<Address>,
     pub primary: Option<Address>,
     pub is_linked: bool,
+    /// The replica keeps its dataset, because its primary offers another one.
+    pub refuses_dataset: bool,
     /// How long the link to the primary has been down. `None` if it is up, or has never been up.
     pub link_down_seconds: Option<u64>,
     pub priority: u32,
@@ -32,6 +34,7 @@ impl Default for ServerInfo {
             replicas: Vec::new(),
             primary: None,
             is_linked: false,
+            refuses_dataset: false,
             link_down_seconds: None,
             priority: 100,
             offset: 0,
@@ -61,6 +64,7 @@ impl ServerInfo {
                 "master_host" => host = value,
                 "master_port" => port = value,
                 "master_link_status" => info.is_linked = value == "up",
+                "master_dataset_refused" => info.refuses_dataset = value == "1",
                 "master_link_down_since_seconds" => info.link_down_seconds = value.parse().ok(),
                 "slave_priority" => info.priority = value.parse().unwrap_or(info.priority),
                 "slave_repl_offset" => replica_offset = value.parse().ok(),

@@ -1,7 +1,7 @@
 //! What all tasks share: the node, the read buffer, and the notifications. Each call of the node is one turn. At its
 //! end the node's effects are performed, and the timer knows the next deadline.
 
-use std::cell::{Cell, RefCell};
+use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::BTreeMap;
 use std::io;
 use std::rc::Rc;
@@ -40,7 +40,11 @@ pub(crate) struct Driver<H: Host> {
     pause: Pause,
     exit: Exit,
     log: Box<dyn Fn(LogLine<'_>)>,
+    pub observer: OnceCell<Observer>,
 }
+
+/// Looks at the node after each turn.
+type Observer = Box<dyn Fn(&Node, Now)>;
 
 /// During a pause no task calls the node.
 #[derive(Default)]
@@ -72,6 +76,7 @@ impl<H: Host> Driver<H> {
             pause: Pause::default(),
             exit: Exit::default(),
             log,
+            observer: OnceCell::new(),
         }
     }
 
@@ -126,6 +131,9 @@ impl<H: Host> Driver<H> {
     /// Performs the node's effects, and gives the timer the next deadline.
     pub fn end_turn(self: &Rc<Self>, node: &mut Node, now: Now) {
         self.perform_effects(node, now);
+        if let Some(observer) = self.observer.get() {
+            observer(node, now);
+        }
         if let Some(deadline) = node.poll_timeout() {
             self.timer.wake_by(deadline);
         }

@@ -96,6 +96,11 @@ impl<H: Host> RunningServer<H> {
     pub fn inspect<R>(&self, look: impl FnOnce(&Node) -> R) -> R {
         self.driver.inspect(look)
     }
+
+    /// Shows the node to `observer` at the end of every turn from now on. Only the first observer is kept.
+    pub fn observe(&self, observer: impl Fn(&Node, Now) + 'static) {
+        self.driver.observer.get_or_init(|| Box::new(observer));
+    }
 }
 
 impl<H: Host> Clone for RunningServer<H> {

@@ -9,6 +9,7 @@ use super::cluster_swarm::{
     slot_migration_orders,
 };
 use super::group_swarm::breaks_promise;
+use super::lasting;
 use super::swarm::{expect_zero, family_of, links};
 use super::templates::ClusterDraft;
 use crate::file::{ClusterFormation, ClusterSpec, Scenario, Setting};
@@ -56,7 +57,7 @@ pub fn draw(seed: u64) -> Scenario {
         zeros.push("non-linearizable-keys");
     }
     let expectations = zeros.into_iter().map(expect_zero).collect();
-    scenario_of(
+    let scenario = scenario_of(
         seed,
         ClusterDraft {
             spec,
@@ -69,5 +70,6 @@ pub fn draw(seed: u64) -> Scenario {
             without: Vec::new(),
             expectations,
         },
-    )
+    );
+    lasting::vary(seed, scenario)
 }

@@ -10,6 +10,7 @@ use squall_sim::{
     Fault, FaultPlan, FaultStep, RandomPlanOptions, Size, Span, Workload, WorkloadKind, slot_of,
 };
 
+use super::lasting;
 use super::swarm::{
     disk_faults, draw_each, expect_zero, family_of, kind_number, links, maybe_wait_for_replicas,
     mixed_command_clients, pick, scenario_of_course, spread_over_databases, unspanned,
@@ -28,7 +29,10 @@ const MOVED_SLOTS_MAX: u64 = 12;
 
 /// Generates the scenario of a seed.
 pub fn draw(seed: u64) -> Scenario {
-    scenario_of(seed, templates::of_cluster(seed).unwrap_or_else(|| random_draft(seed)))
+    match templates::of_cluster(seed) {
+        Some(draft) => scenario_of(seed, draft),
+        None => lasting::vary(seed, scenario_of(seed, random_draft(seed))),
+    }
 }
 
 pub(super) fn scenario_of(seed: u64, mut draft: ClusterDraft) -> Scenario {
@@ -86,6 +90,7 @@ fn random_draft(seed: u64) -> ClusterDraft {
         spec,
         lasting,
     ));
+    operator.extend(migration_under_mixed_commands(seed, spec, lasting, &mut clients));
     operator.extend(cancelled_slot_transfer(
         &mut seeded_rng(seed, "cluster swarm second thoughts", 0),
         spec,
@@ -259,6 +264,30 @@ pub(super) fn slot_migration_orders(
         }
     }
     steps
+}
+
+/// In half of the families with `mixed-commands`, these clients work in slots that the servers move back and forth.
+fn migration_under_mixed_commands(
+    seed: u64,
+    spec: ClusterSpec,
+    lasting: Span,
+    clients: &mut [ClientGroup],
+) -> Vec<OperatorStep> {
+    let family = &mut seeded_rng(family_of(seed), "cluster swarm moving medley", 0);
+    let mixed = clients.iter_mut().find(|group| group.work.kind == WorkloadKind::MixedCommands);
+    let Some(mixed) = mixed.filter(|_| chance(family, 0.5)) else { return Vec::new() };
+    // Above all other slots that move.
+    let first = slots_of_shard(spec.primaries, 1).0 + 500;
+    mixed.work.slots = Some([first, first + 3]);
+    let (first, last) = (first.to_string(), (first + 3).to_string());
+    let variant = &mut seeded_rng(seed, "cluster swarm moving medley's course", 0);
+    let quarter = lasting.0.as_millis() / 4;
+    let moves = [(1, 1, 2), (2, 2, 1)].map(|(turn, from, to)| {
+        let target = format!("{{id primary of shard {to}}}");
+        let words = ["CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", &first, &last, "NODE", &target];
+        send_once(turn * quarter + below(variant, quarter), format!("primary of shard {from}"), &words)
+    });
+    moves.to_vec()
 }
 
 /// In some variants nodes are told to save a snapshot, which a failing or full disk may prevent.

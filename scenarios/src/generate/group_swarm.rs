@@ -12,7 +12,7 @@ use super::swarm::{
     disk_faults, draw_each, expect_zero, family_of, links, maintenance, mixed_command_clients, pick,
     scenario_of_course, spread_over_databases, unspanned,
 };
-use super::templates;
+use super::{lasting, templates};
 use crate::file::{ClientGroup, NodeSpec, OperatorStep, Order, Scenario, Setting};
 
 const FAULTS_MAX: u64 = 12;
@@ -35,7 +35,9 @@ pub fn draw(seed: u64) -> Scenario {
     let mut operator = hand_overs(&mut variant, &names, lasting);
     operator.extend(maintenance(&mut seeded_rng(seed, "group swarm maintenance", 0), &names, lasting));
     operator.sort_by_key(|step| step.at);
-    if let Some(mut draft) = templates::of_group(seed, &names, &mut lasting) {
+    let draft = templates::of_group(seed, &names, &mut lasting);
+    let is_template = draft.is_some();
+    if let Some(mut draft) = draft {
         draft.prepare(&mut nodes, &mut server, &mut clients);
         (faults, operator) = (draft.faults, draft.operator);
     }
@@ -66,13 +68,14 @@ pub fn draw(seed: u64) -> Scenario {
     if !may_lose && !clients.iter().any(|group| group.work.replica_reads) {
         zeros.push("non-linearizable-keys");
     }
-    Scenario {
+    let scenario = Scenario {
         server,
         expectations: zeros.into_iter().map(expect_zero).map(unspanned).collect(),
         nodes: nodes.into_iter().map(unspanned).collect(),
         links,
         ..scenario_of_course(seed, clients, faults, operator, lasting, Span::from_secs(20))
-    }
+    };
+    if is_template { scenario } else { lasting::vary(seed, scenario) }
 }
 
 pub(super) fn node(name: &str) -> NodeSpec {

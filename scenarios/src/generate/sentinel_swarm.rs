@@ -9,6 +9,7 @@ use squall_sim::random::{below, chance, seeded_rng};
 use squall_sim::{Fault, FaultPlan, FaultStep, RandomPlanOptions, Span, Workload, WorkloadKind};
 
 use super::group_swarm::node;
+use super::lasting;
 use super::swarm::{draw_each, family_of, links, pick, scenario_of_course, unspanned};
 use crate::file::{ClientGroup, NodeSpec, OperatorStep, Order, Scenario, Setting};
 use crate::sentinel_group::SentinelGroup;
@@ -37,13 +38,14 @@ pub fn draw(seed: u64) -> Scenario {
     let mut faults = faults(&mut variant, seed, &machines, &names, lasting);
     faults.sort_by_key(|step| step.at);
     let operator = failovers(&mut variant, &sentinels, lasting);
-    Scenario {
+    let scenario = Scenario {
         server,
         sentinels: vec![unspanned(sentinels)],
         nodes: nodes.into_iter().map(unspanned).collect(),
         links,
         ..scenario_of_course(seed, clients, faults, operator, lasting, Span::from_secs(180))
-    }
+    };
+    lasting::vary(seed, scenario)
 }
 
 fn configuration(rng: &mut ChaCha8Rng) -> BTreeMap<String, Setting> {

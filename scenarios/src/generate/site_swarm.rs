@@ -8,6 +8,7 @@ use squall_sim::random::{below, chance, seeded_rng};
 use squall_sim::{DiskFault, Fault, FaultPlan, FaultStep, RandomPlanOptions, Span, Workload, WorkloadKind};
 
 use super::group_swarm::breaks_promise;
+use super::lasting;
 use super::swarm::{draw_each, expect_zero, family_of, pick, scenario_of_course, unspanned};
 use crate::file::{ClientGroup, OperatorStep, Order, Scenario, Setting};
 use crate::site_spec::SiteSpec;
@@ -75,7 +76,7 @@ pub fn draw(seed: u64) -> Scenario {
     zeros.extend(matches!(story, Story::None | FullLog).then_some("lost-writes"));
     zeros.extend((!matches!(story, Backup | FullLog)).then_some("site-copies"));
     scenario.expectations = zeros.into_iter().map(expect_zero).map(unspanned).collect();
-    scenario
+    if matches!(story, Story::None | FullLog) { lasting::vary(seed, scenario) } else { scenario }
 }
 
 fn sites(rng: &mut ChaCha8Rng, story: Story) -> Vec<SiteSpec> {

@@ -18,7 +18,7 @@ use squall_sim::{
 };
 use toml::Spanned;
 
-use super::templates;
+use super::{lasting, templates};
 use crate::file::{
     Bound, ClientGroup, Expectation, FaultPhase, NodeSpec, Observe, OperatorStep, Order, RecoveryPhase,
     Route, Scenario, Setting, Zone,
@@ -67,7 +67,9 @@ pub fn draw(seed: u64) -> Scenario {
     operator.extend(maintenance(&mut seeded_rng(seed, "swarm maintenance", 0), &names, lasting));
     operator.sort_by_key(|step| step.at);
     let mut promised = Vec::new();
-    if let Some(mut draft) = templates::draw(seed, &names, lasting) {
+    let draft = templates::draw(seed, &names, lasting);
+    let is_template = draft.is_some();
+    if let Some(mut draft) = draft {
         draft.prepare(&mut nodes, &mut server, &mut clients);
         (faults, operator, promised) = (draft.faults, draft.operator, draft.expectations);
         // The template has its own clients and links.
@@ -77,7 +79,7 @@ pub fn draw(seed: u64) -> Scenario {
     operator.splice(0..0, lazy_expiry(&mut seeded_rng(family_of(seed), "swarm expiry", 0), &names, &clients));
     faults.sort_by_key(|step| step.at);
     promised.extend(expectations(&nodes, &server, &clients, &faults, &operator));
-    Scenario {
+    let scenario = Scenario {
         server,
         nodes: nodes.into_iter().map(unspanned).collect(),
         links,
@@ -85,7 +87,8 @@ pub fn draw(seed: u64) -> Scenario {
         routes: routes.into_iter().map(unspanned).collect(),
         expectations: promised.into_iter().map(unspanned).collect(),
         ..scenario_of_course(seed, clients, faults, operator, lasting, Span::from_secs(90))
-    }
+    };
+    if is_template { scenario } else { lasting::vary(seed, scenario) }
 }
 
 /// A scenario with what happens in it, but without servers.
@@ -112,7 +115,7 @@ pub(super) fn scenario_of_course(
         faults: faults.into_iter().map(unspanned).collect(),
         random_faults: None,
         operator: operator.into_iter().map(unspanned).collect(),
-        fault_phase: FaultPhase { duration: lasting },
+        fault_phase: FaultPhase { duration: lasting, permanent: false },
         recovery: RecoveryPhase { within: recovers_within, without: Vec::new() },
         ..Scenario::default()
     }

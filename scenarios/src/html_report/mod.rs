@@ -15,7 +15,7 @@ use crate::program::ProgramRun;
 use crate::recording::VERSION;
 use crate::report::Report;
 use crate::run_record::RunRecord;
-use states::{states_of, states_of_sentinel};
+use states::{SENTINEL_LEGEND, states_of, states_of_sentinel};
 
 /// The data of the page, in addition to that of the report.
 pub(crate) fn page_data(scenario: &Scenario, run: &Run<RunRecord>, report: &Report) -> Value {
@@ -48,6 +48,7 @@ json!({ "name": name, "shard": "sentinels", "states": view.states(&states_of_sen
     let lag: serde_json::Map<String, Value> = report
         .measures
         .lag
+        .over_time
         .iter()
         .map(|(node, points)| {
             let rows = points.iter().map(|point| json!([us(point.at), point.bytes, point.time.as_micros()]));
@@ -71,6 +72,7 @@ json!({ "name": name, "shard": "sentinels", "states": view.states(&states_of_sen
         "faults": view.faults(&record.injected_faults),
         "remarks": view.annotations(),
         "lag": lag,
+        "more_legend": if sentinels.is_empty() { &[][..] } else { &SENTINEL_LEGEND[..] },
         "left_out": run.timeline.omitted,
     })
 }

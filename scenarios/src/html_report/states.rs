@@ -18,6 +18,13 @@ pub(super) fn states_of(node: &str, run: &Run<RunRecord>, view: TimelineView<'_>
     spans_of(node, changes, ("starting", "started, not yet heard of"), run, view)
 }
 
+/// The states of sentinels, and their names in the legend.
+pub(super) const SENTINEL_LEGEND: [(&str, &str); 3] = [
+    ("sentinel", "sentinel"),
+    ("suspecting", "sentinel, primary down"),
+    ("leading", "sentinel, leads the failover"),
+];
+
 /// What a sentinel thinks of the primary follows from its log.
 pub(super) fn states_of_sentinel(name: &str, run: &Run<RunRecord>, view: TimelineView<'_>) -> Vec<StateSpan> {
     const WATCHING: (&str, &str) = ("sentinel", "sentinel");
@@ -25,8 +32,10 @@ pub(super) fn states_of_sentinel(name: &str, run: &Run<RunRecord>, view: Timelin
     let changes = own.filter_map(|line| {
         let mut words = line.text.strip_prefix("log X ")?.split(' ');
         let (kind, text) = match (words.next()?, words.next()?) {
-            ("+sdown" | "-failover-abort-no-good-slave", "master") => ("apart", "takes the primary for down"),
-            ("+elected-leader", _) => ("syncing", "leads the failover"),
+            ("+sdown" | "-failover-abort-no-good-slave", "master") => {
+                ("suspecting", "takes the primary for down")
+            }
+            ("+elected-leader", _) => ("leading", "leads the failover"),
             ("+tilt", _) => ("paused", "TILT: only watches"),
             ("-sdown", "master") | ("+switch-master" | "-tilt", _) => WATCHING,
             _ => return None,

@@ -5,7 +5,7 @@ mod values;
 
 use squall_clock::Nanos;
 use squall_sim::checkers::Linearizability;
-use squall_sim::{BROKEN_PROMISE, OpId, Operation, Outcome};
+use squall_sim::{Action, BROKEN_PROMISE, OpId, Operation, Outcome};
 
 use crate::amount::{Amount, Unit};
 use crate::checked_run::{CheckedRun, Outage};
@@ -26,6 +26,8 @@ pub struct Measure {
     pub(crate) subject: Subject,
     /// What the measure counts, if each of them is harm to an application: "writes lost". Reports lead with these.
     pub(crate) harm: Option<&'static str>,
+    /// The measure that counts all operations which could have suffered that harm.
+    pub(crate) total: Option<&'static str>,
     /// The value is unknown unless the nodes could be read at the end.
     needs_final_state: bool,
     /// How the value is counted, for the message of an expectation that is not met.
@@ -50,6 +52,7 @@ const fn measure(
         rule: None,
         subject: Subject::Anything,
         harm: None,
+        total: None,
         needs_final_state: false,
         must_be_zero: None,
         compute,
@@ -72,6 +75,10 @@ impl Measure {
 
     const fn harm(self, what: &'static str) -> Measure {
         Measure { harm: Some(what), ..self }
+    }
+
+    const fn out_of(self, total: &'static str) -> Measure {
+        Measure { total: Some(total), ..self }
     }
 
     const fn at_the_end(self) -> Measure {
@@ -113,6 +120,10 @@ impl Measure {
     }
 }
 
+/// The measures that need the exact times of replication offsets.
+pub(crate) const LAG_MEASURES: [&str; 4] = ["lag-p50", "lag-p99", "peak-lag", "peak-lag-bytes"];
+
+/// Each needs a calibration in `tests/suite/calibration`.
 pub const MEASURES: &[Measure] = &[
     measure("acknowledged-writes", "writes that a node acknowledged", |run| {
         run.operations(|operation| operation.is_write() && operation.is_acknowledged())
@@ -135,7 +146,8 @@ pub const MEASURES: &[Measure] = &[
     .with_proof(|run| run.lost().operations.clone())
     .of(Subject::KEPT_WRITES)
     .at_the_end()
-    .harm("writes lost"),
+    .harm("writes lost")
+    .out_of("acknowledged-writes"),
     measure(
         "lost-window",
         "the time between the acknowledgements of the first and the last lost write",
@@ -171,7 +183,8 @@ pub const MEASURES: &[Measure] = &[
     )
     .with_proof(|run| run.reads().stale.iter().map(|(id, _)| *id).collect())
     .of(Subject::REGISTER_READS)
-    .harm("stale reads"),
+    .harm("stale reads")
+    .out_of("reads"),
     measure("stalest-read", "the age of the stalest read: the time since its value was overwritten", |run| {
         Amount::Time(run.reads().oldest())
     })
@@ -214,6 +227,10 @@ pub const MEASURES: &[Measure] = &[
     .formerly("torn-transactions")
     .must_be_zero("transactions or scripts were seen half applied")
     .of(Subject::PAIRS),
+    measure("acknowledged-jobs", "elements that queues and streams accepted", |run| {
+        run.operations(|operation| is_job(operation) && operation.is_acknowledged())
+    })
+    .of(Subject::QUEUES),
     measure("deliveries", "elements of queues and streams that were delivered to a client", |run| {
         count(run.deliveries().delivered)
     })
@@ -226,7 +243,8 @@ pub const MEASURES: &[Measure] = &[
     .with_proof(|run| run.deliveries().missing.clone())
     .of(Subject::QUEUES)
     .at_the_end()
-    .harm("jobs lost"),
+    .harm("jobs lost")
+    .out_of("acknowledged-jobs"),
     measure("repeated-deliveries", "elements that were popped more often than they were put", |run| {
         count(run.deliveries().repeated.len() as u64)
     })
@@ -371,16 +389,19 @@ pub const MEASURES: &[Measure] = &[
     measure("interrupted-full-resyncs", "snapshots that a replica did not receive completely", |run| {
         count(run.changes().interrupted)
     }),
-    measure("peak-lag", "the longest time that a replica was behind its primary, of all samples", |run| {
-        Amount::Time(run.lags().map(|point| point.time).max().unwrap_or_default())
+    measure("lag-p50", "the median time from a write at a primary until a replica has applied it", |run| {
+        run.lag_quantile(0.5)
+    })
+    .in_time(),
+    measure("lag-p99", "the 99th percentile of that time", |run| run.lag_quantile(0.99)).in_time(),
+    measure("peak-lag", "the longest time that a replica lacked a write of its primary", |run| {
+        Amount::Time(run.lag().peak)
     })
     .in_time()
     .counted("PINGs of an idle primary do not count"),
-    measure(
-        "peak-lag-bytes",
-        "the most bytes that a replica was behind its primary, of all samples",
-        |run| Amount::Bytes(run.lags().map(|point| point.bytes).max().unwrap_or_default()),
-    )
+    measure("peak-lag-bytes", "the most bytes that a replica was behind its primary", |run| {
+        Amount::Bytes(run.lag().peak_bytes)
+    })
     .in_bytes(),
     measure("latency-p50-before", "the median latency of operations before the first fault", |run| {
         latency(&run.latencies().before, 0.5)
@@ -476,7 +497,7 @@ pub const MEASURES: &[Measure] = &[
     .of(Subject::Cluster),
     measure(
         "unexpected-members",
-        "members of the cluster at the end that were not members at the beginning",
+        "members of the cluster at the end with an ID that no node had at the beginning",
         |run| count(run.cluster().unexpected_members),
     )
     .formerly("strangers")
@@ -511,9 +532,11 @@ pub const MEASURES: &[Measure] = &[
         count(run.most_of_sites(|site| site.copies))
     })
     .of(Subject::Sites),
-    measure("site-lag", "the greatest age of a write that another site had not confirmed", |run| {
-        Amount::Time(Nanos::from_millis(run.most_of_sites(|site| site.lag_ms)))
-    })
+    measure(
+        "site-lag",
+        "the greatest age of a write that another site had not confirmed, of all samples",
+        |run| Amount::Time(Nanos::from_millis(run.most_of_sites(|site| site.lag_ms))),
+    )
     .of(Subject::Sites)
     .in_time(),
     measure("site-log", "the largest log that a node kept for other sites", |run| {
@@ -546,6 +569,11 @@ pub(crate) fn current_name(name: &str) -> &str {
 
 pub(crate) fn measure_by_name(name: &str) -> Option<&'static Measure> {
     MEASURES.iter().find(|measure| measure.name == name)
+}
+
+fn is_job(operation: &Operation) -> bool {
+    operation.action == Action::Put
+        || operation.action == Action::Append && operation.key.starts_with("stream:")
 }
 
 fn is_refused(operation: &Operation) -> bool {

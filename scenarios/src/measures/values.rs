@@ -3,15 +3,15 @@
 use std::collections::BTreeMap;
 
 use squall_clock::{Mono, Nanos};
-use squall_sim::OpId;
-use squall_sim::checkers::{Divergence, ImpossibleOffset};
+use squall_sim::checkers::{Divergence, ImpossibleOffset, StaleReads};
+use squall_sim::{Action, Answer, OpId, Outcome};
 
 use super::{MEASURES, Measure};
 use crate::amount::Amount;
 use crate::checked_run::{CheckedRun, Outage};
 use crate::cluster_checks::ClusterChecks;
 use crate::file::Scenario;
-use crate::lag::LagPoint;
+use crate::lag::Lag;
 use crate::run_record::RunRecord;
 
 /// The values of all measures, and details for the summary.
@@ -24,7 +24,9 @@ pub struct Measures {
     /// When the first and the last lost write were acknowledged, since the beginning.
     pub(crate) lost_between: Option<(Nanos, Nanos)>,
     pub(crate) outage: Option<Outage>,
-    pub(crate) lag: BTreeMap<String, Vec<LagPoint>>,
+    pub(crate) lag: Lag,
+    /// For each read of a register: the time since the last acknowledged write, and whether the read was stale.
+    pub(crate) reads_after_writes: Vec<(Nanos, bool)>,
     pub(crate) divergences: Vec<Divergence>,
     pub(crate) impossible_offsets: Vec<ImpossibleOffset>,
     pub(crate) cluster: ClusterChecks,
@@ -33,11 +35,7 @@ pub struct Measures {
 
 impl Measures {
     /// Computes the invariants, and the measures for which `is_wanted` is true.
-    pub(crate) fn compute(
-        scenario: &Scenario,
-        record: &RunRecord,
-        is_wanted: impl Fn(&str) -> bool,
-    ) -> Measures {
+    pub fn compute(scenario: &Scenario, record: &RunRecord, is_wanted: impl Fn(&str) -> bool) -> Measures {
         let run = CheckedRun::new(record);
         let is_wanted = |measure: &&Measure| {
             let is_known = !measure.needs_final_state || record.final_data.is_some();
@@ -63,6 +61,11 @@ impl Measures {
             cluster: run.cluster().clone(),
             begin: record.begin,
             // These are in the summary only, for which all measures are computed.
+            reads_after_writes: run
+                .results
+                .reads
+                .get()
+                .map_or(Vec::new(), |reads| reads_after_writes(record, reads)),
             outage: run.results.outage.into_inner().flatten(),
             lag: run.results.lag.into_inner().unwrap_or_default(),
         }
@@ -106,4 +109,22 @@ impl Measures {
                 .map(|name| (name, self.get(measure.name)))
         })
     }
+}
+
+fn reads_after_writes(record: &RunRecord, reads: &StaleReads) -> Vec<(Nanos, bool)> {
+    let mut acknowledged: BTreeMap<&str, Vec<Mono>> = BTreeMap::new();
+    for write in
+        record.history.iter().filter(|write| write.action == Action::Write && write.is_acknowledged())
+    {
+        acknowledged.entry(&write.key).or_default().extend(write.completed);
+    }
+    acknowledged.values_mut().for_each(|times| times.sort_unstable());
+    let answered =
+        record.history.iter().filter(|read| matches!(read.outcome, Outcome::Done(Answer::Value(_))));
+    let delays = answered.filter_map(|read| {
+        let times = acknowledged.get(read.key.as_str())?;
+        let last = times[..times.partition_point(|at| *at < read.invoked)].last()?;
+        Some((read.invoked.since(*last), reads.stale.binary_search_by_key(&read.id, |(id, _)| *id).is_ok()))
+    });
+    delays.collect()
 }

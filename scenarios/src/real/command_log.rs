@@ -43,25 +43,29 @@ impl ConnectionLog {
     /// The program has sent these bytes.
     pub fn sent(&self, at: Mono, bytes: &[u8]) {
         let mut state = self.state.borrow_mut();
+        let was_opaque = state.is_opaque;
         state.take(bytes, |state| &mut state.requests);
+        let known = self.commands.borrow().len();
         while let Some(Value::Array(words)) = state.next(|state| &mut state.requests) {
             let words: Vec<String> = words.iter().take(2).map(text_of).collect();
             let name = words.first().map(|name| name.to_uppercase()).unwrap_or_default();
             let argument = words.get(1).map(|argument| format!(" {argument}")).unwrap_or_default();
-            let text = format!("{name}{argument}");
-            let mut commands = self.commands.borrow_mut();
-            state.waiting.push_back(commands.len());
-            commands.push(ProgramCommand {
-                connection: self.connection,
-                node: self.node.clone(),
-                text,
-                sent: at,
-                answered: None,
-                error: None,
-            });
+            state.waiting.push_back(self.add(format!("{name}{argument}"), at));
             // From then on, messages come without a command.
             state.is_opaque = name.ends_with("SUBSCRIBE") || name == "MONITOR";
         }
+        // An inline command or a very large one still shows that the program is at work.
+        if state.is_opaque && !was_opaque && self.commands.borrow().len() == known {
+            self.add("(unreadable)".to_owned(), at);
+        }
+    }
+
+    /// Returns the position of the new command.
+    fn add(&self, text: String, sent: Mono) -> usize {
+        let (connection, node) = (self.connection, self.node.clone());
+        let mut commands = self.commands.borrow_mut();
+        commands.push(ProgramCommand { connection, node, text, sent, answered: None, error: None });
+        commands.len() - 1
     }
 
     /// These bytes have reached the program.

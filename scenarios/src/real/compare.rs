@@ -172,6 +172,6 @@ fn stale_share(report: &Report) -> Option<f64> {
 /// The mean over all replicas and samples.
 fn mean_lag(report: &Report) -> Option<f64> {
     let lags: Vec<f64> =
-        report.measures.lag.values().flatten().map(|point| point.time.0 as f64 / 1e6).collect();
+        report.measures.lag.over_time.values().flatten().map(|point| point.time.0 as f64 / 1e6).collect();
     (!lags.is_empty()).then(|| lags.iter().sum::<f64>() / lags.len() as f64)
 }

@@ -98,7 +98,9 @@ impl Guest for RealGuest {
     fn start(&self) {
         self.begun.set(self.world.now());
         let GuestProgram::Exec { command, zone } = &self.program else {
-            eprintln!("The nodes are ready. ^C ends the faults and prints the report.\n");
+            eprintln!(
+                "The nodes are ready. The faults begin with the first command; ^C ends them and prints the report.\n"
+            );
             self.environment.iter().for_each(|(name, value)| eprintln!("export {name}={value}"));
             return;
         };
@@ -114,6 +116,10 @@ impl Guest for RealGuest {
             }
             Err(error) => self.set_end(ProgramEnd::Failed(format!("cannot be started: {error}"))),
         }
+    }
+
+    fn has_sent(&self) -> bool {
+        !self.commands.borrow().is_empty()
     }
 
     fn has_ended(&self) -> bool {
@@ -157,6 +163,7 @@ impl Guest for RealGuest {
             zone,
             command,
             end,
+            ended: at,
             lasted: at.since(self.begun.get()),
             commands: self.commands.borrow().clone(),
         }

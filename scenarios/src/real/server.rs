@@ -59,7 +59,9 @@ impl ServerProgram {
 pub fn name_of(path: &Path, output: &str) -> String {
     let file = path.file_name().unwrap_or_default().to_string_lossy();
     let is_version = |word: &&str| word.contains('.') && word.starts_with(|c: char| c.is_ascii_digit());
-    let mut words = output.split([' ', '=', ',', '\n']).map(|word| word.trim_start_matches('v'));
+    // Squall names the version of Redis first, for scripts that read it.
+    let output = output.split_once("(Squall ").map_or(output, |(_, own)| own);
+    let mut words = output.split([' ', '=', ',', ')', '\n']).map(|word| word.trim_start_matches('v'));
     match words.find(is_version) {
         Some(version) => format!("{file} {version}"),
         None => file.into_owned(),

@@ -20,6 +20,7 @@ impl Report {
         let lag: serde_json::Map<_, _> = self
             .measures
             .lag
+            .over_time
             .iter()
             .map(|(node, points)| {
                 let rows = points.iter().map(|point| {
@@ -52,6 +53,9 @@ impl Report {
             // Writes of other workloads may be lost without being counted here.
             report["measures"]["lost-writes"] = Value::Null;
             report["measures"]["lost-window"] = Value::Null;
+        }
+        if let Some(bound) = self.measures.lag.peak_at_most {
+            report["lag"]["peak_at_most"] = number(Amount::Time(bound));
         }
         if let Some(first) = self.programs.first() {
             report["program"] = first.to_json();

@@ -8,10 +8,10 @@ mod summary;
 use std::path::PathBuf;
 
 use serde_json::Value;
-use squall_clock::Nanos;
+use squall_clock::{Mono, Nanos};
 use squall_server::Probes;
 use squall_sim::checkers::{Divergence, ImpossibleOffset};
-use squall_sim::{OpId, Run, Span};
+use squall_sim::{Fault, OpId, Run, Span};
 
 use crate::amount::{Amount, Seconds};
 use crate::file::{Bound, Compatible, Expectation, Scenario};
@@ -63,6 +63,8 @@ pub struct Report {
     /// Whose behaviour Squall's servers had; `None` if other servers ran.
     pub(crate) compatible: Option<Compatible>,
     lag: Option<LagTable>,
+    /// Why the run says nothing about a program of the user's.
+    missed_fault: Option<String>,
     /// Orders that no node accepted, and those behind them.
     unfinished_orders: Vec<String>,
     /// The interval of the samples.
@@ -105,8 +107,9 @@ impl Report {
         let measures = Measures::compute(scenario, record, |measure| {
             detail != Detail::Verdict || scenario.expects(measure)
         });
-        let mut failures: Vec<Failure> =
-            record.abort_reason.iter().cloned().map(Failure::without_proof).collect();
+        let missed_faults = missed_faults(scenario, seed, record);
+        let reasons = record.abort_reason.iter().chain(&missed_faults);
+        let mut failures: Vec<Failure> = reasons.cloned().map(Failure::without_proof).collect();
         failures.extend(record.programs.iter().filter_map(ProgramRun::failure).map(Failure::without_proof));
         failures.extend(invariant_violations(&measures));
         failures.extend(unreached_probes(scenario, record.probes));
@@ -118,7 +121,11 @@ impl Report {
         Report {
             name: name.to_owned(),
             title: scenario.title.clone(),
-            story: if detail == Detail::Full { story::tell(record, &measures) } else { String::new() },
+            story: if detail == Detail::Full {
+                story::tell(scenario, record, &measures)
+            } else {
+                String::new()
+            },
             compatible: Some(scenario.compatible.unwrap_or_default()),
             seed,
             measures,
@@ -130,6 +137,7 @@ impl Report {
             trace_lines: run.trace.lines,
             trace_hash: run.trace.hash,
             lag,
+            missed_fault: missed_faults.into_iter().next(),
             server: None,
             unjudged_probes: Vec::new(),
             page_data: None,
@@ -145,9 +153,12 @@ impl Report {
 
     /// Whether the run passed, and the harm that it did, also where the scenario allows it.
     pub fn verdict(&self) -> String {
-        let verdict = if self.passed() { "passed" } else { "FAILED" };
+        let verdict = match &self.missed_fault {
+            Some(reason) => format!("FAILED: {reason}"),
+            None => if self.passed() { "passed" } else { "FAILED" }.to_owned(),
+        };
         match self.measures.harms().as_slice() {
-            [] => verdict.to_owned(),
+            [] => verdict,
             harms => format!("{verdict}, with {}", harms.join(", ")),
         }
     }
@@ -194,6 +205,22 @@ impl WallTime {
     pub fn speed(&self, report: &Report) -> f64 {
         report.simulated.0 as f64 / self.elapsed.0.max(1) as f64
     }
+}
+
+/// The programs that have not met the first fault or order of the scenario.
+fn missed_faults(scenario: &Scenario, seed: u64, record: &RunRecord) -> Vec<String> {
+    if record.programs.is_empty() || record.phase_end == Mono(0) {
+        return Vec::new();
+    }
+    let faults = scenario.fault_plan(seed).steps.into_iter().map(|step| {
+        let is_instant = matches!(step.fault, Fault::Reset { .. } | Fault::Blackhole { .. });
+        let lasting = step.lasting.map(|lasting| lasting.0).or(is_instant.then_some(Nanos::ZERO));
+        (step.at.0, lasting.map_or(scenario.fault_phase.duration.0, |lasting| step.at.0 + lasting))
+    });
+    let orders = scenario.operator.iter().map(|step| (step.get_ref().at.0, step.get_ref().at.0));
+    let Some((begin, end)) = faults.chain(orders).min() else { return Vec::new() };
+    let missed = |program: &ProgramRun| program.missed_fault(record.begin + begin, record.begin + end);
+    record.programs.iter().filter_map(missed).collect()
 }
 
 /// Violations of what must hold in every run.

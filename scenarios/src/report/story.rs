@@ -7,6 +7,7 @@ use squall_clock::{Mono, Nanos};
 use squall_sim::{Fault, InjectedFault, Operation};
 
 use crate::amount::Amount;
+use crate::file::Scenario;
 use crate::measures::Measures;
 use crate::run_record::RunRecord;
 use crate::sampler::StateSample;
@@ -16,15 +17,17 @@ const TOLD_MAX: usize = 3;
 const NAMES_MAX: usize = 6;
 
 struct Story<'a> {
+    scenario: &'a Scenario,
     record: &'a RunRecord,
     measures: &'a Measures,
 }
 
-pub(super) fn tell(record: &RunRecord, measures: &Measures) -> String {
-    let story = Story { record, measures };
+pub(super) fn tell(scenario: &Scenario, record: &RunRecord, measures: &Measures) -> String {
+    let story = Story { scenario, record, measures };
     let parts = [
         first_of(record.injected_faults.iter().map(|fault| story.fault(fault)).collect(), "faults"),
         first_of(story.promotions(), "promotions"),
+        first_of(story.demotions(), "primaries that became replicas"),
         first_of(story.losses("lost-writes", "write"), "nodes with losses"),
         first_of(story.losses("missing-deliveries", "job"), "nodes with losses"),
         story.other_harm(),
@@ -53,7 +56,7 @@ impl Story<'_> {
         };
         match &injected.fault {
             Fault::Partition { left, right } => {
-                format!("{when} a partition separated {} from {}.", names(left), names(right))
+                format!("{when} a partition separated {} from {}.", self.names(left), self.names(right))
             }
             Fault::Crash { node } => format!("{when} {node} was down after a crash."),
             Fault::Pause { node } => format!("{when} {node} stood still."),
@@ -95,6 +98,33 @@ impl Story<'_> {
             ));
         }
         told
+    }
+
+    /// Primaries that became replicas, unless a sentence about their losses says so.
+    fn demotions(&self) -> Vec<String> {
+        let has_losses = |node: &str| {
+            self.proof("lost-writes").chain(self.proof("missing-deliveries")).any(|lost| lost.node == node)
+        };
+        let (mut was_primary, mut told) = (BTreeMap::new(), Vec::new());
+        for StateSample { at, node, state, .. } in &self.record.samples {
+            let is_demoted = was_primary.insert(node, state.is_primary) == Some(true) && !state.is_primary;
+            if is_demoted && *at > self.record.begin && !has_losses(node) {
+                told.push(format!("{node} had become a replica by {}.", self.at(*at)));
+            }
+        }
+        told
+    }
+
+    /// The machines, with the name of a zone in place of all its machines.
+    fn names(&self, machines: &[String]) -> String {
+        let mut left = machines.to_vec();
+        for zone in self.scenario.zones.iter().map(toml::Spanned::get_ref) {
+            if zone.machines.len() > 1 && zone.machines.iter().all(|machine| left.contains(machine)) {
+                left.retain(|machine| !zone.machines.contains(machine));
+                left.push(zone.name.clone());
+            }
+        }
+        names(&left)
     }
 
     fn losses(&self, measure: &str, what: &str) -> Vec<String> {

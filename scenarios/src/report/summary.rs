@@ -97,6 +97,28 @@ impl Report {
         is_any.then_some(("resyncs", text))
     }
 
+    /// The lag of replicas, and that between sites, where there are any.
+    fn lag_rows(&self) -> Vec<(&'static str, String)> {
+        let names = ["lag-p50", "lag-p99", "peak-lag", "peak-lag-bytes", "site-lag"];
+        let ([median, p99, peak, bytes, of_sites], every) =
+            (names.map(|name| self.measures.get(name)), self.sampled_every);
+        let of_replicas = match self.measures.lag.peak_at_most.map(Amount::Time) {
+            _ if self.measures.lag.over_time.is_empty() => None,
+            Some(bound) => {
+                Some(format!("peak between {peak} and {bound}, {bytes} or more, by samples every {every}"))
+            }
+            None if median == Amount::Never => Some("no write has reached a replica".to_owned()),
+            None => Some(format!("p50 {median}, p99 {p99}, peak {peak} and {bytes}")),
+        };
+        let of_sites = self.measures.applies("site-lag").then(|| {
+            (
+                "site lag",
+                format!("up to {of_sites} until all sites had confirmed a write, in samples every {every}"),
+            )
+        });
+        of_replicas.map(|text| ("lag", text)).into_iter().chain(of_sites).collect()
+    }
+
     /// What became of the work of each kind of clients.
     fn workload_rows(&self) -> Vec<(&'static str, String)> {
         let get = |name| self.measures.get(name);
@@ -166,8 +188,7 @@ impl Report {
         ));
         rows.extend(self.resync_row());
         rows.extend(self.measures.cluster.summary_rows());
-        let (time, bytes, every) = (get("peak-lag"), get("peak-lag-bytes"), self.sampled_every);
-        rows.push(("lag", format!("{time} at most, {bytes} at most, in samples every {every}")));
+        rows.extend(self.lag_rows());
         rows.extend(self.unfinished_orders.first().map(|first| {
             let behind = match self.unfinished_orders.len() {
                 1 => String::new(),
@@ -205,7 +226,7 @@ impl fmt::Display for LagTable {
 /// The maximum lag of each interval.
 fn lag_rows(measures: &Measures, node: &str, step: Nanos) -> Vec<(u64, u64, u64)> {
     let mut rows: Vec<(u64, u64, u64)> = Vec::new();
-    for point in measures.lag.get(node).into_iter().flatten() {
+    for point in measures.lag.over_time.get(node).into_iter().flatten() {
         let second = (point.at.since(measures.begin).0 / step.0) * step.as_secs();
         let worst = (second, point.bytes, point.time.as_millis());
         match rows.last_mut() {

@@ -201,11 +201,13 @@ fn plot<'a>(area: &Area<'a>, x: Scale, axes: &Axes<'_>, curves: &[Curve<'_>]) ->
         if !has_categories {
             chart.draw_series(LineSeries::new(points.clone(), colour.stroke_width(2)))?;
         }
-        chart.draw_series(curve.points.iter().map(|(x, estimate)| {
-            let Estimate { mean, half_width, .. } = estimate;
-            let low = (mean - half_width).max(0.0);
-            ErrorBar::new_vertical(x + shift, low, *mean, mean + half_width, colour.stroke_width(1), 8)
-        }))?;
+        chart.draw_series(curve.points.iter().filter(|(_, estimate)| estimate.runs > 1).map(
+            |(x, estimate)| {
+                let Estimate { mean, half_width, .. } = estimate;
+                let low = (mean - half_width).max(0.0);
+                ErrorBar::new_vertical(x + shift, low, *mean, mean + half_width, colour.stroke_width(1), 8)
+            },
+        ))?;
         match number % 3 {
             0 => drop(chart.draw_series(points.iter().map(|at| Circle::new(*at, 3, colour.filled())))?),
             1 => drop(

@@ -10,12 +10,14 @@ pub mod own_file;
 pub(crate) mod page;
 mod price_of_safety;
 mod questions;
+mod staleness;
 
 use std::borrow::Cow;
 use std::fmt::Write;
 use std::io;
 use std::path::Path;
 
+use squall_clock::Nanos;
 use squall_cluster_sim::gossip_cost::ClusterSetup;
 use squall_sim::RunFailure;
 
@@ -95,12 +97,18 @@ pub enum Experiment {
     Scenario(Box<Scenario>),
     /// A cluster in the message-level simulator.
     Cluster(ClusterSetup),
+    /// The share of stale reads in a scenario, among those that begin this long after a write.
+    ReadsAfterWrites(Box<Scenario>, Nanos),
+    /// What a model predicts.
+    Model(f64),
 }
 
 /// The result of one experiment.
 pub(crate) enum Outcome {
     Run(Box<Report>),
     GossipMeasurement(GossipMeasurement),
+    /// The only value of the experiment, if it has one.
+    Value(Option<f64>),
 }
 
 /// A value that is computed from a result.
@@ -205,17 +213,20 @@ impl Experiment {
     /// The number of seeds to run. A cluster of a thousand nodes needs only one.
     fn seeds(&self, asked: u64) -> u64 {
         match self {
-            Experiment::Scenario(_) => asked,
+            Experiment::Scenario(_) | Experiment::ReadsAfterWrites(..) => asked,
+            Experiment::Model(_) => 1,
             Experiment::Cluster(setting) => asked.min((NODES_PER_POINT / setting.nodes as u64).max(1)),
         }
     }
 
     fn run_once(&self, study: &str, seed: u64) -> Result<Outcome, RunFailure> {
+        let options = RunOptions { seed, detail: Detail::Measures, ..RunOptions::default() };
         match self {
-            Experiment::Scenario(scenario) => {
-                let options = RunOptions { seed, detail: Detail::Measures, ..RunOptions::default() };
-                Ok(Outcome::Run(Box::new(play(study, scenario, options)?)))
+            Experiment::Scenario(scenario) => Ok(Outcome::Run(Box::new(play(study, scenario, options)?))),
+            Experiment::ReadsAfterWrites(scenario, after) => {
+                Ok(Outcome::Value(staleness::stale_after(&play(study, scenario, options)?, *after)))
             }
+            Experiment::Model(value) => Ok(Outcome::Value(Some(*value))),
             Experiment::Cluster(setting) => {
                 Ok(Outcome::GossipMeasurement(GossipMeasurement::run(setting, seed)))
             }
@@ -227,13 +238,13 @@ impl Outcome {
     pub(crate) fn report(&self) -> Option<&Report> {
         match self {
             Outcome::Run(report) => Some(report),
-            Outcome::GossipMeasurement(_) => None,
+            Outcome::GossipMeasurement(_) | Outcome::Value(_) => None,
         }
     }
 
     pub(crate) fn gossip_measurement(&self) -> Option<&GossipMeasurement> {
         match self {
-            Outcome::Run(_) => None,
+            Outcome::Run(_) | Outcome::Value(_) => None,
             Outcome::GossipMeasurement(census) => Some(census),
         }
     }
@@ -258,6 +269,19 @@ impl StudyResults {
         format!("{value:.decimals$}")
     }
 
+    /// `± 0.4`. A single run tells nothing of the interval.
+    fn interval(&self, outcome: usize, estimate: Estimate) -> Option<String> {
+        (estimate.runs > 1).then(|| format!("± {}", self.rounded(outcome, estimate.half_width)))
+    }
+
+    /// The outcomes of a sweep. Points with a single value have the first outcome only.
+    fn outcomes_of(&self, sweep: usize) -> std::ops::Range<usize> {
+        let is_single = |point: &Point| {
+            matches!(point.experiment, Experiment::ReadsAfterWrites(..) | Experiment::Model(_))
+        };
+        0..if self.plan.sweeps[sweep].points.iter().all(is_single) { 1 } else { self.plan.outcomes.len() }
+    }
+
     /// A remark for a mean that leaves out runs.
     fn runs_without_value(&self, sweep: usize, point: usize, outcome: usize) -> String {
         let here = self.runs.iter().filter(|run| (run.sweep, run.point) == (sweep, point));
@@ -280,19 +304,20 @@ impl StudyResults {
         let mut heading = vec![sweep.axis.to_string()];
         heading.extend(places.iter().cloned().chain(has_series.then(|| "series".to_owned())));
         let names = heading.len();
-        heading.extend(self.plan.outcomes.iter().map(|outcome| outcome.axis.to_string()));
+        heading.extend(self.outcomes_of(number).map(|outcome| self.plan.outcomes[outcome].axis.to_string()));
         let mut rows = vec![heading];
         for (address, point) in sweep.points.iter().enumerate() {
             let mut row = vec![sweep.value_at(point.x)];
             row.extend(values.get(address).into_iter().flatten().cloned());
             row.extend(has_series.then(|| point.series.to_string()));
-            row.extend((0..self.plan.outcomes.len()).map(|outcome| {
+            row.extend(self.outcomes_of(number).map(|outcome| {
                 let Some(estimate) = self.estimate(number, address, outcome) else {
                     return "no value".to_owned();
                 };
-                let [mean, half_width] =
-                    [estimate.mean, estimate.half_width].map(|value| self.rounded(outcome, value));
-                format!("{mean} ± {half_width}{}", self.runs_without_value(number, address, outcome))
+                let interval =
+                    self.interval(outcome, estimate).map(|text| format!(" {text}")).unwrap_or_default();
+                let mean = self.rounded(outcome, estimate.mean);
+                format!("{mean}{interval}{}", self.runs_without_value(number, address, outcome))
             }));
             rows.push(row);
         }
@@ -307,7 +332,7 @@ impl StudyResults {
         std::fs::write(directory.join("points.csv"), self.points_csv())?;
         let mut figures = Vec::new();
         for sweep in 0..self.plan.sweeps.len() {
-            for outcome in 0..self.plan.outcomes.len() {
+            for outcome in self.outcomes_of(sweep) {
                 let svg = figure::draw(self, sweep, outcome).map_err(io::Error::other)?;
                 let name =
                     format!("{}-{}.svg", self.plan.sweeps[sweep].name, self.plan.outcomes[outcome].name);
@@ -341,7 +366,9 @@ impl StudyResults {
                     let Some(estimate) = self.estimate(number, address, outcome) else { continue };
                     let Estimate { runs, mean, half_width, least, most } = estimate;
                     // No value can be below zero.
-                    let (low, high) = ((mean - half_width).max(0.0), mean + half_width);
+                    let bounds = [(mean - half_width).max(0.0), mean + half_width];
+                    let [low, high] =
+                        bounds.map(|bound| if runs > 1 { bound.to_string() } else { String::new() });
                     let _ = writeln!(
                         text,
                         "{},{},{},{},{runs},{mean},{low},{high},{least},{most}",

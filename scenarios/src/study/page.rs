@@ -62,15 +62,15 @@ fn table(results: &StudyResults, sweep: usize, outcome: usize) -> String {
     );
     for (number, point) in parameter.points.iter().enumerate() {
         let Some(estimate) = results.estimate(sweep, number, outcome) else { continue };
-        let Estimate { mean, half_width, least, most, .. } = estimate;
-        let [mean, half_width, least, most] =
-            [mean, half_width, least, most].map(|value| results.rounded(outcome, value));
+        let Estimate { mean, least, most, .. } = estimate;
+        let [mean, least, most] = [mean, least, most].map(|value| results.rounded(outcome, value));
+        let interval = results.interval(outcome, estimate).unwrap_or_else(|| "unknown".to_owned());
         let absent = results.runs_without_value(sweep, number, outcome);
         let series =
             if point.series.is_empty() { String::new() } else { format!(" ({})", escaped(&point.series)) };
         let _ = writeln!(
             text,
-            "<tr><td>{}{series}</td><td>{mean}{absent}</td><td>± {half_width}</td><td>{least}</td><td>{most}</td></tr>",
+            "<tr><td>{}{series}</td><td>{mean}{absent}</td><td>{interval}</td><td>{least}</td><td>{most}</td></tr>",
             escaped(&parameter.value_at(point.x))
         );
     }

@@ -3,24 +3,26 @@
 use std::borrow::Cow;
 
 use crate::file::Scenario;
-use crate::statistics::quantile;
 use crate::study::{
     Experiment, Outcome, Point, Study, StudyOutcome, Sweep, elections, gossip_cost, price_of_safety,
+    staleness,
 };
 
 pub const STUDIES: &[Study] = &[
     Study {
         name: "replication-lag",
         title: "How far behind is a replica?",
-        method: "One primary and its replicas under steady writes of registers, without faults. The replica's offset \
-                 is compared with its primary's 500 times a second; its lag is how long ago the primary stood where \
-                 the replica stands. Everything that a curve does not vary is as in the base scenario: 250 µs of \
+        method: "One primary and its replicas under steady writes of registers, without faults. The lag of a write \
+                 runs from when the primary has executed it until a replica has applied it. \
+                 Everything that a curve does not vary is as in the base scenario: 250 µs of \
                  latency one way, no limit of bandwidth, one replica, ten clients that write 100 bytes 20 times a \
                  second each.",
         sweeps: lag_sweeps,
         outcomes: &[
             StudyOutcome::new("lag-mean", "mean lag (ms)", lag_mean),
-            StudyOutcome::new("lag-p99", "99th percentile of lag (ms)", |report| lag_quantile(report, 0.99)),
+            StudyOutcome::new("lag-p99", "99th percentile of lag (ms)", |report| {
+                Some(value_of(report, "lag-p99")? * 1e3)
+            }),
         ],
     },
     Study {
@@ -42,20 +44,7 @@ pub const STUDIES: &[Study] = &[
             StudyOutcome::new("lost-window", "window (s)", |report| value_of(report, "lost-window")),
         ],
     },
-    Study {
-        name: "staleness",
-        title: "How stale is what a replica answers?",
-        method: "Clients set registers at the primary and read them from its replicas, without faults. A read is stale \
-                 where the value that it returned had been overwritten, and that had been acknowledged, before the read \
-                 began; its age is how long before.",
-        sweeps: staleness_sweeps,
-        outcomes: &[
-            StudyOutcome::new("stale-share", "stale reads (%)", stale_share),
-            StudyOutcome::new("stalest", "the stalest read (ms)", |report| {
-                Some(value_of(report, "stalest-read")? * 1e3)
-            }),
-        ],
-    },
+    staleness::STALENESS,
     Study {
         name: "failover-time",
         title: "How long are writes not served?",
@@ -91,7 +80,7 @@ const OUTAGE: StudyOutcome = StudyOutcome::new("outage", "longest outage of a cl
     value_of(report, "longest-outage")
 });
 
-/// The parameters of the base scenario for lag and staleness.
+/// The parameters of the base scenario for lag.
 #[derive(Clone, Copy)]
 struct SteadyParameters {
     replicas: usize,
@@ -100,7 +89,6 @@ struct SteadyParameters {
     value_bytes: u64,
     latency_us: u64,
     bandwidth_kbit: u64,
-    reads: f64,
 }
 
 const CALM: SteadyParameters = SteadyParameters {
@@ -110,30 +98,24 @@ const CALM: SteadyParameters = SteadyParameters {
     value_bytes: 100,
     latency_us: 250,
     bandwidth_kbit: 0,
-    reads: 0.0,
 };
 
 impl SteadyParameters {
     fn scenario(self) -> Scenario {
-        let SteadyParameters { replicas, clients, rate, value_bytes, latency_us, bandwidth_kbit, reads } =
-            self;
-        // Studies of reads use the clients' history. Studies of lag use the sampled offsets, so samples must be
-        // frequent.
-        let (lasting, every) = if reads > 0.0 { ("8s", "500ms") } else { ("2s", "2ms") };
+        let SteadyParameters { replicas, clients, rate, value_bytes, latency_us, bandwidth_kbit } = self;
         let bandwidth = match bandwidth_kbit {
             0 => String::new(),
             kbit => format!("bandwidth = \"{kbit}kbit\"\n"),
         };
         let names: Vec<String> = (1..=replicas).map(|number| format!("\"r{number}\"")).collect();
-        let read_from = if reads > 0.0 { names.join(", ") } else { String::new() };
         let nodes: String =
             names.iter().map(|name| format!("[[node]]\nname = {name}\nreplica_of = \"p\"\n")).collect();
         read(&format!(
             "title = \"calm\"\n[server]\nrepl-diskless-sync-delay = 0\n[[node]]\nname = \"p\"\n{nodes}\
              [links]\nlatency = {{ median = \"{latency_us}us\", sigma = 0.3 }}\n{bandwidth}\
              [[clients]]\nname = \"c\"\ncount = {clients}\nwork = {{ kind = \"registers\", rate = {rate:?}, keys = 50, \
-             reads = {reads:?}, write_to = [\"p\"], read_from = [{read_from}], value = \"{value_bytes}\" }}\n\
-             [faults]\nduration = \"{lasting}\"\n[recovery]\nwithin = \"60s\"\n[observe]\nevery = \"{every}\"\n"
+             write_to = [\"p\"], value = \"{value_bytes}\" }}\n\
+             [faults]\nduration = \"2s\"\n[recovery]\nwithin = \"60s\"\n"
         ))
     }
 }
@@ -396,28 +378,6 @@ fn fsync_sweep() -> Sweep {
     }
 }
 
-fn staleness_sweeps() -> Vec<Sweep> {
-    let base = SteadyParameters { reads: 0.5, replicas: 2, ..CALM };
-    let latency = move |latency_us| SteadyParameters { latency_us, ..base }.scenario();
-    let rate = move |rate| SteadyParameters { rate: rate / 10.0, ..base }.scenario();
-    vec![
-        Sweep {
-            name: "link-latency".into(),
-            axis: "latency of the link, one way (ms)".into(),
-            is_logarithmic: true,
-            categories: Vec::new(),
-            points: points("", &[100, 300, 1_000, 3_000, 10_000, 30_000], |us| us as f64 / 1e3, latency),
-        },
-        Sweep {
-            name: "operation-rate".into(),
-            axis: "operations a second, on 50 keys".into(),
-            is_logarithmic: true,
-            categories: Vec::new(),
-            points: points("", &[30.0, 100.0, 300.0, 1_000.0], |rate| rate, rate),
-        },
-    ]
-}
-
 fn failover_sweeps() -> Vec<Sweep> {
     let base = FailoverParameters { fault: PrimaryFault::PowerLoss, promote_after_ms: 1_000, ..FAILING };
     let delay = move |promote_after_ms| FailoverParameters { promote_after_ms, ..base }.scenario();
@@ -448,26 +408,9 @@ fn failover_sweeps() -> Vec<Sweep> {
     ]
 }
 
-/// All sampled lags of all replicas in milliseconds, sorted.
-fn lags(outcome: &Outcome) -> Vec<f64> {
-    let points = outcome.report().into_iter().flat_map(|report| report.measures.lag.values()).flatten();
-    let mut lags: Vec<f64> = points.map(|point| point.time.0 as f64 / 1e6).collect();
-    lags.sort_by(f64::total_cmp);
-    lags
-}
-
 fn lag_mean(outcome: &Outcome) -> Option<f64> {
-    let lags = lags(outcome);
-    (!lags.is_empty()).then(|| lags.iter().sum::<f64>() / lags.len() as f64)
-}
-
-fn lag_quantile(outcome: &Outcome, q: f64) -> Option<f64> {
-    quantile(&lags(outcome), q)
-}
-
-fn stale_share(outcome: &Outcome) -> Option<f64> {
-    let reads = value_of(outcome, "reads").filter(|reads| *reads > 0.0)?;
-    Some(value_of(outcome, "stale-reads")? * 100.0 / reads)
+    let lags = &outcome.report()?.measures.lag.of_writes;
+    (!lags.is_empty()).then(|| lags.iter().map(|lag| lag.0 as f64 / 1e6).sum::<f64>() / lags.len() as f64)
 }
 
 pub(super) fn value_of(outcome: &Outcome, measure: &str) -> Option<f64> {

@@ -92,3 +92,31 @@ fn a_limit_in_another_unit_is_refused() {
         [("lost-writes", "3"), ("lost-window", "\"3s\""), ("lost-window", "0"), ("peak-lag-bytes", "9")];
     assert!(accepted.into_iter().all(|(measure, limit)| refusal(measure, limit).is_none()));
 }
+
+#[test]
+fn independent_primaries_are_judged_alone() {
+    let read = |clients: &str| {
+        let text = format!(
+            r#"node = [{{ name = "a" }}, {{ name = "b" }}, {{ name = "c", replica_of = "b" }}]
+            server.repl-diskless-sync-delay = 0
+            clients = [{clients}]
+            fault = [{{ at = "1s", for = "1s", fault = "crash", node = "a" }}]"#
+        );
+        Scenario::read("two.toml", &text).map_err(|error| error.to_string())
+    };
+    let at = |kind: &str| {
+        let group = |node| {
+            format!(
+                r#"{{ name = "at-{node}", work = {{ kind = "{kind}", rate = 10, write_to = ["{node}"] }} }}"#
+            )
+        };
+        format!("{}, {}", group("a"), group("b"))
+    };
+    let scenario = read(&at("appends")).unwrap_or_else(|error| panic!("{error}"));
+    let report = play("two", &scenario, RunOptions { seed: 1, ..RunOptions::default() }).expect("a report");
+    assert!(report.passed(), "{report}");
+    // The writes of the first second at a, which keeps nothing on disk, and none of b's.
+    assert_eq!(report.measures.get("lost-writes"), Amount::Count(10), "{report}");
+    assert!(read("{}").is_err_and(|refusal| refusal.contains("independent primaries")));
+    assert!(read(&at("counters")).is_err_and(|refusal| refusal.contains("its own `database`")));
+}

@@ -57,7 +57,8 @@ fn the_answers_become_a_table_of_six_variants_whose_page_replays() {
     let told = folder.squall("run mine.toml --seed 2 --jobs 2 --report out/table.html", 1);
     let rows: Vec<&str> = told.lines().skip(4).take(6).collect();
     let met = rows.iter().filter(|row| row.ends_with(" met")).filter_map(|row| row.split(' ').next());
-    assert_eq!(met.collect::<Vec<_>>(), ["wait", "group"], "{told}");
+    assert_eq!(met.collect::<Vec<_>>(), ["wait", "squall-group"], "{told}");
+    assert!(told.contains("Take squall-group: "), "{told}");
     let again = Folder::with("got.html", &folder.read("out/table.html")).squall("run got.html --jobs 2", 1);
     assert_eq!(again.replace("got.html", "mine.toml"), told);
 }

@@ -5,6 +5,7 @@ mod told;
 
 mod artefacts;
 mod backups;
+mod calibration;
 mod catalog;
 mod cluster_stories;
 mod command_line;
@@ -16,6 +17,7 @@ mod first_steps;
 mod format;
 mod hunting;
 mod inspectors;
+mod lasting_faults;
 mod node_states;
 mod old_words;
 mod operators;

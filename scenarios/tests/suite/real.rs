@@ -319,3 +319,27 @@ fn a_program_of_the_users_is_part_of_the_result() {
     assert!(results.contains("the program `exit 3` ended with status 3"), "{results}");
     assert_eq!(place.left_behind(), Vec::<PathBuf>::new());
 }
+
+#[test]
+fn faults_wait_for_a_slow_program_and_one_that_misses_them_fails() {
+    let place = Place::with(FOR_A_PROGRAM);
+    let own = server_binary();
+    let run = |program: &str| {
+        let run = place.run(&["--server", own.to_str().expect("a path of letters"), "--exec", program]);
+        (run.status.code(), text(&run.stdout))
+    };
+    // Counted from its start, the fault would be over before its first command.
+    let (status, told) = run(&format!("sleep 1.5; {}", PINGS.replace("0 0.7", "0 0.7 0.5")));
+    assert_eq!(status, Some(0), "{told}");
+    let (status, told) = run("true");
+    let first_line = told.lines().next().unwrap_or_default();
+    assert!(
+        first_line.ends_with("FAILED: the program `true` sent nothing before the first fault ended"),
+        "{told}"
+    );
+    assert_eq!(status, Some(1));
+    let place = Place::with(&FOR_A_PROGRAM.replace("at = \"500ms\"", "at = \"19s\""));
+    let told =
+        text(&place.run(&["--server", own.to_str().expect("a path of letters"), "--exec", PINGS]).stdout);
+    assert!(told.contains("ended before the first fault began"), "{told}");
+}

@@ -11,7 +11,7 @@ fn the_name_of_a_program_comes_from_its_output() {
     let redis = "Redis server v=7.0.15 sha=00000000:0 malloc=jemalloc-5.3.0 bits=64 build=ae4d7c971a948f0";
     assert_eq!(name_of(Path::new("/usr/bin/redis-server"), redis), "redis-server 7.0.15");
     assert_eq!(
-        name_of(Path::new("a/squall-server"), "squall-server 0.1.0, as Redis 8.2.1\n"),
+        name_of(Path::new("a/squall-server"), "Redis server v=8.10.2 bits=64 build=0 (Squall 0.1.0)\n"),
         "squall-server 0.1.0"
     );
     assert_eq!(name_of(Path::new("mine"), "hello"), "mine");

@@ -2,13 +2,12 @@
 
 use squall_clock::{Mono, Nanos};
 use squall_scenarios::Amount;
-use squall_scenarios::lag::lag_over_time;
+use squall_scenarios::lag::Lag;
 use squall_scenarios::node_state::NodeState;
 use squall_scenarios::run_record::RunRecord;
 use squall_scenarios::sampler::StateSample;
 use squall_scenarios::seed_figures::median_and_range;
 use squall_scenarios::statistics::{Estimate, quantile};
-use squall_sim::{Action, History};
 
 fn sample(second: u64, node: &str, is_primary: bool, offset: u64) -> StateSample {
     let state = NodeState { is_primary, offset, replid: "h".to_owned(), ..Default::default() };
@@ -17,25 +16,24 @@ fn sample(second: u64, node: &str, is_primary: bool, offset: u64) -> StateSample
 }
 
 #[test]
-fn lag_is_measured_in_bytes_and_in_time() {
-    let samples = vec![
-        sample(1, "a", true, 1_000),
-        sample(1, "b", false, 1_000),
-        sample(2, "a", true, 3_000),
-        sample(2, "b", false, 2_000),
-        sample(3, "a", true, 3_000),
-        sample(3, "b", false, 3_000),
-    ];
-    let lags = |history| {
+fn samples_give_bounds_of_the_lag() {
+    let lag = |offsets: [(u64, u64); 4]| {
         let mut record = RunRecord::default();
-        (record.samples, record.history) = (samples.clone(), history);
-        let lags = lag_over_time(&record);
-        lags["b"].iter().map(|point| (point.bytes, point.time.as_millis())).collect::<Vec<_>>()
+        for (second, (primary, replica)) in (1..).zip(offsets) {
+            record.samples.extend([sample(second, "a", true, primary), sample(second, "b", false, replica)]);
+        }
+        let lag = Lag::of(&record);
+        (lag.peak.as_secs(), lag.peak_at_most.map(Nanos::as_secs), lag.peak_bytes)
     };
-    let history = History::default();
-    assert_eq!(lags(history.operations()), [(0, 0), (1_000, 0), (0, 0)], "nobody has written");
-    history.invoke("w", "a", "key", Action::Write, Mono(0));
-    assert_eq!(lags(history.operations()), [(0, 0), (1_000, 500), (0, 0)]);
+    // Written between the first and the second sample, and applied between the third and the fourth.
+    assert_eq!(lag([(1_000, 1_000), (3_000, 2_000), (3_000, 2_000), (3_000, 3_000)]), (1, Some(3), 1_000));
+    // No sample has seen the replica behind.
+    assert_eq!(lag([(1_000, 1_000), (3_000, 3_000), (3_000, 3_000), (3_000, 3_000)]), (0, Some(1), 0));
+    assert_eq!(
+        lag([(1_000, 1_000), (1_014, 1_000), (1_014, 1_000), (1_014, 1_014)]),
+        (0, Some(0), 14),
+        "a PING"
+    );
 }
 
 #[test]

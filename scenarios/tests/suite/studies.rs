@@ -34,8 +34,30 @@ fn a_study_is_deterministic_and_correct() {
     }
     let last = results.plan.sweeps[0].points.len() - 1;
     let mean = |point| results.estimate(0, point, 0).expect("it was measured").mean;
-    assert!(mean(last) > 2.0 * mean(0), "{} and {}", mean(0), mean(last));
+    // The mean of a log-normal latency with a sigma of 0.3 is 1.05 times its median. Segments also wait for each other.
+    assert!(
+        (0.095..0.115).contains(&mean(0)) && (30.0..45.0).contains(&mean(last)),
+        "{} and {}",
+        mean(0),
+        mean(last)
+    );
+    assert!(!results.to_table().contains('±'), "one seed tells no interval");
     assert!(text_of(one.path(), "index.html").contains("<svg"));
+}
+
+#[test]
+fn stale_reads_after_a_write_follow_the_model_of_pbs() {
+    let mut plan = find("staleness").expect("it is there").plan();
+    plan.sweeps.truncate(1);
+    plan.sweeps[0].points.retain(|point| [10.0, 20.0, 40.0].contains(&point.x));
+    let results = conduct(plan, 1, 1, &StopSignal::default(), |_, _| {});
+    let share = |point| results.estimate(0, point, 0).expect("it has a value").mean;
+    // Half of the writes take longer than the median of 20 ms.
+    assert!((share(4) - 49.2).abs() < 0.1, "{}", share(4));
+    // Each measured point has about 200 reads.
+    for point in 0..3 {
+        assert!((share(point) - share(point + 3)).abs() < 8.0, "{}", results.to_table());
+    }
 }
 
 #[test]

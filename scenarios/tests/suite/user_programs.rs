@@ -38,6 +38,7 @@ fn connections_that_are_open_together_have_lanes_of_their_own() {
         command: None,
         end: ProgramEnd::Passed,
         lasted: Nanos(70),
+        ended: Mono(70),
         commands,
     };
     assert_eq!(run.lanes().into_values().collect::<Vec<_>>(), [0, 1, 1, 0]);

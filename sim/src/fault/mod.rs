@@ -370,6 +370,9 @@ impl fmt::Display for Fault {
         match self {
             Fault::Cut { from, to } => write!(f, "nothing gets from {} to {}", list(from), list(to)),
             Fault::Partition { left, right } => write!(f, "{} | {}", list(left), list(right)),
+            Fault::Isolate { nodes } if nodes.len() == 1 && nodes[0] != "*" => {
+                write!(f, "{} is cut off from all others", nodes[0])
+            }
             Fault::Isolate { nodes } => write!(f, "each of {} on its own", list(nodes)),
             Fault::Bridge { nodes, bridge } => {
                 write!(f, "each of {} reaches only {}", list(nodes), list(bridge))

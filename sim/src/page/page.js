@@ -40,7 +40,7 @@
     root.dataset.theme = theme === "system" ? (wants.matches ? "dark" : "light") : theme;
     const style = getComputedStyle(root);
     const names = ["paper", "card", "ink", "soft", "faint", "line", "grid", "accent", "primary", "in-step", "syncing", "apart",
-      "paused", "off", "starting", "sentinel", "message", "request", "fault", "shade", ...KINDS.map(([name]) => name)];
+      "paused", "off", "starting", "sentinel", "suspecting", "leading", "message", "request", "fault", "shade", ...KINDS.map(([name]) => name)];
     for (const name of names) ink[name] = style.getPropertyValue("--" + name).trim();
     el("theme").textContent = { system: "Theme: system", light: "Theme: light", dark: "Theme: dark" }[theme];
   };
@@ -700,7 +700,7 @@
     el("key").addEventListener("input", () => { filter.key = el("key").value.trim(); refilter(); });
     for (const id of ["messages", "requests"]) el(id).addEventListener("change", draw);
     const states = run.legend ?? [["primary", "primary"], ["in-step", "replica, link up"], ["syncing", "receives a dataset"], ["apart", "replica, link down"], ["paused", "paused"], ["off", "stopped"], ["fault", "fault"], ["message", "message between nodes"], ["request", "request and reply (when zoomed in)"]];
-    for (const [name, label] of states) { const item = make("span"), dot = make("i", undefined, "dot"); dot.style.background = `var(--${name})`; item.append(dot, label); el("legend").append(item); }
+    for (const [name, label] of [...states, ...run.more_legend ?? []]) { const item = make("span"), dot = make("i", undefined, "dot"); dot.style.background = `var(--${name})`; item.append(dot, label); el("legend").append(item); }
   };
   el("in").addEventListener("click", () => zoom(.5));
   el("out").addEventListener("click", () => zoom(2));

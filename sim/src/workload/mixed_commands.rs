@@ -104,7 +104,7 @@ fn change(rng: &mut ChaCha8Rng, key: &str, value: &[u8]) -> Request {
     let (field, member) = (below(rng, FIELDS).to_string(), below(rng, MEMBERS).to_string());
     let with_value =
         |first: &[&str], then: &[&str]| [words(first), vec![value.to_vec()], words(then)].concat();
-    match below(rng, 60) {
+    match below(rng, 78) {
         0 => with_value(&["SET", &text], &[]),
         1 | 2 => with_value(&["SET", &text], &["PX", &ms]),
         3 | 4 => with_value(&["APPEND", &text], &[]),
@@ -142,6 +142,8 @@ fn change(rng: &mut ChaCha8Rng, key: &str, value: &[u8]) -> Request {
         44 => words(&["RENAME", &text, &other]),
         45 => words(&["FCALL", "medley", "1", &number]),
         46..58 => newer_change(rng, key, &field, &member),
+        58..70 => time_series_change(rng, key, &member),
+        70..76 => probabilistic_change(rng, key, &member),
         _ => {
             let script = SCRIPTS[below(rng, SCRIPTS.len() as u64) as usize];
             words(&["EVAL", script, "3", &text, &number, &set])
@@ -166,6 +168,50 @@ fn newer_change(rng: &mut ChaCha8Rng, key: &str, field: &str, member: &str) -> R
         10 => words(&["LMOVEM", &of("list"), &of("taken"), "LEFT", "RIGHT", "COUNT", "2"]),
         _ => words(&["INCREX", &of("number"), "EX", "1"]),
     }
+}
+
+/// A change of a time series or of its rules. Samples also change the compactions, which the command does not name.
+fn time_series_change(rng: &mut ChaCha8Rng, key: &str, member: &str) -> Request {
+    let series = format!("{key}:series");
+    let compaction = format!("{key}:compaction{}", below(rng, 2));
+    let line = match below(rng, 24) {
+        0..3 => format!("TS.CREATE {compaction} RETENTION 60000 LABELS kind compaction"),
+        3..7 => {
+            let aggregation = pick(rng, &["sum", "avg", "max", "count", "last"]);
+            format!(
+                "TS.CREATERULE {series} {compaction} AGGREGATION {aggregation} {}",
+                pick(rng, &["10", "500"])
+            )
+        }
+        7..14 => format!("TS.ADD {series} * {member} ON_DUPLICATE SUM"),
+        14..17 => format!("TS.MADD {series} * {member} {series} {} 1", below(rng, 1_000)),
+        17..20 => format!("TS.INCRBY {series} {member}"),
+        20 => format!("TS.DEL {series} 0 {}", below(rng, 1_000)),
+        21 => format!("TS.ALTER {series} DUPLICATE_POLICY LAST LABELS member {member}"),
+        22 => format!("TS.DELETERULE {series} {compaction}"),
+        _ => pick(rng, &["DEL {compaction}", "RENAME {series} {series}:renamed"])
+            .replace("{compaction}", &compaction)
+            .replace("{series}", &series),
+    };
+    words(&line.split(' ').collect::<Vec<_>>())
+}
+
+/// A change of a filter or a sketch. They are small, so that they grow, collide and evict.
+fn probabilistic_change(rng: &mut ChaCha8Rng, key: &str, member: &str) -> Request {
+    let line = match below(rng, 16) {
+        0 | 1 => format!("BF.INSERT {key}:bloom CAPACITY 4 ITEMS {member}"),
+        2 | 3 => format!("CF.INSERT {key}:cuckoo CAPACITY 8 ITEMS {member}"),
+        4 => format!("CF.DEL {key}:cuckoo {member}"),
+        5 => format!("CMS.INITBYDIM {key}:counts{} 8 2", below(rng, 2)),
+        6 | 7 => format!("CMS.INCRBY {key}:counts{} {member} 1", below(rng, 2)),
+        8 => format!("CMS.MERGE {key}:counts0 1 {key}:counts1"),
+        9 => format!("TOPK.RESERVE {key}:top 3 4 2 0.9"),
+        10 | 11 => format!("TOPK.ADD {key}:top {member}"),
+        12 => format!("TDIGEST.CREATE {key}:digest COMPRESSION 10"),
+        13 | 14 => format!("TDIGEST.ADD {key}:digest {member} 0.5"),
+        _ => format!("TDIGEST.MERGE {key}:merged 1 {key}:digest OVERRIDE"),
+    };
+    words(&line.split(' ').collect::<Vec<_>>())
 }
 
 #[cfg(test)]

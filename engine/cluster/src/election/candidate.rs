@@ -25,8 +25,11 @@ const ELECTION_JITTER_MS: u64 = 500;
 const DELAY_PER_RANK: Nanos = Nanos::from_secs(1);
 /// Delay between the elections of different shards among Squall nodes, so that each of them can get all votes.
 const SHARD_STAGGER: Nanos = Nanos::from_millis(20);
-/// How long a candidate waits for votes among Squall nodes; they take a round trip and a write to disk.
+/// How long a candidate first waits for votes among Squall nodes; they take a round trip and two writes to disk. The
+/// time doubles with each election that expires, or else late votes would always be for an abandoned epoch.
 const QUICK_ELECTION_TIMEOUT: Nanos = Nanos::from_secs(1);
+/// The timeout stops growing at about 20 minutes.
+pub(super) const DOUBLINGS_MAX: u32 = 10;
 const ELECTION_TIMEOUT_MIN: Nanos = Nanos::from_secs(2);
 
 #[derive(Clone, Debug)]
@@ -42,6 +45,10 @@ pub(crate) struct Election {
     /// Set when the election has started.
     epoch: Option<Epoch>,
     votes: BTreeSet<NodeId>,
+    /// Earlier elections for the place of this primary that expired although a majority was reachable.
+    timeouts: u32,
+    /// Another node has won this epoch, so waiting longer would not have helped.
+    is_overtaken: bool,
 }
 
 impl Election {
@@ -64,12 +71,15 @@ impl Cluster {
             self.election = None;
             return;
         };
+        let mut timeouts = 0;
         match &self.election {
             Some(election) if election.primary != primary || (is_manual && !election.is_manual) => {
                 self.election = None
             }
             Some(election) if election.has_started() && now < self.next_election_at => return,
             Some(election) if election.has_started() => {
+                let was_too_short = !election.is_overtaken && self.reaches_majority();
+                timeouts = election.timeouts + u32::from(was_too_short);
                 self.probe(ClusterProbe::ElectionLost);
                 self.log(LogLevel::Warning, "Failover attempt expired");
                 self.election = None;
@@ -80,7 +90,7 @@ impl Cluster {
             if now < self.next_election_at && !is_manual {
                 return;
             }
-            self.schedule_election(primary, is_manual);
+            self.schedule_election(primary, is_manual, timeouts);
         }
         self.update_rank();
         if self.election.as_ref().is_some_and(|election| election.starts_at <= now) {
@@ -117,7 +127,13 @@ impl Cluster {
         age > Nanos(age_max) + self.options.replica_ping_period
     }
 
-    fn schedule_election(&mut self, primary: NodeId, is_manual: bool) {
+    /// A candidate in a minority does not back off, so that it wins soon after the partition heals.
+    fn reaches_majority(&self) -> bool {
+        let reachable = self.members.owners().filter(|node| node.is_voter() && node.is_healthy());
+        reachable.count() + usize::from(self.leads_group()) >= self.members.quorum()
+    }
+
+    fn schedule_election(&mut self, primary: NodeId, is_manual: bool, timeouts: u32) {
         let now = self.now.mono;
         let rank = self.my_rank(primary);
         let jitter = Nanos::from_millis(u64::from(self.rng.next_u32()) % ELECTION_JITTER_MS);
@@ -135,6 +151,8 @@ impl Cluster {
             is_immediate,
             epoch: None,
             votes: BTreeSet::new(),
+            timeouts,
+            is_overtaken: false,
         });
         if !is_immediate {
             self.log(
@@ -219,8 +237,8 @@ impl Cluster {
         let election_timeout = match self.is_quick_failover {
             // Candidates of shards that failed together retry at different times.
             true => {
-                QUICK_ELECTION_TIMEOUT
-                    + Nanos::from_millis(u64::from(self.rng.next_u32()) % ELECTION_JITTER_MS)
+                let jitter = Nanos::from_millis(u64::from(self.rng.next_u32()) % ELECTION_JITTER_MS);
+                Nanos((QUICK_ELECTION_TIMEOUT + jitter).0 << election.timeouts.min(DOUBLINGS_MAX))
             }
             false => Nanos(timeout.0.saturating_mul(2)).max(ELECTION_TIMEOUT_MIN),
         };
@@ -233,8 +251,9 @@ impl Cluster {
     /// Another node has won this epoch. If this node wanted it, too, it need not wait for more votes. It lets a shard go
     /// first whose failure other nodes know already.
     pub(crate) fn epoch_was_won(&mut self, epoch: Epoch) {
-        let mine = self.election.as_ref().and_then(|election| election.epoch);
-        if self.is_quick_failover && mine == Some(epoch) {
+        let mine = self.election.as_mut().filter(|election| election.epoch == Some(epoch));
+        if let Some(election) = mine.filter(|_| self.is_quick_failover) {
+            election.is_overtaken = true;
             self.next_election_at = self.now.mono + SHARD_STAGGER;
         }
     }

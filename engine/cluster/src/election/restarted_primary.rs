@@ -9,9 +9,9 @@ use crate::NodeId;
 use crate::cluster::Cluster;
 use crate::member::Member;
 
-/// How long a restarted primary waits for its replicas after it has heard the majority; without a majority no
-/// replica could take over.
-const WAIT_FOR_REPLICAS_MAX: Nanos = Nanos::from_secs(10);
+/// How long a restarted primary waits for its replicas after it has heard the majority, in units of
+/// `cluster-manual-failover-timeout`. Without a majority no replica could take over.
+const WAIT_MANUAL_FAILOVER_TIMEOUTS: u64 = 2;
 /// How often the replica that is ahead is asked to take over.
 const TICKS_PER_REQUEST: u64 = 5;
 
@@ -19,7 +19,9 @@ impl Cluster {
     /// Whether this primary has restarted and may still learn that a replica has more writes. Meanwhile no
     /// replica that is ahead may receive this primary's dataset.
     pub fn may_lack_writes(&self) -> bool {
-        let is_over = |since: Mono| self.now.mono.since(since) > WAIT_FOR_REPLICAS_MAX;
+        let timeout =
+            Nanos(self.options.manual_failover_timeout.0.saturating_mul(WAIT_MANUAL_FAILOVER_TIMEOUTS));
+        let is_over = |since: Mono| self.now.mono.since(since) > timeout;
         self.is_restarted_primary && !self.availability.majority_since().is_some_and(is_over)
     }
 

@@ -4,6 +4,7 @@
 use squall_base::LogLevel;
 use squall_clock::Nanos;
 
+use super::candidate::DOUBLINGS_MAX;
 use crate::cluster::Cluster;
 use crate::durability::Deferred;
 use crate::event::epoch_text;
@@ -15,11 +16,11 @@ use crate::{Epoch, NodeId};
 /// For how long a vote excludes other replicas of the same primary, in node timeouts.
 const VOTE_LEASE_NODE_TIMEOUTS: u64 = 2;
 /// Upper bound of that time where all voters are Squall's: a losing candidate retries soon, a winner is
-/// announced at once.
+/// announced at once. It doubles with each further vote, as the candidates' timeout does.
 const QUICK_VOTE_LEASE_MAX: Nanos = Nanos::from_secs(3);
 /// How often a vote may be renewed for one candidate while another one is waiting.
 const RENEWALS_MAX: u32 = 4;
-/// A refused candidate counts as waiting for this long after its latest request.
+/// A refused candidate counts as waiting for this long after its latest request, or for the lease if that is longer.
 const OTHER_CANDIDATE_TTL: Nanos = Nanos::from_secs(5);
 
 impl Cluster {
@@ -34,12 +35,21 @@ impl Cluster {
                 let now = self.now.mono;
                 let primary = request.primary.expect("requests without a primary are refused");
                 self.last_vote_epoch = self.current_epoch;
+                let failed = self.failed_since(primary);
                 if let Some(node) = self.members.get_mut(primary) {
+                    let previous =
+                        node.last_vote.filter(|vote| failed.is_some_and(|at| at <= vote.granted_at));
+                    let earlier_votes = previous.map_or(0, |vote| vote.earlier_votes.saturating_add(1));
                     let earlier = node.last_vote.filter(|vote| vote.candidate == candidate);
                     let renewals =
                         earlier.map_or(0, |vote| vote.renewals + u32::from(vote.other_candidate.is_some()));
-                    node.last_vote =
-                        Some(Vote { candidate, granted_at: now, renewals, other_candidate: None });
+                    node.last_vote = Some(Vote {
+                        candidate,
+                        granted_at: now,
+                        renewals,
+                        earlier_votes,
+                        other_candidate: None,
+                    });
                 }
                 let epoch = self.current_epoch;
                 self.log(
@@ -92,9 +102,9 @@ impl Cluster {
     /// Therefore the vote moves to the better candidate by a rule that all voters share. It also moves after
     /// `RENEWALS_MAX` renewals: a candidate that is not heard by all voters may never win.
     fn refusal_by_earlier_vote(&mut self, request: &Header, primary: NodeId) -> Option<String> {
-        let (now, lease) = (self.now.mono, self.vote_lease());
         let candidate = request.sender;
         let vote = self.members.get(primary)?.last_vote?;
+        let (now, lease) = (self.now.mono, self.vote_lease(vote));
         let is_healthy = |id: NodeId| self.members.get(id).is_some_and(Member::is_healthy);
         if vote.candidate != candidate {
             let age = now.since(vote.granted_at);
@@ -109,14 +119,15 @@ impl Cluster {
         let (other, requested_at) = vote.other_candidate?;
         let offset = self.members.get(other)?.repl_offset;
         let is_better = (offset, candidate) > (request.repl_offset, other);
-        let waits = is_healthy(other) && now.since(requested_at) < OTHER_CANDIDATE_TTL;
+        let waits = is_healthy(other) && now.since(requested_at) < OTHER_CANDIDATE_TTL.max(lease);
         (waits && (is_better || vote.renewals >= RENEWALS_MAX)).then(|| format!("it is the turn of {other}"))
     }
 
     /// How long a vote excludes other candidates for the same primary.
-    pub(crate) fn vote_lease(&self) -> Nanos {
+    pub(crate) fn vote_lease(&self, vote: Vote) -> Nanos {
         let lease = Nanos(self.options.node_timeout.0.saturating_mul(VOTE_LEASE_NODE_TIMEOUTS));
-        if self.is_quick_failover { lease.min(QUICK_VOTE_LEASE_MAX) } else { lease }
+        let quick = Nanos(QUICK_VOTE_LEASE_MAX.0 << vote.earlier_votes.min(DOUBLINGS_MAX));
+        if self.is_quick_failover { lease.min(quick) } else { lease }
     }
 
     /// The vote is on disk. It is not sent if the epoch has changed meanwhile, since the header would name

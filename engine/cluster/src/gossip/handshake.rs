@@ -96,6 +96,8 @@ impl Cluster {
             let node = self.members.get_mut(id).expect("looked up above");
             node.host.clear();
             node.replaced_by = Some(theirs);
+            // Like a refused connection, this shows that the process there has ended.
+            node.refused_since.get_or_insert(self.now.mono);
             self.close(link);
             return false;
         }

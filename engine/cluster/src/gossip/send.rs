@@ -143,7 +143,8 @@ impl Cluster {
             }
         }
         let doubted = self.sparse_gossip.doubted().iter().filter_map(|id| self.members.get(*id));
-        let doubted = doubted.filter(|node| self.is_doubted(node) && self.can_gossip_about(node));
+        // Also nodes without an address: only these reports can make them fail.
+        let doubted = doubted.filter(|node| self.is_doubted(node) && node.has_joined());
         chosen.extend(doubted.map(|node| node.id));
         chosen.iter().filter_map(|id| self.members.get(*id)).map(|node| self.gossip_entry(node)).collect()
     }

@@ -4,12 +4,10 @@
 use std::collections::BTreeMap;
 
 use squall_base::LogLevel;
-use squall_clock::{Mono, Now};
+use squall_clock::{Mono, Nanos, Now};
 
 use super::job::{JobState, JobStatus, Operation};
-use super::{
-    Job, MigrationLink, MigrationMessage, MigrationOrder, MigrationRecord, PAUSE_MAX, RETRY_DELAY, RecordKind,
-};
+use super::{Job, MigrationLink, MigrationMessage, MigrationOrder, MigrationRecord, RETRY_DELAY, RecordKind};
 use crate::cluster::Cluster;
 use crate::durability::Deferred;
 use crate::probes::ClusterProbe;
@@ -71,10 +69,10 @@ impl Export {
         matches!(self.state, State::Granted { .. } | State::Asking { .. })
     }
 
-    pub fn deadline(&self) -> Option<Mono> {
+    pub fn deadline(&self, handover_timeout: Nanos) -> Option<Mono> {
         match self.state {
             State::Waiting { until } => Some(until),
-            State::Paused { since } | State::Releasing { since, .. } => Some(since + PAUSE_MAX),
+            State::Paused { since } | State::Releasing { since, .. } => Some(since + handover_timeout),
             State::Asking { next, .. } if self.link.is_none() => Some(next),
             _ => None,
         }
@@ -453,7 +451,7 @@ impl Cluster {
         match state {
             State::Waiting { until } if until <= now.mono => self.start_attempt(name),
             State::Paused { since } | State::Releasing { since, .. }
-                if now.mono.since(since) >= PAUSE_MAX =>
+                if now.mono.since(since) >= self.handover_timeout() =>
             {
                 self.attempt_failed(name, "the target did not become ready in time");
             }

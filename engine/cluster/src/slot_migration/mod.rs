@@ -58,8 +58,8 @@ use self::job::{History, Job};
 
 /// Delay between two attempts, and between two questions for the outcome.
 const RETRY_DELAY: Nanos = Nanos::from_millis(500);
-/// How long a source may pause requests before the attempt has failed.
-const PAUSE_MAX: Nanos = Nanos::from_secs(5);
+/// How long a source may pause requests before the attempt has failed, at least.
+const HANDOVER_TIMEOUT_MIN: Nanos = Nanos::from_secs(5);
 /// How long a migration may make no progress before it has failed, at least.
 const PROGRESS_TIMEOUT_MIN: Nanos = Nanos::from_secs(30);
 
@@ -243,7 +243,11 @@ impl Cluster {
     }
 
     pub(crate) fn slot_migrations_deadline(&self) -> Option<Mono> {
-        let exports = self.slot_migrations.exports.values().filter_map(Export::deadline);
+        let exports = self
+            .slot_migrations
+            .exports
+            .values()
+            .filter_map(|export| export.deadline(self.handover_timeout()));
         exports.chain(self.slot_migrations.imports.values().filter_map(Import::deadline)).min()
     }
 
@@ -330,6 +334,11 @@ impl Cluster {
 
     fn progress_timeout(&self) -> Nanos {
         Nanos(self.options.node_timeout.0.saturating_mul(4)).max(PROGRESS_TIMEOUT_MIN)
+    }
+
+    /// How long requests may be paused while slots change hands, as in a manual failover.
+    pub fn handover_timeout(&self) -> Nanos {
+        self.options.manual_failover_timeout.max(HANDOVER_TIMEOUT_MIN)
     }
 }
 

@@ -162,6 +162,13 @@ impl Node {
         self.subsystems.is_up.then(|| self.subsystems.replication.status(&self.engine))
     }
 
+    /// Whether this node is a primary, and its place in the replication stream; cheap enough to read after every turn.
+    /// None while its dataset belongs to no offset.
+    pub fn replication_history(&self) -> Option<(bool, squall_replication::History)> {
+        let history = self.subsystems.replication.counted_history().filter(|_| self.subsystems.is_up)?;
+        Some((self.engine.data.role == squall_commands::Role::Primary, history))
+    }
+
     pub fn memory_usage(&self) -> MemoryUsage {
         MemoryUsage::of(&self.engine, self.subsystems.longest_bus_queue_bytes())
     }

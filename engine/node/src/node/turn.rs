@@ -8,6 +8,7 @@ use bytes::{Bytes, BytesMut};
 use squall_clock::{Mono, soonest};
 use squall_commands::administration::info;
 use squall_commands::node_status::GroupService;
+use squall_commands::session::Peer;
 use squall_commands::{BlockedOn, ClientId, Engine, Requester, Session};
 use squall_group::Record;
 use squall_resp::{Output, Reply};
@@ -258,7 +259,9 @@ impl Subsystems {
             requests::close_if_over_limit(engine, self, &mut client);
             engine.clients.put_back(client);
         }
-        if let Some(session) = session.filter(|session| !session.is_replica()) {
+        // The answer to a member of the group shows no data. Behind a slow disk, it would make the link look dead.
+        let may_show_data = |session: &&mut Session| has_written || session.peer != Peer::Member;
+        if let Some(session) = session.filter(|session| !session.is_replica()).filter(may_show_data) {
             if let Some((offset, position)) = written {
                 session.wrote(offset, position);
             }

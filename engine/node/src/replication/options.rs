@@ -7,8 +7,8 @@ use squall_store::rdb::VALKEY_RELEASE;
 
 /// The backlog of a member of a group. With a smaller one, a short absence would cost a whole dataset.
 const GROUP_BACKLOG_BYTES_MIN: u64 = 64 << 20;
-/// In a group, a link that is silent for this long is opened again.
-const GROUP_SILENCE: Nanos = Nanos::from_secs(3);
+/// In a group, a link that is silent for twice `group-timeout` is opened again, but not before this.
+const GROUP_SILENCE_MIN: Nanos = Nanos::from_secs(3);
 const GROUP_PING_PERIOD: Nanos = Nanos::from_millis(500);
 const GROUP_RETRY_DELAY: Nanos = Nanos::from_millis(100);
 
@@ -51,6 +51,7 @@ fn ordinary_primary_options(config: &Config) -> PrimaryOptions {
 pub(super) fn replica_options(config: &Config, host: String, port: u16) -> ReplicaOptions {
     let timeout = Nanos::from_secs(config.repl_timeout_seconds);
     let in_group = !config.group_members.is_empty();
+    let group_timeout = Nanos::from_millis(config.group_timeout_ms);
     let within_group = |in_groups: Nanos, otherwise: Nanos| if in_group { in_groups } else { otherwise };
     ReplicaOptions {
         host,
@@ -60,8 +61,8 @@ pub(super) fn replica_options(config: &Config, host: String, port: u16) -> Repli
         listening_port: listening_port(config),
         announced_host: non_empty(&config.replica_announce_ip),
         version: VALKEY_RELEASE.to_owned(),
-        timeout: within_group(GROUP_SILENCE, timeout),
-        handshake_timeout: within_group(Nanos::from_millis(config.group_timeout_ms), timeout),
+        timeout: within_group(GROUP_SILENCE_MIN.max(group_timeout + group_timeout), timeout),
+        handshake_timeout: within_group(group_timeout, timeout),
         retry_delay: within_group(GROUP_RETRY_DELAY, Nanos::from_secs(1)),
         renamed_by_stream: in_group,
         in_site: !config.site_id.is_empty(),

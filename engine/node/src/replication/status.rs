@@ -6,7 +6,7 @@ use squall_clock::Mono;
 use squall_commands::Engine;
 use squall_commands::Role;
 use squall_commands::administration::info::InfoFields;
-use squall_replication::{LinkState, Replica, ReplicaInfo, ReplicaKey};
+use squall_replication::{History, LinkState, Replica, ReplicaInfo, ReplicaKey};
 use squall_resp::Reply;
 
 use super::Replication;
@@ -81,6 +81,11 @@ impl Replication {
         }
     }
 
+    /// Whether this replica has received its primary's stream since it began to follow that primary.
+    pub fn has_streamed(&self) -> bool {
+        self.is_following() && self.has_streamed
+    }
+
     /// A replica is ready while it is in sync. It stays ready when its primary becomes unreachable: it could take over, and
     /// its reads are all that clients have.
     pub fn check_readiness(&self, engine: &Engine) -> Result<(), &'static str> {
@@ -117,6 +122,11 @@ impl Replication {
         let since = primary_link.incoming_dataset.as_ref()?.since;
         let (received_bytes, length_bytes) = primary_link.replica.transfer_progress()?;
         Some(IncomingSync { since, received_bytes, length_bytes })
+    }
+
+    /// The replication ids and the offset, unless no offset is counted.
+    pub fn counted_history(&self) -> Option<History> {
+        self.position().map(|_| *self.primary.history())
     }
 
     pub fn status(&self, engine: &Engine) -> ReplicationStatus {

@@ -22,6 +22,7 @@ const SILENT_TICKS_MAX: u32 = 30;
 /// The beginning of a copy may stall its giver.
 const SILENT_TICKS_OF_COPY_MAX: u32 = 150;
 const DIALING_TICKS_MAX: u32 = 20;
+const DOUBLINGS_MAX: u32 = 6;
 
 #[derive(Default)]
 pub(super) struct SiteLinks {
@@ -29,6 +30,8 @@ pub(super) struct SiteLinks {
     accepted: BTreeMap<ClientId, Accepted>,
     /// How often each site has been dialed.
     attempts: BTreeMap<String, usize>,
+    /// How many links to each site have timed out since its last answer.
+    timeouts: BTreeMap<String, usize>,
 }
 
 struct Dialed {
@@ -36,6 +39,8 @@ struct Dialed {
     address: (String, u16),
     is_open: bool,
     silent_ticks: u32,
+    /// The factor of this link's timeouts.
+    backoff: u32,
     unsent: Vec<u8>,
 }
 
@@ -51,6 +56,13 @@ pub(super) fn waiting_bytes(effects: &Effects, connection: Connection) -> usize 
     effects.links.waiting_bytes(LinkId::Site(number))
 }
 
+/// The factor of a link's timeouts, after this many rounds over the site's addresses have timed out: 1, 1, 1, 2, 1, 1,
+/// 1, 4 and so on. A slow link gets through with a long attempt. Most are short, so that the end of a partition is
+/// noticed soon.
+fn backoff(rounds: usize) -> u32 {
+    1 << (rounds + 1).trailing_zeros().saturating_sub(1).min(DOUBLINGS_MAX)
+}
+
 impl SiteLinks {
     /// Dials the sites that have no link. Returns the connections that it has closed.
     pub fn tick(&mut self, engine: &mut Engine, effects: &mut Effects, is_copying: bool) -> Vec<Connection> {
@@ -62,7 +74,12 @@ impl SiteLinks {
                 .site_peers
                 .iter()
                 .any(|peer| peer.site == link.site && peer.addresses.contains(&link.address));
-            if !is_listed || link.silent_ticks > if link.is_open { patience } else { DIALING_TICKS_MAX } {
+            let timeout = if link.is_open { patience } else { DIALING_TICKS_MAX };
+            let has_timed_out = link.silent_ticks > timeout * link.backoff;
+            if has_timed_out {
+                *self.timeouts.entry(link.site.clone()).or_default() += 1;
+            }
+            if !is_listed || has_timed_out {
                 closed.push(Connection::Dialed(*number));
             }
         }
@@ -78,6 +95,7 @@ impl SiteLinks {
                 let attempts = self.attempts.entry(peer.site.clone()).or_default();
                 let address = peer.addresses[*attempts % peer.addresses.len()].clone();
                 *attempts += 1;
+                let timeouts = self.timeouts.get(&peer.site).copied().unwrap_or(0);
                 effects.connect(
                     link,
                     address.0.clone(),
@@ -92,6 +110,7 @@ impl SiteLinks {
                         address,
                         is_open: false,
                         silent_ticks: 0,
+                        backoff: backoff(timeouts / peer.addresses.len()),
                         unsent: Vec::new(),
                     },
                 );
@@ -189,13 +208,15 @@ impl SiteLinks {
         input: &mut BytesMut,
     ) -> Result<Option<Message>, Option<String>> {
         let foreign = || "its address leads to something that is no site".to_owned();
-        self.dialed.get_mut(&number).ok_or(None)?.silent_ticks = 0;
+        let link = self.dialed.get_mut(&number).ok_or(None)?;
+        link.silent_ticks = 0;
         check_plaintext(input)?;
         while let Some((value, len)) = decode(input).map_err(|_| foreign())? {
             input.advance(len);
             match value {
                 Value::Simple(_) => {}
                 Value::Bulk(frame) => {
+                    self.timeouts.remove(&link.site);
                     return Ok(Some(
                         Message::take(&mut frame[..].into(), STATUS_BYTES_MAX)?.ok_or_else(foreign)?,
                     ));

@@ -136,11 +136,23 @@ impl Group {
             self.servers.values_mut().for_each(|server| server.info_asked_at = None);
             return self.enter(core, Step::Selecting);
         }
-        let patience = Nanos::from_millis(core.timings.election_timeout_ms).min(self.failover_timeout());
-        if core.now.mono.since(failover.since) > patience {
+        let timeout = self.election_timeout(core);
+        if core.now.mono.since(failover.since) > timeout {
+            if !self.settings.is_redis_compatible {
+                self.election_timeouts += 1;
+                // Sentinels that start within the time that a vote takes would split the votes again.
+                self.tried_at = self.tried_at.map(|tried| tried + core.random_ms(timeout.as_millis()));
+            }
             self.event_of_primary(core, LogLevel::Warning, "-failover-abort-not-elected", "");
             self.failover = None;
         }
+    }
+
+    /// Votes wait for disks. So the timeout doubles with each election that has timed out, up to `failover-timeout`.
+    fn election_timeout(&self, core: &Core) -> Nanos {
+        let first = Nanos::from_millis(core.timings.election_timeout_ms);
+        Nanos(first.0.saturating_mul(2u64.saturating_pow(self.election_timeouts)))
+            .min(self.failover_timeout())
     }
 
     fn select_replica(&mut self, core: &mut Core, failover: &Failover) {
@@ -195,11 +207,14 @@ impl Group {
         // The other sentinels are told at once, and the old primary is, if it can still be reached.
         self.servers.values_mut().for_each(|server| server.published_at = None);
         self.opinions.values_mut().for_each(|opinion| opinion.published_at = None);
+        // A primary that has restarted without its data counts as down, and takes writes all the same.
+        let answers = !self.primary().is_down()
+            || (self.primary().seen_before_restart.is_some() && !self.is_silent(core, &self.primary));
         if is_coordinated {
             // The old primary is a replica already. Its clients have to ask where the new one is.
             self.order_primary(core, &["CLIENT", "KILL", "TYPE", "normal"], Request::Other);
             self.order_primary(core, &["CLIENT", "KILL", "TYPE", "pubsub"], Request::Other);
-        } else if !self.primary().is_down() && !self.settings.is_redis_compatible {
+        } else if answers && !self.settings.is_redis_compatible {
             let old = self.primary.clone();
             self.order_role(core, &old, Some(replica));
         }

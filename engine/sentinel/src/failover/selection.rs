@@ -68,10 +68,14 @@ impl Group {
             && replica.info_at.is_some_and(|at| now.since(at) <= info_age_max)
     }
 
-    fn has_fresh_data(&self, core: &Core, replica: &Server) -> bool {
+    pub(crate) fn has_fresh_data(&self, core: &Core, replica: &Server) -> bool {
         let primary = self.primary();
         // A primary that restarted as a replica has taken no writes since.
         let heard = match primary.reported {
+            // The dataset that the replica holds has taken no writes since the primary restarted without it.
+            Role::Primary if replica.info.refuses_dataset => {
+                primary.seen_before_restart.unwrap_or(primary.health.available_at)
+            }
             Role::Primary => primary.health.available_at,
             Role::Replica => primary.led_at.unwrap_or(primary.reported_at),
         };

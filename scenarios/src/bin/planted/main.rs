@@ -18,7 +18,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::Parser;
-use squall_scenarios::catalog::{GROUP_SWARM, SITE_SWARM, find_source};
+use squall_scenarios::catalog::{GENERATED_SCENARIOS, GROUP_SWARM, SITE_SWARM, find_source};
 use squall_scenarios::planted::PlantedBug;
 use squall_scenarios::planted::score::{BugResult, Score};
 use squall_scenarios::seeds::Seeds;
@@ -118,7 +118,7 @@ fn run_scenarios(build: &MutantBuild, planted: &PlantedBug, seeds: Seeds) -> Res
     let mut all_notice = true;
     for scenario in &planted.bug.caught_by {
         // Each seed of a swarm is another scenario.
-        let seeds = if scenario == GROUP_SWARM || scenario == SITE_SWARM {
+        let seeds = if GENERATED_SCENARIOS.iter().any(|swarm| swarm.name == scenario) {
             SWARM_SEEDS.to_owned()
         } else {
             seeds.to_string()

@@ -50,7 +50,8 @@ pub struct RealArguments {
     /// Number of seeds that the simulator runs for the table.
     #[arg(long, default_value_t = 20, value_name = "N", requires = "compare")]
     simulated: u64,
-    /// Run this command beside the scenario's clients, once all replicas are in sync. Its environment names the nodes
+    /// Run this command beside the scenario's clients, once all replicas are in sync. The faults begin with its
+    /// first command. Its environment names the nodes
     /// (REDIS_URL, REDIS_NODES, REDIS_CLUSTER_NODES, REDIS_SENTINELS), and its exit status is part of the result.
     #[arg(long, value_name = "COMMAND", conflicts_with = "compare")]
     exec: Option<String>,
@@ -63,7 +64,7 @@ pub struct RealArguments {
     /// Write the HTML report of the run: one self-contained file.
     #[arg(long, value_name = "FILE.html")]
     report: Option<PathBuf>,
-    /// Print the result as JSON; one line per run.
+    /// Print the result as JSON; with several runs, one line per run.
     #[arg(long)]
     json: bool,
 }

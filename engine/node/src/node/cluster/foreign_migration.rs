@@ -87,7 +87,7 @@ impl Subsystems {
                 protocol,
                 slots: slots.clone(),
                 shard: cluster.nodes_of_my_shard(),
-                began: now,
+                deadline: now + cluster.handover_timeout(),
             }),
             (MigrationProtocol::Redis(_), MigrationMessage::Request { job, target, slots }) => {
                 Box::new(FromRedis::new(*job, peer, *target, slots.clone()))

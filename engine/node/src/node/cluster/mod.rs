@@ -89,9 +89,12 @@ impl Subsystems {
 
     pub fn cluster_timeout(&mut self, engine: &mut Engine) {
         self.report_records(engine);
-        let Some(ClusterState { cluster, has_synced, .. }) = self.cluster_state.running_mut() else { return };
+        let Some(state) = self.cluster_state.running_mut() else { return };
+        let ClusterState { cluster, has_synced, assigned_role, .. } = state;
         let (link_up, down_since) = self.replication.stream_state(engine.data.now.mono);
-        *has_synced |= link_up && !engine.data.loading;
+        // The stream may have begun and ended since the last call.
+        let has_streamed = assigned_role.is_none() && self.replication.has_streamed();
+        *has_synced |= (link_up || has_streamed) && !engine.data.loading;
         // The stream of a new primary may begin at offset zero, which means "no data" to other nodes.
         let offset = match (self.replication.is_following(), *has_synced) {
             (true, true) => self.replication.offset().max(1),

@@ -1,7 +1,7 @@
 //! OUTCOME for servers that do not know this question. The answer is read from CLUSTER NODES. It is final if no migration
 //! there was about to hand slots over just before.
 
-use squall_clock::{Mono, Nanos};
+use squall_clock::Mono;
 use squall_cluster::{Epoch, MigrationMessage, MigrationProtocol, NodeId, SlotSet, parse_slots};
 use squall_resp::Value;
 
@@ -11,15 +11,15 @@ use super::translator::{Action, Expected, Failure, Outbox, Translated, Translato
 /// The states of Redis and of Valkey in which a grant may be on its way.
 const UNDECIDED: [&str; 5] =
     ["wait-stream-eof", "stream-eof", "takeover", "failover-requested", "failover-granted"];
-/// Requests are paused meanwhile, and another node may have replaced the one that is asked.
-const ANSWER_TIMEOUT: Nanos = Nanos::from_secs(5);
 
 pub(crate) struct Inquiry {
     pub protocol: MigrationProtocol,
     pub slots: SlotSet,
     /// The nodes of the shard that asks.
     pub shard: Vec<NodeId>,
-    pub began: Mono,
+    /// When the inquiry is given up: requests are paused meanwhile, and another node may have replaced the one that is
+    /// asked.
+    pub deadline: Mono,
 }
 
 impl Translator for Inquiry {
@@ -52,7 +52,7 @@ impl Translator for Inquiry {
     }
 
     fn heartbeat(&mut self, out: &mut Outbox) -> Translated {
-        match out.now.since(self.began) > ANSWER_TIMEOUT {
+        match out.now > self.deadline {
             true => Err(Failure::passing("the other node does not answer")),
             false => Ok(()),
         }

@@ -1,0 +1,235 @@
+//! Faults that last, for all swarms: disks, links and processors that stay slow to the end of the run, nodes that
+//! return empty at their address, and rolling restarts that wait for the readiness probe.
+//!
+//! The recovery phase is the check of liveness. Slow faults are permanent, so a primary has to be elected and serve
+//! writes in spite of them. Disks may be far slower than any timeout. Links and processors stay within the timeout of
+//! failure detection, which is the operator's definition of a node that can communicate.
+
+use rand_chacha::ChaCha8Rng;
+use squall_sim::random::{below, chance, seeded_rng};
+use squall_sim::{DiskFault, Fault, FaultStep, Latency, LinkChange, Size, Span, Workload, WorkloadKind};
+
+use super::swarm::{expect_zero, family_of, pick, unspanned};
+use crate::file::{Bound, ClientGroup, Expectation, OperatorStep, Order, Scenario, Setting};
+
+/// When the slow faults begin.
+const SLOW_FROM_MS: u64 = 500;
+/// Elections on the slowest disks take several minutes.
+const RECOVERY_MAX: Span = Span::from_secs(900);
+
+/// The upper limits of slow faults, in milliseconds.
+#[derive(Clone, Copy)]
+struct Slowness {
+    disk: u64,
+    link: u64,
+    stall: u64,
+}
+
+/// Changes the scenarios of some families, and returns the others as they are.
+pub(super) fn vary(seed: u64, mut scenario: Scenario) -> Scenario {
+    let family = &mut seeded_rng(family_of(seed), "swarm lasting faults", 0);
+    let variant = &mut seeded_rng(seed, "swarm lasting faults' course", 0);
+    let has_sites = !scenario.sites.is_empty();
+    // The other swarms have nodes that return empty among their own faults.
+    let may_return_empty =
+        scenario.cluster.is_some_and(|spec| !spec.groups) || !scenario.sentinels.is_empty();
+    match below(family, 20) {
+        0..3 if scenario.elects_primaries() => slow_failover(family, variant, &mut scenario),
+        0..3 if has_sites => slow_sites(variant, &mut scenario),
+        3..5 => rolling_restart(family, variant, &mut scenario),
+        5..7 if may_return_empty => empty_return(variant, &mut scenario),
+        // Beside the random faults, and within the clients' timeouts.
+        7..10 => slow_down(variant, &mut scenario, Slowness { disk: 10, link: 15, stall: 20 }),
+        _ => {}
+    }
+    scenario.faults.sort_by_key(|step| step.get_ref().at);
+    scenario
+}
+
+/// Primaries fail for good while everything is slow. Each has to be replaced.
+fn slow_failover(family: &mut ChaCha8Rng, variant: &mut ChaCha8Rng, scenario: &mut Scenario) {
+    let disk = *pick(family, &[150, 400, 1_000]);
+    start_afresh(scenario, 2_000 + 20 * disk);
+    let mut primaries = vec![scenario.first_primary().name.clone()];
+    if let Some(spec) = scenario.cluster {
+        // With another factor, replicas stop standing after some node timeouts.
+        set(scenario, "cluster-replica-validity-factor", Setting::Number(0));
+        primaries = spec.member_names();
+        primaries.truncate(1 + below(variant, u64::from(spec.primaries - 1) / 2) as usize);
+    }
+    for sentinels in &mut scenario.sentinels {
+        // No election may take longer than this.
+        let timeout = Setting::Number(5_000 + 40 * disk as i64);
+        sentinels.get_mut().config.insert("failover-timeout".to_owned(), timeout);
+    }
+    // A connection and its first reply take two round trips.
+    let eighth = detection_timeout_ms(scenario) / 8;
+    slow_down(variant, scenario, Slowness { disk, link: eighth, stall: eighth });
+    let at = Span::from_millis(2_000 + below(variant, 1_000));
+    for node in primaries.iter().cloned() {
+        let fault = if chance(variant, 0.5) {
+            Fault::Crash { node }
+        } else {
+            Fault::PowerLoss { node, empty_disk: false }
+        };
+        scenario.faults.push(unspanned(FaultStep { at, lasting: None, fault }));
+    }
+    expect_at_least(scenario, "promotions", primaries.len() as u64);
+    if has_groups(scenario) {
+        scenario.expectations.push(unspanned(expect_zero("lost-writes")));
+    }
+    scenario.recovery.without = primaries;
+}
+
+/// Sites have no parameter for timeouts, so their links may be of any speed. All connections have to be opened again.
+fn slow_sites(variant: &mut ChaCha8Rng, scenario: &mut Scenario) {
+    start_afresh(scenario, 10_000);
+    let (last, others) = scenario.sites.split_last().expect("there are sites");
+    let (near, far): (Vec<_>, _) =
+        (others.iter().flat_map(|site| site.nodes.clone()).collect(), last.nodes.clone());
+    let latency = 500 + below(variant, 2_000);
+    for (from, to) in [(near.clone(), far.clone()), (far, near)] {
+        let reset = Fault::Reset { from: from.clone(), to: to.clone() };
+        scenario.faults.push(permanent(slow_link(from, to, latency)));
+        scenario.faults.push(unspanned(FaultStep { at: Span::from_secs(2), lasting: None, fault: reset }));
+    }
+    slow_down(variant, scenario, Slowness { disk: 100, link: 0, stall: 40 });
+    scenario.expectations.extend(["lost-writes", "diverging-nodes"].map(expect_zero).map(unspanned));
+}
+
+/// Nodes are restarted in any order, each as soon as the one before is ready. Where another node takes over by
+/// itself, none keeps its dataset on disk, so a node that is ready too early costs the shard all its keys.
+fn rolling_restart(family: &mut ChaCha8Rng, variant: &mut ChaCha8Rng, scenario: &mut Scenario) {
+    start_afresh(scenario, 1_000);
+    let keeps_no_dataset = scenario.cluster.is_some() || scenario.has_group();
+    set(scenario, "appendonly", Setting::Flag(!keeps_no_dataset));
+    set(scenario, "repl-diskless-sync-delay", Setting::Number(*pick(family, &[0, 2, 5])));
+    let shards = scenario.cluster.map_or(1, |spec| usize::from(spec.primaries));
+    let all = scenario.nodes.iter().map(|node| node.get_ref().name.clone());
+    let mut waiting: Vec<String> = all.step_by(shards).collect();
+    let nodes =
+        (1..=waiting.len() as u64).rev().map(|left| waiting.remove(below(variant, left) as usize)).collect();
+    let at = Span::from_millis(2_000 + below(variant, 1_000));
+    scenario.operator.push(unspanned(OperatorStep { at, order: Order::RollingRestart { nodes } }));
+    scenario.expectations.push(unspanned(expect_zero("unfinished-orders")));
+    // Sentinels may replace a primary that has just returned.
+    if scenario.sentinels.is_empty() {
+        scenario.expectations.push(unspanned(expect_zero("lost-writes")));
+    }
+}
+
+/// A node returns with an empty disk before anybody has missed it. If it was a primary, a replica has to take over.
+fn empty_return(variant: &mut ChaCha8Rng, scenario: &mut Scenario) {
+    start_afresh(scenario, 1_000);
+    let is_primary = chance(variant, 0.75);
+    let node = if is_primary { scenario.nodes.first() } else { scenario.nodes.last() };
+    let node = node.expect("a scenario has nodes").get_ref().name.clone();
+    let (at, lasting) = (2_000 + below(variant, 1_000), Some(Span::from_millis(1 + below(variant, 300))));
+    let fault = Fault::PowerLoss { node, empty_disk: true };
+    scenario.faults.push(unspanned(FaultStep { at: Span::from_millis(at), lasting, fault }));
+    // Until its next ping, nobody knows that the process is another one.
+    scenario.fault_phase.duration = Span::from_millis(at + 2_000 + detection_timeout_ms(scenario));
+    expect_at_least(scenario, "promotions", u64::from(is_primary));
+    // Outside a cluster, the empty primary takes writes until it is replaced.
+    if scenario.cluster.is_some() {
+        scenario.expectations.push(unspanned(expect_zero("lost-writes")));
+    }
+}
+
+/// Keeps the nodes and their configuration, with a few slow writers in place of everything that happens.
+fn start_afresh(scenario: &mut Scenario, timeout_ms: u64) {
+    let names: Vec<String> = scenario.nodes.iter().map(|node| node.get_ref().name.clone()).collect();
+    let writers = |name: String, count, nodes| {
+        let work = Workload { rate: 2.0, ..Workload::on_nodes(WorkloadKind::Appends, nodes, timeout_ms) };
+        unspanned(ClientGroup { name, count, work })
+    };
+    scenario.clients = match scenario.sites.as_slice() {
+        [] => vec![writers("w".to_owned(), if scenario.cluster.is_some() { 8 } else { 2 }, names)],
+        sites => {
+            sites.iter().map(|site| writers(format!("{}-w", site.name), 1, site.nodes.clone())).collect()
+        }
+    };
+    scenario.add_cluster_nodes();
+    scenario.faults.clear();
+    scenario.operator.clear();
+    scenario.expectations.clear();
+    scenario.zones.clear();
+    scenario.routes.clear();
+    // Lost segments would add to the drawn delays.
+    scenario.links.loss = 0.0;
+    // A primary whose only replica is away would refuse writes.
+    scenario.server.remove("min-replicas-to-write");
+    scenario.fault_phase.duration = Span::from_secs(5);
+    scenario.recovery.within = RECOVERY_MAX;
+}
+
+/// Makes some disks, links and processors of nodes and sentinels slow for the rest of the run.
+fn slow_down(rng: &mut ChaCha8Rng, scenario: &mut Scenario, limits: Slowness) {
+    scenario.fault_phase.permanent = true;
+    let nodes = scenario.nodes.iter().map(|node| node.get_ref().name.clone());
+    let sentinels = scenario.sentinels.iter().flat_map(|group| group.get_ref().machine_names());
+    let machines: Vec<String> = nodes.chain(sentinels).collect();
+    let [disks, links, processors] = [[0.5, 1.0], [0.0, 0.7], [0.0, 0.5]].map(|shares| *pick(rng, &shares));
+    for node in &machines {
+        let mut up_to = |share: f64, limit: u64| {
+            let millis = limit - below(rng, limit / 2 + 1);
+            (chance(rng, share) && millis > 0).then_some(millis)
+        };
+        let disk = up_to(disks, limits.disk).map(|millis| {
+            let state = DiskFault { latency: Some(Span::from_millis(millis)), ..DiskFault::default() };
+            Fault::Disk { node: node.clone(), state }
+        });
+        let others = machines.iter().filter(|other| *other != node).cloned().collect();
+        let link = up_to(links, limits.link).map(|millis| slow_link(vec![node.clone()], others, millis));
+        let processor = up_to(processors, limits.stall).map(|millis| {
+            let stall = Span::from_millis(millis);
+            Fault::CpuStall { node: node.clone(), work: Span::from_millis(millis.max(50)), stall }
+        });
+        scenario.faults.extend([disk, link, processor].into_iter().flatten().map(permanent));
+    }
+}
+
+/// The window lets the link carry all writes in spite of its latency.
+fn slow_link(from: Vec<String>, to: Vec<String>, latency_ms: u64) -> Fault {
+    let latency = Some(Latency::Fixed(Span::from_millis(latency_ms)));
+    Fault::Link {
+        from,
+        to,
+        change: LinkChange { latency, window: Some(Size(1 << 20)), ..LinkChange::default() },
+    }
+}
+
+fn permanent(fault: Fault) -> toml::Spanned<FaultStep> {
+    unspanned(FaultStep { at: Span::from_millis(SLOW_FROM_MS), lasting: None, fault })
+}
+
+fn has_groups(scenario: &Scenario) -> bool {
+    scenario.has_group() || scenario.cluster.is_some_and(|spec| spec.groups)
+}
+
+/// The shortest silence after which a node of the scenario counts as failed.
+fn detection_timeout_ms(scenario: &Scenario) -> u64 {
+    const DEFAULT_GROUP_TIMEOUT_MS: u64 = 400;
+    let setting = match scenario.sentinels.first() {
+        Some(group) => group.get_ref().config.get("down-after-milliseconds"),
+        None if has_groups(scenario) => scenario.server.get("group-timeout"),
+        None => scenario.server.get("cluster-node-timeout"),
+    };
+    match setting {
+        Some(Setting::Number(millis)) => millis.unsigned_abs(),
+        _ => DEFAULT_GROUP_TIMEOUT_MS,
+    }
+}
+
+fn set(scenario: &mut Scenario, name: &str, value: Setting) {
+    scenario.server.insert(name.to_owned(), value);
+}
+
+fn expect_at_least(scenario: &mut Scenario, measure: &str, count: u64) {
+    let at_least = Some(Bound::Count(count));
+    scenario.expectations.push(unspanned(Expectation {
+        measure: measure.to_owned(),
+        at_least,
+        at_most: None,
+    }));
+}

@@ -1,0 +1,172 @@
+//! Every measure is calibrated: in a scenario whose true value is known by construction, it reports that value.
+//!
+//! Links take exactly 1 ms, and most clients send a request every 100 ms. So a second holds exactly ten requests of a
+//! client, wherever in the first 100 ms it begins. Where that beginning matters, the truth is a range. A correct server
+//! violates no invariant, so the operator tampers with the data, or the test with the record of the run.
+
+mod clients;
+mod clusters;
+mod servers;
+
+use std::fmt::Write;
+use std::ops::RangeInclusive;
+
+use squall_scenarios::run_record::RunRecord;
+use squall_scenarios::runner::record;
+use squall_scenarios::{MEASURES, Measures, RunOptions, Scenario};
+
+/// A scenario, and the true values of some measures in it.
+struct Calibration {
+    /// The entries of each list of the scenario file, and its other lines.
+    lists: Vec<(&'static str, String)>,
+    lines: String,
+    tamper: fn(&mut RunRecord),
+    truths: Vec<(&'static str, Truth)>,
+}
+
+/// Counts, bytes or nanoseconds.
+type Truth = Box<dyn Fn(&RunRecord) -> RangeInclusive<u64>>;
+
+/// Faults and orders happen for this long. Clients go on until a write after that has been acknowledged.
+fn lasting(seconds: u64) -> Calibration {
+    let lines = format!(
+        "links.latency = '1ms'\nserver.repl-diskless-sync-delay = 0\nfaults.duration = '{seconds}s'\nrecovery.within = '30s'\n"
+    );
+    Calibration { lists: Vec::new(), lines, tamper: |_| {}, truths: Vec::new() }
+}
+
+fn millis(range: RangeInclusive<u64>) -> RangeInclusive<u64> {
+    range.start() * 1_000_000..=range.end() * 1_000_000
+}
+
+impl Calibration {
+    fn line(mut self, line: &str) -> Calibration {
+        let _ = writeln!(self.lines, "{line}");
+        self
+    }
+
+    fn entry(mut self, list: &'static str, fields: &str) -> Calibration {
+        self.lists.push((list, format!("{{ {fields} }}")));
+        self
+    }
+
+    /// The node `a`.
+    fn alone(self) -> Calibration {
+        self.entry("node", "name = 'a'")
+    }
+
+    /// `a`, and its replica `b`.
+    fn with_replica(self) -> Calibration {
+        self.alone().entry("node", "name = 'b', replica_of = 'a'")
+    }
+
+    /// The latency between `a` and `b`.
+    fn apart(self, latency: &str) -> Calibration {
+        self.entry("zone", "name = 'near', machines = ['a']")
+            .entry("zone", "name = 'far', machines = ['b']")
+            .entry("route", &format!("between = ['near', 'far'], link.latency = '{latency}'"))
+    }
+
+    fn client(self, name: &str, work: &str) -> Calibration {
+        self.entry("clients", &format!("name = '{name}', work = {{ {work} }}"))
+    }
+
+    /// The client `w1`, which appends ten times a second. It also lets the run end at once after its time.
+    fn writer(self) -> Calibration {
+        self.client("w", "kind = 'appends', rate = 10, timeout = '300ms'")
+    }
+
+    fn fault(self, at_ms: u64, lasting_ms: u64, kind: &str, fields: &str) -> Calibration {
+        self.entry("fault", &format!("at = '{at_ms}ms', for = '{lasting_ms}ms', fault = '{kind}', {fields}"))
+    }
+
+    fn order(self, at_ms: u64, kind: &str, fields: &str) -> Calibration {
+        self.entry("operator", &format!("at = '{at_ms}ms', do = '{kind}', {fields}"))
+    }
+
+    fn send(self, at_ms: u64, node: &str, command: &str) -> Calibration {
+        let arguments: Vec<&str> = command.split(' ').collect();
+        self.order(at_ms, "send", &format!("node = '{node}', words = {arguments:?}"))
+    }
+
+    fn script(self, at_ms: u64, node: &str, script: &str) -> Calibration {
+        self.order(at_ms, "send", &format!("node = '{node}', words = ['EVAL', {script:?}, '0']"))
+    }
+
+    fn tampered(self, tamper: fn(&mut RunRecord)) -> Calibration {
+        Calibration { tamper, ..self }
+    }
+
+    fn exactly(self, measure: &'static str, truth: u64) -> Calibration {
+        self.within(measure, truth..=truth)
+    }
+
+    fn within(mut self, measure: &'static str, truth: RangeInclusive<u64>) -> Calibration {
+        self.truths.push((measure, Box::new(move |_| truth.clone())));
+        self
+    }
+
+    /// For a truth that depends on which requests a client has drawn.
+    fn as_many_as(mut self, measure: &'static str, count: fn(&RunRecord) -> u64) -> Calibration {
+        self.truths.push((measure, Box::new(move |record| count(record)..=count(record))));
+        self
+    }
+
+    fn text(&self) -> String {
+        let mut text = self.lines.clone();
+        for list in ["node", "site", "zone", "route", "clients", "fault", "operator"] {
+            let entries =
+                self.lists.iter().filter(|(name, _)| *name == list).map(|(_, entry)| entry.as_str());
+            let _ = writeln!(text, "{list} = [{}]", entries.collect::<Vec<_>>().join(", "));
+        }
+        text
+    }
+
+    /// The measures that report something else than the truth.
+    fn errors(&self) -> Vec<String> {
+        let text = self.text();
+        let scenario = Scenario::read("calibration", &text).unwrap_or_else(|error| panic!("{error}\n{text}"));
+        let options = RunOptions { seed: 1, ..RunOptions::default() };
+        let mut record =
+            record(&scenario, options).unwrap_or_else(|failure| panic!("{failure}\n{text}")).outcome;
+        (self.tamper)(&mut record);
+        let measures = Measures::compute(&scenario, &record, |_| true);
+        let errors = self.truths.iter().filter_map(|(measure, truth)| {
+            let (reported, truth) = (measures.get(measure), truth(&record));
+            assert!(*truth.start() > 0, "a measure that is always zero would pass as {measure}");
+            let is_right = reported.number().is_some_and(|number| truth.contains(&number));
+            (!is_right).then(|| format!("{measure} is {reported:?}, but the truth is {truth:?}"))
+        });
+        errors.collect()
+    }
+}
+
+fn all() -> Vec<Calibration> {
+    let parts = [
+        clients::of_requests(),
+        clients::of_reads(),
+        clients::of_queues_and_channels(),
+        clients::of_locks_and_limits(),
+        servers::of_replication(),
+        servers::of_memory(),
+        servers::of_sites(),
+        clusters::of_members(),
+        clusters::of_invariants(),
+    ];
+    parts.into_iter().flatten().collect()
+}
+
+#[test]
+fn every_measure_has_a_calibration() {
+    let calibrated: Vec<&str> =
+        all().iter().flat_map(|one| &one.truths).map(|(measure, _)| *measure).collect();
+    let missing: Vec<&str> =
+        MEASURES.iter().map(|one| one.name).filter(|name| !calibrated.contains(name)).collect();
+    assert!(missing.is_empty(), "without a calibration: {missing:?}");
+}
+
+#[test]
+fn every_measure_reports_the_truth() {
+    let errors: Vec<String> = all().iter().flat_map(Calibration::errors).collect();
+    assert!(errors.is_empty(), "{}", errors.join("\n"));
+}
