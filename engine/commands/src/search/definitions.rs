@@ -15,17 +15,8 @@ pub(super) fn create(context: &mut Context<'_>) -> CommandResult {
         return Err(CommandError::line("Cannot create index on db != 0"));
     }
     if let Ok(definition) = Definition::parse(&words_of(context.args)) {
-        // Logs of earlier releases may have such an index.
         if is_from_client(context) {
-            if definition.fields.is_empty() {
-                return Err(CommandError::line("Fields arguments are missing"));
-            }
-            if let Some(field) =
-                definition.fields.iter().find(|field| field.is_unindexed && field.indexes_missing)
-            {
-                let after = "` cannot be defined with both `NOINDEX` and `INDEXMISSING`'";
-                return Err(SearchError::about("'Field `", &field.name, after).into());
-            }
+            definition.check_new()?;
         }
         // A temporary index deletes its documents in the end.
         if definition.temporary_s.is_some()
@@ -79,6 +70,10 @@ pub(super) fn alter_unless_there(context: &mut Context<'_>) -> CommandResult {
 pub(super) fn alter(context: &mut Context<'_>) -> CommandResult {
     check_arity(context, 5, usize::MAX)?;
     check_named_index(context, context.arg(1))?;
+    let is_empty = context.args.len() == 5 && context.arg(4).eq_ignore_ascii_case(b"ADD");
+    if is_empty && is_from_client(context) {
+        return Err(CommandError::line("No fields provided"));
+    }
     let data = &mut context.engine.data;
     data.indexes.alter(&words_of(context.args))?;
     data.begin_index_walk();

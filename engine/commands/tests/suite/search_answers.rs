@@ -240,3 +240,22 @@ fn every_command_that_names_an_index_checks_its_keys_and_database() {
         FT.DROPINDEX shop DD ~> NOPERM",
     );
 }
+
+#[test]
+fn stored_definitions_may_break_the_rules_for_new_ones() {
+    let vector = "VECTOR SVS-VAMANA 8 TYPE FLOAT32 DIM 2 DISTANCE_METRIC L2";
+    let refused = [
+        (format!("FT.CREATE i SCHEMA v {vector} EPSILON -1"), "epsilon"),
+        (
+            format!("FT.CREATE j SCHEMA v {vector} TRAINING_THRESHOLD 2048"),
+            "TRAINING_THRESHOLD is irrelevant",
+        ),
+        ("FT.ALTER j SKIPINITIALSCAN SCHEMA ADD".to_owned(), "No fields provided"),
+    ];
+    let mut stored = squall_search::Indexes::default();
+    for (command, error) in refused {
+        play_in(&mut World::start(), &format!("{command} ~> {error}"));
+        let words: Vec<&[u8]> = command.split(' ').map(str::as_bytes).collect();
+        assert!(stored.apply(&words).is_ok(), "{command}");
+    }
+}

@@ -51,6 +51,21 @@ impl Definition {
         Ok(definition)
     }
 
+    /// The rules for a client's FT.CREATE. Stored definitions may break them.
+    pub fn check_new(&self) -> Result<()> {
+        if self.fields.is_empty() {
+            return Err(SearchError::new("Fields arguments are missing"));
+        }
+        self.fields.iter().try_for_each(|field| match &field.kind {
+            _ if field.is_unindexed && field.indexes_missing => {
+                let after = "` cannot be defined with both `NOINDEX` and `INDEXMISSING`'";
+                Err(SearchError::about("'Field `", &field.name, after))
+            }
+            FieldKind::Vector(options) => options.check_new(),
+            _ => Ok(()),
+        })
+    }
+
     /// Reads all arguments of FT.ALTER, and adds its fields.
     pub fn alter(&mut self, command: &[&[u8]]) -> Result<()> {
         let mut words = Words::new(command);
@@ -63,9 +78,7 @@ impl Definition {
         if !words.take("ADD") {
             return Err(SearchError::new("Unknown action passed to ALTER SCHEMA"));
         }
-        if words.is_empty() {
-            return Err(SearchError::new("No fields provided"));
-        }
+
         self.read_fields(&mut words)?;
         let arguments = command.iter().skip(1).map(|word| word.to_vec());
         self.commands.push(std::iter::once(b"FT.ALTER".to_vec()).chain(arguments).collect());

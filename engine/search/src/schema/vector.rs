@@ -42,6 +42,9 @@ pub struct VectorOptions {
     pub kept: usize,
     /// How much farther than its radius a range query looks, as a part of it.
     pub epsilon: f64,
+    /// Whether COMPRESSION and TRAINING_THRESHOLD were given. Vectors are never compressed here.
+    names_compression: bool,
+    names_training_threshold: bool,
 }
 
 const DIMENSION_MAX: usize = 32_768;
@@ -126,6 +129,8 @@ impl VectorOptions {
             candidates: 200,
             kept: 10,
             epsilon: 0.01,
+            names_compression: false,
+            names_training_threshold: false,
         };
         let mut given = Given::default();
         for read in (0..count).step_by(2) {
@@ -145,6 +150,19 @@ impl VectorOptions {
             }
         }
         Ok(options)
+    }
+
+    pub(super) fn check_new(&self) -> Result<()> {
+        if self.epsilon < 0.0 {
+            let label = format!("vector similarity {} index epsilon", self.algorithm.name());
+            return Err(crate::words::out_of_bounds(&label));
+        }
+        match self.names_training_threshold && !self.names_compression {
+            true => {
+                Err(SearchError::new("TRAINING_THRESHOLD is irrelevant when compression was not requested"))
+            }
+            false => Ok(()),
+        }
     }
 
     fn read(&mut self, name: &[u8], words: &mut Words<'_>, given: &mut Given) -> Result<()> {
@@ -196,12 +214,14 @@ impl VectorOptions {
             }
             (b"EPSILON", Algorithm::Hnsw | Algorithm::Vamana) => {
                 self.epsilon = words.float(&label("epsilon"))?;
-                if self.epsilon < 0.0 {
-                    return Err(crate::words::out_of_bounds(&label("epsilon")));
-                }
             }
-            // How the original stores vectors.
-            (b"COMPRESSION" | b"TRAINING_THRESHOLD" | b"REDUCE", Algorithm::Vamana) => {
+            (b"RERANK", Algorithm::Hnsw) => {
+                return Err(SearchError::new("RERANK is only supported for disk-based vector indexes"));
+            }
+            // How RediSearch stores vectors.
+            (option @ (b"COMPRESSION" | b"TRAINING_THRESHOLD" | b"REDUCE"), Algorithm::Vamana) => {
+                self.names_compression |= option == b"COMPRESSION";
+                self.names_training_threshold |= option == b"TRAINING_THRESHOLD";
                 words.text(&label("compression"))?;
             }
             _ => {
