@@ -26,10 +26,15 @@ const DELAY_PER_RANK: Nanos = Nanos::from_secs(1);
 /// Delay between the elections of different shards among Squall nodes, so that each of them can get all votes.
 const SHARD_STAGGER: Nanos = Nanos::from_millis(20);
 /// How long a candidate first waits for votes among Squall nodes; they take a round trip and two writes to disk. The
-/// time doubles with each election that expires, or else late votes would always be for an abandoned epoch.
+/// time doubles as elections keep expiring, or else late votes would always be for an abandoned epoch.
 const QUICK_ELECTION_TIMEOUT: Nanos = Nanos::from_secs(1);
 /// The timeout stops growing at about 20 minutes.
 pub(super) const DOUBLINGS_MAX: u32 = 10;
+/// Where some votes came in time, the others were probably given to a rival, and waiting longer would only favour it.
+/// They may be late all the same, so this many such elections count as one without any vote.
+pub(super) const SPLITS_PER_DOUBLING: u32 = 8;
+/// So many elections may expire before the timeout grows: the voters may have restarted, or be bound to a rival.
+const TIMEOUTS_BY_CHANCE: u32 = 2;
 const ELECTION_TIMEOUT_MIN: Nanos = Nanos::from_secs(2);
 
 #[derive(Clone, Debug)]
@@ -45,7 +50,8 @@ pub(crate) struct Election {
     /// Set when the election has started.
     epoch: Option<Epoch>,
     votes: BTreeSet<NodeId>,
-    /// Earlier elections for the place of this primary that expired although a majority was reachable.
+    /// Earlier elections for the place of this primary that expired although a majority was reachable. One
+    /// without any vote counts `SPLITS_PER_DOUBLING` times.
     timeouts: u32,
     /// Another node has won this epoch, so waiting longer would not have helped.
     is_overtaken: bool,
@@ -79,7 +85,8 @@ impl Cluster {
             Some(election) if election.has_started() && now < self.next_election_at => return,
             Some(election) if election.has_started() => {
                 let was_too_short = !election.is_overtaken && self.reaches_majority();
-                timeouts = election.timeouts + u32::from(was_too_short);
+                let weight = if election.votes.is_empty() { SPLITS_PER_DOUBLING } else { 1 };
+                timeouts = election.timeouts + weight * u32::from(was_too_short);
                 self.probe(ClusterProbe::ElectionLost);
                 self.log(LogLevel::Warning, "Failover attempt expired");
                 self.election = None;
@@ -238,7 +245,9 @@ impl Cluster {
             // Candidates of shards that failed together retry at different times.
             true => {
                 let jitter = Nanos::from_millis(u64::from(self.rng.next_u32()) % ELECTION_JITTER_MS);
-                Nanos((QUICK_ELECTION_TIMEOUT + jitter).0 << election.timeouts.min(DOUBLINGS_MAX))
+                let expired = election.timeouts / SPLITS_PER_DOUBLING;
+                let doublings = expired.saturating_sub(TIMEOUTS_BY_CHANCE).min(DOUBLINGS_MAX);
+                Nanos((QUICK_ELECTION_TIMEOUT + jitter).0 << doublings)
             }
             false => Nanos(timeout.0.saturating_mul(2)).max(ELECTION_TIMEOUT_MIN),
         };

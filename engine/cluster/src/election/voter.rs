@@ -4,7 +4,7 @@
 use squall_base::LogLevel;
 use squall_clock::Nanos;
 
-use super::candidate::DOUBLINGS_MAX;
+use super::candidate::{DOUBLINGS_MAX, SPLITS_PER_DOUBLING};
 use crate::cluster::Cluster;
 use crate::durability::Deferred;
 use crate::event::epoch_text;
@@ -16,7 +16,7 @@ use crate::{Epoch, NodeId};
 /// For how long a vote excludes other replicas of the same primary, in node timeouts.
 const VOTE_LEASE_NODE_TIMEOUTS: u64 = 2;
 /// Upper bound of that time where all voters are Squall's: a losing candidate retries soon, a winner is
-/// announced at once. It doubles with each further vote, as the candidates' timeout does.
+/// announced at once. After `SPLITS_PER_DOUBLING` votes it doubles with each further one.
 const QUICK_VOTE_LEASE_MAX: Nanos = Nanos::from_secs(3);
 /// How often a vote may be renewed for one candidate while another one is waiting.
 const RENEWALS_MAX: u32 = 4;
@@ -126,7 +126,8 @@ impl Cluster {
     /// How long a vote excludes other candidates for the same primary.
     pub(crate) fn vote_lease(&self, vote: Vote) -> Nanos {
         let lease = Nanos(self.options.node_timeout.0.saturating_mul(VOTE_LEASE_NODE_TIMEOUTS));
-        let quick = Nanos(QUICK_VOTE_LEASE_MAX.0 << vote.earlier_votes.min(DOUBLINGS_MAX));
+        let doublings = vote.earlier_votes.saturating_sub(SPLITS_PER_DOUBLING).min(DOUBLINGS_MAX);
+        let quick = Nanos(QUICK_VOTE_LEASE_MAX.0 << doublings);
         if self.is_quick_failover { lease.min(quick) } else { lease }
     }
 
