@@ -163,7 +163,9 @@ fn inject(world: &mut World, fault: Fault) {
                 && world.cluster(machine).myself().is_primary()
             {
                 let replicas_in_sync = replicas_in_sync(world, machine);
-                world.set_slot(machine, slot(number), SetSlot::Owner(to)).unwrap();
+                if let Err(refusal) = world.set_slot(machine, slot(number), SetSlot::Owner(to)) {
+                    return assert!(refusal.contains("may have been replaced"), "{refusal}");
+                }
                 // The operator tells the source when the target has answered, which is after its nodes.conf
                 // is on disk.
                 world.run_until("the target has answered", 1_000, |world| {
