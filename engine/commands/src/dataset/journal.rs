@@ -13,6 +13,9 @@ use std::collections::VecDeque;
 
 use bytes::{Buf, BufMut, BytesMut};
 
+/// With a backlog whose changes take more memory, a rewind reaches less far back than a partial sync.
+const HISTORY_BYTES_MAX: u64 = 64 << 20;
+
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Change<'a> {
     Key(usize, &'a [u8]),
@@ -32,6 +35,8 @@ pub struct Journal {
     /// Replication offsets, ascending, each with the end of the journal when the dataset reached it.
     marks: VecDeque<(u64, JournalPosition)>,
     keeps_history: bool,
+    /// For how many bytes of the replication stream the changes are kept.
+    pub reach_bytes: u64,
     /// While slots are migrated: where the changes begin that the migration has not seen.
     unread: Option<JournalPosition>,
 }
@@ -79,10 +84,6 @@ impl Journal {
             Some((change, JournalPosition(end - rest.len() as u64)))
         }))
     }
-
-    pub fn memory_bytes(&self) -> usize {
-        self.changes.len() + self.marks.len() * size_of::<(u64, JournalPosition)>()
-    }
 }
 
 /// For rewinds.
@@ -118,13 +119,13 @@ impl Journal {
         Some(self.marks[later.checked_sub(1)?].1)
     }
 
-    /// Keeps the changes of the last `stream_bytes` of the replication stream, as far as they fit into `bytes_max`.
-    pub fn trim(&mut self, stream_bytes: u64, bytes_max: u64) {
-        let oldest = self.marks.back().map_or(0, |(last, _)| last.saturating_sub(stream_bytes));
+    /// Drops the changes that nobody can ask for any more.
+    pub fn trim(&mut self) {
+        let oldest = self.marks.back().map_or(0, |(last, _)| last.saturating_sub(self.reach_bytes));
         let end = self.end();
         while let Some((_, first)) = self.marks.front() {
             let bytes = end.0 - first.0 + size_of_val(&self.marks[0]) as u64 * self.marks.len() as u64;
-            if bytes <= bytes_max && self.marks.get(1).is_none_or(|(second, _)| *second > oldest) {
+            if bytes <= HISTORY_BYTES_MAX && self.marks.get(1).is_none_or(|(second, _)| *second > oldest) {
                 break;
             }
             self.marks.pop_front();

@@ -47,7 +47,6 @@ use self::failover::Failover;
 use self::full_sync::FullSync;
 use self::primary_link::{FollowReason, PrimaryLink};
 use self::rewind::Rewind;
-pub(crate) use self::rewind::trim_journal;
 use self::upstream::{UNKNOWN_PRIMARY, Upstream};
 use self::wait::WaitClients;
 use self::write_delay::WriteDelay;
@@ -139,6 +138,7 @@ impl Replication {
         };
         let (host, port) = UNKNOWN_PRIMARY;
         let of_group = (!engine.config.group_members.is_empty()).then(|| (host.to_owned(), port));
+        engine.data.journal.reach_bytes = options::primary_options(&engine.config).backlog_bytes;
         replication.will_follow(engine, engine.config.replicaof.clone().or(of_group));
         replication
     }
@@ -222,7 +222,9 @@ impl Replication {
 
     pub fn config_changed(&mut self, engine: &mut Engine) {
         self.count_good_replicas(engine);
-        self.primary.set_options(options::primary_options(&engine.config));
+        let options = options::primary_options(&engine.config);
+        engine.data.journal.reach_bytes = options.backlog_bytes;
+        self.primary.set_options(options);
         if let Some(primary_link) = self.upstream.link_mut() {
             primary_link.set_options(&engine.config);
         }

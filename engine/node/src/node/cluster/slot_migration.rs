@@ -21,7 +21,6 @@ use crate::cluster::slot_migration::records::{parse, parse_foreign, text_of};
 use crate::cluster::slot_migration::{KEYS_PER_SLICE, LinkEnd, Recording, incoming};
 use crate::effect::{Effect, LinkId};
 use crate::node::turn::Subsystems;
-use crate::replication::trim_journal;
 
 impl Subsystems {
     pub(super) fn handle_migration_order(&mut self, engine: &mut Engine, order: MigrationOrder) {
@@ -270,7 +269,7 @@ impl Subsystems {
                 copier.forward(engine, &writes, &mut outgoing.commands);
             }
         }
-        trim_journal(engine);
+        engine.data.journal.trim();
         let mut slow = Vec::new();
         for (id, outgoing) in &mut migrator.outgoing {
             let Some(output) = self.effects.links.output_mut(*id) else { continue };

@@ -10,7 +10,6 @@ use squall_resp::{Args, Output};
 use squall_store::rdb::{Aux, NO_DATASET_ID, ReplicationAux};
 
 use super::scanner::{Damage, Item, Scanned, Scanner};
-use crate::replication::trim_journal;
 
 pub(super) struct Replay {
     session: Session,
@@ -157,7 +156,7 @@ impl Replay {
             }
         };
         std::mem::swap(&mut engine.stats, &mut self.stats);
-        trim_journal(engine);
+        engine.data.journal.trim();
         input.advance(passed);
         result
     }

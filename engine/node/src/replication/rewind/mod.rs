@@ -19,13 +19,6 @@ use super::primary_link::PrimaryLink;
 
 /// With more keys than this that differ, in bytes, the whole dataset is sent.
 const CHANGES_BYTES_MAX: usize = 16 << 20;
-/// The journal reaches as far back as the backlog, but takes no more memory than this.
-const JOURNAL_BYTES_MAX: u64 = 64 << 20;
-
-pub(crate) fn trim_journal(engine: &mut Engine) {
-    let backlog_bytes = super::options::primary_options(&engine.config).backlog_bytes;
-    engine.data.journal.trim(backlog_bytes, JOURNAL_BYTES_MAX);
-}
 
 impl Replication {
     /// Tells the journal at which offset the dataset is, unless the dataset is ahead of the stream just now.
@@ -40,6 +33,6 @@ impl Replication {
                 data.journal.reached(self.offset());
             }
         }
-        trim_journal(engine);
+        data.journal.trim();
     }
 }
