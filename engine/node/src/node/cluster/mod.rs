@@ -256,13 +256,10 @@ impl Subsystems {
             cluster_state.lost_slots.extend(foreign.iter());
         }
         // The members of a group would each take them.
-        if !unowned.is_empty() && engine.config.group_members.is_empty() {
-            if cluster.add_slots(&unowned, engine.data.now).is_ok() {
-                self.effects.warning(format!(
-                    "There are {} without an owner: this node takes them",
-                    described(&unowned)
-                ));
-            }
+        let may_take = !unowned.is_empty() && engine.config.group_members.is_empty();
+        if may_take && cluster.add_slots(&unowned, engine.data.now).is_ok() {
+            self.effects
+                .warning(format!("There are {} without an owner: this node takes them", described(&unowned)));
         }
     }
 
