@@ -78,7 +78,7 @@ fn errors_name_the_line() {
         ("sentinel down-after-milliseconds m soon", "'soon' is no value of it"),
         ("sentinel down-after m 5", "'down-after' is no directive of Sentinel"),
         ("sentinel myid 123", "40 hexadecimal digits"),
-        ("sentinel auth-pass m \"x", "unbalanced quotes"),
+        ("sentinel auth-user m \"x", "unbalanced quotes"),
         ("sentinel", "a directive is missing"),
         ("sentinel can-failover m no", "not supported"),
     ] {
