@@ -1,4 +1,5 @@
 //! A server with a value of each type, for the targets that send commands.
+#![forbid(unsafe_code)]
 
 #[path = "../../engine/node/tests/suite/common/mod.rs"]
 mod common;

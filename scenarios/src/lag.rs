@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use squall_clock::{Mono, Nanos};
 
-use crate::offset_log::{Step, Track, tracks_of_samples};
+use crate::offset_log::{Step, Track};
 use crate::run_record::RunRecord;
 use crate::sampler::StateSample;
 
@@ -161,4 +161,37 @@ impl<'a> Streams<'a> {
         let time = stream.writes_beyond(offset).first().map_or(Nanos::ZERO, |write| at.since(write.latest));
         Some(LagPoint { at, bytes: stream.offset_at(at).saturating_sub(offset), time })
     }
+}
+
+/// What samples tell of the tracks: an offset was reached after the sample before.
+fn tracks_of_samples(samples: &[StateSample]) -> Vec<Track> {
+    let mut tracks: Vec<Track> = Vec::new();
+    let mut last: BTreeMap<&str, (&StateSample, usize)> = BTreeMap::new();
+    for sample in samples {
+        let StateSample { at, answered, node, start, state } = sample;
+        let before = last.get(node.as_str()).copied();
+        let is_same_track = |(before, _): &(&StateSample, usize)| {
+            (before.start, before.state.is_primary, &before.state.replid)
+                == (*start, state.is_primary, &state.replid)
+        };
+        let current = before.filter(is_same_track).map_or(tracks.len(), |(_, track)| track);
+        if current == tracks.len() {
+            let (node, replid, is_primary) = (node.clone(), state.replid.clone(), state.is_primary);
+            tracks.push(Track {
+                node,
+                start: *start,
+                is_primary,
+                replid,
+                continues: None,
+                steps: Vec::new(),
+            });
+        }
+        let steps = &mut tracks[current].steps;
+        if steps.last().is_none_or(|step| step.offset != state.offset) {
+            let earliest = before.map_or(*at, |(before, _)| before.at);
+            steps.push(Step { earliest, latest: *answered, offset: state.offset });
+        }
+        last.insert(node, (sample, current));
+    }
+    tracks
 }

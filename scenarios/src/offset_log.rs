@@ -2,14 +2,11 @@
 //! exact. Of a real process only samples exist, which give the earliest and the latest possible time.
 
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use squall_clock::Mono;
 use squall_server::RunningServer;
 use squall_sim::SimHost;
-
-use crate::sampler::StateSample;
 
 /// The offsets of one process while it has one role and one replication ID.
 #[derive(Clone, Debug)]
@@ -65,37 +62,4 @@ impl OffsetLog {
     pub(crate) fn take(&self) -> Vec<Track> {
         self.0.take()
     }
-}
-
-/// What samples tell of the tracks: an offset was reached after the sample before.
-pub(crate) fn tracks_of_samples(samples: &[StateSample]) -> Vec<Track> {
-    let mut tracks: Vec<Track> = Vec::new();
-    let mut last: BTreeMap<&str, (&StateSample, usize)> = BTreeMap::new();
-    for sample in samples {
-        let StateSample { at, answered, node, start, state } = sample;
-        let before = last.get(node.as_str()).copied();
-        let is_same_track = |(before, _): &(&StateSample, usize)| {
-            (before.start, before.state.is_primary, &before.state.replid)
-                == (*start, state.is_primary, &state.replid)
-        };
-        let current = before.filter(is_same_track).map_or(tracks.len(), |(_, track)| track);
-        if current == tracks.len() {
-            let (node, replid, is_primary) = (node.clone(), state.replid.clone(), state.is_primary);
-            tracks.push(Track {
-                node,
-                start: *start,
-                is_primary,
-                replid,
-                continues: None,
-                steps: Vec::new(),
-            });
-        }
-        let steps = &mut tracks[current].steps;
-        if steps.last().is_none_or(|step| step.offset != state.offset) {
-            let earliest = before.map_or(*at, |(before, _)| before.at);
-            steps.push(Step { earliest, latest: *answered, offset: state.offset });
-        }
-        last.insert(node, (sample, current));
-    }
-    tracks
 }

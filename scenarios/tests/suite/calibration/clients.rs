@@ -69,7 +69,7 @@ pub(super) fn of_reads() -> Vec<Calibration> {
             .client("s", "kind = 'registers', rate = 10, reads = 0.5, read_from = ['b']")
             .fault(0, 3_000, "cut", "from = ['a'], to = ['b']")
             .tampered(|record| record.history.truncate(30))
-            .as_many_as("read-your-writes-violations", reads_after_the_first_write),
+            .equal_to_count("read-your-writes-violations", reads_after_the_first_write),
         // Twice the value vanishes.
         lasting(4)
             .alone()

@@ -107,7 +107,7 @@ impl Calibration {
     }
 
     /// For a truth that depends on which requests a client has drawn.
-    fn as_many_as(mut self, measure: &'static str, count: fn(&RunRecord) -> u64) -> Calibration {
+    fn equal_to_count(mut self, measure: &'static str, count: fn(&RunRecord) -> u64) -> Calibration {
         self.truths.push((measure, Box::new(move |record| count(record)..=count(record))));
         self
     }
