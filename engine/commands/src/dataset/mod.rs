@@ -64,6 +64,9 @@ pub struct Dataset {
     pub role: Role,
     /// True while a dataset is being loaded. Most commands are answered with `-LOADING`.
     pub loading: bool,
+    /// A command of the primary or of the append-only file has read the clock. Another replay would give another result,
+    /// so the node rewrites the file.
+    pub has_replayed_clock_reading: bool,
     /// Changes since the last snapshot began. The node resets it.
     pub dirty: u64,
     pub propagation: Propagation,
@@ -176,6 +179,7 @@ impl Dataset {
             rng,
             role: Role::Primary,
             loading: false,
+            has_replayed_clock_reading: false,
             dirty: 0,
             propagation: Propagation::default(),
             journal: Journal::default(),

@@ -201,10 +201,17 @@ fn add_to_last(context: &mut DataContext<'_>, sign: f64, event: &'static str) ->
     let by = crate::float::parse_float(args.at(2));
     let by = by.ok_or(CommandError::line("ERR TSDB: invalid increase/decrease value"))?;
     let time_at = position(args, "TIMESTAMP").map(|at| at + 1);
-    let time = match time_at.map(|at| args.get(at).ok_or(BAD_TIME)).transpose()? {
-        None | Some(b"*") => context.data.now.unix_ms().0,
+    let mut time = match time_at.map(|at| args.get(at).ok_or(BAD_TIME)).transpose()? {
+        None | Some(b"*") => {
+            context.data.has_replayed_clock_reading |= context.data.is_replaying();
+            context.data.now.unix_ms().0
+        }
         Some(text) => parse_time(text).ok_or(BAD_TIME)?,
     };
+    if context.data.is_replaying() {
+        // RedisTimeSeries replicates an increment without its time, so the last sample may be younger here. No increment is lost.
+        time = time.max(last.map_or(0, |last| last.time));
+    }
     if last.is_some_and(|last| time < last.time) {
         return Err(CommandError::line(
             "TSDB: timestamp must be equal to or higher than the maximum existing timestamp",

@@ -1,8 +1,8 @@
 //! Periodic work, `hz` times a second: expired keys, idle clients, save points, statistics, certificates.
 
 use squall_clock::{Mono, Nanos};
-use squall_commands::Engine;
 use squall_commands::administration::latency::EXPIRE_CYCLE;
+use squall_commands::{Engine, Role};
 
 use super::requests;
 use super::turn::Subsystems;
@@ -76,6 +76,9 @@ impl Subsystems {
         let replication = &self.replication;
         self.persistence
             .start_due_saves(engine, &mut self.effects, |engine| replication.snapshot_aux(engine));
+        if engine.data.role == Role::Primary && std::mem::take(&mut engine.data.has_replayed_clock_reading) {
+            self.persistence.log.scheduled |= engine.config.appendonly;
+        }
         self.persistence.start_due_rewrite(engine, &mut self.effects);
     }
 

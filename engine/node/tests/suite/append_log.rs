@@ -46,6 +46,30 @@ fn what_was_logged_comes_back() {
     assert_eq!(third.call(client, &["DBSIZE"]), Value::Integer(1));
 }
 
+/// RedisTimeSeries sends its replicas such increments.
+#[test]
+fn an_increment_without_a_time_loses_no_later_one_and_leaves_the_log() {
+    let mut world = World::new(ON);
+    let mut log = bytes::BytesMut::new();
+    for command in ["TS.INCRBY c 1", "TS.INCRBY c 1 TIMESTAMP 5"] {
+        squall_resp::encode_command(
+            &mut log,
+            command.split(' ').map(str::as_bytes).collect::<Vec<_>>().into_iter(),
+        );
+    }
+    world.disk.files.insert(format!("{DIRECTORY}/appendonly.aof.1.incr.aof"), log.to_vec());
+
+    let mut again = World::on(ON, world.disk, world.now);
+    let client = again.connect();
+    let last = again.call(client, &["TS.GET", "c"]);
+    assert!(matches!(&last, Value::Array(sample) if sample[1] == Value::Simple("2".into())), "{last:?}");
+    again.advance(Nanos::from_millis(1_000));
+
+    let mut third = World::on(ON, again.disk, again.now);
+    let client = third.connect();
+    assert_eq!(third.call(client, &["TS.GET", "c"]), last, "the time stays");
+}
+
 #[test]
 fn replies_wait_for_the_disk() {
     let mut world = World::new(ON);
