@@ -97,7 +97,17 @@ impl DocumentView<'_> {
         });
         printed.push(b']');
         let first = match first.view() {
-            View::Array(mut elements) => elements.next().map_or(first, |(_, element)| element),
+            // The index leaves nulls out, too.
+            View::Array(elements) => {
+                let mut chosen = first;
+                for (_, element) in elements {
+                    chosen = element;
+                    if !matches!(element.view(), View::Null) {
+                        break;
+                    }
+                }
+                chosen
+            }
             _ => first,
         };
         Value::Json(Box::new(JsonMatches { first: json_value(first).into_plain(), printed }))

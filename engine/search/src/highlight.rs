@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::index::Index;
-use crate::query::{Node, Pattern, Query, Tree};
+use crate::query::{Expander, Node, Pattern, Query, Tree};
 use crate::text::{Language, Sound, TextSettings, Token, tokens};
 
 /// Found words that are so near to each other are shown together.
@@ -49,8 +49,10 @@ impl SoughtWords {
     fn add(&mut self, tree: &Tree, index: &Index) {
         match &tree.node {
             Node::Word(word) => {
-                if word.is_expanded {
+                if word.expander.includes(Expander::Stems) {
                     self.stems.insert(index.stem(&word.text, self.language));
+                }
+                if word.expander.includes(Expander::Synonyms) {
                     self.words.extend(index.synonyms.of(&word.text).map(<[u8]>::to_vec));
                 }
                 self.sounds.extend(word.sound);

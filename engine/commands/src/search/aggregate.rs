@@ -129,6 +129,10 @@ fn read(
             }
         }
     }
+    if options.cursor.is_some() {
+        // The timeout is for each read, and all rows are made for the first one.
+        options.common.timeout_ms = 0;
+    }
     options.sort_column = shows_sort_keys.then(|| pipeline.sort_column().unwrap_or(usize::MAX));
     Ok(options)
 }

@@ -5,7 +5,9 @@ use std::collections::BTreeSet;
 use squall_resp::Protocol;
 use squall_search::aggregate::Bounds;
 use squall_search::execute::{Limits, Request, Scorer, Warnings};
-use squall_search::query::{DIALECT_MAX, Dialect, Node, Parameters, Query, Range, ReadOptions, Tree};
+use squall_search::query::{
+    DIALECT_MAX, Dialect, Expander, Node, Parameters, Query, Range, ReadOptions, Tree,
+};
 use squall_search::schema::DocumentKind;
 use squall_search::text::Language;
 use squall_search::{Index, JsonForm, Marks, Result, SearchError, Summary, Words, parse_float};
@@ -224,14 +226,14 @@ impl SearchOptions {
             }
             b"LIMIT" => (self.offset, self.count) = limit(words, config.search_results_max as usize)?,
             b"EXPANDER" => {
-                // These are parts of the default expansion.
                 let name = words.text("EXPANDER")?;
-                if !["DEFAULT", "SBSTEM", "SYNONYM", "PHONETIC"]
-                    .iter()
-                    .any(|known| name.eq_ignore_ascii_case(known.as_bytes()))
-                {
-                    return Err(SearchError::about("No such expander ", name, ""));
-                }
+                self.common.reading.expander = match name.to_ascii_uppercase().as_slice() {
+                    b"DEFAULT" => Expander::All,
+                    b"SBSTEM" => Expander::Stems,
+                    b"SYNONYM" => Expander::Synonyms,
+                    b"PHONETIC" => Expander::Sounds,
+                    _ => return Err(SearchError::about("No such expander ", name, "")),
+                };
             }
             b"PAYLOAD" => self.common.request.payload = words.text("PAYLOAD")?.to_vec(),
             _ => return Ok(false),

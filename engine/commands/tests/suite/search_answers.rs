@@ -259,3 +259,47 @@ fn stored_definitions_may_break_the_rules_for_new_ones() {
         assert!(stored.apply(&words).is_ok(), "{command}");
     }
 }
+
+#[test]
+fn an_expander_adds_only_its_own_words() {
+    play(
+        "FT.CREATE i SCHEMA t TEXT
+        FT.SYNUPDATE i g run jog
+        HSET a t running
+        HSET b t jog
+        FT.SEARCH i run NOCONTENT LIMIT 0 0 -> [2]
+        FT.SEARCH i run NOCONTENT EXPANDER SBSTEM -> [1 a]
+        FT.SEARCH i run NOCONTENT EXPANDER SYNONYM -> [1 b]
+        FT.SEARCH i run NOCONTENT EXPANDER PHONETIC -> [0]",
+    );
+}
+
+#[test]
+fn a_final_sigma_finds_its_capital() {
+    play(
+        "FT.CREATE i SCHEMA t TEXT g TAG
+        HSET a t ΟΔΟΣ g ΟΔΟΣ u Οδος
+        FT.SEARCH i 'οδος @g:{οδος}' NOCONTENT -> [1 a]
+        FT.AGGREGATE i * LOAD 1 @u APPLY lower(@u) AS u -> [1 [u οδος]]",
+    );
+}
+
+#[test]
+fn times_have_the_formats_of_the_posix_locale() {
+    play(
+        r#"FT.CREATE i SCHEMA t TEXT
+        HSET a t x
+        FT.AGGREGATE i * APPLY 'timefmt(1000000000,"%c|%x|%X|%r|%%c")' AS f -> [1 [f Sun Sep  9 01:46:40 2001|09/09/01|01:46:40|01:46:40 AM|%c]]
+        FT.AGGREGATE i * APPLY 'parsetime("Sun Sep  9 01:46:40 2001","%c")' AS p -> [1 [p 1000000000]]"#,
+    );
+}
+
+#[test]
+fn a_list_is_computed_as_its_first_value_that_is_not_null() {
+    play(
+        r#"FT.CREATE i ON JSON SCHEMA $.n AS n NUMERIC
+        JSON.SET a $ '{"n":[null,7]}'
+        JSON.SET b $ '{"n":[null]}'
+        FT.AGGREGATE i * LOAD 1 @n FILTER exists(@n) APPLY @n+1 AS m DIALECT 3 ~> [n [[null,7]] m 8]]"#,
+    );
+}

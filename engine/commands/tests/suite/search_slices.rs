@@ -112,3 +112,15 @@ fn a_query_that_expands_to_every_word_many_times_ends_at_its_timeout() {
     world.ask(reader, "CONFIG SET search-on-timeout fail");
     assert_eq!(ask_long(&mut world, reader, &query), "-Timeout limit was reached\r\n");
 }
+
+#[test]
+fn the_timeout_does_not_cut_a_cursor_short() {
+    let (mut world, reader, _) = world();
+    let steps: String = (0..20).map(|number| format!(" APPLY upper(@t) AS u{number}")).collect();
+    let mut rows = |options: &str| {
+        let query = format!("FT.AGGREGATE i old LOAD 1 @t{steps} TIMEOUT 1{options}");
+        ask_long(&mut world, reader, &query).matches("u19\r").count()
+    };
+    assert!(rows("") < DOCUMENTS);
+    assert_eq!(rows(" WITHCURSOR COUNT 2000"), DOCUMENTS);
+}

@@ -12,7 +12,7 @@ use crate::error::{Result, SearchError};
 use crate::index::{FieldValues, Index, PlacedWord, Tag, Weights, key_of};
 use crate::meter::Meter;
 use crate::postings::{BLOCK, Cursor, END, Postings, put_varint};
-use crate::query::{Nearest, Node, Pattern, Range, Tree, Wanted as WantedVectors};
+use crate::query::{Expander, Nearest, Node, Pattern, Range, Tree, Wanted as WantedVectors};
 use crate::schema::FieldKind;
 use crate::text::{Sound, tokens};
 use crate::vectors::elements_of;
@@ -62,8 +62,10 @@ impl<'i> Planner<'i, '_> {
             Node::Empty => Matcher::Nothing,
             Node::All => Matcher::all(self.index),
             Node::Word(word) => {
-                let mut any = vec![self.word(&word.text, word.is_expanded, fields, weight)];
-                for synonym in self.index.synonyms.of(&word.text).filter(|_| word.is_expanded) {
+                let (has_stems, has_synonyms) =
+                    (word.expander.includes(Expander::Stems), word.expander.includes(Expander::Synonyms));
+                let mut any = vec![self.word(&word.text, has_stems, fields, weight)];
+                for synonym in self.index.synonyms.of(&word.text).filter(|_| has_synonyms) {
                     any.push(self.synonym(synonym, fields, weight));
                 }
                 any.extend(word.sound.map(|sound| self.sounding(sound, fields, weight)));

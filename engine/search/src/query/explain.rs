@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 
 use super::nearest::Wanted;
-use super::{Attributes, Nearest, Node, Pattern, Query, Range, Tree, Word};
+use super::{Attributes, Expander, Nearest, Node, Pattern, Query, Range, Tree, Word};
 use crate::index::Index;
 use crate::shapes::Relation;
 use crate::text::Language;
@@ -115,19 +115,27 @@ impl Printer<'_> {
         if weight != 1.0 {
             let _ = write!(text, " => {{$weight: {weight};}}");
         }
-        if !word.is_expanded {
+        if word.expander == Expander::None {
             return self.line(&format!("{fields}{text}"));
         }
         let stem = self.index.stem(&word.text, self.language);
         let stem_text = String::from_utf8_lossy(&stem).into_owned();
         self.group(&format!("{fields}UNION {{"), "", |printer| {
             printer.line(&format!("{fields}{text}"));
-            for (group, _) in printer.index.synonyms.groups().filter(|(_, words)| words.contains(&word.text))
+            let has_synonyms = word.expander.includes(Expander::Synonyms);
+            for (group, _) in printer
+                .index
+                .synonyms
+                .groups()
+                .filter(|(_, words)| has_synonyms && words.contains(&word.text))
             {
                 printer.line(&format!("{fields}~{}(expanded)", String::from_utf8_lossy(group)));
             }
             if let Some(sound) = word.sound {
                 printer.line(&format!("{fields}<{}(expanded)", sound.code()));
+            }
+            if !word.expander.includes(Expander::Stems) {
+                return;
             }
             printer.line(&format!("{fields}+{stem_text}(expanded)"));
             if stem != word.text {

@@ -117,8 +117,7 @@ pub struct Word {
     pub text: Vec<u8>,
     /// The words that the tokenizer makes of a number such as `1.5`, which is also found as their phrase.
     pub parts: Vec<Vec<u8>>,
-    /// Whether other forms of the word are searched for, too.
-    pub is_expanded: bool,
+    pub expander: Expander,
     /// Its sound, if words that sound alike are searched for, too.
     pub sound: Option<Sound>,
 }
@@ -224,7 +223,9 @@ impl Tree {
             return Err(SearchError::new("field does not support phonetics"));
         }
         match &mut self.node {
-            Node::Word(word) if has_sounds && word.is_expanded && phonetic != Some(false) => {
+            Node::Word(word)
+                if has_sounds && word.expander.includes(Expander::Sounds) && phonetic != Some(false) =>
+            {
                 word.sound = Sound::of(&word.text);
             }
             Node::EmptyText => {
@@ -316,7 +317,7 @@ impl Tree {
     /// Searches for words as they are written.
     fn unexpanded(mut self) -> Tree {
         match &mut self.node {
-            Node::Word(word) => word.is_expanded = false,
+            Node::Word(word) => word.expander = Expander::None,
             Node::And(parts) | Node::Or(parts) => {
                 *parts = std::mem::take(parts).into_iter().map(Tree::unexpanded).collect();
             }
@@ -327,5 +328,22 @@ impl Tree {
             _ => {}
         }
         self
+    }
+}
+
+/// What is searched for beside a word itself.
+#[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
+pub enum Expander {
+    None,
+    Stems,
+    Synonyms,
+    Sounds,
+    #[default]
+    All,
+}
+
+impl Expander {
+    pub fn includes(self, kind: Expander) -> bool {
+        self == kind || self == Expander::All
     }
 }

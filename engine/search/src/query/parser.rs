@@ -6,11 +6,11 @@
 //! part   = ( "-" | "~" ) part | unit [ "=>{" attributes "}" ]
 //! unit   = "(" any ")" | phrase | word | pattern | "*" | "@"field { "|" field } ":" ( unit | tags | range )
 //! ```
-//! In dialect 1, `-` and `~` take all that follows, a field takes all words that follow, and `|` binds tighter than a
-//! blank unless there are plain words on both sides.
+//! In dialect 1, `~` reaches to the next `~`, and `-` to the next `-`, `~` or phrase. A field takes the words that follow
+//! and their alternatives, and `|` binds tighter than a blank unless there are plain words on both sides.
 
 use super::lexer::{Kind, Token, tokens_of};
-use super::{Dialect, Node, Parameters, Query, Tree};
+use super::{Dialect, Expander, Node, Parameters, Query, Tree};
 use crate::error::{Result, SearchError};
 use crate::index::Index;
 use crate::text::{Language, is_separator, unescape};
@@ -25,8 +25,7 @@ pub struct Parser<'a> {
     pub parameters: &'a Parameters,
     pub dialect: Dialect,
     pub language: Language,
-    /// VERBATIM.
-    pub is_verbatim: bool,
+    pub expander: Expander,
     /// NOSTOPWORDS.
     pub keeps_stop_words: bool,
     text: &'a [u8],
@@ -47,6 +46,7 @@ pub struct ReadOptions {
     /// `None` for that of the index.
     pub language: Option<Language>,
     pub is_verbatim: bool,
+    pub expander: Expander,
     pub keeps_stop_words: bool,
 }
 
@@ -63,7 +63,7 @@ impl Query {
             parameters,
             dialect,
             language: options.language.unwrap_or(index.definition.language),
-            is_verbatim: options.is_verbatim,
+            expander: if options.is_verbatim { Expander::None } else { options.expander },
             keeps_stop_words: options.keeps_stop_words,
             text,
             tokens: tokens_of(text, dialect),
@@ -173,7 +173,7 @@ impl Parser<'_> {
 
     fn any(&mut self) -> Result<Tree> {
         self.deeper(|parser| match parser.dialect {
-            1 => parser.all_in_dialect_1(),
+            1 => parser.all_in_dialect_1(&[]),
             _ => {
                 let mut parts = vec![parser.all()?];
                 while parser.take(b'|') {
@@ -203,10 +203,14 @@ impl Parser<'_> {
     }
 
     fn part(&mut self) -> Result<Tree> {
-        for (symbol, wrap) in [(b'-', Node::Not as fn(Box<Tree>) -> Node), (b'~', Node::Optional)] {
+        const ENDS_NOT: &[Kind] = &[Kind::Symbol(b'-'), Kind::Symbol(b'~'), Kind::Quoted];
+        const ENDS_OPTIONAL: &[Kind] = &[Kind::Symbol(b'~')];
+        for (symbol, wrap, ends) in
+            [(b'-', Node::Not as fn(Box<Tree>) -> Node, ENDS_NOT), (b'~', Node::Optional, ENDS_OPTIONAL)]
+        {
             if self.take(symbol) {
                 let part = self.deeper(|parser| match parser.dialect {
-                    1 => parser.any(),
+                    1 => parser.deeper(|parser| parser.all_in_dialect_1(ends)),
                     _ => parser.part(),
                 })?;
                 return Ok(match part.node {
@@ -227,7 +231,7 @@ impl Parser<'_> {
         Ok(unit)
     }
 
-    fn all_in_dialect_1(&mut self) -> Result<Tree> {
+    fn all_in_dialect_1(&mut self, ends: &[Kind]) -> Result<Tree> {
         let mut parts = Vec::new();
         loop {
             let mut either = vec![self.run_or_part()?];
@@ -235,10 +239,19 @@ impl Parser<'_> {
                 either.push(self.run_or_part()?);
             }
             parts.push(Tree::any_of(either));
-            if !self.begins_part() {
+            if !self.begins_part() || ends.contains(&self.kind()) {
                 return Ok(Tree::all_of(parts));
             }
         }
+    }
+
+    /// They end before another field.
+    fn alternatives_in_field(&mut self) -> Result<Tree> {
+        let mut either = vec![self.run_or_part()?];
+        while self.kind_after(1) != Kind::Field && self.take(b'|') {
+            either.push(self.run_or_part()?);
+        }
+        Ok(Tree::any_of(either))
     }
 
     fn run_or_part(&mut self) -> Result<Tree> {
@@ -326,7 +339,7 @@ impl Parser<'_> {
         self.is_in_field = true;
         let unit = self.deeper(|parser| match parser.kind() {
             Kind::Symbol(b'-' | b'~') => parser.part(),
-            _ if parser.dialect == 1 => parser.run_or_part(),
+            _ if parser.dialect == 1 => parser.alternatives_in_field(),
             _ => parser.unit(),
         });
         self.is_in_field = false;

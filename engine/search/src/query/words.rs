@@ -2,7 +2,7 @@
 
 use super::lexer::{Kind, Token};
 use super::parser::Parser;
-use super::{Node, Pattern, Tree, Word};
+use super::{Expander, Node, Pattern, Tree, Word};
 use crate::error::{Result, SearchError};
 use crate::text::{Language, lowercase, lowered, tokens, unescape_punctuation};
 
@@ -91,8 +91,8 @@ impl Parser<'_> {
         if !self.keeps_stop_words && self.index.is_stop_word(&text) {
             return Tree::new(Node::Empty);
         }
-        let is_expanded = !is_number && !self.is_verbatim;
-        Tree::new(Node::Word(Word { text, parts: Vec::new(), is_expanded, sound: None }))
+        let expander = if is_number { Expander::None } else { self.expander };
+        Tree::new(Node::Word(Word { text, parts: Vec::new(), expander, sound: None }))
     }
 
     fn fuzzy(&mut self) -> Result<Tree> {
@@ -126,9 +126,12 @@ impl Parser<'_> {
         }
         Ok(Tree::new(match words.len() {
             0 if quoted.text.is_empty() => Node::EmptyText,
-            1 if self.dialect == 1 => {
-                Node::Word(Word { text: words.remove(0), parts: Vec::new(), is_expanded: false, sound: None })
-            }
+            1 if self.dialect == 1 => Node::Word(Word {
+                text: words.remove(0),
+                parts: Vec::new(),
+                expander: Expander::None,
+                sound: None,
+            }),
             _ => Node::Phrase(words),
         }))
     }

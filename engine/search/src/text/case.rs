@@ -4,7 +4,17 @@ use std::borrow::Cow;
 
 /// The form in which terms, tags and sort keys are compared.
 pub fn lowercase(text: &[u8]) -> Vec<u8> {
-    if text.is_ascii() { text.to_ascii_lowercase() } else { mapped(text, char::to_lowercase) }
+    if text.is_ascii() { text.to_ascii_lowercase() } else { mapped(text, folded) }
+}
+
+/// Both small sigmas have one capital.
+fn folded(character: char) -> std::char::ToLowercase {
+    (if character == 'ς' { 'σ' } else { character }).to_lowercase()
+}
+
+/// Lower case for people to read: it keeps a final sigma.
+pub fn readable_lowercase(text: &[u8]) -> Vec<u8> {
+    mapped(text, char::to_lowercase)
 }
 
 pub fn uppercase(text: &[u8]) -> Vec<u8> {
@@ -14,7 +24,7 @@ pub fn uppercase(text: &[u8]) -> Vec<u8> {
 /// Copies only a text that has upper case.
 pub(super) fn lowercase_if_needed(text: &[u8]) -> Cow<'_, [u8]> {
     let mut characters = text.utf8_chunks().flat_map(|chunk| chunk.valid().chars());
-    match characters.all(|character| character.to_lowercase().eq([character])) {
+    match characters.all(|character| folded(character).eq([character])) {
         true => Cow::Borrowed(text),
         false => Cow::Owned(lowercase(text)),
     }

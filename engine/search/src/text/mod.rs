@@ -6,7 +6,7 @@ mod patterns;
 mod sound;
 mod tokens;
 
-pub use case::{lowercase, uppercase};
+pub use case::{lowercase, readable_lowercase, uppercase};
 pub use language::Language;
 pub use patterns::{DISTANCE_STEPS, distance_within, fits_wildcard};
 pub use sound::Sound;

@@ -35,6 +35,11 @@ fn dialects_bind_differently() {
         ),
         ("@t:a1 b1", 2, "INTERSECT { @t:UNION { @t:a1 @t:+a1(expanded) } UNION { b1 +b1(expanded) } }"),
         ("-a1 b1", 1, "NOT{ INTERSECT { a1 b1 } }"),
+        ("-a1 -b1", 1, "INTERSECT { NOT{ a1 } NOT{ b1 } }"),
+        ("-a1 \"b1 c1\"", 1, "INTERSECT { NOT{ a1 } EXACT { b1 c1 } }"),
+        ("~a1 -b1 ~c1", 1, "INTERSECT { OPTIONAL{ INTERSECT { a1 NOT{ b1 } } } OPTIONAL{ c1 } }"),
+        ("@t:a1*|b1*", 1, "@t:UNION { @t:PREFIX{a1*} @t:PREFIX{b1*} }"),
+        ("@t:a1*|@g:{b1}", 1, "UNION { @t:PREFIX{a1*} TAG:@g { b1 } }"),
         ("-a1 b1", 2, "INTERSECT { NOT{ a1 } UNION { b1 +b1(expanded) } }"),
         (
             "a1|\"b1 c1\" d1",

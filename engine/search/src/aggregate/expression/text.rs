@@ -15,7 +15,7 @@ fn of(arguments: &[Value], change: fn(&[u8]) -> Vec<u8>) -> Result<Value> {
 }
 
 pub fn lower(arguments: &[Value]) -> Result<Value> {
-    of(arguments, crate::text::lowercase)
+    of(arguments, crate::text::readable_lowercase)
 }
 
 pub fn upper(arguments: &[Value]) -> Result<Value> {

@@ -72,11 +72,28 @@ pub fn year(arguments: &[Value]) -> Result<Value> {
     of(arguments, |time| Some(f64::from(time.year())))
 }
 
+/// Spells out the formats that depend on a locale, as POSIX defines them.
+fn in_posix_locale(mut pattern: &[u8]) -> Vec<u8> {
+    let mut result = Vec::with_capacity(pattern.len());
+    while !pattern.is_empty() {
+        let piece;
+        (piece, pattern) = pattern.split_at(if matches!(pattern, [b'%', _, ..]) { 2 } else { 1 });
+        result.extend_from_slice(match piece {
+            b"%c" => b"%a %b %e %H:%M:%S %Y",
+            b"%x" => b"%m/%d/%y",
+            b"%X" => b"%H:%M:%S",
+            b"%r" => b"%I:%M:%S %p",
+            other => other,
+        });
+    }
+    result
+}
+
 pub fn format(arguments: &[Value]) -> Result<Value> {
     let pattern =
         if arguments.len() > 1 { text_argument("timefmt", arguments, 1)? } else { DEFAULT_FORMAT.as_bytes() };
     let formatted = timestamp(&arguments[0]).and_then(|time| {
-        strtime::format(std::str::from_utf8(pattern).ok()?, &time.to_zoned(TimeZone::UTC)).ok()
+        strtime::format(String::from_utf8(in_posix_locale(pattern)).ok()?, &time.to_zoned(TimeZone::UTC)).ok()
     });
     Ok(formatted.map_or(Value::Null, |text| Value::text(text.into_bytes())))
 }
@@ -84,7 +101,7 @@ pub fn format(arguments: &[Value]) -> Result<Value> {
 pub fn parse(arguments: &[Value]) -> Result<Value> {
     let (text, pattern) =
         (text_argument("parsetime", arguments, 0)?, text_argument("parsetime", arguments, 1)?);
-    let parsed = strtime::parse(pattern, text).ok().and_then(|parts| {
+    let parsed = strtime::parse(in_posix_locale(pattern), text).ok().and_then(|parts| {
         // A date without a time is its start.
         let time = parts.to_datetime().ok().or_else(|| Some(parts.to_date().ok()?.at(0, 0, 0, 0)))?;
         seconds(time)
