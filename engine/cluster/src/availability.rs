@@ -84,6 +84,7 @@ impl Cluster {
                 now.since(self.started) < START_DELAY || self.availability.majority_since.is_none();
             ok = !self.availability.is_rejoining(now) && !starting;
             ok &= self.replica_ahead().is_none();
+            ok &= !self.awaits_replica_offset();
         }
         if ok != self.availability.ok {
             self.availability.ok = ok;

@@ -37,6 +37,15 @@ impl Cluster {
         ahead.max_by_key(|node| node.repl_offset).map(|node| node.id)
     }
 
+    /// Whether a replica that could take over has not told its offset since the start, and has not failed.
+    pub(crate) fn awaits_replica_offset(&self) -> bool {
+        let is_silent =
+            |node: &Member| node.data_received.is_none() && !node.no_failover && node.is_healthy();
+        self.replication.offset_at_start.is_some()
+            && self.may_lack_writes()
+            && self.members.replicas_of(self.my_id()).any(is_silent)
+    }
+
     pub(crate) fn poll_restarted_primary(&mut self) {
         if !self.ticks.is_multiple_of(TICKS_PER_REQUEST) || self.failover_pause.is_some() {
             return;

@@ -66,3 +66,18 @@ fn a_primary_that_restarts_with_all_writes_serves() {
     assert_eq!(restart(Some(1_000_000)), (false, true));
     assert_eq!(restart(None), (false, true), "the age of the dataset is unknown");
 }
+
+#[test]
+fn a_restarted_primary_waits_a_while_for_a_silent_replica() {
+    let mut world = World::with_formed_cluster(25, 3, 1);
+    world.run_ms(3_000);
+    world.kill(PRIMARY);
+    world.pause(REPLICA, 20_000);
+    world.options.node_timeout = Nanos::from_millis(15_000);
+    world.machines[PRIMARY].replication.offset_at_start = Some(1_000);
+    world.start(PRIMARY);
+    world.run_ms(2_500);
+    assert!(!world.cluster(PRIMARY).is_ok(), "the replica may have more writes");
+    world.run_ms(9_000);
+    assert!(world.cluster(PRIMARY).is_ok());
+}
