@@ -186,8 +186,8 @@ fn refusal(second: u64, spans: &[Span], damage: Option<BackupError>) -> BackupEr
     let mut why = format!("no backup has {}: ", text(second));
     why += &match (before, after) {
         (None, None) => {
-            "none has a log with times, which 'aof-timestamp-enabled yes' writes. Without a time, the newest \
-                         state is restored"
+            "none has a log with times, which 'aof-timestamp-enabled yes' writes, or all its times are in the last \
+             ten seconds before the backup. Without a time, the newest state is restored"
                 .to_owned()
         }
         (None, Some(after)) => format!("the first second that can be restored is {}", text(after.0)),

@@ -31,6 +31,7 @@ pub struct Restored {
     pub commands: u64,
     pub left_out: LeftOut,
     pub origin: Origin,
+    pub has_nodes_conf: bool,
 }
 
 /// Writes of the backup that are later than the second that was asked for.
@@ -85,7 +86,12 @@ pub async fn restore<H: Host, T: Target>(
         None => (0, Some(restore.snapshot(&dataset).await?)),
     };
     let bytes = restore.bytes;
-    if !origin.slots.is_empty() {
+    let log = dataset.log();
+    let left_out = LeftOut { commands: log.commands - commands, newest: log.newest };
+    // The slots are those at the end of the backup. A later write may have brought one, and claiming it would make its
+    // earlier owner delete its keys.
+    let has_nodes_conf = !origin.slots.is_empty() && left_out.commands == 0;
+    if has_nodes_conf {
         let mut seed = [0; 32];
         host.entropy(&mut seed);
         let text = nodes_conf_with(&origin.slots, seed, host.now());
@@ -94,9 +100,16 @@ pub async fn restore<H: Host, T: Target>(
     disk.sync_dir(directory).await.about(directory)?;
     disk.remove(&format!("{directory}/{NOTE}")).await.about(directory)?;
     disk.sync_dir(directory).await.about(directory)?;
-    let log = dataset.log();
-    let left_out = LeftOut { commands: log.commands - commands, newest: log.newest };
-    Ok(Restored { backup, bytes, manifest: dataset.manifest, snapshot, commands, left_out, origin })
+    Ok(Restored {
+        backup,
+        bytes,
+        manifest: dataset.manifest,
+        snapshot,
+        commands,
+        left_out,
+        origin,
+        has_nodes_conf,
+    })
 }
 
 /// The restore that was interrupted in this directory. None if there is nothing in it.

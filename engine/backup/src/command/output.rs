@@ -110,8 +110,14 @@ pub fn restored(restored: &Restored, directory: &str, second: Option<u64>) {
     } else {
         say("Left out: nothing of this backup.");
     }
-    if !restored.origin.slots.is_empty() {
+    if restored.has_nodes_conf {
         say(&format!("It is of {}. A new nodes.conf gives the node these slots.", restored.origin));
+    } else if !restored.origin.slots.is_empty() {
+        say(&format!(
+            "At its end it was of {}. The node takes the slots of its keys. Assign the empty slots when all shards have \
+             met: redis-cli --cluster fix",
+            restored.origin
+        ));
     }
     say(&format!("Start a server with it: squall-server --dir {directory}{}", file_options(restored)));
 }

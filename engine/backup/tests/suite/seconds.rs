@@ -225,3 +225,21 @@ fn a_long_log_is_copied_in_pieces() {
         }
     });
 }
+
+#[test]
+fn the_slots_at_the_end_of_a_backup_are_not_claimed_for_an_earlier_second() {
+    on_machine(async |machine| {
+        let nodes_conf = squall_node::check::nodes_conf_with(&[(0, 99)], [1; 32], Default::default());
+        let mut log = Log::begin(&machine);
+        machine.write("data/nodes.conf", nodes_conf.as_bytes());
+        for second in [1_000, 1_005] {
+            machine.unix_seconds.set(second);
+            log.write(1);
+        }
+        back_up(&machine, &machine.source(), &machine.target(), &mut machine.pace()).await.unwrap();
+        for (directory, second) in [("earlier", Some(1_002)), ("newest", None)] {
+            restore(&machine, &machine.target(), directory, second, &mut machine.pace()).await.unwrap();
+            assert_eq!(machine.read(&format!("{directory}/nodes.conf")).is_some(), second.is_none());
+        }
+    });
+}

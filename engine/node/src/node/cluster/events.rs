@@ -58,6 +58,11 @@ impl Subsystems {
                 cluster_state.assigned_role = Some(AssignedRole::Replica { host, port });
             }
             Event::SlotsLost(slots) => {
+                let keys: usize = slots.iter().map(|slot| engine.data.keys_in_slot(slot)).sum();
+                if keys > 0 && !self.replication.is_following() {
+                    self.effects
+                        .notice(format!("Deleting {keys} keys of slots that now belong to another shard"));
+                }
                 cluster_state.lost_slots.extend(slots.iter());
             }
             Event::PauseWrites => {
