@@ -15,6 +15,9 @@ impl Subsystems {
         }
         self.check_cluster_readiness(engine)?;
         check_group_readiness(engine)?;
+        if self.site.is_some() && engine.data.site.as_ref().is_some_and(|site| site.refusal.is_some()) {
+            return Err("this site takes no writes yet: SITES says why");
+        }
         self.replication.check_readiness(engine)
     }
 

@@ -36,6 +36,7 @@ struct Held {
     keys: usize,
     /// Members of a group do not choose their primary.
     is_in_group: bool,
+    is_in_cluster: bool,
 }
 
 /// What to do with a dataset that is being received.
@@ -59,7 +60,8 @@ impl Guard {
         let keys = engine.data.keyspace.len();
         let is_guarded = keys > 0 && engine.config.replica_keep_dataset && !ordered;
         let is_in_group = !engine.config.group_members.is_empty();
-        Guard(is_guarded.then(|| Held { dataset_id, history: held.map(|held| held.id), keys, is_in_group }))
+        let (history, is_in_cluster) = (held.map(|held| held.id), engine.config.cluster_enabled);
+        Guard(is_guarded.then_some(Held { dataset_id, history, keys, is_in_group, is_in_cluster }))
     }
 
     /// Judges a dataset from what has been received of it. Its id precedes the first key.
@@ -119,10 +121,15 @@ impl Held {
                 self.keys
             );
         }
+        let choices = match self.is_in_cluster {
+            true => "To lead with mine, send CLUSTER FAILOVER FORCE",
+            false => {
+                "To take its dataset, send REPLICAOF with its address again; to lead with mine, REPLICAOF NO ONE"
+            }
+        };
         format!(
             "its dataset is another one than mine ({why}), as after a restart without data. I keep my {} keys. \
-             To take its dataset, send REPLICAOF with its address again; to lead with mine, REPLICAOF NO ONE; \
-             'replica-keep-dataset no' never asks",
+             {choices}; 'replica-keep-dataset no' never asks",
             self.keys
         )
     }
@@ -168,6 +175,7 @@ mod tests {
             history: Some(id(100)),
             keys: 3,
             is_in_group: false,
+            is_in_cluster: false,
         }));
         let position = Position { id: id(if same_history { 100 } else { 101 }), offset: ReplOffset(0) };
         let aux = Aux { dataset_id: theirs.map(|digit| id(digit).to_string()), ..Aux::default() };

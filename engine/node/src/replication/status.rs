@@ -91,6 +91,8 @@ impl Replication {
     pub fn check_readiness(&self, engine: &Engine) -> Result<(), &'static str> {
         if !self.upstream.is_broken() {
             Ok(())
+        } else if self.upstream.link().is_some_and(|link| link.refuses_other_dataset) {
+            Err("this replica refuses the dataset of its primary")
         } else if !self.has_streamed || self.incoming().is_some() {
             Err("this replica has not finished its sync with the primary")
         } else if self.is_connected_to_primary() || !engine.config.replica_serve_stale_data {

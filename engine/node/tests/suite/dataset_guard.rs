@@ -19,6 +19,7 @@ fn an_empty_restarted_primary_does_not_wipe_its_replica() {
     assert_eq!(mesh.info(B, "master_dataset_refused"), "1");
     assert_eq!(mesh.info(B, "master_link_status"), "down");
     assert!(mesh.has_logged(B, "I keep my 2 keys"));
+    assert!(matches!(mesh.call(B, &["READY"]), Value::Error(why) if why.contains("refuses the dataset")));
     // The operator repeats the order.
     mesh.replica_of_again(B, A);
     mesh.run(seconds(2));

@@ -291,3 +291,14 @@ fn minus_zero_is_the_same_in_small_and_large_sorted_sets() {
     heal(mesh);
     assert_at_rest(mesh, &[A, B]);
 }
+
+#[test]
+fn a_site_is_ready_when_it_takes_writes() {
+    let mut mesh = Mesh::of(2, &[]);
+    start(&mut mesh, A, 2);
+    mesh.run(seconds(1));
+    assert_says(&mut mesh, A, "READY", "takes no writes");
+    start(&mut mesh, B, 2);
+    heal(&mut mesh);
+    assert_says(&mut mesh, A, "READY", "OK");
+}

@@ -140,9 +140,19 @@ impl<'a> Info<'a> {
         self.0.lines().find_map(value).unwrap_or_default().trim_end()
     }
 
+    /// The fields `name0`, `name1` and so on.
+    fn numbered(self, name: &'a str) -> impl Iterator<Item = &'a str> {
+        (0..).map(move |number| self.get(&format!("{name}{number}"))).take_while(|value| !value.is_empty())
+    }
+
     fn number(self, name: &str) -> u64 {
         self.get(name).split('.').next().and_then(|digits| digits.parse().ok()).unwrap_or(0)
     }
+}
+
+/// A value of a field such as `ip=10.0.0.2,port=6379`.
+fn part_of<'a>(field: &'a str, name: &str) -> &'a str {
+    field.split(',').find_map(|part| part.strip_prefix(name)?.strip_prefix('=')).unwrap_or_default()
 }
 
 impl Page {
@@ -157,7 +167,12 @@ impl Page {
             "server",
             &format!("{server}, {version}, up for {}", duration(info.number("uptime_in_seconds"))),
         );
+        if info.get("redis_mode") == "sentinel" {
+            page.sentinel(info);
+            return page;
+        }
         page.replication(info);
+        page.sites(info);
         page.cluster(Info(&replies.cluster));
         page.faults.extend(cluster_nodes::faults(&replies.nodes));
         page.group(&replies.members, info.get("group_awaited"));
@@ -195,12 +210,8 @@ impl Page {
         }
         let count = info.number("connected_slaves");
         let mut slowest = None;
-        for number in 0..count {
-            let replica = info.get(&format!("slave{number}"));
-            let part = |name: &str| {
-                let value = |part: &str| Some(part.strip_prefix(name)?.strip_prefix('=')?.to_owned());
-                replica.split(',').find_map(value).unwrap_or_default()
-            };
+        for replica in info.numbered("slave") {
+            let part = |name| part_of(replica, name);
             let address = format!("{}:{}", part("ip"), part("port"));
             let lag = part("lag")
                 .parse::<u64>()
@@ -219,6 +230,38 @@ impl Page {
             Some(lag) => format!("primary of {count} replicas, the slowest is {} behind", duration(lag)),
         };
         self.line("role", &text);
+    }
+
+    fn sentinel(&mut self, info: Info<'_>) {
+        for primary in info.numbered("master") {
+            let [name, status, address, replicas, sentinels] =
+                ["name", "status", "address", "slaves", "sentinels"].map(|name| part_of(primary, name));
+            self.line(
+                "monitors",
+                &format!("{name} at {address}, {replicas} replicas, {sentinels} sentinels"),
+            );
+            if status != "ok" {
+                self.fault(format!(
+                    "the primary of {name} is down ({status}): SENTINEL CKQUORUM says if it can be replaced"
+                ));
+            }
+        }
+    }
+
+    fn sites(&mut self, info: Info<'_>) {
+        if !info.get("site_id").is_empty() {
+            self.line("site", &format!("{}, {}", info.get("site_id"), info.get("site_state")));
+        }
+        if info.get("site_takes_writes") == "0" {
+            self.fault("writes are refused by this site: SITES says why");
+        }
+        for peer in info.numbered("site_peer").filter(|peer| part_of(peer, "state") != "connected") {
+            self.fault(format!(
+                "the site {} is not connected ({})",
+                part_of(peer, "name"),
+                part_of(peer, "state")
+            ));
+        }
     }
 
     fn cluster(&mut self, info: Info<'_>) {
@@ -436,6 +479,9 @@ last backup    2026-12-20 12:00:00, 63 min ago
                 "paused_reason:client_pause\r\npaused_timeout_milliseconds:599500",
                 "another 10 min",
             ),
+            ("loading:0", "site_takes_writes:0", "refused by this site"),
+            ("loading:0", "site_peer0:name=fra,state=away", "the site fra is not connected"),
+            ("loading:0", "redis_mode:sentinel\r\nmaster0:name=m,status=sdown", "the primary of m is down"),
             ("loading:0", "loading:1", "still being loaded"),
             ("rdb_last_bgsave_status:ok", "rdb_last_bgsave_status:err", "the last snapshot failed"),
             ("aof_last_write_status:ok", "aof_last_write_status:err", "can't be written"),
