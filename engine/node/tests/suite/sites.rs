@@ -294,7 +294,7 @@ fn minus_zero_is_the_same_in_small_and_large_sorted_sets() {
 
 #[test]
 fn a_site_is_ready_when_it_takes_writes() {
-    let mut mesh = Mesh::of(2, &[]);
+    let mut mesh = Mesh::of(2, &["--appendonly", "yes"]);
     start(&mut mesh, A, 2);
     mesh.run(seconds(1));
     assert_says(&mut mesh, A, "READY", "takes no writes");
