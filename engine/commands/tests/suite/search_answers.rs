@@ -303,3 +303,12 @@ fn a_list_is_computed_as_its_first_value_that_is_not_null() {
         FT.AGGREGATE i * LOAD 1 @n FILTER exists(@n) APPLY @n+1 AS m DIALECT 3 ~> [n [[null,7]] m 8]]"#,
     );
 }
+
+#[test]
+fn a_path_in_a_schema_needs_no_dot() {
+    play(
+        r#"FT.CREATE i ON JSON SCHEMA $kind AS kind TAG
+        JSON.SET a $ '{"kind":"lamp"}'
+        FT.SEARCH i @kind:{lamp} RETURN 1 kind -> [1 a [kind lamp]]"#,
+    );
+}

@@ -84,7 +84,11 @@ impl Source {
 
     /// A path that cannot be read leads nowhere.
     pub fn of_json(path: &[u8]) -> Source {
-        let parsed = std::str::from_utf8(path).ok().and_then(|text| Path::parse(text).ok());
+        let parsed = std::str::from_utf8(path).ok().and_then(|text| match text.strip_prefix('$') {
+            // RediSearch reads `$name` as `$.name`.
+            Some(name) if name.starts_with(char::is_alphabetic) => Path::parse(&format!("$.{name}")).ok(),
+            _ => Path::parse(text).ok(),
+        });
         Source { text: path.to_vec(), path: parsed.map(Arc::new) }
     }
 }
