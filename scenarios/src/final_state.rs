@@ -14,6 +14,7 @@ use crate::convergence::{disagreement, nodes_to_agree};
 use crate::file::Scenario;
 use crate::node_client::{NodeClient, READ_TIMEOUT, query_states};
 use crate::node_state::{NodeInspector, NodeState, reply_text};
+use crate::offset_log::PING_BYTES;
 use crate::sites::check_at_rest;
 
 /// Data, digests and views after all nodes have converged.
@@ -26,10 +27,12 @@ pub(crate) struct FinalState {
 
 impl FinalState {
     /// Fails if the nodes have not converged yet: they disagree, or a replica's offset differs from its primary's.
+    /// With `allows_ping`, it may differ by one PING: a lasting lag can keep one in flight at every look.
     pub(crate) async fn read(
         host: &impl TestbedHost,
         scenario: &Scenario,
         history: &History,
+        allows_ping: bool,
     ) -> Result<FinalState, String> {
         let clustered = scenario.cluster.is_some();
         let wanted = nodes_to_agree(scenario);
@@ -41,7 +44,7 @@ impl FinalState {
             return Err(reason);
         }
         let offsets = states.iter().map(|(name, state)| (name.clone(), (state.replid.clone(), state.offset)));
-        check_in_sync(host, scenario, &states, &offsets.collect())?;
+        check_in_sync(host, scenario, &states, &offsets.collect(), allows_ping)?;
         check_at_rest(&states)?;
         let mut datasets = Vec::new();
         for node in &mut nodes {
@@ -51,7 +54,15 @@ impl FinalState {
         }
         let offsets =
             datasets.iter().map(|sample| (sample.node.clone(), (sample.replid.clone(), sample.offset)));
-        check_in_sync(host, scenario, &states, &offsets.collect())?;
+        check_in_sync(host, scenario, &states, &offsets.collect(), allows_ping)?;
+        if allows_ping {
+            // Digests are compared at equal offsets, and a PING changes no data.
+            let ends: Vec<_> = datasets.iter().map(|sample| (sample.replid.clone(), sample.offset)).collect();
+            for sample in &mut datasets {
+                let of_history = ends.iter().filter(|(replid, _)| *replid == sample.replid);
+                sample.offset = of_history.map(|(_, offset)| *offset).fold(sample.offset, u64::max);
+            }
+        }
         if !scenario.sites.is_empty() {
             // A key may have expired between the two looks.
             if !query_states(&mut nodes)
@@ -99,6 +110,7 @@ fn check_in_sync(
     scenario: &Scenario,
     states: &[(String, NodeState)],
     offsets: &BTreeMap<String, (String, u64)>,
+    allows_ping: bool,
 ) -> Result<(), String> {
     let has_several = scenario.cluster.is_some() || scenario.has_independent_primaries();
     let primary_of = |node: &str, state: &NodeState| match has_several {
@@ -109,8 +121,13 @@ fn check_in_sync(
             .map(|(name, _)| name.clone()),
     };
     let is_in_sync = |(name, state): &(String, NodeState)| {
-        let at = |name: &String| offsets.get(name);
-        state.is_primary || primary_of(name, state).is_some_and(|primary| at(&primary) == at(name))
+        let agrees = |primary: String| match (offsets.get(&primary), offsets.get(name)) {
+            (Some(one), Some(other)) if allows_ping && one.1.abs_diff(other.1) == PING_BYTES => {
+                one.0 == other.0
+            }
+            (one, other) => one == other,
+        };
+        state.is_primary || primary_of(name, state).is_some_and(agrees)
     };
     let Some((name, state)) = states.iter().find(|state| !is_in_sync(state)) else { return Ok(()) };
     let address = |name: &str| match offsets.get(name) {

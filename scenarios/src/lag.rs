@@ -8,12 +8,9 @@ use std::collections::BTreeMap;
 
 use squall_clock::{Mono, Nanos};
 
-use crate::offset_log::{Step, Track};
+use crate::offset_log::{PING_BYTES, Step, Track};
 use crate::run_record::RunRecord;
 use crate::sampler::StateSample;
-
-/// The length of a PING in the replication stream.
-const PING_BYTES: u64 = 14;
 
 /// How far a replica is behind at one moment: the bytes that it lacks, and the age of the oldest write among them.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -8,6 +8,9 @@ use squall_clock::Mono;
 use squall_server::RunningServer;
 use squall_sim::SimHost;
 
+/// The length of a PING in the replication stream.
+pub(crate) const PING_BYTES: u64 = 14;
+
 /// The offsets of one process while it has one role and one replication ID.
 #[derive(Clone, Debug)]
 pub struct Track {

@@ -479,7 +479,9 @@ impl<W: Testbed> Runner<W> {
             let (scenario, history) = (Rc::clone(&scenario), history.clone());
             async move {
                 loop {
-                    match FinalState::read(&host, &scenario, &history).await {
+                    let is_late = host.world().now() + Nanos(CATCH_UP_TIMEOUT.0 / 2) >= deadline;
+                    let allows_ping = scenario.fault_phase.permanent && is_late;
+                    match FinalState::read(&host, &scenario, &history, allows_ping).await {
                         Ok(state) => return Ok(state),
                         Err(reason) if host.world().now() >= deadline => return Err(reason),
                         Err(_) => host.world().sleep(POLL_INTERVAL).await,
