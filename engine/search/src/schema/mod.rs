@@ -84,12 +84,15 @@ impl Source {
 
     /// A path that cannot be read leads nowhere.
     pub fn of_json(path: &[u8]) -> Source {
-        let parsed = std::str::from_utf8(path).ok().and_then(|text| match text.strip_prefix('$') {
+        Source { text: path.to_vec(), path: Source::parse_path(path).map(Arc::new) }
+    }
+
+    fn parse_path(path: &[u8]) -> Option<Path> {
+        std::str::from_utf8(path).ok().and_then(|text| match text.strip_prefix('$') {
             // RediSearch reads `$name` as `$.name`.
             Some(name) if name.starts_with(char::is_alphabetic) => Path::parse(&format!("$.{name}")).ok(),
             _ => Path::parse(text).ok(),
-        });
-        Source { text: path.to_vec(), path: parsed.map(Arc::new) }
+        })
     }
 }
 

@@ -2,8 +2,6 @@
 
 use std::sync::Arc;
 
-use squall_store::document::path::Path;
-
 use super::{
     Definition, DocumentKind, FIELDS_MAX, Field, FieldKind, Source, TEXT_FIELDS_MAX, TagOptions, TextOptions,
     VectorOptions,
@@ -172,7 +170,7 @@ impl Definition {
         let path = match self.kind {
             DocumentKind::Hash => None,
             DocumentKind::Json => {
-                let path = std::str::from_utf8(text).ok().and_then(|text| Path::parse(text).ok());
+                let path = Source::parse_path(text);
                 let fault = || {
                     let parts = [
                         b"Invalid JSONPath '",
