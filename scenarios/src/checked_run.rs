@@ -12,7 +12,7 @@ use squall_sim::checkers::{
     check_rate_limits, check_sessions, find_divergences, impossible_offsets, linearizable_keys,
     lock_overlaps, lost_writes, stale_reads, withdrawn_reads,
 };
-use squall_sim::{FinalData, OpId, Operation};
+use squall_sim::{Action, FinalData, OpId, Operation};
 
 use crate::amount::Amount;
 use crate::cluster_checks::ClusterChecks;
@@ -62,7 +62,11 @@ results! {
     deliveries(run): DeliveryReport = check_deliveries(&run.record.history, &run.final_data);
     pubsub(run): PubSubReport =
         check_pubsub(&run.record.history, &run.record.received_messages, &run.record.subscriptions);
-    outage(run): Option<Outage> = longest_outage(&run.record.history, run.record.stopped);
+    outage(run): Option<Outage> = longest_outage(run.record.history.iter(), run.record.stopped);
+    write_outage(run): Option<Outage> = longest_outage(
+        run.record.history.iter().filter(|operation| operation.action != Action::Read),
+        run.record.stopped,
+    );
     lag(run): Lag = Lag::of(run.record);
     latencies(run): PhaseLatencies = PhaseLatencies::of(run.record);
     changes(run): SampleChanges = SampleChanges::between_samples(&run.record.samples, run.record.begin);
@@ -129,6 +133,14 @@ impl Outage {
     pub(crate) fn length(&self) -> Nanos {
         self.to.since(self.from)
     }
+
+    /// The operations that the client began meanwhile.
+    pub(crate) fn operations(&self, history: &[Operation]) -> Vec<OpId> {
+        let during = |operation: &&Operation| {
+            operation.client == self.client && (self.from..self.to).contains(&operation.invoked)
+        };
+        history.iter().filter(during).map(|operation| operation.id).collect()
+    }
 }
 
 /// Changes between consecutive samples since the beginning.
@@ -189,7 +201,7 @@ fn positions(samples: &[StateSample]) -> Vec<OffsetSample> {
 
 /// The longest time from the start of an operation until its client was served. After operations that were not served,
 /// it counts from the first of them. A client that pauses, or holds a lock, misses nothing.
-fn longest_outage(history: &[Operation], stopped: Mono) -> Option<Outage> {
+fn longest_outage<'a>(history: impl Iterator<Item = &'a Operation>, stopped: Mono) -> Option<Outage> {
     let mut waiting: BTreeMap<&str, Mono> = BTreeMap::new();
     let mut outages = Vec::new();
     for operation in history {

@@ -352,15 +352,16 @@ pub const MEASURES: &[Measure] = &[
     )
     .in_time()
     .counted("from the first request that was not served")
-    .with_proof(|run| {
-        let Some(outage) = run.outage() else { return Vec::new() };
-        let during = |operation: &&Operation| {
-            operation.client == outage.client
-                && operation.invoked >= outage.from
-                && operation.invoked < outage.to
-        };
-        run.record.history.iter().filter(during).map(|operation| operation.id).collect()
-    })
+    .with_proof(|run| run.outage().iter().flat_map(|one| one.operations(&run.record.history)).collect())
+    .of(Subject::CLIENTS),
+    measure(
+        "longest-write-outage",
+        "the same for writes alone: a read that is served does not end it",
+        |run| time_or_never(run.write_outage().as_ref().map(Outage::length)),
+    )
+    .in_time()
+    .counted("from the first write that was not served")
+    .with_proof(|run| run.write_outage().iter().flat_map(|one| one.operations(&run.record.history)).collect())
     .of(Subject::CLIENTS),
     measure(
         "failover",

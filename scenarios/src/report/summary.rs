@@ -175,6 +175,10 @@ impl Report {
                 format!("{} at most, for {} from {from}", get("longest-outage"), outage.client),
             ));
         }
+        let seconds = |name| get(name).as_f64().unwrap_or(0.0);
+        if seconds("longest-write-outage") >= seconds("longest-outage") + 1.0 {
+            rows.push(("read-only", format!("{} at most without a write", get("longest-write-outage"))));
+        }
         if get("failover").number().is_some() {
             let failover = get("failover");
             rows.push(("failover", format!("{failover} from the fault to the promoted node's first write")));

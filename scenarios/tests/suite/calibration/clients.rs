@@ -21,6 +21,14 @@ pub(super) fn of_requests() -> Vec<Calibration> {
             .exactly("acknowledged-writes", 20 + 1)
             .within("longest-outage", millis(1_002..=1_004))
             .exactly("unfinished-orders", 2),
+        // The same client also reads, and is served meanwhile. Its first write may come a few operations late.
+        lasting(3)
+            .alone()
+            .client("w", "kind = 'registers', rate = 200, reads = 0.5")
+            .send(1_000, "a", "CONFIG SET min-replicas-to-write 1")
+            .send(2_000, "a", "CONFIG SET min-replicas-to-write 0")
+            .within("longest-write-outage", millis(950..=1_050))
+            .within("longest-outage", millis(0..=200)),
         // Each time, the reply to one request is lost.
         lasting(3)
             .alone()
