@@ -23,6 +23,8 @@ const UNKNOWN: u8 = 2;
 
 /// A replica that is so far behind shows old data.
 const LAG_SECONDS_MAX: u64 = 10;
+/// The default of `repl-ping-replica-period`.
+const HEARTBEAT_SECONDS: u64 = 10;
 /// Part of `maxmemory` and of `maxclients`, in percent, from which on little is left.
 const FULL_PERCENT: u64 = 90;
 
@@ -34,6 +36,8 @@ struct Replies {
     cluster: String,
     /// CLUSTER NODES.
     nodes: String,
+    /// `repl-ping-replica-period`, if the server tells it.
+    heartbeat_seconds: Option<u64>,
     /// Why READY fails.
     not_ready: Option<String>,
     /// GROUP MEMBERS: the fields of each member; empty without a group.
@@ -79,6 +83,8 @@ async fn ask(host: &RealHost, server: &ServerAddress) -> io::Result<Replies> {
         replies.cluster = text(client.ask(&["CLUSTER", "INFO"]).await?)?;
         replies.nodes = text(client.ask(&["CLUSTER", "NODES"]).await?)?;
     }
+    let heartbeat = fields(client.ask(&["CONFIG", "GET", "repl-ping-replica-period"]).await?);
+    replies.heartbeat_seconds = heartbeat.first().and_then(|(_, seconds)| seconds.parse().ok());
     if let Value::Error(error) = client.ask(&["READY"]).await? {
         replies.not_ready = error.strip_prefix("NOTREADY ").map(str::to_owned);
     }
@@ -171,7 +177,7 @@ impl Page {
             page.sentinel(info);
             return page;
         }
-        page.replication(info);
+        page.replication(info, replies.heartbeat_seconds.unwrap_or(HEARTBEAT_SECONDS));
         page.sites(info);
         page.cluster(Info(&replies.cluster));
         page.faults.extend(cluster_nodes::faults(&replies.nodes));
@@ -193,7 +199,7 @@ impl Page {
         self.faults.push(text.into());
     }
 
-    fn replication(&mut self, info: Info<'_>) {
+    fn replication(&mut self, info: Info<'_>, heartbeat_seconds: u64) {
         if info.get("role") == "slave" {
             let primary = format!("{}:{}", info.get("master_host"), info.get("master_port"));
             let link = info.get("master_link_status");
@@ -205,6 +211,10 @@ impl Page {
                 self.fault(format!(
                     "the link to the primary {primary} has been down for {since}: see the log"
                 ));
+            } else if let silence = info.number("master_last_io_seconds_ago")
+                && silence > heartbeat_seconds + heartbeat_seconds / 2 + 1
+            {
+                self.fault(format!("the primary {primary} has sent no heartbeat for {}", duration(silence)));
             }
             return;
         }
@@ -466,8 +476,11 @@ last backup    2026-12-20 12:00:00, 63 min ago
     fn each_fault_is_named() {
         let replica = "role:slave\r\nmaster_host:10.0.0.1\r\nmaster_port:6379\r\nmaster_link_status:down\r\n\
             master_link_down_since_seconds:300\r\n";
+        let silent = "role:slave\r\nmaster_host:10.0.0.1\r\nmaster_port:6379\r\nmaster_link_status:up\r\n\
+            master_last_io_seconds_ago:17\r\n";
         for (field, value, what) in [
             ("role:master\r\n", replica, "the primary 10.0.0.1:6379 has been down for 5 min"),
+            ("role:master\r\n", silent, "the primary 10.0.0.1:6379 has sent no heartbeat for 17 s"),
             ("state=online", "state=send_bulk", "10.0.0.2:6379 has not got the dataset"),
             ("lag_ms=0", "lag_ms=70000", "10.0.0.2:6379 is 70 s behind"),
             ("used_memory:1048576", "used_memory:99000000", "94 % of maxmemory"),
