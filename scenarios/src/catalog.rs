@@ -39,6 +39,7 @@ pub const BUILTIN_SCENARIOS: &[BuiltinScenario] = entries![
     "group-replica-reads",
     "group-deposed-primary",
     "group-power-loss",
+    "group-restart-from-an-old-snapshot",
     "group-renumbered-member",
     "group-hand-overs-on-slow-disks",
     "group-slow-votes",
