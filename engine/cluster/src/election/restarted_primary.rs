@@ -37,7 +37,8 @@ impl Cluster {
         ahead.max_by_key(|node| node.repl_offset).map(|node| node.id)
     }
 
-    /// Whether a replica that could take over has not told its offset since the start, and has not failed.
+    /// Whether a replica that could take over has not told its offset since the start, and has not failed. Until it
+    /// has spoken, it is not known whether it is Squall.
     pub(crate) fn awaits_replica_offset(&self) -> bool {
         let is_silent =
             |node: &Member| node.data_received.is_none() && !node.no_failover && node.is_healthy();
