@@ -82,6 +82,8 @@ impl Properties {
 pub struct Parameter {
     pub name: &'static str,
     pub aliases: &'static [&'static str],
+    /// Empty for a parameter without effect.
+    pub meaning: &'static str,
     pub properties: Properties,
     pub has_several_words: bool,
     set: fn(&mut Config, Words<'_>) -> Result<(), String>,

@@ -14,13 +14,13 @@ use super::values::*;
 use super::{Parameter, Properties, Property};
 
 /// Declares `Config`, its defaults and the table of parameters. The format of a row is `field: Type =
-/// default, "name" ("alias"), KIND, Property Property;`.
+/// default, "name" ("alias"), KIND, Property Property;`. Its doc comment is its meaning in `docs/configuration.md`.
 macro_rules! parameters {
-    ($( $field:ident : $type:ty = $default:expr, $name:literal $( ($alias:literal) )*, $kind:expr $(, $($property:ident)+ )? ; )*) => {
+    ($( $(#[doc = $meaning:literal])* $field:ident : $type:ty = $default:expr, $name:literal $( ($alias:literal) )*, $kind:expr $(, $($property:ident)+ )? ; )*) => {
         /// The values of all parameters.
         #[derive(Clone, Debug, PartialEq)]
         pub struct Config {
-            $( pub $field: $type, )*
+            $( $(#[doc = $meaning])* pub $field: $type, )*
             /// The absolute path of the configuration file, or empty.
             pub config_file: String,
             /// Values of parameters without effect, if they were set.
@@ -54,6 +54,7 @@ macro_rules! parameters {
             Parameter {
                 name: $name,
                 aliases: &[$($alias),*],
+                meaning: concat!($($meaning),*).trim_ascii(),
                 properties: Properties::of(&[$( $(Property::$property),+ )?]),
                 has_several_words: has_several_words::<$type, _>(&$kind),
                 set: |config, words| $kind.parse_onto(&mut config.$field, words),

@@ -14,6 +14,7 @@ macro_rules! stored_parameters {
             Parameter {
                 name: $name,
                 aliases: &[$($alias),*],
+                meaning: "",
                 properties: Properties::of(&[$( $(Property::$property),+ )?]),
                 has_several_words: has_several_words::<$type, _>(&$kind),
                 set: |config, words| {
