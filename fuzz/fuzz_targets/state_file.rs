@@ -5,14 +5,14 @@
 use bytes::BytesMut;
 use libfuzzer_sys::fuzz_target;
 use squall_node::check::shard_in;
-use squall_node::{Config, check_users};
+use squall_node::{Config, check_users, CONFIG_READER};
 
 fuzz_target!(|data: &[u8]| {
     let Some((choice, input)) = data.split_first() else { return };
     let text = String::from_utf8_lossy(input);
     let words: Vec<&[u8]> = input.split(|byte| *byte == b' ').collect();
     match choice % 10 {
-        0 => drop(Config::from_text("redis.conf", input)),
+        0 => drop(CONFIG_READER.text("redis.conf", input)),
         1 => drop(check_users(&Config::default(), input)),
         2 => drop(squall_sentinel::SentinelConfig::check(input)),
         3 => drop(shard_in(&text)),

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 
 use squall_net::real::RealHost;
 use squall_resp::Value;
-use squall_server::{Config, ProcessInfo, ServerOptions};
+use squall_server::{CONFIG_READER, ProcessInfo, ServerOptions};
 use squall_testkit::{Address, Connection, parse_command};
 use tempfile::TempDir;
 
@@ -136,7 +136,8 @@ impl Drop for ServerThread {
 
 fn serve_in_process(directory: &Path, arguments: &[String]) -> io::Result<JoinHandle<()>> {
     let mut files = |path: &str| Err(format!("'{path}' is no parameter"));
-    let config = Config::from_command_line(arguments, &mut files)
+    let config = CONFIG_READER
+        .command_line(arguments, &mut files)
         .map_err(|error| io::Error::other(format!("Squall does not take these parameters: {error}")))?;
     let directory = directory.to_owned();
     let serve = move || {

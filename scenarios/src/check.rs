@@ -6,7 +6,7 @@ use std::ops::Range;
 
 use squall_net::Address;
 use squall_server::sentinel::parse_sentinel_file;
-use squall_server::{Config, Probe};
+use squall_server::{CONFIG_READER, Probe};
 use squall_sim::is_role;
 use toml::Spanned;
 
@@ -221,7 +221,7 @@ impl Checker<'_> {
     }
 
     fn check_config(&self, place: Range<usize>, spec: &NodeSpec) -> Result<(), ScenarioError> {
-        let config = Config::from_text(&spec.name, self.scenario.config_text(spec).as_bytes());
+        let config = CONFIG_READER.text(&spec.name, self.scenario.config_text(spec).as_bytes());
         let Err(error) = config else { return Ok(()) };
         let directive = error.line.split(' ').next().unwrap_or_default();
         let named = self.locate_key(0..self.text.len(), directive);

@@ -7,7 +7,9 @@ use std::rc::Rc;
 
 use squall_clock::Nanos;
 use squall_net::Host;
-use squall_server::{Config, LogLevel, LogLine, Probes, ProcessInfo, RunningServer, ServerOptions, start};
+use squall_server::{
+    CONFIG_READER, LogLevel, LogLine, Probes, ProcessInfo, RunningServer, ServerOptions, start,
+};
 use squall_sim::{History, MachineId, MachineStatus, Process, Program, SimHost, Testbed, WorkloadClient};
 
 use crate::direct_inspector::DirectInspector;
@@ -147,7 +149,7 @@ pub(crate) fn server_program(
     reached: &ReachedProbes,
 ) -> Program {
     let text = scenario.config_text(spec);
-    let config = Config::from_text(&spec.name, text.as_bytes()).expect("the scenario has been checked");
+    let config = CONFIG_READER.text(&spec.name, text.as_bytes()).expect("the scenario has been checked");
     let (samples, reached) = (samples.clone(), reached.clone());
     Rc::new(move |host: SimHost| {
         let (config, samples, reached) = (config.clone(), samples.clone(), reached.clone());

@@ -1,7 +1,9 @@
-//! The small types that the protocols, the node and its host all need: addresses, log levels, and errors without passwords.
+//! The small types that the protocols, the node and its host all need: addresses, log levels, formatted numbers, and
+//! errors without passwords.
 #![forbid(unsafe_code)]
 
 mod address;
+pub mod number_format;
 mod secrets;
 
 pub use address::{Address, host_of, is_local};

@@ -1,9 +1,11 @@
 //! BLESS: keys that are never evicted. A key stays blessed when its value is replaced or it is renamed, until it is
 //! deleted or expires.
 
+use squall_core_commands::scan::{parse_cursor, reply_page};
+use squall_dataset::sites::Sending;
+use squall_dataset::table::DataHandler;
+
 use crate::config::EventClass;
-use crate::context::DataHandler;
-use crate::generic::scan::{parse_cursor, reply_page};
 use crate::table::{Argument, Category, Command, Flag, Group, KeyFlag, KeySpec};
 use crate::{CommandError, CommandResult, DataContext};
 
@@ -25,6 +27,7 @@ pub const COMMANDS: &[Command] = &[Command::container(
     "bless",
     &[
         subcommand("clear", 4, clear)
+            .sending(Sending::UNKNOWN_TO_SITES)
             .flags(&[Flag::Fast, Flag::Write])
             .keys(CHANGED_KEY)
             .acl(&[Category::Dangerous])
@@ -36,7 +39,7 @@ pub const COMMANDS: &[Command] = &[Command::container(
             .acl(&[Category::Keyspace])
             .summary("Returns what a key is protected from.")
             .arguments(&[KEY]),
-        Command::new("help", 2, crate::command_info::help)
+        Command::help()
             .group(Group::Generic)
             .flags(&[Flag::Loading, Flag::Stale])
             .since("8.12.0")
@@ -51,6 +54,7 @@ pub const COMMANDS: &[Command] = &[Command::container(
                 Argument::integer("count").token("COUNT").optional(),
             ]),
         subcommand("set", 4, set)
+            .sending(Sending::UNKNOWN_TO_SITES)
             .flags(&[Flag::DenyOom, Flag::Fast, Flag::Write])
             .keys(CHANGED_KEY)
             .acl(&[Category::Dangerous])

@@ -3,7 +3,7 @@
 
 use squall_resp::{Args, Reply};
 
-use crate::{CommandError, CommandResult, DataContext, Engine, NodeControl, Session};
+use crate::{CommandError, CommandResult, Engine, NodeControl, Session};
 
 /// One command in execution.
 pub struct Context<'a> {
@@ -15,17 +15,7 @@ pub struct Context<'a> {
     pub node: &'a mut dyn NodeControl,
 }
 
-/// A command's handler, by what it needs. The dispatcher writes its error to the client, so a handler that fails must
-/// not have replied anything.
-#[derive(Clone, Copy)]
-pub enum Handler {
-    /// A command on keys.
-    Data(DataHandler),
-    /// A command that needs more of the server: sessions, users, scripts, statistics, or the node.
-    Server(ServerHandler),
-}
-
-pub type DataHandler = fn(&mut DataContext<'_>) -> CommandResult;
+pub type Handler = squall_dataset::table::Handler<ServerHandler>;
 pub type ServerHandler = fn(&mut Context<'_>) -> CommandResult;
 
 impl<'a> Context<'a> {

@@ -6,20 +6,19 @@
 //! the two sets intersect are the checks made one by one.
 
 use squall_clock::{Mono, Nanos};
+use squall_dataset::error::READONLY;
+use squall_dataset::propagation::PropagationMode;
 use squall_resp::{Args, Output, Protocol, Reply};
 
 use crate::administration::command_log::FinishedCommand;
 use crate::administration::monitor;
 use crate::cluster::{SlotUsage, encoded_len};
-use crate::dataset::Role;
 use crate::engine::Engine;
-use crate::error::{CommandError, CommandResult};
 use crate::eviction::EvictionOutcome;
 use crate::node_control::{LogLevel, NodeControl};
-use crate::propagation::PropagationMode;
 use crate::session::{BlockedOn, ReplyMode, Session};
 use crate::table::{CommandLookup, Flag, Flags, Preconditions, Row};
-use crate::transactions;
+use crate::{CommandError, CommandResult, Role, transactions};
 
 /// What became of a request.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -598,7 +597,6 @@ impl Engine {
 const UNKNOWN_BYTES_MAX: usize = 128;
 
 pub(crate) const OUT_OF_MEMORY: &str = "OOM command not allowed when used memory > 'maxmemory'.";
-pub(crate) const READONLY: &str = "READONLY You can't write against a read only replica.";
 
 const MISCONF_SNAPSHOT: &str = "MISCONF Redis is configured to save RDB snapshots, but it's currently unable to persist to disk. \
 Commands that may modify the data set are disabled, because this instance is configured to report errors during \

@@ -5,9 +5,12 @@ use std::sync::Arc;
 
 use rand_core::Rng;
 use squall_clock::{Nanos, Now};
+use squall_dataset::Caller;
+use squall_dataset::notifications::Notification;
 use squall_resp::Output;
 use squall_store::Slot;
 
+use crate::Dataset;
 use crate::acl::Acl;
 use crate::administration::command_log::CommandLog;
 use crate::administration::hot_keys::HotKeys;
@@ -16,8 +19,6 @@ use crate::clients::Clients;
 use crate::cluster::{Routing, SlotStats};
 use crate::command_renames::CommandRenames;
 use crate::config::Config;
-use crate::dataset::notifications::Notification;
-use crate::dataset::{Caller, Dataset};
 use crate::eviction::EvictionState;
 use crate::group::GroupView;
 use crate::node_status::{GroupService, NodeStatus};
@@ -89,7 +90,8 @@ pub struct Engine {
 impl Engine {
     /// Creates a server without keys. All randomness derives from `seed`.
     pub fn new(config: Config, seed: [u8; 32], now: Now) -> Engine {
-        let acl = Acl::from_config(&config).expect("user lines were validated when they were read");
+        // A node with invalid `user` lines exits before it listens.
+        let acl = Acl::from_config(&config).unwrap_or_else(|_| Acl::locked());
         let command_renames = CommandRenames::of(&config);
         let config = Arc::new(config);
         let mut data = Dataset::new(Arc::clone(&config), seed, now);

@@ -9,13 +9,13 @@
 //! and the best candidates of earlier samples are kept in a small pool.
 
 use squall_clock::{Mono, Nanos};
+use squall_dataset::access_clock;
+use squall_dataset::removal::Removal;
 use squall_store::{Cursor, Entry};
 
-use crate::access_clock;
 use crate::config::EvictionPolicy;
-use crate::dataset::removal::Removal;
-use crate::dataset::{Dataset, Role};
 use crate::engine::Engine;
+use crate::{Dataset, Role};
 
 /// Candidates kept from one sample to the next.
 const POOL_LEN_MAX: usize = 16;

@@ -1,10 +1,12 @@
 //! Gives a command's handler what it needs, and calls it.
 
+use squall_dataset::Blocking;
 use squall_resp::{Args, Output, Reply};
 
-use crate::dataset::Blocking;
 use crate::table::Row;
-use crate::{BlockedOn, CommandResult, Context, DataContext, Engine, Handler, NodeControl, Session};
+use crate::{
+    BlockedOn, CommandResult, Context, DataContext, Engine, Handler, NodeControl, Session, command_info,
+};
 
 impl Engine {
     #[inline(always)]
@@ -33,6 +35,7 @@ impl Engine {
                 result
             }
             Handler::Server(run) => run(&mut Context { engine: self, session, reply, args, node }),
+            Handler::Help => command_info::help(&mut Context { engine: self, session, reply, args, node }),
         }
     }
 }

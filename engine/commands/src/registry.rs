@@ -2,42 +2,52 @@
 
 use std::sync::LazyLock;
 
+use squall_dataset::table::Command as DataCommand;
+
+use crate::acl::Acl;
+use crate::config::{CommandChecks, ConfigReader};
 use crate::table::{Command, CommandTable};
 
 /// The commands of all families. A new family must be added here.
-const FAMILIES: &[&[Command]] = &[
-    crate::administration::COMMANDS,
-    crate::arrays::COMMANDS,
-    crate::bitmaps::COMMANDS,
-    crate::bless::COMMANDS,
-    crate::blocking::COMMANDS,
-    crate::command_info::COMMANDS,
-    crate::cluster::COMMANDS,
-    crate::connection::COMMANDS,
-    crate::functions::COMMANDS,
-    crate::generic::COMMANDS,
-    crate::geo::COMMANDS,
-    crate::group::COMMANDS,
-    crate::hash_import::COMMANDS,
-    crate::hashes::COMMANDS,
-    crate::hyperloglog::COMMANDS,
-    crate::json::COMMANDS,
-    crate::lists::COMMANDS,
-    crate::probabilistic::COMMANDS,
-    crate::pubsub::COMMANDS,
-    crate::scripts::COMMANDS,
-    crate::search::COMMANDS,
-    crate::sets::COMMANDS,
-    crate::sites::COMMANDS,
-    crate::sorted_sets::COMMANDS,
-    crate::streams::COMMANDS,
-    crate::strings::COMMANDS,
-    crate::time_series::COMMANDS,
-    crate::transactions::COMMANDS,
-    crate::vector_sets::COMMANDS,
-];
+fn all_commands() -> Vec<Command> {
+    let on_server = <[Command]>::to_vec;
+    let on_data = |family: &[DataCommand]| family.iter().map(DataCommand::for_server).collect();
+    [
+        on_server(crate::administration::COMMANDS),
+        on_data(squall_module_commands::arrays::COMMANDS),
+        on_data(squall_core_commands::bitmaps::COMMANDS),
+        on_server(crate::bless::COMMANDS),
+        on_data(squall_core_commands::blocking::COMMANDS),
+        on_server(crate::command_info::COMMANDS),
+        on_server(crate::cluster::COMMANDS),
+        on_server(crate::connection::COMMANDS),
+        on_server(crate::functions::COMMANDS),
+        on_server(crate::generic::COMMANDS),
+        on_data(squall_core_commands::geo::COMMANDS),
+        on_server(crate::group::COMMANDS),
+        on_server(crate::hash_import::COMMANDS),
+        on_data(squall_core_commands::hashes::COMMANDS),
+        on_data(squall_core_commands::hyperloglog::COMMANDS),
+        on_data(squall_module_commands::json::COMMANDS),
+        on_data(squall_core_commands::lists::COMMANDS),
+        on_data(squall_module_commands::probabilistic::COMMANDS),
+        on_server(crate::pubsub::COMMANDS),
+        on_server(crate::scripts::COMMANDS),
+        on_server(crate::search::COMMANDS),
+        on_data(squall_core_commands::sets::COMMANDS),
+        on_server(crate::sites::COMMANDS),
+        on_data(squall_core_commands::sorted_sets::COMMANDS),
+        on_data(squall_core_commands::streams::COMMANDS),
+        on_data(squall_core_commands::strings::COMMANDS),
+        on_data(squall_module_commands::time_series::COMMANDS),
+        on_server(crate::time_series::COMMANDS),
+        on_server(crate::transactions::COMMANDS),
+        on_data(squall_module_commands::vector_sets::COMMANDS),
+    ]
+    .concat()
+}
 
-static TABLE: LazyLock<CommandTable> = LazyLock::new(|| CommandTable::build(FAMILIES));
+static TABLE: LazyLock<CommandTable> = LazyLock::new(|| CommandTable::build(all_commands().leak()));
 
 impl CommandTable {
     /// The table of all commands, shared by all nodes of a process.
@@ -45,3 +55,11 @@ impl CommandTable {
         &TABLE
     }
 }
+
+/// Reads configurations, and checks the lines that name commands.
+pub const CONFIG_READER: ConfigReader = ConfigReader {
+    commands: Some(CommandChecks {
+        is_command: |name| CommandTable::shared().command(name.as_bytes()).is_some(),
+        check_users: |config| Acl::from_config(config).map(drop),
+    }),
+};

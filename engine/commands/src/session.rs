@@ -3,10 +3,11 @@
 use squall_clock::{Mono, Now};
 use squall_resp::{ArgRange, Args, OwnedArgs, Protocol};
 
-pub use crate::client_id::ClientId;
 use crate::disk_replies::{DiskReplies, Requester};
 use crate::hash_import::FieldSets;
 use crate::table::CommandId;
+
+pub use squall_dataset::ClientId;
 
 /// What a blocked session waits for. Its next request is not read before the reply.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -21,7 +22,7 @@ pub enum BlockedOn {
     SlowRead,
     /// `SAVE`, `SHUTDOWN`, `CONFIG REWRITE`: until the disk operation completes.
     Disk,
-    /// BLPOP, XREAD BLOCK and the like. [`crate::blocking::BlockedClients`] has the keys.
+    /// BLPOP, XREAD BLOCK and the like. [`squall_dataset::blocked_clients::BlockedClients`] has the keys.
     Keys,
 }
 
@@ -68,12 +69,12 @@ pub struct Session {
     pub transaction: Option<Transaction>,
     /// What the client has prepared with HIMPORT.
     pub field_sets: FieldSets,
-    /// Whether the client has keys under WATCH. [`crate::transactions::Watches`] has the keys.
+    /// Whether the client has keys under WATCH. [`squall_dataset::watches::Watches`] has the keys.
     pub has_watched_keys: bool,
     /// Whether the client is subscribed to a channel or pattern. [`crate::pubsub::Subscriptions`] has the
     /// names.
     pub is_subscribed: bool,
-    /// Whether client-side caching is on. [`crate::tracking::Tracking`] has the options.
+    /// Whether client-side caching is on. [`squall_dataset::tracking::Tracking`] has the options.
     pub is_tracking: bool,
     pub blocked: Option<BlockedOn>,
     /// The client's request is held back, for example by CLIENT PAUSE.

@@ -6,9 +6,9 @@
 
 use std::collections::VecDeque;
 
+use squall_dataset::SlowReply;
 use squall_resp::{Output, Reply};
 
-use crate::dataset::SlowReply;
 use crate::{BlockedOn, ClientId, Engine, Session};
 
 /// Work for any thread. [`Engine::finish_slow_read`] takes its outcome.

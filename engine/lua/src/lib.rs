@@ -11,9 +11,19 @@
 //! - The function's error is raised after it has returned.
 //!
 //! In return a function uses the VM only through its [`Stack`].
+//!
+//! The functions that need no server are here too: [`libraries`], [`patterns`] and [`table_order`].
 
+#[forbid(unsafe_code)]
+pub mod errors;
+#[forbid(unsafe_code)]
+pub mod libraries;
+#[forbid(unsafe_code)]
+pub mod patterns;
 mod scoped_fn;
 mod stack;
+#[forbid(unsafe_code)]
+pub mod table_order;
 
 use std::any::Any;
 use std::cell::{Cell, RefCell};
@@ -24,6 +34,9 @@ use std::rc::Rc;
 use mlua::{Error, Function, LightUserData, Lua, Result, WeakLua, ffi};
 pub use scoped_fn::ScopedFn;
 pub use stack::{Frame, Item, KeptFunction, Stack};
+
+/// Memory limit for the values of all scripts.
+pub const MEMORY_BYTES_MAX: usize = 256 << 20;
 
 /// Finds its arguments on the stack. Returns how many values on top of it are its results.
 type Body = dyn Fn(&mut Stack<'_>) -> Result<usize>;

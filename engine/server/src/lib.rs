@@ -27,7 +27,9 @@ use std::rc::Rc;
 use squall_clock::Now;
 use squall_net::Host;
 use squall_node::NodeOptions;
-pub use squall_node::{Config, LogLevel, MemoryUsage, Node, Probe, Probes, ProcessInfo, ReplicationStatus};
+pub use squall_node::{
+    CONFIG_READER, Config, LogLevel, MemoryUsage, Node, Probe, Probes, ProcessInfo, ReplicationStatus,
+};
 
 use driver::Driver;
 pub use tls::tls_settings;

@@ -20,6 +20,7 @@ const TOP: &[&str] = &[
     "LICENSE-APACHE",
     "LICENSE-MIT",
     "README.md",
+    "SECURITY.md",
     "bench",
     "clippy.toml",
     "docs",
@@ -228,38 +229,6 @@ fn crates_use_only_the_allowed_crates() {
             if !simulated && ["sim", "scenarios", "madsim"].contains(&target) {
                 faults.push(format!("{name} -> {target}: production code knows no simulator"));
             }
-        }
-    }
-    complain(faults);
-}
-
-/// A handler of a command on keys gets the dataset and nothing else, and so does all that it calls.
-#[test]
-fn commands_on_keys_know_no_server() {
-    const FOLDERS: [&str; 14] = [
-        "arrays",
-        "bitmaps",
-        "dataset",
-        "geo",
-        "hashes",
-        "hyperloglog",
-        "json",
-        "lists",
-        "probabilistic",
-        "sets",
-        "sorted_sets",
-        "streams",
-        "strings",
-        "vector_sets",
-    ];
-    let of_server = |word: &&str| ["Engine", "Session", "NodeControl", "Context"].contains(word);
-    let mut faults = Vec::new();
-    for source in sources() {
-        let Some(path) = source.path.strip_prefix("engine/commands/src/") else { continue };
-        if path.split_once('/').is_some_and(|(folder, _)| FOLDERS.contains(&folder)) {
-            let code = source.text.lines().filter(|line| !line.trim_start().starts_with("//"));
-            let mut words = code.flat_map(|line| line.split(|c: char| !c.is_alphanumeric() && c != '_'));
-            faults.extend(words.find(of_server).map(|word| format!("{}: uses {word}", source.path)));
         }
     }
     complain(faults);

@@ -56,6 +56,12 @@ impl Acl {
         Ok(acl)
     }
 
+    /// Nobody can log in.
+    pub(crate) fn locked() -> Acl {
+        let users = BTreeMap::from([(DEFAULT_USER.to_vec(), User::without_permissions(false))]);
+        Acl { users, log: AclLog::default(), has_restrictions: true }
+    }
+
     /// Adds the user described by `name rule rule ...`.
     fn add_line(&mut self, line: &str, all_channels: bool) -> Result<(), String> {
         let mut words = line.as_bytes().split(u8::is_ascii_whitespace).filter(|word| !word.is_empty());

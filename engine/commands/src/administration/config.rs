@@ -3,9 +3,10 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use squall_dataset::DataStats;
+
 use super::{ADMIN, ALL_NODES, PLAIN, server};
 use crate::config::{Config, Parameter, SetError};
-use crate::dataset::DataStats;
 use crate::node_control::NodeControl;
 use crate::table::{Argument, Command, Flag, Group};
 use crate::{CommandError, CommandResult, Context, Engine, command_info};

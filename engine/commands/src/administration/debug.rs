@@ -1,6 +1,7 @@
 //! DEBUG: functions for tests and for debugging.
 
 use squall_clock::Nanos;
+use squall_dataset::sites::Sending;
 
 use super::debug_protocol::protocol;
 use super::{ADMIN, server};
@@ -11,6 +12,7 @@ use crate::{CommandError, CommandResult, Context, Engine, command_info};
 
 /// The subcommands of DEBUG have no rows, so clients do not see them in COMMAND.
 pub(super) const DEBUG: Command = server("debug", -2, debug, ADMIN)
+    .sending(Sending::SnapshotIfReload)
     .complexity("Depends on subcommand.")
     .summary("Inspects and manipulates the server, for tests.")
     .arguments(&[Argument::string("subcommand"), Argument::string("arg").optional().multiple()]);
@@ -220,7 +222,7 @@ fn object(context: &mut Context<'_>) -> CommandResult {
         entry.encoding(),
         squall_store::rdb::dump(entry).len().saturating_sub(DUMP_FRAME_BYTES),
         entry.access() & 0xff_ffff,
-        crate::access_clock::idle_seconds(entry.access(), now),
+        squall_dataset::access_clock::idle_seconds(entry.access(), now),
     );
     context.reply.simple(&line);
     Ok(())

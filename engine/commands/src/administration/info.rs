@@ -3,17 +3,19 @@
 
 use std::fmt::Write as _;
 
-pub use super::info_fields::{FieldValue, InfoFields};
 use super::modules::modules_section;
 use super::{info_memory, info_stats, server};
 use crate::config::{Choice, Config};
 use crate::connection::mode_name;
 use crate::engine::Engine;
 use crate::node_control::{NodeControl, NodeSection};
+use crate::search::statistics::describe_indexes;
 use crate::session::Session;
 use crate::stats::IoThreadStats;
 use crate::table::{Argument, Category, Command, Flag};
 use crate::{CommandResult, Context, REDIS_VERSION, SQUALL_VERSION};
+
+pub use super::info_fields::{FieldValue, InfoFields};
 
 pub(super) const INFO: Command = server("info", -1, info, &[Flag::Loading, Flag::Stale])
     .acl(&[Category::Dangerous])
@@ -74,7 +76,7 @@ const SECTIONS: &[Section] = &[
     section("sites", "Sites", true, |source, text| source.node.info(source.engine, NodeSection::Sites, text)),
     section("cpu", "CPU", true, cpu_section),
     section("modules", "Modules", true, |_, text| modules_section(text)),
-    section("search", "Search", false, |source, text| source.engine.data.describe_indexes(text)),
+    section("search", "Search", false, |source, text| describe_indexes(&source.engine.data, text)),
     section("commandstats", "Commandstats", false, info_stats::command_section),
     section("errorstats", "Errorstats", true, info_stats::error_section),
     section("latencystats", "Latencystats", false, info_stats::latency_section),
@@ -144,7 +146,7 @@ fn server_section(source: &InfoSource<'_>, text: &mut String) {
         uptime / 86_400,
         config.hz,
         config.hz,
-        crate::access_clock::lru_clock(engine.data.now) & 0xff_ffff,
+        squall_dataset::access_clock::lru_clock(engine.data.now) & 0xff_ffff,
         process.executable,
         config.config_file,
         u8::from(config.io_threads > 1),

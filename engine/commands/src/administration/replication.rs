@@ -4,9 +4,8 @@
 use squall_clock::Nanos;
 
 use super::server;
-use crate::dataset::Role;
 use crate::table::{Argument, Category, Command, Flag, Group};
-use crate::{CommandError, CommandResult, Context, group};
+use crate::{CommandError, CommandResult, Context, Role, group};
 
 /// The arguments of FAILOVER.
 #[derive(Clone, PartialEq, Eq, Debug)]

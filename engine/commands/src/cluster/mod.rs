@@ -6,21 +6,20 @@ mod endpoint_kind;
 mod routing;
 #[doc(hidden)]
 pub mod scan;
-pub(crate) mod slot_argument;
 mod slot_loss;
 #[doc(hidden)]
 pub mod slot_stats;
 
 pub use endpoint_kind::EndpointKind;
 pub use routing::{NodeAddress, Routing, SlotOwner};
-pub use slot_argument::parse_slot;
 pub use slot_stats::SlotStats;
 pub(crate) use slot_stats::{SlotUsage, encoded_len};
+pub use squall_dataset::arguments::slot::parse_slot;
 
+use squall_dataset::removal::Removal;
 use squall_resp::OwnedArgs;
 use squall_store::{Slot, parse_i64};
 
-use crate::dataset::removal::Removal;
 use crate::generic::databases::is_flush_mode;
 use crate::table::{Argument, Category, Command, Flag, Group, KeyFlag, KeySpec};
 use crate::{CommandError, CommandResult, Context, Engine, command_info};

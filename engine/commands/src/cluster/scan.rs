@@ -13,10 +13,10 @@
 
 use std::sync::LazyLock;
 
+use squall_core_commands::scan::{ScanOptions, ScanTarget, parse_cursor};
 use squall_store::{Cursor, SLOT_COUNT, Slot, slot_of};
 
 use super::DISABLED;
-use crate::generic::scan::{ScanOptions, ScanTarget, parse_cursor};
 use crate::{CommandError, CommandResult, Context};
 
 /// The fingerprint is this many characters of the run id.

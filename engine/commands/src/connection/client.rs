@@ -1,11 +1,11 @@
 //! CLIENT: names, lists, pauses, unblocks and disconnects clients.
 
 use squall_clock::Nanos;
+use squall_dataset::Pause;
 
 use super::CONNECTION;
 use super::client_filter::Filter;
 use super::client_info::client_info_line;
-use crate::dataset::Pause;
 use crate::session::{ClientId, Peer, ReplyMode};
 use crate::table::{Argument, Command, Flag, Group};
 use crate::tracking::{caching, getredir, tracking, trackinginfo};

@@ -4,10 +4,9 @@ use squall_resp::Protocol;
 
 use super::{CONNECTION, client};
 use crate::administration::modules::reply_modules;
-use crate::dataset::Role;
 use crate::engine::Engine;
 use crate::table::{Argument, Command, Flag, Group};
-use crate::{CommandError, CommandResult, Context, REDIS_VERSION, Session, cluster, group};
+use crate::{CommandError, CommandResult, Context, REDIS_VERSION, Role, Session, cluster, group};
 
 pub(super) const HELLO: Command = Command::new("hello", -1, hello)
     .group(Group::Connection)

@@ -5,13 +5,13 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use mlua::Function;
+use squall_lua::errors::{self, LuaError};
 use squall_lua::{Item, KeptFunction, Stack};
 use squall_resp::{Protocol, split_line};
 
 use crate::CommandError;
 use crate::engine::Engine;
 use crate::scripts::coroutine::Step;
-use crate::scripts::errors::{self, LuaError};
 use crate::scripts::vm::{EngineResponse, ScriptChannel, ScriptRequest};
 use crate::scripts::{ScriptCoroutine, ScriptFlags};
 

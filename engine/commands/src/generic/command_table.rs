@@ -1,6 +1,14 @@
 //! The commands of the generic family, as data. Arity, flags, key positions and tips equal those of Redis.
 
-use super::{databases::*, dump::*, expire::*, keys::*, object::*, rename_and_copy::*, scan::*, sort::*};
+use squall_dataset::sites::{Part, Sending};
+
+use super::databases::*;
+use super::dump::*;
+use super::expire::*;
+use super::keys::*;
+use super::object::*;
+use super::rename_and_copy::*;
+use super::sort::*;
 use crate::table::{Argument, Category, Command, Flag, Group, KeyFlag, KeySpec};
 
 pub const COMMANDS: &[Command] = &[
@@ -53,6 +61,7 @@ pub const COMMANDS: &[Command] = &[
         .history(&[("3.0.3", "Several keys.")])
         .arguments(&[Argument::key("key", 0).multiple()]),
     Command::on_data("expire", -3, expire)
+        .sending(Sending::Within(Part::Expiry))
         .group(Group::Generic)
         .flags(&[Flag::Fast, Flag::Write])
         .keys(&[KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Update])])
@@ -77,6 +86,7 @@ pub const COMMANDS: &[Command] = &[
             .optional(),
         ]),
     Command::on_data("expireat", -3, expireat)
+        .sending(Sending::Within(Part::Expiry))
         .group(Group::Generic)
         .flags(&[Flag::Fast, Flag::Write])
         .keys(&[KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Update])])
@@ -184,6 +194,7 @@ pub const COMMANDS: &[Command] = &[
     .since("2.2.3")
     .summary("Information about how a value is stored."),
     Command::on_data("persist", 2, persist)
+        .sending(Sending::Within(Part::Expiry))
         .group(Group::Generic)
         .flags(&[Flag::Fast, Flag::Write])
         .keys(&[KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Update])])
@@ -193,6 +204,7 @@ pub const COMMANDS: &[Command] = &[
         .summary("Removes the expiry time of a key.")
         .arguments(&[Argument::key("key", 0)]),
     Command::on_data("pexpire", -3, pexpire)
+        .sending(Sending::Within(Part::Expiry))
         .group(Group::Generic)
         .flags(&[Flag::Fast, Flag::Write])
         .keys(&[KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Update])])
@@ -217,6 +229,7 @@ pub const COMMANDS: &[Command] = &[
             .optional(),
         ]),
     Command::on_data("pexpireat", -3, pexpireat)
+        .sending(Sending::Within(Part::Expiry))
         .group(Group::Generic)
         .flags(&[Flag::Fast, Flag::Write])
         .keys(&[KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Update])])
@@ -393,6 +406,7 @@ pub const COMMANDS: &[Command] = &[
         .complexity("O(1)")
         .summary("Returns the number of keys in the database."),
     Command::new("flushall", -1, flushall)
+        .sending(Sending::FlushAll)
         .group(Group::Server)
         .flags(&[Flag::Write])
         .acl(&[Category::Dangerous, Category::Keyspace])
@@ -410,6 +424,7 @@ pub const COMMANDS: &[Command] = &[
         )
         .optional()]),
     Command::on_data("flushdb", -1, flushdb)
+        .sending(Sending::Flush)
         .group(Group::Server)
         .flags(&[Flag::Write])
         .acl(&[Category::Dangerous, Category::Keyspace])
@@ -427,6 +442,7 @@ pub const COMMANDS: &[Command] = &[
         )
         .optional()]),
     Command::on_data("swapdb", 3, swapdb)
+        .sending(Sending::Refused("other sites' writes may be on their way"))
         .group(Group::Server)
         .flags(&[Flag::Fast, Flag::Write])
         .acl(&[Category::Dangerous, Category::Keyspace])

@@ -1,12 +1,13 @@
 //! DUMP and RESTORE: values in the RDB format, followed by a version and a checksum.
 
 use squall_clock::UnixMs;
+use squall_dataset::access_clock;
 use squall_resp::Args;
 use squall_store::parse_i64;
 use squall_store::rdb::{self, RdbError, RdbFault};
 
 use crate::config::EventClass;
-use crate::{CommandError, CommandResult, DataContext, access_clock};
+use crate::{CommandError, CommandResult, DataContext};
 
 pub(super) fn dump(context: &mut DataContext<'_>) -> CommandResult {
     match context.data.lookup_read(context.db, context.args.at(1)) {

@@ -1,10 +1,10 @@
 //! EXPIRE and its variants, TTL and its variants, PERSIST.
 
 use squall_clock::UnixMs;
+use squall_core_commands::expire_options::{ExpireOption, TimeUnit};
 use squall_resp::Args;
 
 use crate::config::EventClass;
-use crate::expire_options::{ExpireOption, TimeUnit};
 use crate::{CommandError, CommandResult, DataContext};
 
 /// Which current expiry times EXPIRE may replace. A key without expiry time counts as expiring never.

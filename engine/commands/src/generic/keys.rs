@@ -1,9 +1,10 @@
 //! Commands on keys of any type: DEL, UNLINK, EXISTS, TYPE, TOUCH, KEYS, RANDOMKEY, DBSIZE.
 
-use squall_store::glob_match;
+use squall_core_commands::scan::{ScanOptions, ScanTarget, parse_cursor, reply_page};
+use squall_dataset::removal::Removal;
+use squall_store::{Cursor, glob_match};
 
 use crate::config::EventClass;
-use crate::dataset::removal::Removal;
 use crate::{CommandResult, DataContext};
 
 /// Attempts of RANDOMKEY to find a live key on a replica, which must not delete expired ones.
@@ -94,5 +95,31 @@ pub(super) fn dbsize(context: &mut DataContext<'_>) -> CommandResult {
     let db = context.db;
     let visible = context.data.keyspace.db(db).len() - context.data.hidden_keys_len(db);
     context.reply.integer(visible as i64);
+    Ok(())
+}
+
+pub(super) fn scan(context: &mut DataContext<'_>) -> CommandResult {
+    let cursor = parse_cursor(context.arg(1))?;
+    let options = ScanOptions::parse(context.args.skip(2), ScanTarget::Keys)?;
+    let (db, now) = (context.db, context.data.now.unix_ms());
+    let (mut found, mut expired) = (Vec::new(), Vec::new());
+    let next = context.data.keyspace.db(db).scan(Cursor(cursor), options.count, |entry| {
+        let key = entry.key();
+        if context.data.is_in_hidden_slot(key) {
+            return;
+        }
+        // An expired key is deleted even if it does not match.
+        if entry.is_expired(now) {
+            expired.push(key.to_vec());
+        } else if options.matches(entry) {
+            found.push(key.to_vec());
+        }
+    });
+    if context.data.may_delete_expired() {
+        for key in &expired {
+            context.data.remove(db, key, Removal::ExpiredInPassing);
+        }
+    }
+    reply_page(&mut context.reply, next.0, &found);
     Ok(())
 }

@@ -9,7 +9,6 @@ mod keys;
 mod migrate;
 mod object;
 mod rename_and_copy;
-pub(crate) mod scan;
 mod sort;
 
 pub use command_table::COMMANDS;

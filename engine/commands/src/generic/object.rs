@@ -1,8 +1,9 @@
 //! OBJECT: encoding, reference count and access information of a value.
 
+use squall_dataset::access_clock;
 use squall_store::Entry;
 
-use crate::{CommandError, CommandResult, DataContext, access_clock};
+use crate::{CommandError, CommandResult, DataContext};
 
 const HELP: &[&str] = &[
     "OBJECT <subcommand> [<arg> [value] [opt] ...]. Subcommands are:",

@@ -31,7 +31,7 @@ fn rename_to(context: &mut DataContext<'_>, replace: bool) -> Result<bool, Comma
         return Ok(false);
     }
     data.move_entry((db, from), (db, to));
-    crate::time_series::follow_rename(data, db, from, to);
+    squall_module_commands::time_series::follow_rename(data, db, from, to);
     data.notify(EventClass::Generic, "rename_from", db, from);
     data.notify(EventClass::Generic, "rename_to", db, to);
     Ok(true)

@@ -2,13 +2,13 @@
 
 use std::cmp::Ordering;
 
+use squall_dataset::arguments::float::{parse_bound, parse_float};
+use squall_dataset::element_expiry::sets::LiveSet;
+use squall_dataset::string_of;
 use squall_resp::Args;
 use squall_store::{End, List, Set, Slot, ZSet, parse_i64, slot_of};
 
 use crate::config::EventClass;
-use crate::float::{parse_bound, parse_float};
-use crate::sets::LiveSet;
-use crate::strings::string_of;
 use crate::table::{FoundKey, KeyFlag, KeyFlags};
 use crate::{CommandError, CommandResult, Context};
 

@@ -2,8 +2,8 @@
 //! replica answers reads of clients that have sent READONLY. In a cluster, the routing redirects all others to the
 //! primary.
 
+use crate::CommandError;
 use crate::engine::Engine;
-use crate::error::CommandError;
 use crate::node_status::GroupService;
 use crate::session::Session;
 use crate::table::{Flag, Flags, Row};

@@ -11,12 +11,13 @@ mod subscribe;
 mod subscriptions;
 
 pub use message::Message;
-use publish::*;
-use subscribe::*;
-pub use subscriptions::{SubscriptionCounts, SubscriptionKind, Subscriptions};
+use squall_dataset::sites::Sending;
 
 use crate::command_info;
 use crate::table::{Argument, Command, Flag, Group, KeyFlag, KeySpec};
+use publish::*;
+use subscribe::*;
+pub use subscriptions::{SubscriptionCounts, SubscriptionKind, Subscriptions};
 
 const SUBSCRIBE: &[Flag] =
     &[Flag::DenyOom, Flag::PubSub, Flag::NoScript, Flag::Loading, Flag::Stale, Flag::WhileSubscribed];
@@ -71,6 +72,7 @@ pub const COMMANDS: &[Command] = &[
         .summary("Unsubscribes from shard channels, by default from all.")
         .arguments(&[Argument::string("shardchannel").optional().multiple()]),
     command("publish", 3, publish, PUBLISH)
+        .sending(Sending::Publish)
         .since("2.0.0")
         .complexity("O(N+M) where N is the number of listeners and M the number of patterns.")
         .summary("Publishes a message to a channel.")

@@ -3,12 +3,12 @@
 use std::rc::Rc;
 
 use mlua::{Lua, Table};
+use squall_base::number_format::with_argument;
+use squall_lua::errors::{self, LuaError};
 use squall_lua::{Item, Stack, function};
 use squall_resp::{OwnedArgs, Protocol};
 
-use super::errors::{self, LuaError};
 use super::from_reply;
-use super::number_format::with_argument;
 use super::vm::{EngineResponse, ScriptChannel, ScriptRequest, VmKind, with_channel};
 use crate::node_control::LogLevel;
 use crate::{REDIS_VERSION, functions};
@@ -98,7 +98,7 @@ fn call(stack: &mut Stack<'_>, channel: &ScriptChannel, raises: bool) -> mlua::R
     match read {
         Ok(()) => channel.check_alive()?,
         Err(line) if raises => return Err(LuaError::line(line).into()),
-        Err(line) => return from_reply::push_record(stack, &[("err", Item::String(line))]).map(|()| 1),
+        Err(line) => return errors::push_record(stack, &[("err", Item::String(line))]).map(|()| 1),
     }
     channel.is_calling.set(true);
     channel.suspend().inspect_err(|_| channel.is_calling.set(false))?;
@@ -159,7 +159,7 @@ fn status_reply(stack: &mut Stack<'_>) -> mlua::Result<usize> {
 const WRONG_ARGUMENTS: &[u8] = b"ERR wrong number or type of arguments";
 
 fn reply_table(stack: &mut Stack<'_>, field: &str, text: &[u8]) -> mlua::Result<usize> {
-    from_reply::push_record(stack, &[(field, Item::String(text))]).map(|()| 1)
+    errors::push_record(stack, &[(field, Item::String(text))]).map(|()| 1)
 }
 
 fn single_string(stack: &Stack<'_>) -> Option<Vec<u8>> {

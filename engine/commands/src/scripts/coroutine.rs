@@ -8,10 +8,10 @@ use corosensei::stack::DefaultStack;
 use corosensei::{Coroutine, CoroutineResult, Yielder};
 use mlua::{Function, Lua, Value};
 use squall_clock::Nanos;
+use squall_lua::errors::{self, Failure};
 use squall_lua::{Item, Stack};
 use squall_resp::{OwnedArgs, Protocol, Reply};
 
-use super::errors::{self, Failure};
 use super::to_reply::{self, Reader};
 use super::vm::{EngineResponse, ScriptCall, ScriptChannel, ScriptRequest, Vm};
 

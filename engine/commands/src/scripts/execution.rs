@@ -12,23 +12,22 @@
 use std::rc::Rc;
 
 use squall_clock::{Nanos, Now};
+use squall_lua::errors::Failure;
 use squall_resp::{Args, Output, OwnedArgs, Protocol, Reply};
 use squall_store::Slot;
 
 use super::api::SPARE_BYTES_MAX;
 use super::coroutine::{ScriptCoroutine, Step};
-use super::errors::Failure;
 use super::vm::{EngineResponse, ScriptCall, ScriptRequest, VmKind};
 use super::{Scripts, flags};
 use crate::clients::Client;
-use crate::dataset::Role;
 use crate::dispatch::{OUT_OF_MEMORY, RunningCommand};
 use crate::engine::Engine;
 use crate::eviction::EvictionOutcome;
 use crate::hash_import::FieldSets;
 use crate::session::{BlockedOn, ClientId, Session};
 use crate::table::{CommandLookup, Flag, Row};
-use crate::{CommandError, CommandResult, Context, NodeControl, transactions};
+use crate::{CommandError, CommandResult, Context, NodeControl, Role, transactions};
 
 /// The duration of a time slice in simulation, where computing takes no time: the next slice is due after it.
 const SLICE: Nanos = Nanos::from_millis(1);

@@ -1,14 +1,13 @@
 //! The flags of scripts, from the first line (`#!lua flags=no-writes`) or from `redis.register_function`, and
 //! the checks before a script runs.
 
+use squall_dataset::error::READONLY;
 use squall_resp::Args;
 
 use super::ScriptDigest;
-use crate::dataset::Role;
-use crate::dispatch::READONLY;
 use crate::engine::Engine;
 use crate::table::Row;
-use crate::{CommandError, CommandResult};
+use crate::{CommandError, CommandResult, Role};
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct ScriptFlag(u8);

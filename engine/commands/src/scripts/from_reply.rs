@@ -9,21 +9,12 @@
 //! ~1               {set = {member = true}}
 //! ```
 
+use squall_lua::errors::push_record;
 use squall_lua::{Item, Stack};
 
 /// Pushes a complete reply.
 pub(crate) fn push_reply(stack: &mut Stack<'_>, reply: &[u8]) -> mlua::Result<()> {
     Reader { rest: reply }.value(stack)
-}
-
-/// Pushes a table with these fields.
-pub(super) fn push_record(stack: &mut Stack<'_>, fields: &[(&str, Item<'_>)]) -> mlua::Result<()> {
-    let table = stack.push_table(0, 1)?;
-    fields.iter().try_for_each(|(name, value)| {
-        stack.push(Item::String(name.as_bytes()))?;
-        stack.push(*value)?;
-        stack.set(table).map(drop)
-    })
 }
 
 /// Replaces the top value by a table that has it under this name.

@@ -4,8 +4,8 @@
 //! - `vm`: Lua, its libraries and its memory limit; `prelude.lua`: the part of the sandbox that is written in
 //!   Lua;
 //! - `coroutine`: a script with its own stack; `execution`: handles its requests and time slices;
-//! - `api`: the table `redis`; `libraries`: cjson, cmsgpack, struct, bit;
-//! - `from_reply`, `to_reply`: convert replies to values and back; `errors`; `flags`: `#!lua flags=...`;
+//! - `api`: the table `redis`; cjson and the other libraries are in `squall-lua`;
+//! - `from_reply`, `to_reply`: convert replies to values and back; `flags`: `#!lua flags=...`;
 //! - `eval`: the commands and the cache of scripts.
 //!
 //! Scripts are not propagated to replicas or the append-only file. The commands that changed something are,
@@ -17,19 +17,11 @@
 
 mod api;
 pub(crate) mod coroutine;
-#[doc(hidden)]
-pub mod errors;
 mod eval;
 pub(crate) mod execution;
 pub(crate) mod flags;
 mod from_reply;
-mod libraries;
-#[doc(hidden)]
-pub mod number_format;
-#[doc(hidden)]
-pub mod patterns;
 mod random;
-mod table_order;
 mod to_reply;
 pub(crate) mod vm;
 

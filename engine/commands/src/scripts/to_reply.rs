@@ -1,9 +1,8 @@
 //! Converts the return value of a script to the reply for its client.
 
+use squall_lua::table_order::Keys;
 use squall_lua::{Item, Stack};
 use squall_resp::{DoubleText, Protocol, Reply};
-
-use super::table_order::Keys;
 
 /// A table above this place of Lua's stack is not followed. Each array within another takes one place, as in Redis.
 const PLACE_MAX: usize = 7_995;

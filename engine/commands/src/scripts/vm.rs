@@ -12,18 +12,16 @@ use std::rc::Rc;
 use mlua::chunk::ChunkMode;
 use mlua::state::{GcIncParams, GcMode};
 use mlua::{Function, Lua, LuaOptions, StdLib, Table, Value};
-use squall_lua::{Item, ScopedFn, Stack, function};
+use squall_lua::errors::{self, Failure, LuaError};
+use squall_lua::{Item, MEMORY_BYTES_MAX, ScopedFn, Stack, function, libraries, patterns, table_order};
 use squall_resp::{Output, OwnedArgs, Protocol};
 
+use super::api;
 use super::coroutine::{Ended, IdleRunner, Job, Runner, finish, push_arguments};
-use super::errors::{self, Failure, LuaError};
 use super::random::Rand48;
-use super::{api, libraries, patterns, table_order};
 use crate::functions::LoadingLibrary;
 use crate::node_control::LogLevel;
 
-/// Memory limit for the values of all scripts.
-pub(crate) const MEMORY_BYTES_MAX: usize = 256 << 20;
 /// Garbage is collected beforehand where more than this would be in use.
 const RELAXED_BYTES_MAX: usize = MEMORY_BYTES_MAX / 2;
 /// With less room than this, looking for garbage again is not worth the time.
@@ -311,7 +309,7 @@ fn host_table(lua: &Lua, channel: &Rc<ScriptChannel>, kind: VmKind) -> mlua::Res
     let with_channels: [(&str, ChannelFunction); 8] = [
         ("arguments", push_arguments),
         ("finish", finish),
-        ("search", patterns::search),
+        ("search", |stack, channel| patterns::search(stack, &mut || channel.pause())),
         ("random", random_number),
         ("randomseed", |stack, channel| {
             let seed = errors::number_at(stack, 1, "randomseed")?;

@@ -1,17 +1,18 @@
 //! FT.AGGREGATE: `index query LOAD … APPLY … GROUPBY … SORTBY … LIMIT … [WITHCURSOR]`.
 
+use squall_dataset::cursors::CursorOptions;
 use squall_resp::Reply;
 use squall_search::aggregate::{Part, Pipeline, Rows, Steps};
 use squall_search::execute::Scorer;
 use squall_search::query::Query;
 use squall_search::{Index, Meter, Result, SearchError, SoughtWords, Words};
 
-use super::cursors::CursorOptions;
 use super::options::{QueryOptions, bounds, fail_if_partial, limit};
 use super::question::{Question, Replier, Shard, ask};
 use super::results::{begin_results, end_results, reply_fields, reply_sort_key};
 use super::{check_arity, no_such_index};
 use crate::config::Config;
+use crate::search::cursors::open_cursor;
 use crate::{CommandResult, Context};
 
 pub(super) struct Aggregation {
@@ -84,7 +85,7 @@ impl Question for Aggregation {
         };
         let index = self.index.clone();
         to.task.reply_with_engine(to.reply, move |engine, reply| {
-            Ok(engine.data.open_cursor(reply, index, rows, cursor)?)
+            Ok(open_cursor(&mut engine.data, reply, index, rows, cursor)?)
         })
     }
 }

@@ -1,20 +1,20 @@
 //! The commands of the search family, as data. The names of indexes are no keys: every node of a cluster has every index.
 
-use super::{
-    aggregate::aggregate,
-    broadcast::{everywhere, only_here},
-    cursors::cursor,
-    definitions::*,
-    documents,
-    explain::*,
-    find::search,
-    hybrid::hybrid,
-    info::info,
-    settings::config,
-    shards, suggest,
-    vocabulary::*,
-};
-use crate::context::{DataHandler, ServerHandler};
+use squall_dataset::sites::Sending;
+use squall_dataset::table::DataHandler;
+
+use super::aggregate::aggregate;
+use super::broadcast::{everywhere, only_here};
+use super::cursors::cursor;
+use super::definitions::*;
+use super::explain::*;
+use super::find::search;
+use super::hybrid::hybrid;
+use super::info::info;
+use super::settings::config;
+use super::vocabulary::*;
+use super::{documents, shards, suggest};
+use crate::context::ServerHandler;
 use crate::table::{Argument, Category, Command, Flag, Group, KeyFlag, KeySpec};
 
 const INDEX: Argument = Argument::string("index");
@@ -37,6 +37,7 @@ const fn defining(name: &'static str, handler: ServerHandler) -> Command {
     Command::new(name, -1, handler)
         .group(Group::Module)
         .flags(&[Flag::Write])
+        .sending(Sending::Definitions)
         .acl(&[Category::Search])
         .since("1.0.0")
         .complexity("O(1)")
@@ -59,6 +60,8 @@ const fn adding(name: &'static str) -> Command {
         Argument::string("field").token("FIELDS").multiple(),
     ];
     growing(name, documents::add)
+        // It calls the commands that write.
+        .sending(Sending::NotAtAll)
         .keys(DOCUMENT)
         .complexity("O(N) with N the fields")
         .summary("Writes a hash as a document of an index.")
@@ -149,6 +152,7 @@ pub const COMMANDS: &[Command] = &[
         .summary("Adds fields to an index.")
         .arguments(&[INDEX, Argument::string("field").token("SCHEMA ADD").multiple()]),
     defining("ft.config", config)
+        .sending(Sending::NotAtAll)
         .flags(&[Flag::Admin])
         .summary("Shows and changes parameters of queries.")
         .arguments(&[
@@ -170,6 +174,7 @@ pub const COMMANDS: &[Command] = &[
         Argument::integer("count").token("COUNT").optional(),
     ]),
     defining("ft.del", documents::delete)
+        .sending(Sending::ByResult)
         .summary("Deletes a document of an index.")
         .arguments(&[INDEX, Argument::string("document")])
         .deprecated("2.0.0", "`DEL`"),

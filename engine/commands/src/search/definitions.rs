@@ -1,13 +1,12 @@
 //! FT.CREATE, FT.ALTER, FT.DROPINDEX, FT._LIST, aliases, and the end of temporary indexes.
 
+use squall_dataset::indexes::INDEXED_DB;
+use squall_search::SearchError;
 use squall_search::schema::Definition;
-use squall_search::{Index, SearchError};
 
-use super::follow::INDEXED_DB;
 use super::results::reply_name;
 use super::{check_arity, check_named_index, check_permission, check_prefixes, words};
-use crate::dataset::removal::Removal;
-use crate::{CommandError, CommandResult, Context, Dataset, Role};
+use crate::{CommandError, CommandResult, Context};
 
 pub(super) fn create(context: &mut Context<'_>) -> CommandResult {
     check_arity(context, 5, usize::MAX)?;
@@ -146,41 +145,6 @@ fn remove(context: &mut Context<'_>, deletes_documents: bool) -> CommandResult {
     }
     context.reply.ok();
     Ok(())
-}
-
-impl Dataset {
-    fn delete_documents(&mut self, index: &Index) {
-        let documents = &index.documents;
-        for document in (0..documents.end()).filter(|document| documents.is_live(*document)) {
-            let key = documents.key(document);
-            if !self.is_in_hidden_slot(key) && self.remove(INDEXED_DB, key, Removal::Command) {
-                self.propagation.add(INDEXED_DB, &[b"DEL", key]);
-                self.notify(crate::config::EventClass::Generic, "del", INDEXED_DB, key);
-            }
-        }
-    }
-
-    /// Drops the temporary indexes whose time has passed, with their documents. As with keys, only a primary does.
-    pub(crate) fn drop_unused_indexes(&mut self) {
-        if self.role != Role::Primary || self.loading {
-            // This node does not see what the clients of its primary use.
-            return self.indexes.use_all();
-        }
-        let unused = self.indexes.unused(self.now.mono);
-        if unused.is_empty() || !self.may_delete_expired() {
-            return;
-        }
-        self.propagation.set_muted(false);
-        for name in unused {
-            self.catch_up_indexes();
-            let index = self.indexes.remove(&name).expect("it was just named");
-            self.cursors.forget_index(&name);
-            self.dirty += 1;
-            self.propagation.add(INDEXED_DB, &[b"FT.DROPINDEX", &name]);
-            self.delete_documents(&index);
-        }
-        self.propagation.finish_request();
-    }
 }
 
 pub(super) fn list(context: &mut Context<'_>) -> CommandResult {

@@ -1,16 +1,16 @@
 //! FT.ADD, FT.GET, FT.MGET and FT.DEL, from the time before indexes followed the keys.
 
+use squall_dataset::indexes::INDEXED_DB;
+use squall_dataset::removal::Removal;
 use squall_resp::{Output, OwnedArgs};
 use squall_search::aggregate::Expression;
 use squall_search::schema::DocumentKind;
 use squall_search::text::Language;
 use squall_search::{Index, JsonForm, SearchError, Words, parse_float};
 
-use super::follow::INDEXED_DB;
 use super::results::reply_value;
 use super::{check_arity, check_permission, index, unknown_index, words};
 use crate::config::EventClass;
-use crate::dataset::removal::Removal;
 use crate::table::CommandLookup;
 use crate::{CommandError, CommandResult, Context};
 

@@ -13,6 +13,7 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
+use squall_dataset::cursors::CursorOptions;
 use squall_search::aggregate::{Pipeline, Row, Rows, Steps};
 use squall_search::execute::{Order, Scorer, Warnings};
 use squall_search::index::FieldValues;
@@ -20,12 +21,12 @@ use squall_search::query::Query;
 use squall_search::schema::Metric;
 use squall_search::{Index, Meter, Result, STEPS_PER_MS, SearchError, SoughtWords, Value, Words};
 
-use super::cursors::CursorOptions;
 use super::options::{QueryOptions, bounds, fail_if_partial, limit, scorer};
 use super::question::{Question, Replier, Shard, ask};
 use super::results::reply_fields;
 use super::{check_arity, no_such_index};
 use crate::config::Config;
+use crate::search::cursors::open_cursors;
 use crate::{CommandResult, Context};
 
 const DIALECT_MIN: u8 = 2;
@@ -407,7 +408,7 @@ impl Question for Hybrid {
         });
         let (results, index) = (results.collect::<Result<_>>()?, self.index.clone());
         to.task.reply_with_engine(to.reply, move |engine, reply| {
-            let ids = engine.data.open_cursors(&index, results, cursor)?;
+            let ids = open_cursors(&mut engine.data, &index, results, cursor)?;
             reply.map(ids.len());
             for (way, id) in CLAUSES.into_iter().zip(ids) {
                 reply.bulk_str(way);

@@ -1,7 +1,6 @@
 //! The search family: the commands of RediSearch. The indexes, queries and their execution are the crate
 //! `squall-search`.
 //!
-//! - `follow.rs`: how indexes follow the keys;
 //! - `definitions.rs`: indexes and aliases; `info.rs`: FT.INFO; `statistics.rs`: INFO;
 //! - `question.rs`: what all queries have in common; `tasks.rs`: how they run in slices;
 //! - `shards.rs`, `scatter.rs`, `coverage.rs`: queries over a cluster; `broadcast.rs`: its indexes;
@@ -23,7 +22,6 @@ mod definitions;
 mod documents;
 mod explain;
 mod find;
-mod follow;
 mod hybrid;
 mod info;
 mod options;
@@ -32,14 +30,12 @@ mod results;
 pub(crate) mod scatter;
 mod settings;
 mod shards;
-mod statistics;
+pub(crate) mod statistics;
 mod suggest;
 pub(crate) mod tasks;
 mod vocabulary;
 
 pub use command_table::COMMANDS;
-pub use cursors::Cursors;
-pub(crate) use follow::text_settings;
 pub use tasks::{CallId, SearchTasks, ShardCall};
 
 use std::sync::Arc;
@@ -47,12 +43,6 @@ use std::sync::Arc;
 use squall_search::{Index, SearchError};
 
 use crate::{CommandError, Context};
-
-impl From<SearchError> for CommandError {
-    fn from(error: SearchError) -> CommandError {
-        CommandError::Bytes(error.0)
-    }
-}
 
 /// Checks the number of arguments, including the name.
 fn check_arity(context: &Context<'_>, least: usize, most: usize) -> Result<(), CommandError> {

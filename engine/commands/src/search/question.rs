@@ -6,11 +6,11 @@ use std::sync::Arc;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use squall_clock::{Nanos, UnixMs};
+use squall_dataset::indexes::INDEXED_DB;
 use squall_resp::{OwnedArgs, Reply};
 use squall_search::{Index, IndexView, Meter, SearchError};
 
 use super::coverage::{Coverage, Division, Redirection};
-use super::follow::INDEXED_DB;
 use super::options::QueryOptions;
 use super::tasks::{self, Task};
 use super::{index, shards};

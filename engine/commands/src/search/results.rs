@@ -191,7 +191,7 @@ pub(super) fn reply_value(reply: &mut Reply<'_>, value: &Value, form: JsonForm) 
         Value::Json(matches) => {
             let text = expands.then(|| std::str::from_utf8(&matches.printed).ok()).flatten();
             match text.and_then(|text| Document::parse_whole(text).ok()) {
-                Some(document) => crate::json::reply_expanded(reply, document.value()),
+                Some(document) => squall_module_commands::json::reply_expanded(reply, document.value()),
                 None => reply.bulk(&matches.printed),
             }
         }

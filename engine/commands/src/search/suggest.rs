@@ -87,7 +87,7 @@ pub(super) fn get(context: &mut DataContext<'_>) -> CommandResult {
             b"MAX" => {
                 count = options
                     .next()
-                    .and_then(crate::counts::positive)
+                    .and_then(squall_dataset::arguments::counts::positive)
                     .ok_or(CommandError::line("MAX: Could not convert argument to expected type"))?;
             }
             _ => return Err(CommandError::Bytes([b"Unrecognized argument: ", option].concat())),

@@ -1,10 +1,9 @@
 //! SITES and its subcommands. The node answers those that concern other sites.
 
 use squall_clock::Nanos;
-use squall_site::{Key, Kind, Merging, Record, Store};
+use squall_site::{Key, Record, Store};
 
-use super::elements::score_in;
-use super::keys::Keys;
+use super::execution::find_local_command;
 use crate::context::ServerHandler;
 use crate::node_control::SitesRequest;
 use crate::table::{Argument, Category, Command, Flag, Group, KeyFlag, KeySpec};
@@ -111,7 +110,7 @@ fn record(context: &mut Context<'_>) -> CommandResult {
     context
         .engine
         .data
-        .apply_site_record(&record, &home)
+        .apply_site_record(&record, &home, find_local_command)
         .map_err(|reason| CommandError::line(format!("ERR {reason}")))?;
     context.reply.ok();
     Ok(())
@@ -129,31 +128,7 @@ fn values(context: &mut Context<'_>) -> CommandResult {
     if context.args.len() > 4 {
         return Err(CommandError::Syntax);
     }
-    let (key, reply) = (Key { db: context.session.db, name: context.args.at(2) }, &mut context.reply);
-    let Some(mut shared) = context.engine.data.site_mut().shared.take() else {
-        reply.array(0);
-        return Ok(());
-    };
-    let mut values = shared.state.versions.values(key);
-    values.retain(|(_, name, _)| context.args.get(3).is_none_or(|wanted| wanted == name));
-    let keys = Keys { data: &mut context.engine.data, beside: &mut shared.beside, list_event: "" };
-    reply.array(values.len());
-    for (kind, name, value) in values {
-        let content =
-            value.content.map(|content| *content).or_else(|| keys.get(key, &name)).unwrap_or_default();
-        reply.map(4);
-        reply.bulk_str("element");
-        reply.bulk(&name);
-        reply.bulk_str(if value.merging == Merging::Counter { "counter" } else { "value" });
-        match score_in(&content).filter(|_| kind == Kind::SortedSet) {
-            Some(score) => reply.double(score),
-            None => reply.bulk(&content.bytes),
-        }
-        reply.bulk_str("site");
-        reply.bulk_str(shared.state.ledger.site_of(value.version.writer).unwrap_or(&shared.home));
-        reply.bulk_str("unix-ms");
-        reply.integer(value.version.unix_ms as i64);
-    }
-    context.engine.data.site_mut().shared = Some(shared);
+    let key = Key { db: context.session.db, name: context.args.at(2) };
+    context.engine.data.reply_values(&mut context.reply, key, context.args.get(3));
     Ok(())
 }

@@ -1,27 +1,7 @@
-//! A dataset that several sites share. Commands run as ever. What they did becomes effects, which replicas, the
-//! append-only file and the other sites get in place of the commands. `squall-site` decides how effects merge.
-//!
-//! - `site`: what the dataset keeps for it; `list_ids`: the names of the elements of lists;
-//! - `sending`: how each command is sent; `capture`: the effects of a command; `author`: those of a key's content;
-//!   `list_effects`, `stream_effects`: those of two types; `expiry`: those of the time;
-//! - `elements`: values as elements with names; `keys`: the keyspace while effects merge into it; `definitions`:
-//!   search indexes;
-//! - `records`: the records of the replication stream; `check`: comparing two sites; `commands`: SITES.
+//! The server's part in active-active replication: `commands` has SITES, and `execution` runs commands and records at a
+//! site. `squall_dataset::sites` finds and merges their effects.
 
-mod author;
-mod capture;
-mod check;
 mod commands;
-mod definitions;
-mod elements;
-mod expiry;
-mod keys;
-mod list_effects;
-mod list_ids;
-mod records;
-mod sending;
-pub(crate) mod site;
-mod stream_effects;
+mod execution;
 
 pub use commands::COMMANDS;
-pub use site::Site;

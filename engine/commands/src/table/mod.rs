@@ -4,24 +4,22 @@
 //! Every request looks up its command. The first and last bytes of the name are hashed in lower case and
 //! compared, usually with a single probe and without allocation.
 //!
-//! This folder only defines what a command is. `registry.rs` collects the commands of all families.
+//! `squall-dataset` defines what a command is. `registry.rs` collects the commands of all families.
 
-mod argument;
-mod flags;
-mod key_spec;
 mod preconditions;
-mod row;
 
-pub use argument::{Argument, ArgumentKind};
-pub use flags::{Categories, Category, Flag, Flags};
-pub use key_spec::{BeginSearch, FindKeys, FoundKey, KeyFlag, KeyFlags, KeySpec};
 pub use preconditions::Preconditions;
-pub use row::{Command, Group, KeyFinder};
+use squall_dataset::sites::Sending;
+pub use squall_dataset::table::{
+    Argument, ArgumentKind, BeginSearch, Categories, Category, CommandId, FindKeys, Flag, Flags, FoundKey,
+    Group, KeyFinder, KeyFlag, KeyFlags, KeySpec,
+};
 use squall_resp::Args;
 
-/// The id of a row, which is also the index of its counters in [`crate::stats::Stats`].
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub struct CommandId(pub u16);
+use crate::context::ServerHandler;
+
+/// A command that may need the whole server.
+pub type Command = squall_dataset::table::Command<ServerHandler>;
 
 /// A command in the table.
 pub struct Row {
@@ -31,6 +29,8 @@ pub struct Row {
     pub command: &'static Command,
     /// The conditions that the dispatcher checks before it calls the handler.
     pub preconditions: Preconditions,
+    /// How other sites learn of it.
+    pub sending: Sending,
     /// The rows of its subcommands, which are consecutive.
     subcommands: std::ops::Range<usize>,
     pub parent: Option<CommandId>,
@@ -72,9 +72,9 @@ pub enum CommandLookup<'t> {
 
 impl CommandTable {
     /// Numbers the commands of all families and prepares the look-up.
-    pub(crate) fn build(families: &[&'static [Command]]) -> CommandTable {
+    pub(crate) fn build(commands: &'static [Command]) -> CommandTable {
         let mut rows = Vec::new();
-        for command in families.iter().copied().flatten() {
+        for command in commands {
             rows.push(Row::new(rows.len(), command, None));
         }
         let top_level_len = rows.len();
@@ -197,6 +197,7 @@ impl Row {
             full_name,
             command,
             preconditions: Preconditions::of(command),
+            sending: Sending::of(command),
             subcommands: 0..0,
             parent: parent.map(|parent| parent.id),
         }

@@ -1,8 +1,8 @@
 //! CLIENT TRACKING, CACHING, GETREDIR, TRACKINGINFO.
 
 use bytes::Bytes;
+use squall_dataset::tracking::{TrackingMode, TrackingOptions};
 
-use super::invalidation_table::{TrackingMode, TrackingOptions};
 use crate::session::ClientId;
 use crate::{CommandError, CommandResult, Context};
 

@@ -5,17 +5,15 @@
 //! changes them. With RESP3 the messages go to the client itself. With RESP2 they go to another client
 //! (`REDIRECT`) that must be subscribed to `CHANNEL`.
 //!
-//! - `commands.rs`: the commands; `invalidation_table.rs`: which clients have read which keys.
+//! - `commands.rs`: the commands; `squall_dataset::tracking`: which clients have read which keys.
 
 mod commands;
-pub(crate) mod invalidation_table;
 
 use bytes::Bytes;
 use squall_resp::{Args, Protocol};
 
 pub(crate) use commands::{caching, getredir, tracking, trackinginfo};
-pub use invalidation_table::Tracking;
-use invalidation_table::TrackingOptions;
+use squall_dataset::tracking::TrackingOptions;
 
 use crate::Engine;
 use crate::pubsub::{Message, SubscriptionKind};

@@ -1,12 +1,10 @@
 //! The transactions family: MULTI queues commands, EXEC executes them without interruption, and WATCH makes
 //! EXEC fail if a key has changed.
 
-pub(crate) mod watches;
-
 use std::borrow::Cow;
 
+use squall_dataset::watches::WatchedKey;
 use squall_resp::{Args, Output, OwnedArgs, Reply};
-pub use watches::{WatchedKey, Watches};
 
 use crate::engine::Engine;
 use crate::node_control::NodeControl;

@@ -390,7 +390,7 @@ fn rules_survive_config_rewrite() {
     let client = again.connect();
     assert_eq!(world.ask(admin, "ACL LIST"), again.ask(client, "ACL LIST"));
     assert_eq!(again.ask(client, "ACL GETUSER old"), "$-1\r\n");
-    assert!(squall_commands::Config::from_text("redis.conf", b"user x +nosuch").is_err());
+    assert!(squall_commands::CONFIG_READER.text("redis.conf", b"user x +nosuch").is_err());
 }
 
 /// Only a rule about all keys replaces the others, and makes further ones a mistake.

@@ -2,9 +2,9 @@
 
 use bytes::Bytes;
 use proptest::prelude::*;
-use squall_commands::bitmaps::combine::{OPERATIONS, Operation};
-use squall_commands::bitmaps::count::{StringRange, count_ones, find_first_bit};
-use squall_commands::bitmaps::field::FieldType;
+use squall_core_commands::bitmaps::combine::{OPERATIONS, Operation};
+use squall_core_commands::bitmaps::count::{StringRange, count_ones, find_first_bit};
+use squall_core_commands::bitmaps::field::FieldType;
 
 proptest! {
     #[test]

@@ -4,9 +4,8 @@ use bytes::Bytes;
 use proptest::prelude::*;
 use squall_clock::Mono;
 use squall_commands::ClientId;
-use squall_commands::blocking::blocked_clients::BlockedClient;
-use squall_commands::blocking::{BlockedClients, KeyWait};
 use squall_commands::table::CommandId;
+use squall_dataset::blocked_clients::{BlockedClient, BlockedClients, KeyWait};
 use squall_resp::OwnedArgs;
 use squall_store::DataType;
 

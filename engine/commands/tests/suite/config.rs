@@ -2,6 +2,7 @@
 //! are tested with random input.
 
 use proptest::prelude::*;
+use squall_commands::CONFIG_READER;
 use squall_commands::config::directives::{IGNORED, REFUSED};
 use squall_commands::config::rewrite::rewrite;
 use squall_commands::config::{Config, Parameter, Property};
@@ -95,7 +96,7 @@ fn alone(path: &str) -> Result<Vec<(String, Vec<u8>)>, String> {
 
 fn command_line(args: &[&str]) -> Result<Config, String> {
     let args: Vec<String> = args.iter().map(|arg| arg.to_string()).collect();
-    Config::from_command_line(&args, &mut alone).map_err(|error| error.to_string())
+    CONFIG_READER.command_line(&args, &mut alone).map_err(|error| error.to_string())
 }
 
 #[test]
@@ -133,15 +134,15 @@ fn without_arguments_the_server_saves_as_redis_does() {
 #[test]
 fn save_lines_accumulate_and_the_command_line_replaces_them() {
     let show = |config: &Config| Parameter::by_name(b"save").expect("a parameter").show(config);
-    let two = Config::from_text("redis.conf", b"save 900 1\nsave 60 2\n").expect("a configuration");
+    let two = CONFIG_READER.text("redis.conf", b"save 900 1\nsave 60 2\n").expect("a configuration");
     assert_eq!(show(&two), "900 1 60 2");
-    let none = Config::from_text("redis.conf", b"save 900 1\nsave \"\"\n").expect("a configuration");
+    let none = CONFIG_READER.text("redis.conf", b"save 900 1\nsave \"\"\n").expect("a configuration");
     assert_eq!(show(&none), "");
-    let again = Config::from_text("redis.conf", b"save \"\"\nsave 5 1\n").expect("a configuration");
+    let again = CONFIG_READER.text("redis.conf", b"save \"\"\nsave 5 1\n").expect("a configuration");
     assert_eq!(show(&again), "5 1");
     let mut read = |path: &str| Ok(vec![(path.to_string(), b"save 900 1\n".to_vec())]);
     let args = ["redis.conf", "--save", "60", "1", "--save", "10", "5"].map(String::from);
-    let replaced = Config::from_command_line(&args, &mut read).expect("a configuration");
+    let replaced = CONFIG_READER.command_line(&args, &mut read).expect("a configuration");
     assert_eq!(show(&replaced), "60 1 10 5");
 }
 
@@ -159,7 +160,7 @@ fn includes_are_read_in_place_and_the_command_line_last() {
     };
     let args = ["redis.conf", "--appendonly", "yes", "--replicaof", "::1", "6380"].map(String::from);
     let error =
-        Config::from_command_line(&args, &mut read).expect_err("the second quoted word touches the first");
+        CONFIG_READER.command_line(&args, &mut read).expect_err("the second quoted word touches the first");
     assert_eq!((error.file.as_str(), error.line_number), ("conf.d/2.conf", 2));
 
     let mut read = |path: &str| match path {
@@ -169,7 +170,7 @@ fn includes_are_read_in_place_and_the_command_line_last() {
         }
         _ => Err(format!("can't open config file '{path}'")),
     };
-    let config = Config::from_command_line(&args, &mut read).expect("a configuration");
+    let config = CONFIG_READER.command_line(&args, &mut read).expect("a configuration");
     assert_eq!((config.port, config.hz, config.maxmemory_bytes), (7000, 20, 1 << 30));
     assert_eq!(config.requirepass, "two A words");
     assert!(config.appendonly);
@@ -184,7 +185,7 @@ fn arguments_of_built_in_modules_set_parameters() {
         loadmodule redistimeseries.so RETENTION_POLICY 30 DUPLICATE_POLICY MAX CHUNK_SIZE_BYTES 64\n\
         loadmodule redisbloom.so ERROR_RATE 0.02 cf-bucket-size 4\n\
         loadmodule ./librejson.dylib\nts-chunk-size-bytes 128\n";
-    let mut config = Config::from_text("redis.conf", text).unwrap();
+    let mut config = CONFIG_READER.text("redis.conf", text).unwrap();
     assert_eq!((config.search_results_max, config.search_default_dialect), (1 << 31, 2));
     assert!(config.search_unstable_features);
     assert_eq!((config.ts_retention_ms, config.ts_chunk_bytes), (40, 128), "directives take precedence");
@@ -197,7 +198,7 @@ fn arguments_of_built_in_modules_set_parameters() {
     assert_eq!(subjects, ["search-no-gc", "NEW"]);
 
     config.search_default_dialect = 1;
-    assert_eq!(Config::from_text("redis.conf", &rewrite(text, &config)).unwrap().search_default_dialect, 1);
+    assert_eq!(CONFIG_READER.text("redis.conf", &rewrite(text, &config)).unwrap().search_default_dialect, 1);
     for wrong in [
         "/rejson/redisgears.so",
         "redistimeseries.so ENCODING",
@@ -207,7 +208,7 @@ fn arguments_of_built_in_modules_set_parameters() {
         "redisbloom.so ERROR_RATE 1",
     ] {
         assert!(
-            Config::from_text("redis.conf", format!("loadmodule {wrong}").as_bytes()).is_err(),
+            CONFIG_READER.text("redis.conf", format!("loadmodule {wrong}").as_bytes()).is_err(),
             "{wrong}"
         );
     }
@@ -219,13 +220,13 @@ fn arguments_of_built_in_modules_set_parameters() {
 #[test]
 fn recursive_includes_are_rejected() {
     let mut read = |path: &str| Ok(vec![(path.to_string(), b"include me.conf\n".to_vec())]);
-    let error = Config::from_command_line(&["me.conf".into()], &mut read).expect_err("it never ends");
+    let error = CONFIG_READER.command_line(&["me.conf".into()], &mut read).expect_err("it never ends");
     assert!(error.message.contains("nested"), "{error}");
 }
 
 #[test]
 fn errors_have_a_position_and_a_suggestion() {
-    let error = Config::from_text("redis.conf", b"port 1\nmaxmemroy 1gb\n").expect_err("a slip");
+    let error = CONFIG_READER.text("redis.conf", b"port 1\nmaxmemroy 1gb\n").expect_err("a slip");
     assert_eq!((error.line_number, error.line.as_str()), (2, "maxmemroy 1gb"));
     assert_eq!(error.suggestion, Some("maxmemory"));
     assert!(error.to_string().ends_with("did you mean 'maxmemory'?"), "{error}");
@@ -244,7 +245,7 @@ fn errors_have_a_position_and_a_suggestion() {
         ("requirepass \"half", "unbalanced quotes"),
         ("qqqqqqqqqqqqqqqq 1", "bad directive"),
     ] {
-        let error = Config::from_text("redis.conf", text.as_bytes()).expect_err(text);
+        let error = CONFIG_READER.text("redis.conf", text.as_bytes()).expect_err(text);
         assert!(error.message.contains(what), "{text}: {error}");
     }
     assert!(command_line(&["--port", "1", "--nonsense", "1"]).is_err());
@@ -256,7 +257,7 @@ fn rewrite_keeps_comments_and_order() {
     let before =
         "# my server\nport 7000\n\n# memory\nmaxmemory 100mb\nsave 900 1\nsave 60 5\ninclude other.conf\n";
     let mut config =
-        Config::from_text("redis.conf", before.replace("include other.conf\n", "").as_bytes()).unwrap();
+        CONFIG_READER.text("redis.conf", before.replace("include other.conf\n", "").as_bytes()).unwrap();
     config.hz = 50;
     config.maxmemory_bytes = 1 << 20;
     config.save.remove(0);
@@ -278,7 +279,7 @@ fn quoted_values_survive_config_rewrite() {
         let parameter = Parameter::by_name(name.as_bytes()).expect("a parameter");
         parameter.set_value(&mut config, b"a\"b #c' \\d").expect("any words");
     }
-    let mut read = Config::from_text("redis.conf", &rewrite(b"", &config)).expect("what was written");
+    let mut read = CONFIG_READER.text("redis.conf", &rewrite(b"", &config)).expect("what was written");
     assert!(read.ignored_lines.pop().is_some_and(|line| line.contains("proc-title-template")));
     assert_eq!(read, config);
 }
@@ -321,7 +322,7 @@ proptest! {
             (config.site_id, config.site_peers) = Default::default();
         }
         let text = rewrite(b"", &config);
-        let read = Config::from_text("redis.conf", &text)
+        let read = CONFIG_READER.text("redis.conf", &text)
             .map_err(|error| TestCaseError::fail(format!("{error}\n{}", String::from_utf8_lossy(&text))))?;
         for parameter in Parameter::all() {
             prop_assert_eq!(parameter.show(&read), parameter.show(&config), "{}", parameter.name);
@@ -332,12 +333,12 @@ proptest! {
     #[test]
     fn random_input_does_not_panic(text in prop::collection::vec(any::<u8>(), 0..200), name in 0..1000usize) {
         let parameter = &Parameter::all()[name % Parameter::all().len()];
-        let _ = Config::from_text("redis.conf", &text);
-        let _ = Config::from_text("redis.conf", &[parameter.name.as_bytes(), b" ", &text].concat());
+        let _ = CONFIG_READER.text("redis.conf", &text);
+        let _ = CONFIG_READER.text("redis.conf", &[parameter.name.as_bytes(), b" ", &text].concat());
         let _ = rewrite(&text, &Config::default());
         let words: Vec<String> =
             String::from_utf8_lossy(&text).split(' ').map(|word| format!("--{word}")).collect();
-        let _ = Config::from_command_line(&words, &mut alone);
+        let _ = CONFIG_READER.command_line(&words, &mut alone);
     }
 
     /// CONFIG SET changes all given parameters or none.
@@ -377,7 +378,7 @@ fn invalid_rename_command_lines_are_rejected() {
     }
     // Several commands may be disabled.
     let text = "rename-command FLUSHALL \"\"\nrename-command FLUSHDB \"\"\nrename-command KEYS \"\"\n";
-    let none = Config::from_text("redis.conf", text.as_bytes()).expect("a configuration");
+    let none = CONFIG_READER.text("redis.conf", text.as_bytes()).expect("a configuration");
     assert_eq!(none.renamed_commands.len(), 3);
     // A name that is no longer used can be given to another command.
     let swapped = command_line(&["--rename-command", "get", "old", "--rename-command", "set", "get"]);
@@ -422,17 +423,17 @@ fn standard_input_may_follow_the_options_or_a_file() {
         "redis.conf" => Ok(vec![(path.to_owned(), b"hz 50\nmaxclients 7\n".to_vec())]),
         _ => Err(format!("can't open config file '{path}'")),
     };
-    let last = Config::from_command_line(&["--hz", "30", "-"].map(String::from), &mut read);
+    let last = CONFIG_READER.command_line(&["--hz", "30", "-"].map(String::from), &mut read);
     let last = last.expect("a configuration");
     assert_eq!((last.hz, last.maxmemory_bytes), (30, 5 << 20));
-    let both = Config::from_command_line(&["redis.conf", "-"].map(String::from), &mut read);
+    let both = CONFIG_READER.command_line(&["redis.conf", "-"].map(String::from), &mut read);
     let both = both.expect("a configuration");
     assert_eq!((both.hz, both.maxclients, both.config_file.as_str()), (40, 7, "redis.conf"));
 }
 
 #[test]
 fn an_empty_save_line_disables_saving() {
-    let config = Config::from_text("redis.conf", b"save 900 1\nsave\n").expect("a configuration");
+    let config = CONFIG_READER.text("redis.conf", b"save 900 1\nsave\n").expect("a configuration");
     assert!(config.save.is_empty());
 }
 
@@ -449,7 +450,7 @@ fn all_directives_of_other_releases_are_read() {
             false if value.is_empty() => format!("{name} \"\""),
             false => line.to_owned(),
         };
-        Config::from_text("redis.conf", text.as_bytes()).unwrap_or_else(|error| panic!("{error}"));
+        CONFIG_READER.text("redis.conf", text.as_bytes()).unwrap_or_else(|error| panic!("{error}"));
     }
 }
 
@@ -457,7 +458,7 @@ fn all_directives_of_other_releases_are_read() {
 fn ignored_directives_are_logged_once() {
     let text = "io-threads-do-reads yes\nlist-max-ziplist-entries 512\nlist-max-ziplist-entries 64\n\
                 activedefrag no\nts-num-threads 4\nvm-enabled no\n";
-    let config = Config::from_text("redis.conf", text.as_bytes()).expect("a configuration");
+    let config = CONFIG_READER.text("redis.conf", text.as_bytes()).expect("a configuration");
     let subjects: Vec<&str> =
         config.ignored_lines.iter().filter_map(|line| line.split('\'').nth(1)).collect();
     assert_eq!(subjects, ["io-threads-do-reads", "list-max-ziplist-entries", "ts-num-threads", "vm-enabled"]);
@@ -466,7 +467,7 @@ fn ignored_directives_are_logged_once() {
 #[test]
 fn valkeys_parameter_names_work() {
     let text = "primaryauth \"pw\"\nprimaryuser \"u\"\nunixsocketgroup redis\nlog-format json\n";
-    let config = Config::from_text("valkey.conf", text.as_bytes()).expect("a configuration");
+    let config = CONFIG_READER.text("valkey.conf", text.as_bytes()).expect("a configuration");
     assert_eq!((config.masterauth.as_str(), config.masteruser.as_str()), ("pw", "u"));
     assert!(config.ignored_lines.is_empty(), "{:?}", config.ignored_lines);
 }
@@ -482,24 +483,24 @@ fn configuration_files_may_have_any_unicode_encoding() {
     let text = "# Zwischenspeicher für den Laden\r\nport 7000\r\nrequirepass grün\r\n";
     let marked = [b"\xef\xbb\xbf".as_slice(), text.as_bytes()].concat();
     for bytes in [text.as_bytes().to_vec(), marked, in_utf16(text)] {
-        let config = Config::from_text("redis.conf", &bytes).expect("a configuration");
+        let config = CONFIG_READER.text("redis.conf", &bytes).expect("a configuration");
         assert_eq!((config.port, config.requirepass.as_str()), (7000, "grün"));
         let again = rewrite(&bytes, &config);
-        assert_eq!(Config::from_text("redis.conf", &again).expect("what was written"), config);
+        assert_eq!(CONFIG_READER.text("redis.conf", &again).expect("what was written"), config);
     }
     // Without a byte-order mark the encoding is unknown. The error explains what to do.
-    let error = Config::from_text("redis.conf", &in_utf16("port 1\n")[2..]).expect_err("it is no text");
+    let error = CONFIG_READER.text("redis.conf", &in_utf16("port 1\n")[2..]).expect_err("it is no text");
     assert!(error.to_string().contains("UTF-8"), "{error}");
 }
 
 #[test]
 fn conflicting_parameters_are_rejected() {
-    let refused = |text: &str| Config::from_text("redis.conf", text.as_bytes()).expect_err(text).to_string();
+    let refused = |text: &str| CONFIG_READER.text("redis.conf", text.as_bytes()).expect_err(text).to_string();
     assert!(refused("aclfile users.acl\nuser default off\n").contains("'aclfile' and 'user' lines"));
     let cluster = "cluster-enabled yes\nport 60000\n";
     assert!(refused(cluster).contains("cluster-port"));
     let named = format!("{cluster}cluster-port 7000\n");
-    let mut config = Config::from_text("redis.conf", named.as_bytes()).expect("a configuration");
+    let mut config = CONFIG_READER.text("redis.conf", named.as_bytes()).expect("a configuration");
     assert_eq!(config.bus_port(), Some(7000));
     config.cluster_port = 0;
     config.port = 7000;

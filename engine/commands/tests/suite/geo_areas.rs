@@ -2,8 +2,8 @@
 
 use libm::cos;
 use proptest::prelude::*;
-use squall_commands::geo::area::{Area, Shape};
-use squall_commands::geo::coordinates::{
+use squall_core_commands::geo::area::{Area, Shape};
+use squall_core_commands::geo::coordinates::{
     CELLS, Coordinates, EARTH_RADIUS_M, LATITUDE_MAX, every_second_bit, score_of_cell,
 };
 

@@ -1,8 +1,8 @@
 //! HyperLogLogs compared with an array of registers, and the error of their estimates.
 
 use proptest::prelude::*;
-use squall_commands::hyperloglog::estimate::{cardinality, hash_element};
-use squall_commands::hyperloglog::{HEADER_BYTES, REGISTERS, empty, merge_registers, update_register};
+use squall_dataset::hyperloglog::estimate::{cardinality, hash_element};
+use squall_dataset::hyperloglog::{HEADER_BYTES, REGISTERS, empty, merge_registers, update_register};
 
 proptest! {
     /// In both encodings, and after any conversion, the registers equal those of a plain array.

@@ -2,8 +2,8 @@
 
 use mlua::{Lua, MultiValue, Value};
 use proptest::prelude::*;
-use squall_commands::scripts::errors::LuaError;
-use squall_commands::scripts::patterns::{Capture, Match, find};
+use squall_lua::errors::LuaError;
+use squall_lua::patterns::{Capture, Match, find};
 
 /// The result of Lua's own matcher, in the same form.
 fn by_lua(lua: &Lua, subject: &[u8], pattern: &[u8], start: usize) -> Result<Option<Match>, String> {

@@ -1,9 +1,9 @@
 //! Numbers with a fraction as text: for INCRBYFLOAT, for scores, and for Lua.
 
 use proptest::prelude::*;
-use squall_commands::float::{parse_bound, parse_float};
-use squall_commands::scripts::number_format::{append_g, format_g};
-use squall_commands::strings::float80::Float80;
+use squall_base::number_format::{append_g, format_g};
+use squall_dataset::arguments::float::{parse_bound, parse_float};
+use squall_dataset::arguments::float80::Float80;
 
 /// Results of Redis on x86-64 for a missing key and this increment.
 #[test]

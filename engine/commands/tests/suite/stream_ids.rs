@@ -1,6 +1,8 @@
 //! The forms of stream ids.
 
-use squall_commands::streams::ids::{INVALID, RequestedId, parse, parse_end, parse_requested, parse_start};
+use squall_dataset::arguments::stream_ids::{
+    INVALID, RequestedId, parse, parse_end, parse_requested, parse_start,
+};
 use squall_store::stream::StreamId;
 
 fn id(ms: u64, seq: u64) -> StreamId {

@@ -5,7 +5,7 @@ use std::io::{self, ErrorKind};
 
 use bytes::Bytes;
 use squall_net::{Disk, DiskFile, Host, OpenMode};
-use squall_node::Config;
+use squall_node::{CONFIG_READER, Config};
 use squall_sentinel::{SentinelConfig, is_sentinel_line};
 
 /// The port of a sentinel whose file names none.
@@ -52,7 +52,7 @@ pub fn check_sentinel_file(
     let mut words = vec![name.to_owned()];
     words.extend(arguments.iter().cloned());
     let mut read = |_: &str| Ok(vec![(name.to_owned(), general.clone())]);
-    let (mut config, general_errors) = Config::check_command_line(&words, &mut read);
+    let (mut config, general_errors) = CONFIG_READER.check_command_line(&words, &mut read);
     errors.extend(general_errors.iter().map(ToString::to_string));
     if !names_port {
         config.port = SENTINEL_PORT;

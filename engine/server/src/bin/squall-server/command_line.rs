@@ -6,7 +6,7 @@ use std::io::Read;
 
 use squall_backup::command as backup;
 use squall_node::check::FileKind;
-use squall_node::{Config, REDIS_VERSION, SQUALL_VERSION};
+use squall_node::{CONFIG_READER, Config, REDIS_VERSION, SQUALL_VERSION};
 use squall_server::sentinel::parse_sentinel_file;
 
 use crate::check::Task;
@@ -151,7 +151,7 @@ pub fn configuration_of_server(arguments: &[String]) -> Result<Config, String> {
 /// Reads a configuration. `standard_input` is its text, if it has been read already.
 pub fn configuration(arguments: &[String], standard_input: &mut Option<Vec<u8>>) -> Result<Config, String> {
     let mut files = |path: &str| configuration_files(path, standard_input);
-    Config::from_command_line(arguments, &mut files).map_err(|error| format!("{error}\nTry --help."))
+    CONFIG_READER.command_line(arguments, &mut files).map_err(|error| format!("{error}\nTry --help."))
 }
 
 /// The same, with other defaults.
@@ -170,7 +170,7 @@ fn configuration_in_container(
         files.splice(..0, defaults.take());
         Ok(files)
     };
-    Config::from_command_line(arguments, &mut files).map_err(|error| format!("{error}\nTry --help."))
+    CONFIG_READER.command_line(arguments, &mut files).map_err(|error| format!("{error}\nTry --help."))
 }
 
 fn check(kind: FileKind, arguments: &[String]) -> Result<Invocation, String> {

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use squall_net::real::RealHost;
 use squall_net::{Address, Endpoint, Host};
-use squall_node::{Config, ListenAddress, check_users, listen_requests};
+use squall_node::{CONFIG_READER, Config, ListenAddress, check_users, listen_requests};
 use squall_resp::Value;
 use squall_server::sentinel::{check_sentinel_file, has_sentinel_lines};
 
@@ -20,7 +20,7 @@ pub fn run(arguments: &[String], is_sentinel: bool) -> Result<bool, String> {
         None => {
             let mut standard_input = None;
             let mut files = |path: &str| command_line::configuration_files(path, &mut standard_input);
-            let (config, errors) = Config::check_command_line(arguments, &mut files);
+            let (config, errors) = CONFIG_READER.check_command_line(arguments, &mut files);
             (config, errors.iter().map(ToString::to_string).collect())
         }
     };

@@ -1,0 +1,66 @@
+//! Runs commands and records at a server whose dataset belongs to a site.
+
+use squall_clock::UnixMs;
+use squall_dataset::sites::{Sending, SiteCommand, run_at_site};
+use squall_dataset::table::DataHandler;
+use squall_resp::{Args, Output};
+use squall_site::Record;
+
+use crate::table::{CommandId, CommandLookup, CommandTable, Row};
+use crate::{CommandResult, Dataset, Engine, Handler, NodeControl, Session};
+
+impl AsMut<Dataset> for Engine {
+    fn as_mut(&mut self) -> &mut Dataset {
+        &mut self.data
+    }
+}
+
+impl Engine {
+    #[inline(never)]
+    pub(crate) fn run_at_site(
+        &mut self,
+        row: &'static Row,
+        session: &mut Session,
+        output: &mut Output,
+        args: Args<'_>,
+        node: &mut dyn NodeControl,
+    ) -> CommandResult {
+        let sending = if session.is_primary_link() { Sending::NotAtAll } else { row.sending };
+        let request =
+            SiteCommand { command: row.command, full_name: &row.full_name, sending, db: session.db, args };
+        run_at_site(self, request, |engine| engine.run_handler(row, session, output, args, node))
+    }
+
+    /// Deletes what had expired at `horizon`, examining about `budget` entries in each database.
+    pub fn expire_shared(&mut self, horizon: UnixMs, budget: usize) {
+        self.data.expire_shared(horizon, budget);
+        self.deliver_notifications();
+    }
+
+    /// Applies a record at the site's primary, and propagates it. After an error the keys are as they were.
+    pub fn write_site_record(&mut self, record: &Record) -> Result<(), String> {
+        self.data.seal_unit();
+        self.data.apply_site_record(record, &self.config.site_id, find_local_command)?;
+        self.data.propagate_record(record);
+        if self.data.has_notifications() {
+            self.deliver_notifications();
+        }
+        Ok(())
+    }
+
+    /// Gives a message of another site to the subscribers of this server and of its replicas.
+    pub fn publish_from_site(&mut self, channel: &[u8], message: &[u8]) {
+        self.publish(channel, message);
+        let propagation = &mut self.data.propagation;
+        // During a failover the stream stands still.
+        propagation.set_muted(self.data.write_holds.by_node || self.data.write_holds.by_group);
+        propagation.replace_for_replicas(&[b"PUBLISH", channel, message]);
+        propagation.finish_request();
+    }
+}
+
+pub(super) fn find_local_command(args: Args<'_>) -> Option<(CommandId, DataHandler)> {
+    let CommandLookup::Row(row) = CommandTable::shared().find(args) else { return None };
+    let Handler::Data(run) = row.command.handler else { return None };
+    (row.sending == Sending::WithinSite && row.command.accepts(args.len())).then_some((row.id, run))
+}

@@ -1,0 +1,416 @@
+//! Reads redis.conf and the command line. A line consists of a name and words, which may be quoted as in
+//! inline commands. `#` begins a comment line. `include` reads other files at its position; its path may
+//! contain `*` and `?`. Command-line options (`command_line.rs`) are applied after the file.
+
+use std::collections::BTreeSet;
+use std::fmt;
+
+use crate::directives::{Unsupported, unsupported};
+use crate::encoding::decoded;
+use crate::words::{split_words, words_of};
+use crate::{Config, Parameter, command_line, modules};
+
+/// The value of a `save` directive without arguments.
+const NOTHING: &[&[u8]] = &[b""];
+
+/// Maximum nesting of `include`.
+const INCLUDE_DEPTH_MAX: usize = 16;
+/// A file that includes itself several times has many more.
+const ERRORS_MAX: usize = 100;
+
+/// An invalid configuration. `Display` explains the error and may suggest a parameter.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct ConfigError {
+    /// Empty for the command line, and for valid lines that contradict each other.
+    pub file: String,
+    pub line_number: usize,
+    /// The line as written, with stars for passwords.
+    pub line: String,
+    pub message: String,
+    /// A parameter with a similar name.
+    pub suggestion: Option<&'static str>,
+}
+
+impl fmt::Display for ConfigError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match (self.file.as_str(), self.line.as_str()) {
+            ("", "") => return f.write_str(&self.message),
+            ("", line) => write!(f, "command line: '{line}': ")?,
+            (file, line) => write!(f, "{file}, line {}: '{line}': ", self.line_number)?,
+        }
+        f.write_str(&self.message)?;
+        match self.suggestion {
+            Some(name) => write!(f, "; did you mean '{name}'?"),
+            None => Ok(()),
+        }
+    }
+}
+
+impl std::error::Error for ConfigError {}
+
+/// Reads the files that a path matches. Returns their paths and contents.
+pub type ReadFiles<'a> = &'a mut dyn FnMut(&str) -> Result<Vec<(String, Vec<u8>)>, String>;
+
+/// Reads configurations. `user` and `rename-command` lines name commands, which only a server knows.
+#[derive(Clone, Copy, Default)]
+pub struct ConfigReader {
+    /// Without it, such lines are taken as they are.
+    pub commands: Option<CommandChecks>,
+}
+
+#[derive(Clone, Copy)]
+pub struct CommandChecks {
+    pub is_command: fn(&str) -> bool,
+    /// Checks the rules of all `user` lines.
+    pub check_users: fn(&Config) -> Result<(), String>,
+}
+
+impl ConfigReader {
+    /// Reads the configuration of `squall-server <args>`: defaults, then the file, then standard input if the
+    /// last argument is `-`, then `--options`. `read` is called with the path of a file, or `-` for standard
+    /// input.
+    pub fn command_line(self, args: &[String], read: ReadFiles<'_>) -> Result<Config, ConfigError> {
+        let mut loader = Loader { commands: self.commands, ..Loader::default() };
+        loader.read_command_line(args, read)?;
+        loader.finish()
+    }
+
+    /// Reads the same, and skips every line that is wrong. Returns all errors.
+    pub fn check_command_line(self, args: &[String], read: ReadFiles<'_>) -> (Config, Vec<ConfigError>) {
+        let mut loader =
+            Loader { commands: self.commands, passed_over: Some(Vec::new()), ..Loader::default() };
+        let last = loader.read_command_line(args, read).err();
+        let mut errors = loader.passed_over.take().unwrap_or_default();
+        errors.extend(last);
+        errors.extend(loader.config.conflicts().into_iter().map(ConfigError::conflict));
+        (loader.config, errors)
+    }
+
+    /// Parses the text of one file. Rejects `include`.
+    pub fn text(self, file: &str, text: &[u8]) -> Result<Config, ConfigError> {
+        let mut loader = Loader { commands: self.commands, ..Loader::default() };
+        let mut refuse = |path: &str| Err(format!("can't open config file '{path}'"));
+        loader.read_text(file, text, &mut refuse, 0)?;
+        loader.finish()
+    }
+}
+
+/// Short forms for programs that embed the server. It checks their `user` lines when it starts.
+impl Config {
+    pub fn from_command_line(args: &[String], read: ReadFiles<'_>) -> Result<Config, ConfigError> {
+        ConfigReader::default().command_line(args, read)
+    }
+
+    pub fn check_command_line(args: &[String], read: ReadFiles<'_>) -> (Config, Vec<ConfigError>) {
+        ConfigReader::default().check_command_line(args, read)
+    }
+
+    pub fn from_text(file: &str, text: &[u8]) -> Result<Config, ConfigError> {
+        ConfigReader::default().text(file, text)
+    }
+}
+
+impl ConfigError {
+    /// Lines that are valid contradict each other.
+    fn conflict(message: String) -> ConfigError {
+        ConfigError { file: String::new(), line_number: 0, line: String::new(), message, suggestion: None }
+    }
+}
+
+/// The position of a line, for errors.
+struct LineLocation<'a> {
+    file: &'a str,
+    line_number: usize,
+    line: &'a [u8],
+}
+
+impl<'a> LineLocation<'a> {
+    fn command_line(line: &'a str) -> LineLocation<'a> {
+        LineLocation { file: "", line_number: 0, line: line.as_bytes() }
+    }
+
+    fn error(&self, message: impl Into<String>) -> ConfigError {
+        let (line, message) =
+            squall_base::without_secrets(&String::from_utf8_lossy(self.line), &message.into());
+        ConfigError { file: self.file.into(), line_number: self.line_number, line, message, suggestion: None }
+    }
+}
+
+/// A configuration while it is being read.
+#[derive(Default)]
+struct Loader {
+    commands: Option<CommandChecks>,
+    config: Config,
+    /// The first `save` line replaces the default save points, further lines add to them.
+    save_points_seen: bool,
+    /// The parameters that directives have set. Arguments of modules do not override them.
+    set_by_directives: BTreeSet<&'static str>,
+    /// Errors of lines that were passed over. None if the first error ends the reading.
+    passed_over: Option<Vec<ConfigError>>,
+}
+
+impl Loader {
+    fn finish(self) -> Result<Config, ConfigError> {
+        match self.config.conflicts().into_iter().next() {
+            None => Ok(self.config),
+            Some(message) => Err(ConfigError::conflict(message)),
+        }
+    }
+
+    fn read_command_line(&mut self, args: &[String], read: ReadFiles<'_>) -> Result<(), ConfigError> {
+        let mut rest = args;
+        if let Some((first, following)) = args.split_first()
+            && (first == "-" || !first.starts_with("--"))
+        {
+            self.read_path(first, read, 0, &LineLocation::command_line(first))?;
+            if first != "-" {
+                self.config.config_file = first.clone();
+            }
+            rest = following;
+        }
+        if let Some((last, before)) = rest.split_last()
+            && last == "-"
+        {
+            self.read_path(last, read, 0, &LineLocation::command_line(last))?;
+            rest = before;
+        }
+        // `save` options on the command line replace the save points of the file.
+        self.save_points_seen = false;
+        let lines = command_line::lines(rest)
+            .map_err(|(message, why)| LineLocation::command_line(&message).error(why))?;
+        for line in lines {
+            let words: Vec<&[u8]> = line.words.iter().map(Vec::as_slice).collect();
+            let text = line.text();
+            let applied = self.apply_line(&line.name, &words, read, 0, &LineLocation::command_line(&text));
+            self.pass_over(applied)?;
+        }
+        Ok(())
+    }
+
+    /// The outcome of a line. An error ends the reading, unless all errors are wanted.
+    fn pass_over(&mut self, outcome: Result<(), ConfigError>) -> Result<(), ConfigError> {
+        match (&mut self.passed_over, outcome) {
+            (Some(passed_over), Err(error)) if passed_over.len() < ERRORS_MAX => {
+                passed_over.push(error);
+                Ok(())
+            }
+            (_, outcome) => outcome,
+        }
+    }
+
+    fn read_path(
+        &mut self,
+        path: &str,
+        read: ReadFiles<'_>,
+        depth: usize,
+        location: &LineLocation<'_>,
+    ) -> Result<(), ConfigError> {
+        if depth >= INCLUDE_DEPTH_MAX {
+            return Err(location.error("too many nested includes"));
+        }
+        let files = read(path).map_err(|message| location.error(message))?;
+        for (file, text) in files {
+            self.read_text(&file, &text, read, depth)?;
+        }
+        Ok(())
+    }
+
+    fn read_text(
+        &mut self,
+        file: &str,
+        text: &[u8],
+        read: ReadFiles<'_>,
+        depth: usize,
+    ) -> Result<(), ConfigError> {
+        for (index, line) in decoded(text).split(|&byte| byte == b'\n').enumerate() {
+            let line = line.trim_ascii();
+            if line.is_empty() || line[0] == b'#' {
+                continue;
+            }
+            let read = self.read_line(&LineLocation { file, line_number: index + 1, line }, read, depth);
+            self.pass_over(read)?;
+        }
+        Ok(())
+    }
+
+    fn read_line(
+        &mut self,
+        location: &LineLocation<'_>,
+        read: ReadFiles<'_>,
+        depth: usize,
+    ) -> Result<(), ConfigError> {
+        if location.line.contains(&0) {
+            return Err(location.error("there are NUL bytes in it; the file has to be saved as UTF-8"));
+        }
+        let (buffer, ranges) = split_words(location.line)
+            .ok_or_else(|| location.error("unbalanced quotes in configuration line"))?;
+        match words_of(&buffer, &ranges).split_first() {
+            Some((name, words)) => self.apply_line(name, words, read, depth, location),
+            None => Ok(()),
+        }
+    }
+
+    fn apply_line(
+        &mut self,
+        name: &[u8],
+        words: &[&[u8]],
+        read: ReadFiles<'_>,
+        depth: usize,
+        location: &LineLocation<'_>,
+    ) -> Result<(), ConfigError> {
+        let lower = name.to_ascii_lowercase();
+        match lower.as_slice() {
+            b"include" => {
+                let [path] = words else { return Err(location.error("wrong number of arguments")) };
+                return self.read_path(&String::from_utf8_lossy(path), read, depth + 1, location);
+            }
+            b"rename-command" => return self.rename(words).map_err(|message| location.error(message)),
+            b"loadmodule" => {
+                if let Some(names) = words.first().and_then(|path| modules::built_in(path)) {
+                    return self
+                        .apply_module_arguments(names, &words[1..])
+                        .map_err(|message| location.error(message));
+                }
+            }
+            b"user" => {
+                let (line, name) =
+                    (words.join(&b' '), words.first().map(|name| String::from_utf8_lossy(name)));
+                if let Some(name) =
+                    name.filter(|name| self.config.users.iter().any(|it| it.split(' ').next() == Some(name)))
+                {
+                    self.note_ignored(&format!("user {name}"), "a later line for this user replaces it");
+                }
+                self.config.users.push(String::from_utf8_lossy(&line).into_owned());
+                let checked = self.commands.map_or(Ok(()), |commands| (commands.check_users)(&self.config));
+                return checked.map_err(|message| {
+                    self.config.users.pop();
+                    location.error(message)
+                });
+            }
+            _ => {}
+        }
+        let Some(parameter) = Parameter::by_name(name) else {
+            return self.ignore_or_refuse(&lower, words, location);
+        };
+        self.set_by_directives.insert(parameter.name);
+        // `save ""` removes all save points.
+        let is_save = parameter.name == "save";
+        let words = if is_save && words.is_empty() { NOTHING } else { words };
+        let adds = is_save && self.save_points_seen && words != [b"".as_slice()];
+        let earlier = if adds { self.config.save.clone() } else { Vec::new() };
+        let result = set_parameter(parameter, &mut self.config, words);
+        if adds {
+            self.config.save.splice(0..0, earlier);
+        }
+        self.save_points_seen |= is_save;
+        self.note_if_without_effect(parameter);
+        result.map_err(|message| location.error(message))
+    }
+
+    fn apply_module_arguments(&mut self, names: &[modules::OldName], words: &[&[u8]]) -> Result<(), String> {
+        for modules::ModuleArgument { name, parameter, value } in modules::arguments(names, words)? {
+            let Some(parameter) = parameter else {
+                self.note_ignored(&name, "this argument of a module is unknown");
+                continue;
+            };
+            let mut changed = self.config.clone();
+            parameter.set_old_value(&mut changed, value).map_err(|why| format!("{name}: {why}"))?;
+            if !self.set_by_directives.contains(parameter.name) {
+                self.config = changed;
+                self.config.set_by_module_arguments.insert(parameter.name);
+                self.note_if_without_effect(parameter);
+            }
+        }
+        Ok(())
+    }
+
+    fn note_if_without_effect(&mut self, parameter: &Parameter) {
+        if let Some(why) = parameter.without_effect
+            && !parameter.is_default(&self.config)
+        {
+            self.note_ignored(parameter.name, why);
+        }
+    }
+
+    /// Handles a line that sets no parameter: a directive of another release or server, or a typing error.
+    fn ignore_or_refuse(
+        &mut self,
+        name: &[u8],
+        words: &[&[u8]],
+        location: &LineLocation<'_>,
+    ) -> Result<(), ConfigError> {
+        match unsupported(&String::from_utf8_lossy(name), words) {
+            Some(Unsupported::Ignored(why)) => self.note_ignored(&String::from_utf8_lossy(name), why),
+            Some(Unsupported::Refused(why)) => return Err(location.error(why)),
+            None => {
+                let mut error = location.error("bad directive or wrong number of arguments");
+                error.suggestion = closest_parameter(name);
+                return Err(error);
+            }
+        }
+        Ok(())
+    }
+
+    fn note_ignored(&mut self, name: &str, why: &str) {
+        let line = format!("'{name}' changes nothing here: {why}");
+        if !self.config.ignored_lines.contains(&line) {
+            self.config.ignored_lines.push(line);
+        }
+    }
+}
+
+impl Loader {
+    /// `rename-command COMMAND name`. Each line changes which names exist for the next ones.
+    fn rename(&mut self, words: &[&[u8]]) -> Result<(), String> {
+        let [original, name] = words else { return Err("wrong number of arguments".into()) };
+        let [original, name] =
+            [original, name].map(|word| String::from_utf8_lossy(word).to_ascii_lowercase());
+        let renamed = &self.config.renamed_commands;
+        let exists = |name: &str| match renamed.iter().rev().find(|(from, to)| from == name || to == name) {
+            Some((_, to)) => Some(to == name),
+            None => self.commands.map(|commands| (commands.is_command)(name)),
+        };
+        if exists(&original) == Some(false) {
+            return Err("No such command in rename-command".into());
+        }
+        if !name.is_empty() && exists(&name) == Some(true) {
+            return Err("Target command name already exists".into());
+        }
+        self.config.renamed_commands.push((original, name));
+        Ok(())
+    }
+}
+
+/// A parameter with several words accepts them separately or quoted together. `""` is an empty list.
+fn set_parameter(parameter: &Parameter, config: &mut Config, words: &[&[u8]]) -> Result<(), String> {
+    match words {
+        [] => Err("bad directive or wrong number of arguments".into()),
+        [value] => parameter.set_value(config, value),
+        _ => parameter.set_words(config, words),
+    }
+}
+
+/// The parameter with the smallest edit distance, if it is small.
+fn closest_parameter(name: &[u8]) -> Option<&'static str> {
+    const EDITS_MAX: usize = 3;
+    if name.len() > 64 {
+        return None;
+    }
+    let names = Parameter::all().iter().map(|parameter| parameter.name);
+    let closest = names.map(|known| (edit_distance(name, known.as_bytes()), known)).min()?;
+    (closest.0 <= EDITS_MAX.min(name.len() / 2)).then_some(closest.1)
+}
+
+/// The Levenshtein distance.
+fn edit_distance(left: &[u8], right: &[u8]) -> usize {
+    let mut row: Vec<usize> = (0..=right.len()).collect();
+    for (i, a) in left.iter().enumerate() {
+        let mut diagonal = std::mem::replace(&mut row[0], i + 1);
+        for (j, b) in right.iter().enumerate() {
+            let replaced = diagonal + usize::from(a != b);
+            diagonal = row[j + 1];
+            row[j + 1] = replaced.min(row[j] + 1).min(diagonal + 1);
+        }
+    }
+    row[right.len()]
+}

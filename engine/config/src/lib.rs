@@ -1,0 +1,268 @@
+//! The configuration: the typed [`Config`], and a table with one row per parameter (`parameters.rs` for those with
+//! an effect, `stored.rs` for the others). CONFIG, redis.conf, the command line and CONFIG REWRITE all use it.
+//!
+//! - `kinds`, `choices`, `values`, `series`, `sites`: types of values;
+//! - `tls`: groups of parameters that are applied together;
+//! - `file`: the syntax of redis.conf; `command_line`: options; `encoding`: text encodings of files;
+//! - `directives`: directives that are no parameters, ignored or refused; `modules`: arguments of `loadmodule`;
+//! - `rewrite`: updates a file and keeps its comments and order.
+#![forbid(unsafe_code)]
+
+pub mod choices;
+mod command_line;
+pub mod directives;
+pub mod encoding;
+mod events;
+pub mod file;
+pub mod kinds;
+pub mod modules;
+mod parameters;
+pub mod rewrite;
+mod series;
+mod sites;
+mod stored;
+mod tls;
+pub mod values;
+mod words;
+
+use std::collections::BTreeMap;
+use std::sync::LazyLock;
+
+pub use choices::{
+    AppendFsync, CertificateUser, Choice, ConfigSaveBehavior, DisklessLoad, EvictionPolicy, LogFormat,
+    LogLevel, LogTimestampFormat, PreferredEndpoint, Protection, SearchOnTimeout, SearchScorer,
+    SeriesEncoding, TlsAuthClients,
+};
+pub use command_line::{HIDDEN, shown_arguments};
+pub use events::{EventClass, EventClasses};
+pub use file::{CommandChecks, ConfigError, ConfigReader};
+pub use kinds::{MemoryShare, Words};
+pub use parameters::Config;
+use parameters::PARAMETERS;
+pub use series::{CompactionPolicy, DefaultRule};
+pub use sites::SitePeer;
+use stored::STORED;
+pub use values::{OutputLimit, OutputLimits, SavePoint, ShutdownWish};
+
+/// The distance between the client port and the port of the cluster bus.
+const BUS_PORT_OFFSET: u16 = 10_000;
+
+/// Properties of parameters.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[repr(u8)]
+pub enum Property {
+    /// Cannot be changed at runtime.
+    Immutable,
+    /// Requires `enable-protected-configs`, because the parameter determines which files are written.
+    Protected,
+    /// Contains a secret, which must not be logged.
+    Sensitive,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Properties(u8);
+
+impl Properties {
+    const fn of(properties: &[Property]) -> Properties {
+        let mut bits = 0;
+        let mut index = 0;
+        while index < properties.len() {
+            bits |= 1 << properties[index] as u8;
+            index += 1;
+        }
+        Properties(bits)
+    }
+
+    pub const fn has(self, wanted: Property) -> bool {
+        self.0 & (1 << wanted as u8) != 0
+    }
+}
+
+/// One parameter.
+#[derive(Clone, Copy)]
+pub struct Parameter {
+    pub name: &'static str,
+    pub aliases: &'static [&'static str],
+    /// Empty for a parameter without effect.
+    pub meaning: &'static str,
+    pub properties: Properties,
+    pub has_several_words: bool,
+    set: fn(&mut Config, Words<'_>) -> Result<(), String>,
+    show: fn(&Config) -> String,
+    /// Why the value is only stored and shown, if it is.
+    pub without_effect: Option<&'static str>,
+}
+
+impl Parameter {
+    /// All parameters: first those with an effect, then the others.
+    pub fn all() -> &'static [Parameter] {
+        static ALL: LazyLock<Vec<Parameter>> = LazyLock::new(|| [PARAMETERS, STORED].concat());
+        &ALL
+    }
+
+    /// Finds a parameter by its name or alias, ignoring case.
+    pub fn by_name(name: &[u8]) -> Option<&'static Parameter> {
+        static BY_NAME: LazyLock<BTreeMap<&'static str, &'static Parameter>> = LazyLock::new(|| {
+            let names = |parameter: &'static Parameter| {
+                let aliases = parameter.aliases.iter().copied();
+                aliases.chain([parameter.name]).map(move |name| (name, parameter))
+            };
+            Parameter::all().iter().flat_map(names).collect()
+        });
+        let name = std::str::from_utf8(name).ok()?.to_ascii_lowercase();
+        BY_NAME.get(name.as_str()).copied()
+    }
+
+    /// The current value, as CONFIG GET shows it.
+    pub fn show(&self, config: &Config) -> String {
+        (self.show)(config)
+    }
+
+    /// Sets the value from the words of a line in redis.conf.
+    pub fn set_words(&self, config: &mut Config, words: Words<'_>) -> Result<(), String> {
+        (self.set)(config, words)
+    }
+
+    /// Sets the value from the argument of CONFIG SET.
+    pub fn set_value(&self, config: &mut Config, value: &[u8]) -> Result<(), String> {
+        if self.has_several_words {
+            let words: Vec<&[u8]> =
+                value.split(|&byte| byte == b' ').filter(|word| !word.is_empty()).collect();
+            (self.set)(config, &words)
+        } else {
+            (self.set)(config, &[value])
+        }
+    }
+
+    pub fn is_default(&self, config: &Config) -> bool {
+        self.show(config) == self.show(&Config::default())
+    }
+}
+
+impl Config {
+    /// From how many elements on a read goes to another thread. Without other threads none does.
+    #[inline]
+    pub fn slow_read_threshold(&self) -> usize {
+        if self.io_threads > 1 { self.slow_read_elements_min as usize } else { usize::MAX }
+    }
+
+    /// Whether a protected command is allowed. `local` is true for clients on the same host.
+    pub fn is_permitted(protection: choices::Protection, local: bool) -> bool {
+        match protection {
+            choices::Protection::Yes => true,
+            choices::Protection::No => false,
+            choices::Protection::Local => local,
+        }
+    }
+
+    /// Conflicts between values that are valid separately.
+    fn conflicts(&self) -> Vec<String> {
+        let mut conflicts = Vec::new();
+        if !self.aclfile.is_empty() && !self.users.is_empty() {
+            conflicts.push(
+                "'aclfile' and 'user' lines in one configuration: one of the two would be ignored. Move the users into \
+                 the file that 'aclfile' names"
+                    .into(),
+            );
+        }
+        if !self.preload_file.is_empty() {
+            if !["rdb:/", "aof:/"].iter().any(|start| self.preload_file.starts_with(start)) {
+                conflicts.push(
+                    "'preload-file' needs rdb: or aof: and an absolute path, as in rdb:/backups/dump.rdb"
+                        .into(),
+                );
+            }
+            if !self.group_members.is_empty() {
+                conflicts.push(
+                    "'preload-file' with 'group-members': the member would forget what it has acknowledged"
+                        .into(),
+                );
+            }
+        }
+        let (name, port) = self.client_port_of_members();
+        if self.cluster_enabled && self.bus_port().is_none() {
+            conflicts.push(format!(
+                "{name} {port}: the port of the cluster's bus would be {BUS_PORT_OFFSET} above it, and there is none. Choose a \
+                 port up to {}, or say which with 'cluster-port'",
+                u16::MAX - BUS_PORT_OFFSET
+            ));
+        }
+        conflicts.extend(self.site_conflict().map(str::to_owned));
+        conflicts
+    }
+
+    /// Why this server cannot be a site as it is configured.
+    fn site_conflict(&self) -> Option<&'static str> {
+        if self.site_id.is_empty() {
+            (!self.site_peers.is_empty()).then_some("'site-peers' needs 'site-id', the name of this site")
+        } else if self.site_peers.iter().any(|peer| peer.site == self.site_id) {
+            Some("'site-peers' names the other sites, and not that of 'site-id'")
+        } else if !self.appendonly || !self.aof_use_rdb_preamble {
+            Some(
+                "'site-id' needs 'appendonly yes' and 'aof-use-rdb-preamble yes': a site must not forget what it has",
+            )
+        } else if self.cluster_enabled {
+            Some("'site-id' cannot be combined with 'cluster-enabled yes'")
+        } else {
+            None
+        }
+    }
+
+    /// The client port that this node announces to the cluster, and the name of its parameter.
+    fn client_port_of_members(&self) -> (&'static str, u16) {
+        if self.tls_cluster { ("tls-port", self.tls_port) } else { ("port", self.port) }
+    }
+
+    /// The port of the cluster bus: `cluster-port`, or the client port plus 10000. `None` if that exceeds
+    /// 65535.
+    pub fn bus_port(&self) -> Option<u16> {
+        match self.cluster_port {
+            0 => self.client_port_of_members().1.checked_add(BUS_PORT_OFFSET),
+            port => Some(port),
+        }
+    }
+
+    /// Sets several parameters, or none if one fails. Returns those whose value changed. `may_protected`
+    /// allows protected parameters.
+    pub fn set_all(
+        &mut self,
+        pairs: &[(&[u8], &[u8])],
+        may_protected: bool,
+    ) -> Result<Vec<&'static Parameter>, SetError> {
+        let mut changed = self.clone();
+        let mut changed_parameters: Vec<&'static Parameter> = Vec::new();
+        for &(name, value) in pairs {
+            let unknown = || SetError::Unknown(String::from_utf8_lossy(name).into_owned());
+            let parameter = Parameter::by_name(name).ok_or_else(unknown)?;
+            let refuse = |reason: String| SetError::Refused {
+                name: String::from_utf8_lossy(name).into_owned(),
+                reason,
+            };
+            if parameter.properties.has(Property::Immutable) {
+                return Err(refuse("can't set immutable config".into()));
+            }
+            if parameter.properties.has(Property::Protected) && !may_protected {
+                return Err(refuse("can't set protected config".into()));
+            }
+            if changed_parameters.iter().any(|other| other.name == parameter.name) {
+                return Err(refuse("duplicate parameter".into()));
+            }
+            changed_parameters.push(parameter);
+            parameter.set_value(&mut changed, value).map_err(refuse)?;
+        }
+        if let Some(reason) = changed.conflicts().into_iter().next() {
+            let name = changed_parameters.first().map_or_else(String::new, |parameter| parameter.name.into());
+            return Err(SetError::Refused { name, reason });
+        }
+        changed_parameters.retain(|parameter| parameter.show(&changed) != parameter.show(self));
+        *self = changed;
+        Ok(changed_parameters)
+    }
+}
+
+/// Why CONFIG SET failed.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum SetError {
+    Unknown(String),
+    Refused { name: String, reason: String },
+}

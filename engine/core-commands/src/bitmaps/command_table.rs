@@ -1,0 +1,185 @@
+//! The commands of the bitmap family, as data.
+
+use squall_dataset::sites::{Merging, Part, Sending};
+use squall_dataset::table::{
+    Argument, BeginSearch, Category, Command, FindKeys, Flag, Group, KeyFlag, KeySpec,
+};
+
+use super::bit::*;
+use super::combine::*;
+use super::count::*;
+use super::field::*;
+
+const READ: &[KeySpec] = &[KeySpec::one(1, &[KeyFlag::Ro, KeyFlag::Access])];
+
+const UNIT: &[Argument] = &[Argument::pure_token("byte", "BYTE"), Argument::pure_token("bit", "BIT")];
+
+const GET: Argument = Argument::block("get-block", FIELD).token("GET");
+
+const FIELD: &[Argument] = &[Argument::string("encoding"), Argument::integer("offset")];
+
+const OVERFLOW: &[Argument] = &[
+    Argument::pure_token("wrap", "WRAP"),
+    Argument::pure_token("sat", "SAT"),
+    Argument::pure_token("fail", "FAIL"),
+];
+
+pub const COMMANDS: &[Command] = &[
+    Command::on_data("bitcount", -2, bitcount)
+        .group(Group::Bitmap)
+        .flags(&[Flag::ReadOnly])
+        .keys(READ)
+        .acl(&[Category::Bitmap])
+        .since("2.6.0")
+        .complexity("O(N)")
+        .summary("Returns the number of bits that are set in a string.")
+        .history(&[("7.0.0", "BYTE and BIT.")])
+        .arguments(&[
+            Argument::key("key", 0),
+            Argument::block(
+                "range",
+                &[
+                    Argument::integer("start"),
+                    Argument::integer("end"),
+                    Argument::one_of("unit", UNIT).since("7.0.0").optional(),
+                ],
+            )
+            .optional(),
+        ]),
+    Command::on_data("bitfield", -2, bitfield)
+        .sending(Sending::Within(Part::Value(Merging::Newest)))
+        .group(Group::Bitmap)
+        .flags(&[Flag::DenyOom, Flag::Write])
+        .keys(&[KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Access, KeyFlag::Update, KeyFlag::VariableFlags])])
+        .key_finder(find_bitfield_keys)
+        .acl(&[Category::Bitmap])
+        .since("3.2.0")
+        .complexity("O(1) for each operation")
+        .summary("Reads, sets and increments integers of any width in a string.")
+        .arguments(&[
+            Argument::key("key", 0),
+            Argument::one_of(
+                "operation",
+                &[
+                    GET,
+                    Argument::block(
+                        "write",
+                        &[
+                            Argument::one_of("overflow-block", OVERFLOW).token("OVERFLOW").optional(),
+                            Argument::one_of(
+                                "write-operation",
+                                &[
+                                    Argument::block(
+                                        "set-block",
+                                        &[
+                                            Argument::string("encoding"),
+                                            Argument::integer("offset"),
+                                            Argument::integer("value"),
+                                        ],
+                                    )
+                                    .token("SET"),
+                                    Argument::block(
+                                        "incrby-block",
+                                        &[
+                                            Argument::string("encoding"),
+                                            Argument::integer("offset"),
+                                            Argument::integer("increment"),
+                                        ],
+                                    )
+                                    .token("INCRBY"),
+                                ],
+                            ),
+                        ],
+                    ),
+                ],
+            )
+            .optional()
+            .multiple(),
+        ]),
+    Command::on_data("bitfield_ro", -2, bitfield_ro)
+        .group(Group::Bitmap)
+        .flags(&[Flag::Fast, Flag::ReadOnly])
+        .keys(READ)
+        .acl(&[Category::Bitmap])
+        .since("6.0.0")
+        .complexity("O(1) for each operation")
+        .summary("Reads integers of any width in a string.")
+        .arguments(&[Argument::key("key", 0), GET.optional().multiple_token()]),
+    Command::on_data("bitop", -4, bitop)
+        .group(Group::Bitmap)
+        .flags(&[Flag::DenyOom, Flag::Write])
+        .keys(&[
+            KeySpec::one(2, &[KeyFlag::Ow, KeyFlag::Update]),
+            KeySpec::new(
+                BeginSearch::Index(3),
+                FindKeys::Range { last: -1, step: 1, limit: 0 },
+                &[KeyFlag::Ro, KeyFlag::Access],
+            ),
+        ])
+        .acl(&[Category::Bitmap])
+        .since("2.6.0")
+        .complexity("O(N)")
+        .summary("Performs bitwise operations on strings, and stores the result.")
+        .history(&[("8.2.0", "DIFF, DIFF1, ANDOR and ONE.")])
+        .arguments(&[
+            Argument::one_of(
+                "operation",
+                &[
+                    Argument::pure_token("and", "AND"),
+                    Argument::pure_token("or", "OR"),
+                    Argument::pure_token("xor", "XOR"),
+                    Argument::pure_token("not", "NOT"),
+                    Argument::pure_token("diff", "DIFF").since("8.2.0"),
+                    Argument::pure_token("diff1", "DIFF1").since("8.2.0"),
+                    Argument::pure_token("andor", "ANDOR").since("8.2.0"),
+                    Argument::pure_token("one", "ONE").since("8.2.0"),
+                ],
+            ),
+            Argument::key("destkey", 0),
+            Argument::key("key", 1).multiple(),
+        ]),
+    Command::on_data("bitpos", -3, bitpos)
+        .group(Group::Bitmap)
+        .flags(&[Flag::ReadOnly])
+        .keys(READ)
+        .acl(&[Category::Bitmap])
+        .since("2.8.7")
+        .complexity("O(N)")
+        .summary("Returns the position of the first bit that is set or clear.")
+        .history(&[("7.0.0", "BYTE and BIT.")])
+        .arguments(&[
+            Argument::key("key", 0),
+            Argument::integer("bit"),
+            Argument::block(
+                "range",
+                &[
+                    Argument::integer("start"),
+                    Argument::block(
+                        "end-unit-block",
+                        &[Argument::integer("end"), Argument::one_of("unit", UNIT).since("7.0.0").optional()],
+                    )
+                    .optional(),
+                ],
+            )
+            .optional(),
+        ]),
+    Command::on_data("getbit", 3, getbit)
+        .group(Group::Bitmap)
+        .flags(&[Flag::Fast, Flag::ReadOnly])
+        .keys(READ)
+        .acl(&[Category::Bitmap])
+        .since("2.2.0")
+        .complexity("O(1)")
+        .summary("Returns a bit of a string.")
+        .arguments(&[Argument::key("key", 0), Argument::integer("offset")]),
+    Command::on_data("setbit", 4, setbit)
+        .sending(Sending::Within(Part::Bit))
+        .group(Group::Bitmap)
+        .flags(&[Flag::DenyOom, Flag::Write])
+        .keys(&[KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Access, KeyFlag::Update])])
+        .acl(&[Category::Bitmap])
+        .since("2.2.0")
+        .complexity("O(1)")
+        .summary("Sets or clears a bit of a string.")
+        .arguments(&[Argument::key("key", 0), Argument::integer("offset"), Argument::integer("value")]),
+];

@@ -1,0 +1,287 @@
+//! Parses the arguments of a search. GEOSEARCH accepts its options in any order; GEORADIUS begins with a
+//! position, a radius and a unit.
+
+use squall_dataset::CommandError;
+use squall_dataset::arguments::counts::positive_or;
+use squall_dataset::arguments::float::parse_float;
+use squall_resp::Args;
+use squall_store::{ZSet, parse_i64};
+
+use super::area::{Area, Shape};
+use super::coordinates::Coordinates;
+use super::{Unit, parse_coordinates};
+
+/// A parsed search.
+pub(super) struct Query<'a> {
+    /// `None` if the centre is a member of a missing key.
+    pub area: Option<Area>,
+    pub unit: Unit,
+    pub with: ReplyFields,
+    pub order: Option<Order>,
+    /// Maximum number of results. Zero means all.
+    pub count: usize,
+    /// Return any matches instead of the nearest.
+    pub any: bool,
+    /// The key that the result is stored in.
+    pub destination: Option<&'a [u8]>,
+    pub stores_distance: bool,
+}
+
+/// What the reply contains for each member in addition to its name.
+#[derive(Clone, Copy, Default)]
+pub(super) struct ReplyFields {
+    pub position: bool,
+    pub distance: bool,
+    pub hash: bool,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Order {
+    NearestFirst,
+    FarthestFirst,
+}
+
+/// The variant of the command.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum SearchCommand {
+    /// GEORADIUS or GEORADIUSBYMEMBER, and whether it may store its result.
+    Radius {
+        by_member: bool,
+        may_store: bool,
+    },
+    Search,
+    SearchStore,
+}
+
+impl<'a> Query<'a> {
+    /// Parses `args`, whose first element is the source key; `zset` is its value. `name` is the command's
+    /// name for errors, as the client wrote it.
+    pub fn parse(
+        name: &[u8],
+        args: Args<'a>,
+        command: SearchCommand,
+        zset: Option<&ZSet>,
+    ) -> Result<Query<'a>, CommandError> {
+        let mut query = Query {
+            area: None,
+            unit: Unit(1.0),
+            with: ReplyFields::default(),
+            order: None,
+            count: 0,
+            any: false,
+            destination: None,
+            stores_distance: false,
+        };
+        let mut area_options = AreaOptions::default();
+        let mut index = match command {
+            SearchCommand::Radius { by_member, .. } => {
+                query.take_circle(&mut area_options, args, by_member, zset)?
+            }
+            SearchCommand::Search | SearchCommand::SearchStore => 1,
+        };
+        while index < args.len() {
+            index +=
+                1 + query.take(&mut area_options, args, index, command, zset)?.ok_or(CommandError::Syntax)?;
+        }
+        let stores = query.destination.is_some() || command == SearchCommand::SearchStore;
+        query.check(stores, command)?;
+        query.area = area_options.area(name)?;
+        if query.any && query.count == 0 {
+            return Err(CommandError::line("ERR the ANY argument requires COUNT argument"));
+        }
+        // COUNT returns the nearest members, unless ANY is given.
+        if query.count > 0 && !query.any {
+            query.order = query.order.or(Some(Order::NearestFirst));
+        }
+        Ok(query)
+    }
+
+    /// Parses the centre, radius and unit of GEORADIUS. Returns the index of the next argument.
+    fn take_circle(
+        &mut self,
+        area_options: &mut AreaOptions,
+        args: Args<'_>,
+        by_member: bool,
+        zset: Option<&ZSet>,
+    ) -> Result<usize, CommandError> {
+        let index = match by_member {
+            true => {
+                area_options.from_member = Some(place_of(zset, args.at(1))?);
+                2
+            }
+            false => {
+                area_options.from_place = Some(parse_coordinates(args, 1)?);
+                3
+            }
+        };
+        // With a missing key the result is empty, and Redis does not check the radius.
+        area_options.circle = match area_options.from_member {
+            Some(None) => Some(Shape::Circle { radius_m: 0.0 }),
+            _ => Some(self.circle(args, index)?),
+        };
+        Ok(index + 2)
+    }
+
+    /// Parses the option at `index` and returns the number of its operands. `None` if the option is invalid
+    /// here.
+    fn take(
+        &mut self,
+        area_options: &mut AreaOptions,
+        args: Args<'a>,
+        index: usize,
+        command: SearchCommand,
+        zset: Option<&ZSet>,
+    ) -> Result<Option<usize>, CommandError> {
+        let left = args.len() - index - 1;
+        let is = |name: &str, operands: usize| {
+            args.at(index).eq_ignore_ascii_case(name.as_bytes()) && left >= operands
+        };
+        let searches = matches!(command, SearchCommand::Search | SearchCommand::SearchStore);
+        let may_store = matches!(command, SearchCommand::Radius { may_store: true, .. });
+        let operands = if self.take_simple(args.at(index)) {
+            0
+        } else if is("COUNT", 1) {
+            self.count = parse_count(args.at(index + 1))?;
+            1
+        } else if may_store && (is("STORE", 1) || is("STOREDIST", 1)) {
+            self.stores_distance = is("STOREDIST", 1);
+            self.destination = Some(args.at(index + 1));
+            1
+        } else if command == SearchCommand::SearchStore && is("STOREDIST", 0) {
+            self.stores_distance = true;
+            0
+        } else if searches && area_options.is_empty() && is("BYPOLYGON", 1) {
+            let corners = corners(args, index + 1)?;
+            let words = 1 + 2 * corners.len();
+            area_options.polygon = Some(corners);
+            words
+        } else if area_options.polygon.is_some() {
+            return Ok(None);
+        } else if searches && area_options.from_place.is_none() && is("FROMMEMBER", 1) {
+            area_options.from_member = Some(place_of(zset, args.at(index + 1))?);
+            1
+        } else if searches && area_options.from_member.is_none() && is("FROMLONLAT", 2) {
+            area_options.from_place = Some(parse_coordinates(args, index + 1)?);
+            2
+        } else if searches && area_options.rectangle.is_none() && is("BYRADIUS", 2) {
+            area_options.circle = Some(self.circle(args, index + 1)?);
+            2
+        } else if searches && area_options.circle.is_none() && is("BYBOX", 3) {
+            area_options.rectangle = Some(self.rectangle(args, index + 1)?);
+            3
+        } else {
+            return Ok(None);
+        };
+        Ok(Some(operands))
+    }
+
+    /// Parses an option without operands. Returns false if it is another one.
+    fn take_simple(&mut self, word: &[u8]) -> bool {
+        match word.to_ascii_uppercase().as_slice() {
+            b"WITHDIST" => self.with.distance = true,
+            b"WITHHASH" => self.with.hash = true,
+            b"WITHCOORD" => self.with.position = true,
+            b"ANY" => self.any = true,
+            b"ASC" => self.order = Some(Order::NearestFirst),
+            b"DESC" => self.order = Some(Order::FarthestFirst),
+            _ => return false,
+        }
+        true
+    }
+
+    fn check(&self, stores: bool, command: SearchCommand) -> Result<(), CommandError> {
+        if !stores || !(self.with.position || self.with.distance || self.with.hash) {
+            return Ok(());
+        }
+        let what = match command {
+            SearchCommand::SearchStore => "GEOSEARCHSTORE",
+            _ => "STORE option in GEORADIUS",
+        };
+        let line = format!("ERR {what} is not compatible with WITHDIST, WITHHASH and WITHCOORD options");
+        Err(CommandError::line(line))
+    }
+
+    fn circle(&mut self, args: Args<'_>, index: usize) -> Result<Shape, CommandError> {
+        let radius = length(args.at(index), "radius")?;
+        if radius < 0.0 {
+            return Err(CommandError::line("ERR radius cannot be negative"));
+        }
+        self.unit = Unit::parse(args.at(index + 1))?;
+        Ok(Shape::Circle { radius_m: radius * self.unit.0 })
+    }
+
+    fn rectangle(&mut self, args: Args<'_>, index: usize) -> Result<Shape, CommandError> {
+        let (width, height) = (length(args.at(index), "width")?, length(args.at(index + 1), "height")?);
+        if width < 0.0 || height < 0.0 {
+            return Err(CommandError::line("ERR height or width cannot be negative"));
+        }
+        self.unit = Unit::parse(args.at(index + 2))?;
+        Ok(Shape::Box { width_m: width * self.unit.0, height_m: height * self.unit.0 })
+    }
+}
+
+/// The options about the area parsed so far.
+#[derive(Default)]
+struct AreaOptions {
+    /// The position of the member. The inner `None` means that the key is missing.
+    from_member: Option<Option<Coordinates>>,
+    from_place: Option<Coordinates>,
+    circle: Option<Shape>,
+    rectangle: Option<Shape>,
+    /// A polygon needs neither a centre nor a size.
+    polygon: Option<Vec<Coordinates>>,
+}
+
+impl AreaOptions {
+    fn is_empty(&self) -> bool {
+        self.from_member.is_none()
+            && self.from_place.is_none()
+            && self.circle.is_none()
+            && self.rectangle.is_none()
+            && self.polygon.is_none()
+    }
+
+    /// The area. Fails if the options are incomplete.
+    fn area(self, name: &[u8]) -> Result<Option<Area>, CommandError> {
+        if let Some(corners) = self.polygon {
+            return Ok(Some(Area::polygon(corners)));
+        }
+        let name = String::from_utf8_lossy(name);
+        let centre = self.from_member.or(self.from_place.map(Some)).ok_or_else(|| {
+            let line = format!("ERR exactly one of FROMMEMBER or FROMLONLAT can be specified for {name}");
+            CommandError::line(line)
+        })?;
+        let shape = self.circle.or(self.rectangle).ok_or_else(|| {
+            CommandError::line(format!("ERR exactly one of BYRADIUS and BYBOX can be specified for {name}"))
+        })?;
+        Ok(centre.map(|centre| Area { centre, shape }))
+    }
+}
+
+/// Parses `count longitude latitude [longitude latitude ...]`.
+fn corners(args: Args<'_>, index: usize) -> Result<Vec<Coordinates>, CommandError> {
+    const CORNERS_MIN: usize = 3;
+    let count = parse_i64(args.at(index)).filter(|count| i32::try_from(*count).is_ok());
+    let count = count.ok_or(CommandError::line("ERR invalid number of vertices"))?;
+    let words = args.len() - index - 1;
+    let count = usize::try_from(count).ok().filter(|count| (CORNERS_MIN..=words / 2).contains(count));
+    let count = count.ok_or(CommandError::line("ERR GEOSEARCH BYPOLYGON must have at least 3 vertices"))?;
+    (0..count).map(|corner| parse_coordinates(args, index + 1 + 2 * corner)).collect()
+}
+
+fn length(text: &[u8], name: &str) -> Result<f64, CommandError> {
+    parse_float(text).ok_or_else(|| CommandError::line(format!("ERR need numeric {name}")))
+}
+
+fn parse_count(text: &[u8]) -> Result<usize, CommandError> {
+    positive_or(text, || CommandError::line("ERR COUNT must be > 0"))
+}
+
+/// The position of a member. `None` if the key is missing, which is not an error.
+fn place_of(zset: Option<&ZSet>, member: &[u8]) -> Result<Option<Coordinates>, CommandError> {
+    let Some(zset) = zset else { return Ok(None) };
+    match zset.score(member) {
+        Some(score) => Ok(Some(Coordinates::from_score(score))),
+        None => Err(CommandError::line("ERR could not decode requested zset member")),
+    }
+}

@@ -1,0 +1,146 @@
+//! GEOSEARCH, GEOSEARCHSTORE, and the four forms of GEORADIUS.
+
+use squall_dataset::{CommandResult, DataContext};
+use squall_store::ZSet;
+
+use super::area::Area;
+use super::coordinates::Coordinates;
+use super::query::{Order, Query, ReplyFields, SearchCommand};
+use crate::sorted_sets::store;
+
+/// A member in the area.
+struct Match {
+    member: Vec<u8>,
+    score: f64,
+    position: Coordinates,
+    distance_m: f64,
+}
+
+pub(super) fn geosearch(context: &mut DataContext<'_>) -> CommandResult {
+    search(context, 1, SearchCommand::Search)
+}
+
+pub(super) fn geosearchstore(context: &mut DataContext<'_>) -> CommandResult {
+    search(context, 2, SearchCommand::SearchStore)
+}
+
+pub(super) fn georadius(context: &mut DataContext<'_>) -> CommandResult {
+    search(context, 1, SearchCommand::Radius { by_member: false, may_store: true })
+}
+
+pub(super) fn georadius_ro(context: &mut DataContext<'_>) -> CommandResult {
+    search(context, 1, SearchCommand::Radius { by_member: false, may_store: false })
+}
+
+pub(super) fn georadiusbymember(context: &mut DataContext<'_>) -> CommandResult {
+    search(context, 1, SearchCommand::Radius { by_member: true, may_store: true })
+}
+
+pub(super) fn georadiusbymember_ro(context: &mut DataContext<'_>) -> CommandResult {
+    search(context, 1, SearchCommand::Radius { by_member: true, may_store: false })
+}
+
+fn search(context: &mut DataContext<'_>, source: usize, command: SearchCommand) -> CommandResult {
+    let (db, key) = (context.db, context.arg(source));
+    let zset = context.data.read::<ZSet>(db, key)?;
+    let query = Query::parse(context.args.at(0), context.args.skip(source), command, zset)?;
+    let mut found = match (zset, &query.area) {
+        (Some(zset), Some(area)) => find(zset, area, if query.any { query.count } else { 0 }),
+        _ => Vec::new(),
+    };
+    if let Some(order) = query.order {
+        found.sort_by(|one, other| match order {
+            Order::NearestFirst => one.distance_m.total_cmp(&other.distance_m),
+            Order::FarthestFirst => other.distance_m.total_cmp(&one.distance_m),
+        });
+    }
+    if query.count > 0 {
+        found.truncate(query.count);
+    }
+    match (command, query.destination) {
+        (SearchCommand::SearchStore, _) => {
+            store_found(context, context.arg(1), &query, found, "geosearchstore")
+        }
+        (_, Some(target)) => store_found(context, target, &query, found, "georadiusstore"),
+        (_, None) => {
+            reply_found(context, &found, &query);
+            Ok(())
+        }
+    }
+}
+
+/// The members in an area. If `count` is not zero, the search ends after this many.
+fn find(zset: &ZSet, area: &Area, count: usize) -> Vec<Match> {
+    let mut found = Vec::new();
+    for scores in area.scores() {
+        let start = zset.partition_point(|score, _| score < *scores.start() as f64);
+        let end = zset.partition_point(|score, _| score <= *scores.end() as f64);
+        for (member, score) in zset.range(start..end.max(start), false) {
+            let position = Coordinates::from_score(score);
+            if let Some(distance_m) = area.distance_m(position) {
+                found.push(Match { member: member.to_vec(), score, position, distance_m });
+                if found.len() == count {
+                    return found;
+                }
+            }
+        }
+    }
+    found
+}
+
+fn reply_found(context: &mut DataContext<'_>, found: &[Match], query: &Query<'_>) {
+    let reply = &mut context.reply;
+    let ReplyFields { position, distance, hash } = query.with;
+    let extra_fields = [position, distance, hash].into_iter().filter(|wanted| *wanted).count();
+    reply.array(found.len());
+    for member in found {
+        if extra_fields > 0 {
+            reply.array(1 + extra_fields);
+        }
+        reply.bulk(&member.member);
+        if distance {
+            reply.bulk_str(&format!("{:.4}", member.distance_m / query.unit.0));
+        }
+        if hash {
+            reply.integer(member.score as i64);
+        }
+        if position {
+            reply.array(2);
+            reply.double(member.position.longitude);
+            reply.double(member.position.latitude);
+        }
+    }
+}
+
+fn store_found(
+    context: &mut DataContext<'_>,
+    target: &[u8],
+    query: &Query<'_>,
+    found: Vec<Match>,
+    event: &'static str,
+) -> CommandResult {
+    let mut result = ZSet::default();
+    let limits = context.data.keyspace.limits();
+    for member in &found {
+        let score = if query.stores_distance { member.distance_m / query.unit.0 } else { member.score };
+        result.insert(&member.member, score, limits);
+    }
+    if query.count > 0 && !found.is_empty() {
+        // With ANY, another server might choose other members.
+        propagate(context, target, &result);
+    }
+    // Each stored member counts as a change.
+    context.data.dirty += found.len().saturating_sub(1) as u64;
+    store(context, target, result, event)
+}
+
+/// Propagates the resulting sorted set.
+fn propagate(context: &mut DataContext<'_>, target: &[u8], result: &ZSet) {
+    let pairs = result.iter().map(|(member, score)| (format!("{score:?}"), member.to_vec()));
+    let pairs: Vec<(String, Vec<u8>)> = pairs.collect();
+    let mut command: Vec<&[u8]> = vec![b"ZADD", target];
+    command.extend(pairs.iter().flat_map(|(score, member)| [score.as_bytes(), &member[..]]));
+    context.data.propagation.replace(&[b"DEL", target]);
+    context.data.propagation.replace(&command);
+    context.data.propagate_blessing(context.db, target);
+}

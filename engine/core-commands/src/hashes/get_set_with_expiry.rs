@@ -1,0 +1,262 @@
+//! Commands on hash fields and their expiry: HGETEX, HSETEX, HGETDEL.
+
+use squall_clock::UnixMs;
+use squall_config::EventClass;
+use squall_dataset::collections::reply_item;
+use squall_dataset::element_expiry::Elements;
+use squall_dataset::element_expiry::arguments::{parse_list, unknown_argument};
+use squall_dataset::{CommandError, CommandResult, DataContext};
+use squall_resp::Args;
+use squall_store::{Hash, parse_i64};
+
+use super::fields::reply_values;
+use crate::element_expiry::{element_deadline, finish_element_removal, propagate_elements};
+use crate::expire_options::ExpireOption;
+
+/// The new expiry of the fields.
+#[derive(Clone, Copy)]
+enum Expiry {
+    /// HGETEX keeps the expiry, HSETEX removes it.
+    Unspecified,
+    Keep,
+    Persist,
+    At(UnixMs),
+}
+
+/// The condition of HSETEX on existing fields.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum FieldCondition {
+    Any,
+    Fxx,
+    Fnx,
+}
+
+struct Options<'a> {
+    expiry: Expiry,
+    condition: FieldCondition,
+    /// `NX` and `XX` of Valkey: whether the hash itself must exist.
+    key_exists: Option<bool>,
+    fields: Args<'a>,
+}
+
+impl<'a> Options<'a> {
+    /// Parses the options after the key, in any order. Each field has `words_each` arguments.
+    fn parse(
+        context: &DataContext<'a>,
+        command: &'static str,
+        words_each: usize,
+    ) -> Result<Options<'a>, CommandError> {
+        let (args, now, sets) = (context.args, context.data.now.unix_ms(), words_each == 2);
+        let (mut expiry, mut condition, mut key_exists, mut fields, mut at) = (None, None, None, None, 2);
+        while let Some(word) = args.get(at) {
+            let is = |name: &[u8]| word.eq_ignore_ascii_case(name);
+            if is(b"FIELDS") {
+                if fields.is_none() && args.skip(at + 1).len() <= words_each {
+                    return Err(CommandError::Arity { command: command.to_owned() });
+                }
+                let (listed, next) =
+                    parse_list(args, at, words_each, || "ERR invalid number of fields".to_owned())?;
+                if fields.replace(listed).is_some() {
+                    return Err(Hash::NAMES.list_is_repeated());
+                }
+                at = next;
+                continue;
+            } else if let Some(deadline) = ExpireOption::parse_at(args, at).filter(|_| expiry.is_none()) {
+                let number = parse_i64(deadline.text).ok_or(CommandError::NotAnInteger)?;
+                let time = element_deadline(number, deadline.unit, deadline.absolute, now, command)?;
+                expiry = Some(Expiry::At(time));
+                at += 1;
+            } else if expiry.is_none() && sets && is(b"KEEPTTL") {
+                expiry = Some(Expiry::Keep);
+            } else if expiry.is_none() && !sets && is(b"PERSIST") {
+                expiry = Some(Expiry::Persist);
+            } else if condition.is_none() && sets && is(b"FNX") {
+                condition = Some(FieldCondition::Fnx);
+            } else if condition.is_none() && sets && is(b"FXX") {
+                condition = Some(FieldCondition::Fxx);
+            } else if sets && (is(b"NX") || is(b"XX")) {
+                if key_exists.replace(is(b"XX")).is_some_and(|exists| exists != is(b"XX")) {
+                    return Err(CommandError::Syntax);
+                }
+            } else {
+                return Err(refusal(word, sets, expiry.is_some()));
+            }
+            at += 1;
+        }
+        let (expiry, condition) =
+            (expiry.unwrap_or(Expiry::Unspecified), condition.unwrap_or(FieldCondition::Any));
+        let fields = fields.ok_or_else(|| Hash::NAMES.list_is_missing())?;
+        Ok(Options { expiry, condition, key_exists, fields })
+    }
+}
+
+/// The error for an option that is repeated, incomplete or unknown.
+fn refusal(word: &[u8], sets: bool, has_expiry: bool) -> CommandError {
+    let is_expiry = match word.to_ascii_uppercase().as_slice() {
+        b"EX" | b"PX" | b"EXAT" | b"PXAT" => true,
+        b"KEEPTTL" => sets,
+        b"PERSIST" => !sets,
+        b"FNX" | b"FXX" if sets => {
+            return CommandError::line("ERR Only one of FXX or FNX arguments can be specified");
+        }
+        _ => false,
+    };
+    let last = if sets { "KEEPTTL" } else { "PERSIST" };
+    match (is_expiry, has_expiry) {
+        (false, _) => unknown_argument(word),
+        (true, true) => CommandError::line(format!(
+            "ERR Only one of EX, PX, EXAT, PXAT or {last} arguments can be specified"
+        )),
+        (true, false) => CommandError::line("ERR missing expire time"),
+    }
+}
+
+pub(super) fn hgetex(context: &mut DataContext<'_>) -> CommandResult {
+    context.data.read_hash(context.db, context.args.at(1))?;
+    let options = Options::parse(context, "hgetex", 1)?;
+    let (db, key, fields) = (context.db, context.arg(1), options.fields);
+    reply_values(context, key, fields)?;
+    let is_past = matches!(options.expiry, Expiry::At(at) if context.is_already_expired(at.0 as i64));
+    let mut changed: Vec<&[u8]> = Vec::new();
+    context.data.edit_hash(db, key, |hash: &mut Hash, limits| {
+        for field in fields.iter().filter(|field| hash.contains(field)).collect::<Vec<_>>() {
+            let has_changed = match options.expiry {
+                Expiry::At(_) if is_past => hash.remove(field),
+                Expiry::At(at) => {
+                    hash.set_expiry(field, Some(at), limits);
+                    true
+                }
+                Expiry::Persist => {
+                    let had_expiry = hash.expiry(field).is_some();
+                    hash.set_expiry(field, None, limits);
+                    had_expiry
+                }
+                Expiry::Unspecified | Expiry::Keep => false,
+            };
+            if has_changed {
+                changed.push(field);
+            }
+        }
+    })?;
+    if changed.is_empty() {
+        return Ok(());
+    }
+    match options.expiry {
+        Expiry::At(_) if is_past => finish_element_removal::<Hash>(context, key, &changed),
+        Expiry::At(at) => {
+            let mut digits = itoa::Buffer::new();
+            propagate_elements::<Hash>(
+                context,
+                &[b"HPEXPIREAT", key, digits.format(at.0).as_bytes()],
+                &changed,
+            );
+            context.data.name_subkeys(changed.iter().copied());
+            context.data.record_write(db, key, changed.len() as u64, EventClass::Hash, "hexpire");
+        }
+        _ => {
+            propagate_elements::<Hash>(context, &[b"HPERSIST", key], &changed);
+            context.data.name_subkeys(changed.iter().copied());
+            context.data.record_write(db, key, changed.len() as u64, EventClass::Hash, "hpersist");
+        }
+    }
+    Ok(())
+}
+
+pub(super) fn hgetdel(context: &mut DataContext<'_>) -> CommandResult {
+    context.data.read_hash(context.db, context.args.at(1))?;
+    let fields = Hash::NAMES.parse_only_list(context.args)?;
+    let (db, key) = (context.db, context.arg(1));
+    let first_time = |at: usize| !fields.first(at).iter().any(|field| field == fields.at(at));
+    let hash = context.data.read_hash(db, context.args.at(1))?;
+    context.reply.array(fields.len());
+    for (at, field) in fields.iter().enumerate() {
+        // A field named twice is already deleted the second time.
+        match hash.and_then(|hash| hash.get(field)).filter(|_| first_time(at)) {
+            Some(value) => reply_item(&mut context.reply, value),
+            None => context.reply.null(),
+        }
+    }
+    let mut removed: Vec<&[u8]> = Vec::new();
+    context.data.edit_hash(db, key, |hash: &mut Hash, _| {
+        removed.extend(fields.iter().filter(|field| hash.remove(field)));
+    })?;
+    if !removed.is_empty() {
+        finish_element_removal::<Hash>(context, key, &removed);
+    }
+    Ok(())
+}
+
+pub(super) fn hsetex(context: &mut DataContext<'_>) -> CommandResult {
+    let options = Options::parse(context, "hsetex", 2)?;
+    let (db, key, pairs) = (context.db, context.arg(1), options.fields);
+    let fields = || (0..pairs.len()).step_by(2).map(|at| (pairs.at(at), pairs.at(at + 1)));
+    if let Some(wanted) = options.key_exists
+        && context.data.read_hash(db, context.args.at(1))?.is_some() != wanted
+    {
+        context.reply.integer(0);
+        return Ok(());
+    }
+    let is_past = matches!(options.expiry, Expiry::At(at) if context.is_already_expired(at.0 as i64));
+    let done = context.data.edit_or_create_hash(db, key, |hash: &mut Hash, limits| {
+        let is_met = match options.condition {
+            FieldCondition::Any => true,
+            FieldCondition::Fxx => fields().all(|(field, _)| hash.contains(field)),
+            FieldCondition::Fnx => fields().all(|(field, _)| !hash.contains(field)),
+        };
+        if !is_met {
+            return None;
+        }
+        let mut removed: Vec<&[u8]> = Vec::new();
+        for (field, value) in fields() {
+            match options.expiry {
+                Expiry::At(_) if is_past => {
+                    // A new field with a past expiry is created and removed, too.
+                    hash.set(field, value, limits);
+                    hash.remove(field);
+                    removed.push(field);
+                }
+                Expiry::At(at) => {
+                    hash.set_keeping_expiry(field, value, limits);
+                    hash.set_expiry(field, Some(at), limits);
+                }
+                Expiry::Keep => drop(hash.set_keeping_expiry(field, value, limits)),
+                Expiry::Unspecified | Expiry::Persist => drop(hash.set(field, value, limits)),
+            }
+        }
+        Some(removed)
+    })?;
+    context.reply.integer(i64::from(done.is_some()));
+    let Some(removed) = done else { return Ok(()) };
+    if is_past {
+        // The fields were set, and have expired at once.
+        context.data.name_subkeys(pairs.iter().step_by(2));
+        context.data.notify(EventClass::Hash, "hset", db, key);
+        if !removed.is_empty() {
+            finish_element_removal::<Hash>(context, key, &removed);
+        }
+        return Ok(());
+    }
+    propagate_setting(context, key, options.expiry, pairs);
+    context.data.name_subkeys(pairs.iter().step_by(2));
+    context.data.record_write(db, key, pairs.len() as u64 / 2, EventClass::Hash, "hset");
+    if matches!(options.expiry, Expiry::At(_)) {
+        context.data.name_subkeys(pairs.iter().step_by(2));
+        context.data.notify(EventClass::Hash, "hexpire", db, key);
+    }
+    Ok(())
+}
+
+/// Propagates HSETEX with Unix times and without conditions, or as HSET if there is no expiry.
+fn propagate_setting(context: &mut DataContext<'_>, key: &[u8], expiry: Expiry, pairs: Args<'_>) {
+    let (mut time, mut count) = (itoa::Buffer::new(), itoa::Buffer::new());
+    let count: [&[u8]; 2] = [b"FIELDS", count.format(pairs.len() / 2).as_bytes()];
+    let head: Vec<&[u8]> = match expiry {
+        Expiry::At(at) => {
+            [&[b"HSETEX".as_slice(), key, b"PXAT", time.format(at.0).as_bytes()], &count[..]].concat()
+        }
+        Expiry::Keep => [&[b"HSETEX".as_slice(), key, b"KEEPTTL"], &count[..]].concat(),
+        Expiry::Unspecified | Expiry::Persist => vec![b"HSET", key],
+    };
+    let words: Vec<&[u8]> = head.into_iter().chain(pairs.iter()).collect();
+    context.data.propagation.replace(&words);
+}

@@ -1,0 +1,92 @@
+//! The list family, and the functions that its files share.
+//!
+//! - `push_pop.rs`: commands on both ends; `range.rs`: on ranges; `position.rs`: on single elements;
+//!   `list_move.rs`: LMOVE and RPOPLPUSH; `move_many.rs`: LMOVEM;
+//! - `command_table.rs`: the commands as data. The blocking commands are in `blocking/pop_commands.rs`.
+
+mod command_table;
+pub(crate) mod list_move;
+pub(crate) mod move_many;
+mod position;
+pub(crate) mod push_pop;
+mod range;
+
+pub use command_table::COMMANDS;
+pub(crate) use command_table::HOW_MANY;
+
+use squall_config::EventClass;
+use squall_dataset::{CommandError, DataContext};
+use squall_resp::Reply;
+use squall_store::{End, List};
+
+use squall_dataset::collections::reply_item;
+
+/// Parses `LEFT` or `RIGHT`.
+pub(crate) fn parse_end(word: &[u8]) -> Result<End, CommandError> {
+    match () {
+        () if word.eq_ignore_ascii_case(b"LEFT") => Ok(End::Head),
+        () if word.eq_ignore_ascii_case(b"RIGHT") => Ok(End::Tail),
+        () => Err(CommandError::Syntax),
+    }
+}
+
+pub(crate) fn push_event(end: End) -> &'static str {
+    if end == End::Head { "lpush" } else { "rpush" }
+}
+
+pub(crate) fn pop_event(end: End) -> &'static str {
+    if end == End::Head { "lpop" } else { "rpop" }
+}
+
+/// The name of the command that pops from this end.
+pub(crate) fn pop_command(end: End) -> &'static [u8] {
+    if end == End::Head { b"LPOP" } else { b"RPOP" }
+}
+
+/// The name of the command that pushes to this end.
+pub(crate) fn push_command(end: End) -> &'static [u8] {
+    if end == End::Head { b"LPUSH" } else { b"RPUSH" }
+}
+
+/// Pops up to `count` elements and replies with them as an array. `before` writes the replies that
+/// precede the array. Returns the number of elements, or `None` without a reply if the list does not
+/// exist.
+pub(crate) fn pop_elements(
+    context: &mut DataContext<'_>,
+    key: &[u8],
+    end: End,
+    count: usize,
+    before: impl FnOnce(&mut Reply<'_>),
+) -> Result<Option<usize>, CommandError> {
+    let (db, reply) = (context.db, &mut context.reply);
+    let popped = context.data.edit(db, key, |list: &mut List, limits| {
+        let count = count.min(list.len());
+        before(reply);
+        reply.array(count);
+        match end {
+            End::Head => list.iter().take(count).for_each(|item| reply_item(reply, item)),
+            End::Tail => list.iter().rev().take(count).for_each(|item| reply_item(reply, item)),
+        }
+        list.drop_end(end, count, limits);
+        count
+    })?;
+    if let Some(count) = popped {
+        context.data.record_write(db, key, count as u64, EventClass::List, pop_event(end));
+    }
+    Ok(popped)
+}
+
+/// Converts an index, which may count from the end. `None` if it is out of range.
+fn index_within(index: i64, len: usize) -> Option<usize> {
+    let index = if index < 0 { index.checked_add_unsigned(len as u64)? } else { index };
+    usize::try_from(index).ok().filter(|&index| index < len)
+}
+
+/// Converts two indexes, which may count from the end or be out of range. Returns the first element and the
+/// number of elements.
+pub(crate) fn range_of(start: i64, stop: i64, len: usize) -> (usize, usize) {
+    let len = len as i64;
+    let from_end = |index: i64| if index < 0 { (len + index).max(0) } else { index };
+    let (start, stop) = (from_end(start), if stop < 0 { len + stop } else { stop.min(len - 1) });
+    if start > stop || start >= len { (0, 0) } else { (start as usize, (stop - start + 1) as usize) }
+}

@@ -1,0 +1,96 @@
+//! What SCAN, HSCAN, SSCAN and ZSCAN share: cursors, options and replies.
+
+use squall_dataset::CommandError;
+use squall_dataset::arguments::counts::{parse_u64, positive_or};
+use squall_resp::{Args, Reply};
+use squall_store::{Entry, Slot, glob_match};
+
+const COUNT_DEFAULT: usize = 10;
+
+/// What a scan iterates over.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum ScanTarget {
+    /// Accepts `TYPE`.
+    Keys,
+    /// Keys of a cluster. Accepts `SLOT`, too.
+    ClusterKeys,
+    SetMembers,
+    /// Accepts `NOVALUES`.
+    HashFields,
+    /// Accepts `NOSCORES`.
+    SortedSetMembers,
+}
+
+/// The options of a scan.
+pub struct ScanOptions<'a> {
+    pub count: usize,
+    pub pattern: Option<&'a [u8]>,
+    pub type_name: Option<&'a [u8]>,
+    pub without_values: bool,
+    pub slot: Option<Slot>,
+}
+
+/// Writes the reply of every scan: the next cursor and the elements.
+pub fn reply_page(reply: &mut Reply<'_>, next: u64, found: &[Vec<u8>]) {
+    reply.array(2);
+    reply.bulk(itoa::Buffer::new().format(next).as_bytes());
+    reply.array(found.len());
+    found.iter().for_each(|text| reply.bulk(text));
+}
+
+impl<'a> ScanOptions<'a> {
+    /// Whether a key has the requested type and matches the pattern.
+    pub fn matches(&self, entry: &Entry) -> bool {
+        let kind = entry.data_type().name().as_bytes();
+        self.type_name.is_none_or(|name| name.eq_ignore_ascii_case(kind))
+            && self.pattern.is_none_or(|pattern| glob_match(pattern, entry.key()))
+    }
+
+    /// Parses `COUNT`, `MATCH` and the options of this target.
+    pub fn parse(args: Args<'a>, of: ScanTarget) -> Result<ScanOptions<'a>, CommandError> {
+        let mut options = ScanOptions {
+            count: COUNT_DEFAULT,
+            pattern: None,
+            type_name: None,
+            without_values: false,
+            slot: None,
+        };
+        let of_keys = matches!(of, ScanTarget::Keys | ScanTarget::ClusterKeys);
+        let mut words = args.iter();
+        while let Some(word) = words.next() {
+            if let Some((option, command, among)) = flag_option(word) {
+                if of != among {
+                    let line = format!("ERR {option} option can only be used in {command}");
+                    return Err(CommandError::line(line));
+                }
+                options.without_values = true;
+                continue;
+            }
+            let value = words.next().ok_or(CommandError::Syntax)?;
+            if word.eq_ignore_ascii_case(b"COUNT") {
+                options.count = positive_or(value, || CommandError::Syntax)?;
+            } else if word.eq_ignore_ascii_case(b"MATCH") {
+                options.pattern = Some(value).filter(|pattern| *pattern != b"*");
+            } else if word.eq_ignore_ascii_case(b"TYPE") && of_keys {
+                options.type_name = Some(value);
+            } else if word.eq_ignore_ascii_case(b"SLOT") && of == ScanTarget::ClusterKeys {
+                options.slot = Some(squall_dataset::arguments::slot::parse_slot(value)?);
+            } else {
+                return Err(CommandError::Syntax);
+            }
+        }
+        Ok(options)
+    }
+}
+
+/// Options without a value, with the command that accepts them.
+fn flag_option(word: &[u8]) -> Option<(&'static str, &'static str, ScanTarget)> {
+    let options =
+        [("NOVALUES", "HSCAN", ScanTarget::HashFields), ("NOSCORES", "ZSCAN", ScanTarget::SortedSetMembers)];
+    options.into_iter().find(|(option, ..)| word.eq_ignore_ascii_case(option.as_bytes()))
+}
+
+/// Parses a cursor. Like Redis, accepts leading blanks and a plus sign.
+pub fn parse_cursor(text: &[u8]) -> Result<u64, CommandError> {
+    parse_u64(text).ok_or_else(|| CommandError::line("ERR invalid cursor"))
+}

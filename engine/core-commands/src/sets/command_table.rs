@@ -1,0 +1,317 @@
+//! The commands of the set family, as data. Arity, flags, key positions and tips equal those of Redis.
+
+use squall_dataset::sites::{Part, Sending};
+use squall_dataset::table::{Argument, Category, Command, DataHandler, Flag, Group, KeyFlag, KeySpec};
+use squall_store::Set;
+
+use super::add_with_expiry::*;
+use super::members::*;
+use super::random::*;
+use super::set_operations::*;
+use crate::element_expiry::*;
+
+const KEY: Argument = Argument::key("key", 0);
+const MEMBERS: Argument =
+    Argument::block("members", &[Argument::integer("nummembers"), Argument::string("member").multiple()])
+        .token("MEMBERS");
+const CONDITION: Argument = Argument::one_of(
+    "condition",
+    &[
+        Argument::pure_token("nx", "NX"),
+        Argument::pure_token("xx", "XX"),
+        Argument::pure_token("gt", "GT"),
+        Argument::pure_token("lt", "LT"),
+    ],
+)
+.optional();
+
+const fn on_expiry(name: &'static str, arity: i32, handler: DataHandler) -> Command {
+    Command::on_data(name, arity, handler)
+        .group(Group::Set)
+        .acl(&[Category::Set])
+        .since("8.12.0")
+        .complexity("O(N) with N the members given")
+        .arguments(&[KEY, MEMBERS])
+}
+
+const fn changing_expiry(name: &'static str, arity: i32, handler: DataHandler) -> Command {
+    const KEYS: &[KeySpec] = &[KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Update])];
+    on_expiry(name, arity, handler).flags(&[Flag::Fast, Flag::Write]).keys(KEYS)
+}
+
+const fn reading_expiry(name: &'static str, handler: DataHandler) -> Command {
+    const KEYS: &[KeySpec] = &[KeySpec::one(1, &[KeyFlag::Ro, KeyFlag::Access])];
+    on_expiry(name, -5, handler).flags(&[Flag::Fast, Flag::ReadOnly]).keys(KEYS)
+}
+
+pub const COMMANDS: &[Command] = &[
+    Command::on_data("sadd", -3, sadd)
+        .sending(Sending::Within(Part::Named))
+        .group(Group::Set)
+        .flags(&[Flag::DenyOom, Flag::Fast, Flag::Write])
+        .keys(&[KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Insert])])
+        .acl(&[Category::Set])
+        .since("1.0.0")
+        .complexity("O(N) with N the members given")
+        .summary("Adds members to a set, or creates it.")
+        .arguments(&[Argument::key("key", 0), Argument::string("member").multiple()]),
+    Command::on_data("scard", 2, scard)
+        .group(Group::Set)
+        .flags(&[Flag::Fast, Flag::ReadOnly])
+        .keys(&[KeySpec::one(1, &[KeyFlag::Ro])])
+        .acl(&[Category::Set])
+        .since("1.0.0")
+        .complexity("O(1)")
+        .summary("Returns the number of members.")
+        .arguments(&[Argument::key("key", 0)]),
+    Command::on_data("sdiff", -2, sdiff)
+        .group(Group::Set)
+        .flags(&[Flag::ReadOnly])
+        .keys(&[KeySpec::rest(1, &[KeyFlag::Ro, KeyFlag::Access])])
+        .acl(&[Category::Set])
+        .tips(&["nondeterministic_output_order"])
+        .since("1.0.0")
+        .complexity("O(N) with N the members of all sets")
+        .summary("Returns the difference of sets.")
+        .arguments(&[Argument::key("key", 0).multiple()]),
+    Command::on_data("sdiffcard", -3, sdiffcard)
+        .group(Group::Set)
+        .flags(&[Flag::MovableKeys, Flag::ReadOnly])
+        .keys(&[KeySpec::keynum(1, &[KeyFlag::Ro, KeyFlag::Access])])
+        .acl(&[Category::Set])
+        .since("8.10.0")
+        .complexity("O(N*M) with N the members of the first set and M the sets")
+        .summary("Returns the number of members in the difference of sets.")
+        .arguments(&[
+            Argument::integer("numkeys"),
+            Argument::key("key", 0).multiple(),
+            Argument::integer("limit").token("LIMIT").optional(),
+        ]),
+    Command::on_data("sdiffstore", -3, sdiffstore)
+        .group(Group::Set)
+        .flags(&[Flag::DenyOom, Flag::Write])
+        .keys(&[
+            KeySpec::one(1, &[KeyFlag::Ow, KeyFlag::Update]),
+            KeySpec::rest(2, &[KeyFlag::Ro, KeyFlag::Access]),
+        ])
+        .acl(&[Category::Set])
+        .since("1.0.0")
+        .complexity("O(N) with N the members of all sets")
+        .summary("Stores the difference of sets.")
+        .arguments(&[Argument::key("destination", 0), Argument::key("key", 1).multiple()]),
+    Command::on_data("sinter", -2, sinter)
+        .group(Group::Set)
+        .flags(&[Flag::ReadOnly])
+        .keys(&[KeySpec::rest(1, &[KeyFlag::Ro, KeyFlag::Access])])
+        .acl(&[Category::Set])
+        .tips(&["nondeterministic_output_order"])
+        .since("1.0.0")
+        .complexity("O(N*M) with N the members of the smallest set and M the sets")
+        .summary("Returns the intersection of sets.")
+        .arguments(&[Argument::key("key", 0).multiple()]),
+    Command::on_data("sintercard", -3, sintercard)
+        .group(Group::Set)
+        .flags(&[Flag::MovableKeys, Flag::ReadOnly])
+        .keys(&[KeySpec::keynum(1, &[KeyFlag::Ro, KeyFlag::Access])])
+        .acl(&[Category::Set])
+        .since("7.0.0")
+        .complexity("O(N*M) with N the members of the smallest set and M the sets")
+        .summary("Returns the number of members in the intersection of sets.")
+        .arguments(&[
+            Argument::integer("numkeys"),
+            Argument::key("key", 0).multiple(),
+            Argument::integer("limit").token("LIMIT").optional(),
+        ]),
+    Command::on_data("sinterstore", -3, sinterstore)
+        .group(Group::Set)
+        .flags(&[Flag::DenyOom, Flag::Write])
+        .keys(&[
+            KeySpec::one(1, &[KeyFlag::Ow, KeyFlag::Update]),
+            KeySpec::rest(2, &[KeyFlag::Ro, KeyFlag::Access]),
+        ])
+        .acl(&[Category::Set])
+        .since("1.0.0")
+        .complexity("O(N*M) with N the members of the smallest set and M the sets")
+        .summary("Stores the intersection of sets.")
+        .arguments(&[Argument::key("destination", 0), Argument::key("key", 1).multiple()]),
+    Command::on_data("sismember", 3, sismember)
+        .group(Group::Set)
+        .flags(&[Flag::Fast, Flag::ReadOnly])
+        .keys(&[KeySpec::one(1, &[KeyFlag::Ro])])
+        .acl(&[Category::Set])
+        .since("1.0.0")
+        .complexity("O(1)")
+        .summary("Returns whether a set has a member.")
+        .arguments(&[Argument::key("key", 0), Argument::string("member")]),
+    Command::on_data("smembers", 2, smembers)
+        .group(Group::Set)
+        .flags(&[Flag::ReadOnly])
+        .keys(&[KeySpec::one(1, &[KeyFlag::Ro, KeyFlag::Access])])
+        .acl(&[Category::Set])
+        .tips(&["nondeterministic_output_order"])
+        .since("1.0.0")
+        .complexity("O(N) with N the members of the set")
+        .summary("Returns all members.")
+        .arguments(&[Argument::key("key", 0)]),
+    Command::on_data("smismember", -3, smismember)
+        .group(Group::Set)
+        .flags(&[Flag::Fast, Flag::ReadOnly])
+        .keys(&[KeySpec::one(1, &[KeyFlag::Ro, KeyFlag::Access])])
+        .acl(&[Category::Set])
+        .since("6.2.0")
+        .complexity("O(N) with N the members given")
+        .summary("Returns which of the members a set has.")
+        .arguments(&[Argument::key("key", 0), Argument::string("member").multiple()]),
+    Command::on_data("smove", 4, smove)
+        .sending(Sending::Within(Part::Named))
+        .group(Group::Set)
+        .flags(&[Flag::Fast, Flag::Write])
+        .keys(&[
+            KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Access, KeyFlag::Delete]),
+            KeySpec::one(2, &[KeyFlag::Rw, KeyFlag::Insert]),
+        ])
+        .acl(&[Category::Set])
+        .since("1.0.0")
+        .complexity("O(1)")
+        .summary("Moves a member from one set to another.")
+        .arguments(&[
+            Argument::key("source", 0),
+            Argument::key("destination", 1),
+            Argument::string("member"),
+        ]),
+    Command::on_data("spop", -2, spop)
+        .sending(Sending::Within(Part::Chosen))
+        .group(Group::Set)
+        .flags(&[Flag::Fast, Flag::Write])
+        .keys(&[KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Access, KeyFlag::Delete])])
+        .acl(&[Category::Set])
+        .tips(&["nondeterministic_output"])
+        .since("1.0.0")
+        .complexity("O(N) with N the members returned")
+        .summary("Removes and returns random members.")
+        .arguments(&[Argument::key("key", 0), Argument::integer("count").optional()]),
+    Command::on_data("srandmember", -2, srandmember)
+        .group(Group::Set)
+        .flags(&[Flag::ReadOnly])
+        .keys(&[KeySpec::one(1, &[KeyFlag::Ro, KeyFlag::Access])])
+        .acl(&[Category::Set])
+        .tips(&["nondeterministic_output"])
+        .since("1.0.0")
+        .complexity("O(N) with N the members returned")
+        .summary("Returns random members.")
+        .arguments(&[Argument::key("key", 0), Argument::integer("count").optional()]),
+    Command::on_data("srem", -3, srem)
+        .sending(Sending::Within(Part::Named))
+        .group(Group::Set)
+        .flags(&[Flag::Fast, Flag::Write])
+        .keys(&[KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Delete])])
+        .acl(&[Category::Set])
+        .since("1.0.0")
+        .complexity("O(N) with N the members given")
+        .summary("Removes members.")
+        .arguments(&[Argument::key("key", 0), Argument::string("member").multiple()]),
+    Command::on_data("sscan", -3, sscan)
+        .group(Group::Set)
+        .flags(&[Flag::ReadOnly])
+        .keys(&[KeySpec::one(1, &[KeyFlag::Ro, KeyFlag::Access])])
+        .acl(&[Category::Set])
+        .tips(&["nondeterministic_output"])
+        .since("2.8.0")
+        .complexity("O(1) for each call, O(N) for a whole scan")
+        .summary("Iterates over the members of a set.")
+        .arguments(&[
+            Argument::key("key", 0),
+            Argument::integer("cursor"),
+            Argument::pattern("pattern").token("MATCH").optional(),
+            Argument::integer("count").token("COUNT").optional(),
+        ]),
+    Command::on_data("sunion", -2, sunion)
+        .group(Group::Set)
+        .flags(&[Flag::ReadOnly])
+        .keys(&[KeySpec::rest(1, &[KeyFlag::Ro, KeyFlag::Access])])
+        .acl(&[Category::Set])
+        .tips(&["nondeterministic_output_order"])
+        .since("1.0.0")
+        .complexity("O(N) with N the members of all sets")
+        .summary("Returns the union of sets.")
+        .arguments(&[Argument::key("key", 0).multiple()]),
+    Command::on_data("sunioncard", -3, sunioncard)
+        .group(Group::Set)
+        .flags(&[Flag::MovableKeys, Flag::ReadOnly])
+        .keys(&[KeySpec::keynum(1, &[KeyFlag::Ro, KeyFlag::Access])])
+        .acl(&[Category::Set])
+        .since("8.10.0")
+        .complexity("O(N*M) with N the members of all sets and M the sets")
+        .summary("Returns the number of members in the union of sets.")
+        .arguments(&[
+            Argument::integer("numkeys"),
+            Argument::key("key", 0).multiple(),
+            Argument::pure_token("approx", "APPROX").optional(),
+            Argument::integer("limit").token("LIMIT").optional(),
+        ]),
+    Command::on_data("sunionstore", -3, sunionstore)
+        .group(Group::Set)
+        .flags(&[Flag::DenyOom, Flag::Write])
+        .keys(&[
+            KeySpec::one(1, &[KeyFlag::Ow, KeyFlag::Update]),
+            KeySpec::rest(2, &[KeyFlag::Ro, KeyFlag::Access]),
+        ])
+        .acl(&[Category::Set])
+        .since("1.0.0")
+        .complexity("O(N) with N the members of all sets")
+        .summary("Stores the union of sets.")
+        .arguments(&[Argument::key("destination", 0), Argument::key("key", 1).multiple()]),
+    changing_expiry("sexpire", -6, sexpire)
+        .sending(Sending::UNKNOWN_TO_SITES)
+        .summary("Sets the time to live of members in seconds.")
+        .arguments(&[KEY, Argument::integer("seconds"), CONDITION, MEMBERS]),
+    changing_expiry("spexpire", -6, spexpire)
+        .sending(Sending::UNKNOWN_TO_SITES)
+        .summary("Sets the time to live of members in milliseconds.")
+        .arguments(&[KEY, Argument::integer("milliseconds"), CONDITION, MEMBERS]),
+    changing_expiry("sexpireat", -6, sexpireat)
+        .sending(Sending::UNKNOWN_TO_SITES)
+        .summary("Sets the expiry time of members as a Unix time in seconds.")
+        .arguments(&[KEY, Argument::unix_time("unix-time-seconds"), CONDITION, MEMBERS]),
+    changing_expiry("spexpireat", -6, spexpireat)
+        .sending(Sending::UNKNOWN_TO_SITES)
+        .summary("Sets the expiry time of members as a Unix time in milliseconds.")
+        .arguments(&[KEY, Argument::unix_time("unix-time-milliseconds"), CONDITION, MEMBERS]),
+    reading_expiry("sttl", ttl::<Set>)
+        .tips(&["nondeterministic_output"])
+        .summary("Returns the time to live of members in seconds."),
+    reading_expiry("spttl", pttl::<Set>)
+        .tips(&["nondeterministic_output"])
+        .summary("Returns the time to live of members in milliseconds."),
+    reading_expiry("sexpiretime", expiretime::<Set>)
+        .summary("Returns the expiry time of members as a Unix time in seconds."),
+    reading_expiry("spexpiretime", pexpiretime::<Set>)
+        .summary("Returns the expiry time of members as a Unix time in milliseconds."),
+    changing_expiry("spersist", -5, persist::<Set>)
+        .sending(Sending::UNKNOWN_TO_SITES)
+        .summary("Removes the expiry time of members."),
+    changing_expiry("saddex", -5, saddex)
+        .sending(Sending::UNKNOWN_TO_SITES)
+        .flags(&[Flag::DenyOom, Flag::Fast, Flag::Write])
+        .summary("Adds members and sets their expiry times.")
+        .arguments(&[
+            KEY,
+            Argument::one_of(
+                "condition",
+                &[Argument::pure_token("mnx", "MNX"), Argument::pure_token("mxx", "MXX")],
+            )
+            .optional(),
+            Argument::one_of(
+                "expiration",
+                &[
+                    Argument::integer("seconds").token("EX"),
+                    Argument::integer("milliseconds").token("PX"),
+                    Argument::unix_time("unix-time-seconds").token("EXAT"),
+                    Argument::unix_time("unix-time-milliseconds").token("PXAT"),
+                    Argument::pure_token("keepttl", "KEEPTTL"),
+                ],
+            )
+            .optional(),
+            MEMBERS,
+        ]),
+];

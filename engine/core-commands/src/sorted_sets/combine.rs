@@ -1,0 +1,337 @@
+//! Unions, intersections and differences of sorted sets with weights: commands that reply with the result,
+//! commands that store it, and ZINTERCARD. Plain sets are accepted, too; their members have the score one.
+
+use squall_dataset::arguments::float::parse_float;
+use squall_dataset::element_expiry::sets::LiveSet;
+use squall_dataset::{CommandError, CommandResult, DataContext};
+use squall_resp::Args;
+use squall_store::listpack::Item;
+use squall_store::{DataType, EncodingLimits, Value, ZSet, parse_i64};
+
+use super::{reply_members, store};
+use crate::sorted_sets::move_members::propagate_zadd;
+
+const SCORE_IN_SET: f64 = 1.0;
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Operation {
+    Union,
+    Intersection,
+    Difference,
+}
+
+/// How the scores of a member in several sets are combined.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Aggregate {
+    Sum,
+    Min,
+    Max,
+    /// Adds the weights of the sets that have the member, whatever its scores.
+    Count,
+}
+
+/// A snapshot of one of the sets.
+#[derive(Clone)]
+struct Source {
+    members: Option<Value>,
+    weight: f64,
+}
+
+/// The options after the keys.
+#[derive(Clone, Copy)]
+struct Options {
+    aggregate: Aggregate,
+    with_scores: bool,
+    /// Maximum result of ZINTERCARD. Zero means no limit.
+    limit: usize,
+}
+
+/// Determines which options are allowed.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Purpose {
+    Reply,
+    Store,
+    Count,
+}
+
+pub(super) fn zunion(context: &mut DataContext<'_>) -> CommandResult {
+    reply_combined(context, Operation::Union)
+}
+
+pub(super) fn zinter(context: &mut DataContext<'_>) -> CommandResult {
+    reply_combined(context, Operation::Intersection)
+}
+
+pub(super) fn zdiff(context: &mut DataContext<'_>) -> CommandResult {
+    reply_combined(context, Operation::Difference)
+}
+
+pub(super) fn zunionstore(context: &mut DataContext<'_>) -> CommandResult {
+    store_combined(context, Operation::Union, "zunionstore")
+}
+
+pub(super) fn zinterstore(context: &mut DataContext<'_>) -> CommandResult {
+    store_combined(context, Operation::Intersection, "zinterstore")
+}
+
+pub(super) fn zdiffstore(context: &mut DataContext<'_>) -> CommandResult {
+    store_combined(context, Operation::Difference, "zdiffstore")
+}
+
+pub(super) fn zintercard(context: &mut DataContext<'_>) -> CommandResult {
+    let (mut sources, options) = read_sources(context, 1, Operation::Intersection, Purpose::Count)?;
+    sources.sort_by_key(Source::len);
+    let mut count = 0;
+    let (first, others) = sources.split_first().expect("at least one key");
+    for (member, _) in first.iter() {
+        let mut digits = itoa::Buffer::new();
+        let member = member.as_bytes(&mut digits);
+        if others.iter().all(|other| other.score(member).is_some()) {
+            count += 1;
+            if count == options.limit {
+                break;
+            }
+        }
+    }
+    context.reply.integer(count as i64);
+    Ok(())
+}
+
+fn reply_combined(context: &mut DataContext<'_>, operation: Operation) -> CommandResult {
+    let (sources, options) = read_sources(context, 1, operation, Purpose::Reply)?;
+    let result = operation.combine(sources, options.aggregate, context.data.keyspace.limits());
+    reply_members(&mut context.reply, result.iter(), options.with_scores);
+    Ok(())
+}
+
+fn store_combined(context: &mut DataContext<'_>, operation: Operation, event: &'static str) -> CommandResult {
+    let (sources, options) = read_sources(context, 2, operation, Purpose::Store)?;
+    let limits = context.data.keyspace.limits();
+    let result = with_encoding(operation.combine(sources, options.aggregate, limits), limits);
+    if options.aggregate == Aggregate::Count {
+        propagate_members(context, context.arg(1), &result);
+    }
+    store(context, context.arg(1), result, event)
+}
+
+/// Replicas get the result of AGGREGATE COUNT, which older ones do not know.
+fn propagate_members(context: &mut DataContext<'_>, key: &[u8], result: &ZSet) {
+    context.data.propagation.replace(&[b"DEL", key]);
+    propagate_zadd(context, key, &result.iter().map(|(member, score)| (member.to_vec(), score)).collect());
+    if !result.is_empty() {
+        context.data.propagate_blessing(context.db, key);
+    }
+}
+
+/// The same set as a listpack, if it is small enough for one.
+fn with_encoding(large: ZSet, limits: &EncodingLimits) -> ZSet {
+    let is_short = |member: Item<'_>| member.text_len() <= limits.zset_listpack_value_bytes_max;
+    if large.len() > limits.zset_listpack_entries_max || !large.iter().all(|(member, _)| is_short(member)) {
+        return large;
+    }
+    let mut packed = ZSet::default();
+    for (member, score) in large.iter() {
+        packed.insert(member.as_bytes(&mut itoa::Buffer::new()), score, limits);
+    }
+    packed
+}
+
+/// Parses `numkeys key [key ...]` at the argument `first`, and the options after the keys.
+fn read_sources(
+    context: &mut DataContext<'_>,
+    first: usize,
+    operation: Operation,
+    purpose: Purpose,
+) -> Result<(Vec<Source>, Options), CommandError> {
+    let count = context.integer(first)?;
+    if count < 1 {
+        let name = String::from_utf8_lossy(context.arg(0)).to_lowercase();
+        let line = format!("ERR at least 1 input key is needed for '{name}' command");
+        return Err(CommandError::line(line));
+    }
+    let words = context.args.skip(first + 1);
+    let count =
+        usize::try_from(count).ok().filter(|count| *count <= words.len()).ok_or(CommandError::Syntax)?;
+    let mut sources = Vec::with_capacity(count);
+    for key in words.first(count) {
+        let now = context.data.expire_elements_for_read(context.db, key);
+        let members = match context.data.lookup_read(context.db, key) {
+            None => None,
+            Some(entry) if let Some(set) = entry.collection() => {
+                Some(Value::Set(LiveSet { set, now }.members().into_owned()))
+            }
+            Some(entry) if entry.data_type() == DataType::ZSet => Some(entry.clone_value()),
+            Some(_) => return Err(CommandError::WrongType),
+        };
+        sources.push(Source { members, weight: 1.0 });
+    }
+    let options = Options::parse(words.skip(count), operation, purpose, &mut sources)?;
+    Ok((sources, options))
+}
+
+impl Options {
+    fn parse(
+        args: Args<'_>,
+        operation: Operation,
+        purpose: Purpose,
+        sources: &mut [Source],
+    ) -> Result<Options, CommandError> {
+        let mut options = Options { aggregate: Aggregate::Sum, with_scores: false, limit: 0 };
+        let is_weighted = operation != Operation::Difference && purpose != Purpose::Count;
+        let mut index = 0;
+        while index < args.len() {
+            let left = args.len() - index - 1;
+            let is = |name: &[u8]| args.at(index).eq_ignore_ascii_case(name);
+            if is_weighted && is(b"WEIGHTS") && left >= sources.len() {
+                for source in &mut *sources {
+                    index += 1;
+                    let weight = parse_float(args.at(index));
+                    source.weight = weight.ok_or(CommandError::line("ERR weight value is not a float"))?;
+                }
+            } else if is_weighted && is(b"AGGREGATE") && left >= 1 {
+                index += 1;
+                options.aggregate = Aggregate::parse(args.at(index))?;
+            } else if purpose == Purpose::Reply && is(b"WITHSCORES") {
+                options.with_scores = true;
+            } else if purpose == Purpose::Count && is(b"LIMIT") && left >= 1 {
+                index += 1;
+                let limit = parse_i64(args.at(index)).and_then(|limit| usize::try_from(limit).ok());
+                options.limit = limit.ok_or(CommandError::line("ERR LIMIT can't be negative"))?;
+            } else {
+                return Err(CommandError::Syntax);
+            }
+            index += 1;
+        }
+        Ok(options)
+    }
+}
+
+impl Operation {
+    /// The result is no listpack, because a listpack does not store the sign of zero.
+    fn combine(self, mut sources: Vec<Source>, aggregate: Aggregate, limits: &EncodingLimits) -> ZSet {
+        let limits = &EncodingLimits { zset_listpack_entries_max: 0, ..limits.clone() };
+        let mut result = ZSet::default();
+        let mut digits = itoa::Buffer::new();
+        if self != Operation::Difference {
+            // Sums of floating-point numbers depend on their order. Redis begins with the smallest set.
+            sources.sort_by_key(Source::len);
+        }
+        match self {
+            Operation::Union => {
+                for source in &sources {
+                    for (member, score) in source.iter() {
+                        let member = member.as_bytes(&mut digits);
+                        let score = source.weigh(score, aggregate);
+                        let other = result.score(member);
+                        let combined = other.map_or(score, |other| aggregate.combine_scores(other, score));
+                        if combined == 0.0 && other == Some(0.0) {
+                            // Inserting does not change the sign of a stored zero, so remove the member
+                            // first.
+                            result.remove(member);
+                        }
+                        result.insert(member, combined, limits);
+                    }
+                }
+            }
+            Operation::Intersection => {
+                let (first, others) = sources.split_first().expect("at least one key");
+                for (member, score) in first.iter() {
+                    let member = member.as_bytes(&mut digits);
+                    let combined =
+                        others.iter().try_fold(first.weigh(score, aggregate), |combined, other| {
+                            // As in Redis, a product that is NaN is not replaced by zero before it is added. The
+                            // sum then becomes zero.
+                            let product = other.product(other.score(member)?, aggregate);
+                            Some(aggregate.combine_scores(combined, product))
+                        });
+                    if let Some(score) = combined {
+                        result.insert(member, score, limits);
+                    }
+                }
+            }
+            Operation::Difference => {
+                let (first, others) = sources.split_first().expect("at least one key");
+                for (member, score) in first.iter() {
+                    let member = member.as_bytes(&mut digits);
+                    if others.iter().all(|other| other.score(member).is_none()) {
+                        result.insert(member, score, limits);
+                    }
+                }
+            }
+        }
+        result
+    }
+}
+
+impl Aggregate {
+    fn parse(word: &[u8]) -> Result<Aggregate, CommandError> {
+        match word.to_ascii_uppercase().as_slice() {
+            b"SUM" => Ok(Aggregate::Sum),
+            b"MIN" => Ok(Aggregate::Min),
+            b"MAX" => Ok(Aggregate::Max),
+            b"COUNT" => Ok(Aggregate::Count),
+            _ => Err(CommandError::Syntax),
+        }
+    }
+
+    /// The sum of both infinities is zero.
+    fn combine_scores(self, one: f64, other: f64) -> f64 {
+        match self {
+            Aggregate::Sum | Aggregate::Count => number_or_zero(one + other),
+            Aggregate::Min => {
+                if other < one {
+                    other
+                } else {
+                    one
+                }
+            }
+            Aggregate::Max => {
+                if other > one {
+                    other
+                } else {
+                    one
+                }
+            }
+        }
+    }
+}
+
+impl Source {
+    fn len(&self) -> usize {
+        match &self.members {
+            Some(Value::ZSet(zset)) => zset.len(),
+            Some(Value::Set(set)) => set.len(),
+            _ => 0,
+        }
+    }
+
+    fn score(&self, member: &[u8]) -> Option<f64> {
+        match &self.members {
+            Some(Value::ZSet(zset)) => zset.score(member),
+            Some(Value::Set(set)) => set.contains(member).then_some(SCORE_IN_SET),
+            _ => None,
+        }
+    }
+
+    fn iter(&self) -> impl Iterator<Item = (Item<'_>, f64)> {
+        let (zset, set) = match &self.members {
+            Some(Value::ZSet(zset)) => (Some(zset), None),
+            Some(Value::Set(set)) => (None, Some(set)),
+            _ => (None, None),
+        };
+        let in_set = set.into_iter().flat_map(|set| set.iter()).map(|member| (member, SCORE_IN_SET));
+        zset.into_iter().flat_map(ZSet::iter).chain(in_set)
+    }
+
+    fn weigh(&self, score: f64, aggregate: Aggregate) -> f64 {
+        number_or_zero(self.product(score, aggregate))
+    }
+
+    fn product(&self, score: f64, aggregate: Aggregate) -> f64 {
+        if aggregate == Aggregate::Count { self.weight } else { self.weight * score }
+    }
+}
+
+fn number_or_zero(number: f64) -> f64 {
+    if number.is_nan() { 0.0 } else { number }
+}

@@ -1,0 +1,61 @@
+//! The sorted set family, and the functions that its files share.
+//!
+//! - `add.rs`: ZADD; `remove.rs`: ZREM and removing ranges; `pop.rs`: ZPOPMIN and its variants;
+//!   `move_members.rs`: ZMOVE and its variants;
+//! - `lookup.rs`: scores and ranks; `range.rs`: ranges, parsed by `bounds.rs`; `random.rs`: ZRANDMEMBER;
+//!   `scan.rs`: ZSCAN;
+//! - `combine.rs`: unions, intersections and differences; `command_table.rs`: the commands as data.
+
+mod add;
+mod bounds;
+mod combine;
+mod command_table;
+mod lookup;
+pub(crate) mod move_members;
+pub(crate) mod pop;
+mod random;
+mod range;
+mod remove;
+mod scan;
+
+pub use command_table::COMMANDS;
+pub(crate) use command_table::SOURCE_AND_DESTINATION;
+
+use squall_config::EventClass;
+use squall_dataset::collections::reply_item;
+use squall_dataset::{CommandResult, DataContext};
+use squall_resp::Reply;
+use squall_store::ZSet;
+use squall_store::listpack::Item;
+
+/// Replies with members and optionally their scores: as pairs in RESP3, flat in RESP2.
+fn reply_members<'a>(
+    reply: &mut Reply<'_>,
+    members: impl ExactSizeIterator<Item = (Item<'a>, f64)>,
+    with_scores: bool,
+) {
+    let in_pairs = with_scores && reply.is_resp3();
+    reply.array(if with_scores && !in_pairs { 2 * members.len() } else { members.len() });
+    for (member, score) in members {
+        if in_pairs {
+            reply.array(2);
+        }
+        reply_item(reply, member);
+        if with_scores {
+            reply.double(score);
+        }
+    }
+}
+
+/// Stores a result under `key` and replies with its size. An empty result deletes the key.
+pub(crate) fn store(
+    context: &mut DataContext<'_>,
+    key: &[u8],
+    result: ZSet,
+    event: &'static str,
+) -> CommandResult {
+    let (db, len) = (context.db, result.len());
+    context.data.store_result(db, key, result, EventClass::ZSet, event);
+    context.reply.integer(len as i64);
+    Ok(())
+}

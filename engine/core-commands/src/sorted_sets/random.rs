@@ -1,0 +1,56 @@
+//! ZRANDMEMBER.
+
+use squall_dataset::collections::reply_item;
+use squall_dataset::{CommandError, CommandResult, DataContext};
+use squall_store::{ZSet, parse_i64};
+
+use super::reply_members;
+
+/// Maximum count with repetition.
+const DRAWS_MAX: u64 = 1 << 27;
+
+pub(super) fn zrandmember(context: &mut DataContext<'_>) -> CommandResult {
+    let (db, key) = (context.db, context.arg(1));
+    let Some(text) = context.args.get(2) else {
+        match context.data.read::<ZSet>(db, key)?.cloned() {
+            Some(zset) => {
+                let (member, _) = zset.random(&mut context.data.rng).expect("it is not empty");
+                reply_item(&mut context.reply, member);
+            }
+            None => context.reply.null(),
+        }
+        return Ok(());
+    };
+    let count = parse_i64(text).ok_or(CommandError::NotAnInteger)?;
+    if count == i64::MIN {
+        return Err(CommandError::line(
+            "ERR value is out of range, value must between -9223372036854775807 and 9223372036854775807",
+        ));
+    }
+    let with_scores = match context.args.len() {
+        3 => false,
+        4 if context.arg(3).eq_ignore_ascii_case(b"WITHSCORES") => true,
+        _ => return Err(CommandError::Syntax),
+    };
+    if (with_scores && !(-i64::MAX / 2..=i64::MAX / 2).contains(&count))
+        || (count < 0 && count.unsigned_abs() > DRAWS_MAX)
+    {
+        return Err(CommandError::line("ERR value is out of range"));
+    }
+    let Some(zset) = context.data.read::<ZSet>(db, key)?.cloned() else {
+        context.reply.array(0);
+        return Ok(());
+    };
+    match usize::try_from(count) {
+        Ok(count) => {
+            let members = zset.sample(count, &mut context.data.rng);
+            reply_members(&mut context.reply, members.into_iter(), with_scores);
+        }
+        Err(_) => {
+            let draws = 0..count.unsigned_abs() as usize;
+            let members = draws.map(|_| zset.random(&mut context.data.rng).expect("it is not empty"));
+            reply_members(&mut context.reply, members, with_scores);
+        }
+    }
+    Ok(())
+}

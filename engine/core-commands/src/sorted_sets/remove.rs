@@ -1,0 +1,51 @@
+//! ZREM, and the commands that remove ranges.
+
+use squall_config::EventClass;
+use squall_dataset::{CommandResult, DataContext};
+use squall_store::ZSet;
+
+use super::bounds::{Bounds, RangeBy};
+
+pub(super) fn zrem(context: &mut DataContext<'_>) -> CommandResult {
+    let (db, key, members) = (context.db, context.arg(1), context.args.skip(2));
+    let removed = context.data.edit(db, key, |zset: &mut ZSet, _| {
+        members.iter().filter(|member| zset.remove(member).is_some()).count()
+    })?;
+    let removed = removed.unwrap_or(0);
+    context.data.record_write(db, key, removed as u64, EventClass::ZSet, "zrem");
+    context.reply.integer(removed as i64);
+    Ok(())
+}
+
+pub(super) fn zremrangebyrank(context: &mut DataContext<'_>) -> CommandResult {
+    remove_range(context, RangeBy::Rank, "zremrangebyrank")
+}
+
+pub(super) fn zremrangebyscore(context: &mut DataContext<'_>) -> CommandResult {
+    remove_range(context, RangeBy::Score, "zremrangebyscore")
+}
+
+pub(super) fn zremrangebylex(context: &mut DataContext<'_>) -> CommandResult {
+    remove_range(context, RangeBy::Lex, "zremrangebylex")
+}
+
+fn remove_range(context: &mut DataContext<'_>, by: RangeBy, event: &'static str) -> CommandResult {
+    let bounds = Bounds::parse(by, context.arg(2), context.arg(3))?;
+    let (db, key) = (context.db, context.arg(1));
+    let (is_site, mut members) = (context.data.site.is_some(), Vec::new());
+    let removed = context.data.edit(db, key, |zset: &mut ZSet, _| {
+        let ranks = bounds.ranks(zset, false);
+        if is_site {
+            members.extend(zset.range(ranks.clone(), false).map(|(member, _)| member.to_vec()));
+        }
+        zset.remove_range(ranks.clone());
+        ranks.len()
+    })?;
+    if let Some(site) = &mut context.data.site {
+        site.removed_members = members;
+    }
+    let removed = removed.unwrap_or(0);
+    context.data.record_write(db, key, removed as u64, EventClass::ZSet, event);
+    context.reply.integer(removed as i64);
+    Ok(())
+}

@@ -1,0 +1,227 @@
+//! XADD, XTRIM, XSETID.
+
+use squall_config::EventClass;
+use squall_dataset::arguments::stream_ids as ids;
+use squall_dataset::arguments::stream_ids::RequestedId;
+use squall_dataset::{CommandError, CommandResult, DataContext};
+use squall_resp::encode_command;
+use squall_store::parse_i64;
+use squall_store::stream::{Stream, StreamId};
+
+use super::producers::{NamedMessage, is_repeated, new_limits, reply_to_repeated};
+use super::reply_id;
+use super::trimming::Trimming;
+use crate::streams::now_ms;
+
+/// Maximum size of an entry.
+const ENTRY_BYTES_MAX: usize = 1 << 30;
+
+pub(super) fn xadd(context: &mut DataContext<'_>) -> CommandResult {
+    let args = context.args;
+    let (mut trimming, mut creates, mut index, mut message) = (Trimming::default(), true, 2, None);
+    let wanted = loop {
+        // A wrong trimming option is reported before a missing ID.
+        let Some(word) = args.get(index) else { break None };
+        if word == b"*" {
+            break Some(RequestedId::Auto);
+        } else if let Some(words) = trimming.take(args, index)? {
+            index += words;
+        } else if word.eq_ignore_ascii_case(b"NOMKSTREAM") {
+            creates = false;
+            index += 1;
+        } else if let Some((named, words)) = NamedMessage::parse(args, index)? {
+            if message.replace(named).is_some() {
+                return Err(CommandError::line("ERR syntax error, IDMP/IDMPAUTO specified multiple times"));
+            }
+            index += words;
+        } else {
+            break Some(ids::parse_requested(word, 0)?);
+        }
+    };
+    let from_primary = context.data.caller.is_primary_link;
+    // The primary's stream and the append-only file name the entry; only there, a message without one was repeated.
+    let is_decided = from_primary || context.data.loading;
+    if message.is_some() && !is_decided && wanted.is_some_and(|wanted| wanted != RequestedId::Auto) {
+        return Err(CommandError::line(
+            "ERR syntax error, IDMP/IDMPAUTO can be used only with auto-generated IDs",
+        ));
+    }
+    let trim = trimming.resolve(&context.data.config, from_primary)?;
+    let wanted = wanted.ok_or_else(arity)?;
+    let pairs = args.skip(index + 1);
+    if pairs.is_empty() || !pairs.len().is_multiple_of(2) {
+        return Err(arity());
+    }
+    if wanted == RequestedId::Explicit(StreamId::MIN) {
+        return Err(CommandError::line("ERR The ID specified in XADD must be greater than 0-0"));
+    }
+    if pairs.iter().map(<[u8]>::len).sum::<usize>() > ENTRY_BYTES_MAX {
+        return Err(CommandError::line("ERR Elements are too large to be stored"));
+    }
+    let (db, key, now_ms) = (context.db, context.arg(1), now_ms(context));
+    if !creates && context.data.lookup_write(db, key).is_none() {
+        context.reply.null();
+        return Ok(());
+    }
+    let message = message.map(|message| message.names(pairs));
+    if let Some((producer, name)) = &message {
+        let is_known_as_repeated = is_decided && wanted == RequestedId::Auto;
+        if is_known_as_repeated || (!is_decided && is_repeated(context, producer, name)?) {
+            return reply_to_repeated(context, producer, name);
+        }
+    }
+    let limits_of_new = new_limits(context, key);
+    let mark = context.data.site_mark().filter(|_| !matches!(wanted, RequestedId::Explicit(_)));
+    let is_propagated = context.data.propagation.has_consumers();
+    let mut words: Vec<Vec<u8>> = Vec::new();
+    let added = context.data.edit_or_create(db, key, |stream: &mut Stream, limits| {
+        let id = marked(choose_id(stream.last_id, wanted, now_ms)?, mark);
+        let fields = (0..pairs.len() / 2).map(|pair| (pairs.at(2 * pair), pairs.at(2 * pair + 1)));
+        stream.push(id, fields, limits);
+        if let Some(limits) = limits_of_new {
+            stream.edit_producers(|producers| producers.set_limits(limits));
+        }
+        if let Some((producer, name)) = &message {
+            stream.edit_producers(|producers| producers.add(producer, name, id, now_ms));
+        }
+        let trimmed = trim.map_or(0, |trim| stream.trim(trim, trimming.references));
+        let is_chosen = !matches!(wanted, RequestedId::Explicit(_));
+        if is_propagated && (is_chosen || trimming.is_approximate()) {
+            words = args.iter().map(<[u8]>::to_vec).collect();
+            if is_chosen {
+                words[index] = id.to_string().into_bytes();
+            }
+            trimming.make_exact(&mut words, stream);
+        }
+        Ok::<_, CommandError>((id, trimmed))
+    });
+    let (id, trimmed) = added??;
+    message.iter().for_each(|(producer, name)| tell_own_site(context, producer, name, id));
+    context.data.record_write(db, key, 1, EventClass::Stream, "xadd");
+    if trimmed > 0 {
+        context.data.notify(EventClass::Stream, "xtrim", db, key);
+    }
+    propagate(context, &words);
+    reply_id(&mut context.reply, id);
+    Ok(())
+}
+
+pub(super) fn xtrim(context: &mut DataContext<'_>) -> CommandResult {
+    let args = context.args;
+    let (mut trimming, mut index) = (Trimming::default(), 2);
+    while index < args.len() {
+        index += trimming.take(args, index)?.ok_or(CommandError::Syntax)?;
+    }
+    let trim = trimming.resolve(&context.data.config, context.data.caller.is_primary_link)?;
+    let trim =
+        trim.ok_or(CommandError::line("ERR syntax error, XTRIM must be called with a trimming strategy"))?;
+    let (db, key) = (context.db, context.arg(1));
+    let mut words: Vec<Vec<u8>> = Vec::new();
+    let trimmed = context.data.edit(db, key, |stream: &mut Stream, _| {
+        let trimmed = stream.trim(trim, trimming.references);
+        if trimming.is_approximate() && trimmed > 0 {
+            words = args.iter().map(<[u8]>::to_vec).collect();
+            trimming.make_exact(&mut words, stream);
+        }
+        trimmed
+    })?;
+    let trimmed = trimmed.unwrap_or(0);
+    context.data.record_write(db, key, trimmed, EventClass::Stream, "xtrim");
+    propagate(context, &words);
+    context.reply.integer(trimmed as i64);
+    Ok(())
+}
+
+pub(super) fn xsetid(context: &mut DataContext<'_>) -> CommandResult {
+    let id = ids::parse(context.arg(2), 0)?;
+    let (mut added, mut max_deleted, mut index) = (None, None, 3);
+    while index < context.args.len() {
+        let (word, Some(value)) = (context.arg(index), context.args.get(index + 1)) else {
+            return Err(CommandError::Syntax);
+        };
+        if word.eq_ignore_ascii_case(b"ENTRIESADDED") {
+            let number = parse_i64(value).ok_or(CommandError::NotAnInteger)?;
+            let number = u64::try_from(number)
+                .map_err(|_| CommandError::line("ERR entries_added must be positive"))?;
+            added = Some(number);
+        } else if word.eq_ignore_ascii_case(b"MAXDELETEDID") {
+            let deleted = ids::parse(value, 0)?;
+            if id < deleted {
+                return Err(CommandError::line(
+                    "ERR The ID specified in XSETID is smaller than the provided max_deleted_entry_id",
+                ));
+            }
+            max_deleted = Some(deleted);
+        } else {
+            return Err(CommandError::Syntax);
+        }
+        index += 2;
+    }
+    let (db, key) = (context.db, context.arg(1));
+    let set = context.data.edit(db, key, |stream: &mut Stream, _| {
+        let deleted = max_deleted.unwrap_or(stream.max_deleted_id);
+        if id < deleted.max(stream.max_deleted_id) {
+            return Err("ERR The ID specified in XSETID is smaller than current max_deleted_entry_id");
+        }
+        if stream.last().is_some_and(|last| id < last.id) {
+            return Err("ERR The ID specified in XSETID is smaller than the target stream top item");
+        }
+        if added.is_some_and(|added| added < stream.len()) {
+            return Err("ERR The entries_added specified in XSETID is smaller than the target stream length");
+        }
+        stream.last_id = id;
+        stream.entries_added = added.unwrap_or(stream.entries_added);
+        stream.max_deleted_id = deleted;
+        Ok(())
+    })?;
+    set.ok_or(CommandError::NoSuchKey)?.map_err(CommandError::line)?;
+    context.data.record_write(db, key, 1, EventClass::Stream, "xsetid");
+    context.reply.ok();
+    Ok(())
+}
+
+/// The id of the new entry.
+fn choose_id(last: StreamId, wanted: RequestedId, now_ms: u64) -> Result<StreamId, CommandError> {
+    let too_small = || {
+        CommandError::line("ERR The ID specified in XADD is equal or smaller than the target stream top item")
+    };
+    let next = last.next().ok_or(CommandError::line(
+        "ERR The stream has exhausted the last possible ID, unable to add more items",
+    ))?;
+    match wanted {
+        RequestedId::Auto => Ok(next.max(StreamId { ms: now_ms, seq: 0 })),
+        RequestedId::AutoSequence { ms } if ms > last.ms => Ok(StreamId { ms, seq: 0 }),
+        RequestedId::AutoSequence { ms } => Some(next).filter(|next| next.ms == ms).ok_or_else(too_small),
+        RequestedId::Explicit(id) => Some(id).filter(|id| *id > last).ok_or_else(too_small),
+    }
+}
+
+/// The first id from `id` on whose last five digits are the mark of this site, so that no other site chooses it.
+fn marked(id: StreamId, mark: Option<u16>) -> StreamId {
+    const MARKS: u64 = 100_000;
+    let ahead = mark.map_or(0, |mark| (u64::from(mark) + MARKS - id.seq % MARKS) % MARKS);
+    StreamId { seq: id.seq.saturating_add(ahead), ..id }
+}
+
+/// Propagates the command with the generated id and with the exact result of an approximate trim.
+fn propagate(context: &mut DataContext<'_>, words: &[Vec<u8>]) {
+    if !words.is_empty() {
+        let words: Vec<&[u8]> = words.iter().map(Vec::as_slice).collect();
+        context.data.propagation.replace(&words);
+    }
+}
+
+fn arity() -> CommandError {
+    CommandError::Arity { command: "xadd".into() }
+}
+
+/// The servers of this site learn which entry a message has become. Effects do not say it.
+fn tell_own_site(context: &mut DataContext<'_>, producer: &[u8], name: &[u8], id: StreamId) {
+    if let Some(site) = context.data.site.as_mut().filter(|site| site.may_write()) {
+        let id = id.to_string();
+        encode_command(
+            &mut site.own_commands,
+            [b"XIDMPRECORD", context.args.at(1), producer, name, id.as_bytes()].into_iter(),
+        );
+    }
+}

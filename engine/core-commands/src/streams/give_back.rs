@@ -1,0 +1,103 @@
+//! XNACK: a consumer gives pending entries back to its group, which hands them to the next consumer that claims idle ones.
+
+use squall_dataset::arguments::counts::positive;
+use squall_dataset::{CommandError, CommandResult, DataContext};
+use squall_resp::Args;
+use squall_store::parse_i64;
+use squall_store::stream::{Pending, Stream, StreamId};
+
+use super::delete::parse_ids;
+use super::find_group;
+
+/// The number of deliveries of an entry that can never be processed.
+const FATAL_DELIVERIES: u64 = i64::MAX as u64;
+
+/// What giving an entry back does to its number of deliveries.
+#[derive(Clone, Copy)]
+enum Mode {
+    /// The last delivery does not count.
+    Silent,
+    Fail,
+    Fatal,
+}
+
+struct GiveBackOptions {
+    ids: Vec<StreamId>,
+    deliveries: Option<u64>,
+    /// Entries that were not pending become so.
+    force: bool,
+}
+
+pub(super) fn xnack(context: &mut DataContext<'_>) -> CommandResult {
+    let (db, key, name) = (context.db, context.arg(1), context.arg(2));
+    find_group(context.data, db, key, name)?;
+    let mode = match &context.arg(3).to_ascii_uppercase()[..] {
+        b"SILENT" => Mode::Silent,
+        b"FAIL" => Mode::Fail,
+        b"FATAL" => Mode::Fatal,
+        _ => return Err(CommandError::line("ERR mode must be SILENT, FAIL, or FATAL")),
+    };
+    let options = GiveBackOptions::parse(context.args.skip(4))?;
+    let given_back = context.data.edit(db, key, |stream: &mut Stream, _| {
+        let mut count = 0;
+        for id in &options.ids {
+            let may_create = options.force && stream.find(*id).is_some();
+            let done = stream.edit_group(name, |group| {
+                let before = group.pending(*id).map(|pending| pending.deliveries);
+                let Some(before) = before.or(may_create.then_some(0)) else { return false };
+                let counted = match mode {
+                    Mode::Silent => before.saturating_sub(1),
+                    Mode::Fail => before,
+                    Mode::Fatal => FATAL_DELIVERIES,
+                };
+                let deliveries = options.deliveries.unwrap_or(counted);
+                group.assign(*id, Pending { consumer: None, delivered_ms: 0, deliveries });
+                true
+            });
+            count += u64::from(done == Some(true));
+        }
+        count
+    })?;
+    let given_back = given_back.expect("the group was looked up");
+    if given_back > 0 {
+        context.data.record_change(db, key);
+        context.data.dirty += given_back - 1;
+    }
+    context.reply.integer(given_back as i64);
+    Ok(())
+}
+
+impl GiveBackOptions {
+    /// Parses `IDS count id ... [RETRYCOUNT count] [FORCE]`, in any order.
+    fn parse(args: Args<'_>) -> Result<GiveBackOptions, CommandError> {
+        let (mut ids, mut deliveries, mut force, mut index) = (None, None, false, 0);
+        while let Some(word) = args.get(index) {
+            let is = |name: &str| word.eq_ignore_ascii_case(name.as_bytes());
+            let value = args.get(index + 1);
+            if let Some(count) = value.filter(|_| is("IDS")) {
+                let count =
+                    positive(count).ok_or(CommandError::line("ERR numids must be a positive integer"))?;
+                let words = args.skip(index + 2);
+                if count > words.len() {
+                    return Err(CommandError::line("ERR number of IDs doesn't match numids"));
+                }
+                ids = Some(words.first(count));
+                index += 2 + count;
+            } else if let Some(count) = value.filter(|_| is("RETRYCOUNT")) {
+                let count = parse_i64(count).ok_or(CommandError::NotAnInteger)?;
+                let count = u64::try_from(count)
+                    .map_err(|_| CommandError::line("ERR Invalid RETRYCOUNT value, must be >= 0"))?;
+                deliveries = Some(count);
+                index += 2;
+            } else if is("FORCE") {
+                force = true;
+                index += 1;
+            } else {
+                let head: &[u8] = b"ERR Unrecognized XNACK option '";
+                return Err(CommandError::Bytes([head, word, b"'"].concat()));
+            }
+        }
+        let ids = ids.ok_or(CommandError::line("ERR syntax error, expected IDS keyword"))?;
+        Ok(GiveBackOptions { ids: parse_ids(ids)?, deliveries, force })
+    }
+}

@@ -1,0 +1,258 @@
+//! XREAD, and what XREADGROUP shares with it: options, limits of the reply, and blocking.
+
+use squall_clock::Mono;
+use squall_dataset::arguments::counts::positive_or;
+use squall_dataset::arguments::stream_ids as ids;
+use squall_dataset::blocked_clients::KeyWait;
+use squall_dataset::{CommandError, CommandResult, DataContext};
+use squall_resp::{Args, OwnedArgs, Reply};
+use squall_store::stream::{Stream, StreamId};
+use squall_store::{DataType, parse_i64};
+
+use super::reply_entry;
+
+pub(super) const AFTER_THE_LAST: &[u8] = b"$";
+pub(super) const FROM_THE_LAST: &[u8] = b"+";
+pub(super) const NEVER_DELIVERED: &[u8] = b">";
+
+/// The parsed arguments.
+pub(super) struct ReadOptions<'a> {
+    pub group: Option<GroupReader<'a>>,
+    /// Most entries of each stream.
+    pub count: usize,
+    /// Most entries of the whole reply (MAXCOUNT), and its size in bytes from which on no more are added (MAXSIZE).
+    total_count: usize,
+    total_bytes: usize,
+    /// The outer option tells whether to block, the inner one until when.
+    block: Option<Option<Mono>>,
+    /// The keys, and one id for each.
+    pub keys: Args<'a>,
+    pub ids: Args<'a>,
+    ids_at: usize,
+}
+
+#[derive(Clone, Copy)]
+pub(super) struct GroupReader<'a> {
+    pub name: &'a [u8],
+    pub consumer: &'a [u8],
+    /// NOACK: delivered entries do not become pending.
+    pub no_ack: bool,
+    /// CLAIM: pending entries that have been idle for so many milliseconds are delivered, too.
+    pub claims_idle_ms: Option<u64>,
+}
+
+/// What the rest of a reply may hold.
+pub(super) struct Room {
+    count: usize,
+    bytes_max: usize,
+    /// The length of the output before the reply.
+    start: usize,
+    is_empty: bool,
+}
+
+pub(super) fn xread(context: &mut DataContext<'_>) -> CommandResult {
+    let options = ReadOptions::parse(context, false)?;
+    let mut after = Vec::with_capacity(options.keys.len());
+    for (key, id) in options.keys.iter().zip(options.ids.iter()) {
+        after.push(resolve(context, key, id)?);
+    }
+    let mut room = options.room(context);
+    let deferred = begin_reply(context);
+    let mut streams = 0;
+    for (key, id) in options.keys.iter().zip(&after) {
+        let Some(from) = id.next() else { continue };
+        let Some(stream) = context.data.read::<Stream>(context.db, key)? else { continue };
+        if !room.is_left(&mut context.reply) {
+            break;
+        }
+        if stream.last_id < from {
+            continue;
+        }
+        let mut entries = stream.range(from, StreamId::MAX).take(options.count).peekable();
+        if entries.peek().is_some() {
+            begin_stream(&mut context.reply, key);
+            let entries_mark = context.reply.deferred_array();
+            let mut written = 0;
+            while room.is_left(&mut context.reply)
+                && let Some(entry) = entries.next()
+            {
+                reply_entry(&mut context.reply, &entry);
+                room.take_entry();
+                written += 1;
+            }
+            context.reply.set_length(entries_mark, written);
+            streams += 1;
+        }
+    }
+    if streams > 0 {
+        context.reply.set_length(deferred, streams);
+        return Ok(());
+    }
+    // `$` means the last entry at this time, so the stored request contains its id.
+    let request = with_ids(context.args, options.ids_at, &after);
+    wait(context, &options, request);
+    Ok(())
+}
+
+/// Blocks the client if BLOCK was given and it may block. Otherwise replies that there is nothing, and returns false.
+pub(super) fn wait(context: &mut DataContext<'_>, options: &ReadOptions<'_>, request: OwnedArgs) -> bool {
+    let in_group = options.group.is_some();
+    let waits = options.block.is_some_and(|deadline| {
+        context.block_on_keys(
+            options.keys.iter(),
+            KeyWait { kind: DataType::Stream, unblocks_on_key_loss: in_group, deadline },
+            request,
+        )
+    });
+    if !waits {
+        context.reply.null_array();
+    }
+    waits
+}
+
+/// Begins the reply: the key and entries of each stream that has any.
+pub(super) fn begin_reply(context: &mut DataContext<'_>) -> squall_resp::DeferredLength {
+    match context.reply.is_resp3() {
+        true => context.reply.deferred_map(),
+        false => context.reply.deferred_array(),
+    }
+}
+
+pub(super) fn begin_stream(reply: &mut Reply<'_>, key: &[u8]) {
+    if !reply.is_resp3() {
+        reply.array(2);
+    }
+    reply.bulk(key);
+}
+
+/// The id after which XREAD begins.
+fn resolve(context: &mut DataContext<'_>, key: &[u8], id: &[u8]) -> Result<StreamId, CommandError> {
+    let stream = context.data.read::<Stream>(context.db, key)?;
+    match id {
+        AFTER_THE_LAST => Ok(stream.map_or(StreamId::MIN, |stream| stream.last_id)),
+        FROM_THE_LAST => {
+            let last = stream.and_then(Stream::last).and_then(|entry| entry.id.previous());
+            Ok(last.or(stream.map(|stream| stream.last_id)).unwrap_or_default())
+        }
+        NEVER_DELIVERED => Err(CommandError::line(
+            "ERR The > ID can be specified only when calling XREADGROUP using the GROUP <group> <consumer> option.",
+        )),
+        id => ids::parse(id, 0),
+    }
+}
+
+/// The request with its ids replaced by explicit ones.
+fn with_ids(args: Args<'_>, ids_at: usize, after: &[StreamId]) -> OwnedArgs {
+    let spelled: Vec<String> = after.iter().map(StreamId::to_string).collect();
+    let words: Vec<&[u8]> = args.first(ids_at).iter().chain(spelled.iter().map(String::as_bytes)).collect();
+    OwnedArgs::from_slices(&words)
+}
+
+impl Room {
+    /// Whether another stream or entry may follow. The first one always may.
+    pub fn is_left(&self, reply: &mut Reply<'_>) -> bool {
+        self.is_empty || (self.count > 0 && reply.output().len() - self.start < self.bytes_max)
+    }
+
+    pub fn take_entry(&mut self) {
+        self.count -= 1;
+        self.is_empty = false;
+    }
+}
+
+impl<'a> ReadOptions<'a> {
+    pub fn parse(context: &DataContext<'a>, for_group: bool) -> Result<ReadOptions<'a>, CommandError> {
+        let args = context.args;
+        let (mut group, mut no_ack, mut count, mut block) = (None, false, usize::MAX, None);
+        let (mut total_count, mut total_bytes, mut claims_idle_ms) = (usize::MAX, usize::MAX, None);
+        let mut index = 1;
+        let streams = loop {
+            let Some(word) = args.get(index) else { return Err(CommandError::Syntax) };
+            let more = args.len() - 1 - index;
+            let is = |name: &str| word.eq_ignore_ascii_case(name.as_bytes());
+            if is("BLOCK") && more > 0 {
+                block = Some(context.deadline_from_ms(args.at(index + 1))?);
+                index += 1;
+            } else if is("COUNT") && more > 0 {
+                let number = parse_i64(args.at(index + 1)).ok_or(CommandError::NotAnInteger)?;
+                count = usize::try_from(number).ok().filter(|&count| count > 0).unwrap_or(usize::MAX);
+                index += 1;
+            } else if is("MAXCOUNT") && more > 0 {
+                total_count = positive(args.at(index + 1), "MAXCOUNT")?;
+                index += 1;
+            } else if is("MAXSIZE") && more > 0 {
+                total_bytes = positive(args.at(index + 1), "MAXSIZE")?;
+                index += 1;
+            } else if is("CLAIM") && more > 0 {
+                if !for_group {
+                    return Err(only_for_groups("CLAIM"));
+                }
+                claims_idle_ms = Some(idle_ms(args.at(index + 1))?);
+                index += 1;
+            } else if is("STREAMS") && more > 0 {
+                break args.skip(index + 1);
+            } else if is("GROUP") && more >= 2 {
+                if !for_group {
+                    return Err(only_for_groups("GROUP"));
+                }
+                group = Some((args.at(index + 1), args.at(index + 2)));
+                index += 2;
+            } else if is("NOACK") {
+                if !for_group {
+                    return Err(only_for_groups("NOACK"));
+                }
+                no_ack = true;
+            } else {
+                return Err(CommandError::Syntax);
+            }
+            index += 1;
+        };
+        if !streams.len().is_multiple_of(2) {
+            return Err(unbalanced(for_group));
+        }
+        if count != usize::MAX && total_count < count {
+            return Err(CommandError::line("ERR MAXCOUNT must be greater than or equal to COUNT"));
+        }
+        let reader = |(name, consumer)| GroupReader { name, consumer, no_ack, claims_idle_ms };
+        let group = group.map(reader);
+        if for_group && group.is_none() {
+            return Err(CommandError::line("ERR Missing GROUP option for XREADGROUP"));
+        }
+        let half = streams.len() / 2;
+        let (keys, ids) = (streams.first(half), streams.skip(half));
+        let ids_at = args.len() - half;
+        Ok(ReadOptions { group, count, total_count, total_bytes, block, keys, ids, ids_at })
+    }
+
+    /// The room for a reply that begins now.
+    pub fn room(&self, context: &mut DataContext<'_>) -> Room {
+        let start = context.reply.output().len();
+        Room { count: self.total_count, bytes_max: self.total_bytes, start, is_empty: true }
+    }
+}
+
+fn positive(text: &[u8], option: &str) -> Result<usize, CommandError> {
+    positive_or(text, || CommandError::line(format!("ERR {option} must be a positive integer")))
+}
+
+fn idle_ms(text: &[u8]) -> Result<u64, CommandError> {
+    let ms =
+        parse_i64(text).ok_or(CommandError::line("ERR min-idle-time is not an integer or out of range"))?;
+    u64::try_from(ms).map_err(|_| CommandError::line("ERR min-idle-time must be a positive integer"))
+}
+
+fn only_for_groups(option: &str) -> CommandError {
+    CommandError::line(format!(
+        "ERR The {option} option is only supported by XREADGROUP. You called XREAD instead."
+    ))
+}
+
+fn unbalanced(for_group: bool) -> CommandError {
+    let (command, ids) = match for_group {
+        true => ("xreadgroup", "an ID or '>'"),
+        false => ("xread", "an ID, '+', or '$'"),
+    };
+    CommandError::line(format!(
+        "ERR Unbalanced '{command}' list of streams: for each stream key {ids} must be specified."
+    ))
+}

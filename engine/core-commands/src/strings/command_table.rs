@@ -1,0 +1,400 @@
+//! The commands of the string family, as data. Arity, flags, key positions and tips equal those of Redis.
+
+use squall_dataset::sites::{Merging, Part, Sending};
+use squall_dataset::table::{
+    Argument, BeginSearch, Category, Command, FindKeys, Flag, Group, KeyFlag, KeySpec,
+};
+
+use super::condition::*;
+use super::get::*;
+use super::increx::*;
+use super::lcs::*;
+use super::modify::*;
+use super::mset::*;
+use super::set::*;
+
+pub const COMMANDS: &[Command] = &[
+    Command::on_data("append", 3, append)
+        .sending(Sending::Within(Part::Value(Merging::Newest)))
+        .group(Group::String)
+        .flags(&[Flag::DenyOom, Flag::Fast, Flag::Write])
+        .keys(&[KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Insert])])
+        .acl(&[Category::String])
+        .since("2.0.0")
+        .complexity("O(N) with N the bytes appended, amortised")
+        .summary("Appends bytes to a string, or creates it.")
+        .arguments(&[Argument::key("key", 0), Argument::string("value")]),
+    Command::on_data("decr", 2, decr)
+        .sending(Sending::Within(Part::Number(None)))
+        .group(Group::String)
+        .flags(&[Flag::DenyOom, Flag::Fast, Flag::Write])
+        .keys(&[KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Access, KeyFlag::Update])])
+        .acl(&[Category::String])
+        .since("1.0.0")
+        .complexity("O(1)")
+        .summary("Decrements an integer by one; a missing key counts as zero.")
+        .arguments(&[Argument::key("key", 0)]),
+    Command::on_data("decrby", 3, decrby)
+        .sending(Sending::Within(Part::Number(None)))
+        .group(Group::String)
+        .flags(&[Flag::DenyOom, Flag::Fast, Flag::Write])
+        .keys(&[KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Access, KeyFlag::Update])])
+        .acl(&[Category::String])
+        .since("1.0.0")
+        .complexity("O(1)")
+        .summary("Decrements an integer by a number; a missing key counts as zero.")
+        .arguments(&[Argument::key("key", 0), Argument::integer("decrement")]),
+    Command::on_data("delex", -2, delex)
+        .group(Group::String)
+        .flags(&[Flag::Fast, Flag::Write])
+        .keys(&[KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Delete, KeyFlag::VariableFlags])])
+        .key_finder(keys_of_delex)
+        .acl(&[Category::String])
+        .since("8.4.0")
+        .complexity("O(1), or O(N) with N the length of the string for IFDEQ and IFDNE")
+        .summary("Deletes a key if its value meets a condition.")
+        .arguments(&[
+            Argument::key("key", 0),
+            Argument::one_of(
+                "condition",
+                &[
+                    Argument::string("ifeq-value").token("IFEQ"),
+                    Argument::string("ifne-value").token("IFNE"),
+                    Argument::string("ifdeq-digest").token("IFDEQ"),
+                    Argument::string("ifdne-digest").token("IFDNE"),
+                ],
+            )
+            .optional(),
+        ]),
+    Command::on_data("delifeq", 3, delifeq)
+        .group(Group::String)
+        .flags(&[Flag::Fast, Flag::Write])
+        .keys(&[KeySpec::one(1, &[KeyFlag::Rm, KeyFlag::Delete])])
+        .acl(&[Category::String])
+        .since("8.4.0")
+        .complexity("O(N) with N the length of the string")
+        .summary("Deletes a key if it holds the given string.")
+        .arguments(&[Argument::key("key", 0), Argument::string("value")]),
+    Command::on_data("digest", 2, digest)
+        .group(Group::String)
+        .flags(&[Flag::Fast, Flag::ReadOnly])
+        .keys(&[KeySpec::one(1, &[KeyFlag::Ro, KeyFlag::Access])])
+        .acl(&[Category::String])
+        .since("8.4.0")
+        .complexity("O(N) with N the length of the string")
+        .summary("Returns the digest of a string.")
+        .arguments(&[Argument::key("key", 0)]),
+    Command::on_data("get", 2, get)
+        .group(Group::String)
+        .flags(&[Flag::Fast, Flag::ReadOnly])
+        .keys(&[KeySpec::one(1, &[KeyFlag::Ro, KeyFlag::Access])])
+        .acl(&[Category::String])
+        .since("1.0.0")
+        .complexity("O(1)")
+        .summary("Returns a string.")
+        .arguments(&[Argument::key("key", 0)]),
+    Command::on_data("getdel", 2, getdel)
+        .group(Group::String)
+        .flags(&[Flag::Fast, Flag::Write])
+        .keys(&[KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Access, KeyFlag::Delete])])
+        .acl(&[Category::String])
+        .since("6.2.0")
+        .complexity("O(1)")
+        .summary("Returns a string and deletes its key.")
+        .arguments(&[Argument::key("key", 0)]),
+    Command::on_data("getex", -2, getex)
+        .sending(Sending::Within(Part::Expiry))
+        .group(Group::String)
+        .flags(&[Flag::Fast, Flag::Write])
+        .keys(&[KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Access, KeyFlag::Update])])
+        .acl(&[Category::String])
+        .since("6.2.0")
+        .complexity("O(1)")
+        .summary("Returns a string and sets or removes its expiry time.")
+        .arguments(&[
+            Argument::key("key", 0),
+            Argument::one_of(
+                "expiration",
+                &[
+                    Argument::integer("seconds").token("EX"),
+                    Argument::integer("milliseconds").token("PX"),
+                    Argument::unix_time("unix-time-seconds").token("EXAT"),
+                    Argument::unix_time("unix-time-milliseconds").token("PXAT"),
+                    Argument::pure_token("persist", "PERSIST"),
+                ],
+            )
+            .optional(),
+        ]),
+    Command::on_data("getrange", 4, getrange)
+        .group(Group::String)
+        .flags(&[Flag::ReadOnly])
+        .keys(&[KeySpec::one(1, &[KeyFlag::Ro, KeyFlag::Access])])
+        .acl(&[Category::String])
+        .since("2.4.0")
+        .complexity("O(N) with N the bytes returned")
+        .summary("Returns a part of a string.")
+        .arguments(&[Argument::key("key", 0), Argument::integer("start"), Argument::integer("end")]),
+    Command::on_data("getset", 3, getset)
+        .group(Group::String)
+        .flags(&[Flag::DenyOom, Flag::Fast, Flag::Write])
+        .keys(&[KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Access, KeyFlag::Update])])
+        .acl(&[Category::String])
+        .since("1.0.0")
+        .complexity("O(1)")
+        .summary("Sets a string and returns its old value.")
+        .deprecated("6.2.0", "`SET` with `GET`")
+        .arguments(&[Argument::key("key", 0), Argument::string("value")]),
+    Command::on_data("incr", 2, incr)
+        .sending(Sending::Within(Part::Number(None)))
+        .group(Group::String)
+        .flags(&[Flag::DenyOom, Flag::Fast, Flag::Write])
+        .keys(&[KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Access, KeyFlag::Update])])
+        .acl(&[Category::String])
+        .since("1.0.0")
+        .complexity("O(1)")
+        .summary("Increments an integer by one; a missing key counts as zero.")
+        .arguments(&[Argument::key("key", 0)]),
+    Command::on_data("incrby", 3, incrby)
+        .sending(Sending::Within(Part::Number(None)))
+        .group(Group::String)
+        .flags(&[Flag::DenyOom, Flag::Fast, Flag::Write])
+        .keys(&[KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Access, KeyFlag::Update])])
+        .acl(&[Category::String])
+        .since("1.0.0")
+        .complexity("O(1)")
+        .summary("Increments an integer by a number; a missing key counts as zero.")
+        .arguments(&[Argument::key("key", 0), Argument::integer("increment")]),
+    Command::on_data("incrbyfloat", 3, incrbyfloat)
+        .sending(Sending::Within(Part::Value(Merging::Newest)))
+        .group(Group::String)
+        .flags(&[Flag::DenyOom, Flag::Fast, Flag::Write])
+        .keys(&[KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Access, KeyFlag::Update])])
+        .acl(&[Category::String])
+        .since("2.6.0")
+        .complexity("O(1)")
+        .summary("Increments a floating-point number; a missing key counts as zero.")
+        .arguments(&[Argument::key("key", 0), Argument::double("increment")]),
+    Command::on_data("increx", -2, increx)
+        .sending(Sending::Within(Part::Number(None)))
+        .group(Group::String)
+        .flags(&[Flag::DenyOom, Flag::Fast, Flag::Write])
+        .keys(&[KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Access, KeyFlag::Update])])
+        .acl(&[Category::String])
+        .since("8.8.0")
+        .complexity("O(1)")
+        .summary("Adds to a number within bounds, and sets its expiry time.")
+        .arguments(&[
+            Argument::key("key", 0),
+            Argument::one_of(
+                "increment",
+                &[Argument::double("float").token("BYFLOAT"), Argument::integer("integer").token("BYINT")],
+            )
+            .optional(),
+            Argument::double("lowerbound").token("LBOUND").optional(),
+            Argument::double("upperbound").token("UBOUND").optional(),
+            Argument::pure_token("saturate", "SATURATE").optional(),
+            Argument::one_of(
+                "expiration",
+                &[
+                    Argument::integer("seconds").token("EX"),
+                    Argument::integer("milliseconds").token("PX"),
+                    Argument::unix_time("unix-time-seconds").token("EXAT"),
+                    Argument::unix_time("unix-time-milliseconds").token("PXAT"),
+                    Argument::pure_token("persist", "PERSIST"),
+                ],
+            )
+            .optional(),
+            Argument::pure_token("enx", "ENX").optional(),
+        ]),
+    Command::on_data("lcs", -3, lcs)
+        .group(Group::String)
+        .flags(&[Flag::ReadOnly])
+        .keys(&[KeySpec::new(
+            BeginSearch::Index(1),
+            FindKeys::Range { last: 1, step: 1, limit: 0 },
+            &[KeyFlag::Ro, KeyFlag::Access],
+        )])
+        .acl(&[Category::String])
+        .since("7.0.0")
+        .complexity("O(N*M) with N and M the lengths of both strings")
+        .summary("Finds the longest common subsequence of two strings.")
+        .arguments(&[
+            Argument::key("key1", 0),
+            Argument::key("key2", 0),
+            Argument::pure_token("len", "LEN").optional(),
+            Argument::pure_token("idx", "IDX").optional(),
+            Argument::integer("len").token("MINMATCHLEN").optional(),
+            Argument::pure_token("withmatchlen", "WITHMATCHLEN").optional(),
+        ]),
+    Command::on_data("mget", -2, mget)
+        .group(Group::String)
+        .flags(&[Flag::Fast, Flag::ReadOnly])
+        .keys(&[KeySpec::rest(1, &[KeyFlag::Ro, KeyFlag::Access])])
+        .acl(&[Category::String])
+        .tips(&["request_policy:multi_shard"])
+        .since("1.0.0")
+        .complexity("O(N) with N the number of keys")
+        .summary("Returns several strings.")
+        .arguments(&[Argument::key("key", 0).multiple()]),
+    Command::on_data("mset", -3, mset)
+        .group(Group::String)
+        .flags(&[Flag::DenyOom, Flag::Write])
+        .keys(&[KeySpec::every(1, 2, &[KeyFlag::Ow, KeyFlag::Update])])
+        .acl(&[Category::String])
+        .tips(&["request_policy:multi_shard", "response_policy:all_succeeded"])
+        .since("1.0.1")
+        .complexity("O(N) with N the number of keys")
+        .summary("Sets several strings at once.")
+        .arguments(&[
+            Argument::block("key_value", &[Argument::key("key", 0), Argument::string("value")]).multiple()
+        ]),
+    Command::on_data("msetex", -4, msetex)
+        .group(Group::String)
+        .flags(&[Flag::DenyOom, Flag::Write])
+        .keys(&[KeySpec::new(
+            BeginSearch::Index(1),
+            FindKeys::Keynum { count_index: 0, first: 1, step: 2 },
+            &[KeyFlag::Ow, KeyFlag::Update],
+        )])
+        .acl(&[Category::String])
+        .tips(&["request_policy:multi_shard", "response_policy:all_succeeded"])
+        .since("8.4.0")
+        .complexity("O(N) with N the number of keys")
+        .summary("Sets several strings at once, with one expiry time for all.")
+        .arguments(&[
+            Argument::integer("numkeys"),
+            Argument::block("data", &[Argument::key("key", 0), Argument::string("value")]).multiple(),
+            Argument::one_of(
+                "condition",
+                &[Argument::pure_token("nx", "NX"), Argument::pure_token("xx", "XX")],
+            )
+            .optional(),
+            Argument::one_of(
+                "expiration",
+                &[
+                    Argument::integer("seconds").token("EX"),
+                    Argument::integer("milliseconds").token("PX"),
+                    Argument::unix_time("unix-time-seconds").token("EXAT"),
+                    Argument::unix_time("unix-time-milliseconds").token("PXAT"),
+                    Argument::pure_token("keepttl", "KEEPTTL"),
+                ],
+            )
+            .optional(),
+        ]),
+    Command::on_data("msetnx", -3, msetnx)
+        .group(Group::String)
+        .flags(&[Flag::DenyOom, Flag::Write])
+        .keys(&[KeySpec::every(1, 2, &[KeyFlag::Ow, KeyFlag::Insert])])
+        .acl(&[Category::String])
+        .since("1.0.1")
+        .complexity("O(N) with N the number of keys")
+        .summary("Sets several strings at once, if none of their keys exists.")
+        .arguments(&[
+            Argument::block("key_value", &[Argument::key("key", 0), Argument::string("value")]).multiple()
+        ]),
+    Command::on_data("psetex", 4, psetex)
+        .group(Group::String)
+        .flags(&[Flag::DenyOom, Flag::Write])
+        .keys(&[KeySpec::one(1, &[KeyFlag::Ow, KeyFlag::Update])])
+        .acl(&[Category::String])
+        .since("2.6.0")
+        .complexity("O(1)")
+        .summary("Sets a string and its time to live in milliseconds.")
+        .deprecated("2.6.12", "`SET` with `PX`")
+        .arguments(&[Argument::key("key", 0), Argument::integer("milliseconds"), Argument::string("value")]),
+    Command::on_data("set", -3, set)
+        .sending(Sending::Set)
+        .group(Group::String)
+        .flags(&[Flag::DenyOom, Flag::Write])
+        .keys(&[KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Access, KeyFlag::Update, KeyFlag::VariableFlags])])
+        .key_finder(keys_of_set)
+        .acl(&[Category::String])
+        .since("1.0.0")
+        .complexity("O(1)")
+        .summary("Sets a string, and replaces any existing value.")
+        .history(&[
+            ("2.6.12", "EX, PX, NX and XX."),
+            ("6.0.0", "KEEPTTL."),
+            ("6.2.0", "GET, EXAT and PXAT."),
+            ("7.0.0", "NX and GET may be combined."),
+            ("8.4.0", "IFEQ, IFNE, IFDEQ and IFDNE."),
+        ])
+        .arguments(&[
+            Argument::key("key", 0),
+            Argument::string("value"),
+            Argument::one_of(
+                "condition",
+                &[
+                    Argument::pure_token("nx", "NX"),
+                    Argument::pure_token("xx", "XX"),
+                    Argument::string("ifeq-value").token("IFEQ").since("8.4.0"),
+                    Argument::string("ifne-value").token("IFNE").since("8.4.0"),
+                    Argument::string("ifdeq-digest").token("IFDEQ").since("8.4.0"),
+                    Argument::string("ifdne-digest").token("IFDNE").since("8.4.0"),
+                ],
+            )
+            .since("2.6.12")
+            .optional(),
+            Argument::pure_token("get", "GET").since("6.2.0").optional(),
+            Argument::one_of(
+                "expiration",
+                &[
+                    Argument::integer("seconds").token("EX").since("2.6.12"),
+                    Argument::integer("milliseconds").token("PX").since("2.6.12"),
+                    Argument::unix_time("unix-time-seconds").token("EXAT").since("6.2.0"),
+                    Argument::unix_time("unix-time-milliseconds").token("PXAT").since("6.2.0"),
+                    Argument::pure_token("keepttl", "KEEPTTL").since("6.0.0"),
+                ],
+            )
+            .optional(),
+        ]),
+    Command::on_data("setex", 4, setex)
+        .group(Group::String)
+        .flags(&[Flag::DenyOom, Flag::Write])
+        .keys(&[KeySpec::one(1, &[KeyFlag::Ow, KeyFlag::Update])])
+        .acl(&[Category::String])
+        .since("2.0.0")
+        .complexity("O(1)")
+        .summary("Sets a string and its time to live in seconds.")
+        .deprecated("2.6.12", "`SET` with `EX`")
+        .arguments(&[Argument::key("key", 0), Argument::integer("seconds"), Argument::string("value")]),
+    Command::on_data("setnx", 3, setnx)
+        .group(Group::String)
+        .flags(&[Flag::DenyOom, Flag::Fast, Flag::Write])
+        .keys(&[KeySpec::one(1, &[KeyFlag::Ow, KeyFlag::Insert])])
+        .acl(&[Category::String])
+        .since("1.0.0")
+        .complexity("O(1)")
+        .summary("Sets a string if its key does not exist.")
+        .deprecated("2.6.12", "`SET` with `NX`")
+        .arguments(&[Argument::key("key", 0), Argument::string("value")]),
+    Command::on_data("setrange", 4, setrange)
+        .sending(Sending::Within(Part::Value(Merging::Newest)))
+        .group(Group::String)
+        .flags(&[Flag::DenyOom, Flag::Write])
+        .keys(&[KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Update])])
+        .acl(&[Category::String])
+        .since("2.2.0")
+        .complexity("O(N) with N the bytes written, and those that lengthen the string")
+        .summary("Overwrites a part of a string, and extends it with zeros if needed.")
+        .arguments(&[Argument::key("key", 0), Argument::integer("offset"), Argument::string("value")]),
+    Command::on_data("strlen", 2, strlen)
+        .group(Group::String)
+        .flags(&[Flag::Fast, Flag::ReadOnly])
+        .keys(&[KeySpec::one(1, &[KeyFlag::Ro])])
+        .acl(&[Category::String])
+        .since("2.2.0")
+        .complexity("O(1)")
+        .summary("Returns the length of a string.")
+        .arguments(&[Argument::key("key", 0)]),
+    Command::on_data("substr", 4, getrange)
+        .group(Group::String)
+        .flags(&[Flag::ReadOnly])
+        .keys(&[KeySpec::one(1, &[KeyFlag::Ro, KeyFlag::Access])])
+        .acl(&[Category::String])
+        .since("1.0.0")
+        .complexity("O(N) with N the bytes returned")
+        .summary("Returns a part of a string.")
+        .deprecated("2.0.0", "`GETRANGE`")
+        .arguments(&[Argument::key("key", 0), Argument::integer("start"), Argument::integer("end")]),
+];

@@ -1,0 +1,7 @@
+//! Parsers for the arguments that several families of commands take.
+
+pub mod counts;
+pub mod float;
+pub mod float80;
+pub mod slot;
+pub mod stream_ids;

@@ -1,0 +1,130 @@
+//! Fields of hashes and members of sets that expire.
+//!
+//! A primary removes expired elements before a command accesses their collection, and propagates HDEL or SREM. This
+//! way a command changes the same collection on every replica. A replica hides expired elements until then.
+
+pub mod arguments;
+pub mod hashes;
+pub mod sets;
+
+use squall_clock::UnixMs;
+use squall_config::EventClass;
+use squall_resp::Args;
+use squall_store::{DataType, ExpiringCollection};
+
+use crate::removal::Removal;
+use crate::{CommandError, Dataset};
+
+/// Maximum number of elements in one propagated removal.
+const PROPAGATED_ELEMENTS_MAX: usize = 1024;
+
+/// What the commands of hashes and those of sets differ in.
+pub trait Elements: ExpiringCollection {
+    const NAMES: Names;
+
+    /// The expiry time of each element; `None` for one that is missing or has expired.
+    fn look_up(
+        data: &mut Dataset,
+        db: usize,
+        key: &[u8],
+        elements: Args<'_>,
+    ) -> Result<Vec<Option<Option<UnixMs>>>, CommandError>;
+}
+
+pub struct Names {
+    /// The word before a list of elements.
+    pub keyword: &'static str,
+    /// What errors call the elements, and their number.
+    pub plural: &'static str,
+    pub count: &'static str,
+    /// The commands that are propagated.
+    pub remove: &'static str,
+    pub expire_at: &'static str,
+    pub class: EventClass,
+    pub removed_event: &'static str,
+    pub expire_event: &'static str,
+    pub expired_event: &'static str,
+    pub persist_event: &'static str,
+}
+
+impl Dataset {
+    /// Removes about `budget` expired elements from collections that no command accesses. Returns true if none are
+    /// left.
+    pub(crate) fn active_expire_fields_step(&mut self, db: usize, budget: usize) -> bool {
+        let mut left = budget;
+        let expired = self.keyspace.db(db).keys_with_expired_fields(self.now.unix_ms());
+        let keys: Vec<Vec<u8>> =
+            expired.filter(|key| !self.is_in_hidden_slot(key)).take(budget).map(<[u8]>::to_vec).collect();
+        for key in keys {
+            let removed = self.remove_expired_elements(db, &key, self.now.unix_ms(), left).len();
+            self.stats.expired_fields_active += removed as u64;
+            left = left.saturating_sub(removed);
+            if left == 0 {
+                return false;
+            }
+        }
+        true
+    }
+
+    #[inline]
+    pub(crate) fn expire_elements_if_needed(&mut self, db: usize, key: &[u8]) {
+        if self.keyspace.db(db).expiring_collections_len() > 0
+            && self.may_delete_expired()
+            && !self.caller.is_primary_link
+        {
+            self.remove_expired_elements(db, key, self.now.unix_ms(), usize::MAX);
+        }
+    }
+
+    /// The same, and returns the time up to which the remaining elements have to be hidden.
+    #[inline]
+    pub fn expire_elements_for_read(&mut self, db: usize, key: &[u8]) -> UnixMs {
+        self.expire_elements_if_needed(db, key);
+        // Commands of the primary and of the append-only file see expired elements.
+        if self.caller.sees_expired || self.loading { UnixMs(0) } else { self.now.unix_ms() }
+    }
+
+    /// Removes up to `count` expired elements of a key, and propagates that. Returns their names.
+    #[cold]
+    pub(crate) fn remove_expired_elements(
+        &mut self,
+        db: usize,
+        key: &[u8],
+        now: UnixMs,
+        count: usize,
+    ) -> Vec<Vec<u8>> {
+        let entry = self.keyspace.db(db).lookup(key);
+        let due = entry.filter(|entry| entry.next_field_expiry().is_some_and(|at| at <= now));
+        match due.map(|entry| entry.data_type()) {
+            None => Vec::new(),
+            Some(DataType::Set) => self.remove_expired::<squall_store::Set>(db, key, now, count),
+            Some(_) => self.remove_expired::<squall_store::Hash>(db, key, now, count),
+        }
+    }
+
+    fn remove_expired<T: Elements>(
+        &mut self,
+        db: usize,
+        key: &[u8],
+        now: UnixMs,
+        count: usize,
+    ) -> Vec<Vec<u8>> {
+        let mut entry = self.keyspace.db_mut(db).lookup_mut(key).expect("the caller has found it");
+        let edited = entry.edit(|elements: &mut T| (elements.take_expired(now, count), elements.is_empty()));
+        let (expired, is_empty) = edited.expect("the caller has checked the type");
+        drop(entry);
+        if is_empty {
+            self.remove(db, key, Removal::Emptied);
+        }
+        for part in expired.chunks(PROPAGATED_ELEMENTS_MAX) {
+            let words: Vec<&[u8]> =
+                [T::NAMES.remove.as_bytes(), key].into_iter().chain(part.iter().map(Vec::as_slice)).collect();
+            self.propagation.add(db, &words);
+        }
+        self.stats.expired_fields += expired.len() as u64;
+        self.signal_modified(db, key);
+        self.name_subkeys(expired.iter().map(Vec::as_slice));
+        self.notify_edited(db, key, T::NAMES.class, T::NAMES.expired_event);
+        expired
+    }
+}

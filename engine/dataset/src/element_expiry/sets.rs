@@ -1,0 +1,102 @@
+//! How commands read and change sets, whose members may have expired.
+
+use std::borrow::Cow;
+
+use squall_clock::UnixMs;
+use squall_config::EventClass;
+use squall_resp::Args;
+use squall_store::{EncodingLimits, ExpiringCollection, Set};
+
+use crate::element_expiry::{Elements, Names};
+use crate::{CommandError, Dataset};
+
+/// A set without its expired members.
+#[derive(Clone, Copy)]
+pub struct LiveSet<'a> {
+    pub set: &'a Set,
+    /// Members that expire up to this time are hidden.
+    pub now: UnixMs,
+}
+
+impl<'a> LiveSet<'a> {
+    pub fn len(self) -> usize {
+        self.set.len() - self.set.expired_len(self.now)
+    }
+
+    pub fn hides(self, member: &[u8]) -> bool {
+        self.set.expiry(member).is_some_and(|at| at <= self.now)
+    }
+
+    pub fn contains(self, member: &[u8]) -> bool {
+        self.set.contains(member) && !self.hides(member)
+    }
+
+    /// The members without expiry times. Only a server that has to wait for their removal needs a copy.
+    pub fn members(self) -> Cow<'a, Set> {
+        if self.set.expired_len(self.now) == 0 {
+            return Cow::Borrowed(self.set.members());
+        }
+        let mut copy = self.set.clone();
+        copy.take_expired(self.now, usize::MAX);
+        Cow::Owned(copy.members().clone())
+    }
+}
+
+impl Dataset {
+    /// Looks up a set for reading. It is not empty.
+    #[inline]
+    pub fn read_set(&mut self, db: usize, key: &[u8]) -> Result<Option<LiveSet<'_>>, CommandError> {
+        let now = self.expire_elements_for_read(db, key);
+        Ok(self.read::<Set>(db, key)?.map(|set| LiveSet { set, now }).filter(|set| set.len() > 0))
+    }
+
+    #[inline]
+    pub fn edit_set<R>(
+        &mut self,
+        db: usize,
+        key: &[u8],
+        change: impl FnOnce(&mut Set, &EncodingLimits) -> R,
+    ) -> Result<Option<R>, CommandError> {
+        self.expire_elements_if_needed(db, key);
+        self.edit(db, key, change)
+    }
+
+    #[inline]
+    pub fn edit_or_create_set<R>(
+        &mut self,
+        db: usize,
+        key: &[u8],
+        change: impl FnOnce(&mut Set, &EncodingLimits) -> R,
+    ) -> Result<R, CommandError> {
+        self.expire_elements_if_needed(db, key);
+        self.edit_or_create(db, key, change)
+    }
+}
+
+impl Elements for Set {
+    const NAMES: Names = Names {
+        keyword: "MEMBERS",
+        plural: "members",
+        count: "numMembers",
+        remove: "SREM",
+        expire_at: "SPEXPIREAT",
+        class: EventClass::Set,
+        removed_event: "srem",
+        expire_event: "sexpire",
+        expired_event: "sexpired",
+        persist_event: "spersist",
+    };
+
+    fn look_up(
+        data: &mut Dataset,
+        db: usize,
+        key: &[u8],
+        members: Args<'_>,
+    ) -> Result<Vec<Option<Option<UnixMs>>>, CommandError> {
+        let live = data.read_set(db, key)?;
+        Ok(members
+            .iter()
+            .map(|member| live.filter(|live| live.contains(member)).map(|live| live.set.expiry(member)))
+            .collect())
+    }
+}

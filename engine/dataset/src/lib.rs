@@ -1,0 +1,292 @@
+//! The keys, and all that acts on them: how commands look them up and change them, expiry, what replicas and the
+//! append-only file learn of a change, and who watches, awaits or caches a key.
+//!
+//! [`Dataset`] knows clients by their number only. It knows no sessions, users or scripts, and sends nothing: what
+//! clients have to be told waits in `notifications` until the engine delivers it.
+//!
+//! - `table`: what a command is; `context`: what the handler of a command on keys gets; `arguments`: shared parsers;
+//! - `lookup`: look-ups, and the one place that notices a changed key; `collections`: reading and editing
+//!   collections; `writes`: storing, moving and flushing; `removal`: the one way out for a key;
+//! - `expiry`, `element_expiry`: expired keys, fields and members;
+//! - `propagation`: the replication stream; `journal`: the keys that have changed;
+//! - `notifications`, `watches`, `blocking`, `tracking`: the clients that learn of a change;
+//! - `indexes`, `cursors`: search; `sites`: active-active replication.
+#![forbid(unsafe_code)]
+
+pub mod access_clock;
+pub mod arguments;
+pub mod blocked_clients;
+mod blocking;
+mod client_id;
+pub mod collections;
+mod context;
+pub mod cursors;
+pub mod element_expiry;
+pub mod error;
+mod expiry;
+pub mod hyperloglog;
+pub mod indexes;
+mod journal;
+mod lookup;
+pub mod notifications;
+pub mod propagation;
+pub mod removal;
+pub mod sites;
+pub mod table;
+pub mod tracking;
+pub mod watches;
+mod writes;
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use rand_chacha::ChaCha8Rng;
+use rand_core::{Rng, SeedableRng};
+use squall_clock::{Mono, Now};
+use squall_config::{Config, EvictionPolicy};
+use squall_search::Indexes;
+use squall_store::{Keyspace, LazyFreeQueue, Partitioning, Slot};
+
+use crate::blocked_clients::BlockedClients;
+use crate::cursors::Cursors;
+use crate::propagation::Propagation;
+use crate::sites::site::Site;
+use crate::tracking::Tracking;
+use crate::watches::Watches;
+use collections::set_encoding_limits;
+use expiry::LocalVolatileKeys;
+use notifications::Notification;
+
+pub use client_id::ClientId;
+pub use context::{Blocking, DataContext, SlowFrom, SlowReply};
+pub use error::{CommandError, CommandResult};
+pub use journal::{Change, Journal, JournalPosition};
+pub use lookup::{Caller, string_of};
+
+/// Whether this server takes writes from clients or from its primary.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Role {
+    Primary,
+    Replica,
+}
+
+/// The keys, and all that acts on them.
+pub struct Dataset {
+    pub keyspace: Keyspace,
+    /// The engine's configuration. `Engine::configure` changes both.
+    pub config: Arc<Config>,
+    /// Set by the node at the start of each turn. All commands of a turn see the same time.
+    pub now: Now,
+    /// All randomness of the server.
+    pub rng: ChaCha8Rng,
+    /// Set by the node. It decides whether clients may write and whether expired keys are deleted.
+    pub role: Role,
+    /// True while a dataset is being loaded. Most commands are answered with `-LOADING`.
+    pub loading: bool,
+    /// A command of the primary or of the append-only file has read the clock. Another replay would give another result,
+    /// so the node rewrites the file.
+    pub has_replayed_clock_reading: bool,
+    /// Changes since the last snapshot began. The node resets it.
+    pub dirty: u64,
+    pub propagation: Propagation,
+    pub journal: Journal,
+    /// With `site-id`, and while the data comes from a server that has one.
+    pub site: Option<Box<Site>>,
+    pub watches: Watches,
+    pub blocked_clients: BlockedClients,
+    pub tracking: Tracking,
+    pub stats: DataStats,
+    /// Why nothing may be written now.
+    pub write_holds: WriteHolds,
+    /// Slots being imported as a whole. Their keys are not visible before the import is complete.
+    pub hidden_slots: BTreeSet<Slot>,
+    /// What finds documents by their contents.
+    pub indexes: Indexes,
+    pub cursors: Cursors,
+    /// `DEBUG SET-ACTIVE-EXPIRE`.
+    pub active_expire: bool,
+    /// What clients have to be told of changes, in order.
+    notifications: Vec<Notification>,
+    /// The fields of a hash that the next event is about.
+    named_subkeys: Vec<Bytes>,
+    /// Flushed and removed values that are still to be freed.
+    lazy_free_queue: LazyFreeQueue,
+    /// Volatile keys that exist on this replica only.
+    local_volatile_keys: LocalVolatileKeys,
+    /// The session that the current command runs for.
+    pub caller: Caller,
+}
+
+/// A thread of its own may hold it.
+const _: () = {
+    const fn is_send<T: Send>() {}
+    is_send::<Dataset>();
+};
+
+/// Why nothing may be written now. Expired keys are not deleted either, since that is a write.
+#[derive(Clone, Copy, Default, Debug)]
+pub struct WriteHolds {
+    /// `CLIENT PAUSE`.
+    pub pause: Option<Pause>,
+    /// A failover is in progress, or a replica has to catch up.
+    pub by_node: bool,
+    /// This primary of a group has not heard from the others for a moment.
+    pub by_group: bool,
+    /// A shutdown waits for the replicas, at most until then.
+    pub by_shutdown: Option<Mono>,
+}
+
+impl WriteHolds {
+    /// Whether writes are paused, by a client or by a shutdown.
+    pub fn is_paused(&self, now: Mono) -> bool {
+        self.pause.is_some_and(|pause| now < pause.until) || self.by_shutdown.is_some()
+    }
+
+    /// Whether writes are held for any reason. The server then neither expires nor evicts keys.
+    pub fn holds_writes(&self, now: Mono) -> bool {
+        self.by_node || self.by_group || self.is_paused(now)
+    }
+}
+
+/// `CLIENT PAUSE`: its end, and whether it holds back reads as well as writes.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Pause {
+    pub until: Mono,
+    pub includes_reads: bool,
+}
+
+/// Counters for INFO.
+#[derive(Clone, Copy, Default, Debug)]
+pub struct DataStats {
+    pub keyspace_hits: u64,
+    pub keyspace_misses: u64,
+    pub expired_keys: u64,
+    /// Hash fields.
+    pub expired_fields: u64,
+    /// Those keys and fields that no command accessed.
+    pub expired_keys_active: u64,
+    pub expired_fields_active: u64,
+    pub evicted_keys: u64,
+    /// Entries freed by the lazy-free queue.
+    pub lazyfreed_entries: u64,
+    /// Estimated share of volatile keys that have expired but are not deleted yet. A moving average over
+    /// expiry cycles.
+    pub expired_stale_share: f64,
+}
+
+impl DataStats {
+    /// Updates the average after an expiry cycle that found `due` expired keys among `volatile` ones.
+    fn record_expired_share(&mut self, due: usize, volatile: usize) {
+        const WEIGHT: f64 = 0.05;
+        let share = if volatile == 0 { 0.0 } else { due as f64 / volatile as f64 };
+        self.expired_stale_share = share * WEIGHT + self.expired_stale_share * (1.0 - WEIGHT);
+    }
+}
+
+impl Dataset {
+    /// Creates a dataset without keys. All randomness derives from `seed`.
+    pub fn new(config: Arc<Config>, seed: [u8; 32], now: Now) -> Dataset {
+        let mut rng = ChaCha8Rng::from_seed(seed);
+        let databases = if config.cluster_enabled { config.cluster_databases } else { config.databases };
+        let databases = databases as usize;
+        Dataset {
+            keyspace: new_keyspace(&config, databases, rng.next_u64(), now),
+            site: (!config.site_id.is_empty()).then(Box::default),
+            indexes: Indexes::new(crate::indexes::text_settings(&config)),
+            config,
+            now,
+            rng,
+            role: Role::Primary,
+            loading: false,
+            has_replayed_clock_reading: false,
+            dirty: 0,
+            propagation: Propagation::default(),
+            journal: Journal::default(),
+            watches: Watches::new(databases),
+            blocked_clients: BlockedClients::new(databases),
+            tracking: Tracking::default(),
+            stats: DataStats::default(),
+            write_holds: WriteHolds::default(),
+            hidden_slots: BTreeSet::new(),
+
+            cursors: Cursors::default(),
+            active_expire: true,
+            notifications: Vec::new(),
+            named_subkeys: Vec::new(),
+            lazy_free_queue: LazyFreeQueue::default(),
+            local_volatile_keys: LocalVolatileKeys::default(),
+            caller: Caller::default(),
+        }
+    }
+
+    /// Creates an empty keyspace with this server's configuration, for example to load a snapshot into.
+    pub fn create_keyspace(&mut self) -> Keyspace {
+        new_keyspace(&self.config, self.keyspace.databases(), self.rng.next_u64(), self.now)
+    }
+
+    /// Replaces all keys. The old ones are freed in slices. All watched keys count as changed.
+    pub fn replace_keyspace(&mut self, keyspace: Keyspace) {
+        assert_eq!(keyspace.databases(), self.keyspace.databases(), "both datasets have the same shape");
+        let mut old = std::mem::replace(&mut self.keyspace, keyspace);
+        self.free_later(old.flush_all());
+        self.note_replaced_keys();
+    }
+
+    /// Other keys have taken the place of all.
+    pub(crate) fn note_replaced_keys(&mut self) {
+        self.journal.record_beyond_keys();
+        self.local_volatile_keys = LocalVolatileKeys::default();
+        for db in 0..self.keyspace.databases() {
+            self.signal_modified_where(db, |_, _, _| true);
+        }
+        self.rebuild_indexes();
+        self.invalidate_everything();
+    }
+
+    pub fn is_lfu(&self) -> bool {
+        matches!(self.config.maxmemory_policy, EvictionPolicy::AllKeysLfu | EvictionPolicy::VolatileLfu)
+    }
+
+    /// Whether the key belongs to a slot that is being imported as a whole.
+    pub fn is_in_hidden_slot(&self, key: &[u8]) -> bool {
+        !self.hidden_slots.is_empty() && self.hidden_slots.contains(&squall_store::slot_of(key))
+    }
+
+    /// The number of keys in a slot that clients can see.
+    pub fn visible_keys_in_slot(&self, db: usize, slot: Slot) -> usize {
+        if self.hidden_slots.contains(&slot) { 0 } else { self.keyspace.db(db).slot_len(slot) }
+    }
+
+    /// The number of keys in a database that clients cannot see yet.
+    pub fn hidden_keys_len(&self, db: usize) -> usize {
+        self.hidden_slots.iter().map(|slot| self.keyspace.db(db).slot_len(*slot)).sum()
+    }
+
+    /// The number of keys in a slot, over all databases.
+    pub fn keys_in_slot(&self, slot: Slot) -> usize {
+        (0..self.keyspace.databases()).map(|db| self.keyspace.db(db).slot_len(slot)).sum()
+    }
+}
+
+/// `random_seed` decides the order of keys unless `hash-seed` does.
+fn new_keyspace(config: &Config, databases: usize, random_seed: u64, now: Now) -> Keyspace {
+    let partitioning = if config.cluster_enabled { Partitioning::BySlot } else { Partitioning::ByHash };
+    let mut keyspace = match config.hash_seed.as_str() {
+        "" => Keyspace::new(databases, random_seed, partitioning),
+        text => {
+            let mut keyspace = Keyspace::new(databases, seed_of(text), partitioning);
+            keyspace.keep_hash_seed();
+            keyspace
+        }
+    };
+    keyspace.set_new_entry_access(access_clock::initial_access(config, now));
+    set_encoding_limits(config, keyspace.limits_mut());
+    keyspace
+}
+
+/// The same number on every machine (FNV-1a), so that a SCAN that one server began can be continued at another.
+fn seed_of(text: &str) -> u64 {
+    let mix = |hash: u64, byte: u8| (hash ^ u64::from(byte)).wrapping_mul(0x100_0000_01b3);
+    text.bytes().fold(0xcbf2_9ce4_8422_2325, mix)
+}

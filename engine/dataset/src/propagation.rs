@@ -1,0 +1,328 @@
+//! What replicas and the append-only file get to know of a command: a stream of commands in RESP, with SELECT
+//! before a change of database and MULTI/EXEC around commands that must be applied together.
+//!
+//! A write that changed `dirty` is propagated as the client sent it, unless its handler calls
+//! [`Propagation::replace`] to propagate other commands or [`Propagation::suppress`] to propagate none.
+//! [`Propagation::add`] propagates additional commands, such as the DEL of an expired key.
+//! [`Propagation::replace_for_replicas`] is for commands without data, which the append-only file does not
+//! need. The effects of one client request are applied together, and EXEC is one request.
+
+use std::ops::Range;
+
+use bytes::{Bytes, BytesMut};
+use squall_resp::{Args, encode_command};
+
+/// Capacity of the buffer for one request that is kept for the next.
+const KEPT_BYTES_MAX: usize = 64 << 10;
+
+/// The commands to propagate that the node has not taken yet.
+#[derive(Default)]
+pub struct Propagation {
+    /// Whether there are replicas or a backlog. If nothing consumes the stream, nothing is encoded.
+    pub feeds_replicas: bool,
+    /// Whether the node filters the stream for slots that are being migrated.
+    pub feeds_slot_migration: bool,
+    /// Whether the append-only file is enabled.
+    pub feeds_aof: bool,
+    /// True while commands of the primary run. The node forwards their bytes itself.
+    is_muted: bool,
+    /// Encoded commands, ready to be taken, and their number.
+    stream: BytesMut,
+    stream_commands: u64,
+    /// The database selected at the end of the stream. `None` if the next command is preceded by SELECT.
+    stream_db: Option<usize>,
+    /// The database that the latest SELECT has named.
+    last_db: usize,
+    /// The parts of the stream that the append-only file does not get.
+    replica_only_ranges: Vec<Range<usize>>,
+    /// The effects of the current request, encoded one after the other. They are copied to the stream at its end, because
+    /// MULTI has to precede them if there are several.
+    effects: Vec<PropagatedCommand>,
+    encoded: BytesMut,
+    /// How the current command is propagated.
+    mode: PropagationMode,
+    /// The database of the current command.
+    db: usize,
+    /// The effects of a script that waits for its next time slice.
+    paused_request: Option<PausedRequest>,
+}
+
+/// The effects of an unfinished request, kept apart from those of other requests.
+struct PausedRequest {
+    effects: Vec<PropagatedCommand>,
+    encoded: BytesMut,
+    mode: PropagationMode,
+    db: usize,
+}
+
+/// One propagated command of the current request.
+#[derive(Clone, Copy)]
+struct PropagatedCommand {
+    db: usize,
+    /// Where the command ends in `encoded`.
+    end: usize,
+    /// Whether the append-only file gets it, too.
+    for_aof: bool,
+    /// Whether it may be applied without the others.
+    is_apart: bool,
+}
+
+/// How a command that changed something is propagated.
+#[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
+pub enum PropagationMode {
+    /// As the client sent it.
+    #[default]
+    Verbatim,
+    /// By the commands that its handler recorded, if any.
+    Custom,
+}
+
+impl Propagation {
+    /// Propagates `command` instead of the current command. Several calls propagate several commands.
+    pub fn replace(&mut self, command: &[&[u8]]) {
+        self.mode = PropagationMode::Custom;
+        self.add(self.db, command);
+    }
+
+    /// Does not propagate the current command.
+    pub fn suppress(&mut self) {
+        self.mode = PropagationMode::Custom;
+    }
+
+    /// Propagates `command` in database `db`, before the current command.
+    pub fn add(&mut self, db: usize, command: &[&[u8]]) {
+        if self.has_consumers() {
+            encode_command(&mut self.encoded, command.iter().copied());
+            self.effects.push(PropagatedCommand {
+                db,
+                end: self.encoded.len(),
+                for_aof: true,
+                is_apart: false,
+            });
+        }
+    }
+
+    /// The command that was added last may be applied without the others of its request.
+    pub(crate) fn set_last_apart(&mut self) {
+        if self.has_consumers()
+            && let Some(last) = self.effects.last_mut()
+        {
+            last.is_apart = true;
+        }
+    }
+
+    /// Propagates `command` instead of the current command, but only to replicas.
+    pub fn replace_for_replicas(&mut self, command: &[&[u8]]) {
+        self.mode = PropagationMode::Custom;
+        if self.feeds_replicas && !self.is_muted {
+            encode_command(&mut self.encoded, command.iter().copied());
+            self.effects.push(PropagatedCommand {
+                db: self.db,
+                end: self.encoded.len(),
+                for_aof: false,
+                is_apart: false,
+            });
+        }
+    }
+
+    /// Appends a record of a site to the stream. It names its databases itself.
+    pub(crate) fn append_record(&mut self, words: &[&[u8]]) {
+        self.write_select(self.last_db);
+        encode_command(&mut self.stream, words.iter().copied());
+        self.stream_commands += 1;
+    }
+
+    /// The effects of the current command are in a site's open unit. An empty command stands for them, so that the
+    /// request counts as unfinished until it ends.
+    #[inline]
+    pub(crate) fn leave_to_unit(&mut self) {
+        self.suppress();
+        if self.effects.is_empty() {
+            self.effects.push(PropagatedCommand { db: self.db, end: 0, for_aof: true, is_apart: false });
+        }
+    }
+
+    /// How far the effects of the current request go.
+    pub fn mark(&self) -> (usize, usize) {
+        (self.effects.len(), self.encoded.len())
+    }
+
+    /// Takes back what the current command has propagated since `mark`. `None` if it stands for itself.
+    pub(crate) fn take_since(&mut self, (effects, bytes): (usize, usize)) -> Option<BytesMut> {
+        let taken = BytesMut::from(&self.encoded[bytes..]);
+        self.effects.truncate(effects);
+        self.encoded.truncate(bytes);
+        (self.mode == PropagationMode::Custom).then_some(taken)
+    }
+
+    /// Writes SELECT before the next command, because the stream has a new reader.
+    pub fn force_select(&mut self) {
+        self.stream_db = None;
+    }
+
+    /// This server's writes continue a history that ends in the database `db`.
+    pub fn continue_in(&mut self, db: usize) {
+        (self.stream_db, self.last_db) = (None, db);
+    }
+
+    /// Takes the encoded stream, if it is not empty.
+    pub fn take(&mut self) -> Option<Bytes> {
+        (!self.stream.is_empty()).then(|| self.stream.split().freeze())
+    }
+
+    /// Takes the ranges of the stream that the append-only file does not get. Call it together with
+    /// [`Propagation::take`].
+    pub fn take_replica_only_ranges(&mut self) -> Vec<Range<usize>> {
+        std::mem::take(&mut self.replica_only_ranges)
+    }
+
+    /// Takes the number of commands in the stream.
+    pub fn take_count(&mut self) -> u64 {
+        std::mem::take(&mut self.stream_commands)
+    }
+
+    /// The database selected at the end of the stream. `None` if the next command is preceded by SELECT.
+    pub fn stream_database(&self) -> Option<usize> {
+        self.stream_db
+    }
+
+    /// The database selected at the end of the history, also if the next command is preceded by SELECT.
+    pub fn last_database(&self) -> usize {
+        self.last_db
+    }
+
+    /// True while effects of an unfinished request are not yet in the stream. The dataset is then ahead of
+    /// the stream.
+    pub fn has_unfinished_request(&self) -> bool {
+        !self.effects.is_empty()
+            || self.paused_request.as_ref().is_some_and(|paused| !paused.effects.is_empty())
+    }
+
+    /// The number of encoded bytes that wait to be taken.
+    pub fn len(&self) -> usize {
+        self.stream.len()
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.stream.is_empty()
+    }
+
+    /// Turns recording off for commands of the primary.
+    #[inline]
+    pub fn set_muted(&mut self, muted: bool) {
+        self.is_muted = muted;
+    }
+
+    /// Puts the effects of the current script aside, so that other requests can run.
+    pub fn pause_request(&mut self) {
+        assert!(self.paused_request.is_none(), "one script runs at a time");
+        self.paused_request = Some(PausedRequest {
+            effects: std::mem::take(&mut self.effects),
+            encoded: std::mem::take(&mut self.encoded),
+            mode: self.mode,
+            db: self.db,
+        });
+    }
+
+    /// Continues with the effects of the paused script.
+    pub fn resume_request(&mut self) {
+        let paused = self.paused_request.take().expect("a paused request");
+        assert!(self.effects.is_empty(), "no other request is unfinished");
+        self.effects = paused.effects;
+        self.encoded = paused.encoded;
+        (self.mode, self.db) = (paused.mode, paused.db);
+    }
+
+    /// Turns recording off if `pause` is true. Returns the value to pass to
+    /// [`Propagation::resume_recording`].
+    pub fn pause_recording(&mut self, pause: bool) -> bool {
+        let muted = self.is_muted;
+        self.is_muted |= pause;
+        muted
+    }
+
+    pub fn resume_recording(&mut self, muted: bool) {
+        self.is_muted = muted;
+    }
+
+    /// Begins a command, which may be nested in EXEC or a script. Returns the state that
+    /// [`Propagation::end_command`] restores.
+    #[inline]
+    pub fn begin_command(&mut self, db: usize) -> (PropagationMode, usize) {
+        let outer = (self.mode, self.db);
+        self.mode = PropagationMode::Verbatim;
+        self.db = db;
+        outer
+    }
+
+    /// Ends a command. `changed` tells whether it changed `dirty`.
+    #[inline]
+    pub fn end_command(&mut self, outer: (PropagationMode, usize), changed: bool, args: Args<'_>) {
+        if changed && self.has_consumers() && self.mode == PropagationMode::Verbatim {
+            encode_command(&mut self.encoded, args.iter());
+            self.effects.push(PropagatedCommand {
+                db: self.db,
+                end: self.encoded.len(),
+                for_aof: true,
+                is_apart: false,
+            });
+        }
+        (self.mode, self.db) = outer;
+    }
+
+    /// Appends the effects of a client request to the stream, to be applied together.
+    #[inline]
+    pub fn finish_request(&mut self) {
+        if !self.effects.is_empty() {
+            self.append_to_stream();
+        }
+    }
+
+    /// Whether propagated commands have a consumer and have to be encoded.
+    pub fn has_consumers(&self) -> bool {
+        (self.feeds_replicas || self.feeds_aof || self.feeds_slot_migration) && !self.is_muted
+    }
+
+    fn append_to_stream(&mut self) {
+        if self.effects[0].end == 0 {
+            if self.effects.len() == 1 {
+                return self.effects.clear();
+            }
+            self.effects.remove(0);
+        }
+        let is_group = self.effects.len() > 1 && self.effects.iter().any(|effect| !effect.is_apart);
+        self.stream_commands += self.effects.len() as u64 + if is_group { 2 } else { 0 };
+        let effects = std::mem::take(&mut self.effects);
+        let mut start = 0;
+        for (index, &PropagatedCommand { db, end, for_aof, .. }) in effects.iter().enumerate() {
+            self.write_select(db);
+            if is_group && index == 0 {
+                encode_command(&mut self.stream, [b"MULTI".as_slice()].into_iter());
+            }
+            let command_start = self.stream.len();
+            self.stream.extend_from_slice(&self.encoded[start..end]);
+            if !for_aof {
+                self.replica_only_ranges.push(command_start..self.stream.len());
+            }
+            start = end;
+        }
+        if is_group {
+            encode_command(&mut self.stream, [b"EXEC".as_slice()].into_iter());
+        }
+        self.encoded.clear();
+        if self.encoded.capacity() > KEPT_BYTES_MAX {
+            self.encoded = BytesMut::new();
+        }
+        self.effects = effects;
+        self.effects.clear();
+    }
+
+    fn write_select(&mut self, db: usize) {
+        if self.stream_db != Some(db) {
+            let number = db.to_string();
+            encode_command(&mut self.stream, [b"SELECT".as_slice(), number.as_bytes()].into_iter());
+            (self.stream_db, self.last_db) = (Some(db), db);
+            self.stream_commands += 1;
+        }
+    }
+}

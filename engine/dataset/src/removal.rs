@@ -1,0 +1,62 @@
+//! The one way out for a key. Why it goes decides what is propagated, counted and told to clients.
+
+use squall_config::EventClass;
+
+use crate::Dataset;
+
+/// Why a key is removed.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Removal {
+    /// A command deletes it. The command is propagated, and reports the event.
+    Command,
+    /// Its last element is gone. Whoever took the element reports the change.
+    Emptied,
+    Expired,
+    /// SCAN or RANDOMKEY has come across it. No other change depends on it, so replicas may apply it alone.
+    ExpiredInPassing,
+    Evicted,
+    /// Another node owns its slot.
+    SlotLost,
+}
+
+impl Dataset {
+    /// Removes a key, expired or not. Returns false if there is none.
+    #[inline]
+    pub fn remove(&mut self, db: usize, key: &[u8], why: Removal) -> bool {
+        let Some(removed) = self.keyspace.db_mut(db).remove(key) else { return false };
+        self.free_removed(removed);
+        match why {
+            Removal::Command => self.record_change(db, key),
+            Removal::Emptied => {}
+            Removal::Expired | Removal::ExpiredInPassing => {
+                self.propagate_removal(self.config.lazyfree_lazy_expire, db, key);
+                if why == Removal::ExpiredInPassing {
+                    self.propagation.set_last_apart();
+                }
+                self.stats.expired_keys += 1;
+                // No client caused the deletion, so every client that tracks the key is notified.
+                self.signal_modified_by(None, db, key);
+                self.notify(EventClass::Expired, "expired", db, key);
+            }
+            Removal::Evicted => {
+                self.propagate_removal(self.config.lazyfree_lazy_eviction, db, key);
+                self.stats.evicted_keys += 1;
+                self.signal_modified(db, key);
+                self.notify(EventClass::Evicted, "evicted", db, key);
+            }
+            Removal::SlotLost => {
+                self.propagate_removal(false, db, key);
+                self.record_change(db, key);
+            }
+        }
+        true
+    }
+
+    /// A site sends each changed key by itself.
+    pub fn propagate_removal(&mut self, is_lazy: bool, db: usize, key: &[u8]) {
+        let command: &[u8] = if is_lazy { b"UNLINK" } else { b"DEL" };
+        if self.site.is_none() {
+            self.propagation.add(db, &[command, key]);
+        }
+    }
+}

@@ -1,0 +1,118 @@
+//! Writes effects of this site into the open unit. The keyspace shows them already.
+
+use squall_config::Config;
+use squall_site::{Change, Content, Effect, Key, Kind, Merging, Step, Writer};
+use squall_store::{End, Entry, Keyspace, List, Stream, ZSet};
+
+use super::elements::{content_of, expiry_of, kind_of, names_of, score_in};
+use super::site::Shared;
+use crate::Dataset;
+
+pub(super) struct Author<'a> {
+    pub keyspace: &'a Keyspace,
+    pub shared: &'a mut Shared,
+    pub now_ms: u64,
+    pub whole_bytes: &'a mut u64,
+    minus_zeros: &'a mut Vec<(usize, Vec<u8>, Vec<u8>)>,
+    config: &'a Config,
+    writer: Writer,
+}
+
+impl Dataset {
+    /// `None` unless this server is the primary of a site that has a dataset.
+    #[inline]
+    pub(super) fn author(&mut self) -> Option<Author<'_>> {
+        let site = self.site.as_deref_mut()?;
+        Some(Author {
+            keyspace: &self.keyspace,
+            shared: site.shared.as_mut()?,
+            now_ms: self.now.unix_ms().0,
+            whole_bytes: &mut site.whole_bytes,
+            minus_zeros: &mut site.minus_zeros,
+            config: &self.config,
+            writer: site.writer?,
+        })
+    }
+
+    /// Only a large sorted set can hold minus zero, and the same set may be small at another site. So no site keeps it.
+    pub(super) fn replace_minus_zeros(&mut self) {
+        for (db, key, member) in std::mem::take(&mut self.site_mut().minus_zeros) {
+            let (database, limits) = self.keyspace.db_and_limits(db);
+            if let Some(mut entry) = database.lookup_mut(&key) {
+                entry.edit(|zset: &mut ZSet| zset.remove(&member).map(|_| zset.insert(&member, 0.0, limits)));
+            }
+        }
+    }
+
+    /// What makes this server's ids in lists and streams differ from those of other sites.
+    pub fn site_mark(&mut self) -> Option<u16> {
+        self.author().map(|author| author.mark())
+    }
+}
+
+impl<'a> Author<'a> {
+    /// The rank of the site's name tells sites apart, and the rest the writers of one site.
+    pub fn mark(&self) -> u16 {
+        let rank = self.config.site_peers.iter().filter(|peer| peer.site < self.config.site_id).count();
+        (self.writer.0 as u16) << 3 | rank as u16
+    }
+
+    pub fn entry(&self, key: Key<'_>) -> Option<&'a Entry> {
+        self.keyspace.db(key.db).lookup(key.name)
+    }
+
+    #[inline]
+    pub fn note(&mut self, key: Key<'_>, change: Change<'_>) {
+        let Shared { state, beside, .. } = &mut *self.shared;
+        match change {
+            Change::Set { .. } | Change::Delete { .. } | Change::DropExpiry => beside.lists.forget(key),
+            Change::Flush => beside.lists.flush(key.db),
+            _ => {}
+        }
+        state.open(self.writer, &self.config.site_id, self.now_ms);
+        state.note(&Effect { key, change });
+    }
+
+    pub fn put(&mut self, key: Key<'_>, kind: Kind, element: &[u8], content: &Content, merging: Merging) {
+        if kind == Kind::SortedSet
+            && score_in(content).is_some_and(|score| score == 0.0 && score.is_sign_negative())
+        {
+            self.minus_zeros.push((key.db, key.name.to_vec(), element.to_vec()));
+            return self.put(key, kind, element, &Content::of("0"), merging);
+        }
+        self.note(
+            key,
+            Change::Put { kind, element, bytes: &content.bytes, expires: content.expires, merging },
+        );
+    }
+
+    /// False if the result has to be sent in its place.
+    pub fn step(&mut self, key: Key<'_>, kind: Kind, element: &[u8], step: Step) -> bool {
+        let on = self.shared.state.versions.base_of(key, kind, element, step);
+        on.inspect(|&on| self.note(key, Change::Step { kind, element, on, step })).is_some()
+    }
+
+    /// Deletes what this site has seen of the key, and puts what it holds now.
+    pub fn replace(&mut self, key: Key<'_>) {
+        let entry = self.entry(key);
+        let expires = entry.and_then(expiry_of);
+        if let Some(string) = entry.and_then(Entry::string) {
+            return self.note(key, Change::Set { bytes: string.as_bytes(&mut itoa::Buffer::new()), expires });
+        }
+        self.note(key, Change::Delete { has_expired: false });
+        let Some(entry) = entry else { return };
+        if let Some(list) = entry.collection::<List>() {
+            self.pushed(key, list, End::Tail, list.len());
+        } else if let Some(stream) = entry.collection::<Stream>() {
+            self.stream_created(key, stream);
+        } else {
+            for name in names_of(entry) {
+                let content = content_of(entry, &name).expect("it was listed");
+                self.put(key, kind_of(entry), &name, &content, Merging::Newest);
+            }
+        }
+        if expires.is_some() {
+            self.note(key, Change::Expire(expires));
+        }
+    }
+}

@@ -1,0 +1,423 @@
+//! Finds the effects of a command: looks at its keys, runs its handler, and looks again.
+
+use squall_resp::{Args, Limits, Parsed, RequestParser, encode_command};
+use squall_site::{Change, Content, Key, Kind, Merging, Step};
+use squall_store::{Entry, List, Stream, parse_i64};
+
+use super::author::Author;
+use super::definitions::DEFINITIONS_DB;
+use super::elements::{content_of, expiry_of, kind_of, len_of};
+use super::list_effects;
+use super::sending::{Part, Sending};
+use super::site::Site;
+use crate::error::READONLY;
+use crate::table::{Command, Group, Handler};
+use crate::{CommandError, CommandResult, Dataset};
+
+/// No sum of eight sites' counters below this overflows.
+const COUNTER_MAX: u128 = 1 << 59;
+/// No such sum of scores is rounded.
+const SCORE_COUNTER_MAX: u64 = 1 << 47;
+/// A unit that is longer ends with its request.
+const UNIT_BYTES: usize = 64 << 10;
+
+/// A command that changes a part of its keys.
+#[derive(Clone, Copy)]
+struct Call<'a> {
+    name: &'a str,
+    args: Args<'a>,
+    part: Part,
+}
+
+/// A key before the command.
+#[derive(Default)]
+struct Before<'a> {
+    name: &'a [u8],
+    /// `None` if it was missing or had expired.
+    kind: Option<Kind>,
+    has_expired: bool,
+    expires: Option<u64>,
+    /// The number of elements; for SETBIT that of bytes.
+    len: usize,
+    named: Vec<(&'a [u8], Option<Content>)>,
+    matches: Vec<usize>,
+    stream: Option<Box<Stream>>,
+}
+
+/// A command that is to run at a site.
+#[derive(Clone, Copy)]
+pub struct SiteCommand<'a, H: 'static> {
+    pub command: &'a Command<H>,
+    pub full_name: &'a str,
+    pub sending: Sending,
+    pub db: usize,
+    pub args: Args<'a>,
+}
+
+/// Calls `run`, the command's handler, at a server whose dataset belongs to a site.
+pub fn run_at_site<S: AsMut<Dataset>, H: Copy>(
+    server: &mut S,
+    request: SiteCommand<'_, H>,
+    mut run: impl FnMut(&mut S) -> CommandResult,
+) -> CommandResult {
+    let SiteCommand { command, full_name, sending, args, .. } = request;
+    let site = server.as_mut().site_mut();
+    if !matches!(command.handler, Handler::Data(_))
+        || site.state().is_some_and(|state| state.open_bytes() > UNIT_BYTES)
+    {
+        // Earlier requests must not wait for the end of a script, and a snapshot needs whole units.
+        server.as_mut().seal_unit();
+    } else if !site.changed.is_empty() {
+        server.as_mut().send_changes();
+    }
+    let site = server.as_mut().site_mut();
+    match sending {
+        Sending::Snapshot | Sending::SnapshotIfReload
+            if site.state().is_some_and(|state| state.open_bytes() > 0)
+                && (sending == Sending::Snapshot || args.get(1).is_none_or(is_reload)) =>
+        {
+            return Err(CommandError::line(
+                "ERR A site takes no snapshot in the middle of a transaction that has written",
+            ));
+        }
+        Sending::NotAtAll | Sending::Snapshot | Sending::SnapshotIfReload => return run(server),
+        Sending::Publish => {
+            site.published.extend(site.writer.map(|_| (args.at(1).to_vec(), args.at(2).to_vec())));
+            return run(server);
+        }
+        Sending::Refused(reason) => {
+            let name = full_name.to_uppercase();
+            return Err(CommandError::line(format!("ERR {name} is not allowed with site-id: {reason}")));
+        }
+        _ if !site.may_write() => {
+            return Err(CommandError::line(site.refusal.clone().unwrap_or(READONLY.into())));
+        }
+        _ => {}
+    }
+    let result = run_write(server, request, &mut run);
+    server.as_mut().propagation.leave_to_unit();
+    result
+}
+
+fn run_write<S: AsMut<Dataset>, H: Copy>(
+    server: &mut S,
+    request: SiteCommand<'_, H>,
+    run: &mut impl FnMut(&mut S) -> CommandResult,
+) -> CommandResult {
+    let SiteCommand { command, full_name, sending, db, args } = request;
+    let (dirty, mark) = (server.as_mut().dirty, server.as_mut().propagation.mark());
+    let mut run_muted = |server: &mut S| {
+        let muted = server
+            .as_mut()
+            .propagation
+            .pause_recording(!matches!(sending, Sending::WithinSite | Sending::Within(Part::Chosen)));
+        let result = run(server);
+        server.as_mut().propagation.resume_recording(muted);
+        result
+    };
+    let result;
+    match sending {
+        Sending::Set => {
+            server.as_mut().site_mut().knows_change = true;
+            result = run_muted(server);
+            server.as_mut().site_mut().knows_change = false;
+            let (key, has_changed) = (Key { db, name: args.at(1) }, server.as_mut().dirty != dirty);
+            match server.as_mut().author().filter(|_| has_changed) {
+                Some(mut author) if args.len() == 3 => {
+                    author.note(key, Change::Set { bytes: args.at(2), expires: None })
+                }
+                Some(mut author) => author.replace(key),
+                None => {}
+            }
+            return result;
+        }
+        Sending::Within(part) => {
+            let call = Call::of(full_name, args, part);
+            let befores = server.as_mut().look_before(command, db, call)?;
+            result = run_muted(server);
+            let propagated = server.as_mut().propagation.take_since(mark);
+            let members = &mut server.as_mut().site_mut().removed_members;
+            for_each_command(&propagated.filter(|_| call.name == "spop").unwrap_or_default(), |srem| {
+                members.extend(srem.iter().skip(2).map(<[u8]>::to_vec));
+            });
+            server.as_mut().send_parts(db, call, &befores);
+        }
+        Sending::WithinSite => {
+            result = run_muted(server);
+            let (propagated, has_changed) =
+                (server.as_mut().propagation.take_since(mark), server.as_mut().dirty != dirty);
+            let site = server.as_mut().site_mut();
+            site.changed.clear();
+            match propagated {
+                Some(commands) => site.own_commands = commands,
+                None if has_changed => encode_command(&mut site.own_commands, args.iter()),
+                None => {}
+            }
+        }
+        Sending::Flush | Sending::FlushAll => {
+            result = run_muted(server);
+            let flushed = if sending == Sending::FlushAll {
+                0..server.as_mut().keyspace.databases()
+            } else {
+                db..db + 1
+            };
+            if let Some(mut author) = server.as_mut().author().filter(|_| result.is_ok()) {
+                author.shared.beside.definitions.clear();
+                flushed
+                    .chain([DEFINITIONS_DB])
+                    .for_each(|db| author.note(Key { db, name: b"" }, Change::Flush));
+            }
+        }
+        Sending::Definitions => {
+            let before = server.as_mut().definitions();
+            result = run_muted(server);
+            server.as_mut().send_definitions(&before);
+        }
+        _ => result = run_muted(server),
+    }
+    server.as_mut().send_changes();
+    let site = server.as_mut().site_mut();
+    site.removed_members.clear();
+    let commands = std::mem::take(&mut site.own_commands);
+    if let Some(mut author) = server.as_mut().author().filter(|_| !commands.is_empty()) {
+        author.note(Key { db, name: b"" }, Change::WithinSite(&commands));
+    }
+    result
+}
+
+fn is_reload(word: &[u8]) -> bool {
+    ["reload", "loadaof", "restart"].iter().any(|name| word.eq_ignore_ascii_case(name.as_bytes()))
+}
+
+pub(super) fn for_each_command(mut encoded: &[u8], mut visit: impl FnMut(Args<'_>)) {
+    let mut parser = None;
+    while !encoded.is_empty() {
+        let parser = parser.get_or_insert_with(RequestParser::new);
+        let Ok(Parsed::Command { consumed }) = parser.parse(encoded, &Limits::OF_SERVERS) else { return };
+        visit(parser.args(encoded));
+        encoded = &encoded[consumed..];
+    }
+}
+
+impl<'a> Call<'a> {
+    fn of(name: &'a str, args: Args<'a>, part: Part) -> Call<'a> {
+        let mut options =
+            args.iter().skip(2).take_while(|word| word.first().is_some_and(u8::is_ascii_alphabetic));
+        let is_increment = name == "zadd" && options.any(|word| word.eq_ignore_ascii_case(b"incr"));
+        let is_increment = is_increment && !args.at(2).to_ascii_lowercase().starts_with(b"inf");
+        Call { name, args, part: if is_increment { Part::Number(Some(args.len() - 1)) } else { part } }
+    }
+
+    /// The words that may name an element which the command changes.
+    fn names(self) -> Vec<&'a [u8]> {
+        let mut names = match self.part {
+            Part::Number(at) => vec![at.map_or(&[][..], |at| self.args.at(at))],
+            Part::Named => self.args.iter().skip(2).collect(),
+            _ => Vec::new(),
+        };
+        names.sort_unstable();
+        names.dedup();
+        names
+    }
+
+    fn check_counter(self, before: &Before<'_>) -> CommandResult {
+        let amount = || parse_i64(self.args.at(self.args.len() - 1)).map(i128::from);
+        let amount = match self.name {
+            "incr" => Some(1),
+            "decr" => Some(-1),
+            "incrby" | "hincrby" => amount(),
+            "decrby" => amount().map(|amount| -amount),
+            _ => return Ok(()),
+        };
+        let old = before.named[0].1.as_ref().map_or(Some(0), Content::number);
+        match old
+            .zip(amount)
+            .is_some_and(|(old, amount)| (i128::from(old) + amount).unsigned_abs() > COUNTER_MAX)
+        {
+            true => Err(CommandError::line(
+                "ERR increment or decrement would overflow: with site-id, counters end at 2^59",
+            )),
+            false => Ok(()),
+        }
+    }
+}
+
+impl Dataset {
+    #[inline]
+    pub(super) fn site_mut(&mut self) -> &mut Site {
+        self.site.get_or_insert_default()
+    }
+
+    fn take_changed(&mut self) -> Vec<(usize, Vec<u8>)> {
+        let mut changed = std::mem::take(&mut self.site_mut().changed);
+        changed.sort_unstable();
+        changed.dedup();
+        changed
+    }
+
+    /// Sends the keys that have changed by their result.
+    pub(super) fn send_changes(&mut self) {
+        let changed = self.take_changed();
+        if let Some(mut author) = self.author() {
+            changed.iter().for_each(|(db, name)| author.replace(Key { db: *db, name }));
+        }
+        self.replace_minus_zeros();
+    }
+
+    fn send_definitions(&mut self, before: &super::definitions::Definitions) {
+        let after = self.definitions();
+        let Some(mut author) = self.author() else { return };
+        for name in before.keys().filter(|name| !after.contains_key(*name)) {
+            author.note(Key { db: DEFINITIONS_DB, name }, Change::Delete { has_expired: false });
+            author.shared.beside.definitions.remove(name);
+        }
+        for (name, bytes) in after.into_iter().filter(|(name, bytes)| before.get(name) != Some(bytes)) {
+            author
+                .note(Key { db: DEFINITIONS_DB, name: &name }, Change::Set { bytes: &bytes, expires: None });
+            author.shared.beside.definitions.insert(name, bytes);
+        }
+        let wanted = author.shared.beside.definitions.clone();
+        self.follow_definitions(&wanted);
+    }
+
+    fn look_before<'a, H: Copy>(
+        &mut self,
+        command: &Command<H>,
+        db: usize,
+        call: Call<'a>,
+    ) -> Result<Vec<Before<'a>>, CommandError> {
+        let (now, mut befores) = (self.now.unix_ms(), Vec::with_capacity(1));
+        for found in command.find_keys(call.args).unwrap_or_default() {
+            let name = call.args.at(found.index);
+            if matches!(command.group, Group::Hash | Group::Set) {
+                self.expire_shared_fields(Key { db, name }, now, usize::MAX);
+            }
+            let stored = self.keyspace.db(db).lookup(name);
+            let live = stored.filter(|entry| !entry.is_expired(now) || self.caller.sees_expired);
+            let content = |name| {
+                live.filter(|entry| kind_of(entry) != Kind::Whole).and_then(|entry| content_of(entry, name))
+            };
+            let before = Before {
+                name,
+                kind: live.map(kind_of),
+                has_expired: stored.is_some() && live.is_none(),
+                expires: live.and_then(expiry_of),
+                len: live
+                    .map_or(0, |entry| entry.string().map_or_else(|| len_of(entry), |string| string.len())),
+                named: call.names().into_iter().map(|name| (name, content(name))).collect(),
+                matches: live
+                    .and_then(Entry::collection::<List>)
+                    .map_or(Vec::new(), |list| list_effects::matches(call.name, call.args, list)),
+                stream: live.and_then(Entry::collection::<Stream>).cloned().map(Box::new),
+            };
+            call.check_counter(&before)?;
+            befores.push(before);
+        }
+        Ok(befores)
+    }
+
+    fn send_parts(&mut self, db: usize, call: Call<'_>, befores: &[Before<'_>]) {
+        let (changed, members) = (self.take_changed(), std::mem::take(&mut self.site_mut().removed_members));
+        let Some(mut author) = self.author() else { return };
+        for (changed_db, name) in &changed {
+            let key = Key { db: *changed_db, name };
+            let before = befores.iter().find(|before| key == Key { db, name: before.name });
+            if before.and_then(|before| author.key_changed(key, call, before, &members)).is_none() {
+                author.replace(key);
+            }
+        }
+    }
+}
+
+impl Author<'_> {
+    /// `None` if the key has to be sent by its result.
+    fn key_changed(
+        &mut self,
+        key: Key<'_>,
+        call: Call<'_>,
+        before: &Before<'_>,
+        members: &[Vec<u8>],
+    ) -> Option<()> {
+        let entry = self.entry(key);
+        let kind = before
+            .kind
+            .or(entry.map(kind_of))
+            .filter(|kind| entry.is_none_or(|entry| kind_of(entry) == *kind))?;
+        if before.has_expired {
+            self.note(key, Change::Delete { has_expired: true });
+        } else if before.kind.is_none() {
+            self.note(key, Change::DropExpiry);
+        }
+        match call.part {
+            Part::Expiry => _ = entry?,
+            Part::Value(merging) => self.value_changed(key, merging)?,
+            Part::Bit => {
+                let bit = parse_i64(call.args.at(2))?.try_into().ok()?;
+                let is_step = call.args.at(3) == b"1" && before.len > Step::NUMBER_BYTES_MAX;
+                if !is_step || !self.step(key, kind, b"", Step::SetBit(bit)) {
+                    self.value_changed(key, Merging::Bits)?;
+                }
+            }
+            Part::Number(_) => self.number_changed(key, entry?, before.named.first()?)?,
+            Part::Pairs => {
+                for (element, bytes) in call.args.iter().skip(2).zip(call.args.iter().skip(3)).step_by(2) {
+                    self.note(
+                        key,
+                        Change::Put { kind, element, bytes, expires: None, merging: Merging::Newest },
+                    );
+                }
+            }
+            Part::Named => {
+                for (element, old) in &before.named {
+                    match entry.and_then(|entry| content_of(entry, element)) {
+                        same if same == *old => {}
+                        Some(content) => self.put(key, kind, element, &content, Merging::Newest),
+                        None => self.note(key, Change::Remove { kind, element }),
+                    }
+                }
+            }
+            Part::Chosen if entry.map_or(0, len_of) + members.len() != before.len => return None,
+            Part::Chosen => {
+                members.iter().for_each(|element| self.note(key, Change::Remove { kind, element }))
+            }
+            Part::List => self.list_changed(key, call.name, call.args, &before.matches)?,
+            Part::Stream => match &before.stream {
+                Some(old) => self.stream_changed(key, old, entry?.collection()?, call.name, call.args),
+                None => self.stream_created(key, entry?.collection()?),
+            },
+        }
+        match entry.map(expiry_of) {
+            None => self.note(key, Change::DropExpiry),
+            Some(expires) if expires != before.expires || call.part == Part::Expiry => {
+                self.note(key, Change::Expire(expires))
+            }
+            Some(_) => {}
+        }
+        Some(())
+    }
+
+    fn value_changed(&mut self, key: Key<'_>, merging: Merging) -> Option<()> {
+        let entry = self.entry(key).filter(|entry| matches!(kind_of(entry), Kind::String | Kind::Whole))?;
+        let content = content_of(entry, b"")?;
+        *self.whole_bytes += content.bytes.len() as u64;
+        self.put(key, kind_of(entry), b"", &content, merging);
+        Some(())
+    }
+
+    fn number_changed(
+        &mut self,
+        key: Key<'_>,
+        entry: &Entry,
+        (element, old): &(&[u8], Option<Content>),
+    ) -> Option<()> {
+        let (kind, new) = (kind_of(entry), content_of(entry, element)?);
+        let counts = |number: &i64| kind != Kind::SortedSet || number.unsigned_abs() < SCORE_COUNTER_MAX;
+        match (old.as_ref().map(|old| old.number().filter(counts)), new.number().filter(counts)) {
+            (None, Some(_)) => self.put(key, kind, element, &new, Merging::Counter),
+            (Some(Some(old)), Some(sum))
+                if self.step(key, kind, element, Step::Add(sum.wrapping_sub(old))) => {}
+            _ => self.put(key, kind, element, &new, Merging::Newest),
+        }
+        Some(())
+    }
+}

@@ -1,0 +1,30 @@
+//! A dataset that several sites share. Commands run as ever. What they did becomes effects, which replicas, the
+//! append-only file and the other sites get in place of the commands. `squall-site` decides how effects merge.
+//!
+//! - `site`: what the dataset keeps for it; `list_ids`: the names of the elements of lists;
+//! - `sending`: how each command is sent; `capture`: the effects of a command; `author`: those of a key's content;
+//!   `list_effects`, `stream_effects`: those of two types; `expiry`: those of the time;
+//! - `elements`: values as elements with names; `keys`: the keyspace while effects merge into it; `definitions`:
+//!   search indexes;
+//! - `records`: the records of the replication stream; `check`: comparing two sites; `values`: SITES VALUES.
+
+mod author;
+mod capture;
+mod check;
+mod definitions;
+mod elements;
+mod expiry;
+mod keys;
+mod list_effects;
+mod list_ids;
+mod records;
+mod sending;
+pub mod site;
+mod stream_effects;
+mod values;
+
+pub use capture::{SiteCommand, run_at_site};
+pub use records::FindLocalCommand;
+pub use sending::{Part, Sending};
+pub use site::Site;
+pub use squall_site::Merging;

@@ -1,0 +1,201 @@
+//! Which clients have to be notified of changes to which keys.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::Bytes;
+
+use crate::ClientId;
+
+/// Which reads are tracked, unless the client uses broadcasting.
+#[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
+pub enum TrackingMode {
+    #[default]
+    All,
+    /// Only the request after `CLIENT CACHING yes`.
+    OptIn,
+    /// All requests except the one after `CLIENT CACHING no`.
+    OptOut,
+}
+
+/// The tracking options of a client.
+#[derive(Clone, Default, Debug)]
+pub struct TrackingOptions {
+    pub redirect: Option<ClientId>,
+    pub redirect_is_broken: bool,
+    /// Broadcasting: notify of all keys with these prefixes.
+    pub prefixes: Option<Vec<Bytes>>,
+    pub mode: TrackingMode,
+    /// The last `CLIENT CACHING`, for the next request.
+    pub caching: Option<bool>,
+    /// NOLOOP: do not notify of the client's own changes.
+    pub no_loop: bool,
+}
+
+/// Clients with tracking, and the keys that they have read.
+#[derive(Default)]
+pub struct Tracking {
+    by_client: BTreeMap<ClientId, TrackingOptions>,
+    readers: BTreeMap<Bytes, BTreeSet<ClientId>>,
+    items: usize,
+    /// Changed keys for broadcasting clients, and the client that changed each.
+    changed: BTreeMap<Bytes, Option<ClientId>>,
+    broadcasting: usize,
+}
+
+impl TrackingOptions {
+    pub fn tracks_next_request(&self) -> bool {
+        self.prefixes.is_none()
+            && match self.mode {
+                TrackingMode::All => true,
+                TrackingMode::OptIn => self.caching == Some(true),
+                TrackingMode::OptOut => self.caching != Some(false),
+            }
+    }
+}
+
+impl Tracking {
+    /// Whether no client uses tracking.
+    #[inline]
+    pub fn is_empty(&self) -> bool {
+        self.by_client.is_empty()
+    }
+
+    pub fn clients(&self) -> usize {
+        self.by_client.len()
+    }
+
+    /// The client that gets the messages of `client`, if it is redirected, and whether the target has
+    /// disconnected. `None` without tracking.
+    pub fn redirection(&self, client: ClientId) -> Option<(Option<ClientId>, bool)> {
+        self.by_client.get(&client).map(|options| (options.redirect, options.redirect_is_broken))
+    }
+
+    pub fn is_broadcasting(&self, client: ClientId) -> bool {
+        self.by_client.get(&client).is_some_and(|options| options.prefixes.is_some())
+    }
+
+    /// How many prefixes a client has, and their bytes.
+    pub fn size_of(&self, client: ClientId) -> (usize, usize) {
+        let prefixes =
+            self.by_client.get(&client).and_then(|options| options.prefixes.as_deref()).unwrap_or_default();
+        (prefixes.len(), prefixes.iter().map(Bytes::len).sum())
+    }
+
+    /// For INFO: the number of tracked keys, of pairs of key and client, and of broadcast prefixes.
+    pub fn counts(&self) -> (usize, usize, usize) {
+        let prefixes: BTreeSet<&Bytes> =
+            self.by_client.values().filter_map(|options| options.prefixes.as_ref()).flatten().collect();
+        (self.readers.len(), self.items, prefixes.len())
+    }
+
+    /// Removes a client that disconnected or switched tracking off.
+    pub fn forget(&mut self, client: ClientId) {
+        let Some(options) = self.by_client.remove(&client) else { return };
+        self.broadcasting -= usize::from(options.prefixes.is_some());
+        if self.by_client.is_empty() {
+            self.readers.clear();
+            self.changed.clear();
+            self.items = 0;
+        }
+    }
+
+    /// Whether there are changes to broadcast.
+    #[inline]
+    pub fn has_broadcasts(&self) -> bool {
+        !self.changed.is_empty()
+    }
+
+    pub fn options(&self, client: ClientId) -> Option<&TrackingOptions> {
+        self.by_client.get(&client)
+    }
+
+    pub fn options_mut(&mut self, client: ClientId) -> Option<&mut TrackingOptions> {
+        self.by_client.get_mut(&client)
+    }
+
+    pub fn set(&mut self, client: ClientId, options: TrackingOptions) {
+        self.broadcasting += usize::from(options.prefixes.is_some());
+        if let Some(before) = self.by_client.insert(client, options) {
+            self.broadcasting -= usize::from(before.prefixes.is_some());
+        }
+    }
+
+    pub fn break_redirection(&mut self, client: ClientId) {
+        if let Some(options) = self.by_client.get_mut(&client) {
+            options.redirect_is_broken = true;
+        }
+    }
+
+    pub fn keys_len(&self) -> usize {
+        self.readers.len()
+    }
+
+    pub fn remember(&mut self, client: ClientId, key: &[u8]) {
+        match self.readers.get_mut(key) {
+            Some(readers) => self.items += usize::from(readers.insert(client)),
+            None => {
+                self.readers.insert(Bytes::copy_from_slice(key), BTreeSet::from([client]));
+                self.items += 1;
+            }
+        }
+    }
+
+    /// Removes a key because the table is full. Returns it with its clients.
+    pub fn pop_key(&mut self) -> Option<(Bytes, Vec<ClientId>)> {
+        let (key, readers) = self.readers.pop_first()?;
+        self.items -= readers.len();
+        Some((key, readers.into_iter().collect()))
+    }
+
+    /// Removes the clients that have read a key and returns those to notify. They are tracked again after
+    /// their next read.
+    pub(crate) fn take_readers(&mut self, key: &[u8], by: Option<ClientId>) -> Vec<ClientId> {
+        let Some(readers) = self.readers.remove(key) else { return Vec::new() };
+        self.items -= readers.len();
+        let is_notified = |client: &ClientId| {
+            self.by_client.get(client).is_some_and(|options| {
+                options.prefixes.is_none() && !(options.no_loop && by == Some(*client))
+            })
+        };
+        readers.into_iter().filter(is_notified).collect()
+    }
+
+    /// If several clients changed a key, all broadcasting clients are notified.
+    pub(crate) fn add_broadcast(&mut self, key: &[u8], by: Option<ClientId>) {
+        if self.broadcasting == 0 {
+            return;
+        }
+        match self.changed.get_mut(key) {
+            Some(before) if *before != by => *before = None,
+            Some(_) => {}
+            None => drop(self.changed.insert(Bytes::copy_from_slice(key), by)),
+        }
+    }
+
+    /// For each broadcasting client, the changed keys with one of its prefixes.
+    pub fn take_broadcasts(&mut self) -> Vec<(ClientId, Vec<Bytes>)> {
+        let changed = std::mem::take(&mut self.changed);
+        let mut messages = Vec::new();
+        for (client, options) in &self.by_client {
+            for prefix in options.prefixes.iter().flatten() {
+                let is_notified = |(key, by): &(&Bytes, &Option<ClientId>)| {
+                    key.starts_with(prefix) && !(options.no_loop && **by == Some(*client))
+                };
+                let keys: Vec<Bytes> =
+                    changed.iter().filter(is_notified).map(|(key, _)| key.clone()).collect();
+                if !keys.is_empty() {
+                    messages.push((*client, keys));
+                }
+            }
+        }
+        messages
+    }
+
+    /// Removes all tracked keys. Returns the clients to notify.
+    pub(crate) fn forget_all_keys(&mut self) -> Vec<ClientId> {
+        self.readers.clear();
+        self.changed.clear();
+        self.items = 0;
+        self.by_client.keys().copied().collect()
+    }
+}

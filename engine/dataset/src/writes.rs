@@ -1,0 +1,163 @@
+//! Writes to the keyspace. Each function counts a change and notifies watching, blocked and tracking clients.
+//! What is propagated is decided by the command (see `propagation.rs`), and so is the keyspace event, for
+//! which the command calls [`Dataset::notify`] (`notifications.rs`).
+
+use squall_clock::UnixMs;
+use squall_store::{DataType, EntryMut, Inserted, LazyFreeQueue, Removed, Value};
+
+use crate::removal::Removal;
+use crate::{CommandError, Dataset, access_clock, string_of};
+
+impl Dataset {
+    /// Stores a string under `key` and replaces any existing value.
+    #[inline]
+    pub fn set_string(&mut self, db: usize, key: &[u8], bytes: &[u8], expire_at: Option<UnixMs>) {
+        if self.keyspace.db(db).blessed_len() > 0 {
+            // A new key does not inherit the blessing of one that has expired.
+            self.expire_if_needed(db, key);
+        }
+        self.set_next_access(db, key);
+        let stored = self.keyspace.db_mut(db).set_string(key, bytes, expire_at);
+        self.track_local_expiry(db, key, expire_at);
+        self.record_change(db, key);
+        self.notify_stored(DataType::String, &stored, db, key);
+        self.free_replaced(stored);
+    }
+
+    /// Stores a value under `key` and replaces any existing value.
+    pub fn insert(&mut self, db: usize, key: &[u8], value: Value, expire_at: Option<UnixMs>) {
+        self.set_next_access(db, key);
+        let kind = value.data_type();
+        let stored = self.keyspace.db_mut(db).insert(key, value, expire_at);
+        self.track_local_expiry(db, key, expire_at);
+        self.record_change(db, key);
+        self.notify_stored(kind, &stored, db, key);
+        self.free_replaced(stored);
+    }
+
+    /// Looks up the string under `key` for changing it in place, or creates an empty one. Does not count a
+    /// change.
+    pub fn edit_or_create_string(&mut self, db: usize, key: &[u8]) -> Result<EntryMut<'_>, CommandError> {
+        let found = self.lookup_write(db, key).map(|entry| string_of(&entry).map(drop));
+        if found.transpose()?.is_none() {
+            self.set_next_access(db, key);
+            let stored = self.keyspace.db_mut(db).set_string(key, b"", None);
+            self.notify_stored(DataType::String, &stored, db, key);
+        }
+        Ok(self.keyspace.db_mut(db).lookup_mut(key).expect("the key exists, or was created above"))
+    }
+
+    /// Deletes a key. Returns false if it does not exist.
+    pub fn delete(&mut self, db: usize, key: &[u8]) -> bool {
+        !self.expire_if_needed(db, key) && self.remove(db, key, Removal::Command)
+    }
+
+    /// Moves a key together with its expiry time, access word and blessing, and replaces the destination.
+    pub fn move_entry(&mut self, from: (usize, &[u8]), to: (usize, &[u8])) {
+        let removed = self.remove_live(from.0, from.1).expect("the caller has looked the key up");
+        self.signal_modified(from.0, from.1);
+        let (access, expire_at, is_blessed) = (removed.access(), removed.expire_at(), removed.is_blessed());
+        self.insert(to.0, to.1, removed.into_value(), expire_at);
+        let mut moved = self.keyspace.db_mut(to.0).lookup_mut(to.1).expect("stored a line above");
+        moved.touch(access);
+        moved.set_blessed(is_blessed);
+    }
+
+    /// The key was propagated as deleted and created again: replicas have to bless it again.
+    pub fn propagate_blessing(&mut self, db: usize, key: &[u8]) {
+        let database = self.keyspace.db(db);
+        if database.blessed_len() > 0 && database.lookup(key).is_some_and(|entry| entry.is_blessed()) {
+            self.propagation.replace(&[b"BLESS", b"SET", key, b"NO-EVICT"]);
+        }
+    }
+
+    /// Sets or removes the expiry time of an existing key.
+    pub fn set_expire(&mut self, db: usize, key: &[u8], expire_at: Option<UnixMs>) {
+        let exists = self.keyspace.db_mut(db).set_expire(key, expire_at);
+        assert!(exists, "the caller has looked the key up");
+        self.track_local_expiry(db, key, expire_at);
+        self.record_change(db, key);
+    }
+
+    /// Sets the access word of a key, for example the one that it had before it was moved.
+    pub fn restore_access(&mut self, db: usize, key: &[u8], access: u32) {
+        if let Some(entry) = self.keyspace.db(db).lookup(key) {
+            entry.touch(access);
+        }
+    }
+
+    /// Exchanges two databases, with everything that belongs to their keys.
+    pub fn swap_databases(&mut self, one: usize, other: usize) {
+        let now = self.now.unix_ms();
+        for (db, replacement) in [(one, other), (other, one)] {
+            self.signal_modified_where(db, |keyspace, key, was_absent| match was_absent {
+                true => keyspace.db(replacement).lookup(key).is_some_and(|entry| !entry.is_expired(now)),
+                false => keyspace.db(db).contains(key) || keyspace.db(replacement).contains(key),
+            });
+        }
+        self.journal.record_beyond_keys();
+        self.keyspace.swap(one, other);
+        self.local_volatile_keys.swap_databases(one, other);
+        if one == 0 || other == 0 {
+            self.rebuild_indexes();
+        }
+        self.invalidate_everything();
+    }
+
+    /// Empties a database. [`Dataset::free_step`] frees its entries later.
+    pub fn flush_database(&mut self, db: usize) {
+        self.journal.record_beyond_keys();
+        self.lazy_free_queue.append(self.keyspace.flush(db));
+    }
+
+    /// Queues removed entries to be freed in slices.
+    pub fn free_later(&mut self, content: LazyFreeQueue) {
+        self.lazy_free_queue.append(content);
+    }
+
+    /// Frees about `budget` removed entries. Returns true if none are left. The node calls it in slices.
+    pub fn free_step(&mut self, budget: usize) -> bool {
+        let before = self.lazy_free_queue.len();
+        let is_done = self.lazy_free_queue.free_step(budget);
+        self.stats.lazyfreed_entries += before.saturating_sub(self.lazy_free_queue.len()) as u64;
+        is_done
+    }
+
+    pub fn has_lazy_free_work(&self) -> bool {
+        !self.lazy_free_queue.is_empty()
+    }
+
+    /// The number of removed entries that are not freed yet.
+    pub fn lazy_free_len(&self) -> usize {
+        self.lazy_free_queue.len()
+    }
+
+    /// Frees a removed entry. A large value is queued and freed in slices.
+    pub(crate) fn free_removed(&mut self, removed: Removed) {
+        if removed.is_object() {
+            self.lazy_free_queue.push(removed.into_value());
+        }
+    }
+
+    /// Frees the value that a new one has replaced.
+    #[inline]
+    fn free_replaced(&mut self, inserted: Inserted) {
+        if let Inserted::Replaced(_, Some(old)) = inserted {
+            self.lazy_free_queue.push(old);
+        }
+    }
+
+    /// Prepares the access word of the next stored value: storing counts as a use. Under LFU, the new value
+    /// inherits the counter of the old one.
+    #[inline]
+    pub(crate) fn set_next_access(&mut self, db: usize, key: &[u8]) {
+        let mut access = access_clock::initial_access(&self.config, self.now);
+        if self.is_lfu()
+            && let Some(old) = self.keyspace.db(db).lookup(key)
+        {
+            access_clock::touch(old, &self.config, self.now, &mut self.rng);
+            access = old.access();
+        }
+        self.keyspace.db_mut(db).set_new_entry_access(access);
+    }
+}

@@ -1,0 +1,72 @@
+//! JSON.MERGE: a value is merged into those that a path means (RFC 7396). A `null` removes a member.
+
+use squall_dataset::{CommandError, CommandResult, DataContext};
+use squall_store::document::{Document, JsonValue, View};
+
+use super::edit::{change_each, check_depth, edit, last_to_first, value_at};
+use super::set::{add_member, create};
+use super::{Parsed, PathArgument, check_arity, exists, parse_value, utf8};
+
+pub(super) fn merge(context: &mut DataContext<'_>) -> CommandResult {
+    check_arity(context, 4)?;
+    let (db, key, path) = (context.db, context.arg(1), utf8(context.arg(2))?);
+    let Parsed { value, depth } = parse_value(context.data, context.arg(3))?;
+    if !exists(context.data, db, key)? {
+        if !matches!(path, "$" | ".") {
+            return Err(CommandError::line("ERR new objects must be created at the root"));
+        }
+        create(context.data, db, key, value, "json.merge");
+        context.reply.ok();
+        return Ok(());
+    }
+    let path = PathArgument::of(path.as_bytes())?.checked(context, key, context.arg(3).len())?;
+    let is_merged = edit(context, "json.merge", |document| {
+        let locations = path.path.locations(document.value());
+        if locations.is_empty() {
+            let is_added = add_member(document, &path.path, Parsed { value, depth })?;
+            return Ok((is_added, is_added));
+        }
+        locations.iter().try_for_each(|place| check_depth(place, depth))?;
+        let places: Vec<&[u32]> =
+            last_to_first(&locations).into_iter().map(|index| locations.get(index)).collect();
+        change_each(document, &places, |document, place| {
+            merge_at(document, &mut place.to_vec(), value.value())
+        });
+        Ok((true, true))
+    })?;
+    match is_merged {
+        Some(true) => context.reply.ok(),
+        _ => context.reply.null(),
+    }
+    Ok(())
+}
+
+/// Merges into the value at this place. Members that the patch does not name are not touched.
+fn merge_at(document: &mut Document, location: &mut Vec<u32>, patch: JsonValue<'_>) {
+    let View::Object(members) = patch.view() else {
+        return document.replace(location, Document::copy(patch));
+    };
+    if !matches!(value_at(document, location).view(), View::Object(_)) {
+        document.replace(location, Document::empty(true));
+    }
+    for (key, patch) in members {
+        let target = value_at(document, location);
+        let is_removed = matches!(patch.view(), View::Null);
+        let number = match target.member(key) {
+            Some((number, _)) if is_removed => {
+                document.splice(location, number..number + 1, Vec::new());
+                continue;
+            }
+            Some((number, _)) => number,
+            None if is_removed => continue,
+            None => {
+                let len = target.children().len();
+                document.splice(location, len..len, vec![(key, Document::default())]);
+                len
+            }
+        };
+        location.push(number as u32);
+        merge_at(document, location, patch);
+        location.pop();
+    }
+}

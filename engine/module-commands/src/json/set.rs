@@ -1,0 +1,278 @@
+//! JSON.SET, JSON.MSET, JSON.DEL and JSON.CLEAR.
+
+use squall_config::EventClass;
+use squall_dataset::{CommandError, CommandResult, DataContext, Dataset};
+use squall_store::document::path::{Missing, Path};
+use squall_store::document::{Document, Number, Precision, View};
+use squall_store::{Collection, LazyFreeQueue};
+
+use super::edit::{change_each, check_depth, edit, outermost, remove_each, value_at};
+use super::{NO_KEY, Parsed, PathArgument, check_arity, exists, parse_value, utf8, wrong_arity, wrong_type};
+
+const NOT_ROOT: &str = "ERR new objects must be created at the root";
+const SEVERAL_PLACES: &str = "Err wrong static path";
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Condition {
+    Always,
+    /// NX.
+    Missing,
+    /// XX.
+    Exists,
+}
+
+pub(super) fn set(context: &mut DataContext<'_>) -> CommandResult {
+    check_arity(context, 4)?;
+    let (condition, precision) = options(context)?;
+    let (db, key, path) = (context.db, context.arg(1), utf8(context.arg(2))?);
+    let is_there = exists(context.data, db, key)?;
+    let mut parsed = parse_value(context.data, context.arg(3))?;
+    if let Some(precision) = precision {
+        parsed.value = parsed
+            .value
+            .with_precision(precision)
+            .ok_or(CommandError::line("ERR value out of range for the FPHA type"))?;
+    }
+    let is_set = match is_there {
+        false if condition == Condition::Exists => false,
+        false if !is_root(path) => return Err(CommandError::line(NOT_ROOT)),
+        false => {
+            create(context.data, db, key, parsed.value, "json.set");
+            true
+        }
+        true => {
+            let path = PathArgument::of(path.as_bytes())?.checked(context, key, context.arg(3).len())?;
+            let replaced = edit(context, "json.set", |document| {
+                set_at(document, &path.path, parsed, condition).map(|replaced| {
+                    let is_set = replaced.is_some();
+                    (replaced, is_set)
+                })
+            })?;
+            free_later(context.data, replaced.flatten())
+        }
+    };
+    match is_set {
+        true => {
+            if condition != Condition::Always && precision.is_none() {
+                let words: Vec<&[u8]> = context.args.iter().take(4).collect();
+                context.data.propagation.replace(&words);
+            }
+            context.reply.ok();
+        }
+        false => context.reply.null(),
+    }
+    Ok(())
+}
+
+/// `[NX | XX] [FPHA type] [FORMAT JSON]`
+fn options(context: &DataContext<'_>) -> Result<(Condition, Option<Precision>), CommandError> {
+    let (mut condition, mut precision) = (Condition::Always, None);
+    let mut words = context.args.skip(4).iter();
+    while let Some(word) = words.next() {
+        condition = match word {
+            _ if condition == Condition::Always && word.eq_ignore_ascii_case(b"NX") => Condition::Missing,
+            _ if condition == Condition::Always && word.eq_ignore_ascii_case(b"XX") => Condition::Exists,
+            _ if word.eq_ignore_ascii_case(b"FORMAT") => match words.next() {
+                Some(b"STRING" | b"JSON") => condition,
+                Some(_) => return Err(CommandError::line("ERR wrong format")),
+                None => return Err(wrong_arity(context)),
+            },
+            _ if word.eq_ignore_ascii_case(b"FPHA") => {
+                precision = Some(
+                    match words.next().ok_or_else(|| wrong_arity(context))?.to_ascii_uppercase().as_slice() {
+                        b"BF16" => Precision::Bf16,
+                        b"FP16" => Precision::Fp16,
+                        b"FP32" => Precision::Fp32,
+                        b"FP64" => Precision::Fp64,
+                        _ => return Err(CommandError::line("ERR invalid FPHA type")),
+                    },
+                );
+                condition
+            }
+            _ => return Err(CommandError::Syntax),
+        };
+    }
+    Ok((condition, precision))
+}
+
+fn is_root(path: &str) -> bool {
+    matches!(path, "$" | ".")
+}
+
+/// Stores a new document.
+pub(super) fn create(data: &mut Dataset, db: usize, key: &[u8], value: Document, event: &'static str) {
+    data.insert(db, key, value.into_value(), None);
+    data.notify(EventClass::Module, event, db, key);
+}
+
+/// Frees a replaced document, in parts if it is large. Returns whether there was one.
+fn free_later(data: &mut Dataset, replaced: Option<Document>) -> bool {
+    let is_replaced = replaced.is_some();
+    if let Some(document) = replaced {
+        let mut queue = LazyFreeQueue::default();
+        queue.push(document.into_value());
+        data.free_later(queue);
+    }
+    is_replaced
+}
+
+/// Sets what the path means, or adds the member that it names. Returns the old document if it was replaced as a whole, and
+/// else `null`; `None` if nothing was set.
+fn set_at(
+    document: &mut Document,
+    path: &Path,
+    parsed: Parsed,
+    condition: Condition,
+) -> Result<Option<Document>, CommandError> {
+    if path.is_root() {
+        let is_set = condition != Condition::Missing;
+        return Ok(is_set.then(|| std::mem::replace(document, parsed.value)));
+    }
+    let locations = path.locations(document.value());
+    if locations.is_empty() {
+        let is_added = condition != Condition::Exists && add_member(document, path, parsed)?;
+        return Ok(is_added.then(Document::default));
+    }
+    if condition == Condition::Missing {
+        return if matches!(path.missing(), Missing::Several) {
+            Err(CommandError::line(SEVERAL_PLACES))
+        } else {
+            Ok(None)
+        };
+    }
+    let places = outermost(&locations);
+    places.iter().try_for_each(|place| check_depth(place, parsed.depth))?;
+    if let [place] = places[..] {
+        document.replace(place, parsed.value);
+    } else {
+        change_each(document, &places, |document, place| document.replace(place, parsed.value.clone()));
+    }
+    Ok(Some(Document::default()))
+}
+
+/// The name of the member that a path without matches would add.
+fn missing_member(path: &Path) -> Result<&[u8], CommandError> {
+    match path.missing() {
+        Missing::Member(name) => Ok(name),
+        Missing::Element => Err(CommandError::line("ERR array index out of range")),
+        Missing::Several => Err(CommandError::line(SEVERAL_PLACES)),
+    }
+}
+
+/// Adds the member that a path without matches names. Returns false if there is no object for it.
+pub(super) fn add_member(document: &mut Document, path: &Path, parsed: Parsed) -> Result<bool, CommandError> {
+    let name = missing_member(path)?;
+    let Some(parent) = path.parent_location(document.value()) else { return Ok(false) };
+    let View::Object(members) = value_at(document, &parent).view() else { return Ok(false) };
+    let len = members.len();
+    check_depth(&parent, parsed.depth + 1)?;
+    document.splice(&parent, len..len, vec![(name, parsed.value)]);
+    Ok(true)
+}
+
+/// JSON.MSET key path value […]. All arguments are checked before anything is set; a path that finds no place is skipped, and
+/// the reply is null then.
+pub(super) fn mset(context: &mut DataContext<'_>) -> CommandResult {
+    check_arity(context, 4)?;
+    let args = context.args.skip(1);
+    if !args.len().is_multiple_of(3) {
+        return Err(wrong_arity(context));
+    }
+    let db = context.db;
+    let mut named = std::collections::BTreeSet::new();
+    let mut writes = Vec::with_capacity(args.len() / 3);
+    for at in (0..args.len()).step_by(3) {
+        let (key, path) = (args.at(at), utf8(args.at(at + 1))?);
+        let is_there = exists(context.data, db, key)?;
+        if !is_there && !is_root(path) {
+            return Err(CommandError::line(NOT_ROOT));
+        }
+        let path = PathArgument::of(path.as_bytes())?.checked(context, key, args.at(at + 2).len())?;
+        // An earlier part may create the place, and logs of earlier releases have such commands.
+        let is_checked = named.insert(key) && !context.data.caller.is_primary_link;
+        if is_checked
+            && let Some(document) = super::read(context.data, db, key)?
+            && path.path.first(document.value()).is_none()
+        {
+            missing_member(&path.path)?;
+        }
+        writes.push((key, path.path, parse_value(context.data, args.at(at + 2))?));
+    }
+    let (changes_before, mut is_all_set) = (context.data.dirty, true);
+    for (key, path, parsed) in writes {
+        if context.data.lookup_no_notify(db, key).is_some() {
+            let set = |document: &mut Document, _: &_| set_at(document, &path, parsed, Condition::Always);
+            let replaced = context.data.edit(db, key, set).map_err(wrong_type)?;
+            if free_later(context.data, replaced.and_then(Result::ok).flatten()) {
+                context.data.record_write(db, key, 1, EventClass::Module, "json.mset");
+            } else {
+                is_all_set = false;
+            }
+        } else {
+            create(context.data, db, key, parsed.value, "json.mset");
+        }
+    }
+    // The command counts as one change.
+    context.data.dirty = context.data.dirty.min(changes_before + 1);
+    match is_all_set {
+        true => context.reply.ok(),
+        false => context.reply.null(),
+    }
+    Ok(())
+}
+
+/// JSON.DEL and JSON.FORGET. The root takes its key with it, and so does its last member.
+pub(super) fn del(context: &mut DataContext<'_>) -> CommandResult {
+    check_arity(context, 2)?;
+    let path = PathArgument::parse(context, 2)?;
+    let (db, key) = (context.db, context.arg(1));
+    if path.path.is_root() {
+        let is_deleted = exists(context.data, db, key)? && context.data.delete(db, key);
+        if is_deleted {
+            context.data.notify(EventClass::Module, "json.del", db, key);
+        }
+        context.reply.integer(i64::from(is_deleted));
+        return Ok(());
+    }
+    let deleted = edit(context, "json.del", |document| {
+        let locations = path.path.locations(document.value());
+        let places = outermost(&locations);
+        remove_each(document, &places);
+        let is_emptied = matches!(document.value().view(), View::Object(members) if members.is_empty());
+        Ok(((places.len(), is_emptied), !places.is_empty()))
+    })?;
+    let (deleted, is_emptied) = deleted.unwrap_or_default();
+    // Before Redis 8 the empty object stays, and later commands of a log may rely on that.
+    if deleted > 0 && is_emptied && !context.data.is_replaying() {
+        context.data.delete(db, key);
+        context.data.propagation.replace(&[context.arg(0), key, b"$"]);
+    }
+    context.reply.integer(deleted as i64);
+    Ok(())
+}
+
+/// JSON.CLEAR: empties arrays and objects, and sets numbers to zero. Counts those that were not so already.
+pub(super) fn clear(context: &mut DataContext<'_>) -> CommandResult {
+    check_arity(context, 2)?;
+    if context.args.len() > 3 && !context.data.is_replaying() {
+        return Err(wrong_arity(context));
+    }
+    let path = PathArgument::parse(context, 2)?;
+    let cleared = edit(context, "json.clear", |document| {
+        let locations = path.path.locations(document.value());
+        let mut cleared = 0;
+        change_each(document, &outermost(&locations), |document, place| {
+            let empty = match value_at(document, place).view() {
+                View::Array(elements) if !elements.is_empty() => Document::empty(false),
+                View::Object(members) if !members.is_empty() => Document::empty(true),
+                View::Number(number) if number.to_f64() != 0.0 => Document::number(Number::Int(0)),
+                _ => return,
+            };
+            document.replace(place, empty);
+            cleared += 1;
+        });
+        Ok((cleared, cleared > 0))
+    })?;
+    context.reply.integer(cleared.ok_or(NO_KEY)?);
+    Ok(())
+}

@@ -1,0 +1,118 @@
+//! Time series: the commands of RedisTimeSeries.
+//!
+//! - `add.rs`: TS.ADD, MADD, INCRBY and DECRBY; `manage.rs`: series, their labels and rules; `options.rs`: what a series is
+//!   created with; `creation.rs`: new series and their defaults; `compaction.rs`: what a change means for the targets of rules;
+//! - `query.rs`: the options of a range and its samples; `range.rs`: TS.RANGE and others that name their keys;
+//!   `read.rs`: TS.GET, INFO and READ;
+//! - `filter.rs`: finding series by labels; `many.rs`: the commands that do; `groups.rs`: GROUPBY;
+//!   their rows are in `squall-commands`, since they ask all shards of a cluster;
+//! - `command_table.rs`: the commands as data.
+//!
+//! As in RedisTimeSeries, the commands check the number of their arguments themselves.
+
+mod add;
+mod command_table;
+mod compaction;
+mod creation;
+mod filter;
+mod groups;
+mod manage;
+mod many;
+mod options;
+mod query;
+mod range;
+mod read;
+
+pub use command_table::{COMMANDS, FILTERS, LATEST, RANGES, SHOWN_LABELS};
+pub use manage::follow_rename;
+pub use many::{Found, Lookup};
+
+use std::borrow::Cow;
+use std::ops::RangeInclusive;
+
+use squall_dataset::{CommandError, Dataset};
+use squall_resp::{Args, Reply};
+use squall_store::parse_i64;
+use squall_store::time_series::{Sample, TimeSeries};
+
+const NO_KEY: CommandError = CommandError::Line(Cow::Borrowed("ERR TSDB: the key does not exist"));
+const BAD_TIME: CommandError = CommandError::Line(Cow::Borrowed("ERR TSDB: invalid timestamp"));
+
+/// Checks the number of arguments, including the name. The dispatcher accepts any.
+pub fn check_arity(args: Args<'_>, accepted: RangeInclusive<usize>) -> Result<(), CommandError> {
+    if accepted.contains(&args.len()) { Ok(()) } else { Err(wrong_arity(args)) }
+}
+
+fn wrong_arity(args: Args<'_>) -> CommandError {
+    CommandError::Arity { command: String::from_utf8_lossy(args.at(0)).to_ascii_lowercase() }
+}
+
+/// RedisTimeSeries has a code before this error.
+fn wrong_type(error: CommandError) -> CommandError {
+    match error {
+        CommandError::WrongType => CommandError::line(format!("ERR {error}")),
+        other => other,
+    }
+}
+
+/// The series under a key.
+fn series<'d>(data: &'d mut Dataset, db: usize, key: &[u8]) -> Result<&'d TimeSeries, CommandError> {
+    data.read::<TimeSeries>(db, key).map_err(wrong_type)?.ok_or(NO_KEY)
+}
+
+/// The position of a word among the arguments, in any case.
+fn position(args: Args<'_>, word: &str) -> Option<usize> {
+    args.iter().position(|arg| arg.eq_ignore_ascii_case(word.as_bytes()))
+}
+
+/// A time that is no negative number.
+fn parse_time(text: &[u8]) -> Option<u64> {
+    parse_i64(text).and_then(|time| u64::try_from(time).ok())
+}
+
+/// A value as JSON writes numbers, or NaN.
+fn parse_value(text: &[u8]) -> Option<f64> {
+    if text.strip_prefix(b"-").unwrap_or(text).eq_ignore_ascii_case(b"nan") {
+        return Some(f64::NAN);
+    }
+    let digits = |text: &[u8]| text.iter().take_while(|byte| byte.is_ascii_digit()).count();
+    let unsigned = text.strip_prefix(b"-").unwrap_or(text);
+    let whole = digits(unsigned);
+    let has_extra_zero = whole > 1 && unsigned[0] == b'0';
+    let mut rest = &unsigned[whole..];
+    if let Some(fraction) = rest.strip_prefix(b".") {
+        rest = &fraction[digits(fraction)..];
+        if rest.len() == fraction.len() {
+            return None;
+        }
+    }
+    if let Some(exponent) = rest.strip_prefix(b"e").or(rest.strip_prefix(b"E")) {
+        let exponent = exponent.strip_prefix(b"+").or(exponent.strip_prefix(b"-")).unwrap_or(exponent);
+        rest = &exponent[digits(exponent)..];
+        if rest.len() == exponent.len() {
+            return None;
+        }
+    }
+    if whole == 0 || has_extra_zero || !rest.is_empty() {
+        return None;
+    }
+    fast_float2::parse(text).ok().filter(|value: &f64| value.is_finite())
+}
+
+/// Replies with a value: as a simple string in RESP2, with the digits and exponents of RedisTimeSeries.
+fn reply_value(reply: &mut Reply<'_>, value: f64) {
+    let size = value.abs();
+    match () {
+        () if reply.is_resp3() => reply.double(value),
+        () if value.is_nan() => reply.simple("NaN"),
+        () if size == 0.0 || (1.0..1e16).contains(&size) => reply.simple(&value.to_string()),
+        () if size.is_infinite() => reply.simple(if value > 0.0 { "Infinity" } else { "-Infinity" }),
+        () => reply.simple(&format!("{value:E}")),
+    }
+}
+
+fn reply_sample(reply: &mut Reply<'_>, sample: Sample) {
+    reply.array(2);
+    reply.integer(sample.time as i64);
+    reply_value(reply, sample.value);
+}

@@ -1,0 +1,86 @@
+//! TS.RANGE and REVRANGE, and TS.NRANGE and NREVRANGE, which put the values of several series beside each other.
+
+use std::collections::BTreeMap;
+
+use squall_dataset::{CommandError, CommandResult, DataContext, Dataset};
+use squall_store::parse_i64;
+use squall_store::time_series::{Sample, TimeSeries};
+
+use super::query::{Query, Row, reply_rows};
+use super::{check_arity, compaction, reply_value, series, wrong_arity};
+
+pub(super) fn range(context: &mut DataContext<'_>) -> CommandResult {
+    one_series(context, false)
+}
+
+pub(super) fn revrange(context: &mut DataContext<'_>) -> CommandResult {
+    one_series(context, true)
+}
+
+/// TS.RANGE key from to [options].
+fn one_series(context: &mut DataContext<'_>, is_reverse: bool) -> CommandResult {
+    let args = context.args;
+    check_arity(args, 4..=usize::MAX)?;
+    series(context.data, context.db, args.at(1))?;
+    let query = Query::parse(args.skip(2), is_reverse, 1)?;
+    let latest = latest_bucket(context.data, context.db, args.at(1));
+    let rows = query.rows(series(context.data, context.db, args.at(1))?, latest, 0)?;
+    reply_rows(&mut context.reply, &rows);
+    Ok(())
+}
+
+/// The last bucket of a compaction, which has not ended.
+pub(super) fn latest_bucket(data: &Dataset, db: usize, key: &[u8]) -> Option<Sample> {
+    compaction::filling_rule(data, db, key)?.1.latest()
+}
+
+pub(super) fn nrange(context: &mut DataContext<'_>) -> CommandResult {
+    several_series(context, false)
+}
+
+pub(super) fn nrevrange(context: &mut DataContext<'_>) -> CommandResult {
+    several_series(context, true)
+}
+
+/// TS.NRANGE numkeys key … from to [options]. With AGGREGATION, each series has its own.
+fn several_series(context: &mut DataContext<'_>, is_reverse: bool) -> CommandResult {
+    let args = context.args;
+    check_arity(args, 5..=usize::MAX)?;
+    let len = parse_i64(args.at(1)).and_then(|len| usize::try_from(len).ok()).filter(|len| *len > 0);
+    let len = len.ok_or(CommandError::line("ERR TSDB: invalid numkeys"))?;
+    if len > args.len() - 4 {
+        return Err(wrong_arity(args));
+    }
+    let keys = args.skip(2).first(len);
+    for key in keys.iter() {
+        series(context.data, context.db, key)?;
+    }
+    let query = Query::parse(args.skip(2 + len), is_reverse, len)?;
+    let widths =
+        (0..len).map(|at| query.grouping.as_ref().map_or(1, |grouping| grouping.aggregations[at].len()));
+    let widths: Vec<usize> = widths.collect();
+    let mut times: BTreeMap<u64, Vec<f64>> = BTreeMap::new();
+    let mut first = 0;
+    for (at, key) in keys.iter().enumerate() {
+        let latest = latest_bucket(context.data, context.db, key);
+        let found: &TimeSeries = series(context.data, context.db, key)?;
+        for (time, values) in query.rows(found, latest, at)? {
+            // A series without a sample at this time has no number there.
+            let row = times.entry(time).or_insert_with(|| vec![f64::NAN; widths.iter().sum()]);
+            row[first..first + values.len()].copy_from_slice(&values);
+        }
+        first += widths[at];
+    }
+    let rows: Vec<Row> = match is_reverse {
+        true => times.into_iter().rev().take(query.count).collect(),
+        false => times.into_iter().take(query.count).collect(),
+    };
+    context.reply.array(rows.len());
+    for (time, values) in &rows {
+        context.reply.array(2);
+        context.reply.integer(*time as i64);
+        context.reply.array(values.len());
+        values.iter().for_each(|value| reply_value(&mut context.reply, *value));
+    }
+    Ok(())
+}
