@@ -11,7 +11,7 @@
 //! - `participation`: when these parts begin;
 //! - `admission`: which connections are accepted; `listeners`: addresses to listen on; `tls`: certificates;
 //! - `reply_gate`: replies that wait for the disk or for the group; `links`: what waits to be sent to other servers;
-//! - `migrate`: keys that MIGRATE sends to another server;
+//! - `peers`: the client for other servers; `migrate`, `shard_links`: its use by MIGRATE and by queries;
 //! - `acl_file`: the file of users; `config_rewrite`: CONFIG REWRITE; `atomic_file`: small files, replaced as a whole;
 //!   `state_file`: what a protocol keeps on the disk;
 //! - `metrics`: the page for Prometheus; `memory_usage`, `probes`: what tests and the simulator observe;
@@ -37,6 +37,7 @@ mod metrics;
 mod migrate;
 mod node;
 mod participation;
+mod peers;
 mod persistence;
 mod prefetch;
 mod probes;

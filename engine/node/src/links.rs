@@ -6,8 +6,7 @@ use std::io::IoSlice;
 
 use bytes::{Buf, Bytes, BytesMut};
 use squall_cluster::BusLink;
-use squall_commands::config::Config;
-use squall_resp::{OUTPUT_COPY_BYTES_MAX, encode_command};
+use squall_resp::OUTPUT_COPY_BYTES_MAX;
 
 /// A connection that is no client's, named by the subsystem that it belongs to.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Hash)]
@@ -114,17 +113,6 @@ impl LinkOutput {
             true => self.tail.extend_from_slice(&bytes),
             false => self.push_block(bytes),
         }
-    }
-
-    /// Logs in with `masteruser` and `masterauth`. False if there is no password, so that no reply follows.
-    pub fn push_auth(&mut self, config: &Config) -> bool {
-        let (user, password) = (config.masteruser.as_bytes(), config.masterauth.as_bytes());
-        match (user.is_empty(), password.is_empty()) {
-            (_, true) => return false,
-            (true, false) => encode_command(&mut self.tail, [&b"AUTH"[..], password].into_iter()),
-            (false, false) => encode_command(&mut self.tail, [&b"AUTH"[..], user, password].into_iter()),
-        }
-        true
     }
 
     fn slices<'a>(&'a self, slices: &mut [IoSlice<'a>]) -> usize {

@@ -88,8 +88,7 @@ impl Subsystems {
 
     pub fn next_group_timeout(&self, engine: &Engine) -> Option<Mono> {
         let state = self.group_state.running()?;
-        let patience = Nanos::from_millis(engine.config.group_timeout_ms);
-        soonest([state.group.poll_timeout(), state.links.next_timeout(patience)])
+        soonest([state.group.poll_timeout(), state.links.next_timeout(engine)])
     }
 
     /// What this member may do in the turn that begins.
@@ -136,9 +135,8 @@ impl Subsystems {
             let Some(event) = self.next_group_event(engine) else { break };
             self.carry_out(engine, event);
         }
-        let patience = Nanos::from_millis(engine.config.group_timeout_ms);
         if let Some(state) = self.group_state.running_mut() {
-            state.links.timeout(&mut self.effects, patience, now);
+            state.links.close_overdue(engine, &mut self.effects);
             self.effects.release_committed(state.group.committed());
         }
         self.begin_group_turn(engine);
@@ -181,16 +179,13 @@ impl Subsystems {
     }
 
     fn carry_out(&mut self, engine: &mut Engine, event: GroupEvent) {
-        let now = engine.data.now.mono;
         if changes_role(&event) {
             // What was written before belongs to the old role.
             self.flush_writes(engine, None);
         }
         let Some(state) = self.group_state.running_mut() else { return };
         match event {
-            GroupEvent::Send { to, envelope } => {
-                state.links.send(&mut self.effects, &engine.config, &to, envelope, now);
-            }
+            GroupEvent::Send { to, envelope } => state.links.send(engine, &mut self.effects, to, envelope),
             GroupEvent::Store(text) => state.file.write(&mut self.effects, 0, text),
             GroupEvent::Lead(record) => {
                 let earlier = group::earlier_positions(&state.group);

@@ -316,12 +316,12 @@ impl Subsystems {
     pub fn link_opened(&mut self, engine: &mut Engine, id: LinkId, local: &str) {
         match id {
             LinkId::Bus(link) => self.bus_link_opened(engine, link),
-            LinkId::Shard(_) => self.effects.push(Effect::WakeLink(id)),
+            LinkId::Shard(_) => self.shard_links.opened(&mut self.effects, id),
             LinkId::Migrate(_) => self.migrate_jobs.opened(&mut self.effects, id),
             LinkId::SlotMigration(_) => self.slot_migration_opened(engine, id),
             LinkId::Member(_) => {
                 if let Some(state) = self.group_state.running_mut() {
-                    state.links.opened(&mut self.effects, &engine.config, id, engine.data.now.mono);
+                    state.links.opened(&mut self.effects, id, engine.data.now.mono);
                 }
             }
             // What the primary sends would have to wait until the dataset is read. The link is opened again later.

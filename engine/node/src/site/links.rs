@@ -3,14 +3,15 @@
 
 use std::collections::BTreeMap;
 
-use bytes::{Buf, BytesMut};
-use squall_commands::config::Config;
+use bytes::BytesMut;
+use squall_base::Address;
+use squall_commands::config::SitePeer;
 use squall_commands::{ClientId, Engine};
-use squall_replication::check_plaintext;
-use squall_resp::{Reply, Value, decode, encode_command};
+use squall_resp::{Reply, Value};
 use squall_site::{Connection, Message};
 
 use crate::effect::{Effect, Effects, LinkId};
+use crate::peers::{self, PeerError, PeerLink, Purpose, Retries};
 
 /// Each piece is a sign of life, also on a slow link.
 const PIECE_BYTES: usize = 16 << 10;
@@ -22,22 +23,18 @@ const SILENT_TICKS_MAX: u32 = 30;
 /// The beginning of a copy may stall its giver.
 const SILENT_TICKS_OF_COPY_MAX: u32 = 150;
 const DIALING_TICKS_MAX: u32 = 20;
-const DOUBLINGS_MAX: u32 = 6;
 
 #[derive(Default)]
 pub(super) struct SiteLinks {
     dialed: BTreeMap<u64, Dialed>,
     accepted: BTreeMap<ClientId, Accepted>,
-    /// How often each site has been dialed.
-    attempts: BTreeMap<String, usize>,
-    /// How many links to each site have timed out since its last answer.
-    timeouts: BTreeMap<String, usize>,
+    /// By site.
+    retries: BTreeMap<String, Retries>,
 }
 
 struct Dialed {
     site: String,
-    address: (String, u16),
-    is_open: bool,
+    peer: PeerLink,
     silent_ticks: u32,
     /// The factor of this link's timeouts.
     backoff: u32,
@@ -56,13 +53,6 @@ pub(super) fn waiting_bytes(effects: &Effects, connection: Connection) -> usize 
     effects.links.waiting_bytes(LinkId::Site(number))
 }
 
-/// The factor of a link's timeouts, after this many rounds over the site's addresses have timed out: 1, 1, 1, 2, 1, 1,
-/// 1, 4 and so on. A slow link gets through with a long attempt. Most are short, so that the end of a partition is
-/// noticed soon.
-fn backoff(rounds: usize) -> u32 {
-    1 << (rounds + 1).trailing_zeros().saturating_sub(1).min(DOUBLINGS_MAX)
-}
-
 impl SiteLinks {
     /// Dials the sites that have no link. Returns the connections that it has closed.
     pub fn tick(&mut self, engine: &mut Engine, effects: &mut Effects, is_copying: bool) -> Vec<Connection> {
@@ -70,14 +60,15 @@ impl SiteLinks {
         let (config, mut closed) = (engine.config.clone(), Vec::new());
         for (number, link) in &mut self.dialed {
             link.silent_ticks += 1;
+            let address = (link.peer.to.host.clone(), link.peer.to.port);
             let is_listed = config
                 .site_peers
                 .iter()
-                .any(|peer| peer.site == link.site && peer.addresses.contains(&link.address));
-            let timeout = if link.is_open { patience } else { DIALING_TICKS_MAX };
+                .any(|peer| peer.site == link.site && peer.addresses.contains(&address));
+            let timeout = if link.peer.is_open() { patience } else { DIALING_TICKS_MAX };
             let has_timed_out = link.silent_ticks > timeout * link.backoff;
             if has_timed_out {
-                *self.timeouts.entry(link.site.clone()).or_default() += 1;
+                self.retries.entry(link.site.clone()).or_default().timeouts += 1;
             }
             if !is_listed || has_timed_out {
                 closed.push(Connection::Dialed(*number));
@@ -88,42 +79,23 @@ impl SiteLinks {
             closed.extend((client.silent_ticks > patience).then_some(Connection::Accepted(id.0)));
         }
         closed.iter().for_each(|connection| self.close(engine, effects, *connection));
-        for peer in &config.site_peers {
-            if self.dialed.values().all(|link| link.site != peer.site)
-                && let link @ LinkId::Site(number) = effects.next_link(LinkId::Site)
-            {
-                let attempts = self.attempts.entry(peer.site.clone()).or_default();
-                let address = peer.addresses[*attempts % peer.addresses.len()].clone();
-                *attempts += 1;
-                let timeouts = self.timeouts.get(&peer.site).copied().unwrap_or(0);
-                effects.connect(
-                    link,
-                    address.0.clone(),
-                    address.1,
-                    &config.bind_source_addr,
-                    config.tls_replication,
-                );
-                self.dialed.insert(
-                    number,
-                    Dialed {
-                        site: peer.site.clone(),
-                        address,
-                        is_open: false,
-                        silent_ticks: 0,
-                        backoff: backoff(timeouts / peer.addresses.len()),
-                        unsent: Vec::new(),
-                    },
-                );
+        for SitePeer { site, addresses } in &config.site_peers {
+            if self.dialed.values().all(|link| link.site != *site) {
+                let ((host, port), backoff) = self.retries.entry(site.clone()).or_default().next(addresses);
+                let peer = PeerLink::connect(engine, effects, Purpose::Site, Address::new(host, *port));
+                let LinkId::Site(number) = peer.id else { unreachable!("the purpose names the link") };
+                let link = Dialed { site: site.clone(), peer, silent_ticks: 0, backoff, unsent: Vec::new() };
+                self.dialed.insert(number, link);
             }
         }
         closed
     }
 
     /// Returns the site that the link leads to.
-    pub fn opened(&mut self, config: &Config, effects: &mut Effects, number: u64) -> Option<&str> {
+    pub fn opened(&mut self, effects: &mut Effects, number: u64) -> Option<&str> {
         let link = self.dialed.get_mut(&number)?;
-        (link.is_open, link.silent_ticks) = (true, 0);
-        effects.links.output_mut(LinkId::Site(number))?.push_auth(config);
+        link.peer.opened(effects);
+        link.silent_ticks = 0;
         Some(&link.site)
     }
 
@@ -189,12 +161,9 @@ impl SiteLinks {
     }
 
     pub fn flush(&mut self, effects: &mut Effects) {
-        for (number, link) in self.dialed.iter_mut().filter(|(_, link)| !link.unsent.is_empty()) {
-            if let Some(output) = effects.links.output_mut(LinkId::Site(*number)) {
-                for piece in link.unsent.chunks(PIECE_BYTES) {
-                    encode_command(output.tail(), [b"SITES", &b"LINK"[..], piece].into_iter());
-                }
-                effects.push(Effect::WakeLink(LinkId::Site(*number)));
+        for link in self.dialed.values_mut().filter(|link| !link.unsent.is_empty()) {
+            for piece in link.unsent.chunks(PIECE_BYTES) {
+                link.peer.command(effects, [b"SITES", &b"LINK"[..], piece].into_iter());
             }
             link.unsent.clear();
             link.unsent.shrink_to(KEPT_BYTES_MAX);
@@ -210,22 +179,20 @@ impl SiteLinks {
         let foreign = || "its address leads to something that is no site".to_owned();
         let link = self.dialed.get_mut(&number).ok_or(None)?;
         link.silent_ticks = 0;
-        check_plaintext(input)?;
-        while let Some((value, len)) = decode(input).map_err(|_| foreign())? {
-            input.advance(len);
-            match value {
-                Value::Simple(_) => {}
-                Value::Bulk(frame) => {
-                    self.timeouts.remove(&link.site);
-                    return Ok(Some(
-                        Message::take(&mut frame[..].into(), STATUS_BYTES_MAX)?.ok_or_else(foreign)?,
-                    ));
+        loop {
+            match link.peer.next_reply(input).map(|reply| reply.map(|reply| reply.value)) {
+                Ok(None) => return Ok(None),
+                Ok(Some(Value::Simple(_))) => {}
+                Ok(Some(Value::Bulk(frame))) => {
+                    self.retries.get_mut(&link.site).expect("the site was dialed").timeouts = 0;
+                    let message = Message::take(&mut frame[..].into(), STATUS_BYTES_MAX)?;
+                    return Ok(Some(message.ok_or_else(foreign)?));
                 }
-                Value::Error(line) => return Err(reason_of(&line)),
+                Ok(Some(Value::Error(line))) => return Err(reason_of(&line)),
+                Err(PeerError::Tls(advice)) => return Err(Some(advice)),
                 _ => return Err(Some(foreign())),
             }
         }
-        if input.len() > STATUS_BYTES_MAX { Err(Some(foreign())) } else { Ok(None) }
     }
 
     pub fn append(&mut self, id: ClientId, bytes: &[u8]) {
@@ -250,8 +217,7 @@ impl SiteLinks {
 fn reason_of(error: &str) -> Option<String> {
     let reason = match error.split_once(' ').unwrap_or((error, "")) {
         ("READONLY" | "LOADING", _) => return None,
-        ("NOAUTH", _) => "it asks for a password: set masterauth, and masteruser where users are set up",
-        ("WRONGPASS", _) => "it does not know the masteruser and masterauth of this server",
+        _ if let Some(advice) = peers::login_advice(error) => advice,
         ("ERR", rest) if rest.starts_with("unknown command") => {
             "its server does not know sites: run the same version"
         }

@@ -25,6 +25,7 @@ use self::requests::Requests;
 pub(crate) use self::safety::Reach;
 use self::safety::Safety;
 use crate::effect::{Effects, LinkId};
+use crate::peers;
 
 const TICK: Nanos = Nanos::from_millis(100);
 /// Records applied in one turn: about a millisecond of work.
@@ -200,7 +201,7 @@ impl SitePrimary {
     }
 
     pub fn link_opened(&mut self, engine: &mut Engine, effects: &mut Effects, number: u64) {
-        if let Some(site) = self.links.opened(&engine.config, effects, number) {
+        if let Some(site) = self.links.opened(effects, number) {
             self.exchange.dialed(site, Connection::Dialed(number), ledger(engine), engine.data.now);
             self.send(engine, effects);
         }
@@ -208,12 +209,10 @@ impl SitePrimary {
 
     pub fn link_closed(&mut self, number: u64, reason: &io::Error) {
         self.exchange.closed(Connection::Dialed(number));
-        if let Some(site) = self
-            .links
-            .forget(Connection::Dialed(number))
-            .filter(|_| reason.kind() == io::ErrorKind::InvalidData)
+        if let Some((site, failure)) =
+            self.links.forget(Connection::Dialed(number)).zip(peers::tls_failure(reason))
         {
-            self.exchange.troubled(&site, &format!("no TLS connection is possible: {reason}"));
+            self.exchange.troubled(&site, &failure);
         }
     }
 

@@ -28,6 +28,7 @@ use squall_commands::node_control::PendingBytes;
 use squall_store::Slot;
 
 use self::foreign::Bridge;
+use self::foreign::translator::Channel;
 use self::incoming::Incoming;
 use self::outgoing::Outgoing;
 use crate::effect::LinkId;
@@ -99,6 +100,10 @@ impl SlotMigrator {
             slots_in_peak: self.input_peak_bytes,
             ..PendingBytes::default()
         }
+    }
+
+    pub fn bridge_at(&mut self, end: LinkEnd) -> Option<(MigrationLink, Channel, &mut Bridge)> {
+        self.bridges.iter_mut().find_map(|(link, bridge)| Some((*link, bridge.channel_of(end)?, bridge)))
     }
 
     /// This node became a replica: its new primary deletes keys and waits for acknowledgements.

@@ -3,44 +3,38 @@
 use bytes::BytesMut;
 use squall_cluster::{MigrationLink, MigrationMessage};
 use squall_commands::Engine;
-use squall_resp::encode_command;
 use squall_store::Slot;
 use squall_store::rdb::VersionSeries;
 
 use super::copier::{Copier, WAITING_BYTES_MAX};
-use crate::links::LinkOutput;
+use crate::effect::Effects;
+use crate::peers::PeerLink;
 
 /// A target that is this far behind the changes is given up.
 pub(crate) const CHANGES_BYTES_MAX: usize = 256 << 20;
-/// Longest line of a reply.
-pub(crate) const LINE_BYTES_MAX: usize = 4 * 1024;
 
 pub(crate) struct Outgoing {
     pub link: MigrationLink,
-    pub is_open: bool,
+    pub peer: PeerLink,
     /// Commands for the target that are not in an APPLY yet.
     pub commands: BytesMut,
     pub copier: Option<Copier>,
     /// Writes may be paused for the rest once no more than this waits to be sent.
     pub rest_bytes_max: usize,
     pub reported: bool,
-    /// Replies to AUTH that are still to come.
-    pub greetings: usize,
 }
 
 impl Outgoing {
-    /// `greetings`: replies that are none to a message.
-    pub fn new(engine: &Engine, link: MigrationLink, greetings: usize) -> Outgoing {
+    pub fn new(engine: &Engine, link: MigrationLink, peer: PeerLink) -> Outgoing {
         Outgoing {
             link,
-            is_open: false,
+            peer,
             commands: BytesMut::new(),
             copier: None,
             // A negative number means no limit.
             rest_bytes_max: usize::try_from(engine.config.slot_migration_rest_bytes_max)
                 .unwrap_or(usize::MAX),
             reported: false,
-            greetings,
         }
     }
 
@@ -60,31 +54,31 @@ impl Outgoing {
         waiting_bytes <= self.rest_bytes_max
     }
 
-    pub fn send_message(&mut self, words: &MigrationMessage, output: &mut LinkOutput) {
+    pub fn send_message(&mut self, words: &MigrationMessage, effects: &mut Effects) {
         if *words == MigrationMessage::Complete {
             self.copier = None;
         }
-        self.pack(output);
+        self.pack(effects);
         let said = words.to_args();
         let mut words = vec![&b"CLUSTER"[..], b"SYNCSLOTS"];
         words.extend(said.iter().map(String::as_bytes));
-        encode_command(output.tail(), words.into_iter());
+        self.peer.command(effects, words.into_iter());
     }
 
     /// Puts the commands into an APPLY.
-    pub fn pack(&mut self, output: &mut LinkOutput) {
+    pub fn pack(&mut self, effects: &mut Effects) {
         if !self.commands.is_empty() {
             let words: [&[u8]; 4] = [b"CLUSTER", b"SYNCSLOTS", b"APPLY", &self.commands];
-            encode_command(output.tail(), words.into_iter());
+            self.peer.command(effects, words.into_iter());
             self.commands.clear();
         }
     }
 
-    pub fn copy(&mut self, engine: &Engine, output: &mut LinkOutput) {
+    pub fn copy(&mut self, engine: &Engine, effects: &mut Effects) {
         let Some(copier) = &mut self.copier else { return };
-        if output.len() < WAITING_BYTES_MAX {
+        if effects.links.waiting_bytes(self.peer.id) < WAITING_BYTES_MAX {
             copier.copy(engine, &mut self.commands);
         }
-        self.pack(output);
+        self.pack(effects);
     }
 }

@@ -1,6 +1,7 @@
 //! Slot migrations with nodes of Redis and Valkey: carries bytes and messages between each bridge, its connections and
 //! the cluster protocol.
 
+use squall_base::Address;
 use squall_clock::Mono;
 use squall_cluster::{
     BusSecret, JobId, MigrationLink, MigrationMessage, MigrationOrder, MigrationProtocol, MigrationRecord,
@@ -19,8 +20,9 @@ use crate::cluster::slot_migration::foreign::translator::{
 use crate::cluster::slot_migration::foreign::valkey::{FromValkey, ToValkey};
 use crate::cluster::slot_migration::foreign::{Bridge, Connection};
 use crate::cluster::slot_migration::outgoing::CHANGES_BYTES_MAX;
-use crate::effect::{Effect, LinkId};
+use crate::effect::Effect;
 use crate::node::turn::Subsystems;
+use crate::peers::{PeerLink, Purpose};
 
 impl Subsystems {
     /// Carries out an order that concerns such a node; returns any other.
@@ -92,7 +94,7 @@ impl Subsystems {
             (MigrationProtocol::Redis(_), MigrationMessage::Request { job, target, slots }) => {
                 Box::new(FromRedis::new(*job, peer, *target, slots.clone()))
             }
-            (MigrationProtocol::Valkey, _) => Box::new(ToValkey::Idle),
+            (MigrationProtocol::Valkey, _) => Box::new(ToValkey::Establishing),
             _ => return None,
         })
     }
@@ -133,16 +135,9 @@ impl Subsystems {
         Ok(self.slot_migrator.bridges.entry(link).or_insert(bridge))
     }
 
-    fn bridge_at(&mut self, end: LinkEnd) -> Option<(MigrationLink, Channel, &mut Bridge)> {
-        self.slot_migrator
-            .bridges
-            .iter_mut()
-            .find_map(|(link, bridge)| Some((*link, bridge.channel_of(end)?, bridge)))
-    }
-
     /// Takes input, if it is that of a bridge.
     pub fn bridge_data(&mut self, engine: &mut Engine, end: LinkEnd, input: &[u8]) {
-        let Some((link, channel, bridge)) = self.bridge_at(end) else { return };
+        let Some((link, channel, bridge)) = self.slot_migrator.bridge_at(end) else { return };
         bridge.heard = engine.data.now.mono;
         let connection = &mut bridge.connections[channel as usize];
         connection.input.extend_from_slice(input);
@@ -158,7 +153,7 @@ impl Subsystems {
 
     /// A connection has ended that may be a bridge's.
     pub(super) fn bridge_end_closed(&mut self, engine: &mut Engine, end: LinkEnd) {
-        let Some((link, channel, bridge)) = self.bridge_at(end) else { return };
+        let Some((link, channel, bridge)) = self.slot_migrator.bridge_at(end) else { return };
         let connection = &mut bridge.connections[channel as usize];
         connection.end = None;
         // The rest of the keys may have arrived, and wait for their turn.
@@ -212,7 +207,7 @@ impl Subsystems {
         if bridge.waiting_bytes(engine, &self.effects.links) as u64 > bytes_max {
             return Err(Failure::passing("the target does not keep up with the changes"));
         }
-        for (connection, bytes) in bridge.connections.iter().zip(&mut bridge.outbox.bytes) {
+        for (connection, bytes) in bridge.connections.iter_mut().zip(&mut bridge.outbox.bytes) {
             let bytes = bytes.split().freeze();
             match connection.end {
                 Some(LinkEnd::Client(id)) if let Some(client) = engine.clients.get_mut(id) => {
@@ -221,13 +216,7 @@ impl Subsystems {
                     self.effects.extend((!bytes.is_empty()).then_some(Effect::WakeClient(id)));
                     client.output.push_bytes(bytes);
                 }
-                Some(LinkEnd::Dialled(id))
-                    if !bytes.is_empty()
-                        && let Some(output) = self.effects.links.output_mut(id) =>
-                {
-                    output.push_bytes(bytes);
-                    self.effects.push(Effect::WakeLink(id));
-                }
+                _ if let Some(peer) = &mut connection.peer => peer.send(&mut self.effects, bytes),
                 _ => {}
             }
         }
@@ -266,20 +255,14 @@ impl Subsystems {
     }
 
     fn dial_for_bridge(&mut self, engine: &Engine, link: MigrationLink, channel: Channel) -> Option<()> {
-        let (bridge, config) = (self.slot_migrator.bridges.get_mut(&link)?, &engine.config);
-        let peer = self.cluster_state.running()?.cluster.member(bridge.peer?)?;
-        let id = self.effects.next_link(LinkId::SlotMigration);
-        self.effects.connect(
-            id,
-            peer.host.clone(),
-            peer.ports.client,
-            &config.bind_source_addr,
-            config.tls_cluster,
-        );
-        bridge.outbox.log_in(channel, peer.secret, config);
+        let bridge = self.slot_migrator.bridges.get_mut(&link)?;
+        let node = self.cluster_state.running()?.cluster.member(bridge.peer?)?;
+        let (purpose, to) =
+            (Purpose::ForeignSlotMigration(node.secret), Address::new(&node.host, node.ports.client));
+        let peer = PeerLink::connect(engine, &mut self.effects, purpose, to);
         let connection = &mut bridge.connections[channel as usize];
         let earlier = std::mem::take(connection);
-        connection.end = Some(LinkEnd::Dialled(id));
+        (connection.end, connection.peer) = (Some(LinkEnd::Dialled(peer.id)), Some(peer));
         self.close_connection(&earlier);
         Some(())
     }

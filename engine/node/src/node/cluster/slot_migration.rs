@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use bytes::BytesMut;
+use squall_base::Address;
 use squall_cluster::{JobId, MigrationLink, MigrationMessage, MigrationOrder, MigrationRecord};
 use squall_commands::session::BlockedOn;
 use squall_commands::table::CommandLookup;
@@ -16,11 +17,12 @@ use crate::cluster::slot_migration::commands::{
 };
 use crate::cluster::slot_migration::copier::{Copier, Writes};
 use crate::cluster::slot_migration::incoming::{Applier, Incoming, write_answer};
-use crate::cluster::slot_migration::outgoing::{CHANGES_BYTES_MAX, LINE_BYTES_MAX, Outgoing};
+use crate::cluster::slot_migration::outgoing::{CHANGES_BYTES_MAX, Outgoing};
 use crate::cluster::slot_migration::records::{parse, parse_foreign, text_of};
 use crate::cluster::slot_migration::{KEYS_PER_SLICE, LinkEnd, Recording, incoming};
 use crate::effect::{Effect, LinkId};
 use crate::node::turn::Subsystems;
+use crate::peers::{PeerLink, Purpose};
 
 impl Subsystems {
     pub(super) fn handle_migration_order(&mut self, engine: &mut Engine, order: MigrationOrder) {
@@ -132,12 +134,9 @@ impl Subsystems {
                     // The last changes are sent before this message.
                     self.flush_writes(engine, None);
                 }
-                if let Some(outgoing) = self.slot_migrator.outgoing.get_mut(&id)
-                    && let Some(output) = self.effects.links.output_mut(id)
-                {
-                    outgoing.send_message(words, output);
+                if let Some(outgoing) = self.slot_migrator.outgoing.get_mut(&id) {
+                    outgoing.send_message(words, &mut self.effects);
                 }
-                self.effects.push(Effect::WakeLink(id));
             }
             Some(LinkEnd::Client(id)) if self.slot_migrator.asking == Some(id) => {
                 self.slot_migrator.answer = Some(words.clone());
@@ -158,20 +157,22 @@ impl Subsystems {
         host: String,
         port: u16,
     ) {
-        let id = self.effects.next_link(LinkId::SlotMigration);
-        let config = &engine.config;
-        self.effects.connect(id, host, port, &config.bind_source_addr, config.tls_cluster);
-        let output = self.effects.links.output_mut(id);
-        let greetings = usize::from(output.is_some_and(|output| output.push_auth(config)));
-        self.slot_migrator.outgoing.insert(id, Outgoing::new(engine, link, greetings));
-        self.slot_migrator.link_ends.insert(link, LinkEnd::Dialled(id));
+        let peer =
+            PeerLink::connect(engine, &mut self.effects, Purpose::SlotMigration, Address { host, port });
+        self.slot_migrator.link_ends.insert(link, LinkEnd::Dialled(peer.id));
+        self.slot_migrator.outgoing.insert(peer.id, Outgoing::new(engine, link, peer));
     }
 
     pub fn slot_migration_opened(&mut self, engine: &mut Engine, id: LinkId) {
+        if let Some((_, channel, bridge)) = self.slot_migrator.bridge_at(LinkEnd::Dialled(id)) {
+            bridge.connections[channel as usize]
+                .peer
+                .iter_mut()
+                .for_each(|peer| peer.opened(&mut self.effects));
+        }
         let Some(outgoing) = self.slot_migrator.outgoing.get_mut(&id) else { return };
-        outgoing.is_open = true;
+        outgoing.peer.opened(&mut self.effects);
         let link = outgoing.link;
-        self.effects.push(Effect::WakeLink(id));
         self.tell_cluster(engine, |cluster, now| cluster.migration_opened(link, now));
     }
 
@@ -187,21 +188,14 @@ impl Subsystems {
         self.bridge_data(engine, LinkEnd::Dialled(id), input);
         while let Some(outgoing) = self.slot_migrator.outgoing.get_mut(&id) {
             let link = outgoing.link;
-            let Some(end) = input.iter().position(|byte| *byte == b'\n') else {
-                if input.len() > LINE_BYTES_MAX {
-                    input.clear();
+            let message = match outgoing.peer.next_reply(input) {
+                Ok(None) => return,
+                Ok(Some(reply)) => MigrationMessage::parse_reply(reply.bytes.trim_ascii_end()),
+                Err(_) => {
                     self.effects.close_link(id);
-                    self.slot_migration_closed(engine, id);
+                    return self.slot_migration_closed(engine, id);
                 }
-                return;
             };
-            let line = input.split_to(end + 1);
-            let line = line.trim_ascii_end();
-            if outgoing.greetings > 0 && line.starts_with(b"+") {
-                outgoing.greetings -= 1;
-                continue;
-            }
-            let message = MigrationMessage::parse_reply(line);
             self.tell_cluster(engine, |cluster, now| cluster.migration_message(link, message, now));
         }
         input.clear();
@@ -216,9 +210,8 @@ impl Subsystems {
         self.flush_writes(engine, None);
         let mut copied = Vec::new();
         for (id, outgoing) in &mut self.slot_migrator.outgoing {
-            let Some(output) = self.effects.links.output_mut(*id) else { continue };
-            outgoing.copy(engine, output);
-            let waiting_bytes = output.len();
+            outgoing.copy(engine, &mut self.effects);
+            let waiting_bytes = self.effects.links.waiting_bytes(*id);
             self.effects.push(Effect::WakeLink(*id));
             let is_done = outgoing.copier.as_ref().is_some_and(Copier::is_done);
             if is_done && !outgoing.reported && outgoing.is_little(waiting_bytes) {
@@ -272,14 +265,9 @@ impl Subsystems {
         engine.data.journal.trim();
         let mut slow = Vec::new();
         for (id, outgoing) in &mut migrator.outgoing {
-            let Some(output) = self.effects.links.output_mut(*id) else { continue };
-            let has_commands = !outgoing.commands.is_empty();
-            outgoing.pack(output);
-            if output.len() > CHANGES_BYTES_MAX {
+            outgoing.pack(&mut self.effects);
+            if self.effects.links.waiting_bytes(*id) > CHANGES_BYTES_MAX {
                 slow.push(*id);
-            }
-            if has_commands {
-                self.effects.push(Effect::WakeLink(*id));
             }
         }
         if flushed && let Some(cluster_state) = self.cluster_state.running_mut() {

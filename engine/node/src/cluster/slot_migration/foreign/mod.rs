@@ -16,13 +16,14 @@ use bytes::{Buf, BytesMut};
 use squall_clock::{Mono, Nanos};
 use squall_cluster::NodeId;
 use squall_commands::{Engine, NodeControl};
-use squall_resp::{Limits, Parsed, RequestParser, Value, decode};
+use squall_resp::{Limits, Parsed, RequestParser, Value};
 
 use self::translator::{Channel, Expected, Failure, Outbox, Translated, Translator};
 use super::LinkEnd;
 use super::copier::{Copier, WAITING_BYTES_MAX, Writes};
 use super::incoming::Applier;
 use crate::links::Links;
+use crate::peers::{PeerError, PeerLink};
 
 /// How often the other server is told that this node is alive.
 const HEARTBEAT: Nanos = Nanos::from_millis(100);
@@ -46,6 +47,8 @@ pub(crate) struct Bridge {
 #[derive(Default)]
 pub(crate) struct Connection {
     pub end: Option<LinkEnd>,
+    /// If this node has dialled.
+    pub peer: Option<PeerLink>,
     pub input: BytesMut,
     /// Whether `input` may begin with something complete.
     pub has_news: bool,
@@ -138,12 +141,13 @@ impl Bridge {
         for channel in Channel::ALL {
             while read_bytes < SLICE_BYTES && self.outbox.actions.is_empty() && self.may_read(engine, channel)
             {
-                let consumed = match self.translator.expects(channel) {
+                let before = self.connections[channel as usize].input.len();
+                match self.translator.expects(channel) {
                     Expected::Reply => self.read_reply(channel)?,
                     _ => self.read_command(engine, control, channel)?,
-                };
+                }
                 let connection = &mut self.connections[channel as usize];
-                connection.input.advance(consumed);
+                let consumed = before - connection.input.len();
                 connection.has_news = consumed > 0 && !connection.input.is_empty();
                 read_bytes += consumed;
             }
@@ -161,31 +165,30 @@ impl Bridge {
         Ok(())
     }
 
-    /// Returns the length of the reply; zero if it is incomplete.
-    fn read_reply(&mut self, channel: Channel) -> Result<usize, Failure> {
-        let input = &self.connections[channel as usize].input;
-        // A server that is not ready to reply shows in this way that it is alive.
-        if input.starts_with(b"\n") {
-            return Ok(1);
-        }
-        match decode(input).map_err(|_| Failure::unexpected())? {
-            None => Ok(0),
-            Some((Value::Error(line), _)) => Err(Failure::refusal(&line)),
-            Some((reply, consumed)) => self.translator.reply(reply, &mut self.outbox).map(|()| consumed),
+    fn read_reply(&mut self, channel: Channel) -> Translated {
+        let Connection { peer, input, .. } = &mut self.connections[channel as usize];
+        let reply = peer.as_mut().ok_or_else(Failure::unexpected)?.next_reply(input);
+        match reply.map(|reply| reply.map(|reply| reply.value)) {
+            Ok(None) => Ok(()),
+            Ok(Some(Value::Error(line))) | Err(PeerError::Login(line)) => Err(Failure::refusal(&line)),
+            Ok(Some(reply)) => self.translator.reply(reply, &mut self.outbox),
+            Err(_) => Err(Failure::unexpected()),
         }
     }
 
-    /// Returns the length of the command; zero if it is incomplete.
     fn read_command(
         &mut self,
         engine: &mut Engine,
         control: &mut dyn NodeControl,
         channel: Channel,
-    ) -> Result<usize, Failure> {
+    ) -> Translated {
         let Connection { input, parser, applier, .. } = &mut self.connections[channel as usize];
         let consumed = match parser.parse(input, &Limits::OF_SERVERS).map_err(|_| Failure::unexpected())? {
-            Parsed::Incomplete => return Ok(0),
-            Parsed::Empty { consumed } => return Ok(consumed),
+            Parsed::Incomplete => return Ok(()),
+            Parsed::Empty { consumed } => {
+                input.advance(consumed);
+                return Ok(());
+            }
             Parsed::Command { consumed } => consumed,
         };
         let (args, is_data) = (parser.args(input), self.translator.expects(channel) == Expected::Data);
@@ -204,6 +207,7 @@ impl Bridge {
         } else {
             return Err(Failure::unexpected());
         }
-        Ok(consumed)
+        input.advance(consumed);
+        Ok(())
     }
 }

@@ -29,15 +29,15 @@ impl Translator for Inquiry {
 
     fn message(&mut self, _: MigrationMessage, out: &mut Outbox) -> Translated {
         out.act(Action::Dial(Main));
+        match self.protocol {
+            MigrationProtocol::Valkey => out.command(Main, "CLUSTER GETSLOTMIGRATIONS"),
+            _ => out.command(Main, "CLUSTER MIGRATION STATUS ALL"),
+        }
         Ok(())
     }
 
     fn reply(&mut self, reply: Value, out: &mut Outbox) -> Translated {
         match reply {
-            Value::Simple(_) if self.protocol == MigrationProtocol::Valkey => {
-                out.command(Main, "CLUSTER GETSLOTMIGRATIONS")
-            }
-            Value::Simple(_) => out.command(Main, "CLUSTER MIGRATION STATUS ALL"),
             Value::Array(jobs) if jobs.iter().any(is_undecided) => {
                 return Err(Failure::passing("it is being decided"));
             }

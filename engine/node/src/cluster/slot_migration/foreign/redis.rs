@@ -52,7 +52,7 @@ enum SourceState {
 impl ToRedis {
     fn check_if_complete(&mut self, out: &mut Outbox) {
         if self.state == SourceState::Paused && self.acknowledged >= out.offset {
-            out.act(Action::Dial(Inspection));
+            request_error_count(out);
             self.state = SourceState::Checking;
         }
     }
@@ -70,7 +70,7 @@ impl Translator for ToRedis {
     fn message(&mut self, message: MigrationMessage, out: &mut Outbox) -> Translated {
         match message {
             MigrationMessage::Accepted => {
-                out.act(Action::Dial(Inspection));
+                request_error_count(out);
                 self.state = SourceState::CountingErrors;
             }
             MigrationMessage::Refused(reason) => out.line(Main, &format!("-{reason}")),
@@ -86,9 +86,7 @@ impl Translator for ToRedis {
 
     fn reply(&mut self, reply: Value, out: &mut Outbox) -> Translated {
         let (Value::Bulk(info), Some(job)) = (reply, self.job) else {
-            // This node has logged in.
-            out.command(Inspection, "INFO stats");
-            return Ok(());
+            return Err(Failure::unexpected());
         };
         let count = |line: &str| line.strip_prefix("unexpected_error_replies:")?.parse::<u64>().ok();
         let errors =
@@ -174,10 +172,8 @@ pub(crate) struct FromRedis {
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum TargetState {
-    LoggingIn,
     Introducing,
     Requesting,
-    LoggingInAgain,
     RequestingKeys,
     ReceivingKeys,
     /// The writes that have arrived meanwhile are applied.
@@ -189,15 +185,15 @@ enum TargetState {
 
 impl FromRedis {
     pub fn new(job: JobId, source: NodeId, target: NodeId, slots: SlotSet) -> FromRedis {
-        FromRedis { state: TargetState::LoggingIn, job, source, target, slots }
+        FromRedis { state: TargetState::Introducing, job, source, target, slots }
     }
 }
 
 impl Translator for FromRedis {
     fn expects(&self, channel: Channel) -> Expected {
         match (channel, self.state) {
-            (Main, TargetState::LoggingIn | TargetState::Introducing | TargetState::Requesting)
-            | (Snapshot, TargetState::LoggingInAgain | TargetState::RequestingKeys) => Expected::Reply,
+            (Main, TargetState::Introducing | TargetState::Requesting)
+            | (Snapshot, TargetState::RequestingKeys) => Expected::Reply,
             (Snapshot, TargetState::ReceivingKeys)
             | (Main, TargetState::CatchingUp | TargetState::Streaming(_)) => Expected::Data,
             _ => Expected::Nothing,
@@ -209,7 +205,10 @@ impl Translator for FromRedis {
             (_, MigrationMessage::Request { job, slots, .. }) => {
                 out.tell(MigrationMessage::Establish { job, source: self.source, slots });
             }
-            (_, MigrationMessage::Accepted) => out.act(Action::Dial(Main)),
+            (_, MigrationMessage::Accepted) => {
+                out.act(Action::Dial(Main));
+                out.step(Main, &format!("CONF NODE-ID {}", self.target));
+            }
             (TargetState::Complete(since), MigrationMessage::Ready) => out.grant(since)?,
             (_, MigrationMessage::Owned { .. }) => out.act(Action::Close),
             (_, MigrationMessage::Refused(reason)) => return Err(Failure::passing(reason)),
@@ -220,19 +219,12 @@ impl Translator for FromRedis {
 
     fn reply(&mut self, _: Value, out: &mut Outbox) -> Translated {
         self.state = match self.state {
-            TargetState::LoggingIn => {
-                out.step(Main, &format!("CONF NODE-ID {}", self.target));
-                TargetState::Introducing
-            }
             TargetState::Introducing => {
                 out.step(Main, &format!("SYNC {} {}", self.job, bounds(&self.slots)));
                 TargetState::Requesting
             }
             TargetState::Requesting => {
                 out.act(Action::Dial(Snapshot));
-                TargetState::LoggingInAgain
-            }
-            TargetState::LoggingInAgain => {
                 out.step(Snapshot, &format!("RDBCHANNEL {}", self.job));
                 TargetState::RequestingKeys
             }
@@ -268,6 +260,11 @@ impl Translator for FromRedis {
         }
         Ok(())
     }
+}
+
+fn request_error_count(out: &mut Outbox) {
+    out.act(Action::Dial(Inspection));
+    out.command(Inspection, "INFO stats");
 }
 
 fn acknowledge(out: &mut Outbox) {

@@ -4,9 +4,7 @@ use std::collections::VecDeque;
 
 use bytes::BytesMut;
 use squall_clock::{Mono, Nanos};
-use squall_cluster::{BusSecret, JobId, MigrationMessage, NodeId, SlotSet};
-use squall_commands::cluster::INTERNAL_USER;
-use squall_commands::config::Config;
+use squall_cluster::{JobId, MigrationMessage, NodeId, SlotSet};
 use squall_resp::{Value, encode_command};
 use squall_store::rdb::VersionSeries;
 
@@ -89,7 +87,7 @@ pub(crate) enum Action {
     Tell(MigrationMessage),
     /// The target has nearly everything: requests may be paused.
     CaughtUp,
-    /// Connect to the other node and log in. One reply follows.
+    /// Connect to the other node and log in. What is sent over the channel follows the login.
     Dial(Channel),
     /// Begin an export. The answer is the message `Accepted` or `Refused`.
     Export { job: JobId, target: NodeId, slots: SlotSet },
@@ -150,18 +148,6 @@ impl Outbox {
     /// Sends a reply of one line, which begins with its type.
     pub fn line(&mut self, channel: Channel, line: &str) {
         self.bytes[channel as usize].extend_from_slice(format!("{line}\r\n").as_bytes());
-    }
-
-    /// Logs in with the secret of a Redis, or else as replicas do.
-    pub fn log_in(&mut self, channel: Channel, secret: Option<BusSecret>, config: &Config) {
-        let mut put =
-            |words: &[&[u8]]| encode_command(&mut self.bytes[channel as usize], words.iter().copied());
-        match (secret, config.masteruser.as_bytes(), config.masterauth.as_bytes()) {
-            (Some(secret), ..) => put(&[b"AUTH", INTERNAL_USER, &secret.text()]),
-            (None, _, []) => put(&[b"PING"]),
-            (None, [], password) => put(&[b"AUTH", password]),
-            (None, user, password) => put(&[b"AUTH", user, password]),
-        }
     }
 }
 

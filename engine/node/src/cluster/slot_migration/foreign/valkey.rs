@@ -27,8 +27,6 @@ const CATCHING_UP_MAX: Nanos = Nanos::from_secs(10);
 
 /// This node is the source.
 pub(crate) enum ToValkey {
-    Idle,
-    LoggingIn { establish: String },
     Establishing,
     Copying,
     Copied,
@@ -42,9 +40,11 @@ impl Translator for ToValkey {
     fn message(&mut self, message: MigrationMessage, out: &mut Outbox) -> Translated {
         match message {
             MigrationMessage::Establish { job, source, slots } => {
-                let establish = format!("ESTABLISH SOURCE {source} NAME {job} SLOTSRANGE {}", bounds(&slots));
-                *self = ToValkey::LoggingIn { establish };
                 out.act(Action::Dial(Main));
+                out.step(
+                    Main,
+                    &format!("ESTABLISH SOURCE {source} NAME {job} SLOTSRANGE {}", bounds(&slots)),
+                );
             }
             MigrationMessage::Complete => out.step(Main, "PAUSED"),
             MigrationMessage::Grant => out.step(Main, "FAILOVER-GRANTED"),
@@ -54,14 +54,9 @@ impl Translator for ToValkey {
     }
 
     fn reply(&mut self, _: Value, out: &mut Outbox) -> Translated {
-        if let ToValkey::LoggingIn { establish } = self {
-            out.step(Main, establish);
-            *self = ToValkey::Establishing;
-        } else {
-            out.step(Main, "ACK");
-            out.tell(MigrationMessage::Accepted);
-            *self = ToValkey::Copying;
-        }
+        out.step(Main, "ACK");
+        out.tell(MigrationMessage::Accepted);
+        *self = ToValkey::Copying;
         Ok(())
     }
 

@@ -1,0 +1,223 @@
+//! The client for other servers: it connects, logs in, pipelines requests, reads replies, and knows when one is overdue.
+//! The cluster bus and the link to the primary have protocols of their own.
+//!
+//! A subsystem owns its [`PeerLink`]s, and passes on what the driver reports about them.
+
+mod retries;
+#[cfg(test)]
+mod tests;
+
+use std::collections::VecDeque;
+use std::{io, iter};
+
+use bytes::{Buf, Bytes, BytesMut};
+use squall_base::Address;
+use squall_clock::{Mono, Nanos};
+use squall_cluster::BusSecret;
+use squall_commands::Engine;
+use squall_commands::cluster::INTERNAL_USER;
+use squall_replication::check_plaintext;
+use squall_resp::{Value, decode, encode_command};
+
+pub(crate) use self::retries::Retries;
+use crate::effect::{Effect, Effects, LinkId};
+
+/// The longest reply on a link that expects only acknowledgements and statuses.
+const SHORT_REPLY_BYTES_MAX: usize = 1 << 20;
+
+/// What a link is for. This decides how it connects and logs in.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Purpose {
+    Query,
+    Migrate,
+    SlotMigration,
+    /// With a node of Redis, which has a secret, or of Valkey.
+    ForeignSlotMigration(Option<BusSecret>),
+    Group,
+    Site,
+}
+
+/// One connection to another server.
+pub(crate) struct PeerLink {
+    pub id: LinkId,
+    pub to: Address,
+    purpose: Purpose,
+    connecting_since: Option<Mono>,
+    /// The reply to the login is still to come.
+    is_logging_in: bool,
+    /// Requests that wait for that reply.
+    held: BytesMut,
+    /// When each request was made whose reply is expected, oldest first.
+    unanswered: VecDeque<Mono>,
+}
+
+pub(crate) struct PeerReply {
+    pub value: Value,
+    /// The reply as it was received.
+    pub bytes: BytesMut,
+}
+
+#[derive(PartialEq, Eq, Debug)]
+pub(crate) enum PeerError {
+    /// The error reply to a login that requests have waited for.
+    Login(String),
+    /// The other server speaks TLS. The text says what to do.
+    Tls(String),
+    /// The input is no reply, or too long for one.
+    Protocol,
+}
+
+impl Purpose {
+    /// Such a link may begin with a long request. It waits for the login and has no limit on replies. An
+    /// unauthenticated client that sends a long request is disconnected, and may never read why.
+    fn carries_long_messages(self) -> bool {
+        matches!(self, Purpose::Query | Purpose::ForeignSlotMigration(_))
+    }
+
+    fn follows_tls_replication(self) -> bool {
+        matches!(self, Purpose::Group | Purpose::Site)
+    }
+}
+
+impl PeerLink {
+    /// Connects, and logs in with `masteruser` and `masterauth`. Requests may be sent right away.
+    pub fn connect(engine: &Engine, effects: &mut Effects, purpose: Purpose, to: Address) -> PeerLink {
+        let config = &engine.config;
+        let id = effects.next_link(match purpose {
+            Purpose::Query => LinkId::Shard,
+            Purpose::Migrate => LinkId::Migrate,
+            Purpose::SlotMigration | Purpose::ForeignSlotMigration(_) => LinkId::SlotMigration,
+            Purpose::Group => LinkId::Member,
+            Purpose::Site => LinkId::Site,
+        });
+        let source = if purpose == Purpose::Migrate { "" } else { &config.bind_source_addr };
+        let tls = if purpose.follows_tls_replication() { config.tls_replication } else { config.tls_cluster };
+        effects.connect(id, to.host.clone(), to.port, source, tls);
+        let login = effects.links.output_mut(id).expect("the link was just added").tail();
+        let mut put = |args: &[&[u8]]| encode_command(login, args.iter().copied());
+        match (purpose, config.masteruser.as_bytes(), config.masterauth.as_bytes()) {
+            // MIGRATE brings its own credentials, which must not be this server's.
+            (Purpose::Migrate, ..) => {}
+            (Purpose::ForeignSlotMigration(Some(secret)), ..) => {
+                put(&[b"AUTH", INTERNAL_USER, &secret.text()])
+            }
+            // Finds out whether a password is needed.
+            (_, _, []) if purpose.carries_long_messages() => login.extend_from_slice(b"SELECT 0\r\n"),
+            (_, _, []) => {}
+            (_, [], password) => put(&[b"AUTH", password]),
+            (_, user, password) => put(&[b"AUTH", user, password]),
+        }
+        PeerLink {
+            id,
+            to,
+            purpose,
+            connecting_since: Some(engine.data.now.mono),
+            is_logging_in: !login.is_empty(),
+            held: BytesMut::new(),
+            unanswered: VecDeque::new(),
+        }
+    }
+
+    pub fn opened(&mut self, effects: &mut Effects) {
+        self.connecting_since = None;
+        effects.push(Effect::WakeLink(self.id));
+    }
+
+    pub fn is_open(&self) -> bool {
+        self.connecting_since.is_none()
+    }
+
+    /// Sends encoded requests, without a copy if they are long.
+    pub fn send(&mut self, effects: &mut Effects, requests: Bytes) {
+        self.send_held(effects);
+        if self.holds_requests() {
+            self.held.extend_from_slice(&requests);
+        } else if let Some(output) = effects.links.output_mut(self.id).filter(|_| !requests.is_empty()) {
+            output.push_bytes(requests);
+            self.wake(effects);
+        }
+    }
+
+    pub fn command<'a>(&mut self, effects: &mut Effects, args: impl ExactSizeIterator<Item = &'a [u8]>) {
+        self.send_held(effects);
+        if self.holds_requests() {
+            encode_command(&mut self.held, args);
+        } else if let Some(output) = effects.links.output_mut(self.id) {
+            encode_command(output.tail(), args);
+            self.wake(effects);
+        }
+    }
+
+    /// Sends the requests that have waited for the login, once `next_reply` has read its reply.
+    pub fn send_held(&mut self, effects: &mut Effects) {
+        if !self.held.is_empty() && !self.holds_requests() {
+            let held = std::mem::take(&mut self.held);
+            self.send(effects, held.freeze());
+        }
+    }
+
+    /// So many more replies are due from now on.
+    pub fn expect_replies(&mut self, count: usize, now: Mono) {
+        self.unanswered.extend(iter::repeat_n(now, count));
+    }
+
+    /// When the attempt to connect, or the oldest expected reply, is overdue. None if the link is idle.
+    pub fn deadline(&self, timeout: Nanos) -> Option<Mono> {
+        self.connecting_since.or(self.unanswered.front().copied()).map(|since| since + timeout)
+    }
+
+    /// Takes the next complete reply from `input`. The reply to the login is left out, unless it is an error. The
+    /// requests behind a failed login may still succeed, at a server that needs no password.
+    pub fn next_reply(&mut self, input: &mut BytesMut) -> Result<Option<PeerReply>, PeerError> {
+        while let Some(reply) = self.read(input).inspect_err(|_| input.clear())? {
+            if !self.is_logging_in {
+                self.unanswered.pop_front();
+                return Ok(Some(reply));
+            }
+            if let Value::Error(error) = &reply.value
+                && self.holds_requests()
+            {
+                return Err(PeerError::Login(error.clone()));
+            }
+            self.is_logging_in = false;
+            if matches!(reply.value, Value::Error(_)) {
+                return Ok(Some(reply));
+            }
+        }
+        Ok(None)
+    }
+
+    fn read(&self, input: &mut BytesMut) -> Result<Option<PeerReply>, PeerError> {
+        if self.purpose.follows_tls_replication() {
+            check_plaintext(input).map_err(PeerError::Tls)?;
+        }
+        // Redis sends newlines as heartbeats while it prepares a reply.
+        input.advance(input.iter().take_while(|byte| **byte == b'\n').count());
+        match decode(input).map_err(|_| PeerError::Protocol)? {
+            Some((value, len)) => Ok(Some(PeerReply { value, bytes: input.split_to(len) })),
+            None if input.len() <= SHORT_REPLY_BYTES_MAX || self.purpose.carries_long_messages() => Ok(None),
+            None => Err(PeerError::Protocol),
+        }
+    }
+
+    fn holds_requests(&self) -> bool {
+        self.is_logging_in && self.purpose.carries_long_messages()
+    }
+
+    fn wake(&self, effects: &mut Effects) {
+        effects.extend(self.is_open().then_some(Effect::WakeLink(self.id)));
+    }
+}
+
+/// What the operator has to do, if this error reply is about the login.
+pub(crate) fn login_advice(error: &str) -> Option<&'static str> {
+    if error.starts_with("NOAUTH") || error.contains("unauthenticated") {
+        return Some("it asks for a password: set masterauth, and masteruser where users are set up");
+    }
+    error.starts_with("WRONGPASS").then_some("it does not know the masteruser and masterauth of this server")
+}
+
+/// Why a link has ended, if its TLS handshake has failed. Unlike other causes, that does not pass by itself.
+pub(crate) fn tls_failure(reason: &io::Error) -> Option<String> {
+    (reason.kind() == io::ErrorKind::InvalidData).then(|| format!("no TLS connection is possible: {reason}"))
+}
