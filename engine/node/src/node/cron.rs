@@ -25,42 +25,26 @@ const FREE_ENTRIES_PER_SLICE: usize = 20_000;
 const FREE_PERIOD: Nanos = Nanos::from_millis(10);
 
 pub(crate) struct Cron {
-    next: Mono,
-    next_slice: Mono,
+    pub next_round: Mono,
+    pub next_free_slice: Mono,
 }
 
 impl Cron {
     pub fn new(engine: &Engine) -> Cron {
-        Cron { next: engine.data.now.mono + period(engine), next_slice: engine.data.now.mono }
+        Cron { next_round: engine.data.now.mono + period(engine), next_free_slice: engine.data.now.mono }
     }
 
-    /// When the next work is due.
-    pub fn next(&self, engine: &Engine) -> Mono {
-        let mut next = self.next;
-        if engine.data.has_lazy_free_work() {
-            next = next.min(self.next_slice);
-        }
-        if engine.data.has_index_work() {
-            // At once, after the clients that wait.
-            next = Mono(0);
-        }
-        next
-    }
-
-    /// Starts the next round now. Other work with the same period that also starts now then shares its wake-ups.
-    pub fn begin_anew(&mut self, now: Mono) {
-        self.next = now;
-    }
-
-    pub fn is_due(&self, now: Mono) -> bool {
-        now >= self.next
+    /// Frees a slice of discarded entries.
+    pub fn free_slice(&mut self, engine: &mut Engine) {
+        self.next_free_slice = engine.data.now.mono + FREE_PERIOD;
+        engine.measure_delay("lazyfree-cycle", |engine| engine.data.free_step(FREE_ENTRIES_PER_SLICE));
     }
 }
 
 impl Subsystems {
     /// One round. The next one is due a period from now, so that a stalled node does not catch up on missed rounds.
     pub fn cron(&mut self, engine: &mut Engine) {
-        self.cron.next = engine.data.now.mono + period(engine);
+        self.cron.next_round = engine.data.now.mono + period(engine);
         engine.stats.sample_rates(engine.data.now.mono);
         engine.measure_delay(EXPIRE_CYCLE, |engine| engine.active_expire_step(EXPIRE_ENTRIES_PER_ROUND));
         engine.measure_delay("eviction-cycle", |engine| engine.evict_step(EVICTED_KEYS_PER_ROUND));
@@ -80,25 +64,6 @@ impl Subsystems {
             self.persistence.log.scheduled |= engine.config.appendonly;
         }
         self.persistence.start_due_rewrite(engine, &mut self.effects);
-    }
-
-    /// Frees a slice of discarded entries, if one is due.
-    pub fn free_slice(&mut self, engine: &mut Engine) {
-        if engine.data.has_lazy_free_work() && engine.data.now.mono >= self.cron.next_slice {
-            self.cron.next_slice = engine.data.now.mono + FREE_PERIOD;
-            engine.measure_delay("lazyfree-cycle", |engine| engine.data.free_step(FREE_ENTRIES_PER_SLICE));
-        }
-    }
-
-    /// One slice for the indexes, and one for a query.
-    pub fn search_slice(&mut self, engine: &mut Engine) {
-        if engine.data.has_index_work() {
-            engine.data.index_slice();
-        }
-        self.shard_links.send_calls(engine, &mut self.effects);
-        if let Some(id) = engine.run_search_slice() {
-            self.release_late_reply(engine, id);
-        }
     }
 
     /// `timeout`: closes clients that have been silent for too long, except replicas, subscribers and blocked clients.

@@ -1,6 +1,6 @@
 //! [`Node`]: the calls of the driver, each of which is one turn.
 //!
-//! - `turn`: the subsystems, and in which order a turn serves them;
+//! - `turn`: the subsystems, and in which order a turn serves them; `timers`: what is due when;
 //! - `requests`: the requests of clients; `control`: what commands ask of the node;
 //! - `cluster`, `group`, `site`: what these protocols decide, carried out; `group_view`: what is told about the group;
 //! - `backup`, `config_set`, `cron`, `log_reload`, `readiness`, `scripts`, `shutdown`: work that concerns several subsystems.
@@ -20,6 +20,7 @@ mod requests;
 mod scripts;
 mod shutdown;
 mod site;
+mod timers;
 mod turn;
 
 use std::io::{self, IoSlice};
@@ -71,7 +72,7 @@ impl Node {
 
     /// When `timeout` has to be called at the latest.
     pub fn poll_timeout(&self) -> Option<Mono> {
-        self.subsystems.next_timeout(&self.engine)
+        timers::next_timeout(&self.engine, &self.subsystems)
     }
 
     /// Runs one turn, and measures how long it takes.
@@ -95,7 +96,7 @@ impl Node {
 
     /// Everything that is due: periodic work, deadlines, one slice of background work.
     pub fn timeout(&mut self, now: Now) {
-        self.turn(now, |engine, subsystems| subsystems.timeout(engine));
+        self.turn(now, timers::timeout);
     }
 
     pub fn disk_done(&mut self, done: DiskDone, now: Now) {

@@ -22,10 +22,9 @@ pub(crate) struct SlowScript {
 }
 
 impl Subsystems {
-    /// Runs the next slice of the script, if one is due.
+    /// Runs the next slice of the script.
     pub fn advance_script(&mut self, engine: &mut Engine) {
-        let due = engine.scripts.next_slice().is_some_and(|due| engine.data.now.mono >= due);
-        let Some(id) = engine.scripts.suspended_client().filter(|_| due) else { return };
+        let Some(id) = engine.scripts.suspended_client() else { return };
         let orphan = self.slow_script.orphan.take();
         let is_orphan = orphan.is_some();
         let mut client =

@@ -59,6 +59,18 @@ impl Shutdown {
     pub fn serves_reads(&self) -> bool {
         matches!(self.stage, Stage::WaitingForReplicas { .. })
     }
+
+    pub fn deadline(&self, now: Mono) -> Option<Mono> {
+        match self.stage {
+            Stage::Asked => Some(now),
+            Stage::WaitingForReplicas { deadline } | Stage::LeavingPrimaryToOthers { deadline } => {
+                Some(deadline)
+            }
+            // After the deadline, the cluster's own timeouts apply.
+            Stage::HandingOver { deadline } => Some(deadline).filter(|&deadline| deadline > now),
+            Stage::Saving | Stage::SyncingLog | Stage::Exiting => None,
+        }
+    }
 }
 
 /// Starts a shutdown. One that is under way starts again with the new options.
@@ -244,18 +256,6 @@ impl Subsystems {
             self.effects.warning("Can't exit: this node serves slots, and SAFE was asked for");
         }
         must_stay
-    }
-
-    pub fn shutdown_deadline(&self, now: Mono) -> Option<Mono> {
-        match self.shutdown.as_ref()?.stage {
-            Stage::Asked => Some(now),
-            Stage::WaitingForReplicas { deadline } | Stage::LeavingPrimaryToOthers { deadline } => {
-                Some(deadline)
-            }
-            // After the deadline, the cluster's own timeouts apply.
-            Stage::HandingOver { deadline } => Some(deadline).filter(|&deadline| deadline > now),
-            Stage::Saving | Stage::SyncingLog | Stage::Exiting => None,
-        }
     }
 }
 

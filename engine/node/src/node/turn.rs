@@ -5,7 +5,7 @@ use std::io::{self, IoSlice};
 use std::ops::Range;
 
 use bytes::{Bytes, BytesMut};
-use squall_clock::{Mono, soonest};
+use squall_clock::Mono;
 use squall_commands::administration::info;
 use squall_commands::node_status::GroupService;
 use squall_commands::session::Peer;
@@ -146,41 +146,8 @@ impl Subsystems {
         self.log_readiness();
     }
 
-    pub fn next_timeout(&self, engine: &Engine) -> Option<Mono> {
-        let cron = Some(self.cron.next(engine));
-        let pause = engine.data.write_holds.pause.map(|pause| pause.until);
-        soonest([
-            cron,
-            pause,
-            engine.data.blocked_clients.next_deadline(),
-            engine.scripts.next_slice(),
-            engine.search_tasks.next_timeout(),
-            self.replication.next_timeout(engine),
-            self.persistence.next_timeout(engine),
-            self.next_cluster_timeout(engine),
-            self.next_group_timeout(engine),
-            self.site.as_ref().map(|site| site.next_timeout(engine.data.now.mono)),
-            self.migrate_jobs.next_timeout(),
-            self.shutdown_deadline(engine.data.now.mono),
-        ])
-    }
-
-    pub fn timeout(&mut self, engine: &mut Engine) {
-        if engine.data.write_holds.pause.is_some_and(|pause| engine.data.now.mono >= pause.until) {
-            engine.data.write_holds.pause = None;
-        }
-        if self.cron.is_due(engine.data.now.mono) {
-            self.cron(engine);
-        }
-        self.free_slice(engine);
-        self.search_slice(engine);
-        self.advance_script(engine);
-        engine.time_out_blocked_clients();
-        self.replication.timeout(engine, &mut self.persistence, &mut self.effects);
-        self.cluster_timeout(engine);
-        while let Some(job) = self.migrate_jobs.take_overdue(&mut self.effects, engine.data.now.mono) {
-            self.finish_migrate(engine, job);
-        }
+    /// A slice of disk work, after the role changes and before the writes of the timers that have fired.
+    pub fn persistence_timeout(&mut self, engine: &mut Engine) {
         self.change_role(engine);
         self.persistence.background_slice(engine, &mut self.effects);
         if let Some(outcome) = self.persistence.take_delayed_load(engine) {
@@ -188,7 +155,6 @@ impl Subsystems {
         }
         self.flush_writes(engine, None);
         self.poll_log(engine);
-        shutdown::advance(engine, self);
     }
 
     /// Ends a batch of requests: their writes go to the replicas and the append-only file. `session` is the client that

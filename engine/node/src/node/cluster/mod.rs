@@ -202,7 +202,8 @@ impl Subsystems {
         match cluster {
             Ok(cluster) => {
                 self.cluster_state.begin(|file| ClusterState::new(engine, cluster, file));
-                self.cron.begin_anew(engine.data.now.mono);
+                // Both have the same period, and share their wake-ups from now on.
+                self.cron.next_round = engine.data.now.mono;
                 if !engine.data.loading {
                     self.reconcile_slots(engine);
                 }

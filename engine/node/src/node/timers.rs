@@ -1,0 +1,113 @@
+//! The timer table: when each timer of the node is due, and what happens then.
+//!
+//! A deadline is read from the state that it belongs to, so that no request has to keep a copy of it up to date.
+
+use squall_clock::{Mono, soonest};
+use squall_commands::Engine;
+
+use super::shutdown;
+use super::turn::Subsystems;
+
+macro_rules! timers {
+    ($($(#[$doc:meta])* $name:ident,)*) => {
+        #[derive(Clone, Copy)]
+        enum Timer {
+            $($(#[$doc])* $name,)*
+        }
+
+        const TIMERS: &[Timer] = &[$(Timer::$name),*];
+
+        /// The driver asks after every turn, so this is written out and not a loop.
+        pub(super) fn next_timeout(engine: &Engine, subsystems: &Subsystems) -> Option<Mono> {
+            soonest([$(Timer::$name.deadline(engine, subsystems)),*])
+        }
+    };
+}
+
+// In the order in which they fire.
+timers! {
+    /// The end of CLIENT PAUSE.
+    Pause,
+    Cron,
+    LazyFree,
+    Indexing,
+    Search,
+    Script,
+    BlockedClients,
+    Replication,
+    Cluster,
+    Migrate,
+    Persistence,
+    Shutdown,
+    Group,
+    Site,
+}
+
+pub(super) fn timeout(engine: &mut Engine, subsystems: &mut Subsystems) {
+    let now = engine.data.now.mono;
+    for timer in TIMERS {
+        if timer.fires_with_others() || timer.deadline(engine, subsystems).is_some_and(|due| due <= now) {
+            timer.fire(engine, subsystems);
+        }
+    }
+}
+
+impl Timer {
+    #[inline(always)]
+    fn deadline(self, engine: &Engine, subsystems: &Subsystems) -> Option<Mono> {
+        let now = engine.data.now.mono;
+        match self {
+            Timer::Pause => engine.data.write_holds.pause.map(|pause| pause.until),
+            Timer::Cron => Some(subsystems.cron.next_round),
+            Timer::LazyFree => engine.data.has_lazy_free_work().then_some(subsystems.cron.next_free_slice),
+            // As soon as the clients that wait have been served.
+            Timer::Indexing => engine.data.has_index_work().then_some(Mono(0)),
+            Timer::Search => engine.search_tasks.next_timeout(),
+            Timer::Script => engine.scripts.next_slice(),
+            Timer::BlockedClients => engine.data.blocked_clients.next_deadline(),
+            Timer::Replication => subsystems.replication.next_timeout(engine),
+            Timer::Cluster => subsystems.next_cluster_timeout(engine),
+            Timer::Migrate => subsystems.migrate_jobs.next_timeout(),
+            Timer::Persistence => subsystems.persistence.next_timeout(engine),
+            Timer::Shutdown => subsystems.shutdown.as_ref()?.deadline(now),
+            Timer::Group => subsystems.next_group_timeout(engine),
+            Timer::Site => subsystems.site.as_ref().map(|site| site.next_timeout(now)),
+        }
+    }
+
+    /// These also poll what other subsystems have changed: offsets, roles, and the use of the snapshot cursor.
+    fn fires_with_others(self) -> bool {
+        matches!(self, Timer::Replication | Timer::Cluster | Timer::Persistence | Timer::Shutdown)
+    }
+
+    fn fire(self, engine: &mut Engine, subsystems: &mut Subsystems) {
+        let Subsystems { effects, persistence, replication, .. } = subsystems;
+        match self {
+            Timer::Pause => engine.data.write_holds.pause = None,
+            Timer::Cron => subsystems.cron(engine),
+            Timer::LazyFree => subsystems.cron.free_slice(engine),
+            Timer::Indexing => engine.data.index_slice(),
+            Timer::Search => {
+                subsystems.shard_links.send_calls(engine, effects);
+                if let Some(id) = engine.run_search_slice() {
+                    subsystems.release_late_reply(engine, id);
+                }
+            }
+            Timer::Script => subsystems.advance_script(engine),
+            Timer::BlockedClients => engine.time_out_blocked_clients(),
+            Timer::Replication => replication.timeout(engine, persistence, effects),
+            Timer::Cluster => subsystems.cluster_timeout(engine),
+            Timer::Migrate => {
+                while let Some(job) =
+                    subsystems.migrate_jobs.take_overdue(&mut subsystems.effects, engine.data.now.mono)
+                {
+                    subsystems.finish_migrate(engine, job);
+                }
+            }
+            Timer::Persistence => subsystems.persistence_timeout(engine),
+            Timer::Shutdown => shutdown::advance(engine, subsystems),
+            // They are served at the end of every turn.
+            Timer::Group | Timer::Site => {}
+        }
+    }
+}
