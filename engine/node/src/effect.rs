@@ -6,9 +6,10 @@ use std::io::ErrorKind;
 
 use bytes::Bytes;
 use squall_clock::Nanos;
-use squall_commands::ClientId;
 use squall_commands::config::Config;
 use squall_commands::node_control::LogLevel;
+use squall_commands::{BlockedOn, ClientId, Engine, Requester};
+use squall_resp::{Output, Reply};
 
 pub use crate::links::LinkId;
 use crate::links::Links;
@@ -287,6 +288,29 @@ impl Effects {
     /// Replies that waited for the group's commit of `offset` may leave.
     pub fn release_committed(&mut self, offset: u64) {
         self.queue.extend(self.gate.committed.reach(offset).map(Effect::WakeClient));
+    }
+
+    /// Writes the reply that a blocked client waits for, and lets the client continue.
+    pub fn answer(
+        &mut self,
+        engine: &mut Engine,
+        requester: impl Into<Requester>,
+        write: impl FnOnce(&mut Reply<'_>),
+    ) {
+        let requester = requester.into();
+        let Some(client) = engine.clients.get_mut(requester.client) else { return };
+        let mut reply = Output::new();
+        write(&mut Reply::new(&mut reply, client.session.protocol));
+        client.session.disk_replies.answer(requester, &reply, &mut client.output);
+        client.session.blocked = (!client.session.disk_replies.is_empty()).then_some(BlockedOn::Disk);
+        self.push(Effect::WakeClient(requester.client));
+    }
+
+    /// The driver offers the input again that it has buffered for clients.
+    pub fn wake_all_clients(&mut self, engine: &Engine) {
+        for id in engine.clients.ids() {
+            self.push(Effect::WakeClient(id));
+        }
     }
 
     pub fn pop(&mut self) -> Option<Effect> {

@@ -62,6 +62,22 @@ pub(crate) enum AssignedRole {
     },
 }
 
+impl ClusterPart {
+    /// Gives the protocol the records that the stream has brought.
+    pub fn report_records(&mut self, engine: &Engine) {
+        let Some(state) = self.running_mut() else { return };
+        if state.told_notes == engine.slot_migration_notes {
+            return;
+        }
+        state.told_notes.clone_from(&engine.slot_migration_notes);
+        let notes = engine
+            .slot_migration_notes
+            .iter()
+            .filter_map(|(job, rest)| slot_migration::records::parse(job, rest));
+        state.cluster.set_migration_records(notes.collect::<BTreeMap<_, _>>());
+    }
+}
+
 impl AssignedRole {
     /// The address of the primary that this node replicates.
     pub fn primary(&self) -> Option<(String, u16)> {

@@ -43,7 +43,7 @@ impl Subsystems {
 
     pub(super) fn answer_for_backup(&mut self, engine: &mut Engine) {
         for (requester, result) in std::mem::take(&mut self.persistence.backup.answers) {
-            self.answer(engine, requester, |reply| match result {
+            self.effects.answer(engine, requester, |reply| match result {
                 Ok(()) => reply.ok(),
                 Err(reason) => reply.error(&format!("ERR {reason}")),
             });

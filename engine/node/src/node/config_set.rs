@@ -77,7 +77,7 @@ impl Subsystems {
                 let subject = change.first_tls_parameter();
                 let line =
                     format!("ERR CONFIG SET failed (possibly related to argument '{subject}') - {reason}");
-                self.answer(engine, client, |reply| reply.error(&line));
+                self.effects.answer(engine, client, |reply| reply.error(&line));
             }
         }
     }
@@ -90,7 +90,7 @@ impl Subsystems {
             Some(Listened::Ready { client, change }) => self.apply_change(engine, client, &change),
             Some(Listened::Failed { client, change }) => {
                 let line = change.listen_error();
-                self.answer(engine, client, |reply| reply.error(&line));
+                self.effects.answer(engine, client, |reply| reply.error(&line));
             }
         }
     }
@@ -98,9 +98,9 @@ impl Subsystems {
     /// Everything that the change needed is there.
     pub fn apply_change(&mut self, engine: &mut Engine, client: ClientId, change: &ConfigChange) {
         match self.change_config(engine, client, change) {
-            Err(error) => self.answer(engine, client, |reply| reply.error_bytes(&error.text())),
+            Err(error) => self.effects.answer(engine, client, |reply| reply.error_bytes(&error.text())),
             Ok(true) => {}
-            Ok(false) => self.answer(engine, client, |reply| reply.ok()),
+            Ok(false) => self.effects.answer(engine, client, |reply| reply.ok()),
         }
     }
 
@@ -142,7 +142,11 @@ impl Subsystems {
         let line = "ERR CONFIG SET failed (possibly related to argument 'appendonly') - Unable to turn on AOF. Check \
                     server logs.";
         for client in std::mem::take(&mut self.appendonly_clients) {
-            self.answer(engine, client, |reply| if has_failed { reply.error(line) } else { reply.ok() });
+            self.effects.answer(
+                engine,
+                client,
+                |reply| if has_failed { reply.error(line) } else { reply.ok() },
+            );
         }
     }
 }

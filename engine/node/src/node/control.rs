@@ -240,7 +240,8 @@ impl ClusterControl for Subsystems {
     }
 
     fn admit_redis_node(&mut self, engine: &mut Engine, session: &mut Session, secret: &[u8]) -> bool {
-        self.accept_redis_target(engine, session, secret)
+        self.migrator(engine)
+            .is_some_and(|(migrator, mut cx)| migrator.accept_redis_target(&mut cx, session, secret))
     }
 
     fn migrate(&mut self, engine: &mut Engine, session: &mut Session, migration: MigrateRequest) {

@@ -54,7 +54,7 @@ impl Subsystems {
         if !log.may_be_read() {
             let client = reload.client;
             self.log_reload = None;
-            return self.answer(engine, client, |reply| reply.error(NO_FILE));
+            return self.effects.answer(engine, client, |reply| reply.error(NO_FILE));
         }
         reload.is_reading = true;
         log.stop_for_reload(&mut self.effects);
@@ -70,7 +70,7 @@ impl Subsystems {
             self.persistence.log.set_wanted(false, &mut self.effects);
         }
         engine.data.propagation.force_select();
-        self.answer(engine, reload.client, |reply| reply.ok());
-        self.wake_all_clients(engine);
+        self.effects.answer(engine, reload.client, |reply| reply.ok());
+        self.effects.wake_all_clients(engine);
     }
 }

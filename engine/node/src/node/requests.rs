@@ -179,7 +179,9 @@ pub(crate) fn exchange(
 pub(crate) fn closed(engine: &mut Engine, subsystems: &mut Subsystems, id: ClientId) {
     subsystems.paused_clients.remove(&id);
     subsystems.replication.client_closed(engine, &mut subsystems.effects, id);
-    subsystems.source_closed(engine, id);
+    if subsystems.slot_migrator.watches_stream() {
+        subsystems.with_migrator(engine, |migrator, cx| migrator.client_closed(cx, id));
+    }
     if let Some(site) = &mut subsystems.site {
         site.client_closed(id);
     }

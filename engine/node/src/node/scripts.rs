@@ -45,14 +45,14 @@ impl Subsystems {
             && !std::mem::replace(&mut self.slow_script.told, true)
         {
             self.effects.warning("A slow script is running: others are told that the server is busy");
-            self.wake_all_clients(engine);
+            self.effects.wake_all_clients(engine);
         }
     }
 
     fn script_is_over(&mut self, engine: &mut Engine) {
         let SlowScript { link, terminate, .. } = std::mem::take(&mut self.slow_script);
         self.change_role(engine);
-        self.wake_all_clients(engine);
+        self.effects.wake_all_clients(engine);
         self.effects.extend(link.map(Effect::WakeLink));
         if let Some(wish) = terminate {
             self.terminate(engine, wish);

@@ -121,7 +121,7 @@ pub(crate) fn advance(engine: &mut Engine, subsystems: &mut Subsystems) {
                 subsystems
                     .effects
                     .notice("The shutdown waits for the replicas to catch up. Writes are paused.");
-                subsystems.wake_all_clients(engine);
+                subsystems.effects.wake_all_clients(engine);
             }
         }
         Stage::WaitingForReplicas { deadline } => {
@@ -219,11 +219,13 @@ pub(crate) fn abort(engine: &mut Engine, subsystems: &mut Subsystems) -> bool {
 
 fn cancel(engine: &mut Engine, subsystems: &mut Subsystems) {
     for id in subsystems.shutdown.take().into_iter().flat_map(|shutdown| shutdown.clients) {
-        subsystems.answer(engine, id, |reply| reply.error("ERR Errors trying to SHUTDOWN. Check logs."));
+        subsystems
+            .effects
+            .answer(engine, id, |reply| reply.error("ERR Errors trying to SHUTDOWN. Check logs."));
     }
     engine.data.write_holds.by_shutdown = None;
     subsystems.wake_paused_clients(engine);
-    subsystems.wake_all_clients(engine);
+    subsystems.effects.wake_all_clients(engine);
 }
 
 impl Subsystems {

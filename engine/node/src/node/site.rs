@@ -36,7 +36,7 @@ impl Subsystems {
 
     fn end_writer(&mut self, engine: &mut Engine) {
         for client in self.site.take().map(|site| site.end(engine, &mut self.effects)).unwrap_or_default() {
-            self.answer(engine, client, |reply| {
+            self.effects.answer(engine, client, |reply| {
                 reply.error("UNBLOCKED This server's part in its site has changed")
             });
         }
@@ -85,7 +85,7 @@ impl Subsystems {
         }
         site.send(engine, &mut self.effects);
         for (client, answer) in site.requests.take_answers(&site.exchange, engine.data.now.mono) {
-            self.answer(engine, client, |reply| match answer {
+            self.effects.answer(engine, client, |reply| match answer {
                 Answer::Sites(count) => reply.integer(count as i64),
                 Answer::Lines(lines) => reply_lines(reply, &lines),
             });

@@ -9,9 +9,8 @@ use squall_clock::Mono;
 use squall_commands::administration::info;
 use squall_commands::node_status::GroupService;
 use squall_commands::session::Peer;
-use squall_commands::{BlockedOn, ClientId, Engine, Requester, Session};
+use squall_commands::{ClientId, Engine, Session};
 use squall_group::Record;
-use squall_resp::{Output, Reply};
 
 use super::cron::Cron;
 use super::log_reload::LogReload;
@@ -166,7 +165,9 @@ impl Subsystems {
         }
         let stream = engine.data.propagation.take();
         let has_written = stream.is_some();
-        self.forward_to_targets(engine, stream.as_deref().unwrap_or_default());
+        if engine.data.propagation.feeds_slot_migration {
+            self.forward_to_targets(engine, stream.as_deref().unwrap_or_default());
+        }
         if let Some(stream) = stream {
             let unlogged = engine.data.propagation.take_replica_only_ranges();
             self.record_writes(engine, stream, &unlogged);
@@ -284,7 +285,9 @@ impl Subsystems {
             LinkId::Bus(link) => self.bus_link_opened(engine, link),
             LinkId::Shard(_) => self.shard_links.opened(&mut self.effects, id),
             LinkId::Migrate(_) => self.migrate_jobs.opened(&mut self.effects, id),
-            LinkId::SlotMigration(_) => self.slot_migration_opened(engine, id),
+            LinkId::SlotMigration(_) => {
+                _ = self.with_migrator(engine, |migrator, cx| migrator.link_opened(cx, id))
+            }
             LinkId::Member(_) => {
                 if let Some(state) = self.group_state.running_mut() {
                     state.links.opened(&mut self.effects, id, engine.data.now.mono);
@@ -323,7 +326,9 @@ impl Subsystems {
                     self.finish_migrate(engine, job);
                 }
             }
-            LinkId::SlotMigration(_) => self.slot_migration_closed(engine, id),
+            LinkId::SlotMigration(_) => {
+                _ = self.with_migrator(engine, |migrator, cx| migrator.link_closed(cx, id))
+            }
             LinkId::Member(_) => {
                 if let Some(state) = self.group_state.running_mut() {
                     state.links.closed(&mut self.effects, id, reason);
@@ -442,7 +447,7 @@ impl Subsystems {
 
     pub fn finish_migrate(&mut self, engine: &mut Engine, job: MigrateJob) {
         let (requester, result) = job.finish(engine);
-        self.answer(engine, requester, |reply| match &result {
+        self.effects.answer(engine, requester, |reply| match &result {
             Ok(()) => reply.ok(),
             Err(line) => reply.error(line),
         });
@@ -457,11 +462,11 @@ impl Subsystems {
         let Some(result) = rewrite.advance(engine, &mut self.effects, done) else { return };
         self.config_rewrite = None;
         match result {
-            Ok(()) => self.answer(engine, requester, |reply| reply.ok()),
+            Ok(()) => self.effects.answer(engine, requester, |reply| reply.ok()),
             Err(DiskError { message, .. }) => {
                 self.effects.warning(format!("CONFIG REWRITE failed: {message}"));
                 let line = format!("ERR Rewriting config file: {message}");
-                self.answer(engine, requester, |reply| reply.error(&line));
+                self.effects.answer(engine, requester, |reply| reply.error(&line));
             }
         }
     }
@@ -473,7 +478,7 @@ impl Subsystems {
         match self.acl_file.advance(engine, &mut self.effects, done) {
             None => return,
             Some((AclRequester::Client(client), Ok(dismissed))) => {
-                self.answer(engine, client, |reply| reply.ok());
+                self.effects.answer(engine, client, |reply| reply.ok());
                 for id in dismissed {
                     match engine.clients.get_mut(id).filter(|_| id == client.client) {
                         Some(asker) => asker.session.close_after_reply = true,
@@ -482,7 +487,7 @@ impl Subsystems {
                 }
             }
             Some((AclRequester::Client(client), Err(reason))) => {
-                self.answer(engine, client, |reply| reply.error(&format!("ERR {reason}")));
+                self.effects.answer(engine, client, |reply| reply.error(&format!("ERR {reason}")));
             }
             Some((AclRequester::Start, Ok(_))) => self.users_loaded(engine),
             Some((AclRequester::Start, Err(reason))) => {
@@ -497,29 +502,6 @@ impl Subsystems {
     pub fn log_readiness(&mut self) {
         if self.is_up && self.listeners.has_begun() {
             self.effects.notice("Ready to accept connections");
-        }
-    }
-
-    /// Writes the reply that a blocked client waits for, and lets the client continue.
-    pub fn answer(
-        &mut self,
-        engine: &mut Engine,
-        requester: impl Into<Requester>,
-        write: impl FnOnce(&mut Reply<'_>),
-    ) {
-        let requester = requester.into();
-        let Some(client) = engine.clients.get_mut(requester.client) else { return };
-        let mut reply = Output::new();
-        write(&mut Reply::new(&mut reply, client.session.protocol));
-        client.session.disk_replies.answer(requester, &reply, &mut client.output);
-        client.session.blocked = (!client.session.disk_replies.is_empty()).then_some(BlockedOn::Disk);
-        self.effects.push(Effect::WakeClient(requester.client));
-    }
-
-    /// The driver offers the input again that it has buffered for clients.
-    pub fn wake_all_clients(&mut self, engine: &Engine) {
-        for id in engine.clients.ids() {
-            self.effects.push(Effect::WakeClient(id));
         }
     }
 
@@ -552,7 +534,7 @@ impl Subsystems {
                 purpose: SaveFor::Background | SaveFor::LogBase | SaveFor::BackupBase, ..
             } => {}
             Outcome::Saved { purpose: SaveFor::Client(id), result } => {
-                self.answer(engine, id, |reply| match &result {
+                self.effects.answer(engine, id, |reply| match &result {
                     Ok(()) => reply.ok(),
                     Err(reason) => reply.error(&format!("ERR {reason}")),
                 });

@@ -1,11 +1,73 @@
 //! Commands that start, cancel and list slot migrations.
 
-use squall_cluster::{JobId, JobState, JobStatus, NodeId, Operation, SlotSet, parse_slots};
-use squall_commands::CommandError;
+use squall_cluster::{Cluster, JobId, JobState, JobStatus, NodeId, Operation, SlotSet, parse_slots};
+use squall_commands::{CommandError, CommandResult, Engine};
 use squall_resp::{Args, Reply};
 
+/// False if `word` is none of these commands.
+pub(crate) fn run(
+    cluster: &mut Cluster,
+    engine: &Engine,
+    word: &[u8],
+    args: Args<'_>,
+    reply: &mut Reply<'_>,
+) -> Result<bool, CommandError> {
+    let over_max = engine.config.cluster_slot_migration_log_max as usize;
+    let now = engine.data.now;
+    match word {
+        b"migrateslots" => {
+            cluster.migrate_slots(requested_slots(args)?, now).map_err(CommandError::line)?;
+            reply.ok();
+        }
+        b"cancelslotmigrations" => {
+            cluster.cancel_exports(now);
+            reply.ok();
+        }
+        b"getslotmigrations" => {
+            let facts = cluster.slot_migration_status(over_max);
+            reply.array(facts.len());
+            facts.iter().for_each(|facts| valkey_reply(facts, reply));
+        }
+        b"migration" => migration(cluster, engine, args, reply)?,
+        _ => return Ok(false),
+    }
+    Ok(true)
+}
+
+/// CLUSTER MIGRATION.
+fn migration(cluster: &mut Cluster, engine: &Engine, args: Args<'_>, reply: &mut Reply<'_>) -> CommandResult {
+    let over_max = engine.config.cluster_slot_migration_log_max as usize;
+    let now = engine.data.now;
+    match args.at(2).to_ascii_lowercase().as_slice() {
+        b"import" => {
+            let name = cluster.import_slots(slots(args, 3, args.len())?, now).map_err(CommandError::line)?;
+            reply.bulk_str(&name.to_string());
+        }
+        b"cancel" => {
+            let cancelled = match selected_jobs(args)? {
+                SelectedJobs::All => cluster.cancel_migrations(None, now),
+                SelectedJobs::One(Some(name)) => cluster.cancel_migrations(Some(name), now),
+                SelectedJobs::One(None) => 0,
+            };
+            reply.integer(cancelled as i64);
+        }
+        b"status" => {
+            let chosen = selected_jobs(args)?;
+            let mut facts = cluster.slot_migration_status(over_max);
+            facts.retain(|facts| match chosen {
+                SelectedJobs::All => true,
+                SelectedJobs::One(name) => Some(facts.id) == name,
+            });
+            reply.array(facts.len());
+            facts.iter().for_each(|facts| redis_reply(facts, reply));
+        }
+        _ => return Err(CommandError::Syntax),
+    }
+    Ok(())
+}
+
 /// `SLOTSRANGE first last [first last ...] NODE id`, once or several times.
-pub(crate) fn requested_slots(args: Args<'_>) -> Result<Vec<(SlotSet, NodeId)>, CommandError> {
+fn requested_slots(args: Args<'_>) -> Result<Vec<(SlotSet, NodeId)>, CommandError> {
     let is = |index: usize, word: &[u8]| args.get(index).is_some_and(|arg| arg.eq_ignore_ascii_case(word));
     let mut wishes = Vec::new();
     let mut at = 2;
@@ -22,20 +84,20 @@ pub(crate) fn requested_slots(args: Args<'_>) -> Result<Vec<(SlotSet, NodeId)>, 
     Ok(wishes)
 }
 
-pub(crate) fn slots(args: Args<'_>, from: usize, to: usize) -> Result<SlotSet, CommandError> {
+fn slots(args: Args<'_>, from: usize, to: usize) -> Result<SlotSet, CommandError> {
     let words: Vec<&[u8]> = args.iter().take(to).skip(from).collect();
     parse_slots(&words).ok_or(CommandError::line("ERR Invalid slot range"))
 }
 
 #[derive(Clone, Copy)]
-pub(crate) enum SelectedJobs {
+enum SelectedJobs {
     All,
     /// None if there is no migration with this id.
     One(Option<JobId>),
 }
 
 /// `ID name` or `ALL`.
-pub(crate) fn selected_jobs(args: Args<'_>) -> Result<SelectedJobs, CommandError> {
+fn selected_jobs(args: Args<'_>) -> Result<SelectedJobs, CommandError> {
     match (args.get(3).map(<[u8]>::to_ascii_lowercase).as_deref(), args.len()) {
         (Some(b"all"), 4) => Ok(SelectedJobs::All),
         (Some(b"id"), 5) => Ok(SelectedJobs::One(JobId::parse(args.at(4)))),
@@ -44,7 +106,7 @@ pub(crate) fn selected_jobs(args: Args<'_>) -> Result<SelectedJobs, CommandError
 }
 
 /// CLUSTER GETSLOTMIGRATIONS, as Valkey 9 documents it.
-pub(crate) fn valkey_reply(facts: &JobStatus, reply: &mut Reply<'_>) {
+fn valkey_reply(facts: &JobStatus, reply: &mut Reply<'_>) {
     let operation = if facts.operation == Operation::Export { "EXPORT" } else { "IMPORT" };
     let seconds = |time: squall_clock::Now| time.unix_seconds() as i64;
     reply.map(12);
@@ -75,7 +137,7 @@ pub(crate) fn valkey_reply(facts: &JobStatus, reply: &mut Reply<'_>) {
 }
 
 /// CLUSTER MIGRATION STATUS, as Redis 8.4 documents it.
-pub(crate) fn redis_reply(facts: &JobStatus, reply: &mut Reply<'_>) {
+fn redis_reply(facts: &JobStatus, reply: &mut Reply<'_>) {
     let operation = if facts.operation == Operation::Export { "migrate" } else { "import" };
     let state = match facts.state {
         JobState::Success => "completed",

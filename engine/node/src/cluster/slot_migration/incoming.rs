@@ -3,8 +3,10 @@
 
 use squall_cluster::{MigrationLink, MigrationMessage};
 use squall_commands::session::Peer;
-use squall_commands::{Engine, NodeControl, Session};
+use squall_commands::{BlockedOn, ClientId, Engine, NodeControl, Session};
 use squall_resp::{Args, Limits, Output, Parsed, Reply, RequestParser};
+
+use super::{Context, LinkEnd, SlotMigrator};
 
 /// How much of a key an error shows.
 const SHOWN_BYTES_MAX: usize = 100;
@@ -19,6 +21,41 @@ pub(crate) struct Incoming {
 pub(crate) struct Applier {
     session: Session,
     unwanted: Output,
+}
+
+impl SlotMigrator {
+    /// Gives the protocol a client's message. `reply_to_request` follows, once the protocol's orders are carried out.
+    pub fn request(&mut self, cx: &mut Context<'_>, session: &Session, message: MigrationMessage) {
+        let known = self.incoming.get(&session.id).and_then(|incoming| incoming.link);
+        let link = known.unwrap_or_else(|| {
+            let link = cx.cluster.migration_accepted();
+            let applier = Applier::new(cx.engine, session.peer_address.clone());
+            self.incoming.insert(session.id, Incoming { link: Some(link), applier });
+            self.link_ends.insert(link, LinkEnd::Client(session.id));
+            cx.engine.data.propagation.feeds_slot_migration = true;
+            link
+        });
+        self.asking = Some(session.id);
+        cx.cluster.migration_message(link, message, cx.now);
+    }
+
+    pub fn reply_to_request(&mut self, session: &mut Session, reply: &mut Reply<'_>) {
+        self.asking = None;
+        match self.answer.take() {
+            Some(answer) => write_answer(&answer, reply),
+            // The reply comes later.
+            None => session.blocked = Some(BlockedOn::Disk),
+        }
+    }
+
+    /// A client has disconnected that may have been the other node of a migration.
+    pub fn client_closed(&mut self, cx: &mut Context<'_>, id: ClientId) {
+        self.bridge_end_closed(cx, LinkEnd::Client(id));
+        if let Some(link) = self.incoming.remove(&id).and_then(|incoming| incoming.link) {
+            self.link_ends.remove(&link);
+            cx.cluster.migration_closed(link, cx.now);
+        }
+    }
 }
 
 impl Applier {
@@ -62,7 +99,7 @@ impl Applier {
     }
 }
 
-pub(crate) fn write_answer(words: &MigrationMessage, reply: &mut Reply<'_>) {
+pub(super) fn write_answer(words: &MigrationMessage, reply: &mut Reply<'_>) {
     match words {
         MigrationMessage::Refused(reason) => reply.error(reason),
         answer => reply.simple(&answer.to_args().join(" ")),

@@ -1,5 +1,5 @@
-//! Slots that move as a whole. `squall-cluster` decides when. This folder holds the connections and the data on its
-//! way; `node::cluster::slot_migration` copies, applies and deletes keys.
+//! Atomic slot migration. `squall-cluster` decides when; [`SlotMigrator`] copies, applies and deletes the keys.
+//! `node::cluster::slot_migration` orders its steps with those of replication and of the protocol.
 //!
 //! - `copier`: the source's copy of its slots, and the later changes to them;
 //! - `outgoing`: connections from this node, and what waits to be sent over them;
@@ -13,55 +13,65 @@
 //! commands.
 
 pub(crate) mod commands;
-pub(crate) mod copier;
-pub(crate) mod foreign;
-pub(crate) mod incoming;
-pub(crate) mod outgoing;
+mod copier;
+mod foreign;
+mod incoming;
+mod outgoing;
 pub(crate) mod records;
 
 use std::collections::{BTreeMap, VecDeque};
 
-use squall_clock::{Mono, Nanos};
-use squall_cluster::{JobId, MigrationLink, MigrationMessage, NodeId};
-use squall_commands::ClientId;
+use squall_base::Address;
+use squall_clock::{Mono, Nanos, Now};
+use squall_cluster::{Cluster, JobId, MigrationLink, MigrationMessage, MigrationOrder, NodeId, SlotSet};
 use squall_commands::node_control::PendingBytes;
+use squall_commands::{ClientId, Engine};
 use squall_store::Slot;
+use squall_store::rdb::VersionSeries;
 
+use self::copier::Copier;
 use self::foreign::Bridge;
-use self::foreign::translator::Channel;
-use self::incoming::Incoming;
+use self::incoming::{Incoming, write_answer};
 use self::outgoing::Outgoing;
-use crate::effect::LinkId;
+use crate::effect::{Effect, Effects, LinkId};
 use crate::links::Links;
 use crate::persistence::LogPosition;
 
 /// How often the acknowledgements of a record are checked.
-pub(crate) const ACKNOWLEDGEMENT_POLL: Nanos = Nanos::from_millis(2);
+const ACKNOWLEDGEMENT_POLL: Nanos = Nanos::from_millis(2);
 /// Keys deleted in one slice.
 pub(crate) const KEYS_PER_SLICE: usize = 2_000;
 
 #[derive(Default)]
 pub(crate) struct SlotMigrator {
-    pub outgoing: BTreeMap<LinkId, Outgoing>,
+    outgoing: BTreeMap<LinkId, Outgoing>,
     /// Clients that are sources or ask for slots. An entry is absent while one of its messages is handled.
     pub incoming: BTreeMap<ClientId, Incoming>,
-    pub link_ends: BTreeMap<MigrationLink, LinkEnd>,
+    link_ends: BTreeMap<MigrationLink, LinkEnd>,
     /// Migrations with nodes of Redis and Valkey.
     pub bridges: BTreeMap<MigrationLink, Bridge>,
     /// Such nodes that `squall-cluster` takes for connected. Its first message says which bridge it needs.
-    pub foreign_peers: BTreeMap<MigrationLink, NodeId>,
+    foreign_peers: BTreeMap<MigrationLink, NodeId>,
     /// The last migration whose keys a Redis could not take, with the reason. Redis would try it again for ever.
-    pub hopeless: Option<(JobId, String)>,
+    hopeless: Option<(JobId, String)>,
     /// The most that has waited on one of their connections.
-    pub input_peak_bytes: u64,
-    pub clearing: VecDeque<(JobId, Vec<Slot>)>,
+    input_peak_bytes: u64,
+    clearing: VecDeque<(JobId, Vec<Slot>)>,
     pub recording: Vec<Recording>,
     /// The reply to the client whose command is running.
-    pub answer: Option<MigrationMessage>,
+    answer: Option<MigrationMessage>,
     /// That client.
-    pub asking: Option<ClientId>,
+    asking: Option<ClientId>,
     /// The database that is selected in this server's replication stream.
-    pub stream_db: usize,
+    stream_db: usize,
+}
+
+/// What the migrator acts on.
+pub(crate) struct Context<'a> {
+    pub engine: &'a mut Engine,
+    pub effects: &'a mut Effects,
+    pub cluster: &'a mut Cluster,
+    pub now: Now,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -78,6 +88,85 @@ pub(crate) struct Recording {
 }
 
 impl SlotMigrator {
+    pub fn carry_out(&mut self, cx: &mut Context<'_>, order: MigrationOrder) {
+        match order {
+            MigrationOrder::Connect { link, node, .. } if cx.cluster.is_foreign(node) => {
+                self.foreign_peers.insert(link, node);
+                cx.cluster.migration_opened(link, cx.now);
+            }
+            MigrationOrder::Connect { link, host, port, .. } => {
+                self.connect(cx, link, Address { host, port })
+            }
+            MigrationOrder::Close { link } => self.close(cx, link),
+            MigrationOrder::Send { link, message } => self.send(cx, link, message),
+            MigrationOrder::CopyKeys { link, slots } => self.begin_copy(cx.engine, link, &slots),
+            MigrationOrder::DeleteKeys { job, slots } => {
+                self.clearing.push_back((job, slots.iter().collect()))
+            }
+            MigrationOrder::Record { .. } => unreachable!("the node writes records, which need replication"),
+        }
+    }
+
+    fn close(&mut self, cx: &mut Context<'_>, link: MigrationLink) {
+        match self.link_ends.remove(&link) {
+            Some(LinkEnd::Dialled(id)) => {
+                self.outgoing.remove(&id);
+                cx.effects.close_link(id);
+            }
+            Some(LinkEnd::Client(id)) => {
+                if let Some(incoming) = self.incoming.get_mut(&id) {
+                    incoming.link = None;
+                }
+                if let Some(client) = cx.engine.clients.get_mut(id) {
+                    client.session.close_after_reply = true;
+                }
+                cx.effects.push(Effect::CloseClient(id));
+            }
+            None => self.close_bridge(cx.effects, link),
+        }
+    }
+
+    fn send(&mut self, cx: &mut Context<'_>, link: MigrationLink, message: MigrationMessage) {
+        match self.link_ends.get(&link).copied() {
+            Some(LinkEnd::Dialled(id)) => {
+                self.outgoing.get_mut(&id).expect("it was dialled").send_message(&message, cx.effects)
+            }
+            Some(LinkEnd::Client(id)) if self.asking == Some(id) => self.answer = Some(message),
+            Some(LinkEnd::Client(id)) => {
+                cx.effects.answer(cx.engine, id, |reply| write_answer(&message, reply))
+            }
+            None => {
+                if let Err(failure) = self.translate(cx, link, message) {
+                    self.fail_bridge(cx, link, &failure);
+                }
+            }
+        }
+    }
+
+    fn begin_copy(&mut self, engine: &Engine, link: MigrationLink, slots: &SlotSet) {
+        self.stream_db = engine.data.propagation.stream_database().unwrap_or(0);
+        let copier = |series| Some(Copier::of(slots.iter().collect(), series));
+        if let Some(bridge) = self.bridges.get_mut(&link) {
+            bridge.copier = copier(bridge.translator.series());
+        } else if let Some(LinkEnd::Dialled(id)) = self.link_ends.get(&link) {
+            self.outgoing.get_mut(id).expect("it was dialled").copier = copier(VersionSeries::Redis);
+        }
+    }
+
+    /// Deletes keys, and takes them off the budget. Returns early with a migration whose keys are all gone.
+    pub fn delete_keys(&mut self, engine: &mut Engine, budget: &mut usize) -> Option<JobId> {
+        while *budget > 0 {
+            let (_, slots) = self.clearing.front_mut()?;
+            let Some(slot) = slots.last() else { return self.clearing.pop_front().map(|(job, _)| job) };
+            let dropped = engine.purge_slot(*slot, *budget);
+            if dropped < *budget {
+                slots.pop();
+            }
+            *budget -= dropped;
+        }
+        None
+    }
+
     /// Whether there is something to copy, or to say about it.
     pub fn may_copy(&self, links: &Links) -> bool {
         self.outgoing.iter().any(|(id, outgoing)| outgoing.has_work(links.waiting_bytes(*id)))
@@ -100,10 +189,6 @@ impl SlotMigrator {
             slots_in_peak: self.input_peak_bytes,
             ..PendingBytes::default()
         }
-    }
-
-    pub fn bridge_at(&mut self, end: LinkEnd) -> Option<(MigrationLink, Channel, &mut Bridge)> {
-        self.bridges.iter_mut().find_map(|(link, bridge)| Some((*link, bridge.channel_of(end)?, bridge)))
     }
 
     /// This node became a replica: its new primary deletes keys and waits for acknowledgements.

@@ -1,47 +1,141 @@
 //! Connections from this node to another one, for a slot migration.
 
 use bytes::BytesMut;
+use squall_base::Address;
 use squall_cluster::{MigrationLink, MigrationMessage};
 use squall_commands::Engine;
+use squall_commands::table::CommandLookup;
+use squall_resp::{Args, Limits, Parsed, RequestParser};
 use squall_store::Slot;
-use squall_store::rdb::VersionSeries;
 
-use super::copier::{Copier, WAITING_BYTES_MAX};
-use crate::effect::Effects;
-use crate::peers::PeerLink;
+use super::copier::{Copier, WAITING_BYTES_MAX, Writes};
+use super::{Context, LinkEnd, SlotMigrator};
+use crate::effect::{Effect, Effects, LinkId};
+use crate::peers::{PeerLink, Purpose};
 
 /// A target that is this far behind the changes is given up.
 pub(crate) const CHANGES_BYTES_MAX: usize = 256 << 20;
 
-pub(crate) struct Outgoing {
-    pub link: MigrationLink,
-    pub peer: PeerLink,
+pub(super) struct Outgoing {
+    link: MigrationLink,
+    peer: PeerLink,
     /// Commands for the target that are not in an APPLY yet.
-    pub commands: BytesMut,
+    commands: BytesMut,
     pub copier: Option<Copier>,
     /// Writes may be paused for the rest once no more than this waits to be sent.
-    pub rest_bytes_max: usize,
-    pub reported: bool,
+    rest_bytes_max: usize,
+    reported: bool,
 }
 
-impl Outgoing {
-    pub fn new(engine: &Engine, link: MigrationLink, peer: PeerLink) -> Outgoing {
-        Outgoing {
-            link,
-            peer,
-            commands: BytesMut::new(),
-            copier: None,
-            // A negative number means no limit.
-            rest_bytes_max: usize::try_from(engine.config.slot_migration_rest_bytes_max)
-                .unwrap_or(usize::MAX),
-            reported: false,
+impl SlotMigrator {
+    pub(super) fn connect(&mut self, cx: &mut Context<'_>, link: MigrationLink, to: Address) {
+        let peer = PeerLink::connect(cx.engine, cx.effects, Purpose::SlotMigration, to);
+        // A negative number means no limit.
+        let rest_bytes_max =
+            usize::try_from(cx.engine.config.slot_migration_rest_bytes_max).unwrap_or(usize::MAX);
+        self.link_ends.insert(link, LinkEnd::Dialled(peer.id));
+        let outgoing =
+            Outgoing { link, peer, commands: BytesMut::new(), copier: None, rest_bytes_max, reported: false };
+        self.outgoing.insert(outgoing.peer.id, outgoing);
+    }
+
+    pub fn link_opened(&mut self, cx: &mut Context<'_>, id: LinkId) {
+        if let Some(outgoing) = self.outgoing.get_mut(&id) {
+            outgoing.peer.opened(cx.effects);
+            cx.cluster.migration_opened(outgoing.link, cx.now);
+        } else if let Some((_, channel, bridge)) = self.bridge_at(LinkEnd::Dialled(id)) {
+            bridge.connections[channel as usize].peer.iter_mut().for_each(|peer| peer.opened(cx.effects));
         }
     }
 
-    pub fn begin_copy(&mut self, slots: Vec<Slot>) {
-        self.copier = Some(Copier::of(slots, VersionSeries::Redis));
+    pub fn link_closed(&mut self, cx: &mut Context<'_>, id: LinkId) {
+        self.bridge_end_closed(cx, LinkEnd::Dialled(id));
+        if let Some(outgoing) = self.outgoing.remove(&id) {
+            self.link_ends.remove(&outgoing.link);
+            cx.cluster.migration_closed(outgoing.link, cx.now);
+        }
     }
 
+    /// Gives the protocol the next reply. False if there is none.
+    pub fn read_reply(&mut self, cx: &mut Context<'_>, id: LinkId, input: &mut BytesMut) -> bool {
+        let Some(outgoing) = self.outgoing.get_mut(&id) else {
+            input.clear();
+            return false;
+        };
+        match outgoing.peer.next_reply(input) {
+            Ok(None) => return false,
+            Ok(Some(reply)) => {
+                let message = MigrationMessage::parse_reply(reply.bytes.trim_ascii_end());
+                cx.cluster.migration_message(outgoing.link, message, cx.now);
+            }
+            Err(_) => {
+                cx.effects.close_link(id);
+                self.link_closed(cx, id);
+            }
+        }
+        true
+    }
+
+    /// Copies some keys to each target, and reports the targets that have nearly everything.
+    pub fn copy_slice(&mut self, cx: &mut Context<'_>) {
+        for (id, outgoing) in &mut self.outgoing {
+            outgoing.copy(cx.engine, cx.effects);
+            cx.effects.push(Effect::WakeLink(*id));
+            let is_done = outgoing.copier.as_ref().is_some_and(Copier::is_done);
+            if is_done && !outgoing.reported && outgoing.is_little(cx.effects.links.waiting_bytes(*id)) {
+                outgoing.reported = true;
+                cx.cluster.migration_copied(outgoing.link, cx.now);
+            }
+        }
+    }
+
+    /// Forwards the writes of this server's clients to the targets of their slots. Returns the links that are too slow.
+    pub fn forward_writes(&mut self, cx: &mut Context<'_>, stream: &[u8]) -> Vec<LinkId> {
+        let engine = &mut *cx.engine;
+        let is_unfinished = engine.data.propagation.has_unfinished_request();
+        let unread = if is_unfinished { None } else { engine.data.journal.take_unread() };
+        let changes = unread.and_then(|position| engine.data.journal.since(position));
+        let changes = changes.map(|changes| changes.map(|(change, _)| change).collect());
+        let mut writes = Writes { commands: Vec::new(), changes };
+        let (mut parser, mut rest, mut flushed) = (RequestParser::new(), stream, false);
+        while let Ok(Parsed::Command { consumed }) = parser.parse(rest, &Limits::OF_SERVERS) {
+            let args = parser.args(rest);
+            match args.at(0).to_ascii_lowercase().as_slice() {
+                b"select" => {
+                    let number = args.get(1).and_then(squall_store::parse_i64).unwrap_or(0);
+                    self.stream_db = usize::try_from(number).unwrap_or(0);
+                }
+                b"flushall" | b"flushdb" | b"swapdb" => flushed = true,
+                _ => {
+                    let command =
+                        slot_of_command(engine, args).map(|slot| (self.stream_db, slot, &rest[..consumed]));
+                    writes.commands.extend(command);
+                }
+            }
+            rest = &rest[consumed..];
+        }
+        self.bridges.values_mut().for_each(|bridge| bridge.forward(engine, &writes));
+        for outgoing in self.outgoing.values_mut() {
+            if let Some(copier) = &mut outgoing.copier {
+                copier.forward(engine, &writes, &mut outgoing.commands);
+            }
+        }
+        engine.data.journal.trim();
+        let mut slow = Vec::new();
+        for (id, outgoing) in &mut self.outgoing {
+            outgoing.pack(cx.effects);
+            if cx.effects.links.waiting_bytes(*id) > CHANGES_BYTES_MAX {
+                slow.push(*id);
+            }
+        }
+        if flushed {
+            cx.cluster.dataset_replaced(cx.now);
+        }
+        slow
+    }
+}
+
+impl Outgoing {
     /// `waiting_bytes`: what waits to be sent.
     pub fn has_work(&self, waiting_bytes: usize) -> bool {
         let may_copy = waiting_bytes < WAITING_BYTES_MAX;
@@ -50,7 +144,7 @@ impl Outgoing {
         })
     }
 
-    pub fn is_little(&self, waiting_bytes: usize) -> bool {
+    fn is_little(&self, waiting_bytes: usize) -> bool {
         waiting_bytes <= self.rest_bytes_max
     }
 
@@ -66,7 +160,7 @@ impl Outgoing {
     }
 
     /// Puts the commands into an APPLY.
-    pub fn pack(&mut self, effects: &mut Effects) {
+    fn pack(&mut self, effects: &mut Effects) {
         if !self.commands.is_empty() {
             let words: [&[u8]; 4] = [b"CLUSTER", b"SYNCSLOTS", b"APPLY", &self.commands];
             self.peer.command(effects, words.into_iter());
@@ -74,11 +168,16 @@ impl Outgoing {
         }
     }
 
-    pub fn copy(&mut self, engine: &Engine, effects: &mut Effects) {
+    fn copy(&mut self, engine: &Engine, effects: &mut Effects) {
         let Some(copier) = &mut self.copier else { return };
         if effects.links.waiting_bytes(self.peer.id) < WAITING_BYTES_MAX {
             copier.copy(engine, &mut self.commands);
         }
         self.pack(effects);
     }
+}
+
+fn slot_of_command(engine: &Engine, args: Args<'_>) -> Option<Slot> {
+    let CommandLookup::Row(row) = engine.table.find(args) else { return None };
+    row.command.find_keys(args)?.first().map(|key| squall_store::slot_of(args.at(key.index)))
 }

@@ -8,11 +8,48 @@
 //! A replica that does not know the word answers with an error that nobody reads.
 
 use squall_cluster::{JobId, MigrationRecord, NodeId, RecordKind, parse_slots};
+use squall_commands::{CommandError, CommandResult, Engine, Session};
+use squall_resp::Args;
 
 const KINDS: [(&str, RecordKind); 3] =
     [("IMPORTING", RecordKind::Importing), ("TAKING", RecordKind::Taking), ("GRANTED", RecordKind::Granted)];
 
-pub(crate) fn text_of(record: &MigrationRecord) -> String {
+/// Keeps a record, and appends it to the replication stream.
+pub(crate) fn write(engine: &mut Engine, job: JobId, record: Option<&MigrationRecord>) {
+    keep(engine, job, record);
+    let note = format!("CLUSTER SYNCSLOTS NOTE {job} {}", record.map_or("OVER".to_owned(), text_of));
+    engine.propagate_own_command(&note.split(' ').map(str::as_bytes).collect::<Vec<_>>());
+}
+
+/// A record in the primary's stream, or in the append-only file.
+pub(crate) fn replay(engine: &mut Engine, session: &Session, args: Args<'_>) -> CommandResult {
+    if !session.is_primary_link() {
+        return Err(CommandError::line("ERR Notes are made by a primary for its replicas"));
+    }
+    engine.data.journal.record_beyond_keys();
+    let text = |word: &[u8]| String::from_utf8_lossy(word).into_owned();
+    let words: Vec<String> = args.iter().skip(3).map(text).collect();
+    let (Some(job), rest) = (words.first(), words.get(1..).unwrap_or_default().join(" ")) else {
+        return Err(CommandError::Syntax);
+    };
+    match (parse(job, &rest), rest.as_str()) {
+        (Some(_), _) => drop(engine.slot_migration_notes.insert(job.clone(), rest)),
+        (None, "OVER") => drop(engine.slot_migration_notes.remove(job)),
+        (None, _) => return Err(CommandError::Syntax),
+    }
+    Ok(())
+}
+
+/// Keeps a record for snapshots; `None` deletes it.
+pub(crate) fn keep(engine: &mut Engine, job: JobId, record: Option<&MigrationRecord>) {
+    engine.data.journal.record_beyond_keys();
+    match record {
+        Some(record) => engine.slot_migration_notes.insert(job.to_string(), text_of(record)),
+        None => engine.slot_migration_notes.remove(&job.to_string()),
+    };
+}
+
+fn text_of(record: &MigrationRecord) -> String {
     let kind = KINDS.iter().find(|(_, kind)| *kind == record.kind).expect("all kinds have a name").0;
     let mut text = format!("{kind} {}", record.peer);
     for (first, last) in record.slots.ranges() {

@@ -9,7 +9,7 @@ use squall_store::parse_i64;
 
 use crate::cluster::ClusterState;
 use crate::cluster::commands::{OrderReply, known_node, run_order, slot};
-use crate::cluster::replies;
+use crate::cluster::{replies, slot_migration};
 use crate::effect::LinkId;
 use crate::node::turn::Subsystems;
 
@@ -42,7 +42,8 @@ impl Subsystems {
             reply.ok();
             return Ok(());
         }
-        if self.order_migration(engine, &word, args, reply)? {
+        if slot_migration::commands::run(&mut self.part_in_cluster()?.cluster, engine, &word, args, reply)? {
+            self.poll_cluster(engine);
             return Ok(());
         }
         if self.query(engine, session, &word, args, reply)? {
@@ -175,7 +176,7 @@ impl Subsystems {
         cluster_state.waiting_for_save = waiting;
         let ready: Vec<(u64, squall_commands::ClientId)> = ready;
         for (_, client) in ready {
-            self.answer(engine, client, |reply| reply.ok());
+            self.effects.answer(engine, client, |reply| reply.ok());
         }
     }
 }

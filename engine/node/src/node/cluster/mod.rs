@@ -3,12 +3,10 @@
 //!
 //! - `events`: what the protocol decides, carried out; `links`: the cluster bus;
 //! - `shard_group`: shards whose nodes elect their primary among themselves;
-//! - `commands`: CLUSTER; `set_slot`: CLUSTER SETSLOT; `slot_migration`: slots that move as a whole;
-//! - `foreign_migration`: the same with nodes of Redis and Valkey.
+//! - `commands`: CLUSTER; `set_slot`: CLUSTER SETSLOT; `slot_migration`: atomic slot migration.
 
 mod commands;
 mod events;
-mod foreign_migration;
 mod links;
 mod set_slot;
 mod shard_group;
@@ -88,7 +86,7 @@ impl Subsystems {
     }
 
     pub fn cluster_timeout(&mut self, engine: &mut Engine) {
-        self.report_records(engine);
+        self.cluster_state.report_records(engine);
         let Some(state) = self.cluster_state.running_mut() else { return };
         let ClusterState { cluster, has_synced, assigned_role, .. } = state;
         let (link_up, down_since) = self.replication.stream_state(engine.data.now.mono);
@@ -123,7 +121,9 @@ impl Subsystems {
                 self.advance_migrations(engine);
             }
         }
-        self.advance_bridges(engine);
+        for link in self.slot_migrator.bridges.keys().copied().collect::<Vec<_>>() {
+            self.advance_bridge(engine, link);
+        }
         self.advance_set_slot(engine);
     }
 
@@ -138,7 +138,12 @@ impl Subsystems {
             true => Some(now),
             false => cluster_state.set_slot.next_timeout(now),
         };
-        soonest([slice, cluster, migrator, orders, self.next_bridge_timeout(engine)])
+        let bridges = self
+            .slot_migrator
+            .bridges
+            .values()
+            .map(|bridge| bridge.next_timeout(engine, &self.effects.links));
+        soonest([slice, cluster, migrator, orders, bridges.min()])
     }
 
     /// A disk operation on nodes.conf is done.
@@ -186,7 +191,7 @@ impl Subsystems {
         let Some(cluster_state) = self.cluster_state.running_mut() else { return };
         if !engine.data.loading && !cluster_state.is_dataset_reported {
             cluster_state.is_dataset_reported = true;
-            self.report_records(engine);
+            self.cluster_state.report_records(engine);
             self.tell_cluster(engine, |cluster, now| cluster.dataset_loaded(now));
         }
     }
@@ -223,7 +228,7 @@ impl Subsystems {
         if let Some(cluster_state) = self.cluster_state.running_mut() {
             cluster_state.has_synced = !engine.data.keyspace.is_empty();
         }
-        self.report_records(engine);
+        self.cluster_state.report_records(engine);
         self.reconcile_slots(engine);
         self.report_dataset(engine);
         self.poll_cluster(engine);

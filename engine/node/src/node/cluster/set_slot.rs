@@ -66,7 +66,7 @@ impl Subsystems {
         let Some(cluster_state) = self.cluster_state.running_mut() else { return };
         for order in std::mem::take(&mut cluster_state.set_slot.waiting) {
             if self.is_settled(&order) {
-                self.answer(engine, order.client, |reply| reply.ok());
+                self.effects.answer(engine, order.client, |reply| reply.ok());
             } else if self.is_acknowledged(&order) {
                 self.apply_set_slot(engine, &order);
             } else if engine.data.now.mono >= order.until {
@@ -100,17 +100,17 @@ impl Subsystems {
         match (done, cluster_state.cluster.pending_save()) {
             (Err(error), _) => {
                 self.revert_on_replicas(engine, order.slot);
-                self.answer(engine, order.client, |reply| reply.error(&error));
+                self.effects.answer(engine, order.client, |reply| reply.error(&error));
             }
             (Ok(()), Some(generation)) => cluster_state.waiting_for_save.push((generation, order.client)),
-            (Ok(()), None) => self.answer(engine, order.client, |reply| reply.ok()),
+            (Ok(()), None) => self.effects.answer(engine, order.client, |reply| reply.ok()),
         }
         self.poll_cluster(engine);
     }
 
     fn refuse_set_slot(&mut self, engine: &mut Engine, order: &WaitingRequest) {
         self.revert_on_replicas(engine, order.slot);
-        self.answer(engine, order.client, |reply| {
+        self.effects.answer(engine, order.client, |reply| {
             reply.error("NOREPLICAS Not enough good replicas to write.");
         });
     }

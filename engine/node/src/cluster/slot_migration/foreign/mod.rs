@@ -3,14 +3,16 @@
 //!
 //! - `redis`, `valkey`: the two protocols, each in both directions;
 //! - `outcome`: asks either server what has become of granted slots;
-//! - `translator`: what they have in common.
+//! - `translator`: what they have in common;
+//! - `bridges`: what the migrator does with its bridges.
 //!
 //! Keys and writes travel as plain commands. The steps of a protocol are `CLUSTER SYNCSLOTS` commands between them.
 
-pub(crate) mod outcome;
-pub(crate) mod redis;
-pub(crate) mod translator;
-pub(crate) mod valkey;
+mod bridges;
+mod outcome;
+mod redis;
+mod translator;
+mod valkey;
 
 use bytes::{Buf, BytesMut};
 use squall_clock::{Mono, Nanos};
@@ -70,6 +72,13 @@ impl Bridge {
         }
     }
 
+    pub fn next_timeout(&self, engine: &Engine, links: &Links) -> Mono {
+        let has_work = !self.outbox.is_empty()
+            || self.may_copy(engine, links)
+            || Channel::ALL.into_iter().any(|channel| self.may_read(engine, channel));
+        if has_work { engine.data.now.mono } else { self.next_heartbeat }
+    }
+
     pub fn channel_of(&self, end: LinkEnd) -> Option<Channel> {
         Channel::ALL.into_iter().find(|channel| self.connections[*channel as usize].end == Some(end))
     }
@@ -83,12 +92,6 @@ impl Bridge {
             None => 0,
         };
         handed_over + self.outbox.bytes[channel].len()
-    }
-
-    pub fn has_work(&self, engine: &Engine, links: &Links) -> bool {
-        !self.outbox.is_empty()
-            || self.may_copy(engine, links)
-            || Channel::ALL.into_iter().any(|channel| self.may_read(engine, channel))
     }
 
     fn may_copy(&self, engine: &Engine, links: &Links) -> bool {
