@@ -10,7 +10,7 @@ use squall_commands::config::Config;
 use squall_commands::{ClientId, Engine, Requester};
 
 use crate::atomic_file::{AtomicWrite, FileRead, FileWork};
-use crate::effect::{DiskDone, DiskOwner, DiskQueue, DiskTicket, Effects};
+use crate::effect::{DiskDone, DiskOwner, DiskQueue, Effect, Effects};
 
 /// Whether a server with this configuration could load the text as its file of users.
 pub fn check_users(config: &Config, text: &[u8]) -> Result<(), String> {
@@ -31,7 +31,7 @@ pub(crate) enum AclRequest {
 
 /// What waits for the file.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum AclRequester {
+enum AclRequester {
     /// The node, to go on with its start.
     Start,
     Client(Requester),
@@ -41,10 +41,6 @@ impl AclFile {
     pub fn load_at_start(&mut self, engine: &Engine, effects: &mut Effects) {
         let read = FileRead::begin(effects, DiskOwner::AclFile, DiskQueue::Meta, &engine.config.aclfile);
         self.current = Some((AclRequester::Start, FileWork::Reading(read)));
-    }
-
-    pub fn owns(&self, ticket: DiskTicket) -> bool {
-        self.current.as_ref().is_some_and(|(_, work)| work.owns(ticket))
     }
 
     pub fn request(
@@ -59,7 +55,7 @@ impl AclFile {
     }
 
     /// Starts the next request, if none is under way.
-    pub fn start_next(&mut self, engine: &Engine, effects: &mut Effects) {
+    fn start_next(&mut self, engine: &Engine, effects: &mut Effects) {
         if self.current.is_some() {
             return;
         }
@@ -79,14 +75,40 @@ impl AclFile {
         self.current = Some((AclRequester::Client(client), work));
     }
 
-    /// A disk operation is done. The result of a request is the clients that have lost their rights, or the error.
-    pub fn advance(
+    /// True if the users have been loaded for the node's start, which can go on now.
+    pub fn disk_done(&mut self, engine: &mut Engine, effects: &mut Effects, done: DiskDone) -> bool {
+        let Some((requester, result)) = self.advance(engine, effects, done) else { return false };
+        match (requester, &result) {
+            (AclRequester::Client(client), Ok(dismissed)) => {
+                effects.answer(engine, client, |reply| reply.ok());
+                for &id in dismissed {
+                    match engine.clients.get_mut(id).filter(|_| id == client.client) {
+                        Some(asker) => asker.session.close_after_reply = true,
+                        None => effects.push(Effect::CloseClient(id)),
+                    }
+                }
+            }
+            (AclRequester::Client(client), Err(reason)) => {
+                effects.answer(engine, client, |reply| reply.error(&format!("ERR {reason}")));
+            }
+            (AclRequester::Start, Ok(_)) => {}
+            (AclRequester::Start, Err(reason)) => {
+                effects.warning(format!("Aborting startup because of ACL errors: {reason}"));
+                effects.push(Effect::Exit { status: 1 });
+            }
+        }
+        self.start_next(engine, effects);
+        requester == AclRequester::Start && result.is_ok()
+    }
+
+    /// The result of a request is the clients that have lost their rights, or the error.
+    fn advance(
         &mut self,
         engine: &mut Engine,
         effects: &mut Effects,
         done: DiskDone,
     ) -> Option<(AclRequester, Result<Vec<ClientId>, String>)> {
-        let (requester, work) = self.current.as_mut()?;
+        let (requester, work) = self.current.as_mut().filter(|(_, work)| work.owns(done.ticket))?;
         let (requester, path) = (*requester, engine.config.aclfile.clone());
         let result = match work {
             FileWork::Reading(read) => match read.advance(effects, done)? {

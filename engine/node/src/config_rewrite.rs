@@ -7,7 +7,7 @@ use squall_commands::config::rewrite::rewrite;
 use squall_commands::{CommandError, Engine, Requester};
 
 use crate::atomic_file::{AtomicWrite, FileRead, FileWork};
-use crate::effect::{DiskDone, DiskError, DiskOwner, DiskQueue, DiskTicket, Effects};
+use crate::effect::{DiskDone, DiskError, DiskOwner, DiskQueue, Effects};
 
 pub(crate) struct ConfigRewrite {
     requester: Requester,
@@ -30,16 +30,25 @@ impl ConfigRewrite {
         Ok(ConfigRewrite { requester, path, work })
     }
 
-    pub fn requester(&self) -> Requester {
-        self.requester
+    /// True when the rewrite is over, and its client has been answered.
+    pub fn disk_done(&mut self, engine: &mut Engine, effects: &mut Effects, done: DiskDone) -> bool {
+        if !self.work.owns(done.ticket) {
+            return false;
+        }
+        match self.advance(engine, effects, done) {
+            None => return false,
+            Some(Ok(())) => effects.answer(engine, self.requester, |reply| reply.ok()),
+            Some(Err(DiskError { message, .. })) => {
+                effects.warning(format!("CONFIG REWRITE failed: {message}"));
+                let line = format!("ERR Rewriting config file: {message}");
+                effects.answer(engine, self.requester, |reply| reply.error(&line));
+            }
+        }
+        true
     }
 
-    pub fn owns(&self, ticket: DiskTicket) -> bool {
-        self.work.owns(ticket)
-    }
-
-    /// A disk operation is done: starts the next one, or gives the result.
-    pub fn advance(
+    /// Starts the next disk operation, or gives the result.
+    fn advance(
         &mut self,
         engine: &Engine,
         effects: &mut Effects,

@@ -18,7 +18,7 @@ pub(crate) struct MigrateJobs {
     running: BTreeMap<LinkId, MigrateJob>,
 }
 
-pub(crate) struct MigrateJob {
+struct MigrateJob {
     requester: Requester,
     request: MigrateRequest,
     peer: PeerLink,
@@ -61,16 +61,12 @@ impl MigrateJobs {
         }
     }
 
-    /// The link is lost: its job, if it was not finished.
-    pub fn closed(&mut self, id: LinkId) -> Option<MigrateJob> {
-        self.running.remove(&id)
-    }
-
-    /// Replies of the other server; the job, with its last reply.
-    pub fn data(&mut self, effects: &mut Effects, id: LinkId, input: &mut BytesMut) -> Option<MigrateJob> {
-        let job = self.running.get_mut(&id)?;
+    /// Replies of the other server.
+    pub fn data(&mut self, engine: &mut Engine, effects: &mut Effects, id: LinkId, input: &mut BytesMut) {
+        let Some(job) = self.running.get_mut(&id) else { return };
         while !job.is_complete() {
-            match job.peer.next_reply(input).transpose()?.map(|reply| reply.value) {
+            let Some(reply) = job.peer.next_reply(input).transpose() else { return };
+            match reply.map(|reply| reply.value) {
                 Ok(Value::Simple(_)) => job.confirmed.push(true),
                 Ok(Value::Error(error)) => {
                     job.confirmed.push(false);
@@ -83,14 +79,36 @@ impl MigrateJobs {
             }
         }
         effects.close_link(id);
-        self.running.remove(&id)
+        self.finish(engine, effects, id);
     }
 
-    /// One job whose time is over.
-    pub fn take_overdue(&mut self, effects: &mut Effects, now: Mono) -> Option<MigrateJob> {
-        let id = *self.running.iter().find(|(_, job)| job.deadline().is_some_and(|at| at <= now))?.0;
-        effects.close_link(id);
-        self.running.remove(&id)
+    pub fn finish_overdue(&mut self, engine: &mut Engine, effects: &mut Effects) {
+        let now = engine.data.now.mono;
+        while let Some((&id, _)) =
+            self.running.iter().find(|(_, job)| job.deadline().is_some_and(|at| at <= now))
+        {
+            effects.close_link(id);
+            self.finish(engine, effects, id);
+        }
+    }
+
+    /// The link has ended: deletes the keys that have arrived, and answers the client. A key without a confirmation
+    /// stays. A server that has become a replica meanwhile deletes nothing.
+    pub fn finish(&mut self, engine: &mut Engine, effects: &mut Effects, id: LinkId) {
+        let Some(job) = self.running.remove(&id) else { return };
+        let is_complete = job.is_complete();
+        let MigrateJob { requester, request, peer, confirmed, refusal } = job;
+        let has_arrived = |key| {
+            engine.data.role != Role::Replica && confirmed.get(request.setup_commands + key) == Some(&true)
+        };
+        let arrived: Vec<bool> = (0..request.keys.len()).map(has_arrived).collect();
+        engine.finish_migrate(&request, &arrived);
+        effects.answer(engine, requester, |reply| match refusal {
+            Some(text) => reply.error(&format!("ERR Target instance replied with error: {text}")),
+            None if !peer.is_open() => reply.error("IOERR error or timeout connecting to the client"),
+            None if !is_complete => reply.error("IOERR error or timeout reading to target instance"),
+            None => reply.ok(),
+        });
     }
 }
 
@@ -101,24 +119,5 @@ impl MigrateJob {
 
     fn is_complete(&self) -> bool {
         self.confirmed.len() == self.request.setup_commands + self.request.keys.len()
-    }
-
-    /// Deletes the keys that have arrived, and gives the client's reply. A key without a confirmation stays. A server
-    /// that has become a replica meanwhile deletes nothing.
-    pub fn finish(self, engine: &mut Engine) -> (Requester, Result<(), String>) {
-        let is_complete = self.is_complete();
-        let MigrateJob { requester, request, peer, confirmed, refusal } = self;
-        let has_arrived = |key| {
-            engine.data.role != Role::Replica && confirmed.get(request.setup_commands + key) == Some(&true)
-        };
-        let arrived: Vec<bool> = (0..request.keys.len()).map(has_arrived).collect();
-        engine.finish_migrate(&request, &arrived);
-        let result = match refusal {
-            Some(text) => Err(format!("ERR Target instance replied with error: {text}")),
-            None if !peer.is_open() => Err("IOERR error or timeout connecting to the client".to_owned()),
-            None if !is_complete => Err("IOERR error or timeout reading to target instance".to_owned()),
-            None => Ok(()),
-        };
-        (requester, result)
     }
 }

@@ -4,7 +4,7 @@
 use squall_clock::{Mono, Nanos};
 use squall_commands::administration::config::ConfigChange;
 use squall_commands::config::Config;
-use squall_commands::{ClientId, Engine};
+use squall_commands::{BlockedOn, ClientId, CommandError, CommandResult, Engine, Session};
 
 use crate::effect::{Effect, Effects};
 
@@ -21,16 +21,53 @@ pub(crate) enum TlsReload {
     },
 }
 
-impl TlsReload {
-    pub fn start(engine: &Engine, effects: &mut Effects) -> TlsReload {
-        let config = &engine.config;
-        effects.push(Effect::LoadCertificates(Box::new(Config::clone(config))));
-        TlsReload::Start
+pub(crate) struct Certificates {
+    /// The load that is under way.
+    reload: Option<TlsReload>,
+    loaded_at: Mono,
+}
+
+impl Certificates {
+    pub fn new(now: Mono) -> Certificates {
+        Certificates { reload: None, loaded_at: now }
     }
 
-    /// Whether `tls-auto-reload-interval` has passed since certificates were loaded last.
-    pub fn is_renewal_due(config: &Config, loaded_at: Mono, now: Mono) -> bool {
-        let period = Nanos::from_secs(config.tls_auto_reload_interval_seconds);
-        period > Nanos::ZERO && now.since(loaded_at) >= period && config.uses_tls()
+    pub fn load(&mut self, effects: &mut Effects, config: &Config, reason: TlsReload) {
+        effects.push(Effect::LoadCertificates(Box::new(config.clone())));
+        self.reload = Some(reason);
+    }
+
+    /// The client is answered when the certificates of `wanted` are loaded and the rest of the change is applied.
+    pub fn load_for(
+        &mut self,
+        effects: &mut Effects,
+        session: &mut Session,
+        wanted: Config,
+        change: ConfigChange,
+    ) -> CommandResult {
+        if self.reload.is_some() {
+            return Err(CommandError::line(
+                "ERR CONFIG SET failed - certificates are just being read, try again",
+            ));
+        }
+        session.blocked = Some(BlockedOn::Disk);
+        let reason = TlsReload::Client { client: session.id, change, wanted: Box::new(wanted.clone()) };
+        self.load(effects, &wanted, reason);
+        Ok(())
+    }
+
+    /// `tls-auto-reload-interval`.
+    pub fn renew_if_due(&mut self, engine: &Engine, effects: &mut Effects) {
+        let period = Nanos::from_secs(engine.config.tls_auto_reload_interval_seconds);
+        let is_due = period > Nanos::ZERO && engine.data.now.mono.since(self.loaded_at) >= period;
+        if is_due && engine.config.uses_tls() && self.reload.is_none() {
+            self.load(effects, &engine.config, TlsReload::Renewal);
+        }
+    }
+
+    /// The load has ended. Returns what it was for.
+    pub fn loaded(&mut self, now: Mono) -> Option<TlsReload> {
+        self.loaded_at = now;
+        self.reload.take()
     }
 }

@@ -1,9 +1,119 @@
-//! The subcommands of CLUSTER that change the cluster: arguments to calls of the cluster protocol.
+//! The subcommands of CLUSTER: from their arguments to calls of the cluster protocol.
 
 use squall_cluster::{Cluster, Epoch, FailoverKind, NodeId, Slot, SlotSet};
-use squall_commands::{CommandError, CommandResult, Engine};
-use squall_resp::Args;
+use squall_commands::cluster::EndpointKind;
+use squall_commands::{CommandError, CommandResult, Engine, Session};
+use squall_resp::{Args, Reply};
 use squall_store::parse_i64;
+
+use super::{ClusterPart, ClusterState, replies};
+use crate::effect::{Effects, LinkId};
+
+const CHANGES_SLOTS: [&[u8]; 8] = [
+    b"addslots",
+    b"addslotsrange",
+    b"delslots",
+    b"delslotsrange",
+    b"flushslots",
+    b"setslot",
+    b"bumpepoch",
+    b"migrateslots",
+];
+
+impl ClusterPart {
+    /// Subcommands that change nothing. False if `word` is none of them.
+    pub fn query(
+        &self,
+        engine: &Engine,
+        effects: &Effects,
+        session: &Session,
+        word: &[u8],
+        args: Args<'_>,
+        reply: &mut Reply<'_>,
+    ) -> Result<bool, CommandError> {
+        let Some(ClusterState { cluster, overfull_links, .. }) = self.running() else {
+            return Ok(false);
+        };
+        let pending = |link| effects.links.waiting_bytes(LinkId::Bus(link)) as u64;
+        let (config, db) = (&engine.config, session.db);
+        let approach = EndpointKind::of(session, config);
+        match word {
+            b"info" => reply.verbatim("txt", &replies::info(cluster, *overfull_links)),
+            b"nodes" => reply.verbatim("txt", &replies::nodes(cluster, config, approach)),
+            b"slots" => replies::slots(cluster, config, approach, reply),
+            b"shards" => replies::shards(cluster, config, approach, engine.data.loading, reply),
+            b"links" => replies::links(cluster, pending, reply),
+            b"myid" => reply.bulk(&cluster.myself().id.text()),
+            b"myshardid" => reply.bulk(&cluster.my_shard().map(|shard| shard.text()).unwrap_or([b'0'; 40])),
+            b"replicas" | b"slaves" => {
+                let id = known_node(cluster, args.at(2))?;
+                if cluster.member(id).is_some_and(|node| !node.is_primary()) {
+                    return Err(CommandError::line("ERR The specified node is not a master"));
+                }
+                let line = |node| replies::node_line(cluster, node, config, approach);
+                let lines: Vec<String> = cluster.replicas_of(id).map(line).collect();
+                reply.array(lines.len());
+                lines.iter().for_each(|line| reply.bulk_str(line));
+            }
+            b"count-failure-reports" => {
+                let id = known_node(cluster, args.at(2))?;
+                reply.integer(cluster.failure_reports(id).unwrap_or(0) as i64);
+            }
+            b"countkeysinslot" => {
+                let slot = slot(args.at(2))?;
+                reply.integer(engine.data.visible_keys_in_slot(db, slot) as i64);
+            }
+            b"getkeysinslot" => {
+                let slot = slot(args.at(2))?;
+                let count = parse_i64(args.at(3)).and_then(|count| usize::try_from(count).ok());
+                let count = count.ok_or(CommandError::line("ERR Invalid number of keys"))?;
+                let count = count.min(engine.data.visible_keys_in_slot(db, slot));
+                let keys: Vec<&[u8]> = engine
+                    .data
+                    .keyspace
+                    .db(db)
+                    .slot_iter(slot)
+                    .take(count)
+                    .map(|entry| entry.key())
+                    .collect();
+                reply.array(keys.len());
+                keys.into_iter().for_each(|key| reply.bulk(key));
+            }
+            _ => return Ok(false),
+        }
+        Ok(true)
+    }
+
+    /// Refuses the CLUSTER subcommands that are not for this member of a group.
+    pub fn check_group_allows(&self, word: &[u8], args: Args<'_>) -> CommandResult {
+        let Some(cluster) = self.protocol() else { return Ok(()) };
+        let Some(group) = cluster.group() else { return Ok(()) };
+        let changes_slots = match word {
+            b"replicate" => {
+                let primary = args.get(2).and_then(NodeId::parse).and_then(|id| cluster.member(id));
+                if primary.is_some_and(|node| node.shard == Some(group.shard)) {
+                    return Ok(());
+                }
+                return Err(CommandError::line(
+                    "ERR This node belongs to a group, which decides what it replicates. Use GROUP ADD and GROUP REMOVE.",
+                ));
+            }
+            b"reset" => {
+                return Err(CommandError::line(
+                    "ERR This node belongs to a group. Take it out first, with GROUP REMOVE.",
+                ));
+            }
+            b"migration" => !args.get(2).is_some_and(|word| word.eq_ignore_ascii_case(b"status")),
+            other => CHANGES_SLOTS.contains(&other),
+        };
+        match changes_slots && !group.leads {
+            true => Err(CommandError::line(
+                "ERR Only the primary of this node's group changes slots. GROUP MEMBERS shows it.",
+            )),
+            false => Ok(()),
+        }
+    }
+}
 
 pub(crate) enum OrderReply {
     WhenSaved,
@@ -141,7 +251,7 @@ fn add(slots: &mut SlotSet, slot: Slot) -> CommandResult {
     }
 }
 
-pub(crate) fn known_node(cluster: &squall_cluster::Cluster, name: &[u8]) -> Result<NodeId, CommandError> {
+fn known_node(cluster: &squall_cluster::Cluster, name: &[u8]) -> Result<NodeId, CommandError> {
     let id = NodeId::parse(name).filter(|id| cluster.member(*id).is_some());
     id.ok_or_else(|| unknown_node(name))
 }

@@ -1,15 +1,16 @@
 //! What this node keeps for its part in a cluster. The protocol itself is `squall-cluster`; `node::cluster` carries out
 //! what the protocol decides.
 //!
-//! - `bus`: messages that wait to be sent;
+//! - `bus`: its links; `lost_keys`: keys in slots of other nodes;
 //! - `commands`, `replies`: CLUSTER's arguments and replies; `set_slot`: CLUSTER SETSLOT;
 //! - `slot_migration`: slots that move as a whole;
 //! - `options`: redis.conf in the protocol's terms; `routes`: the protocol's slots in the engine's terms.
 
 pub(crate) mod bus;
 pub(crate) mod commands;
+mod lost_keys;
 pub(crate) mod options;
-pub(crate) mod replies;
+mod replies;
 pub(crate) mod routes;
 pub(crate) mod set_slot;
 pub(crate) mod slot_migration;
@@ -17,11 +18,13 @@ pub(crate) mod slot_migration;
 use std::collections::{BTreeMap, VecDeque};
 
 use squall_cluster::Cluster;
-use squall_commands::{ClientId, Engine};
+use squall_commands::cluster::Routing;
+use squall_commands::{ClientId, CommandError, Engine};
 use squall_group::GroupId;
 use squall_store::Slot;
 
 use self::set_slot::SetSlotRequests;
+use crate::effect::{DiskOwner, Effects};
 use crate::participation::Participation;
 use crate::state_file::StateFile;
 
@@ -63,6 +66,57 @@ pub(crate) enum AssignedRole {
 }
 
 impl ClusterPart {
+    /// The protocol. None without a cluster, and before nodes.conf has been read.
+    pub fn protocol(&self) -> Option<&Cluster> {
+        self.running().map(|state| &state.cluster)
+    }
+
+    /// `cluster-enabled`: reads nodes.conf beside the dataset. Until then this node serves no slot.
+    pub fn start(&mut self, engine: &mut Engine, effects: &mut Effects) {
+        if !engine.config.cluster_enabled {
+            return;
+        }
+        engine.routing = Some(Box::new(Routing::default()));
+        let mut file = StateFile::at(DiskOwner::NodesConf, engine.config.cluster_config_file.clone());
+        file.start_reading(effects);
+        *self = ClusterPart::Reading(file);
+    }
+
+    /// Whether the cluster has assigned this node a primary.
+    pub fn is_replica(&self) -> bool {
+        let role = self.running().and_then(|state| state.assigned_role.as_ref());
+        matches!(role, Some(AssignedRole::Replica { .. }))
+    }
+
+    /// This node's part in its cluster, for a command that needs it.
+    pub fn for_command(&mut self) -> Result<&mut ClusterState, CommandError> {
+        let part = self.running_mut();
+        part.ok_or(CommandError::line("LOADING The cluster configuration is being read"))
+    }
+
+    /// The nodes.conf of this generation is durable: answers the clients that waited for it.
+    pub fn answer_saved(&mut self, engine: &mut Engine, effects: &mut Effects, generation: u64) {
+        let Some(state) = self.running_mut() else { return };
+        let (ready, waiting): (Vec<_>, _) = std::mem::take(&mut state.waiting_for_save)
+            .into_iter()
+            .partition(|(number, _)| *number <= generation);
+        state.waiting_for_save = waiting;
+        for (_, client) in ready {
+            effects.answer(engine, client, |reply| reply.ok());
+        }
+    }
+
+    pub fn check_readiness(&self, engine: &Engine) -> Result<(), &'static str> {
+        match self.protocol() {
+            None if engine.config.cluster_enabled => Err("the cluster configuration is not loaded yet"),
+            Some(cluster) if cluster.members().count() == 1 && cluster.myself().slots.is_empty() => {
+                Err("this node has not joined a cluster")
+            }
+            Some(cluster) if !cluster.is_ok() => Err("the cluster is down, as this node sees it"),
+            _ => Ok(()),
+        }
+    }
+
     /// Gives the protocol the records that the stream has brought.
     pub fn report_records(&mut self, engine: &Engine) {
         let Some(state) = self.running_mut() else { return };

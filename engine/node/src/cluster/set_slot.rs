@@ -3,7 +3,7 @@
 //! any moment the slot is therefore in the state that the operator was told. Valkey 8 documents the same.
 
 use squall_clock::{Mono, Nanos};
-use squall_cluster::{NodeId, SetSlot, Slot};
+use squall_cluster::{Cluster, NodeId, SetSlot, Slot};
 use squall_commands::{ClientId, CommandError};
 use squall_replication::ReplicaKey;
 use squall_resp::Args;
@@ -29,6 +29,15 @@ pub(crate) struct WaitingRequest {
     /// Position of the change in the replication stream.
     pub offset: u64,
     pub until: Mono,
+}
+
+impl WaitingRequest {
+    /// The new owner has claimed the slot in the meantime. A primary that loses its last slot in this way becomes a
+    /// replica, and its replicas leave it without an acknowledgement.
+    pub fn is_settled(&self, cluster: &Cluster) -> bool {
+        let owner = cluster.owner(self.slot).map(|node| node.id);
+        owner != Some(cluster.myself().id) && owner.map(SetSlot::Owner) == Some(self.step)
+    }
 }
 
 impl SetSlotRequests {

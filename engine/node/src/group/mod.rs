@@ -2,6 +2,8 @@
 //! the protocol decides.
 
 mod links;
+mod part;
+pub(crate) mod view;
 
 use std::collections::VecDeque;
 
@@ -13,6 +15,7 @@ use squall_group::{Address, Group, GroupEvent, GroupId, GroupOptions, Kept, LogE
 use squall_replication::{Position, ReplId, ReplOffset};
 
 pub(crate) use self::links::MemberLinks;
+pub(crate) use self::part::changes_role;
 use crate::effect::{DiskOwner, Effects, LinkId};
 use crate::participation::Participation;
 use crate::state_file::{FileOutcome, StateFile};

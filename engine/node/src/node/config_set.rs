@@ -19,7 +19,7 @@ pub(crate) fn prepare(
     change: ConfigChange,
 ) -> CommandResult {
     if change.needs_certificates(&wanted) {
-        return subsystems.load_certificates_for(session, wanted, change);
+        return subsystems.certificates.load_for(&mut subsystems.effects, session, wanted, change);
     }
     if change.includes(Parameter::is_listening) {
         subsystems.listeners.change(&wanted, session.id, change, &mut subsystems.effects);
@@ -32,40 +32,11 @@ pub(crate) fn prepare(
 }
 
 impl Subsystems {
-    /// The client is answered when the certificates of `wanted` are loaded and the rest of the change is applied.
-    fn load_certificates_for(
-        &mut self,
-        session: &mut Session,
-        wanted: Config,
-        change: ConfigChange,
-    ) -> CommandResult {
-        if self.tls_reload.is_some() {
-            return Err(CommandError::line(
-                "ERR CONFIG SET failed - certificates are just being read, try again",
-            ));
-        }
-        session.blocked = Some(BlockedOn::Disk);
-        let wanted = Box::new(wanted);
-        self.effects.push(Effect::LoadCertificates(wanted.clone()));
-        self.tls_reload = Some(TlsReload::Client { client: session.id, change, wanted });
-        Ok(())
-    }
-
-    /// Loads the certificates again if `tls-auto-reload-interval` says so.
-    pub fn renew_certificates(&mut self, engine: &Engine) {
-        let is_due = TlsReload::is_renewal_due(&engine.config, self.tls_loaded_at, engine.data.now.mono);
-        if is_due && self.tls_reload.is_none() {
-            self.effects.push(Effect::LoadCertificates(Box::new(Config::clone(&engine.config))));
-            self.tls_reload = Some(TlsReload::Renewal);
-        }
-    }
-
     pub fn certificates_loaded(&mut self, engine: &mut Engine, result: Result<(), String>) {
-        self.tls_loaded_at = engine.data.now.mono;
         if let Err(reason) = &result {
             self.effects.warning(format!("Failed to configure TLS: {reason}"));
         }
-        match (self.tls_reload.take(), result) {
+        match (self.certificates.loaded(engine.data.now.mono), result) {
             (None | Some(TlsReload::Renewal), _) => {}
             (Some(TlsReload::Start), Ok(())) => self.listen_and_load(engine),
             (Some(TlsReload::Start), Err(_)) => self.effects.push(Effect::Exit { status: 1 }),

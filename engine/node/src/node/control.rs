@@ -16,13 +16,13 @@ use squall_resp::{Args, Reply};
 use super::cron::Cron;
 use super::shutdown::Restart;
 use super::turn::Subsystems;
-use super::{config_set, group_view, shutdown};
+use super::{config_set, shutdown};
 use crate::acl_file::AclRequest;
 use crate::cluster::options;
 use crate::config_rewrite::ConfigRewrite;
 use crate::effect::Effect;
 use crate::persistence::{RewriteAnswer, SaveFor};
-use crate::{persistence, replication, site};
+use crate::{group, persistence, replication, site};
 
 impl ReplicationControl for Subsystems {
     fn replica_of(
@@ -53,7 +53,7 @@ impl ReplicationControl for Subsystems {
     }
 
     fn change_group(&mut self, engine: &mut Engine, change: GroupChange) -> CommandResult {
-        self.change_members(engine, change)
+        self.group_state.change_members(engine, change)
     }
 
     fn sites(
@@ -78,7 +78,7 @@ impl ReplicationControl for Subsystems {
         reply: &mut Reply<'_>,
     ) -> CommandResult {
         if args.get(1).is_some_and(|word| word.eq_ignore_ascii_case(b"group")) {
-            return self.group_message(engine, session, args, reply);
+            return self.group_state.receive(engine, session, args, reply);
         }
         self.replication.replconf(engine, &mut self.effects, session, args, reply)
     }
@@ -91,7 +91,7 @@ impl ReplicationControl for Subsystems {
         reply: &mut Reply<'_>,
     ) -> CommandResult {
         self.flush_writes(engine, Some(session));
-        if self.has_left_primary_to_others() {
+        if self.group_state.has_left_primary_to_others() {
             return Err(CommandError::line("NOMASTERLINK This member of the group is not the primary"));
         }
         self.replication.psync(engine, &mut self.effects, session, args, reply)
@@ -194,7 +194,11 @@ impl PersistenceControl for Subsystems {
         order: BackupOrder,
         reply: &mut Reply<'_>,
     ) -> CommandResult {
-        self.order_backup(engine, session, order, reply)
+        if order == BackupOrder::Seal {
+            // Writes that were sent together with this command belong to the backup.
+            self.flush_writes(engine, Some(session));
+        }
+        self.persistence.order_backup(engine, &mut self.effects, session, order, reply)
     }
 
     fn last_save(&self) -> u64 {
@@ -325,7 +329,7 @@ impl ProcessControl for Subsystems {
         match section {
             NodeSection::Replication => {
                 self.replication.info(engine, text);
-                group_view::info(engine, text);
+                group::view::info(engine, text);
             }
             NodeSection::Persistence => self.persistence.info(engine, self.replication.incoming(), text),
             NodeSection::Synchronisations => replication::info_of_synchronisations(engine, text),
@@ -333,7 +337,10 @@ impl ProcessControl for Subsystems {
                 site::status::info(engine, self.site.as_ref().map(|site| &site.exchange), text)
             }
             NodeSection::BusLinks => {
-                text.push_str(&format!("cluster_connections:{}\r\n", self.bus_usage().0));
+                text.push_str(&format!(
+                    "cluster_connections:{}\r\n",
+                    self.effects.links.waiting_on_bus().count()
+                ));
             }
         }
     }
@@ -344,7 +351,7 @@ impl ProcessControl for Subsystems {
 
     fn pending_bytes(&self) -> PendingBytes {
         PendingBytes {
-            cluster_links: self.bus_usage().1,
+            cluster_links: self.effects.links.waiting_on_bus().sum(),
             aof: self.persistence.log.pending_bytes(),
             ..self.slot_migrator.pending_bytes(&self.effects.links)
         }

@@ -52,7 +52,7 @@ impl Subsystems {
         self.close_idle_clients(engine);
         self.metrics.close_overdue_readers(&mut self.effects, engine.data.now.mono);
         self.shard_links.close_overdue(engine, &mut self.effects);
-        self.renew_certificates(engine);
+        self.certificates.renew_if_due(engine, &mut self.effects);
         requests::evict_clients(engine, self);
         if engine.scripts.is_suspended() {
             return;

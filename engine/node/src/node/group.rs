@@ -1,36 +1,19 @@
 //! The group within a turn. `squall-group` decides which member leads and what is committed; this file carries
 //! messages, offsets and roles between the protocol, the engine and replication.
 
-use bytes::BytesMut;
 use rand_core::Rng;
-use squall_clock::{Mono, Nanos, soonest};
-use squall_commands::node_control::GroupChange;
-use squall_commands::node_status::GroupService;
+use squall_clock::{Mono, Nanos};
 use squall_commands::session::Peer;
-use squall_commands::{BlockedOn, CommandError, CommandResult, Engine, FailoverRequest, Session};
-use squall_group::{Address, Envelope, Group, GroupEvent, Record, Service, Stored, Term};
-use squall_resp::{Args, Reply};
+use squall_commands::{BlockedOn, CommandError, CommandResult, Engine, FailoverRequest};
+use squall_group::{Address, Group, GroupEvent, Record, Stored, Term};
+use squall_resp::Reply;
 
 use super::turn::Subsystems;
-use crate::effect::{DiskDone, Effect, LinkId};
-use crate::group::{self, GroupFile, GroupPart, GroupState};
+use crate::effect::{DiskDone, Effect};
+use crate::group::{self, GroupPart, GroupState};
 use crate::state_file::FileOutcome;
 
 impl Subsystems {
-    /// `group-members`: reads `group.conf` beside the dataset. Until then this member takes part in nothing.
-    pub fn start_group(&mut self, engine: &mut Engine) {
-        if engine.config.group_members.is_empty() {
-            return;
-        }
-        if engine.config.replicaof.is_some() {
-            self.effects
-                .warning("group-members cannot be combined with replicaof: the members elect their primary");
-            return self.effects.push(Effect::Exit { status: 1 });
-        }
-        engine.set_group_service(GroupService::Replica { primary: None });
-        self.group_state = GroupPart::Reading(GroupFile::start_reading(&mut self.effects));
-    }
-
     /// A disk operation on `group.conf` is done.
     pub fn group_conf_disk_done(&mut self, engine: &mut Engine, done: DiskDone) {
         match &mut self.group_state {
@@ -86,39 +69,6 @@ impl Subsystems {
         self.group_state.begin(|reading| GroupState::new(group, reading.file));
     }
 
-    pub fn next_group_timeout(&self, engine: &Engine) -> Option<Mono> {
-        let state = self.group_state.running()?;
-        soonest([state.group.poll_timeout(), state.links.next_timeout(engine)])
-    }
-
-    /// What this member may do in the turn that begins.
-    pub fn begin_group_turn(&mut self, engine: &mut Engine) {
-        if self.group_state.is_configured() {
-            engine.has_used_data = false;
-            self.note_group_service(engine);
-        }
-    }
-
-    fn note_group_service(&self, engine: &mut Engine) {
-        let Some(GroupState { group, .. }) = self.group_state.running() else { return };
-        let primary = group.primary().map(|member| &member.address);
-        let service = match group.service(engine.data.now.mono) {
-            Service::Serves => GroupService::Serves,
-            Service::Waits => GroupService::Waits,
-            Service::Replica if group.is_removed() => GroupService::Removed,
-            Service::Replica => {
-                if let Some(GroupService::Replica { primary: known }) = &engine.node_status.group
-                    && known.as_ref().map(|(host, port)| (host, port))
-                        == primary.map(|address| (&address.host, &address.port))
-                {
-                    return;
-                }
-                GroupService::Replica { primary: primary.map(|address| (address.host.clone(), address.port)) }
-            }
-        };
-        engine.set_group_service(service);
-    }
-
     /// Tells the protocol how far this member's data goes, and carries out what it decides.
     pub fn end_group_turn(&mut self, engine: &mut Engine) {
         let now = engine.data.now.mono;
@@ -128,18 +78,18 @@ impl Subsystems {
             if engine.check_disk().is_err() {
                 group.resign(now);
             }
-            self.publish_group(engine);
+            self.group_state.publish(engine);
         }
         loop {
             self.report_to_group(engine);
-            let Some(event) = self.next_group_event(engine) else { break };
+            let Some(event) = self.group_state.next_event(engine) else { break };
             self.carry_out(engine, event);
         }
         if let Some(state) = self.group_state.running_mut() {
             state.links.close_overdue(engine, &mut self.effects);
             self.effects.release_committed(state.group.committed());
         }
-        self.begin_group_turn(engine);
+        self.group_state.begin_turn(engine);
         self.inform_cluster(engine);
         self.wake_paused_clients(engine);
     }
@@ -162,24 +112,8 @@ impl Subsystems {
         state.joined = link;
     }
 
-    /// The next event. Changes of the role wait for the end of a script that is running.
-    fn next_group_event(&mut self, engine: &Engine) -> Option<GroupEvent> {
-        let is_busy = engine.scripts.is_suspended();
-        let state = self.group_state.running_mut()?;
-        if !is_busy && let Some(event) = state.delayed.pop_front() {
-            return Some(event);
-        }
-        loop {
-            let event = state.group.poll_event()?;
-            if !is_busy || !changes_role(&event) {
-                return Some(event);
-            }
-            state.delayed.push_back(event);
-        }
-    }
-
     fn carry_out(&mut self, engine: &mut Engine, event: GroupEvent) {
-        if changes_role(&event) {
+        if group::changes_role(&event) {
             // What was written before belongs to the old role.
             self.flush_writes(engine, None);
         }
@@ -192,17 +126,17 @@ impl Subsystems {
                 let id = group::replication_id(record.group, record.term);
                 self.replication.lead(engine, &mut self.effects, id, earlier);
                 self.write_record(engine, record);
-                self.publish_group(engine);
+                self.group_state.publish(engine);
             }
             GroupEvent::Write(record) => self.write_record(engine, record),
             GroupEvent::Follow(Address { host, port }) => {
                 let is_member = state.group.records().iter().any(|(record, ..)| record.term > Term(0));
                 self.replication.follow_member(engine, &mut self.effects, (host, port), is_member);
-                self.publish_group(engine);
+                self.group_state.publish(engine);
             }
             GroupEvent::Detach => {
                 self.replication.await_primary(engine, &mut self.effects);
-                self.publish_group(engine);
+                self.group_state.publish(engine);
             }
             GroupEvent::CloseUnanswered => {
                 self.close_unanswered_clients(engine);
@@ -223,8 +157,8 @@ impl Subsystems {
         let Some(state) = self.group_state.running_mut() else { return };
         self.replication.belong_to_group(group::replication_id(record.group, Term(0)));
         state.group.recorded(record, begin, end, engine.data.now.mono);
-        self.keep_records_for_snapshots(engine);
-        self.publish_group(engine);
+        self.group_state.keep_records_for_snapshots(engine);
+        self.group_state.publish(engine);
     }
 
     /// The primary's dataset has replaced this member's.
@@ -245,23 +179,12 @@ impl Subsystems {
         let Some(GroupState { group, .. }) = self.group_state.running_mut() else { return };
         let end = group::log_end(group.group(), position);
         group.dataset_replaced(records, end, engine.data.now.mono);
-        self.keep_records_for_snapshots(engine);
-    }
-
-    fn keep_records_for_snapshots(&self, engine: &mut Engine) {
-        let Some(GroupState { group, .. }) = self.group_state.running() else { return };
-        let records = group.records().iter();
-        engine.group_records =
-            records.map(|(record, begin, end)| format!("{begin} {end} {record}")).collect();
-    }
-
-    pub fn leads_group(&self) -> bool {
-        self.group_state.running().is_some_and(|state| state.group.is_primary())
+        self.group_state.keep_records_for_snapshots(engine);
     }
 
     /// The process ends: what is saved now is all that this member will have.
     pub fn end_stream_of_group(&mut self, engine: &mut Engine) {
-        if self.group_state.is_configured() && !self.leads_group() && self.is_up {
+        if self.group_state.is_configured() && !self.group_state.leads() && self.is_up {
             self.replication.await_primary(engine, &mut self.effects);
         }
     }
@@ -281,18 +204,6 @@ impl Subsystems {
 
     // --- Orders ---
 
-    /// `GROUP ADD` and `GROUP REMOVE`.
-    pub fn change_members(&mut self, engine: &Engine, change: GroupChange) -> CommandResult {
-        let now = engine.data.now.mono;
-        let state = self.group_state.running_mut();
-        let state = state.ok_or(CommandError::line("ERR This server does not take part in its group yet"))?;
-        let result = match change {
-            GroupChange::Add(host, port) => state.group.add(Address { host, port }, now),
-            GroupChange::Remove(host, port) => state.group.remove(&Address { host, port }, now),
-        };
-        result.map_err(|reason| CommandError::line(format!("ERR {reason}")))
-    }
-
     /// `FAILOVER`: another member takes the primary's place, and no request is lost over it.
     pub fn hand_over_group(
         &mut self,
@@ -307,7 +218,7 @@ impl Subsystems {
         self.give_up_leading(engine, target.as_ref(), timeout)
             .map_err(|reason| CommandError::line(format!("ERR {reason}")))?;
         // Requests that came together with this one wait, too.
-        self.note_group_service(engine);
+        self.group_state.update_service(engine);
         reply.ok();
         Ok(())
     }
@@ -374,62 +285,5 @@ impl Subsystems {
     pub fn awaited_commit(&self, engine: &Engine, has_written: bool) -> Option<u64> {
         let state = self.group_state.running().filter(|_| has_written || engine.has_used_data)?;
         Some(self.replication.shown_offset()).filter(|offset| state.is_uncommitted(*offset))
-    }
-
-    // --- Messages ---
-
-    /// `REPLCONF GROUP`.
-    pub fn group_message(
-        &mut self,
-        engine: &mut Engine,
-        session: &mut Session,
-        args: Args<'_>,
-        reply: &mut Reply<'_>,
-    ) -> CommandResult {
-        if !self.group_state.is_configured() {
-            return Err(CommandError::line("ERR this server has no group-members"));
-        }
-        if !engine.may_speak_for_member(session) {
-            return Err(CommandError::line(
-                "NOPERM Messages of a group's members need the user of masteruser, or one that may use GROUP",
-            ));
-        }
-        session.peer = Peer::Member;
-        let envelope = Envelope::parse(args.iter().skip(2))
-            .ok_or(CommandError::line("ERR this message of a group is not understood"))?;
-        let state = self.group_state.running_mut();
-        let state = state.ok_or(CommandError::line("LOADING Redis is loading the dataset in memory"))?;
-        let group = &mut state.group;
-        group.receive(envelope, engine.data.now.mono);
-        match group.membership() {
-            Some(membership) => reply.simple(&format!("OK {membership}")),
-            None => reply.ok(),
-        }
-        self.publish_group(engine);
-        Ok(())
-    }
-
-    /// Whether replicas have to look for the primary elsewhere.
-    pub fn has_left_primary_to_others(&self) -> bool {
-        self.group_state.is_configured() && !self.leads_group()
-    }
-
-    pub fn member_link_data(&mut self, engine: &mut Engine, id: LinkId, input: &mut BytesMut) {
-        let Some(state) = self.group_state.running_mut() else { return input.clear() };
-        if let Some((by, membership)) = state.links.data(&mut self.effects, id, input) {
-            state.group.told(&by, membership, engine.data.now.mono);
-            self.publish_group(engine);
-        }
-    }
-}
-
-/// Whether the event has to wait for the end of a script, and ends the batch before it.
-fn changes_role(event: &GroupEvent) -> bool {
-    match event {
-        GroupEvent::Lead(_) | GroupEvent::Write(_) | GroupEvent::Follow(_) | GroupEvent::Detach => true,
-        GroupEvent::Send { .. }
-        | GroupEvent::Store(_)
-        | GroupEvent::Log { .. }
-        | GroupEvent::CloseUnanswered => false,
     }
 }

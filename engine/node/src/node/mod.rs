@@ -2,18 +2,16 @@
 //!
 //! - `turn`: the subsystems, and in which order a turn serves them; `timers`: what is due when;
 //! - `requests`: the requests of clients; `control`: what commands ask of the node;
-//! - `cluster`, `group`, `site`: what these protocols decide, carried out; `group_view`: what is told about the group;
-//! - `backup`, `config_set`, `cron`, `log_reload`, `readiness`, `scripts`, `shutdown`: work that concerns several subsystems.
+//! - `cluster`, `group`, `site`: what these protocols decide, carried out;
+//! - `config_set`, `cron`, `log_reload`, `readiness`, `scripts`, `shutdown`: work that concerns several subsystems.
 //!
 //! Only this folder knows all subsystems. Below it, each takes what it needs and returns what happened.
 
-mod backup;
 mod cluster;
 mod config_set;
 mod control;
 mod cron;
 mod group;
-mod group_view;
 mod log_reload;
 mod readiness;
 mod requests;
@@ -78,7 +76,7 @@ impl Node {
     /// Runs one turn, and measures how long it takes.
     fn turn<R>(&mut self, now: Now, act: impl FnOnce(&mut Engine, &mut Subsystems) -> R) -> R {
         let began = self.engine.begin_turn(now);
-        self.subsystems.begin_group_turn(&mut self.engine);
+        self.subsystems.group_state.begin_turn(&mut self.engine);
         let outcome = act(&mut self.engine, &mut self.subsystems);
         self.subsystems.end_group_turn(&mut self.engine);
         if self.engine.data.site.is_some() {
@@ -171,7 +169,7 @@ impl Node {
     }
 
     pub fn memory_usage(&self) -> MemoryUsage {
-        MemoryUsage::of(&self.engine, self.subsystems.longest_bus_queue_bytes())
+        MemoryUsage::of(&self.engine, self.subsystems.effects.links.waiting_on_bus().max().unwrap_or(0))
     }
 
     /// Digest of the dataset at the replication offset that `replication_status` reports. None while the dataset belongs to no
@@ -195,18 +193,18 @@ impl Node {
 
     /// The cluster protocol. None without a cluster, and before nodes.conf has been read.
     pub fn cluster(&self) -> Option<&Cluster> {
-        self.subsystems.cluster()
+        self.subsystems.cluster_state.protocol()
     }
 
     /// A message for the bus that repeats the last state that this node has announced.
     pub fn heartbeat_message(&self) -> Option<Bytes> {
-        self.subsystems.heartbeat_message()
+        self.cluster()?.heartbeat_message()
     }
 
     /// Probes that this node has reached.
     pub fn probes(&self) -> Probes {
         let mut probes = self.subsystems.effects.probes;
-        probes.join(Probes::of_cluster(self.subsystems.cluster_probes()));
+        probes.join(Probes::of_cluster(self.cluster().map(Cluster::probes).unwrap_or_default()));
         probes
     }
 
@@ -344,7 +342,7 @@ impl Node {
     /// Another node of the cluster has connected to the bus port.
     pub fn link_accepted(&mut self, peer: &str, local: &str, now: Now) -> LinkId {
         self.engine.data.now = now;
-        self.subsystems.bus_link_accepted(&mut self.engine, peer, local)
+        self.subsystems.cluster_state.link_accepted(&self.engine, &mut self.subsystems.effects, peer, local)
     }
 
     /// A connection to `metrics-port`.
@@ -370,7 +368,7 @@ impl Node {
     }
 
     pub fn link_output_slices<'a>(&'a self, id: LinkId, slices: &mut [IoSlice<'a>]) -> usize {
-        self.subsystems.link_output_slices(id, slices)
+        self.subsystems.effects.links.slices(id, slices)
     }
 
     pub fn link_output_written(&mut self, id: LinkId, count: usize, now: Now) {

@@ -13,23 +13,12 @@ impl Subsystems {
         if self.shutdown.is_some() {
             return Err("the server is shutting down");
         }
-        self.check_cluster_readiness(engine)?;
+        self.cluster_state.check_readiness(engine)?;
         check_group_readiness(engine)?;
         if self.site.is_some() && engine.data.site.as_ref().is_some_and(|site| site.refusal.is_some()) {
             return Err("this site takes no writes yet: SITES says why");
         }
         self.replication.check_readiness(engine)
-    }
-
-    fn check_cluster_readiness(&self, engine: &Engine) -> Result<(), &'static str> {
-        match self.cluster() {
-            None if engine.config.cluster_enabled => Err("the cluster configuration is not loaded yet"),
-            Some(cluster) if cluster.members().count() == 1 && cluster.myself().slots.is_empty() => {
-                Err("this node has not joined a cluster")
-            }
-            Some(cluster) if !cluster.is_ok() => Err("the cluster is down, as this node sees it"),
-            _ => Ok(()),
-        }
     }
 }
 

@@ -186,7 +186,7 @@ pub(crate) fn closed(engine: &mut Engine, subsystems: &mut Subsystems, id: Clien
         site.client_closed(id);
     }
     engine.forget_client(id);
-    subsystems.keep_client_of_script(engine, id);
+    subsystems.slow_script.keep_client(engine, id);
     engine.clients.remove(id);
 }
 
@@ -459,7 +459,7 @@ fn refuse_reply_to_replica(subsystems: &mut Subsystems, client: &mut Client) {
 /// Whether the session's next request may be executed now.
 fn may_execute(engine: &Engine, subsystems: &Subsystems, session: &Session) -> bool {
     session.blocked.is_none()
-        && !subsystems.is_held_by_script(engine)
+        && (!engine.scripts.is_suspended() || engine.script_exceeds_busy_threshold())
         && !session.close_after_reply
         && subsystems
             .shutdown

@@ -3,7 +3,7 @@
 //! for the end of the script.
 
 use squall_commands::config::ShutdownWish;
-use squall_commands::{Client, Engine};
+use squall_commands::{Client, ClientId, Engine};
 
 use super::turn::Subsystems;
 use crate::effect::{Effect, LinkId};
@@ -58,23 +58,20 @@ impl Subsystems {
             self.terminate(engine, wish);
         }
     }
+}
 
-    /// Whether no request is handled for now.
-    pub fn is_held_by_script(&self, engine: &Engine) -> bool {
-        engine.scripts.is_suspended() && !engine.script_exceeds_busy_threshold()
-    }
-
+impl SlowScript {
     /// A client has disconnected. If the running script is its own, the client is kept until the end.
-    pub fn keep_client_of_script(&mut self, engine: &mut Engine, id: squall_commands::ClientId) {
+    pub fn keep_client(&mut self, engine: &mut Engine, id: ClientId) {
         if engine.scripts.suspended_client() == Some(id) {
-            self.slow_script.orphan = engine.clients.remove(id);
+            self.orphan = engine.clients.remove(id);
         }
     }
 
     /// Whether the primary's stream has to wait. Its input is offered again after the script.
     pub fn holds_link_back(&mut self, engine: &Engine, id: LinkId) -> bool {
         if engine.scripts.is_suspended() {
-            self.slow_script.link = Some(id);
+            self.link = Some(id);
         }
         engine.scripts.is_suspended()
     }
@@ -82,7 +79,7 @@ impl Subsystems {
     /// Whether a shutdown has to wait.
     pub fn holds_end_back(&mut self, engine: &Engine, wish: ShutdownWish) -> bool {
         let holds = engine.scripts.is_suspended();
-        self.slow_script.terminate = self.slow_script.terminate.or(holds.then_some(wish));
+        self.terminate = self.terminate.or(holds.then_some(wish));
         holds
     }
 }

@@ -4,6 +4,7 @@
 //! is cancelled if the save fails, and with SAFE if slots would be left without a server.
 
 use squall_clock::{Mono, Nanos};
+use squall_cluster::Cluster;
 use squall_commands::config::ShutdownWish;
 use squall_commands::{ClientId, Engine, ShutdownOptions};
 
@@ -104,12 +105,12 @@ pub(crate) fn advance(engine: &mut Engine, subsystems: &mut Subsystems) {
     let Some(shutdown) = &subsystems.shutdown else { return };
     let (now, options, restart) = (engine.data.now.mono, shutdown.options, shutdown.restart);
     match shutdown.stage {
-        Stage::Asked if subsystems.leads_group() && !options.now => {
+        Stage::Asked if subsystems.group_state.leads() && !options.now => {
             // Without another member that has the stream, nobody can take over.
             let deadline = subsystems.give_up_leading(engine, None, None).unwrap_or(now);
             set_stage(subsystems, Stage::LeavingPrimaryToOthers { deadline });
         }
-        Stage::LeavingPrimaryToOthers { deadline } if subsystems.leads_group() && now < deadline => {}
+        Stage::LeavingPrimaryToOthers { deadline } if subsystems.group_state.leads() && now < deadline => {}
         Stage::Asked | Stage::LeavingPrimaryToOthers { .. } => {
             let patience = if options.now { 0 } else { engine.config.shutdown_timeout_seconds };
             subsystems.replication.ask_replicas();
@@ -141,13 +142,16 @@ pub(crate) fn advance(engine: &mut Engine, subsystems: &mut Subsystems) {
             set_stage(subsystems, Stage::HandingOver { deadline: now + patience });
             subsystems.start_failover(engine);
         }
-        Stage::HandingOver { deadline } => match subsystems.is_handing_over() {
-            _ if !subsystems.serves_slots() => save(engine, subsystems, options),
-            true => {}
-            // The bus may not have known the replica yet, or may have lost the message.
-            false if now < deadline => subsystems.start_failover(engine),
-            false => save(engine, subsystems, options),
-        },
+        Stage::HandingOver { deadline } => {
+            match subsystems.cluster_state.protocol().is_some_and(Cluster::has_writes_paused) {
+                _ if !subsystems.serves_slots() => save(engine, subsystems, options),
+                // A replica may still take over.
+                true => {}
+                // The bus may not have known the replica yet, or may have lost the message.
+                false if now < deadline => subsystems.start_failover(engine),
+                false => save(engine, subsystems, options),
+            }
+        }
         Stage::SyncingLog if subsystems.persistence.log.is_durable() => {
             let keeps_all = shutdown.is_saved || engine.config.appendonly;
             if subsystems.note_end_for_group(engine, keeps_all) {
@@ -176,7 +180,7 @@ fn save(engine: &mut Engine, subsystems: &mut Subsystems, options: ShutdownOptio
         return sync_log(engine, subsystems);
     }
     subsystems.replication.abort_transfers(engine, &mut subsystems.effects);
-    subsystems.abort_giving(engine);
+    subsystems.site.iter_mut().for_each(|site| site.abort_giving(engine));
     subsystems.effects.notice("Saving the final RDB snapshot before exiting.");
     set_stage(subsystems, Stage::Saving);
     let aux = subsystems.replication.snapshot_aux(engine);
@@ -231,7 +235,7 @@ fn cancel(engine: &mut Engine, subsystems: &mut Subsystems) {
 impl Subsystems {
     /// A signal asks for the shutdown.
     pub fn terminate(&mut self, engine: &mut Engine, wish: ShutdownWish) {
-        if self.shutdown.is_some() || self.holds_end_back(engine, wish) {
+        if self.shutdown.is_some() || self.slow_script.holds_end_back(engine, wish) {
             return;
         }
         self.effects.warning("Received a signal to terminate, scheduling shutdown...");

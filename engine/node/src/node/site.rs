@@ -132,16 +132,6 @@ impl Subsystems {
         }
     }
 
-    /// Frees the snapshot cursor. The other site asks again.
-    pub fn abort_giving(&mut self, engine: &mut Engine) {
-        if let Some(site) = &mut self.site
-            && let Some(giving) = site.giving.take()
-        {
-            site.exchange.close(giving.to);
-            giving.abort(engine);
-        }
-    }
-
     pub fn sites_command(
         &mut self,
         engine: &mut Engine,

@@ -70,7 +70,7 @@ impl Timer {
             Timer::Migrate => subsystems.migrate_jobs.next_timeout(),
             Timer::Persistence => subsystems.persistence.next_timeout(engine),
             Timer::Shutdown => subsystems.shutdown.as_ref()?.deadline(now),
-            Timer::Group => subsystems.next_group_timeout(engine),
+            Timer::Group => subsystems.group_state.next_timeout(engine),
             Timer::Site => subsystems.site.as_ref().map(|site| site.next_timeout(now)),
         }
     }
@@ -98,11 +98,8 @@ impl Timer {
             Timer::Replication => replication.timeout(engine, persistence, effects),
             Timer::Cluster => subsystems.cluster_timeout(engine),
             Timer::Migrate => {
-                while let Some(job) =
-                    subsystems.migrate_jobs.take_overdue(&mut subsystems.effects, engine.data.now.mono)
-                {
-                    subsystems.finish_migrate(engine, job);
-                }
+                subsystems.migrate_jobs.finish_overdue(engine, effects);
+                subsystems.flush_writes(engine, None);
             }
             Timer::Persistence => subsystems.persistence_timeout(engine),
             Timer::Shutdown => shutdown::advance(engine, subsystems),

@@ -1,7 +1,7 @@
 //! The subsystems of a node, and the order in which one turn serves them.
 
 use std::collections::BTreeSet;
-use std::io::{self, IoSlice};
+use std::io;
 use std::ops::Range;
 
 use bytes::{Bytes, BytesMut};
@@ -17,21 +17,21 @@ use super::log_reload::LogReload;
 use super::scripts::SlowScript;
 use super::shutdown::{Restart, Shutdown};
 use super::{requests, shutdown};
-use crate::acl_file::{AclFile, AclRequester};
+use crate::acl_file::AclFile;
 use crate::cluster::ClusterPart;
 use crate::cluster::slot_migration::SlotMigrator;
 use crate::config_rewrite::ConfigRewrite;
-use crate::effect::{DiskDone, DiskError, DiskOwner, Effect, Effects, LinkId};
+use crate::effect::{DiskDone, DiskOwner, Effect, Effects, LinkId};
 use crate::group::{self, GroupPart};
 use crate::listeners::Listeners;
 use crate::metrics::{self, Metrics};
-use crate::migrate::{MigrateJob, MigrateJobs};
+use crate::migrate::MigrateJobs;
 use crate::persistence::{Outcome, Persistence, Recorded, SaveFor};
 use crate::prefetch::Prefetcher;
 use crate::replication::Replication;
 use crate::shard_links::ShardLinks;
 use crate::site::SitePrimary;
-use crate::tls::TlsReload;
+use crate::tls::{Certificates, TlsReload};
 
 pub(crate) struct Subsystems {
     pub effects: Effects,
@@ -56,12 +56,9 @@ pub(crate) struct Subsystems {
     pub config_rewrite: Option<ConfigRewrite>,
     pub acl_file: AclFile,
     pub listeners: Listeners,
-    /// A load of certificates that is under way.
-    pub tls_reload: Option<TlsReload>,
+    pub certificates: Certificates,
     /// Clients whose CONFIG SET has started the append-only file.
     pub appendonly_clients: Vec<ClientId>,
-    /// When certificates were loaded last.
-    pub tls_loaded_at: Mono,
     pub shard_links: ShardLinks,
     pub prefetcher: Prefetcher,
     pub slow_script: SlowScript,
@@ -89,9 +86,8 @@ impl Subsystems {
             config_rewrite: None,
             acl_file: AclFile::default(),
             listeners: Listeners::default(),
-            tls_reload: None,
+            certificates: Certificates::new(engine.data.now.mono),
             appendonly_clients: Vec::new(),
-            tls_loaded_at: engine.data.now.mono,
             shard_links: ShardLinks::default(),
             prefetcher: Prefetcher::default(),
             slow_script: SlowScript::default(),
@@ -114,7 +110,7 @@ impl Subsystems {
     /// The users are known. With TLS, certificates are loaded before the node listens.
     pub fn users_loaded(&mut self, engine: &mut Engine) {
         match engine.config.uses_tls() {
-            true => self.tls_reload = Some(TlsReload::start(engine, &mut self.effects)),
+            true => self.certificates.load(&mut self.effects, &engine.config, TlsReload::Start),
             false => self.listen_and_load(engine),
         }
     }
@@ -124,8 +120,8 @@ impl Subsystems {
             self.effects.push(Effect::UseThreads(engine.config.io_threads as usize));
         }
         self.listeners.start(&engine.config, &mut self.effects);
-        self.start_cluster(engine);
-        self.start_group(engine);
+        self.cluster_state.start(engine, &mut self.effects);
+        self.group_state.start(engine, &mut self.effects);
         self.persistence.start_loading(engine, &mut self.effects);
     }
 
@@ -137,7 +133,7 @@ impl Subsystems {
         if self.group_state.is_configured() {
             self.replication.await_primary(engine, &mut self.effects);
             self.join_group(engine);
-        } else if !self.is_cluster_replica() {
+        } else if !self.cluster_state.is_replica() {
             self.replication.start(engine, &mut self.effects);
         }
         self.cluster_loaded(engine);
@@ -251,7 +247,7 @@ impl Subsystems {
             self.effects.push(Effect::Exit { status: 1 });
         }
         self.answer_for_log(engine);
-        self.answer_for_backup(engine);
+        self.persistence.answer_for_backup(engine, &mut self.effects);
         self.close_unlogged_clients();
         self.advance_log_reload(engine);
     }
@@ -270,8 +266,14 @@ impl Subsystems {
             DiskOwner::FullSync => self.replication.disk_done(engine, &mut self.effects, &done),
             DiskOwner::NodesConf => self.nodes_conf_disk_done(engine, done),
             DiskOwner::GroupConf => self.group_conf_disk_done(engine, done),
-            DiskOwner::ConfigFile => self.config_rewrite_disk_done(engine, done),
-            DiskOwner::AclFile => self.acl_file_disk_done(engine, done),
+            DiskOwner::ConfigFile => {
+                self.config_rewrite.take_if(|rewrite| rewrite.disk_done(engine, &mut self.effects, done));
+            }
+            DiskOwner::AclFile => {
+                if self.acl_file.disk_done(engine, &mut self.effects, done) {
+                    self.users_loaded(engine);
+                }
+            }
             DiskOwner::AppendLog | DiskOwner::DatasetLoad | DiskOwner::LogLoad | DiskOwner::Snapshot => {
                 self.persistence_disk_done(engine, done);
             }
@@ -321,11 +323,7 @@ impl Subsystems {
             LinkId::Shard(_) => {
                 self.shard_links.fail(engine, &mut self.effects, id, format!("CLUSTERDOWN {reason}"))
             }
-            LinkId::Migrate(_) => {
-                if let Some(job) = self.migrate_jobs.closed(id) {
-                    self.finish_migrate(engine, job);
-                }
-            }
+            LinkId::Migrate(_) => self.migrate_jobs.finish(engine, &mut self.effects, id),
             LinkId::SlotMigration(_) => {
                 _ = self.with_migrator(engine, |migrator, cx| migrator.link_closed(cx, id))
             }
@@ -353,13 +351,9 @@ impl Subsystems {
         match id {
             LinkId::Bus(link) => self.bus_link_data(engine, link, input),
             LinkId::Shard(_) => return self.shard_links.data(engine, &mut self.effects, id, input),
-            LinkId::Migrate(_) => {
-                if let Some(job) = self.migrate_jobs.data(&mut self.effects, id, input) {
-                    self.finish_migrate(engine, job);
-                }
-            }
+            LinkId::Migrate(_) => self.migrate_jobs.data(engine, &mut self.effects, id, input),
             LinkId::SlotMigration(_) => self.slot_migration_data(engine, id, input),
-            LinkId::Member(_) => return self.member_link_data(engine, id, input),
+            LinkId::Member(_) => return self.group_state.link_data(engine, &mut self.effects, id, input),
             LinkId::Primary(_) => {
                 self.primary_data(engine, id, input);
                 return self.flush_writes(engine, None);
@@ -376,10 +370,6 @@ impl Subsystems {
         shutdown::advance(engine, self);
     }
 
-    pub fn link_output_slices<'a>(&'a self, id: LinkId, slices: &mut [IoSlice<'a>]) -> usize {
-        self.effects.links.slices(id, slices)
-    }
-
     pub fn link_output_written(&mut self, id: LinkId, count: usize, now: Mono) {
         if self.effects.links.sent(id, count) && matches!(id, LinkId::Metrics(_)) {
             self.metrics.answered(&mut self.effects, id, now);
@@ -388,7 +378,7 @@ impl Subsystems {
 
     /// Bytes from this server's primary: the handshake, a dataset, or the stream, whose commands are executed.
     fn primary_data(&mut self, engine: &mut Engine, id: LinkId, input: &mut BytesMut) {
-        if self.holds_link_back(engine, id) {
+        if self.slow_script.holds_link_back(engine, id) {
             return;
         }
         let arrived = input.len();
@@ -438,64 +428,13 @@ impl Subsystems {
     fn metrics_data(&mut self, engine: &Engine, id: LinkId, input: &mut BytesMut) {
         if let Some(request) = self.metrics.data(id, input, engine.data.now.mono) {
             let page = match request.wants_page() {
-                true => metrics::expose(engine, Subsystems::cluster(self), &info::all_sections(engine, self)),
+                true => {
+                    metrics::expose(engine, self.cluster_state.protocol(), &info::all_sections(engine, self))
+                }
                 false => String::new(),
             };
             self.metrics.reply(&mut self.effects, id, &request, page, engine.data.now.mono);
         }
-    }
-
-    pub fn finish_migrate(&mut self, engine: &mut Engine, job: MigrateJob) {
-        let (requester, result) = job.finish(engine);
-        self.effects.answer(engine, requester, |reply| match &result {
-            Ok(()) => reply.ok(),
-            Err(line) => reply.error(line),
-        });
-        self.flush_writes(engine, None);
-    }
-
-    fn config_rewrite_disk_done(&mut self, engine: &mut Engine, done: DiskDone) {
-        let Some(rewrite) = self.config_rewrite.as_mut().filter(|rewrite| rewrite.owns(done.ticket)) else {
-            return;
-        };
-        let requester = rewrite.requester();
-        let Some(result) = rewrite.advance(engine, &mut self.effects, done) else { return };
-        self.config_rewrite = None;
-        match result {
-            Ok(()) => self.effects.answer(engine, requester, |reply| reply.ok()),
-            Err(DiskError { message, .. }) => {
-                self.effects.warning(format!("CONFIG REWRITE failed: {message}"));
-                let line = format!("ERR Rewriting config file: {message}");
-                self.effects.answer(engine, requester, |reply| reply.error(&line));
-            }
-        }
-    }
-
-    fn acl_file_disk_done(&mut self, engine: &mut Engine, done: DiskDone) {
-        if !self.acl_file.owns(done.ticket) {
-            return;
-        }
-        match self.acl_file.advance(engine, &mut self.effects, done) {
-            None => return,
-            Some((AclRequester::Client(client), Ok(dismissed))) => {
-                self.effects.answer(engine, client, |reply| reply.ok());
-                for id in dismissed {
-                    match engine.clients.get_mut(id).filter(|_| id == client.client) {
-                        Some(asker) => asker.session.close_after_reply = true,
-                        None => self.effects.push(Effect::CloseClient(id)),
-                    }
-                }
-            }
-            Some((AclRequester::Client(client), Err(reason))) => {
-                self.effects.answer(engine, client, |reply| reply.error(&format!("ERR {reason}")));
-            }
-            Some((AclRequester::Start, Ok(_))) => self.users_loaded(engine),
-            Some((AclRequester::Start, Err(reason))) => {
-                self.effects.warning(format!("Aborting startup because of ACL errors: {reason}"));
-                self.effects.push(Effect::Exit { status: 1 });
-            }
-        }
-        self.acl_file.start_next(engine, &mut self.effects);
     }
 
     /// The last log line of a start: the dataset is loaded, and the node listens.

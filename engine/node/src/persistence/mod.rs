@@ -6,6 +6,7 @@
 
 mod aof;
 mod backup;
+mod backup_command;
 pub mod check;
 mod debug_reload;
 mod info;

@@ -102,6 +102,14 @@ impl SitePrimary {
         self.requests.into_clients()
     }
 
+    /// Frees the snapshot cursor. The other site asks again.
+    pub fn abort_giving(&mut self, engine: &mut Engine) {
+        if let Some(giving) = self.giving.take() {
+            self.exchange.close(giving.to);
+            giving.abort(engine);
+        }
+    }
+
     /// Tells the commands whether they may write.
     fn inform(&self, engine: &mut Engine) {
         let own = ledger(engine);

@@ -10,9 +10,6 @@ use crate::node::turn::Subsystems;
 
 use super::shard_group::awaits_successor;
 
-/// Keys of lost slots deleted in one slice.
-const KEYS_PER_SLICE: usize = 2_000;
-
 impl Subsystems {
     /// Handles the protocol's events until there are none.
     pub fn poll_cluster(&mut self, engine: &mut Engine) {
@@ -126,23 +123,6 @@ impl Subsystems {
             // The group decides which node this one replicates.
             Some(_) if self.group_state.is_configured() => {}
             Some(role) => self.replication.set_cluster_role(role),
-        }
-    }
-
-    /// Deletes a slice of the keys whose slots belong to other nodes now.
-    pub(super) fn drop_lost_keys(&mut self, engine: &mut Engine) {
-        let Some(cluster_state) = self.cluster_state.running_mut() else { return };
-        let mut budget = KEYS_PER_SLICE;
-        while budget > 0
-            && let Some(slot) = cluster_state.lost_slots.front().copied()
-        {
-            // A slot that has come back in the meantime keeps its keys.
-            let is_lost = cluster_state.cluster.belongs_to_another_shard(slot);
-            let dropped = if is_lost { engine.purge_slot(slot, budget) } else { 0 };
-            if dropped < budget {
-                cluster_state.lost_slots.pop_front();
-            }
-            budget -= dropped.max(1);
         }
     }
 }

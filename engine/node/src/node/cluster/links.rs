@@ -3,26 +3,13 @@
 use std::io::ErrorKind;
 
 use bytes::{Bytes, BytesMut};
-use squall_base::host_of;
 use squall_cluster::{BusLink, CloseReason, Cluster};
 use squall_commands::Engine;
 
-use crate::effect::{Effect, LinkId};
+use crate::effect::LinkId;
 use crate::node::turn::Subsystems;
 
 impl Subsystems {
-    pub fn bus_link_accepted(&mut self, engine: &mut Engine, peer: &str, local: &str) -> LinkId {
-        let Some(state) = self.cluster_state.running_mut() else {
-            // The other node will try again.
-            self.effects.push(Effect::CloseLink(LinkId::Refused));
-            return LinkId::Refused;
-        };
-        let (peer, local) = (host_of(peer).to_owned(), host_of(local).to_owned());
-        let link = state.cluster.link_accepted(peer, local, engine.data.now);
-        self.effects.links.add(LinkId::Bus(link));
-        LinkId::Bus(link)
-    }
-
     pub fn bus_link_opened(&mut self, engine: &mut Engine, link: BusLink) {
         self.with_bus_link(engine, link, |cluster, engine| cluster.link_opened(link, engine.data.now));
     }

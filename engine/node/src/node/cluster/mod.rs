@@ -12,40 +12,22 @@ mod set_slot;
 mod shard_group;
 mod slot_migration;
 
-use bytes::Bytes;
 use rand_core::Rng;
 use squall_clock::{Mono, Now, soonest};
-use squall_cluster::{Cluster, ClusterProbes, ReplicationInfo, SlotSet};
-use squall_commands::cluster::Routing;
+use squall_cluster::{Cluster, ReplicationInfo};
 use squall_commands::config::ConfigSaveBehavior;
 use squall_commands::{Engine, Role};
-use squall_store::Slot;
 
-use crate::cluster::{AssignedRole, ClusterPart, ClusterState, options};
-use crate::effect::{DiskDone, DiskOwner, Effect};
+use crate::cluster::{ClusterPart, ClusterState, options};
+use crate::effect::{DiskDone, Effect};
 use crate::node::turn::Subsystems;
-use crate::state_file::{FileOutcome, StateFile};
+use crate::state_file::FileOutcome;
 
 impl Subsystems {
-    /// A message for the bus that repeats this node's last heartbeat.
-    pub fn heartbeat_message(&self) -> Option<Bytes> {
-        self.cluster()?.heartbeat_message()
-    }
-
-    /// How many links the bus has, and how many bytes wait to be sent over them.
-    pub fn bus_usage(&self) -> (usize, u64) {
-        let waiting = || self.effects.links.waiting_on_bus();
-        (waiting().count(), waiting().sum())
-    }
-
-    pub fn longest_bus_queue_bytes(&self) -> u64 {
-        self.effects.links.waiting_on_bus().max().unwrap_or(0)
-    }
-
     /// Whether slots would be without a server if this node exited.
     pub fn serves_slots(&self) -> bool {
-        let me = self.cluster().map(Cluster::myself);
-        let leads = !self.group_state.is_configured() || self.leads_group();
+        let me = self.cluster_state.protocol().map(Cluster::myself);
+        let leads = !self.group_state.is_configured() || self.group_state.leads();
         leads && me.is_some_and(|me| me.is_primary() && !me.slots.is_empty())
     }
 
@@ -56,33 +38,12 @@ impl Subsystems {
         });
     }
 
-    /// Whether a replica may still take over.
-    pub fn is_handing_over(&self) -> bool {
-        self.cluster().is_some_and(Cluster::has_writes_paused)
-    }
-
-    /// The protocol. None without a cluster, and before nodes.conf has been read.
-    pub fn cluster(&self) -> Option<&Cluster> {
-        self.cluster_state.running().map(|state| &state.cluster)
-    }
-
     /// Tells the protocol what has happened, and carries out what it decides.
     pub(super) fn tell_cluster(&mut self, engine: &mut Engine, tell: impl FnOnce(&mut Cluster, Now)) {
         if let Some(state) = self.cluster_state.running_mut() {
             tell(&mut state.cluster, engine.data.now);
             self.poll_cluster(engine);
         }
-    }
-
-    /// `cluster-enabled`: reads nodes.conf beside the dataset. Until then this node serves no slot.
-    pub fn start_cluster(&mut self, engine: &mut Engine) {
-        if !engine.config.cluster_enabled {
-            return;
-        }
-        engine.routing = Some(Box::new(Routing::default()));
-        let mut file = StateFile::at(DiskOwner::NodesConf, engine.config.cluster_config_file.clone());
-        file.start_reading(&mut self.effects);
-        self.cluster_state = ClusterPart::Reading(file);
     }
 
     pub fn cluster_timeout(&mut self, engine: &mut Engine) {
@@ -115,7 +76,7 @@ impl Subsystems {
         self.poll_cluster(engine);
         // Keys are deleted through the shard's replication stream, which only its primary writes.
         if engine.data.role == Role::Primary {
-            self.drop_lost_keys(engine);
+            self.cluster_state.drop_lost_keys(engine);
             // A copy would hold the first writes of a suspended script, and they are forwarded when it ends.
             if !engine.scripts.is_suspended() {
                 self.advance_migrations(engine);
@@ -168,7 +129,7 @@ impl Subsystems {
                 if let Some(state) = self.cluster_state.running_mut() {
                     state.cluster.persisted(generation, engine.data.now);
                 }
-                self.answer_saved(engine, generation);
+                self.cluster_state.answer_saved(engine, &mut self.effects, generation);
             }
             FileOutcome::NotWritten(generation, reason) => {
                 if let Some(state) = self.cluster_state.running_mut() {
@@ -210,7 +171,7 @@ impl Subsystems {
                 // Both have the same period, and share their wake-ups from now on.
                 self.cron.next_round = engine.data.now.mono;
                 if !engine.data.loading {
-                    self.reconcile_slots(engine);
+                    self.cluster_state.reconcile_slots(engine, &mut self.effects);
                 }
             }
             Err(error) => {
@@ -229,56 +190,9 @@ impl Subsystems {
             cluster_state.has_synced = !engine.data.keyspace.is_empty();
         }
         self.cluster_state.report_records(engine);
-        self.reconcile_slots(engine);
+        self.cluster_state.reconcile_slots(engine, &mut self.effects);
         self.report_dataset(engine);
         self.poll_cluster(engine);
-    }
-
-    /// Compares the loaded keys with nodes.conf. Keys in slots of other nodes are outdated. Slots that have keys and no owner
-    /// are taken, as after a restore from a backup.
-    fn reconcile_slots(&mut self, engine: &Engine) {
-        let Some(cluster_state) = self.cluster_state.running_mut() else { return };
-        let cluster = &mut cluster_state.cluster;
-        if !cluster.myself().is_primary() {
-            return;
-        }
-        let (me, noted) = (cluster.myself().id, cluster.recorded_slots());
-        let (mut foreign, mut unowned) = (SlotSet::default(), SlotSet::default());
-        let slots = (0..squall_store::SLOT_COUNT as u64).filter_map(Slot::checked);
-        for slot in slots.filter(|slot| engine.data.keys_in_slot(*slot) > 0) {
-            match cluster.owner(slot).map(|node| node.id) {
-                _ if noted.contains(slot) || cluster.importing_from(slot).is_some() => {}
-                Some(owner) if owner == me => {}
-                Some(_) => _ = foreign.insert(slot),
-                None => _ = unowned.insert(slot),
-            }
-        }
-        let described = |slots: &SlotSet| {
-            let keys: usize = slots.iter().map(|slot| engine.data.keys_in_slot(slot)).sum();
-            format!("{keys} loaded keys in {}", shown_slots(slots))
-        };
-        if !foreign.is_empty() {
-            self.effects.warning(format!("Deleting {}, which belong to other nodes", described(&foreign)));
-            cluster_state.lost_slots.extend(foreign.iter());
-        }
-        // The members of a group would each take them.
-        let may_take = !unowned.is_empty() && engine.config.group_members.is_empty();
-        if may_take && cluster.add_slots(&unowned, engine.data.now).is_ok() {
-            self.effects
-                .warning(format!("There are {} without an owner: this node takes them", described(&unowned)));
-        }
-    }
-
-    /// Probes that this node has reached in its cluster.
-    pub fn cluster_probes(&self) -> ClusterProbes {
-        self.cluster().map(Cluster::probes).unwrap_or_default()
-    }
-
-    /// Whether the cluster has assigned this node a primary.
-    pub fn is_cluster_replica(&self) -> bool {
-        let role =
-            self.cluster_state.running().and_then(|cluster_state| cluster_state.assigned_role.as_ref());
-        matches!(role, Some(AssignedRole::Replica { .. }))
     }
 
     /// A `cluster-*` parameter has changed.
@@ -286,15 +200,4 @@ impl Subsystems {
         let options = options::options(&engine.config);
         self.tell_cluster(engine, |cluster, now| cluster.set_options(options, now));
     }
-}
-
-/// `3 slots (0-1 7)`, with the first few ranges.
-fn shown_slots(slots: &SlotSet) -> String {
-    const RANGES_MAX: usize = 10;
-    let ranges = slots.ranges();
-    let shown =
-        |(first, last): &(_, _)| if first == last { format!("{first}") } else { format!("{first}-{last}") };
-    let text: Vec<String> = ranges.iter().take(RANGES_MAX).map(shown).collect();
-    let more = if ranges.len() > RANGES_MAX { " ..." } else { "" };
-    format!("{} slots ({}{more})", slots.len(), text.join(" "))
 }

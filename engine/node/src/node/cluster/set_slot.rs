@@ -24,7 +24,7 @@ impl Subsystems {
         }
         let has_replicas = in_group || self.replication.replicas_in_step().next().is_some();
         let (slot, step, patience) = parse(args)?;
-        let cluster = &mut self.part_in_cluster()?.cluster;
+        let cluster = &mut self.cluster_state.for_command()?.cluster;
         let has_keys = engine.data.keys_in_slot(slot) > 0;
         cluster.check_set_slot(slot, step, has_keys).map_err(CommandError::line)?;
         let tells = cluster.replicas_accept_set_slot();
@@ -35,7 +35,7 @@ impl Subsystems {
             self.send_to_replicas(engine, slot, step);
         }
         let offset = self.replication.offset();
-        let cluster_state = self.part_in_cluster()?;
+        let cluster_state = self.cluster_state.for_command()?;
         if tells && has_replicas && !session.deny_blocking {
             let waiting = WaitingRequest { slot, step, client: session.id, offset, until };
             cluster_state.set_slot.waiting.push(waiting);
@@ -48,7 +48,7 @@ impl Subsystems {
 
     /// A SETSLOT in the primary's stream. In the append-only file it is ignored: nodes.conf is newer.
     pub(super) fn primary_set_slot(&mut self, engine: &mut Engine, args: Args<'_>) -> CommandResult {
-        if self.cluster().is_some() && !engine.data.loading {
+        if self.cluster_state.protocol().is_some() && !engine.data.loading {
             let (slot, step, _) = parse(args)?;
             self.tell_cluster(engine, |cluster, now| cluster.replay_set_slot(slot, step, now));
         }
@@ -65,7 +65,7 @@ impl Subsystems {
         self.inform_new_replicas(engine);
         let Some(cluster_state) = self.cluster_state.running_mut() else { return };
         for order in std::mem::take(&mut cluster_state.set_slot.waiting) {
-            if self.is_settled(&order) {
+            if self.cluster_state.protocol().is_some_and(|cluster| order.is_settled(cluster)) {
                 self.effects.answer(engine, order.client, |reply| reply.ok());
             } else if self.is_acknowledged(&order) {
                 self.apply_set_slot(engine, &order);
@@ -82,15 +82,6 @@ impl Subsystems {
         let has_replicas =
             self.group_state.is_configured() || self.replication.replicas_in_step().next().is_some();
         has_replicas && self.survives_failover(order.offset)
-    }
-
-    /// The new owner has claimed the slot in the meantime. A primary that loses its last slot in this way becomes a
-    /// replica, and its replicas leave it without an acknowledgement.
-    fn is_settled(&self, order: &WaitingRequest) -> bool {
-        self.cluster().is_some_and(|cluster| {
-            let owner = cluster.owner(order.slot).map(|node| node.id);
-            owner != Some(cluster.myself().id) && owner.map(SetSlot::Owner) == Some(order.step)
-        })
     }
 
     fn apply_set_slot(&mut self, engine: &mut Engine, order: &WaitingRequest) {
@@ -117,7 +108,7 @@ impl Subsystems {
 
     /// Tells the replicas that the slot stays as it is.
     fn revert_on_replicas(&mut self, engine: &mut Engine, slot: Slot) {
-        if let Some(cluster) = self.cluster().filter(|cluster| cluster.myself().is_primary()) {
+        if let Some(cluster) = self.cluster_state.protocol().filter(|cluster| cluster.myself().is_primary()) {
             let step = cluster.slot_transfer(slot);
             self.send_to_replicas(engine, slot, step);
         }

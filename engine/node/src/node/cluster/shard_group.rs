@@ -4,27 +4,15 @@
 
 use std::net::IpAddr;
 
-use squall_cluster::{Member, NodeId, ShardGroup, ShardId};
+use squall_cluster::{Member, ShardGroup, ShardId};
+use squall_commands::Engine;
 use squall_commands::node_status::GroupService;
-use squall_commands::{CommandError, CommandResult, Engine};
 use squall_group::{GroupId, Service};
-use squall_resp::Args;
 use squall_store::SLOT_COUNT;
 
 use crate::cluster::ClusterState;
 use crate::group::GroupState;
 use crate::node::turn::Subsystems;
-
-const CHANGES_SLOTS: [&[u8]; 8] = [
-    b"addslots",
-    b"addslotsrange",
-    b"delslots",
-    b"delslotsrange",
-    b"flushslots",
-    b"setslot",
-    b"bumpepoch",
-    b"migrateslots",
-];
 
 impl Subsystems {
     /// Tells the cluster's protocol what the group has decided. To be called at the end of each turn.
@@ -75,17 +63,6 @@ impl Subsystems {
         }
     }
 
-    /// CLUSTER FAILOVER at a member of a group: the primary hands its place over. FORCE and TAKEOVER do the same, since
-    /// a group without a primary elects one by itself.
-    pub(super) fn request_place_in_group(&mut self, engine: &Engine) -> CommandResult {
-        let state = self.group_state.running_mut();
-        let state = state.ok_or(CommandError::line("ERR This server does not take part in its group yet"))?;
-        state
-            .group
-            .request_place(engine.data.now.mono)
-            .map_err(|reason| CommandError::line(format!("ERR {reason}")))
-    }
-
     /// Whether a failover cannot lose what the replication stream has up to this offset.
     pub(super) fn survives_failover(&self, offset: u64) -> bool {
         match self.group_state.is_configured() {
@@ -94,36 +71,6 @@ impl Subsystems {
                 .running()
                 .is_some_and(|state| state.group.is_primary() && !state.is_uncommitted(offset)),
             false => self.replication.has_reached_all(offset),
-        }
-    }
-
-    /// Refuses the CLUSTER subcommands that are not for this member of a group.
-    pub(super) fn check_group_allows(&self, word: &[u8], args: Args<'_>) -> CommandResult {
-        let Some(cluster) = self.cluster() else { return Ok(()) };
-        let Some(group) = cluster.group() else { return Ok(()) };
-        let changes_slots = match word {
-            b"replicate" => {
-                let primary = args.get(2).and_then(NodeId::parse).and_then(|id| cluster.member(id));
-                if primary.is_some_and(|node| node.shard == Some(group.shard)) {
-                    return Ok(());
-                }
-                return Err(CommandError::line(
-                    "ERR This node belongs to a group, which decides what it replicates. Use GROUP ADD and GROUP REMOVE.",
-                ));
-            }
-            b"reset" => {
-                return Err(CommandError::line(
-                    "ERR This node belongs to a group. Take it out first, with GROUP REMOVE.",
-                ));
-            }
-            b"migration" => !args.get(2).is_some_and(|word| word.eq_ignore_ascii_case(b"status")),
-            other => CHANGES_SLOTS.contains(&other),
-        };
-        match changes_slots && !group.leads {
-            true => Err(CommandError::line(
-                "ERR Only the primary of this node's group changes slots. GROUP MEMBERS shows it.",
-            )),
-            false => Ok(()),
         }
     }
 }

@@ -4,22 +4,19 @@ use squall_commands::node_control::BackupOrder;
 use squall_commands::{BlockedOn, CommandError, CommandResult, Engine, Session};
 use squall_resp::Reply;
 
-use super::turn::Subsystems;
+use super::Persistence;
+use crate::effect::Effects;
 
-impl Subsystems {
-    pub(super) fn order_backup(
+impl Persistence {
+    pub fn order_backup(
         &mut self,
         engine: &mut Engine,
+        effects: &mut Effects,
         session: &mut Session,
         order: BackupOrder,
         reply: &mut Reply<'_>,
     ) -> CommandResult {
-        if order == BackupOrder::Seal {
-            // Writes that were sent together with this command belong to the backup.
-            self.flush_writes(engine, Some(session));
-        }
-        let (backup, effects, requester) =
-            (&mut self.persistence.backup, &mut self.effects, session.requester());
+        let (backup, requester) = (&mut self.backup, session.requester());
         let mut wait_for = |ordered: Result<(), &str>| {
             ordered
                 .map(|()| session.blocked = Some(BlockedOn::Disk))
@@ -31,7 +28,7 @@ impl Subsystems {
             BackupOrder::CleanUp => wait_for(backup.clean_up(&engine.config, Some(requester), effects))?,
             BackupOrder::Abort if backup.is_in_progress() => {
                 backup.fail("aborted by user", effects);
-                self.persistence.abort_needless_base(engine, effects);
+                self.abort_needless_base(engine, effects);
                 reply.ok();
             }
             BackupOrder::Abort => return Err(CommandError::line("ERR No backup in progress")),
@@ -41,9 +38,9 @@ impl Subsystems {
         Ok(())
     }
 
-    pub(super) fn answer_for_backup(&mut self, engine: &mut Engine) {
-        for (requester, result) in std::mem::take(&mut self.persistence.backup.answers) {
-            self.effects.answer(engine, requester, |reply| match result {
+    pub fn answer_for_backup(&mut self, engine: &mut Engine, effects: &mut Effects) {
+        for (requester, result) in std::mem::take(&mut self.backup.answers) {
+            effects.answer(engine, requester, |reply| match result {
                 Ok(()) => reply.ok(),
                 Err(reason) => reply.error(&format!("ERR {reason}")),
             });

@@ -7,12 +7,12 @@ use squall_commands::group::{GroupMember, GroupView, MemberState};
 use squall_commands::node_status::GroupService;
 use squall_group::{Address, MemberStatus};
 
-use super::turn::Subsystems;
+use super::GroupPart;
 
-impl Subsystems {
+impl GroupPart {
     /// Tells the engine how the group is.
-    pub fn publish_group(&mut self, engine: &mut Engine) {
-        let Some(state) = self.group_state.running_mut() else { return };
+    pub fn publish(&mut self, engine: &mut Engine) {
+        let Some(state) = self.running_mut() else { return };
         let group = &state.group;
         let (me, primary) = (group.me(), group.primary().map(|member| member.id));
         let members = group.members();
@@ -55,7 +55,7 @@ impl Subsystems {
 }
 
 /// The lines about the group in INFO's section about replication.
-pub(super) fn info(engine: &Engine, text: &mut String) {
+pub(crate) fn info(engine: &Engine, text: &mut String) {
     let Some(service) = &engine.node_status.group else { return };
     let view = &engine.group_view;
     let mut fields = InfoFields(text);

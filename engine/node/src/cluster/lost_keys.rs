@@ -1,0 +1,76 @@
+//! Keys in slots that this node does not own: found after a load, and deleted in slices.
+
+use squall_cluster::SlotSet;
+use squall_commands::Engine;
+use squall_store::Slot;
+
+use super::ClusterPart;
+use crate::effect::Effects;
+
+/// Keys of lost slots deleted in one slice.
+const KEYS_PER_SLICE: usize = 2_000;
+
+impl ClusterPart {
+    /// Compares the loaded keys with nodes.conf. Keys in slots of other nodes are outdated. Slots that have keys and no owner
+    /// are taken, as after a restore from a backup.
+    pub fn reconcile_slots(&mut self, engine: &Engine, effects: &mut Effects) {
+        let Some(state) = self.running_mut() else { return };
+        let cluster = &mut state.cluster;
+        if !cluster.myself().is_primary() {
+            return;
+        }
+        let (me, noted) = (cluster.myself().id, cluster.recorded_slots());
+        let (mut foreign, mut unowned) = (SlotSet::default(), SlotSet::default());
+        let slots = (0..squall_store::SLOT_COUNT as u64).filter_map(Slot::checked);
+        for slot in slots.filter(|slot| engine.data.keys_in_slot(*slot) > 0) {
+            match cluster.owner(slot).map(|node| node.id) {
+                _ if noted.contains(slot) || cluster.importing_from(slot).is_some() => {}
+                Some(owner) if owner == me => {}
+                Some(_) => _ = foreign.insert(slot),
+                None => _ = unowned.insert(slot),
+            }
+        }
+        let described = |slots: &SlotSet| {
+            let keys: usize = slots.iter().map(|slot| engine.data.keys_in_slot(slot)).sum();
+            format!("{keys} loaded keys in {}", shown_slots(slots))
+        };
+        if !foreign.is_empty() {
+            effects.warning(format!("Deleting {}, which belong to other nodes", described(&foreign)));
+            state.lost_slots.extend(foreign.iter());
+        }
+        // The members of a group would each take them.
+        let may_take = !unowned.is_empty() && engine.config.group_members.is_empty();
+        if may_take && cluster.add_slots(&unowned, engine.data.now).is_ok() {
+            effects
+                .warning(format!("There are {} without an owner: this node takes them", described(&unowned)));
+        }
+    }
+
+    /// Deletes a slice of the keys whose slots belong to other nodes now.
+    pub fn drop_lost_keys(&mut self, engine: &mut Engine) {
+        let Some(state) = self.running_mut() else { return };
+        let mut budget = KEYS_PER_SLICE;
+        while budget > 0
+            && let Some(slot) = state.lost_slots.front().copied()
+        {
+            // A slot that has come back in the meantime keeps its keys.
+            let is_lost = state.cluster.belongs_to_another_shard(slot);
+            let dropped = if is_lost { engine.purge_slot(slot, budget) } else { 0 };
+            if dropped < budget {
+                state.lost_slots.pop_front();
+            }
+            budget -= dropped.max(1);
+        }
+    }
+}
+
+/// `3 slots (0-1 7)`, with the first few ranges.
+fn shown_slots(slots: &SlotSet) -> String {
+    const RANGES_MAX: usize = 10;
+    let ranges = slots.ranges();
+    let shown =
+        |(first, last): &(_, _)| if first == last { format!("{first}") } else { format!("{first}-{last}") };
+    let text: Vec<String> = ranges.iter().take(RANGES_MAX).map(shown).collect();
+    let more = if ranges.len() > RANGES_MAX { " ..." } else { "" };
+    format!("{} slots ({}{more})", slots.len(), text.join(" "))
+}

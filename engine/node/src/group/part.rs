@@ -1,0 +1,175 @@
+//! What a member does without the other subsystems: its start, its service to clients, orders and messages.
+
+use bytes::BytesMut;
+use squall_clock::{Mono, soonest};
+use squall_commands::node_control::GroupChange;
+use squall_commands::node_status::GroupService;
+use squall_commands::session::Peer;
+use squall_commands::{CommandError, CommandResult, Engine, Session};
+use squall_group::{Address, Envelope, GroupEvent, Service};
+use squall_resp::{Args, Reply};
+
+use super::{GroupFile, GroupPart, GroupState};
+use crate::effect::{Effect, Effects, LinkId};
+
+impl GroupPart {
+    pub fn update_service(&self, engine: &mut Engine) {
+        let Some(GroupState { group, .. }) = self.running() else { return };
+        let primary = group.primary().map(|member| &member.address);
+        let service = match group.service(engine.data.now.mono) {
+            Service::Serves => GroupService::Serves,
+            Service::Waits => GroupService::Waits,
+            Service::Replica if group.is_removed() => GroupService::Removed,
+            Service::Replica => {
+                if let Some(GroupService::Replica { primary: known }) = &engine.node_status.group
+                    && known.as_ref().map(|(host, port)| (host, port))
+                        == primary.map(|address| (&address.host, &address.port))
+                {
+                    return;
+                }
+                GroupService::Replica { primary: primary.map(|address| (address.host.clone(), address.port)) }
+            }
+        };
+        engine.set_group_service(service);
+    }
+
+    pub fn leads(&self) -> bool {
+        self.running().is_some_and(|state| state.group.is_primary())
+    }
+
+    /// `group-members`: reads `group.conf` beside the dataset. Until then this member takes part in nothing.
+    pub fn start(&mut self, engine: &mut Engine, effects: &mut Effects) {
+        if engine.config.group_members.is_empty() {
+            return;
+        }
+        if engine.config.replicaof.is_some() {
+            effects
+                .warning("group-members cannot be combined with replicaof: the members elect their primary");
+            return effects.push(Effect::Exit { status: 1 });
+        }
+        engine.set_group_service(GroupService::Replica { primary: None });
+        *self = GroupPart::Reading(GroupFile::start_reading(effects));
+    }
+
+    pub fn next_timeout(&self, engine: &Engine) -> Option<Mono> {
+        let state = self.running()?;
+        soonest([state.group.poll_timeout(), state.links.next_timeout(engine)])
+    }
+
+    /// What this member may do in the turn that begins.
+    pub fn begin_turn(&mut self, engine: &mut Engine) {
+        if self.is_configured() {
+            engine.has_used_data = false;
+            self.update_service(engine);
+        }
+    }
+
+    /// The next event. Changes of the role wait for the end of a script that is running.
+    pub fn next_event(&mut self, engine: &Engine) -> Option<GroupEvent> {
+        let is_busy = engine.scripts.is_suspended();
+        let state = self.running_mut()?;
+        if !is_busy && let Some(event) = state.delayed.pop_front() {
+            return Some(event);
+        }
+        loop {
+            let event = state.group.poll_event()?;
+            if !is_busy || !changes_role(&event) {
+                return Some(event);
+            }
+            state.delayed.push_back(event);
+        }
+    }
+
+    pub fn keep_records_for_snapshots(&self, engine: &mut Engine) {
+        let Some(GroupState { group, .. }) = self.running() else { return };
+        let records = group.records().iter();
+        engine.group_records =
+            records.map(|(record, begin, end)| format!("{begin} {end} {record}")).collect();
+    }
+
+    /// Whether replicas have to look for the primary elsewhere.
+    pub fn has_left_primary_to_others(&self) -> bool {
+        self.is_configured() && !self.leads()
+    }
+
+    /// `GROUP ADD` and `GROUP REMOVE`.
+    pub fn change_members(&mut self, engine: &Engine, change: GroupChange) -> CommandResult {
+        let now = engine.data.now.mono;
+        let state = self.for_command()?;
+        let result = match change {
+            GroupChange::Add(host, port) => state.group.add(Address { host, port }, now),
+            GroupChange::Remove(host, port) => state.group.remove(&Address { host, port }, now),
+        };
+        result.map_err(|reason| CommandError::line(format!("ERR {reason}")))
+    }
+
+    /// `REPLCONF GROUP`.
+    pub fn receive(
+        &mut self,
+        engine: &mut Engine,
+        session: &mut Session,
+        args: Args<'_>,
+        reply: &mut Reply<'_>,
+    ) -> CommandResult {
+        if !self.is_configured() {
+            return Err(CommandError::line("ERR this server has no group-members"));
+        }
+        if !engine.may_speak_for_member(session) {
+            return Err(CommandError::line(
+                "NOPERM Messages of a group's members need the user of masteruser, or one that may use GROUP",
+            ));
+        }
+        session.peer = Peer::Member;
+        let envelope = Envelope::parse(args.iter().skip(2))
+            .ok_or(CommandError::line("ERR this message of a group is not understood"))?;
+        let state = self.running_mut();
+        let state = state.ok_or(CommandError::line("LOADING Redis is loading the dataset in memory"))?;
+        let group = &mut state.group;
+        group.receive(envelope, engine.data.now.mono);
+        match group.membership() {
+            Some(membership) => reply.simple(&format!("OK {membership}")),
+            None => reply.ok(),
+        }
+        self.publish(engine);
+        Ok(())
+    }
+
+    pub fn link_data(
+        &mut self,
+        engine: &mut Engine,
+        effects: &mut Effects,
+        id: LinkId,
+        input: &mut BytesMut,
+    ) {
+        let Some(state) = self.running_mut() else { return input.clear() };
+        if let Some((by, membership)) = state.links.data(effects, id, input) {
+            state.group.told(&by, membership, engine.data.now.mono);
+            self.publish(engine);
+        }
+    }
+
+    /// CLUSTER FAILOVER at a member of a group: the primary hands its place over. FORCE and TAKEOVER do the same, since
+    /// a group without a primary elects one by itself.
+    pub fn request_place(&mut self, engine: &Engine) -> CommandResult {
+        let state = self.for_command()?;
+        state
+            .group
+            .request_place(engine.data.now.mono)
+            .map_err(|reason| CommandError::line(format!("ERR {reason}")))
+    }
+
+    fn for_command(&mut self) -> Result<&mut GroupState, CommandError> {
+        self.running_mut().ok_or(CommandError::line("ERR This server does not take part in its group yet"))
+    }
+}
+
+/// Whether the event has to wait for the end of a script, and ends the batch before it.
+pub(crate) fn changes_role(event: &GroupEvent) -> bool {
+    match event {
+        GroupEvent::Lead(_) | GroupEvent::Write(_) | GroupEvent::Follow(_) | GroupEvent::Detach => true,
+        GroupEvent::Send { .. }
+        | GroupEvent::Store(_)
+        | GroupEvent::Log { .. }
+        | GroupEvent::CloseUnanswered => false,
+    }
+}
