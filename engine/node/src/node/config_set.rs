@@ -19,7 +19,7 @@ pub(crate) fn prepare(
     change: ConfigChange,
 ) -> CommandResult {
     if change.needs_certificates(&wanted) {
-        return subsystems.load_certificates_for(session, wanted, change);
+        return subsystems.certificates.load_for(&mut subsystems.effects, session, wanted, change);
     }
     if change.includes(Parameter::is_listening) {
         subsystems.listeners.change(&wanted, session.id, change, &mut subsystems.effects);
@@ -32,40 +32,11 @@ pub(crate) fn prepare(
 }
 
 impl Subsystems {
-    /// The client is answered when the certificates of `wanted` are loaded and the rest of the change is applied.
-    fn load_certificates_for(
-        &mut self,
-        session: &mut Session,
-        wanted: Config,
-        change: ConfigChange,
-    ) -> CommandResult {
-        if self.tls_reload.is_some() {
-            return Err(CommandError::line(
-                "ERR CONFIG SET failed - certificates are just being read, try again",
-            ));
-        }
-        session.blocked = Some(BlockedOn::Disk);
-        let wanted = Box::new(wanted);
-        self.effects.push(Effect::LoadCertificates(wanted.clone()));
-        self.tls_reload = Some(TlsReload::Client { client: session.id, change, wanted });
-        Ok(())
-    }
-
-    /// Loads the certificates again if `tls-auto-reload-interval` says so.
-    pub fn renew_certificates(&mut self, engine: &Engine) {
-        let is_due = TlsReload::is_renewal_due(&engine.config, self.tls_loaded_at, engine.data.now.mono);
-        if is_due && self.tls_reload.is_none() {
-            self.effects.push(Effect::LoadCertificates(Box::new(Config::clone(&engine.config))));
-            self.tls_reload = Some(TlsReload::Renewal);
-        }
-    }
-
     pub fn certificates_loaded(&mut self, engine: &mut Engine, result: Result<(), String>) {
-        self.tls_loaded_at = engine.data.now.mono;
         if let Err(reason) = &result {
             self.effects.warning(format!("Failed to configure TLS: {reason}"));
         }
-        match (self.tls_reload.take(), result) {
+        match (self.certificates.loaded(engine.data.now.mono), result) {
             (None | Some(TlsReload::Renewal), _) => {}
             (Some(TlsReload::Start), Ok(())) => self.listen_and_load(engine),
             (Some(TlsReload::Start), Err(_)) => self.effects.push(Effect::Exit { status: 1 }),
@@ -77,7 +48,7 @@ impl Subsystems {
                 let subject = change.first_tls_parameter();
                 let line =
                     format!("ERR CONFIG SET failed (possibly related to argument '{subject}') - {reason}");
-                self.answer(engine, client, |reply| reply.error(&line));
+                self.effects.answer(engine, client, |reply| reply.error(&line));
             }
         }
     }
@@ -90,7 +61,7 @@ impl Subsystems {
             Some(Listened::Ready { client, change }) => self.apply_change(engine, client, &change),
             Some(Listened::Failed { client, change }) => {
                 let line = change.listen_error();
-                self.answer(engine, client, |reply| reply.error(&line));
+                self.effects.answer(engine, client, |reply| reply.error(&line));
             }
         }
     }
@@ -98,9 +69,9 @@ impl Subsystems {
     /// Everything that the change needed is there.
     pub fn apply_change(&mut self, engine: &mut Engine, client: ClientId, change: &ConfigChange) {
         match self.change_config(engine, client, change) {
-            Err(error) => self.answer(engine, client, |reply| reply.error_bytes(&error.text())),
+            Err(error) => self.effects.answer(engine, client, |reply| reply.error_bytes(&error.text())),
             Ok(true) => {}
-            Ok(false) => self.answer(engine, client, |reply| reply.ok()),
+            Ok(false) => self.effects.answer(engine, client, |reply| reply.ok()),
         }
     }
 
@@ -142,7 +113,11 @@ impl Subsystems {
         let line = "ERR CONFIG SET failed (possibly related to argument 'appendonly') - Unable to turn on AOF. Check \
                     server logs.";
         for client in std::mem::take(&mut self.appendonly_clients) {
-            self.answer(engine, client, |reply| if has_failed { reply.error(line) } else { reply.ok() });
+            self.effects.answer(
+                engine,
+                client,
+                |reply| if has_failed { reply.error(line) } else { reply.ok() },
+            );
         }
     }
 }

@@ -3,7 +3,7 @@
 //! for the end of the script.
 
 use squall_commands::config::ShutdownWish;
-use squall_commands::{Client, Engine};
+use squall_commands::{Client, ClientId, Engine};
 
 use super::turn::Subsystems;
 use crate::effect::{Effect, LinkId};
@@ -22,10 +22,9 @@ pub(crate) struct SlowScript {
 }
 
 impl Subsystems {
-    /// Runs the next slice of the script, if one is due.
+    /// Runs the next slice of the script.
     pub fn advance_script(&mut self, engine: &mut Engine) {
-        let due = engine.scripts.next_slice().is_some_and(|due| engine.data.now.mono >= due);
-        let Some(id) = engine.scripts.suspended_client().filter(|_| due) else { return };
+        let Some(id) = engine.scripts.suspended_client() else { return };
         let orphan = self.slow_script.orphan.take();
         let is_orphan = orphan.is_some();
         let mut client =
@@ -46,36 +45,33 @@ impl Subsystems {
             && !std::mem::replace(&mut self.slow_script.told, true)
         {
             self.effects.warning("A slow script is running: others are told that the server is busy");
-            self.wake_all_clients(engine);
+            self.effects.wake_all_clients(engine);
         }
     }
 
     fn script_is_over(&mut self, engine: &mut Engine) {
         let SlowScript { link, terminate, .. } = std::mem::take(&mut self.slow_script);
         self.change_role(engine);
-        self.wake_all_clients(engine);
+        self.effects.wake_all_clients(engine);
         self.effects.extend(link.map(Effect::WakeLink));
         if let Some(wish) = terminate {
             self.terminate(engine, wish);
         }
     }
+}
 
-    /// Whether no request is handled for now.
-    pub fn is_held_by_script(&self, engine: &Engine) -> bool {
-        engine.scripts.is_suspended() && !engine.script_exceeds_busy_threshold()
-    }
-
+impl SlowScript {
     /// A client has disconnected. If the running script is its own, the client is kept until the end.
-    pub fn keep_client_of_script(&mut self, engine: &mut Engine, id: squall_commands::ClientId) {
+    pub fn keep_client(&mut self, engine: &mut Engine, id: ClientId) {
         if engine.scripts.suspended_client() == Some(id) {
-            self.slow_script.orphan = engine.clients.remove(id);
+            self.orphan = engine.clients.remove(id);
         }
     }
 
     /// Whether the primary's stream has to wait. Its input is offered again after the script.
     pub fn holds_link_back(&mut self, engine: &Engine, id: LinkId) -> bool {
         if engine.scripts.is_suspended() {
-            self.slow_script.link = Some(id);
+            self.link = Some(id);
         }
         engine.scripts.is_suspended()
     }
@@ -83,7 +79,7 @@ impl Subsystems {
     /// Whether a shutdown has to wait.
     pub fn holds_end_back(&mut self, engine: &Engine, wish: ShutdownWish) -> bool {
         let holds = engine.scripts.is_suspended();
-        self.slow_script.terminate = self.slow_script.terminate.or(holds.then_some(wish));
+        self.terminate = self.terminate.or(holds.then_some(wish));
         holds
     }
 }

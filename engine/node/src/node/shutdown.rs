@@ -4,6 +4,7 @@
 //! is cancelled if the save fails, and with SAFE if slots would be left without a server.
 
 use squall_clock::{Mono, Nanos};
+use squall_cluster::Cluster;
 use squall_commands::config::ShutdownWish;
 use squall_commands::{ClientId, Engine, ShutdownOptions};
 
@@ -59,6 +60,18 @@ impl Shutdown {
     pub fn serves_reads(&self) -> bool {
         matches!(self.stage, Stage::WaitingForReplicas { .. })
     }
+
+    pub fn deadline(&self, now: Mono) -> Option<Mono> {
+        match self.stage {
+            Stage::Asked => Some(now),
+            Stage::WaitingForReplicas { deadline } | Stage::LeavingPrimaryToOthers { deadline } => {
+                Some(deadline)
+            }
+            // After the deadline, the cluster's own timeouts apply.
+            Stage::HandingOver { deadline } => Some(deadline).filter(|&deadline| deadline > now),
+            Stage::Saving | Stage::SyncingLog | Stage::Exiting => None,
+        }
+    }
 }
 
 /// Starts a shutdown. One that is under way starts again with the new options.
@@ -92,12 +105,12 @@ pub(crate) fn advance(engine: &mut Engine, subsystems: &mut Subsystems) {
     let Some(shutdown) = &subsystems.shutdown else { return };
     let (now, options, restart) = (engine.data.now.mono, shutdown.options, shutdown.restart);
     match shutdown.stage {
-        Stage::Asked if subsystems.leads_group() && !options.now => {
+        Stage::Asked if subsystems.group_state.leads() && !options.now => {
             // Without another member that has the stream, nobody can take over.
             let deadline = subsystems.give_up_leading(engine, None, None).unwrap_or(now);
             set_stage(subsystems, Stage::LeavingPrimaryToOthers { deadline });
         }
-        Stage::LeavingPrimaryToOthers { deadline } if subsystems.leads_group() && now < deadline => {}
+        Stage::LeavingPrimaryToOthers { deadline } if subsystems.group_state.leads() && now < deadline => {}
         Stage::Asked | Stage::LeavingPrimaryToOthers { .. } => {
             let patience = if options.now { 0 } else { engine.config.shutdown_timeout_seconds };
             subsystems.replication.ask_replicas();
@@ -109,7 +122,7 @@ pub(crate) fn advance(engine: &mut Engine, subsystems: &mut Subsystems) {
                 subsystems
                     .effects
                     .notice("The shutdown waits for the replicas to catch up. Writes are paused.");
-                subsystems.wake_all_clients(engine);
+                subsystems.effects.wake_all_clients(engine);
             }
         }
         Stage::WaitingForReplicas { deadline } => {
@@ -129,13 +142,16 @@ pub(crate) fn advance(engine: &mut Engine, subsystems: &mut Subsystems) {
             set_stage(subsystems, Stage::HandingOver { deadline: now + patience });
             subsystems.start_failover(engine);
         }
-        Stage::HandingOver { deadline } => match subsystems.is_handing_over() {
-            _ if !subsystems.serves_slots() => save(engine, subsystems, options),
-            true => {}
-            // The bus may not have known the replica yet, or may have lost the message.
-            false if now < deadline => subsystems.start_failover(engine),
-            false => save(engine, subsystems, options),
-        },
+        Stage::HandingOver { deadline } => {
+            match subsystems.cluster_state.protocol().is_some_and(Cluster::has_writes_paused) {
+                _ if !subsystems.serves_slots() => save(engine, subsystems, options),
+                // A replica may still take over.
+                true => {}
+                // The bus may not have known the replica yet, or may have lost the message.
+                false if now < deadline => subsystems.start_failover(engine),
+                false => save(engine, subsystems, options),
+            }
+        }
         Stage::SyncingLog if subsystems.persistence.log.is_durable() => {
             let keeps_all = shutdown.is_saved || engine.config.appendonly;
             if subsystems.note_end_for_group(engine, keeps_all) {
@@ -164,7 +180,7 @@ fn save(engine: &mut Engine, subsystems: &mut Subsystems, options: ShutdownOptio
         return sync_log(engine, subsystems);
     }
     subsystems.replication.abort_transfers(engine, &mut subsystems.effects);
-    subsystems.abort_giving(engine);
+    subsystems.site.iter_mut().for_each(|site| site.abort_giving(engine));
     subsystems.effects.notice("Saving the final RDB snapshot before exiting.");
     set_stage(subsystems, Stage::Saving);
     let aux = subsystems.replication.snapshot_aux(engine);
@@ -207,17 +223,19 @@ pub(crate) fn abort(engine: &mut Engine, subsystems: &mut Subsystems) -> bool {
 
 fn cancel(engine: &mut Engine, subsystems: &mut Subsystems) {
     for id in subsystems.shutdown.take().into_iter().flat_map(|shutdown| shutdown.clients) {
-        subsystems.answer(engine, id, |reply| reply.error("ERR Errors trying to SHUTDOWN. Check logs."));
+        subsystems
+            .effects
+            .answer(engine, id, |reply| reply.error("ERR Errors trying to SHUTDOWN. Check logs."));
     }
     engine.data.write_holds.by_shutdown = None;
     subsystems.wake_paused_clients(engine);
-    subsystems.wake_all_clients(engine);
+    subsystems.effects.wake_all_clients(engine);
 }
 
 impl Subsystems {
     /// A signal asks for the shutdown.
     pub fn terminate(&mut self, engine: &mut Engine, wish: ShutdownWish) {
-        if self.shutdown.is_some() || self.holds_end_back(engine, wish) {
+        if self.shutdown.is_some() || self.slow_script.holds_end_back(engine, wish) {
             return;
         }
         self.effects.warning("Received a signal to terminate, scheduling shutdown...");
@@ -244,18 +262,6 @@ impl Subsystems {
             self.effects.warning("Can't exit: this node serves slots, and SAFE was asked for");
         }
         must_stay
-    }
-
-    pub fn shutdown_deadline(&self, now: Mono) -> Option<Mono> {
-        match self.shutdown.as_ref()?.stage {
-            Stage::Asked => Some(now),
-            Stage::WaitingForReplicas { deadline } | Stage::LeavingPrimaryToOthers { deadline } => {
-                Some(deadline)
-            }
-            // After the deadline, the cluster's own timeouts apply.
-            Stage::HandingOver { deadline } => Some(deadline).filter(|&deadline| deadline > now),
-            Stage::Saving | Stage::SyncingLog | Stage::Exiting => None,
-        }
     }
 }
 
