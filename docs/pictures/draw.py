@@ -1,0 +1,275 @@
+#!/usr/bin/env python3
+"""Draws the pictures in this folder, from a run of the testbed and from bench/results.md."""
+
+import argparse
+import json
+import re
+import subprocess
+import sys
+import tempfile
+from collections import Counter
+from dataclasses import dataclass
+from html import escape
+from pathlib import Path
+from typing import Any
+
+FOLDER = Path(__file__).resolve().parent
+RESULTS = FOLDER.parent.parent / "bench" / "results.md"
+WIDTH = 860
+MARGIN = 16
+
+# The data of a report, as `scenarios/src/html_report` writes it. Times are in microseconds.
+Run = dict[str, Any]
+# For each name in the report's style sheet, its colour in the light and in the dark theme.
+Palette = dict[str, tuple[str, str]]
+
+
+class Picture:
+    """An SVG with a background of its own, so that it is legible where the page's theme is not the system's."""
+
+    def __init__(self, title: str) -> None:
+        self.title = title
+        self.elements: list[str] = []
+        self.colours = {"card"}
+
+    def add(self, tag: str, colour: str, attributes: str, content: str = "") -> None:
+        self.colours.add(colour)
+        self.elements.append(f'<{tag} class="{colour}" {attributes}>{escape(content)}</{tag}>')
+
+    def box(self, x: float, y: float, width: float, height: float, colour: str) -> None:
+        self.add("rect", colour, f'x="{x:.1f}" y="{y:g}" width="{width:.1f}" height="{height:g}"')
+
+    def text(self, x: float, y: float, text: str, colour: str = "ink", style: str = "") -> None:
+        self.add("text", colour, f'x="{x:.0f}" y="{y:g}" {style}'.strip(), text)
+
+    def heading(self) -> None:
+        self.text(MARGIN, 28, self.title, style='font-size="15" font-weight="600"')
+
+    def legend(self, y: float, entries: list[tuple[str, str]]) -> None:
+        x: float = MARGIN
+        for colour, label in entries:
+            self.box(x, y - 10, 11, 11, colour)
+            self.text(x + 16, y, label)
+            x += 40 + 7 * len(label)
+
+    def svg(self, height: float, palette: Palette) -> str:
+        light, dark = (
+            "".join(f".{name}{{fill:{palette[name][theme]}}}" for name in sorted(self.colours)) for theme in (0, 1)
+        )
+        lines = [
+            f'<svg xmlns="http://www.w3.org/2000/svg" width="{WIDTH}" height="{height:g}"',
+            f' viewBox="0 0 {WIDTH} {height:g}" font-family="Helvetica,Arial,sans-serif" font-size="13" role="img">',
+            f"<title>{escape(self.title)}</title>",
+            f"<style>{light}@media(prefers-color-scheme:dark){{{dark}}}</style>",
+            '<rect class="card" width="100%" height="100%" rx="8"/>',
+            *self.elements,
+            "</svg>\n",
+        ]
+        return "\n".join(lines)
+
+
+def report(squall: Path, scenario: str) -> tuple[Run, Palette]:
+    """Runs a scenario, and returns the data and the colours of its HTML report."""
+    with tempfile.TemporaryDirectory() as folder:
+        file = Path(folder) / "report.html"
+        subprocess.run(
+            [squall, "run", scenario, "--seed", "7", "--report", file], check=True, stdout=subprocess.DEVNULL
+        )
+        page = file.read_text(encoding="utf-8")
+    data = page.split('<script type="application/json" id="data">')[1].split("</script>")[0]
+    themes: dict[str, list[str]] = {}
+    for name, colour in re.findall(r"--([a-z-]+): *(#\w+|rgba\([^)]*\))", page):
+        themes.setdefault(name, []).append(colour)
+    return json.loads(data), {name: (colours[0], colours[-1]) for name, colours in themes.items()}
+
+
+# Later ones are drawn over earlier ones.
+OUTCOMES = {
+    "acknowledged": "acknowledged",
+    "refused": "refused",
+    "unknown": "outcome unknown",
+    "stale": "stale read",
+    "lost": "acknowledged, then lost",
+}
+
+
+def outcomes(operations: Run) -> list[str]:
+    """What became of each operation, classified as in `sim/src/page/page.js`."""
+    kinds = [("acknowledged", "refused", "unknown", "unknown")[outcome] for outcome in operations["outcome"]]
+    for kind in ("stale", "lost"):
+        for number in operations[kind]:
+            kinds[number - 1] = kind
+    return kinds
+
+
+def space_time(run: Run, palette: Palette) -> str:
+    """The lanes of the report's diagram: the role of each node, and the operations of each client."""
+    picture = Picture(f"{run['replay']}: {', '.join(run['harms']) or 'no write lost, no stale read'}")
+    left, top, node_pitch, client_pitch = 112, 76, 26, 15
+    clients_top = top + node_pitch * len(run["nodes"]) + 8
+    bottom = clients_top + client_pitch * len(run["clients"])
+
+    def x(time: int) -> float:
+        return left + (WIDTH - MARGIN - left) * min(max(time / int(run["stopped"]), 0), 1)
+
+    picture.heading()
+    for second in range(0, run["stopped"] // 10**6 + 1, 5):
+        picture.box(x(second * 10**6), top - 6, 1, bottom - top + 10, "line")
+        picture.text(x(second * 10**6), bottom + 18, f"{second} s", "soft", 'text-anchor="middle"')
+    for fault in run["faults"]:
+        begin, end = x(fault["from"]), x(fault["until"])
+        picture.box(begin, top - 14, end - begin, bottom - top + 18, "shade")
+        picture.box(begin, top - 16, end - begin, 2, "fault")
+        picture.text(begin, top - 22, f"{fault['kind']}: {fault['text']}", "fault")
+
+    for row, node in enumerate(run["nodes"]):
+        y = top + node_pitch * row
+        picture.text(MARGIN, y + 14, f"server {node['name']}")
+        for begin, end, state, label in node["states"]:
+            width = x(end) - x(begin)
+            if width >= 1:
+                picture.box(x(begin), y, max(width - 1, 1), 20, state)
+            if width > 7 * len(label):
+                picture.text(x(begin) + 6, y + 14, label, "card")
+
+    operations = run["operations"]
+    kinds = outcomes(operations)
+    rows = {client["name"]: row for row, client in enumerate(run["clients"])}
+    for name, row in rows.items():
+        picture.text(MARGIN, clients_top + client_pitch * row + 10, f"client {name}", "soft")
+    for kind in OUTCOMES:
+        columns: dict[int, set[int]] = {}
+        for client, begin, took, its_kind in zip(
+            operations["client"], operations["from"], operations["took"], kinds, strict=True
+        ):
+            if its_kind == kind:
+                end = run["stopped"] if took < 0 else begin + took
+                row = rows[operations["words"][client]]
+                columns.setdefault(row, set()).update(range(int(x(begin)), int(x(end)) + 2))
+        path = "".join(
+            f"M{first} {clients_top + client_pitch * row}h{length}v11h-{length}z"
+            for row, filled in sorted(columns.items())
+            for first, length in stretches(filled)
+        )
+        if path:
+            picture.add("path", kind, f'd="{path}"')
+
+    counts = Counter(kinds)
+    picture.legend(bottom + 46, [(kind, f"{label} ({counts[kind]})") for kind, label in OUTCOMES.items()])
+    return picture.svg(bottom + 62, palette)
+
+
+def stretches(numbers: set[int]) -> list[tuple[int, int]]:
+    """The start and length of each run of consecutive numbers. One shape for each run keeps the file small."""
+    starts = sorted(number for number in numbers if number - 1 not in numbers)
+    ends = sorted(number for number in numbers if number + 1 not in numbers)
+    return [(start, end - start + 1) for start, end in zip(starts, ends, strict=True)]
+
+
+# The columns of the results that are drawn, with their labels and colours.
+SERVERS = {
+    "squall": ("Squall", "primary"),
+    "redis-server-8.10": ("Redis 8.10", "apart"),
+    "valkey-server": ("Valkey 9.1", "acknowledged"),
+    "redis-stack-7.4": ("Redis Stack 7.4", "apart"),
+}
+
+
+@dataclass
+class Panel:
+    """Groups of bars on one scale. `rows` maps a group's label to the first cells of its row in the table."""
+
+    title: str
+    rows: dict[str, str]
+
+
+def table(part: str) -> list[dict[str, str]]:
+    """The rows of a part's first table."""
+    section = RESULTS.read_text(encoding="utf-8").split(f"<!-- {part} -->")[1]
+    lines = section[section.index("\n|") :].strip().split("\n\n")[0].splitlines()
+    header, _, *rows = ([cell.strip() for cell in line.strip("|").split("|")] for line in lines if line[0] == "|")
+    return [dict(zip(header, row, strict=True)) for row in rows]
+
+
+def bar_chart(title: str, part: str, panels: list[Panel], palette: Palette) -> str:
+    picture = Picture(title)
+    rows = table(part)
+    servers = [column for column in SERVERS if column in rows[0]]
+    top, bar_pitch = 92, 13
+    group_pitch = bar_pitch * len(servers) + 10
+    panel_width = (WIDTH - 2 * MARGIN) / len(panels)
+
+    def figures(start: str) -> list[str]:
+        for row in rows:
+            if " | ".join(row.values()).startswith(f"{start} | "):
+                return [row[server] for server in servers]
+        sys.exit(f"{RESULTS}: the part {part} has no row '{start}'")
+
+    picture.heading()
+    picture.legend(52, [(SERVERS[server][1], SERVERS[server][0]) for server in servers])
+    for index, panel in enumerate(panels):
+        left = MARGIN + panel_width * index
+        label_width = 20 + 7 * max(map(len, panel.rows))
+        groups = {label: figures(start) for label, start in panel.rows.items()}
+        largest = max(float(figure) for group in groups.values() for figure in group)
+        scale = (panel_width - label_width - 60) / largest
+        picture.text(left, top - 12, panel.title, style='font-weight="600"')
+        for number, (label, group) in enumerate(groups.items()):
+            y = top + group_pitch * number
+            picture.text(left, y + bar_pitch * len(servers) / 2 + 4, label)
+            for server, figure in zip(servers, group, strict=True):
+                picture.box(left + label_width, y, float(figure) * scale, bar_pitch - 2, SERVERS[server][1])
+                picture.text(left + label_width + float(figure) * scale + 5, y + 10, figure, "soft", 'font-size="11"')
+                y += bar_pitch
+    return picture.svg(top + group_pitch * max(len(panel.rows) for panel in panels) + 6, palette)
+
+
+def pictures(squall: Path) -> dict[str, str]:
+    partition, palette = report(squall, "primary-partition")
+    group, _ = report(squall, "group-primary-partition")
+    commands = ["get", "set", "hset", "lpush", "zadd", "xadd"]
+    cpu = [
+        Panel(title, {command.upper(): f"{command} | {depth}" for command in commands})
+        for title, depth in [("No pipelining", 1), ("Pipelines of 16", 16)]
+    ]
+    types = ["list", "set", "hash", "sorted set", "stream"]
+    memory = [
+        Panel("100,000 keys of 10 entries", {name: f"100000 keys, each a {name} of 10 entries" for name in types}),
+        Panel("One key of a million entries", {name: f"one {name} of 1000000 entries" for name in types}),
+    ]
+    snapshot = [
+        Panel("p99 latency, ms", {"before": "p99 without a snapshot, ms", "during": "p99 during a snapshot, ms"}),
+        Panel("Memory, MB", {"before": "memory before, MB", "peak": "highest memory during a snapshot, MB"}),
+    ]
+    queries = ["one word", "two words", "a prefix", "a phrase", "a tag and a range of prices, by price"]
+    search = [Panel("200,000 documents", {query: f"{query}, µs" for query in queries})]
+    charts = {
+        "cpu.svg": ("Server CPU time per request, µs", "commands", cpu),
+        "memory.svg": ("Resident memory, MB", "memory", memory),
+        "snapshot.svg": ("A snapshot of a million keys under 50,000 writes a second", "snapshot", snapshot),
+        "search.svg": ("Server CPU time per full-text query, µs", "search", search),
+    }
+    return {
+        "primary-partition.svg": space_time(partition, palette),
+        "group-primary-partition.svg": space_time(group, palette),
+    } | {
+        name: bar_chart(f"{title} (less is better)", part, panels, palette)
+        for name, (title, part, panels) in charts.items()
+    }
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("squall", type=Path, help="the testbed's binary")
+    parser.add_argument("--check", action="store_true", help="write nothing, and fail if a picture is out of date")
+    options = parser.parse_args()
+    for name, svg in pictures(options.squall.resolve()).items():
+        file = FOLDER / name
+        if not options.check:
+            file.write_text(svg, encoding="utf-8")
+        elif not file.exists() or file.read_text(encoding="utf-8") != svg:
+            sys.exit(f"{file} is out of date. Draw it again: {sys.argv[0]} {options.squall}")
+
+
+if __name__ == "__main__":
+    main()
