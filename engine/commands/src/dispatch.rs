@@ -1,24 +1,19 @@
-//! Executes one request, from its arguments to its reply: look-up, checks, queueing in a transaction, the
-//! handler, propagation and statistics.
-//!
-//! Nearly every request passes all checks, so they cost a single test: each command has a set of
-//! [`Preconditions`], the state of the server and of the session yields the set of unmet ones, and only if
-//! the two sets intersect are the checks made one by one.
+//! Executes one request, from its arguments to its reply: look-up, admission, the handler, propagation and statistics.
 
 use squall_clock::{Mono, Nanos};
-use squall_dataset::error::READONLY;
 use squall_dataset::propagation::PropagationMode;
-use squall_resp::{Args, Output, Protocol, Reply};
+use squall_resp::{Args, Output, Reply};
 
 use crate::administration::command_log::FinishedCommand;
 use crate::administration::monitor;
+use crate::admission::Admission;
 use crate::cluster::{SlotUsage, encoded_len};
 use crate::engine::Engine;
-use crate::eviction::EvictionOutcome;
 use crate::node_control::{LogLevel, NodeControl};
+use crate::request::{Call, Request};
 use crate::session::{BlockedOn, ReplyMode, Session};
-use crate::table::{CommandLookup, Flag, Flags, Preconditions, Row};
-use crate::{CommandError, CommandResult, Role, transactions};
+use crate::table::{CommandLookup, Flag, Row};
+use crate::{CommandError, CommandResult, Hold, transactions};
 
 /// What became of a request.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -26,9 +21,8 @@ use crate::{CommandError, CommandResult, Role, transactions};
 pub enum Dispatched {
     /// Answered, rejected, queued, or blocked (see `session.blocked`).
     Done,
-    /// CLIENT PAUSE or the node holds the request back. It had no effect and has to be dispatched again when
-    /// `engine.data.write_holds` are over.
-    Postponed,
+    /// The request had no effect, and has to be dispatched again when this hold is over.
+    Postponed(Hold),
 }
 
 /// A command between `begin_command` and `finish_command`.
@@ -39,13 +33,6 @@ pub(crate) struct RunningCommand {
     output_len_before: usize,
     outer_propagation: (PropagationMode, usize),
     started: Option<(fn() -> Mono, Mono)>,
-}
-
-/// The result of the checks, unless a request is rejected.
-enum Admission {
-    Execute,
-    Queued,
-    Postponed,
 }
 
 impl Engine {
@@ -140,32 +127,10 @@ impl Engine {
         self.set_caller(session);
         session.last_command = Some(row.id);
         self.routed_slot = None;
-        if self.node_status.group.is_some() && !session.is_primary_link() {
-            match self.check_group(row, session) {
-                Ok(false) => {}
-                Ok(true) => return Dispatched::Postponed,
-                Err(error) => {
-                    self.stats.command_mut(row.id).rejected += 1;
-                    self.reject(error, Some(row), session, output);
-                    return Dispatched::Done;
-                }
-            }
-        }
-        if row.preconditions.intersects(self.unmet_preconditions(session)) {
-            match self.check_preconditions(row, session, args) {
-                Ok(Admission::Execute) => {}
-                Ok(Admission::Postponed) => return Dispatched::Postponed,
-                Ok(Admission::Queued) => {
-                    self.record_slot_usage(args, SlotUsage::default());
-                    Reply::new(output, session.protocol).queued();
-                    return Dispatched::Done;
-                }
-                Err(error) => {
-                    self.stats.command_mut(row.id).rejected += 1;
-                    self.reject(error, Some(row), session, output);
-                    return Dispatched::Done;
-                }
-            }
+        if self.needs_admission(row, session)
+            && let Some(dispatched) = self.dispatch_unless_admitted(row, session, output, args)
+        {
+            return dispatched;
         }
         let before =
             self.config.cluster_slot_stats_enabled.then(|| (self.stats.command(row.id).nanos, output.len()));
@@ -180,6 +145,39 @@ impl Engine {
             self.data.propagation.finish_request();
         }
         Dispatched::Done
+    }
+
+    /// Does what admission decides. `None` if the command is to run now.
+    #[inline(never)]
+    fn dispatch_unless_admitted(
+        &mut self,
+        row: &'static Row,
+        session: &mut Session,
+        output: &mut Output,
+        args: Args<'_>,
+    ) -> Option<Dispatched> {
+        let admission = self.admit(&Request::new(self.table, Call::new(row, args), session), session);
+        // ASKING applies to the next request with keys, also if that has to wait first.
+        if row.is_routed() && !matches!(admission, Admission::Wait(_)) {
+            session.asking = false;
+        }
+        let error = match admission {
+            Admission::Run => return None,
+            Admission::Wait(hold) => return Some(Dispatched::Postponed(hold)),
+            Admission::Queue => match transactions::queue(self, session, args) {
+                Ok(()) => {
+                    self.record_slot_usage(args, SlotUsage::default());
+                    Reply::new(output, session.protocol).queued();
+                    return Some(Dispatched::Done);
+                }
+                Err(error) => error,
+            },
+            Admission::Redirect(redirect) => self.redirect_error(redirect, session),
+            Admission::Refuse(error) => error,
+        };
+        self.stats.command_mut(row.id).rejected += 1;
+        self.reject(error, Some(row), session, output);
+        Some(Dispatched::Done)
     }
 
     /// Adds the traffic and CPU time of a request to the slot of its keys.
@@ -207,7 +205,7 @@ impl Engine {
         self.unread_replies = discarded;
         match (session.reply_mode, dispatched) {
             (ReplyMode::SkipCurrent, Dispatched::Done) => session.reply_mode = ReplyMode::On,
-            (ReplyMode::SkipCurrent, Dispatched::Postponed) => session.reply_mode = ReplyMode::SkipNext,
+            (ReplyMode::SkipCurrent, Dispatched::Postponed(_)) => session.reply_mode = ReplyMode::SkipNext,
             (ReplyMode::On, _) if !session.is_primary_link() => Reply::new(output, session.protocol).ok(),
             _ => {}
         }
@@ -280,7 +278,7 @@ impl Engine {
     ) {
         let RunningCommand { row, dirty_before, output_len_before, outer_propagation, started } = running;
         let mut duration = started.map(|(read, started)| self.stopwatch.stop(read, started));
-        if self.slept != Nanos::ZERO && row.full_name == "debug" {
+        if self.slept != Nanos::ZERO && row.command.flags.has(Flag::Sleeps) {
             // The server sleeps when this turn has ended.
             duration = duration.map(|duration| duration + self.slept);
         }
@@ -341,7 +339,7 @@ impl Engine {
         output: &mut Output,
     ) {
         let text = match row {
-            Some(row) if row.full_name == "exec" => {
+            Some(row) if row.command.flags.has(Flag::RunsTransaction) => {
                 transactions::discard_transaction(self, session);
                 transactions::exec_abort_error(error.text())
             }
@@ -368,212 +366,6 @@ impl Engine {
         session.close_after_reply = true;
     }
 
-    /// The preconditions that the current state of the server and of the session does not meet.
-    #[inline]
-    fn unmet_preconditions(&self, session: &Session) -> Preconditions {
-        let mut bits = 0;
-        let mut require = |condition: bool, required: u16| bits |= if condition { required } else { 0 };
-        require(session.transaction.is_some(), Preconditions::MULTI);
-        if session.is_primary_link() {
-            return Preconditions(bits);
-        }
-        require(!session.authenticated, Preconditions::AUTHENTICATED);
-        require(
-            session.is_subscribed && session.protocol == Protocol::Resp2,
-            Preconditions::NOT_WHILE_SUBSCRIBED,
-        );
-        require(self.routing.is_some() || !self.migrating_keys.is_empty(), Preconditions::ROUTED);
-        require(self.data.loading, Preconditions::NOT_WHILE_LOADING);
-        require(
-            self.data.write_holds.is_paused(self.data.now.mono)
-                || self.scripts.is_suspended()
-                || self.acl.has_restrictions(),
-            Preconditions::ANY,
-        );
-        require(self.config.maxmemory_bytes != 0, Preconditions::DENY_OOM);
-        require(
-            self.node_status.snapshot_failed || self.node_status.aof_write_error.is_some(),
-            Preconditions::WRITE | Preconditions::DISK,
-        );
-        require(
-            self.data.role == Role::Replica || self.config.min_replicas_to_write != 0,
-            Preconditions::WRITE,
-        );
-        require(self.data.write_holds.by_node || self.has_paused_slots(), Preconditions::WRITE);
-        require(self.node_status.primary_link_down, Preconditions::NOT_WHILE_STALE);
-        Preconditions(bits)
-    }
-
-    /// Makes the checks one by one, in the order of Redis.
-    #[cold]
-    fn check_preconditions(
-        &mut self,
-        row: &'static Row,
-        session: &mut Session,
-        args: Args<'_>,
-    ) -> Result<Admission, CommandError> {
-        let flags = row.command.flags;
-        if !session.authenticated && !flags.has(Flag::NoAuth) {
-            return Err(CommandError::line("NOAUTH Authentication required."));
-        }
-        self.check_permission(session, row, args)?;
-        if self.scripts.is_suspended() && !flags.has(Flag::AllowBusy) {
-            return Err(self.busy_error());
-        }
-        if session.transaction.is_some() && flags.has(Flag::NoMulti) {
-            return Err(CommandError::line("ERR Command not allowed inside a transaction"));
-        }
-        // This comes before any rejection: a node that is handing over its role may be a replica for a moment
-        // only.
-        if self.node_holds_writes_of(session) && self.may_write(row, session, args) {
-            return Ok(Admission::Postponed);
-        }
-        if !session.is_primary_link() {
-            if self.has_paused_slots() && self.must_wait_for_slot(row, session, args) {
-                return Ok(Admission::Postponed);
-            }
-            if row.preconditions.intersects(Preconditions(Preconditions::ROUTED)) {
-                if self.writes_to_migrating_keys(row, session, args) {
-                    return Ok(Admission::Postponed);
-                }
-                self.routed_slot = self.route(row, session, args)?;
-            }
-            self.check_server_state(row, session)?;
-        }
-        if self.is_held_by_client_pause(row, session, args) {
-            return Ok(Admission::Postponed);
-        }
-        if session.transaction.is_some() && !flags.has(Flag::NeverQueued) {
-            transactions::queue(self, session, args)?;
-            return Ok(Admission::Queued);
-        }
-        Ok(Admission::Execute)
-    }
-
-    /// Rejects commands that the current state of the server or session does not allow.
-    fn check_server_state(&mut self, row: &Row, session: &Session) -> Result<(), CommandError> {
-        let flags = row.command.flags;
-        if self.denies_oom(row, session)
-            && self.is_over_maxmemory()
-            && self.evict_for_command() == EvictionOutcome::NothingToEvict
-        {
-            return Err(CommandError::line(OUT_OF_MEMORY));
-        }
-        if row.full_name == "ping" {
-            self.check_disk()?;
-        }
-        if self.command_or_queued_matches(row, session, |flags| flags.has(Flag::Write)) {
-            self.check_writes_allowed()?;
-            if self.data.role == Role::Replica && self.config.replica_read_only {
-                return Err(CommandError::line(READONLY));
-            }
-        }
-        if session.is_subscribed && session.protocol == Protocol::Resp2 && !flags.has(Flag::WhileSubscribed) {
-            return Err(CommandError::line(format!(
-                "ERR Can't execute '{}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in \
-                 this context",
-                row.full_name
-            )));
-        }
-        let stale = self.node_status.primary_link_down && !self.config.replica_serve_stale_data;
-        if stale && self.command_or_queued_matches(row, session, |flags| !flags.has(Flag::Stale)) {
-            return Err(CommandError::line(
-                "MASTERDOWN Link with MASTER is down and replica-serve-stale-data is set to 'no'.",
-            ));
-        }
-        if self.data.loading
-            && self.command_or_queued_matches(row, session, |flags| !flags.has(Flag::Loading))
-        {
-            return Err(CommandError::line("LOADING Redis is loading the dataset in memory"));
-        }
-        Ok(())
-    }
-
-    /// Rejects all writes while persistence or replication is not as healthy as the configuration demands.
-    pub(crate) fn check_writes_allowed(&self) -> CommandResult {
-        if self.data.role != Role::Primary {
-            return Ok(());
-        }
-        self.check_disk()?;
-        if self.node_status.good_replicas < self.config.min_replicas_to_write {
-            return Err(CommandError::line("NOREPLICAS Not enough good replicas to write."));
-        }
-        Ok(())
-    }
-
-    /// Fails while a primary refuses writes because it cannot keep them. PING fails as well, so that a Sentinel replaces
-    /// the primary.
-    pub fn check_disk(&self) -> CommandResult {
-        if self.data.role != Role::Primary {
-            return Ok(());
-        }
-        let saves = !self.config.save.is_empty();
-        if self.node_status.snapshot_failed && saves && self.config.stop_writes_on_bgsave_error {
-            return Err(CommandError::line(MISCONF_SNAPSHOT));
-        }
-        if let Some(reason) = &self.node_status.aof_write_error {
-            return Err(CommandError::line(format!("MISCONF Errors writing to the AOF file: {reason}")));
-        }
-        Ok(())
-    }
-
-    /// Whether the command may write, or is an EXEC with a queued command that may.
-    fn may_write(&self, row: &Row, session: &Session, args: Args<'_>) -> bool {
-        let writes = |row: &Row, args: Args<'_>| {
-            row.preconditions.intersects(Preconditions(Preconditions::WRITE))
-                && !self.runs_without_writes(row, args)
-        };
-        writes(row, args) || self.queued_command_matches(row, session, writes)
-    }
-
-    fn denies_oom(&self, row: &Row, session: &Session) -> bool {
-        let denies = |row: &Row| row.preconditions.intersects(Preconditions(Preconditions::DENY_OOM));
-        denies(row) || self.queued_command_matches(row, session, |row, _| denies(row))
-    }
-
-    /// Whether `such` is true of the command's flags, or of those of a command that this EXEC would run.
-    pub(crate) fn command_or_queued_matches(
-        &self,
-        row: &Row,
-        session: &Session,
-        matches: impl Fn(Flags) -> bool,
-    ) -> bool {
-        matches(row.command.flags)
-            || self.queued_command_matches(row, session, |row, _| matches(row.command.flags))
-    }
-
-    fn queued_command_matches(
-        &self,
-        row: &Row,
-        session: &Session,
-        matches: impl Fn(&Row, Args<'_>) -> bool,
-    ) -> bool {
-        let Some(transaction) = session.transaction.as_ref().filter(|_| row.full_name == "exec") else {
-            return false;
-        };
-        transaction.queued.iter().any(|request| match self.table.find(request.as_args()) {
-            CommandLookup::Row(row) => matches(row, request.as_args()),
-            _ => false,
-        })
-    }
-
-    fn node_holds_writes_of(&self, session: &Session) -> bool {
-        self.data.write_holds.by_node && !session.is_replica() && !session.is_primary_link()
-    }
-
-    /// CLIENT PAUSE holds back all commands or only writes, but never those of replicas or of the primary.
-    fn is_held_by_client_pause(&self, row: &Row, session: &Session, args: Args<'_>) -> bool {
-        let (holds, now) = (&self.data.write_holds, self.data.now.mono);
-        if !holds.is_paused(now) || session.is_replica() || session.is_primary_link() {
-            return false;
-        }
-        let includes_reads = holds.pause.is_some_and(|pause| pause.includes_reads && now < pause.until);
-        // PFCOUNT may store the count, and messages are replicated.
-        (includes_reads && row.full_name != "client|unpause")
-            || matches!(row.full_name.as_str(), "pfcount" | "publish" | "spublish")
-            || self.may_write(row, session, args)
-    }
-
     /// The error for a request that the command table does not accept.
     #[cold]
     pub(crate) fn lookup_error(&mut self, found: CommandLookup<'_>, args: Args<'_>) -> CommandError {
@@ -595,13 +387,6 @@ impl Engine {
 
 /// How many bytes of an unknown command, and of all its arguments together, the error repeats.
 const UNKNOWN_BYTES_MAX: usize = 128;
-
-pub(crate) const OUT_OF_MEMORY: &str = "OOM command not allowed when used memory > 'maxmemory'.";
-
-const MISCONF_SNAPSHOT: &str = "MISCONF Redis is configured to save RDB snapshots, but it's currently unable to persist to disk. \
-Commands that may modify the data set are disabled, because this instance is configured to report errors during \
-writes if RDB snapshotting fails (stop-writes-on-bgsave-error option). Please check the Redis logs for details about \
-the RDB error.";
 
 fn is_http(args: Args<'_>) -> bool {
     let is = |word: &[u8]| args.get(0).is_some_and(|name| name.eq_ignore_ascii_case(word));

@@ -25,12 +25,12 @@ use crate::node_status::{GroupService, NodeStatus};
 use crate::process_info::ProcessInfo;
 use crate::pubsub::Subscriptions;
 use crate::scripts::Scripts;
-use crate::search::SearchTasks;
 use crate::session::{ClientId, Session};
 use crate::slow_reads::SlowReads;
 use crate::stats::Stats;
 use crate::stopwatch::Stopwatch;
 use crate::table::CommandTable;
+use crate::tasks::Tasks;
 
 /// Everything that a command may read or change, except its own session and the node.
 pub struct Engine {
@@ -45,7 +45,7 @@ pub struct Engine {
     pub clients: Clients,
     pub subscriptions: Subscriptions,
     pub scripts: Scripts,
-    pub search_tasks: SearchTasks,
+    pub tasks: Tasks,
     pub(crate) slow_reads: SlowReads,
     pub acl: Acl,
     pub(crate) eviction: EvictionState,
@@ -107,7 +107,7 @@ impl Engine {
             clients: Clients::default(),
             subscriptions: Subscriptions::default(),
             scripts: Scripts::default(),
-            search_tasks: SearchTasks::default(),
+            tasks: Tasks::default(),
             slow_reads: SlowReads::default(),
             acl,
             command_renames,
@@ -228,7 +228,7 @@ impl Engine {
         self.subscriptions.forget(id);
         self.data.blocked_clients.forget(id);
         self.data.tracking.forget(id);
-        self.cancel_search_task(id);
+        self.cancel_task(id);
         self.slow_reads.forget(id);
         self.monitors.retain(|&monitor| monitor != id);
     }

@@ -15,7 +15,7 @@ use squall_store::{Cursor, Entry};
 
 use crate::config::EvictionPolicy;
 use crate::engine::Engine;
-use crate::{Dataset, Role};
+use crate::{Dataset, Role, Writer};
 
 /// Candidates kept from one sample to the next.
 const POOL_LEN_MAX: usize = 16;
@@ -123,13 +123,8 @@ impl Engine {
     }
 
     fn try_to_evict(&mut self, budget: usize) -> EvictionOutcome {
-        let is_held = self.data.write_holds.holds_writes(self.data.now.mono);
-        let site_waits = self.data.site.as_ref().is_some_and(|site| !site.may_write());
-        let may_delete = !is_held && !site_waits && !self.data.loading;
         if self.config.maxmemory_policy == EvictionPolicy::NoEviction
-            || self.config.import_mode
-            || !may_delete
-            || self.scripts.is_suspended()
+            || self.may_change(Writer::Eviction).is_err()
         {
             return if self.is_over_maxmemory() {
                 EvictionOutcome::NothingToEvict

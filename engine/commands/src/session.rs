@@ -3,7 +3,7 @@
 use squall_clock::{Mono, Now};
 use squall_resp::{ArgRange, Args, OwnedArgs, Protocol};
 
-use crate::disk_replies::{DiskReplies, Requester};
+use crate::PendingReplies;
 use crate::hash_import::FieldSets;
 use crate::table::CommandId;
 
@@ -12,16 +12,10 @@ pub use squall_dataset::ClientId;
 /// What a blocked session waits for. Its next request is not read before the reply.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum BlockedOn {
-    /// `WAIT`: until `replicas` replicas have acknowledged `offset`.
-    Wait { offset: u64, replicas: u64, deadline: Option<Mono> },
+    /// A reply that comes with [`crate::Engine::complete`]. `only_reads`: the command needs nothing of this server's role.
+    Pending { only_reads: bool },
     /// A script that runs in time slices.
     Script,
-    /// A query that runs in slices, or waits for other nodes of the cluster.
-    Search,
-    /// A read that runs on another thread.
-    SlowRead,
-    /// `SAVE`, `SHUTDOWN`, `CONFIG REWRITE`: until the disk operation completes.
-    Disk,
     /// BLPOP, XREAD BLOCK and the like. [`squall_dataset::blocked_clients::BlockedClients`] has the keys.
     Keys,
 }
@@ -79,8 +73,8 @@ pub struct Session {
     pub blocked: Option<BlockedOn>,
     /// The client's request is held back, for example by CLIENT PAUSE.
     pub is_postponed: bool,
-    /// Replies of a transaction that wait for the disk.
-    pub disk_replies: DiskReplies,
+    /// Replies of a transaction that wait.
+    pub pending_replies: PendingReplies,
     /// True while EXEC runs. Commands that would block reply at once.
     pub deny_blocking: bool,
     pub peer: Peer,
@@ -130,11 +124,6 @@ impl Session {
     pub fn wrote(&mut self, replication_offset: u64, aof_offset: u64) {
         self.last_write_replication_offset = replication_offset;
         self.last_write_aof_offset = aof_offset;
-    }
-
-    /// The command that is running, for whoever answers it later.
-    pub fn requester(&self) -> Requester {
-        Requester { client: self.id, number: Some(self.disk_replies.next_number()) }
     }
 
     /// Whether its commands are those of a primary.
@@ -189,7 +178,7 @@ impl Session {
             is_tracking: false,
             blocked: None,
             is_postponed: false,
-            disk_replies: DiskReplies::default(),
+            pending_replies: PendingReplies::default(),
             field_sets: FieldSets::new(),
             deny_blocking: false,
             peer: Peer::Client,

@@ -78,14 +78,9 @@ impl Engine {
         self.slow_reads.running -= 1;
         self.stats.slow_reads += 1;
         match finished.0 {
-            Outcome::Reply(id, reply) => {
-                let client = self.clients.get_mut(id)?;
-                client.session.blocked = None;
-                client.output.append(reply);
-                Some(id)
-            }
+            Outcome::Reply(id, output) => self.complete(id.into(), |reply| reply.output().append(output)),
             Outcome::Task(task) => {
-                self.search_tasks.wake(task);
+                self.tasks.wake(task);
                 None
             }
         }
@@ -105,6 +100,6 @@ impl Engine {
             Outcome::Reply(client, output)
         });
         self.slow_reads.waiting.push_back(SlowRead { client: Some(client), work });
-        session.blocked = Some(BlockedOn::SlowRead);
+        session.blocked = Some(BlockedOn::Pending { only_reads: true });
     }
 }

@@ -16,10 +16,10 @@ use squall_resp::{Args, OwnedArgs};
 
 use crate::cluster::NodeAddress;
 use crate::context::ServerHandler;
-use crate::search::coverage::{Coverage, Redirection};
-use crate::search::scatter::{self, encode};
-use crate::search::tasks::{self, Task};
 use crate::table::{Argument, Category, Command, Flag, Group};
+use crate::tasks::coverage::{Coverage, Redirection};
+use crate::tasks::scatter::{self, encode};
+use crate::tasks::{self, Task};
 use crate::{CommandError, CommandResult, Context, Engine};
 
 /// Changes with every type that travels in a request or its result.

@@ -5,6 +5,7 @@ use squall_resp::{Output, Reply};
 use squall_store::DataType;
 
 use crate::administration::command_log::FinishedCommand;
+use crate::request::Call;
 use crate::session::{BlockedOn, ClientId};
 use crate::{Engine, NodeControl};
 
@@ -77,7 +78,7 @@ impl Engine {
         let output = if session.suppresses_replies() { &mut discarded } else { &mut client.output };
         let row = self.table.row(row);
         // The user may have lost the permission since the client blocked.
-        match self.check_permission(session, row, request.as_args()) {
+        match self.check_permission(session, &Call::new(row, request.as_args())) {
             Ok(()) => self.execute(row, session, output, request.as_args(), node),
             Err(error) => {
                 self.stats.command_mut(row.id).rejected += 1;

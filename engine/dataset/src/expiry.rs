@@ -10,7 +10,7 @@ use squall_clock::UnixMs;
 use squall_store::{Entry, SweepProgress};
 
 use crate::removal::Removal;
-use crate::{Dataset, Role};
+use crate::{Dataset, Role, Writer};
 
 /// Volatile keys that clients have written to a writable replica. The primary does not have them, so it never
 /// sends a DEL for them and the replica has to delete them itself.
@@ -63,11 +63,7 @@ impl Dataset {
     /// since a deletion is a write. During an import the source may still extend a key's expiry time.
     /// So may another site (`sites/expiry.rs`).
     pub fn may_delete_expired(&self) -> bool {
-        self.role == Role::Primary
-            && !self.loading
-            && !self.config.import_mode
-            && self.site.is_none()
-            && !self.write_holds.holds_writes(self.now.mono)
+        self.role == Role::Primary && self.site.is_none() && self.may_change(Writer::Expiry).is_ok()
     }
 
     /// Deletes expired keys that no command accesses, examining about `budget` entries. Returns true if no

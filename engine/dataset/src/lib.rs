@@ -7,7 +7,7 @@
 //! - `table`: what a command is; `context`: what the handler of a command on keys gets; `arguments`: shared parsers;
 //! - `lookup`: look-ups, and the one place that notices a changed key; `collections`: reading and editing
 //!   collections; `writes`: storing, moving and flushing; `removal`: the one way out for a key;
-//! - `expiry`, `element_expiry`: expired keys, fields and members;
+//! - `expiry`, `element_expiry`: expired keys, fields and members; `holds`: when data may change;
 //! - `propagation`: the replication stream; `journal`: the keys that have changed;
 //! - `notifications`, `watches`, `blocking`, `tracking`: the clients that learn of a change;
 //! - `indexes`, `cursors`: search; `sites`: active-active replication.
@@ -24,6 +24,7 @@ pub mod cursors;
 pub mod element_expiry;
 pub mod error;
 mod expiry;
+mod holds;
 pub mod hyperloglog;
 pub mod indexes;
 mod journal;
@@ -43,7 +44,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use rand_chacha::ChaCha8Rng;
 use rand_core::{Rng, SeedableRng};
-use squall_clock::{Mono, Now};
+use squall_clock::Now;
 use squall_config::{Config, EvictionPolicy};
 use squall_search::Indexes;
 use squall_store::{Keyspace, LazyFreeQueue, Partitioning, Slot};
@@ -61,6 +62,7 @@ use notifications::Notification;
 pub use client_id::ClientId;
 pub use context::{Blocking, DataContext, SlowFrom, SlowReply};
 pub use error::{CommandError, CommandResult};
+pub use holds::{Hold, Pause, WriteHolds, Writer};
 pub use journal::{Change, Journal, JournalPosition};
 pub use lookup::{Caller, string_of};
 
@@ -123,38 +125,6 @@ const _: () = {
     const fn is_send<T: Send>() {}
     is_send::<Dataset>();
 };
-
-/// Why nothing may be written now. Expired keys are not deleted either, since that is a write.
-#[derive(Clone, Copy, Default, Debug)]
-pub struct WriteHolds {
-    /// `CLIENT PAUSE`.
-    pub pause: Option<Pause>,
-    /// A failover is in progress, or a replica has to catch up.
-    pub by_node: bool,
-    /// This primary of a group has not heard from the others for a moment.
-    pub by_group: bool,
-    /// A shutdown waits for the replicas, at most until then.
-    pub by_shutdown: Option<Mono>,
-}
-
-impl WriteHolds {
-    /// Whether writes are paused, by a client or by a shutdown.
-    pub fn is_paused(&self, now: Mono) -> bool {
-        self.pause.is_some_and(|pause| now < pause.until) || self.by_shutdown.is_some()
-    }
-
-    /// Whether writes are held for any reason. The server then neither expires nor evicts keys.
-    pub fn holds_writes(&self, now: Mono) -> bool {
-        self.by_node || self.by_group || self.is_paused(now)
-    }
-}
-
-/// `CLIENT PAUSE`: its end, and whether it holds back reads as well as writes.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Pause {
-    pub until: Mono,
-    pub includes_reads: bool,
-}
 
 /// Counters for INFO.
 #[derive(Clone, Copy, Default, Debug)]

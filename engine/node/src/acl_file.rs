@@ -7,7 +7,7 @@ use std::collections::VecDeque;
 use bytes::Bytes;
 use squall_commands::acl::Acl;
 use squall_commands::config::Config;
-use squall_commands::{ClientId, Engine, Requester};
+use squall_commands::{ClientId, Engine, ReplyTicket};
 
 use crate::atomic_file::{AtomicWrite, FileRead, FileWork};
 use crate::effect::{DiskDone, DiskOwner, DiskQueue, Effect, Effects};
@@ -20,7 +20,7 @@ pub fn check_users(config: &Config, text: &[u8]) -> Result<(), String> {
 #[derive(Default)]
 pub(crate) struct AclFile {
     current: Option<(AclRequester, FileWork)>,
-    waiting: VecDeque<(Requester, AclRequest)>,
+    waiting: VecDeque<(ReplyTicket, AclRequest)>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -34,7 +34,7 @@ pub(crate) enum AclRequest {
 enum AclRequester {
     /// The node, to go on with its start.
     Start,
-    Client(Requester),
+    Client(ReplyTicket),
 }
 
 impl AclFile {
@@ -47,7 +47,7 @@ impl AclFile {
         &mut self,
         engine: &Engine,
         effects: &mut Effects,
-        requester: Requester,
+        requester: ReplyTicket,
         request: AclRequest,
     ) {
         self.waiting.push_back((requester, request));

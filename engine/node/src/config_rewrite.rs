@@ -4,13 +4,13 @@ use std::io::ErrorKind;
 
 use bytes::{Bytes, BytesMut};
 use squall_commands::config::rewrite::rewrite;
-use squall_commands::{CommandError, Engine, Requester};
+use squall_commands::{CommandError, Engine, ReplyTicket};
 
 use crate::atomic_file::{AtomicWrite, FileRead, FileWork};
 use crate::effect::{DiskDone, DiskError, DiskOwner, DiskQueue, Effects};
 
 pub(crate) struct ConfigRewrite {
-    requester: Requester,
+    requester: ReplyTicket,
     path: String,
     work: FileWork,
 }
@@ -20,7 +20,7 @@ impl ConfigRewrite {
     pub fn start(
         engine: &Engine,
         effects: &mut Effects,
-        requester: Requester,
+        requester: ReplyTicket,
     ) -> Result<ConfigRewrite, CommandError> {
         let path = engine.config.config_file.clone();
         if path.is_empty() {

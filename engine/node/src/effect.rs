@@ -8,8 +8,8 @@ use bytes::Bytes;
 use squall_clock::Nanos;
 use squall_commands::config::Config;
 use squall_commands::node_control::LogLevel;
-use squall_commands::{BlockedOn, ClientId, Engine, Requester};
-use squall_resp::{Output, Reply};
+use squall_commands::{ClientId, Engine, ReplyTicket};
+use squall_resp::Reply;
 
 pub use crate::links::LinkId;
 use crate::links::Links;
@@ -294,16 +294,10 @@ impl Effects {
     pub fn answer(
         &mut self,
         engine: &mut Engine,
-        requester: impl Into<Requester>,
+        requester: impl Into<ReplyTicket>,
         write: impl FnOnce(&mut Reply<'_>),
     ) {
-        let requester = requester.into();
-        let Some(client) = engine.clients.get_mut(requester.client) else { return };
-        let mut reply = Output::new();
-        write(&mut Reply::new(&mut reply, client.session.protocol));
-        client.session.disk_replies.answer(requester, &reply, &mut client.output);
-        client.session.blocked = (!client.session.disk_replies.is_empty()).then_some(BlockedOn::Disk);
-        self.push(Effect::WakeClient(requester.client));
+        self.extend(engine.complete(requester.into(), write).map(Effect::WakeClient));
     }
 
     /// The driver offers the input again that it has buffered for clients.

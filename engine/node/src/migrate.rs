@@ -6,8 +6,7 @@ use bytes::BytesMut;
 use squall_base::Address;
 use squall_clock::Mono;
 use squall_commands::generic::MigrateRequest;
-use squall_commands::session::BlockedOn;
-use squall_commands::{Engine, Requester, Role, Session};
+use squall_commands::{Engine, ReplyTicket, Role, Session};
 use squall_resp::Value;
 
 use crate::effect::{Effects, LinkId};
@@ -19,7 +18,7 @@ pub(crate) struct MigrateJobs {
 }
 
 struct MigrateJob {
-    requester: Requester,
+    requester: ReplyTicket,
     request: MigrateRequest,
     peer: PeerLink,
     /// For each reply so far, whether it was a confirmation.
@@ -44,14 +43,9 @@ impl MigrateJobs {
         let mut peer = PeerLink::connect(engine, effects, Purpose::Migrate, to);
         peer.send(effects, std::mem::take(&mut request.request).freeze());
         peer.expect_replies(request.setup_commands + request.keys.len(), engine.data.now.mono);
-        session.blocked = Some(BlockedOn::Disk);
-        let job = MigrateJob {
-            requester: session.requester(),
-            request,
-            peer,
-            confirmed: Vec::new(),
-            refusal: None,
-        };
+        session.reply_later();
+        let job =
+            MigrateJob { requester: session.ticket(), request, peer, confirmed: Vec::new(), refusal: None };
         self.running.insert(job.peer.id, job);
     }
 

@@ -7,7 +7,7 @@ use bytes::BytesMut;
 use squall_base::Address;
 use squall_clock::{Mono, Nanos};
 use squall_commands::Engine;
-use squall_commands::search::{CallId, ShardCall};
+use squall_commands::tasks::{CallId, ShardCall};
 use squall_resp::Value;
 
 use crate::effect::{Effects, LinkId};
@@ -30,7 +30,7 @@ struct ShardLink {
 
 impl ShardLinks {
     pub fn send_calls(&mut self, engine: &mut Engine, effects: &mut Effects) {
-        for ShardCall { id: call, to: (host, port), request } in engine.search_tasks.take_calls() {
+        for ShardCall { id: call, to: (host, port), request } in engine.tasks.take_calls() {
             let (to, now) = (Address { host, port }, engine.data.now.mono);
             let idle = self.links.extract_if(.., |_, link| link.call.is_none() && link.peer.to == to).next();
             let mut peer = match idle {
@@ -56,7 +56,7 @@ impl ShardLinks {
                 Ok(Some(reply)) => {
                     link.last_used = engine.data.now.mono;
                     if let Some(call) = link.call.take() {
-                        engine.search_tasks.answer(call, reply.value);
+                        engine.tasks.answer(call, reply.value);
                     }
                 }
                 Err(PeerError::Login(error)) => self.fail(engine, effects, id, error),
@@ -78,7 +78,7 @@ impl ShardLinks {
     pub fn fail(&mut self, engine: &mut Engine, effects: &mut Effects, id: LinkId, error: String) {
         effects.close_link(id);
         if let Some(call) = self.links.remove(&id).and_then(|link| link.call) {
-            engine.search_tasks.answer(call, Value::Error(error));
+            engine.tasks.answer(call, Value::Error(error));
         }
     }
 }

@@ -4,7 +4,7 @@
 use squall_clock::{Mono, Nanos};
 use squall_commands::administration::config::ConfigChange;
 use squall_commands::config::Config;
-use squall_commands::{BlockedOn, ClientId, CommandError, CommandResult, Engine, Session};
+use squall_commands::{ClientId, CommandError, CommandResult, Engine, Session};
 
 use crate::effect::{Effect, Effects};
 
@@ -50,7 +50,7 @@ impl Certificates {
                 "ERR CONFIG SET failed - certificates are just being read, try again",
             ));
         }
-        session.blocked = Some(BlockedOn::Disk);
+        session.reply_later();
         let reason = TlsReload::Client { client: session.id, change, wanted: Box::new(wanted.clone()) };
         self.load(effects, &wanted, reason);
         Ok(())

@@ -4,6 +4,7 @@ use rand_core::Rng;
 
 use super::{DEFAULT_USER, Denied, User, all_channels, rules, show};
 use crate::engine::Engine;
+use crate::request::Call;
 use crate::session::ClientId;
 use crate::table::{Argument, Category, Command, CommandLookup, Flag, Group};
 use crate::{CommandError, CommandResult, Context, command_info};
@@ -167,7 +168,7 @@ fn dryrun(context: &mut Context<'_>) -> CommandResult {
     if !row.command.accepts(request.len()) {
         return Err(CommandError::Arity { command: row.full_name.clone() });
     }
-    match user.check(row, request, context.session.db) {
+    match user.check(&Call::new(row, request), context.session.db) {
         Ok(()) => context.reply.ok(),
         Err(denied) => {
             let text = dryrun_message(name, &denied, &row.full_name);

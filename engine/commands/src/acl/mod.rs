@@ -17,18 +17,19 @@ use std::collections::BTreeMap;
 
 use squall_resp::Args;
 
-pub(crate) use commands::ACL;
-use log::{AclLog, DenialContext};
-pub(crate) use user::{Denied, User};
-
 use crate::config::Config;
 use crate::config::choices::PubSubDefault;
 use crate::config::encoding::decoded;
 use crate::engine::Engine;
 use crate::pubsub::SubscriptionKind;
+use crate::request::Call;
 use crate::session::{ClientId, Session};
 use crate::table::Row;
 use crate::{CommandError, CommandResult};
+use log::{AclLog, DenialContext};
+
+pub(crate) use commands::ACL;
+pub(crate) use user::{Denied, User};
 
 pub(crate) const DEFAULT_USER: &[u8] = b"default";
 
@@ -171,12 +172,13 @@ impl Acl {
 
 impl Engine {
     /// Checks the permissions of the session's user. A denied request is logged.
-    pub(crate) fn check_permission(&mut self, session: &Session, row: &Row, args: Args<'_>) -> CommandResult {
+    pub(crate) fn check_permission(&mut self, session: &Session, call: &Call<'_>) -> CommandResult {
+        let row = call.row;
         if !self.acl.has_restrictions() || session.is_primary_link() {
             return Ok(());
         }
         let denied = match self.acl.user(&session.user) {
-            Some(user) => match user.check(row, args, session.db) {
+            Some(user) => match user.check(call, session.db) {
                 Ok(()) => return Ok(()),
                 Err(denied) => denied,
             },
@@ -205,9 +207,9 @@ impl Engine {
 
     /// Whether the session's user may execute a request. `None` if there is no such command.
     pub(crate) fn may_execute(&self, session: &Session, args: Args<'_>) -> Option<bool> {
-        let crate::table::CommandLookup::Row(row) = self.table.find(args) else { return None };
+        let call = Call::find(self.table, args)?;
         let user = self.acl.user(&session.user);
-        Some(session.is_primary_link() || user.is_some_and(|user| user.check(row, args, session.db).is_ok()))
+        Some(session.is_primary_link() || user.is_some_and(|user| user.check(&call, session.db).is_ok()))
     }
 
     /// Whether the session's user may execute a request that reads keys which its arguments do not name.
@@ -215,8 +217,8 @@ impl Engine {
         if !self.acl.has_restrictions() || session.is_primary_link() {
             return true;
         }
-        let crate::table::CommandLookup::Row(row) = self.table.find(args) else { return false };
-        self.acl.user(&session.user).is_some_and(|user| user.may_read_all_keys(row, args, session.db))
+        let Some(call) = Call::find(self.table, args) else { return false };
+        self.acl.user(&session.user).is_some_and(|user| user.may_read_all_keys(&call, session.db))
     }
 
     /// The same for a request that reads only keys with these prefixes.
@@ -230,15 +232,15 @@ impl Engine {
         if !self.acl.has_restrictions() || session.is_primary_link() {
             return true;
         }
-        let crate::table::CommandLookup::Row(row) = self.table.find(args) else { return false };
+        let Some(call) = Call::find(self.table, args) else { return false };
         let user = self.acl.user(&session.user);
-        user.is_some_and(|user| user.may_use_prefixes(row, args, session.db, prefixes, writes))
+        user.is_some_and(|user| user.may_use_prefixes(&call, session.db, prefixes, writes))
     }
 
     /// The same for one key, and for a user by name.
     pub(crate) fn may_read_key(&self, user: &[u8], args: Args<'_>, db: usize, key: &[u8]) -> bool {
-        let crate::table::CommandLookup::Row(row) = self.table.find(args) else { return false };
-        self.acl.user(user).is_some_and(|user| user.may_read_key(row, args, db, key))
+        let Some(call) = Call::find(self.table, args) else { return false };
+        self.acl.user(user).is_some_and(|user| user.may_read_key(&call, db, key))
     }
 
     /// Authenticates for AUTH or HELLO. `command` is the command's name as the client wrote it, for the log.

@@ -7,7 +7,8 @@ use squall_resp::Args;
 use squall_store::glob_match;
 
 use crate::generic::databases::database_number;
-use crate::table::{CommandTable, Flag, KeyFlag, Row};
+use crate::request::Call;
+use crate::table::{CommandTable, Flag, KeyFlag, Operands, Row};
 
 /// A SHA-256 hash as 64 hexadecimal digits.
 pub(super) type PasswordHash = String;
@@ -97,13 +98,14 @@ impl User {
 
     /// Checks a request with the database `db` selected. If all selectors deny it, the result is that of the
     /// selector that came furthest.
-    pub fn check(&self, row: &Row, args: Args<'_>, db: usize) -> Result<(), Denied> {
-        if row.command.flags.has(Flag::NoAuth) {
+    pub fn check(&self, call: &Call<'_>, db: usize) -> Result<(), Denied> {
+        let args = call.args;
+        if call.has(Flag::NoAuth) {
             return Ok(());
         }
         let mut denied = Denied::Command;
         for selector in std::iter::once(&self.root).chain(&self.selectors) {
-            match selector.check(row, args, db) {
+            match selector.check(call, db) {
                 Ok(()) => return Ok(()),
                 Err(further) if denial_rank(&further, args) > denial_rank(&denied, args) => denied = further,
                 Err(_) => {}
@@ -113,38 +115,31 @@ impl User {
     }
 
     /// Whether a selector allows the request and every key to be read.
-    pub fn may_read_all_keys(&self, row: &Row, args: Args<'_>, db: usize) -> bool {
+    pub fn may_read_all_keys(&self, call: &Call<'_>, db: usize) -> bool {
         let reads_all = |selector: &Selector| selector.keys.iter().any(|key| key.pattern == b"*" && key.read);
         std::iter::once(&self.root)
             .chain(&self.selectors)
-            .any(|selector| reads_all(selector) && selector.check(row, args, db).is_ok())
+            .any(|selector| reads_all(selector) && selector.check(call, db).is_ok())
     }
 
     /// Whether the user may execute a request that reads all keys of database 0 with these prefixes, which its arguments do not
     /// name. Indexes belong to that database, whichever is selected.
-    pub fn may_use_prefixes(
-        &self,
-        row: &Row,
-        args: Args<'_>,
-        db: usize,
-        prefixes: &[Vec<u8>],
-        writes: bool,
-    ) -> bool {
+    pub fn may_use_prefixes(&self, call: &Call<'_>, db: usize, prefixes: &[Vec<u8>], writes: bool) -> bool {
         let covers_all = |selector: &Selector| {
             selector.databases.as_ref().is_none_or(|allowed| allowed.contains(&0))
                 && prefixes.iter().all(|prefix| selector.may_use_prefix(prefix, writes))
         };
         let mut selectors = std::iter::once(&self.root).chain(&self.selectors);
-        selectors.any(|selector| selector.check(row, args, db).is_ok() && covers_all(selector))
+        selectors.any(|selector| selector.check(call, db).is_ok() && covers_all(selector))
     }
 
     /// Whether the user may execute a request that reads this key, which its arguments do not name.
-    pub fn may_read_key(&self, row: &Row, args: Args<'_>, db: usize, key: &[u8]) -> bool {
+    pub fn may_read_key(&self, call: &Call<'_>, db: usize, key: &[u8]) -> bool {
         let reads = |selector: &Selector| {
             selector.keys.iter().any(|known| known.read && glob_match(&known.pattern, key))
         };
         let mut selectors = std::iter::once(&self.root).chain(&self.selectors);
-        selectors.any(|selector| reads(selector) && selector.check(row, args, db).is_ok())
+        selectors.any(|selector| reads(selector) && selector.check(call, db).is_ok())
     }
 
     /// Whether the user may subscribe to a channel, or to all channels that match a pattern.
@@ -204,13 +199,14 @@ impl Selector {
         arguments.insert(argument.to_ascii_lowercase());
     }
 
-    fn check(&self, row: &Row, args: Args<'_>, db: usize) -> Result<(), Denied> {
+    fn check(&self, call: &Call<'_>, db: usize) -> Result<(), Denied> {
+        let Call { row, args, .. } = *call;
         if !self.allows_command(row, args) {
             return Err(Denied::Command);
         }
-        self.check_databases(row, args, db)?;
+        self.check_databases(call, db)?;
         if !self.keys.iter().any(|key| key.pattern == b"*" && key.read && key.write) {
-            for found in row.command.find_keys(args).unwrap_or_default() {
+            for found in call.keys() {
                 let key = args.at(found.index);
                 let needs_read = found.flags.has(KeyFlag::Access);
                 let needs_write = [KeyFlag::Insert, KeyFlag::Delete, KeyFlag::Update]
@@ -227,8 +223,13 @@ impl Selector {
                 }
             }
         }
-        let (channels, are_patterns) = channels_of(row, args);
-        match channels.iter().find(|channel| !self.allows_channel(channel, are_patterns)) {
+        let (count, are_patterns) = match row.command.operands {
+            Operands::Message => (1, false),
+            Operands::Channels => (usize::MAX, false),
+            Operands::ChannelPatterns => (usize::MAX, true),
+            _ => return Ok(()),
+        };
+        match args.iter().skip(1).take(count).find(|channel| !self.allows_channel(channel, are_patterns)) {
             Some(channel) => Err(Denied::Channel(channel.to_vec())),
             None => Ok(()),
         }
@@ -244,14 +245,16 @@ impl Selector {
         self.keys.iter().any(covers)
     }
 
-    fn check_databases(&self, row: &Row, args: Args<'_>, db: usize) -> Result<(), Denied> {
+    fn check_databases(&self, call: &Call<'_>, db: usize) -> Result<(), Denied> {
         let Some(allowed) = &self.databases else { return Ok(()) };
         let is_allowed = |number: &[u8]| database_of(number).is_none_or(|number| allowed.contains(&number));
         let is_selected_allowed = || u32::try_from(db).is_ok_and(|db| allowed.contains(&db));
-        if row.full_name == "flushall" || uses_selected_database(row, args) && !is_selected_allowed() {
-            return Err(Denied::Database(args.at(0).to_vec()));
+        let uses_selected = call.has(Flag::WholeDatabase) || !call.keys().is_empty();
+        if call.has(Flag::AllDatabases) || uses_selected && !is_selected_allowed() {
+            return Err(Denied::Database(call.args.at(0).to_vec()));
         }
-        match databases_named(row, args).into_iter().find(|number| !is_allowed(number)) {
+        let Operands::Databases(find) = call.row.command.operands else { return Ok(()) };
+        match find(call.args).into_iter().find(|number| !is_allowed(number)) {
             Some(number) => Err(Denied::Database(number.to_vec())),
             None => Ok(()),
         }
@@ -275,40 +278,7 @@ impl Selector {
     }
 }
 
-/// Whether a request accesses the selected database: some of its keys, or all of them.
-fn uses_selected_database(row: &Row, args: Args<'_>) -> bool {
-    let is_about_all = matches!(
-        row.full_name.as_str(),
-        "clusterscan" | "dbsize" | "flushdb" | "keys" | "randomkey" | "scan"
-    );
-    is_about_all || row.command.find_keys(args).is_some_and(|keys| !keys.is_empty())
-}
-
 /// Parses the number of a database. `None` if no database can have this number.
 pub(super) fn database_of(text: &[u8]) -> Option<u32> {
     database_number(text).ok().and_then(|number| u32::try_from(number).ok())
-}
-
-/// The databases that a request names in its arguments.
-fn databases_named<'a>(row: &Row, args: Args<'a>) -> Vec<&'a [u8]> {
-    match row.full_name.as_str() {
-        "select" => args.get(1).into_iter().collect(),
-        "swapdb" => args.iter().skip(1).collect(),
-        "move" => args.get(2).into_iter().collect(),
-        "copy" => {
-            let named = args.iter().skip(3).position(|word| word.eq_ignore_ascii_case(b"db"));
-            named.and_then(|at| args.get(at + 4)).into_iter().collect()
-        }
-        _ => Vec::new(),
-    }
-}
-
-/// The channels that a request accesses, and whether they are patterns.
-fn channels_of<'a>(row: &Row, args: Args<'a>) -> (Vec<&'a [u8]>, bool) {
-    match row.full_name.as_str() {
-        "publish" | "spublish" => (args.get(1).into_iter().collect(), false),
-        "subscribe" | "ssubscribe" => (args.iter().skip(1).collect(), false),
-        "psubscribe" => (args.iter().skip(1).collect(), true),
-        _ => (Vec::new(), false),
-    }
 }

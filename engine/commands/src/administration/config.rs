@@ -4,9 +4,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use squall_dataset::DataStats;
+use squall_resp::Args;
 
 use super::{ADMIN, ALL_NODES, PLAIN, server};
-use crate::config::{Config, Parameter, SetError};
+use crate::config::{Config, Parameter, Property, SetError};
 use crate::node_control::NodeControl;
 use crate::table::{Argument, Command, Flag, Group};
 use crate::{CommandError, CommandResult, Context, Engine, command_info};
@@ -35,7 +36,8 @@ const SUBCOMMANDS: &[Command] = &[
         .summary("Sets parameters: all of them or none.")
         .arguments(&[
             Argument::block("data", &[Argument::string("parameter"), Argument::string("value")]).multiple()
-        ]),
+        ])
+        .secret_finder(is_secret),
 ];
 
 fn get(context: &mut Context<'_>) -> CommandResult {
@@ -87,7 +89,7 @@ fn set(context: &mut Context<'_>) -> CommandResult {
             let reason = "certificates can't be read within a transaction".to_owned();
             return Err(config_set_error(SetError::Refused { name: change.first_tls_parameter(), reason }));
         }
-        if changes_listeners && !session.disk_replies.is_empty() {
+        if changes_listeners && !session.pending_replies.is_empty() {
             // Replies keep the order of the commands. A command after one that blocks would have to wait for
             // it.
             let reason = "within a transaction it can't follow a command that waits".to_owned();
@@ -209,4 +211,10 @@ fn rewrite(context: &mut Context<'_>) -> CommandResult {
         return Err(CommandError::line("ERR The server is running without a config file"));
     }
     context.node.config_rewrite(context.engine, context.session)
+}
+
+/// The value of a sensitive parameter.
+fn is_secret(args: Args<'_>, index: usize) -> bool {
+    let is_sensitive = |parameter: &Parameter| parameter.properties.has(Property::Sensitive);
+    index % 2 == 1 && Parameter::by_name(args.at(index - 1)).is_some_and(is_sensitive)
 }

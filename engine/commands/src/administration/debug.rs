@@ -7,7 +7,7 @@ use super::debug_protocol::protocol;
 use super::{ADMIN, server};
 use crate::config::Config;
 use crate::node_control::LogLevel;
-use crate::table::{Argument, Command};
+use crate::table::{Argument, Command, Flag};
 use crate::{CommandError, CommandResult, Context, Engine, command_info};
 
 /// The subcommands of DEBUG have no rows, so clients do not see them in COMMAND.
@@ -15,7 +15,8 @@ pub(super) const DEBUG: Command = server("debug", -2, debug, ADMIN)
     .sending(Sending::SnapshotIfReload)
     .complexity("Depends on subcommand.")
     .summary("Inspects and manipulates the server, for tests.")
-    .arguments(&[Argument::string("subcommand"), Argument::string("arg").optional().multiple()]);
+    .arguments(&[Argument::string("subcommand"), Argument::string("arg").optional().multiple()])
+    .with_flag(Flag::Sleeps);
 
 const NOT_ALLOWED: &str = "ERR DEBUG command not allowed. If the enable-debug-command option is set to \"local\", \
 you can run it from a local connection, otherwise you need to set this option in the configuration file, and then \

@@ -98,7 +98,8 @@ pub const COMMANDS: &[Command] = &[
     server("time", 1, time, &[Flag::Loading, Flag::Stale, Flag::Fast])
         .since("2.6.0")
         .tips(&["nondeterministic_output"])
-        .summary("Returns the server's time: Unix seconds, and microseconds."),
+        .summary("Returns the server's time: Unix seconds, and microseconds.")
+        .with_flag(Flag::ReadsClock),
 ];
 
 fn module_list(context: &mut Context<'_>) -> CommandResult {

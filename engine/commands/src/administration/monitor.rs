@@ -1,7 +1,5 @@
 //! MONITOR: shows every executed command to the clients that called it, without secrets.
 
-use std::ops::Range;
-
 use squall_resp::{Args, Output, Reply};
 
 use crate::engine::Engine;
@@ -57,38 +55,9 @@ pub(crate) fn feed_monitors(
 /// Whether the argument at `index` may be a password or the name of its user.
 pub(crate) fn is_secret(row: &Row, args: Args<'_>, index: usize) -> bool {
     let name_len = if row.parent.is_some() { 2 } else { 1 };
-    if !row.command.flags.has(Flag::Secret) || index < name_len {
-        return false;
-    }
-    match row.full_name.as_str() {
-        "hello" => {
-            let before = |distance: usize| index.checked_sub(distance).and_then(|at| args.get(at));
-            let follows = |word: Option<&[u8]>| word.is_some_and(|word| word.eq_ignore_ascii_case(b"auth"));
-            follows(before(1)) || follows(before(2))
-        }
-        "config|set" => {
-            index > 2 && {
-                let parameter = crate::config::Parameter::by_name(args.at(index - 1));
-                index % 2 == 1
-                    && parameter
-                        .is_some_and(|parameter| parameter.properties.has(crate::config::Property::Sensitive))
-            }
-        }
-        "migrate" => migrate_credentials(args).contains(&index),
-        _ => true,
-    }
-}
-
-/// The arguments after MIGRATE's option AUTH or AUTH2.
-fn migrate_credentials(args: Args<'_>) -> Range<usize> {
-    let is = |index: usize, word: &[u8]| args.at(index).eq_ignore_ascii_case(word);
-    let options = 6..args.len();
-    // Whatever follows KEYS is a key.
-    match options.into_iter().find(|&index| is(index, b"auth") || is(index, b"auth2") || is(index, b"keys")) {
-        Some(index) if is(index, b"auth") => index + 1..index + 2,
-        Some(index) if is(index, b"auth2") => index + 1..index + 3,
-        _ => 0..0,
-    }
+    row.command.flags.has(Flag::Secret)
+        && index >= name_len
+        && row.command.secret_finder.is_none_or(|is_secret| is_secret(args, index))
 }
 
 /// Appends an argument in double quotes, escaped as in `redis-cli`.

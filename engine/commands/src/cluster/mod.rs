@@ -11,6 +11,7 @@ mod slot_loss;
 pub mod slot_stats;
 
 pub use endpoint_kind::EndpointKind;
+pub(crate) use routing::Redirect;
 pub use routing::{NodeAddress, Routing, SlotOwner};
 pub use slot_stats::SlotStats;
 pub(crate) use slot_stats::{SlotUsage, encoded_len};
@@ -69,7 +70,9 @@ pub const COMMANDS: &[Command] = &[
             Argument::integer("count").token("COUNT").optional(),
             Argument::string("type").token("TYPE").optional(),
             Argument::integer("slot").token("SLOT").optional(),
-        ]),
+        ])
+        .with_flag(Flag::ScansCluster)
+        .with_flag(Flag::WholeDatabase),
     command("readonly", 1, readonly, &[Flag::Fast, Flag::Loading, Flag::Stale])
         .acl(&[Category::Connection])
         .summary("Enables reads from a replica for this connection."),

@@ -4,13 +4,14 @@
 
 use std::collections::BTreeSet;
 
-use squall_resp::Args;
 use squall_store::{SLOT_COUNT, Slot, slot_of};
 
 use super::EndpointKind;
+use crate::admission::Admission;
 use crate::node_status::GroupService;
+use crate::request::{Call, Request};
 use crate::session::Session;
-use crate::table::{CommandLookup, Flag, Row};
+use crate::table::{Flag, Row};
 use crate::{CommandError, Engine};
 
 /// The host and the port at which nodes reach a node as its clients.
@@ -153,6 +154,20 @@ impl Routing {
     }
 }
 
+/// A request belongs to another node.
+pub(crate) struct Redirect {
+    kind: RedirectKind,
+    slot: Slot,
+    /// The node's number.
+    to: u16,
+}
+
+enum RedirectKind {
+    Moved,
+    /// Only this request, because the slot is on its way.
+    Ask,
+}
+
 /// What the routing decision needs to know of a request's keys.
 struct RoutedKeys {
     slot: Slot,
@@ -165,60 +180,68 @@ struct RoutedKeys {
 }
 
 impl Engine {
-    /// Checks that this node serves the keys of a request. Returns their slot, or the redirection as an
-    /// error.
+    /// Checks that this node serves the keys of a request in the database `db`, and returns their slot. `asking`: the
+    /// client has sent ASKING.
     pub(crate) fn route(
         &self,
-        row: &'static Row,
-        session: &mut Session,
-        args: Args<'_>,
-    ) -> Result<Option<Slot>, CommandError> {
+        request: &Request<'_>,
+        session: &Session,
+        db: usize,
+        asking: bool,
+    ) -> Result<Option<Slot>, Admission> {
         let Some(routing) = &self.routing else { return Ok(None) };
-        let asking = std::mem::take(&mut session.asking) || row.command.flags.has(Flag::Asking);
-        let Some(keys) = self.routed_keys(row, session, args)? else { return Ok(None) };
+        let row = request.call.row;
+        let asking = asking || row.command.flags.has(Flag::Asking);
+        let Some(keys) = self.routed_keys(request, db)? else { return Ok(None) };
         let slot = keys.slot;
         let owner = routing.owner(slot);
         if owner == SlotOwner::Unassigned {
-            return Err(CommandError::line("CLUSTERDOWN Hash slot not served"));
+            return Err(CommandError::line("CLUSTERDOWN Hash slot not served").into());
         }
-        let reads = self.only_reads(row, session);
+        let reads = request.only_reads();
         if !routing.cluster_is_up {
             self.check_cluster_down(row, reads)?;
         }
-        let is_migrate = row.full_name == "migrate";
-        if is_migrate && keys.is_open {
+        if row.command.flags.has(Flag::SendsKeys) && keys.is_open {
             return Ok(Some(slot));
         }
         if owner == SlotOwner::ThisNode && !self.leads_shard() {
             // Another member of the group is about to take the slots.
-            return Err(CommandError::line("CLUSTERDOWN Hash slot not served"));
+            return Err(CommandError::line("CLUSTERDOWN Hash slot not served").into());
         }
-        let redirect = |word, to| {
-            let endpoint_kind = EndpointKind::of(session, &self.config);
-            Err(CommandError::line(routing.redirect_line(word, slot, to, endpoint_kind)))
-        };
+        let redirect = |kind, to| Err(Admission::Redirect(Redirect { kind, slot, to }));
         // Every node of a shard serves its shard channels.
         let may_be_here = session.read_only && reads || row.command.flags.has(Flag::PubSub);
         const TRY_AGAIN: &str = "TRYAGAIN Multiple keys request during rehashing of slot";
         match owner {
             SlotOwner::ThisNode if keys.missing == 0 => Ok(Some(slot)),
             SlotOwner::ThisNode => match routing.migrating_to(slot) {
-                Some(_) if keys.missing < keys.count => Err(CommandError::line(TRY_AGAIN)),
-                Some(to) => redirect("ASK", to),
+                Some(_) if keys.missing < keys.count => Err(CommandError::line(TRY_AGAIN).into()),
+                Some(to) => redirect(RedirectKind::Ask, to),
                 None => Ok(Some(slot)),
             },
             SlotOwner::OtherNode(_) if asking && routing.importing.contains(&slot) => {
                 match keys.count > 1 && keys.missing > 0 {
-                    true => Err(CommandError::line(TRY_AGAIN)),
+                    true => Err(CommandError::line(TRY_AGAIN).into()),
                     false => Ok(Some(slot)),
                 }
             }
             SlotOwner::OtherNode(number) if may_be_here && routing.my_primary == Some(number) => {
                 Ok(Some(slot))
             }
-            SlotOwner::OtherNode(number) => redirect("MOVED", number),
+            SlotOwner::OtherNode(number) => redirect(RedirectKind::Moved, number),
             SlotOwner::Unassigned => unreachable!("rejected above"),
         }
+    }
+
+    pub(crate) fn redirect_error(&self, redirect: Redirect, session: &Session) -> CommandError {
+        let routing = self.routing.as_ref().expect("only a node of a cluster redirects");
+        let word = match redirect.kind {
+            RedirectKind::Moved => "MOVED",
+            RedirectKind::Ask => "ASK",
+        };
+        let endpoint_kind = EndpointKind::of(session, &self.config);
+        CommandError::line(routing.redirect_line(word, redirect.slot, redirect.to, endpoint_kind))
     }
 
     /// False if the shard is a group that this node does not lead.
@@ -231,20 +254,16 @@ impl Engine {
         self.routing.as_ref().is_some_and(|routing| !routing.paused_slots.is_empty())
     }
 
-    pub(crate) fn is_slot_paused(&self, slot: Slot) -> bool {
-        self.routing.as_ref().is_some_and(|routing| routing.paused_slots.contains(&slot))
-    }
-
-    /// Whether the request has to wait until the owner of its slot is known. A request for all keys waits,
-    /// too.
-    pub(crate) fn must_wait_for_slot(&self, row: &'static Row, session: &Session, args: Args<'_>) -> bool {
-        let Some(routing) = self.routing.as_ref().filter(|routing| !routing.paused_slots.is_empty()) else {
-            return false;
-        };
-        match self.routed_keys(row, session, args) {
-            Ok(Some(keys)) => routing.paused_slots.contains(&keys.slot),
-            Ok(None) => matches!(row.full_name.as_str(), "flushall" | "flushdb"),
-            Err(_) => false,
+    /// The slot for whose new owner the request has to wait. A flush waits for any.
+    pub(crate) fn awaited_slot(&self, request: &Request<'_>, db: usize) -> Option<Slot> {
+        let paused = &self.routing.as_ref()?.paused_slots;
+        let (first, call) = (*paused.first()?, &request.call);
+        match self.routed_keys(request, db).ok()? {
+            Some(keys) => paused.contains(&keys.slot).then_some(keys.slot),
+            None => {
+                let is_about_all = call.has(Flag::WholeDatabase) || call.has(Flag::AllDatabases);
+                (is_about_all && call.has(Flag::Write)).then_some(first)
+            }
         }
     }
 
@@ -264,65 +283,27 @@ impl Engine {
     }
 
     /// The common slot of a request's keys. For EXEC, that of all queued requests. `None` without keys.
-    fn routed_keys(
-        &self,
-        row: &'static Row,
-        session: &Session,
-        args: Args<'_>,
-    ) -> Result<Option<RoutedKeys>, CommandError> {
+    fn routed_keys(&self, request: &Request<'_>, db: usize) -> Result<Option<RoutedKeys>, CommandError> {
         let mut keys = None;
-        match session.transaction.as_ref().filter(|_| row.full_name == "exec") {
-            None => self.add_keys(row, session.db, args, &mut keys)?,
-            Some(transaction) => {
-                for request in &transaction.queued {
-                    if let CommandLookup::Row(row) = self.table.find(request.as_args()) {
-                        self.add_keys(row, session.db, request.as_args(), &mut keys)?;
-                    }
+        let starts_scan = |call: &Call<'_>| call.has(Flag::ScansCluster) && call.args.at(1) == b"0";
+        for call in request.calls().iter().filter(|call| !starts_scan(call)) {
+            for key in call.key_names() {
+                let slot = slot_of(key);
+                let keys = keys.get_or_insert_with(|| {
+                    let is_open = self.routing.as_ref().is_some_and(|routing| routing.is_open(slot));
+                    RoutedKeys { slot, is_open, count: 0, missing: 0 }
+                });
+                if keys.slot != slot {
+                    return Err(CommandError::line("CROSSSLOT Keys in request don't hash to the same slot"));
+                }
+                keys.count += 1;
+                if keys.is_open && !call.has(Flag::PubSub) {
+                    let entry = self.data.keyspace.db(db).lookup(key);
+                    keys.missing +=
+                        usize::from(entry.is_none_or(|entry| entry.is_expired(self.data.now.unix_ms())));
                 }
             }
         }
         Ok(keys)
-    }
-
-    fn add_keys(
-        &self,
-        row: &Row,
-        db: usize,
-        args: Args<'_>,
-        keys: &mut Option<RoutedKeys>,
-    ) -> Result<(), CommandError> {
-        // Any node can answer the first call of a scan over the cluster.
-        if row.full_name == "clusterscan" && args.at(1) == b"0" {
-            return Ok(());
-        }
-        // The command itself reports invalid arguments.
-        let Some(found) = row.command.find_keys(args) else { return Ok(()) };
-        for key in found {
-            let key = args.at(key.index);
-            let slot = slot_of(key);
-            let keys = keys.get_or_insert_with(|| {
-                let is_open = self.routing.as_ref().is_some_and(|routing| routing.is_open(slot));
-                RoutedKeys { slot, is_open, count: 0, missing: 0 }
-            });
-            if keys.slot != slot {
-                return Err(CommandError::line("CROSSSLOT Keys in request don't hash to the same slot"));
-            }
-            keys.count += 1;
-            if keys.is_open && !row.command.flags.has(Flag::PubSub) {
-                let entry = self.data.keyspace.db(db).lookup(key);
-                keys.missing +=
-                    usize::from(entry.is_none_or(|entry| entry.is_expired(self.data.now.unix_ms())));
-            }
-        }
-        Ok(())
-    }
-
-    fn only_reads(&self, row: &Row, session: &Session) -> bool {
-        match session.transaction.as_ref().filter(|_| row.full_name == "exec") {
-            None => row.command.flags.has(Flag::ReadOnly),
-            Some(transaction) => transaction.queued.iter().all(|request| {
-                matches!(self.table.find(request.as_args()), CommandLookup::Row(row) if !row.command.flags.has(Flag::Write))
-            }),
-        }
     }
 }

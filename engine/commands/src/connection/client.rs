@@ -59,7 +59,8 @@ const CONDITIONS: &[Argument] = &[
 pub(super) const CLIENT: Command = Command::container("client", SUBCOMMANDS)
     .group(Group::Connection)
     .since("2.4.0")
-    .summary("Client connections.");
+    .summary("Client connections.")
+    .with_flag(Flag::KeepsCachingChoice);
 
 const fn subcommand(
     name: &'static str,
@@ -180,7 +181,10 @@ const SUBCOMMANDS: &[Command] = &[
             )
             .optional(),
         ]),
-    subcommand("unpause", 2, unpause, ADMIN).since("6.2.0").summary("Ends CLIENT PAUSE."),
+    subcommand("unpause", 2, unpause, ADMIN)
+        .since("6.2.0")
+        .summary("Ends CLIENT PAUSE.")
+        .with_flag(Flag::EndsPause),
 ];
 
 /// Checks a client name. It must not contain blanks or control characters, because CLIENT LIST shows it.

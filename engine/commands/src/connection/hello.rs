@@ -1,6 +1,6 @@
 //! HELLO and AUTH: protocol version and authentication.
 
-use squall_resp::Protocol;
+use squall_resp::{Args, Protocol};
 
 use super::{CONNECTION, client};
 use crate::administration::modules::reply_modules;
@@ -32,7 +32,8 @@ pub(super) const HELLO: Command = Command::new("hello", -1, hello)
             Argument::string("clientname").token("SETNAME").optional(),
         ],
     )
-    .optional()]);
+    .optional()])
+    .secret_finder(is_secret);
 
 pub(super) const AUTH: Command = Command::new("auth", -2, auth)
     .group(Group::Connection)
@@ -147,4 +148,9 @@ fn reply_server_info(context: &mut Context<'_>, protocol: Protocol) {
         reply.bulk_str("availability_zone");
         reply.bulk_str(zone);
     }
+}
+
+/// The two arguments after AUTH.
+fn is_secret(args: Args<'_>, index: usize) -> bool {
+    (index.saturating_sub(2)..index).any(|at| args.at(at).eq_ignore_ascii_case(b"auth"))
 }

@@ -20,7 +20,8 @@ pub const COMMANDS: &[Command] = &[
         .acl(CONNECTION)
         .tips(&["request_policy:all_shards", "response_policy:all_succeeded"])
         .summary("Returns PONG, or the given message.")
-        .arguments(&[Argument::string("message").optional()]),
+        .arguments(&[Argument::string("message").optional()])
+        .with_flag(Flag::ReportsDisk),
     Command::new("echo", 2, echo)
         .group(Group::Connection)
         .flags(&[Flag::Loading, Flag::Stale, Flag::Fast])

@@ -8,20 +8,23 @@ mod library;
 mod listing;
 mod manage;
 
-use library::{Library, LibraryFunction};
-pub(crate) use library::{LoadingLibrary, register};
-
 use crate::engine::Engine;
 use crate::scripts::vm::{Vm, VmKind};
-use crate::scripts::{ARGUMENTS_TAIL, ScriptSpec, keys_len, runs, runs_read_only};
-use crate::table::{Argument, Category, Command, Flag, Group};
-use crate::{CommandError, CommandResult, Context, command_info, scripts};
+use crate::scripts::{self, ARGUMENTS_TAIL, ScriptSpec, keys_len, runs, runs_read_only};
+use crate::table::{Argument, Category, Command, Flag, Group, Operands};
+use crate::{CommandError, CommandResult, Context, command_info};
+use library::{Library, LibraryFunction};
+pub(crate) use library::{LoadingLibrary, register};
 
 const FUNCTION: &[Argument] =
     &[Argument::string("function"), ARGUMENTS_TAIL[0], ARGUMENTS_TAIL[1], ARGUMENTS_TAIL[2]];
 
 pub const COMMANDS: &[Command] = &[
-    runs("fcall", fcall).since("7.0.0").summary("Calls a function.").arguments(FUNCTION),
+    runs("fcall", fcall)
+        .since("7.0.0")
+        .summary("Calls a function.")
+        .arguments(FUNCTION)
+        .operands(Operands::Function),
     runs_read_only("fcall_ro", fcall)
         .since("7.0.0")
         .summary("Calls a read-only function.")

@@ -9,7 +9,7 @@ use super::keys::*;
 use super::object::*;
 use super::rename_and_copy::*;
 use super::sort::*;
-use crate::table::{Argument, Category, Command, Flag, Group, KeyFlag, KeySpec};
+use crate::table::{Argument, Category, Command, Flag, Group, KeyFlag, KeySpec, Operands};
 
 pub const COMMANDS: &[Command] = &[
     Command::on_data("copy", -3, copy)
@@ -28,7 +28,8 @@ pub const COMMANDS: &[Command] = &[
             Argument::key("destination", 1),
             Argument::integer("destination-db").token("DB").optional(),
             Argument::pure_token("replace", "REPLACE").optional(),
-        ]),
+        ])
+        .operands(Operands::Databases(database_of_copy)),
     Command::on_data("del", -2, del)
         .group(Group::Generic)
         .flags(&[Flag::Write])
@@ -127,7 +128,8 @@ pub const COMMANDS: &[Command] = &[
         .since("1.0.0")
         .complexity("O(N) with N the number of keys in the database")
         .summary("Returns all keys that match a pattern.")
-        .arguments(&[Argument::pattern("pattern")]),
+        .arguments(&[Argument::pattern("pattern")])
+        .with_flag(Flag::WholeDatabase),
     super::migrate::MIGRATE,
     Command::on_data("move", 3, move_key)
         .group(Group::Generic)
@@ -137,7 +139,8 @@ pub const COMMANDS: &[Command] = &[
         .since("1.0.0")
         .complexity("O(1)")
         .summary("Moves a key to another database.")
-        .arguments(&[Argument::key("key", 0), Argument::integer("db")]),
+        .arguments(&[Argument::key("key", 0), Argument::integer("db")])
+        .operands(Operands::Databases(|args| args.get(2).into_iter().collect())),
     Command::container(
         "object",
         &[
@@ -280,7 +283,8 @@ pub const COMMANDS: &[Command] = &[
         .tips(&["request_policy:all_shards", "response_policy:special", "nondeterministic_output"])
         .since("1.0.0")
         .complexity("O(1)")
-        .summary("Returns a random key."),
+        .summary("Returns a random key.")
+        .with_flag(Flag::WholeDatabase),
     Command::on_data("rename", 3, rename)
         .group(Group::Generic)
         .flags(&[Flag::Write])
@@ -356,7 +360,8 @@ pub const COMMANDS: &[Command] = &[
             Argument::pattern("pattern").token("MATCH").optional(),
             Argument::integer("count").token("COUNT").optional(),
             Argument::string("type").token("TYPE").since("6.0.0").optional(),
-        ]),
+        ])
+        .with_flag(Flag::WholeDatabase),
     Command::on_data("touch", -2, touch)
         .group(Group::Generic)
         .flags(&[Flag::Fast, Flag::ReadOnly])
@@ -404,7 +409,8 @@ pub const COMMANDS: &[Command] = &[
         .tips(&["request_policy:all_shards", "response_policy:agg_sum"])
         .since("1.0.0")
         .complexity("O(1)")
-        .summary("Returns the number of keys in the database."),
+        .summary("Returns the number of keys in the database.")
+        .with_flag(Flag::WholeDatabase),
     Command::new("flushall", -1, flushall)
         .sending(Sending::FlushAll)
         .group(Group::Server)
@@ -422,7 +428,8 @@ pub const COMMANDS: &[Command] = &[
                 Argument::pure_token("sync", "SYNC").since("6.2.0"),
             ],
         )
-        .optional()]),
+        .optional()])
+        .with_flag(Flag::AllDatabases),
     Command::on_data("flushdb", -1, flushdb)
         .sending(Sending::Flush)
         .group(Group::Server)
@@ -440,7 +447,8 @@ pub const COMMANDS: &[Command] = &[
                 Argument::pure_token("sync", "SYNC").since("6.2.0"),
             ],
         )
-        .optional()]),
+        .optional()])
+        .with_flag(Flag::WholeDatabase),
     Command::on_data("swapdb", 3, swapdb)
         .sending(Sending::Refused("other sites' writes may be on their way"))
         .group(Group::Server)
@@ -449,7 +457,9 @@ pub const COMMANDS: &[Command] = &[
         .since("4.0.0")
         .complexity("O(1)")
         .summary("Swaps two databases.")
-        .arguments(&[Argument::integer("index1"), Argument::integer("index2")]),
+        .arguments(&[Argument::integer("index1"), Argument::integer("index2")])
+        .with_flag(Flag::SwapsDatabases)
+        .operands(Operands::Databases(|args| args.iter().skip(1).collect())),
     Command::new("select", 2, select)
         .group(Group::Connection)
         .flags(&[Flag::Fast, Flag::Loading, Flag::Stale, Flag::MonitorAfter])
@@ -457,7 +467,8 @@ pub const COMMANDS: &[Command] = &[
         .since("1.0.0")
         .complexity("O(1)")
         .summary("Selects the database of the connection.")
-        .arguments(&[Argument::integer("index")]),
+        .arguments(&[Argument::integer("index")])
+        .operands(Operands::Databases(|args| args.iter().skip(1).collect())),
     Command::new("sort", -2, sort)
         .group(Group::Generic)
         .flags(&[Flag::DenyOom, Flag::MovableKeys, Flag::Write])

@@ -6,10 +6,8 @@ use squall_clock::Nanos;
 use squall_resp::{Args, encode_command};
 use squall_store::rdb;
 
-use crate::session::Session;
-use crate::table::{
-    Argument, BeginSearch, Category, Command, CommandLookup, FindKeys, Flag, Group, KeyFlag, KeySpec, Row,
-};
+use crate::request::{Call, Request};
+use crate::table::{Argument, BeginSearch, Category, Command, FindKeys, Flag, Group, KeyFlag, KeySpec};
 use crate::{CommandError, CommandResult, Context, Engine};
 
 /// A MIGRATE command for the node to execute.
@@ -57,7 +55,9 @@ pub(super) const MIGRATE: Command = Command::new("migrate", -6, migrate)
             .since("6.0.0")
             .optional(),
         Argument::string("key").token("KEYS").since("3.0.6").optional().multiple(),
-    ]);
+    ])
+    .with_flag(Flag::SendsKeys)
+    .secret_finder(is_secret);
 
 /// The single key, or those after KEYS. With both, the command is an error, and has none.
 fn find_keys(args: Args<'_>) -> Option<Vec<crate::table::FoundKey>> {
@@ -180,27 +180,14 @@ fn parse(context: &Context<'_>) -> Result<Options, CommandError> {
 impl Engine {
     /// Whether a request may write to a key that MIGRATE has sent. Scripts may write to any key, and SWAPDB moves the
     /// keys to another database, so both wait.
-    pub(crate) fn writes_to_migrating_keys(&self, row: &Row, session: &Session, args: Args<'_>) -> bool {
-        if self.migrating_keys.is_empty() {
-            return false;
-        }
-        let writes = |row: &Row, args: Args<'_>| {
-            if row.command.flags.is_writing_script() || row.full_name == "swapdb" {
-                return true;
-            }
-            let keys = row.command.flags.has(Flag::Write).then(|| row.command.find_keys(args)).flatten();
-            keys.is_some_and(|keys| {
-                let is_in_transit =
-                    |index| self.migrating_keys.contains(&(session.db, args.at(index).to_vec()));
-                keys.iter().any(|key| is_in_transit(key.index))
-            })
+    pub(crate) fn writes_to_migrating_keys(&self, request: &Request<'_>, db: usize) -> bool {
+        let is_in_transit = |key: &[u8]| self.migrating_keys.contains(&(db, key.to_vec()));
+        let writes = |call: &Call<'_>| {
+            call.row.command.flags.is_writing_script()
+                || call.has(Flag::SwapsDatabases)
+                || call.has(Flag::Write) && call.key_names().any(is_in_transit)
         };
-        match session.transaction.as_ref().filter(|_| row.full_name == "exec") {
-            None => writes(row, args),
-            Some(transaction) => transaction.queued.iter().any(|request| {
-                matches!(self.table.find(request.as_args()), CommandLookup::Row(row) if writes(row, request.as_args()))
-            }),
-        }
+        !self.migrating_keys.is_empty() && request.calls().iter().any(writes)
     }
 
     /// Ends a MIGRATE: deletes the keys that arrived, and allows writes to the others.
@@ -213,5 +200,16 @@ impl Engine {
             }
         }
         self.data.propagation.finish_request();
+    }
+}
+
+/// The arguments after the option AUTH or AUTH2.
+fn is_secret(args: Args<'_>, index: usize) -> bool {
+    let is = |at: usize, word: &[u8]| args.at(at).eq_ignore_ascii_case(word);
+    // Whatever follows KEYS is a key.
+    match (6..args.len()).find(|&at| is(at, b"auth") || is(at, b"auth2") || is(at, b"keys")) {
+        Some(at) if is(at, b"auth") => index == at + 1,
+        Some(at) if is(at, b"auth2") => (at + 1..at + 3).contains(&index),
+        _ => false,
     }
 }

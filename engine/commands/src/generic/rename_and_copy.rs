@@ -1,5 +1,7 @@
 //! RENAME, RENAMENX, COPY, MOVE.
 
+use squall_resp::Args;
+
 use super::databases::{database, database_number};
 use crate::config::EventClass;
 use crate::{CommandError, CommandResult, DataContext};
@@ -103,4 +105,10 @@ impl CopyOptions {
 
 fn same_object() -> CommandError {
     CommandError::line("ERR source and destination objects are the same")
+}
+
+/// The argument of COPY's option DB.
+pub(super) fn database_of_copy(args: Args<'_>) -> Vec<&[u8]> {
+    let named = args.iter().skip(3).position(|word| word.eq_ignore_ascii_case(b"db"));
+    named.and_then(|at| args.get(at + 4)).into_iter().collect()
 }

@@ -14,9 +14,10 @@ pub use message::Message;
 use squall_dataset::sites::Sending;
 
 use crate::command_info;
-use crate::table::{Argument, Command, Flag, Group, KeyFlag, KeySpec};
+use crate::table::{Argument, Command, Flag, Group, KeyFlag, KeySpec, Operands};
 use publish::*;
 use subscribe::*;
+
 pub use subscriptions::{SubscriptionCounts, SubscriptionKind, Subscriptions};
 
 const SUBSCRIBE: &[Flag] =
@@ -43,7 +44,8 @@ pub const COMMANDS: &[Command] = &[
         .since("2.0.0")
         .complexity("O(N) where N is the number of channels.")
         .summary("Subscribes to channels.")
-        .arguments(&[Argument::string("channel").multiple()]),
+        .arguments(&[Argument::string("channel").multiple()])
+        .operands(Operands::Channels),
     command("unsubscribe", -1, unsubscribe, UNSUBSCRIBE)
         .since("2.0.0")
         .complexity("O(N) where N is the number of channels.")
@@ -53,7 +55,8 @@ pub const COMMANDS: &[Command] = &[
         .since("2.0.0")
         .complexity("O(N) where N is the number of patterns.")
         .summary("Subscribes to the channels that match patterns.")
-        .arguments(&[Argument::pattern("pattern").multiple()]),
+        .arguments(&[Argument::pattern("pattern").multiple()])
+        .operands(Operands::ChannelPatterns),
     command("punsubscribe", -1, punsubscribe, UNSUBSCRIBE)
         .since("2.0.0")
         .complexity("O(N) where N is the number of patterns.")
@@ -64,7 +67,8 @@ pub const COMMANDS: &[Command] = &[
         .since("7.0.0")
         .complexity("O(N) where N is the number of shard channels.")
         .summary("Subscribes to shard channels.")
-        .arguments(&[Argument::string("shardchannel").multiple()]),
+        .arguments(&[Argument::string("shardchannel").multiple()])
+        .operands(Operands::Channels),
     command("sunsubscribe", -1, sunsubscribe, UNSUBSCRIBE)
         .keys(SHARD_CHANNELS)
         .since("7.0.0")
@@ -76,13 +80,17 @@ pub const COMMANDS: &[Command] = &[
         .since("2.0.0")
         .complexity("O(N+M) where N is the number of listeners and M the number of patterns.")
         .summary("Publishes a message to a channel.")
-        .arguments(&[Argument::string("channel"), Argument::string("message")]),
+        .arguments(&[Argument::string("channel"), Argument::string("message")])
+        .with_flag(Flag::PausedWithWrites)
+        .operands(Operands::Message),
     command("spublish", 3, spublish, PUBLISH)
         .keys(SHARD_CHANNEL)
         .since("7.0.0")
         .complexity("O(N) where N is the number of listeners.")
         .summary("Publishes a message to a shard channel.")
-        .arguments(&[Argument::string("shardchannel"), Argument::string("message")]),
+        .arguments(&[Argument::string("shardchannel"), Argument::string("message")])
+        .with_flag(Flag::PausedWithWrites)
+        .operands(Operands::Message),
     Command::container("pubsub", PUBSUB)
         .group(Group::PubSub)
         .since("2.8.0")

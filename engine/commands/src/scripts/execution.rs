@@ -20,14 +20,16 @@ use super::api::SPARE_BYTES_MAX;
 use super::coroutine::{ScriptCoroutine, Step};
 use super::vm::{EngineResponse, ScriptCall, ScriptRequest, VmKind};
 use super::{Scripts, flags};
+use crate::admission::{Admission, OUT_OF_MEMORY};
 use crate::clients::Client;
-use crate::dispatch::{OUT_OF_MEMORY, RunningCommand};
+use crate::dispatch::RunningCommand;
 use crate::engine::Engine;
 use crate::eviction::EvictionOutcome;
 use crate::hash_import::FieldSets;
+use crate::request::{Call, Request};
 use crate::session::{BlockedOn, ClientId, Session};
-use crate::table::{CommandLookup, Flag, Row};
-use crate::{CommandError, CommandResult, Context, NodeControl, Role, transactions};
+use crate::table::{CommandLookup, Flag, Operands, Row};
+use crate::{CommandError, CommandResult, Context, Hold, NodeControl, Role, transactions};
 
 /// The duration of a time slice in simulation, where computing takes no time: the next slice is due after it.
 const SLICE: Nanos = Nanos::from_millis(1);
@@ -304,7 +306,7 @@ impl Engine {
                 self.data.caller.in_script = true;
                 // Without this, a script that waits in a loop with TIME would never end.
                 let busy_threshold = Nanos::from_millis(self.config.busy_reply_threshold_ms);
-                if row.full_name == "time"
+                if row.command.flags.has(Flag::ReadsClock)
                     && script.last_slice.mono.since(script.started.mono) >= busy_threshold
                 {
                     self.data.now = script.last_slice;
@@ -351,12 +353,12 @@ impl Engine {
             return Err(CommandError::line("ERR Can not execute the command on a stale replica"));
         }
         let in_script = std::mem::replace(&mut self.data.caller.in_script, true);
-        let allowed = self.check_permission(session, row, args);
+        let allowed = self.check_permission(session, &Call::new(row, args));
         self.data.caller.in_script = in_script;
         allowed?;
         let writes = command_flags.has(Flag::Write)
             || command_flags.has(Flag::MayReplicate)
-            || matches!(row.full_name.as_str(), "publish" | "spublish");
+            || matches!(row.command.operands, Operands::Message);
         if writes && script.flags.has(flags::NO_WRITES) {
             return Err(CommandError::line("ERR Write commands are not allowed from read-only scripts."));
         }
@@ -385,19 +387,19 @@ impl Engine {
     fn check_script_keys(
         &mut self,
         script: &mut ActiveScript,
-        session: &mut Session,
+        session: &Session,
         row: &'static Row,
         args: Args<'_>,
     ) -> CommandResult {
         if self.routing.is_none() || session.is_primary_link() {
             return Ok(());
         }
-        let callers_db = std::mem::replace(&mut session.db, script.db);
-        session.asking = script.asking;
-        let routed = self.route(row, session, args);
-        (session.db, session.asking) = (callers_db, false);
-        let slot = routed.map_err(|error| CommandError::line(non_local_key_error(&error.text())))?;
-        if slot.is_some_and(|slot| self.is_slot_paused(slot)) {
+        let routed = self.route(&Request::single(row, args), session, script.db, script.asking);
+        let slot = routed.map_err(|stop| match stop {
+            Admission::Refuse(error) => CommandError::line(non_local_key_error(&error.text())),
+            _ => CommandError::line(non_local_key_error(b"")),
+        })?;
+        if slot.is_some_and(|slot| self.is_held(Hold::Slot(slot))) {
             return Err(CommandError::line(non_local_key_error(b"")));
         }
         let is_bound =

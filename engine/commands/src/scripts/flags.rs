@@ -6,7 +6,7 @@ use squall_resp::Args;
 
 use super::ScriptDigest;
 use crate::engine::Engine;
-use crate::table::Row;
+use crate::table::{Operands, Row};
 use crate::{CommandError, CommandResult, Role};
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -98,12 +98,12 @@ impl ScriptFlags {
 impl Engine {
     /// Whether a request runs a script or a function with the flag `no-writes`.
     pub(crate) fn runs_without_writes(&self, row: &Row, args: Args<'_>) -> bool {
-        let flags = match row.full_name.as_str() {
-            "eval" => read_shebang(args.at(1)).ok().map(|(flags, _)| flags),
-            "evalsha" => ScriptDigest::parse(args.at(1))
+        let flags = match row.command.operands {
+            Operands::Script => read_shebang(args.at(1)).ok().map(|(flags, _)| flags),
+            Operands::ScriptDigest => ScriptDigest::parse(args.at(1))
                 .and_then(|digest| self.scripts.cached.get(&digest))
                 .map(|script| script.flags),
-            "fcall" => self.scripts.libraries.function(args.at(1)).map(|function| function.flags),
+            Operands::Function => self.scripts.libraries.function(args.at(1)).map(|function| function.flags),
             _ => None,
         };
         flags.is_some_and(|flags| flags.has(NO_WRITES))

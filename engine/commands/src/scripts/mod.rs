@@ -34,14 +34,17 @@ use squall_resp::{Args, OwnedArgs};
 
 use crate::functions::Libraries;
 use crate::process_info::ProcessInfo;
-use crate::table::{Argument, Category, Command, Flag, FoundKey, Group, KeyFlag, KeyFlags, KeySpec};
+use crate::table::{
+    Argument, Category, Command, Flag, FoundKey, Group, KeyFlag, KeyFlags, KeySpec, Operands,
+};
 use crate::{Context, command_info};
+use vm::{Vm, VmKind};
+
 pub(crate) use coroutine::ScriptCoroutine;
 pub(crate) use eval::kill_running;
 pub(crate) use execution::ActiveScript;
 pub(crate) use execution::ScriptSpec;
 pub(crate) use flags::ScriptFlags;
-use vm::{Vm, VmKind};
 
 const SCRIPTING: &[Category] = &[Category::Scripting];
 const RUN: &[Flag] = &[Flag::NoScript, Flag::Stale, Flag::SkipMonitor, Flag::NoMandatoryKeys];
@@ -83,7 +86,11 @@ const BY_DIGEST: &[Argument] =
     &[Argument::string("sha1"), ARGUMENTS_TAIL[0], ARGUMENTS_TAIL[1], ARGUMENTS_TAIL[2]];
 
 pub const COMMANDS: &[Command] = &[
-    runs("eval", eval::eval).since("2.6.0").summary("Executes a script.").arguments(BY_TEXT),
+    runs("eval", eval::eval)
+        .since("2.6.0")
+        .summary("Executes a script.")
+        .arguments(BY_TEXT)
+        .operands(Operands::Script),
     runs_read_only("eval_ro", eval::eval)
         .since("7.0.0")
         .summary("Executes a read-only script.")
@@ -91,7 +98,8 @@ pub const COMMANDS: &[Command] = &[
     runs("evalsha", eval::evalsha)
         .since("2.6.0")
         .summary("Executes a cached script by its SHA-1 digest.")
-        .arguments(BY_DIGEST),
+        .arguments(BY_DIGEST)
+        .operands(Operands::ScriptDigest),
     runs_read_only("evalsha_ro", eval::evalsha)
         .since("7.0.0")
         .summary("Executes a cached read-only script by its SHA-1 digest.")

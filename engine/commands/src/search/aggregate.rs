@@ -8,7 +8,7 @@ use squall_search::query::Query;
 use squall_search::{Index, Meter, Result, SearchError, SoughtWords, Words};
 
 use super::options::{QueryOptions, bounds, fail_if_partial, limit};
-use super::question::{Question, Replier, Shard, ask};
+use super::query::{Replier, Shard, ShardedQuery, ask};
 use super::results::{begin_results, end_results, reply_fields, reply_sort_key};
 use super::{check_arity, no_such_index};
 use crate::config::Config;
@@ -36,7 +36,7 @@ pub(super) fn aggregate(context: &mut Context<'_>) -> CommandResult {
     ask::<Aggregation>(context, no_such_index(context.arg(1)))
 }
 
-impl Question for Aggregation {
+impl ShardedQuery for Aggregation {
     type Part = Part;
     const NAME: &'static [u8] = b"AGGREGATE";
 

@@ -6,11 +6,12 @@ use std::collections::BTreeSet;
 use squall_clock::Nanos;
 use squall_resp::{Output, OwnedArgs, Reply, Value};
 
-use super::scatter::{IN_TRANSACTION, error_of};
-use super::tasks::{self, Task};
 use crate::cluster::{NodeAddress, Routing};
 use crate::context::ServerHandler;
-use crate::table::{CommandLookup, Flag};
+use crate::request::Call;
+use crate::table::{Category, CommandLookup, Flag};
+use crate::tasks::scatter::{IN_TRANSACTION, error_of};
+use crate::tasks::{self, Task};
 use crate::{CommandError, CommandResult, Context, Engine, Role};
 
 const LOCAL: &[u8] = b"FT._LOCAL";
@@ -31,7 +32,7 @@ fn is_done_already(error: &[u8]) -> bool {
 
 /// Executes a change here and at all other primaries.
 pub(super) fn everywhere(context: &mut Context<'_>, change: ServerHandler) -> CommandResult {
-    let is_first = !context.session.is_primary_link() && !context.engine.search_tasks.is_forwarded;
+    let is_first = !context.session.is_primary_link() && !context.engine.tasks.is_forwarded;
     let routing =
         context.engine.routing.as_ref().filter(|routing| is_first && !routing.other_primaries.is_empty());
     let Some(primaries) = routing.map(|routing| routing.other_primaries.clone()) else {
@@ -79,7 +80,7 @@ pub(super) fn only_here(context: &mut Context<'_>) -> CommandResult {
     let command = args.skip(1);
     let row = match engine.table.find(command) {
         CommandLookup::Row(row)
-            if row.full_name.starts_with("ft.") && !row.command.flags.has(Flag::Admin) =>
+            if row.command.categories.has(Category::Search) && !row.command.flags.has(Flag::Admin) =>
         {
             Some(row)
         }
@@ -90,11 +91,11 @@ pub(super) fn only_here(context: &mut Context<'_>) -> CommandResult {
         |row: &crate::table::Row| row.command.find_keys(command).is_none_or(|keys| !keys.is_empty());
     let row = row.filter(|row| row.command.flags.has(Flag::Write) && !has_keys(row));
     let row = row.ok_or(CommandError::line("ERR This command changes no index"))?;
-    engine.check_permission(session, row, command)?;
+    engine.check_permission(session, &Call::new(row, command))?;
     engine.data.propagation.suppress();
-    engine.search_tasks.is_forwarded = true;
+    engine.tasks.is_forwarded = true;
     engine.call(row, session, reply.output(), command, *node);
-    engine.search_tasks.is_forwarded = false;
+    engine.tasks.is_forwarded = false;
     Ok(())
 }
 
@@ -110,7 +111,7 @@ impl Engine {
             // A promoted replica has the indexes of its shard.
             if !known.contains(primary) && (!has_slots || known.contains(&(node.clone(), false))) {
                 let node = node.clone();
-                self.search_tasks.spawn(move |task| offer(task, &node));
+                self.tasks.spawn(move |task| offer(task, &node));
             }
         }
     }

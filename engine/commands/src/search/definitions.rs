@@ -37,7 +37,7 @@ pub(super) fn create(context: &mut Context<'_>) -> CommandResult {
 
 /// False for what a primary, a log or another node of the cluster sends.
 fn is_from_client(context: &Context<'_>) -> bool {
-    !context.session.is_primary_link() && !context.engine.search_tasks.is_forwarded
+    !context.session.is_primary_link() && !context.engine.tasks.is_forwarded
 }
 
 fn words_of(args: squall_resp::Args<'_>) -> Vec<&[u8]> {

@@ -10,7 +10,7 @@ use squall_search::{Index, STEPS_PER_MS, SearchError, Words};
 use super::aggregate::Aggregation;
 use super::find::{Best, Search};
 use super::options::{QueryOptions, SearchOptions};
-use super::question::{Question, Replier, Shard, ask};
+use super::query::{Replier, Shard, ShardedQuery, ask};
 use super::results::reply_name;
 use super::{check_arity, index, no_such_index, words};
 use crate::config::Config;
@@ -72,7 +72,7 @@ impl Profile {
     }
 }
 
-impl Question for Profile {
+impl ShardedQuery for Profile {
     /// The half that belongs to the other kind of query is empty.
     type Part = (ShardProfile, (Best, Part));
     /// Older nodes call it `PROFILE`, and their parts have no measures.

@@ -6,7 +6,7 @@ use squall_search::query::Query;
 use squall_search::{Index, Result, SearchError};
 
 use super::options::{QueryOptions, SearchOptions, fail_if_partial};
-use super::question::{Question, Replier, Shard, ask};
+use super::query::{Replier, Shard, ShardedQuery, ask};
 use super::results::{ShownDocument, reply_found, shown_documents};
 use super::{check_arity, no_such_index};
 use crate::config::Config;
@@ -66,7 +66,7 @@ impl Search {
     }
 }
 
-impl Question for Search {
+impl ShardedQuery for Search {
     type Part = Best;
     const NAME: &'static [u8] = b"SEARCH";
 

@@ -22,7 +22,7 @@ use squall_search::schema::Metric;
 use squall_search::{Index, Meter, Result, STEPS_PER_MS, SearchError, SoughtWords, Value, Words};
 
 use super::options::{QueryOptions, bounds, fail_if_partial, limit, scorer};
-use super::question::{Question, Replier, Shard, ask};
+use super::query::{Replier, Shard, ShardedQuery, ask};
 use super::results::reply_fields;
 use super::{check_arity, no_such_index};
 use crate::config::Config;
@@ -316,7 +316,7 @@ pub(super) fn hybrid(context: &mut Context<'_>) -> CommandResult {
     ask::<Hybrid>(context, no_such_index(context.arg(1)))
 }
 
-impl Question for Hybrid {
+impl ShardedQuery for Hybrid {
     type Part = Candidates;
     const NAME: &'static [u8] = b"HYBRID";
 

@@ -7,7 +7,7 @@ use squall_search::query::DIALECT_MAX;
 use squall_search::schema::{Algorithm, DocumentKind, Field, FieldKind};
 use squall_search::{Index, SearchError};
 
-use super::question::{Question, Replier, Shard, ask};
+use super::query::{Replier, Shard, ShardedQuery, ask};
 use super::results::reply_name;
 use super::{check_arity, unknown_index};
 use crate::config::Config;
@@ -74,7 +74,7 @@ pub(super) struct Counts {
     progress: f64,
 }
 
-impl Question for Info {
+impl ShardedQuery for Info {
     type Part = Counts;
     const NAME: &'static [u8] = b"INFO";
     const AWAITS_INDEX: bool = false;

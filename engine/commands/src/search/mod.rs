@@ -2,8 +2,8 @@
 //! `squall-search`.
 //!
 //! - `definitions.rs`: indexes and aliases; `info.rs`: FT.INFO; `statistics.rs`: INFO;
-//! - `question.rs`: what all queries have in common; `tasks.rs`: how they run in slices;
-//! - `shards.rs`, `scatter.rs`, `coverage.rs`: queries over a cluster; `broadcast.rs`: its indexes;
+//! - `query.rs`: what all queries have in common;
+//! - `shards.rs`: queries over a cluster; `broadcast.rs`: its indexes;
 //! - `options.rs`, `find.rs`, `results.rs`: FT.SEARCH;
 //! - `hybrid.rs`: FT.HYBRID;
 //! - `explain.rs`: FT.EXPLAIN and FT.PROFILE; `vocabulary.rs`: words, synonyms, spelling; `suggest.rs`: completions;
@@ -16,7 +16,6 @@
 mod aggregate;
 mod broadcast;
 mod command_table;
-pub(crate) mod coverage;
 mod cursors;
 mod definitions;
 mod documents;
@@ -25,18 +24,15 @@ mod find;
 mod hybrid;
 mod info;
 mod options;
-mod question;
+mod query;
 mod results;
-pub(crate) mod scatter;
 mod settings;
 mod shards;
 pub(crate) mod statistics;
 mod suggest;
-pub(crate) mod tasks;
 mod vocabulary;
 
 pub use command_table::COMMANDS;
-pub use tasks::{CallId, SearchTasks, ShardCall};
 
 use std::sync::Arc;
 

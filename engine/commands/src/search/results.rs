@@ -13,7 +13,7 @@ use squall_store::document::Document;
 
 use super::find::Best;
 use super::options::SearchOptions;
-use super::question::Replier;
+use super::query::Replier;
 
 /// All that the reply may say of a document.
 #[derive(Serialize, Deserialize)]

@@ -12,13 +12,13 @@ use serde::{Deserialize, Serialize};
 use squall_resp::Args;
 use squall_search::SearchError;
 
-use super::coverage::Coverage;
-use super::question::{IndexId, Question, own_part};
-use super::scatter::{self, Owners, encode};
-use super::tasks::{self, Task};
+use super::query::{IndexId, ShardedQuery, own_part};
 use super::{check_arity, index};
 use crate::cluster::NodeAddress;
 use crate::config::Config;
+use crate::tasks::coverage::Coverage;
+use crate::tasks::scatter::{self, Owners, encode};
+use crate::tasks::{self, Task};
 use crate::{CommandError, CommandResult, Context};
 
 /// Changes with every type that travels in a request or a part.
@@ -32,7 +32,7 @@ struct Request {
 }
 
 /// The parts of all shards, in the order of their slots.
-pub(super) fn gather<Q: Question>(
+pub(super) fn gather<Q: ShardedQuery>(
     task: &Task<'_>,
     question: &Q,
     index: &IndexId,
@@ -73,7 +73,7 @@ pub(super) fn answer(context: &mut Context<'_>) -> CommandResult {
     answer(context, request.ok_or_else(unreadable)?)
 }
 
-fn answer_with<Q: Question>(context: &mut Context<'_>, request: Request) -> CommandResult {
+fn answer_with<Q: ShardedQuery>(context: &mut Context<'_>, request: Request) -> CommandResult {
     let name = &request.index.name;
     let index =
         index(context, name, SearchError::about("", name, ": no such index. Send its FT.CREATE again"))?;

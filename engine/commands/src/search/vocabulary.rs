@@ -7,7 +7,7 @@ use squall_search::index::FieldValues;
 use squall_search::{Index, NearWords, SearchError, WordLists, Words};
 
 use super::options::QueryOptions;
-use super::question::{Question, Replier, Shard, ask};
+use super::query::{Replier, Shard, ShardedQuery, ask};
 use super::{check_arity, check_named_index, index, unknown_index, words};
 use crate::config::Config;
 use crate::{CommandError, CommandResult, Context};
@@ -22,7 +22,7 @@ pub(super) struct TagValues {
     field: Vec<u8>,
 }
 
-impl Question for TagValues {
+impl ShardedQuery for TagValues {
     type Part = Vec<Vec<u8>>;
     const NAME: &'static [u8] = b"TAGVALS";
 
@@ -128,7 +128,7 @@ pub(super) struct SpellCheck {
     options: QueryOptions,
 }
 
-impl Question for SpellCheck {
+impl ShardedQuery for SpellCheck {
     /// The number of documents, and what is near to each word.
     type Part = (usize, Vec<NearWords>);
     const NAME: &'static [u8] = b"SPELLCHECK";

@@ -7,7 +7,7 @@ use squall_resp::{Args, Output};
 use squall_site::Record;
 
 use crate::table::{CommandId, CommandLookup, CommandTable, Row};
-use crate::{CommandResult, Dataset, Engine, Handler, NodeControl, Session};
+use crate::{CommandResult, Dataset, Engine, Handler, NodeControl, Session, Writer};
 
 impl AsMut<Dataset> for Engine {
     fn as_mut(&mut self) -> &mut Dataset {
@@ -51,9 +51,9 @@ impl Engine {
     /// Gives a message of another site to the subscribers of this server and of its replicas.
     pub fn publish_from_site(&mut self, channel: &[u8], message: &[u8]) {
         self.publish(channel, message);
+        let is_held = self.may_change(Writer::Stream).is_err();
         let propagation = &mut self.data.propagation;
-        // During a failover the stream stands still.
-        propagation.set_muted(self.data.write_holds.by_node || self.data.write_holds.by_group);
+        propagation.set_muted(is_held);
         propagation.replace_for_replicas(&[b"PUBLISH", channel, message]);
         propagation.finish_request();
     }

@@ -12,7 +12,7 @@ pub use preconditions::Preconditions;
 use squall_dataset::sites::Sending;
 pub use squall_dataset::table::{
     Argument, ArgumentKind, BeginSearch, Categories, Category, CommandId, FindKeys, Flag, Flags, FoundKey,
-    Group, KeyFinder, KeyFlag, KeyFlags, KeySpec,
+    Group, KeyFinder, KeyFlag, KeyFlags, KeySpec, Operands,
 };
 use squall_resp::Args;
 
@@ -201,6 +201,11 @@ impl Row {
             subcommands: 0..0,
             parent: parent.map(|parent| parent.id),
         }
+    }
+
+    /// Whether the request may belong to another node of a cluster.
+    pub(crate) fn is_routed(&self) -> bool {
+        self.preconditions.intersects(Preconditions(Preconditions::ROUTED))
     }
 
     pub fn is_container(&self) -> bool {

@@ -33,9 +33,12 @@ impl Preconditions {
         add(!flags.has(Flag::Stale), Preconditions::NOT_WHILE_STALE);
         add(!flags.has(Flag::NoAuth), Preconditions::AUTHENTICATED);
         add(!flags.has(Flag::WhileSubscribed), Preconditions::NOT_WHILE_SUBSCRIBED);
-        add(command.name == "ping", Preconditions::DISK);
+        add(flags.has(Flag::ReportsDisk), Preconditions::DISK);
         let has_keys = !command.key_specs.is_empty() || command.key_finder.is_some();
-        add(has_keys || matches!(command.name, "exec" | "swapdb"), Preconditions::ROUTED);
+        add(
+            has_keys || flags.has(Flag::RunsTransaction) || flags.has(Flag::SwapsDatabases),
+            Preconditions::ROUTED,
+        );
         Preconditions(bits)
     }
 

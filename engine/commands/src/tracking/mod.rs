@@ -52,9 +52,8 @@ impl Engine {
     /// CLIENT, or a whole transaction.
     #[cold]
     pub(crate) fn reset_caching_choice(&mut self, session: &Session) {
-        let is_client_command =
-            session.last_command.is_some_and(|row| self.table.row(row).full_name.starts_with("client|"));
-        if !is_client_command
+        let container = session.last_command.and_then(|id| self.table.row(id).parent);
+        if container.is_none_or(|id| !self.table.row(id).command.flags.has(Flag::KeepsCachingChoice))
             && session.transaction.is_none()
             && let Some(options) = self.data.tracking.options_mut(session.id)
         {

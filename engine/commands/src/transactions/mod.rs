@@ -8,6 +8,7 @@ use squall_resp::{Args, Output, OwnedArgs, Reply};
 
 use crate::engine::Engine;
 use crate::node_control::NodeControl;
+use crate::request::Call;
 use crate::session::{BlockedOn, Session, Transaction};
 use crate::table::{Argument, Category, Command, CommandLookup, Flag, Group, KeyFlag, KeySpec};
 use crate::{CommandError, CommandResult, Context};
@@ -32,7 +33,8 @@ pub const COMMANDS: &[Command] = &[
         .acl(&[Category::Transaction])
         .since("1.2.0")
         .complexity("Depends on the commands in the transaction.")
-        .summary("Executes all commands of a transaction."),
+        .summary("Executes all commands of a transaction.")
+        .with_flag(Flag::RunsTransaction),
     Command::new("discard", 1, discard)
         .group(Group::Transactions)
         .flags(&[Flag::NoScript, Flag::Loading, Flag::Stale, Flag::Fast, Flag::AllowBusy, Flag::NeverQueued])
@@ -169,24 +171,24 @@ pub(crate) fn run_queued(
 ) {
     let mut deferred = Output::new();
     while let Some(request) = queued.next() {
-        let output = if session.disk_replies.is_empty() { &mut *output } else { &mut deferred };
+        let output = if session.pending_replies.is_empty() { &mut *output } else { &mut deferred };
         let args = request.as_args();
         let CommandLookup::Row(row) = engine.table.find(args) else {
             unreachable!("only known commands are queued")
         };
         // HELLO may have changed the protocol, and the permissions may have changed since the command was
         // queued.
-        if let Err(error) = engine.check_permission(session, row, args) {
+        if let Err(error) = engine.check_permission(session, &Call::new(row, args)) {
             Reply::new(output, session.protocol).error_bytes(&error.text());
         } else {
             engine.call(row, session, output, args, node);
         }
-        session.disk_replies.defer(&mut deferred);
-        // The command waits for the disk. The transaction continues, and its further replies are sent after
+        session.pending_replies.defer(&mut deferred);
+        // The command replies later. The transaction continues, and its further replies are sent after
         // this one.
-        if session.blocked == Some(BlockedOn::Disk) {
+        if matches!(session.blocked, Some(BlockedOn::Pending { .. })) {
             session.blocked = None;
-            session.disk_replies.add_command();
+            session.pending_replies.add_command();
         }
         if session.blocked == Some(BlockedOn::Script) {
             engine.scripts.defer_transaction(queued);
@@ -194,8 +196,8 @@ pub(crate) fn run_queued(
         }
     }
     session.deny_blocking = false;
-    if !session.disk_replies.is_empty() {
-        session.blocked = Some(BlockedOn::Disk);
+    if !session.pending_replies.is_empty() {
+        session.reply_later();
     }
 }
 

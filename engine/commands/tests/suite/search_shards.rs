@@ -5,7 +5,7 @@ use rand_core::{Rng, SeedableRng};
 use squall_commands::ClientId;
 use squall_commands::cluster::{Routing, SlotOwner};
 use squall_commands::config::Config;
-use squall_commands::search::{CallId, ShardCall};
+use squall_commands::tasks::{CallId, ShardCall};
 use squall_resp::{OwnedArgs, Value, decode};
 use squall_store::{SLOT_COUNT, Slot, slot_of};
 
@@ -113,8 +113,8 @@ impl Shards {
     fn work(&mut self, at: usize) {
         let node = &mut self.nodes[at];
         node.advance_ms(1);
-        node.engine.run_search_slice();
-        self.calls.extend(node.engine.search_tasks.take_calls().into_iter().map(|call| (at, call)));
+        node.engine.run_task_slice();
+        self.calls.extend(node.engine.tasks.take_calls().into_iter().map(|call| (at, call)));
         self.begun.retain(|(from, call, node, client)| {
             let mut reply = Vec::new();
             self.nodes[*node]
@@ -125,17 +125,14 @@ impl Shards {
                 .output
                 .copy_to(&mut reply);
             let reply = decode(&reply).expect("a reply is well-formed");
-            reply.map(|(reply, _)| self.nodes[*from].engine.search_tasks.answer(*call, reply)).is_none()
+            reply.map(|(reply, _)| self.nodes[*from].engine.tasks.answer(*call, reply)).is_none()
         });
     }
 
     fn deliver(&mut self, place: usize) {
         let (from, ShardCall { id, to: (_, port), request }) = self.calls.remove(place);
         if self.down == Some(port.into()) {
-            return self.nodes[from]
-                .engine
-                .search_tasks
-                .answer(id, Value::Error("CLUSTERDOWN refused".into()));
+            return self.nodes[from].engine.tasks.answer(id, Value::Error("CLUSTERDOWN refused".into()));
         }
         let Ok(Some((Value::Array(words), _))) = decode(&request) else { panic!("a request is an array") };
         let words: Vec<&[u8]> =

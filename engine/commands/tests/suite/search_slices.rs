@@ -22,8 +22,8 @@ fn world() -> (World, ClientId, ClientId) {
 /// Gives slices to queries and indexes until the client has its reply.
 pub fn await_reply(world: &mut World, client: ClientId) -> String {
     while world.session(client).blocked.is_some() {
-        assert!(world.engine.search_tasks.next_timeout().is_some(), "a blocked client has a task");
-        world.engine.run_search_slice();
+        assert!(world.engine.tasks.next_timeout().is_some(), "a blocked client has a task");
+        world.engine.run_task_slice();
         world.engine.data.index_slice();
         world.advance_ms(1);
     }
@@ -88,8 +88,8 @@ fn a_query_ends_with_its_client() {
     assert_eq!(world.ask(reader, ALL), "");
     world.engine.forget_client(reader);
     assert_eq!(world.engine.data.keyspace.db(0).readers_len(), 0);
-    assert_eq!(world.engine.run_search_slice(), None);
-    assert_eq!(world.engine.search_tasks.next_timeout(), None);
+    assert_eq!(world.engine.run_task_slice(), None);
+    assert_eq!(world.engine.tasks.next_timeout(), None);
 }
 
 #[test]

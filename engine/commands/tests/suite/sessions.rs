@@ -6,7 +6,7 @@ use squall_clock::Mono;
 use squall_commands::config::Config;
 use squall_commands::config::choices::Protection;
 use squall_commands::session::Peer;
-use squall_commands::{Dispatched, Engine, Role};
+use squall_commands::{Dispatched, Engine, Hold, Role};
 use squall_store::DataType;
 
 use crate::world::World;
@@ -206,7 +206,7 @@ fn a_pause_of_writes_lets_scripts_pass_that_write_nothing() {
     let digest = digest.lines().nth(1).unwrap().to_owned();
     assert_eq!(world.ask(client, &format!("EVALSHA {digest} 0")), ":1\r\n");
     for words in [&[&b"EVAL"[..], b"return 1", b"0"], &[b"EVAL", b"#!lua\nreturn 1", b"0"]] {
-        assert_eq!(world.send_words(client, words).0, Dispatched::Postponed);
+        assert_eq!(world.send_words(client, words).0, Dispatched::Postponed(Hold::Pause));
     }
 }
 
@@ -218,18 +218,26 @@ fn client_pause_holds_back_writes_or_all_commands() {
     world.ask(writer, "MULTI");
     world.ask(writer, "SET k v");
     assert_eq!(world.ask(admin, "CLIENT PAUSE 1000 WRITE"), "+OK\r\n");
-    assert_eq!(world.send(client, "SET k v"), (Dispatched::Postponed, String::new()));
+    assert_eq!(world.send(client, "SET k v"), (Dispatched::Postponed(Hold::Pause), String::new()));
     assert_eq!(world.ask(client, "GET k"), "$-1\r\n", "a postponed command has no effect");
     world.advance_ms(100);
     assert_eq!(world.ask(client, "GET volatile"), "$-1\r\n");
     assert_eq!(world.engine.data.keyspace.len(), 1, "deleting an expired key is a write");
-    assert_eq!(world.send(writer, "EXEC").0, Dispatched::Postponed, "EXEC of a transaction that writes");
+    assert_eq!(
+        world.send(writer, "EXEC").0,
+        Dispatched::Postponed(Hold::Pause),
+        "EXEC of a transaction that writes"
+    );
     assert_eq!(world.ask(admin, "CLIENT PAUSE 10"), "+OK\r\n");
-    assert_eq!(world.send(client, "GET k").0, Dispatched::Postponed, "a second pause may be stricter");
+    assert_eq!(
+        world.send(client, "GET k").0,
+        Dispatched::Postponed(Hold::Pause),
+        "a second pause may be stricter"
+    );
     world.advance_ms(100);
     assert_eq!(
         world.send(client, "GET k").0,
-        Dispatched::Postponed,
+        Dispatched::Postponed(Hold::Pause),
         "a second pause does not shorten the first"
     );
     assert_eq!(world.ask(admin, "CLIENT UNPAUSE"), "+OK\r\n");

@@ -25,7 +25,8 @@ pub const COMMANDS: &[Command] = &[
         .keys(&[KeySpec::rest(1, &[KeyFlag::Rw, KeyFlag::Access])])
         .complexity("O(1) for one key, whose cardinality is remembered; O(N) for N keys")
         .summary("Returns the approximate number of different elements in HyperLogLogs.")
-        .arguments(&[Argument::key("key", 0).multiple()]),
+        .arguments(&[Argument::key("key", 0).multiple()])
+        .with_flag(Flag::PausedWithWrites),
     hyperloglog("pfdebug", 3, pfdebug)
         .flags(&[Flag::Admin, Flag::DenyOom, Flag::Write])
         .keys(&[KeySpec::one(2, &[KeyFlag::Rw, KeyFlag::Access])])

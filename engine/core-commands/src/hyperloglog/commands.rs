@@ -6,7 +6,7 @@ use squall_dataset::hyperloglog::{
     Encoding, REGISTERS, Registers, cache_cardinality, cached_cardinality, dense, empty, encoding_of,
     estimate, invalidate_cardinality, make_dense, merge_registers, sparse, update_register,
 };
-use squall_dataset::{CommandError, CommandResult, DataContext, Role, string_of};
+use squall_dataset::{CommandError, CommandResult, DataContext, Role, Writer, string_of};
 
 /// Random elements added by a self-test.
 const SELF_TEST_ELEMENTS: usize = 4_096;
@@ -69,7 +69,7 @@ pub(super) fn pfcount(context: &mut DataContext<'_>) -> CommandResult {
     // Caches the result in the string. That is a write, which a replica makes only when its primary has.
     // At a site, a read must not outlast a delete.
     let data = &*context.data;
-    let may_write = data.role == Role::Primary && !data.write_holds.holds_writes(data.now.mono);
+    let may_write = data.role == Role::Primary && data.may_change(Writer::CachingRead).is_ok();
     if (may_write || data.caller.is_primary_link) && data.site.is_none() {
         let mut entry = context.data.lookup_write(db, key).expect("the key was just read");
         cache_cardinality(entry.string_bytes_mut(0), cardinality);

@@ -27,14 +27,40 @@ pub enum Flag {
     ScriptRunner,
     /// The key specs do not find every key. Clients have to use COMMAND GETKEYS.
     MovableKeys,
-    /// Not shown by COMMAND. The arguments may contain a password, so MONITOR and SLOWLOG hide them.
+
+    // COMMAND does not show the others.
+    /// The arguments may contain a password, so MONITOR and SLOWLOG hide them.
     Secret,
-    /// Not shown by COMMAND. The command is not queued after MULTI.
+    /// The command is not queued after MULTI.
     NeverQueued,
-    /// Not shown by COMMAND. MONITOR shows the command after it was executed (EXEC after its commands).
+    /// MONITOR shows the command after it was executed (EXEC after its commands).
     MonitorAfter,
-    /// Not shown by COMMAND. A subscribed RESP2 client may send the command.
+    /// A subscribed RESP2 client may send the command.
     WhileSubscribed,
+    /// EXEC: what is checked for a request is checked for the queued commands.
+    RunsTransaction,
+    /// PING fails while a primary cannot keep writes, so that a Sentinel replaces it.
+    ReportsDisk,
+    /// CLIENT PAUSE ALL does not hold the command back.
+    EndsPause,
+    /// CLIENT PAUSE WRITE holds it back: it may store a cache, or is replicated.
+    PausedWithWrites,
+    /// CLIENT CACHING applies to the next command after these subcommands.
+    KeepsCachingChoice,
+    /// The server may sleep after the command, which counts as its time.
+    Sleeps,
+    /// In a busy script, the command sees the time go on.
+    ReadsClock,
+    /// MIGRATE runs where its keys are while their slot moves.
+    SendsKeys,
+    /// Any node can answer the call with the cursor 0.
+    ScansCluster,
+    /// The command moves keys that it does not name to another database.
+    SwapsDatabases,
+    /// The command may access every key of the selected database.
+    WholeDatabase,
+    /// The command accesses every database.
+    AllDatabases,
 }
 
 impl Flag {
@@ -63,6 +89,7 @@ impl Flag {
         Flag::ScriptRunner,
     ];
 
+    /// Empty for a flag that is not shown.
     pub const fn name(self) -> &'static str {
         match self {
             Flag::Write => "write",
@@ -86,17 +113,14 @@ impl Flag {
             Flag::AllowBusy => "allow_busy",
             Flag::ScriptRunner => "script_runner",
             Flag::MovableKeys => "movablekeys",
-            Flag::Secret => "secret",
-            Flag::NeverQueued => "never_queued",
-            Flag::MonitorAfter => "shown_last",
-            Flag::WhileSubscribed => "while_subscribed",
+            _ => "",
         }
     }
 }
 
 /// A set of [`Flag`]s.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub struct Flags(u32);
+pub struct Flags(u64);
 
 impl Flags {
     pub const fn of(flags: &[Flag]) -> Flags {

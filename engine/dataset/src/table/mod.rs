@@ -8,7 +8,7 @@ mod row;
 pub use argument::{Argument, ArgumentKind};
 pub use flags::{Categories, Category, Flag, Flags};
 pub use key_spec::{BeginSearch, FindKeys, FoundKey, KeyFlag, KeyFlags, KeySpec};
-pub use row::{Command, DataHandler, Group, Handler, KeyFinder};
+pub use row::{Command, DataHandler, Group, Handler, KeyFinder, Operands};
 
 /// The number of a command in the table, and of its counters.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]

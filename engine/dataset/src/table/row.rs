@@ -98,6 +98,27 @@ impl Group {
 /// Finds the keys of a command if key specs cannot describe them. `None` if the arguments are invalid.
 pub type KeyFinder = fn(Args<'_>) -> Option<Vec<FoundKey>>;
 
+/// Finds the arguments that are numbers of databases.
+pub type DatabaseFinder = for<'a> fn(Args<'a>) -> Vec<&'a [u8]>;
+
+/// Whether the argument at this index may be a password, or the name of its user.
+pub type SecretFinder = fn(Args<'_>, usize) -> bool;
+
+/// What the arguments after the name are, if they are no keys. ACLs and CLIENT PAUSE ask for it.
+#[derive(Clone, Copy)]
+pub enum Operands {
+    Other,
+    /// A channel and a message for it.
+    Message,
+    Channels,
+    ChannelPatterns,
+    Databases(DatabaseFinder),
+    /// The first one is the text of a script, the digest of one, or the name of a function.
+    Script,
+    ScriptDigest,
+    Function,
+}
+
 pub type DataHandler = fn(&mut DataContext<'_>) -> CommandResult;
 
 /// A command's handler, by what it needs. The dispatcher writes its error to the client, so a handler that fails must
@@ -125,6 +146,9 @@ pub struct Command<S: 'static = Infallible> {
     pub categories: Categories,
     pub key_specs: &'static [KeySpec],
     pub key_finder: Option<KeyFinder>,
+    pub operands: Operands,
+    /// With [`Flag::Secret`] and without this, all arguments are secret.
+    pub secret_finder: Option<SecretFinder>,
     /// Hints for cluster clients: how to split a request over several nodes and combine the replies.
     pub tips: &'static [&'static str],
     pub since: &'static str,
@@ -156,6 +180,8 @@ impl Command {
             categories: self.categories,
             key_specs: self.key_specs,
             key_finder: self.key_finder,
+            operands: self.operands,
+            secret_finder: self.secret_finder,
             tips: self.tips,
             since: self.since,
             complexity: self.complexity,
@@ -195,6 +221,8 @@ impl<S: Copy> Command<S> {
             categories: Categories::of(&[]),
             key_specs: &[],
             key_finder: None,
+            operands: Operands::Other,
+            secret_finder: None,
             tips: &[],
             since: "1.0.0",
             complexity: "O(1)",
@@ -221,6 +249,22 @@ impl<S: Copy> Command<S> {
 
     pub const fn flags(mut self, flags: &[Flag]) -> Self {
         self.flags = Flags::of(flags);
+        self
+    }
+
+    /// Adds a flag to those that are set.
+    pub const fn with_flag(mut self, flag: Flag) -> Self {
+        self.flags = self.flags.with(flag);
+        self
+    }
+
+    pub const fn operands(mut self, operands: Operands) -> Self {
+        self.operands = operands;
+        self
+    }
+
+    pub const fn secret_finder(mut self, finder: SecretFinder) -> Self {
+        self.secret_finder = Some(finder);
         self
     }
 

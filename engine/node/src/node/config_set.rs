@@ -3,7 +3,6 @@
 
 use squall_commands::administration::config::ConfigChange;
 use squall_commands::config::{Config, Parameter};
-use squall_commands::session::BlockedOn;
 use squall_commands::{ClientId, CommandError, CommandResult, Engine, Session};
 
 use super::turn::Subsystems;
@@ -27,7 +26,7 @@ pub(crate) fn prepare(
         let begins_log = subsystems.change_config(engine, session.id, &change)?;
         assert!(begins_log, "nothing else is left that has to be tried");
     }
-    session.blocked = Some(BlockedOn::Disk);
+    session.reply_later();
     Ok(())
 }
 

@@ -9,7 +9,7 @@ use squall_commands::node_control::{
     PendingBytes, PersistenceControl, ProcessControl, ReplicationControl, SitesRequest, WaitAofTarget,
 };
 use squall_commands::{
-    BlockedOn, ClientId, CommandError, CommandResult, Engine, FailoverRequest, Session, ShutdownOptions,
+    ClientId, CommandError, CommandResult, Engine, FailoverRequest, Session, ShutdownOptions,
 };
 use squall_resp::{Args, Reply};
 
@@ -134,9 +134,9 @@ impl PersistenceControl for Subsystems {
     fn save(&mut self, engine: &mut Engine, session: &mut Session, _: &mut Reply<'_>) -> CommandResult {
         let aux = self.replication.snapshot_aux(engine);
         self.persistence
-            .start_saving(engine, &mut self.effects, &aux, SaveFor::Client(session.requester()))
+            .start_saving(engine, &mut self.effects, &aux, SaveFor::Client(session.ticket()))
             .map_err(|reason| CommandError::line(format!("ERR {reason}")))?;
-        session.blocked = Some(BlockedOn::Disk);
+        session.reply_later();
         Ok(())
     }
 
@@ -292,20 +292,20 @@ impl ConfigControl for Subsystems {
         if self.config_rewrite.is_some() {
             return Err(CommandError::line("ERR Rewriting config file: a rewrite is already in progress"));
         }
-        self.config_rewrite = Some(ConfigRewrite::start(engine, &mut self.effects, session.requester())?);
-        session.blocked = Some(BlockedOn::Disk);
+        self.config_rewrite = Some(ConfigRewrite::start(engine, &mut self.effects, session.ticket())?);
+        session.reply_later();
         Ok(())
     }
 
     fn acl_load(&mut self, engine: &mut Engine, session: &mut Session) -> CommandResult {
-        session.blocked = Some(BlockedOn::Disk);
-        self.acl_file.request(engine, &mut self.effects, session.requester(), AclRequest::Load);
+        session.reply_later();
+        self.acl_file.request(engine, &mut self.effects, session.ticket(), AclRequest::Load);
         Ok(())
     }
 
     fn acl_save(&mut self, engine: &mut Engine, session: &mut Session) -> CommandResult {
-        session.blocked = Some(BlockedOn::Disk);
-        self.acl_file.request(engine, &mut self.effects, session.requester(), AclRequest::Save);
+        session.reply_later();
+        self.acl_file.request(engine, &mut self.effects, session.ticket(), AclRequest::Save);
         Ok(())
     }
 }
@@ -375,7 +375,7 @@ impl ProcessControl for Subsystems {
             return Err(CommandError::line("ERR Errors trying to SHUTDOWN. Check logs."));
         }
         self.flush_writes(engine, Some(session));
-        session.blocked = Some(BlockedOn::Disk);
+        session.reply_later();
         shutdown::begin(engine, self, options, Some(session.id));
         Ok(())
     }

@@ -91,7 +91,7 @@ impl Subsystems {
         }
         self.group_state.begin_turn(engine);
         self.inform_cluster(engine);
-        self.wake_paused_clients(engine);
+        self.wake_waiters(engine);
     }
 
     fn report_to_group(&mut self, engine: &Engine) {
@@ -255,13 +255,13 @@ impl Subsystems {
             return;
         }
         for id in engine.clients.ids().collect::<Vec<_>>() {
-            let has_request = self.paused_clients.contains(&id);
+            let has_request = self.waiters.contains(id);
             let Some(client) = engine.clients.get_mut(id) else { continue };
             let session = &mut client.session;
             let knows_replicas = session.read_only || session.supports_redirect;
             if session.peer != Peer::Client
                 || session.is_subscribed
-                || !matches!(session.blocked, None | Some(BlockedOn::SlowRead | BlockedOn::Search))
+                || !matches!(session.blocked, None | Some(BlockedOn::Pending { only_reads: true }))
                 || session.close_after_reply
                 || knows_replicas
             {
@@ -270,7 +270,7 @@ impl Subsystems {
             session.close_after_reply = true;
             if has_request {
                 // It has not been executed, so the client may send it to the next primary.
-                self.paused_clients.remove(&id);
+                self.waiters.forget(id);
                 Reply::new(&mut client.output, session.protocol)
                     .error("READONLY This member of the group has become a replica.");
             }

@@ -1,7 +1,6 @@
 //! `DEBUG LOADAOF`: the dataset is dropped and read back from the append-only file, as at a start. Other clients are
 //! told that the server is loading. Replicas keep their dataset, which is the same.
 
-use squall_commands::session::BlockedOn;
 use squall_commands::{ClientId, CommandError, CommandResult, Engine, Session};
 
 use super::turn::Subsystems;
@@ -29,7 +28,7 @@ impl Subsystems {
         } else if session.deny_blocking {
             "ERR a transaction or a script cannot wait for the append-only file"
         } else {
-            session.blocked = Some(BlockedOn::Disk);
+            session.reply_later();
             self.log_reload = Some(LogReload { client: session.id, is_reading: false });
             self.persistence.log.sync_soon();
             return Ok(());

@@ -177,7 +177,7 @@ pub(crate) fn exchange(
 }
 
 pub(crate) fn closed(engine: &mut Engine, subsystems: &mut Subsystems, id: ClientId) {
-    subsystems.paused_clients.remove(&id);
+    subsystems.waiters.forget(id);
     subsystems.replication.client_closed(engine, &mut subsystems.effects, id);
     if subsystems.slot_migrator.watches_stream() {
         subsystems.with_migrator(engine, |migrator, cx| migrator.client_closed(cx, id));
@@ -249,7 +249,7 @@ pub(crate) fn output_written(engine: &mut Engine, subsystems: &mut Subsystems, i
             false => subsystems.replication.dataset_written(engine, id, count),
         }
         // Writes may have waited for this output to be sent.
-        if !subsystems.paused_clients.is_empty() {
+        if !subsystems.waiters.is_empty() {
             subsystems.flush_writes(engine, None);
         }
     }
@@ -381,9 +381,9 @@ fn execute_requests(
                         consumed_total += consumed;
                         session.is_postponed = false;
                     }
-                    Dispatched::Postponed => {
+                    Dispatched::Postponed(hold) => {
                         session.is_postponed = true;
-                        subsystems.paused_clients.insert(client.session.id);
+                        subsystems.waiters.park(client.session.id, hold);
                     }
                 }
                 if was_replica && client.output.len() > unsent {
@@ -465,6 +465,6 @@ fn may_execute(engine: &Engine, subsystems: &Subsystems, session: &Session) -> b
             .shutdown
             .as_ref()
             .is_none_or(|shutdown| shutdown.serves_reads() || session.is_served_to_the_end())
-        && !subsystems.paused_clients.contains(&session.id)
+        && !subsystems.waiters.contains(session.id)
         && !subsystems.effects.gate.holds(session)
 }

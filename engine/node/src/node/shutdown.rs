@@ -228,7 +228,7 @@ fn cancel(engine: &mut Engine, subsystems: &mut Subsystems) {
             .answer(engine, id, |reply| reply.error("ERR Errors trying to SHUTDOWN. Check logs."));
     }
     engine.data.write_holds.by_shutdown = None;
-    subsystems.wake_paused_clients(engine);
+    subsystems.wake_waiters(engine);
     subsystems.effects.wake_all_clients(engine);
 }
 

@@ -3,7 +3,7 @@
 use squall_clock::Mono;
 use squall_commands::node_control::SitesRequest;
 use squall_commands::session::Peer;
-use squall_commands::{BlockedOn, CommandError, CommandResult, Engine, Role, Session};
+use squall_commands::{CommandError, CommandResult, Engine, Role, Session, Writer};
 use squall_resp::Reply;
 use squall_site::Record;
 
@@ -94,13 +94,7 @@ impl Subsystems {
 
     /// Writes of other sites wait whenever those of clients do.
     fn may_change_dataset(&self, engine: &Engine) -> bool {
-        let holds = engine.data.write_holds;
-        let is_held =
-            holds.pause.is_some() || holds.by_node || holds.by_group || !engine.migrating_keys.is_empty();
-        !is_held
-            && !engine.scripts.is_suspended()
-            && self.shutdown.is_none()
-            && engine.node_status.aof_write_error.is_none()
+        engine.may_change(Writer::OtherSite).is_ok() && self.shutdown.is_none()
     }
 
     /// Marks how far the dataset goes, and asks the disk and the replicas to catch up.
@@ -156,11 +150,11 @@ impl Subsystems {
             (SitesRequest::Wait { sites, timeout }, Some(site)) => {
                 let deadline = timeout.map(|timeout| Mono(engine.data.now.mono.0.saturating_add(timeout.0)));
                 site.requests.wait(session.id, seen(engine), sites, deadline);
-                session.blocked = Some(BlockedOn::Disk);
+                session.reply_later();
             }
             (SitesRequest::Check, Some(site)) => {
                 site.requests.check(engine, &site.exchange, session.id, seen(engine));
-                session.blocked = Some(BlockedOn::Disk);
+                session.reply_later();
             }
             (SitesRequest::Join(giver), Some(_)) => {
                 self.effects

@@ -62,7 +62,7 @@ impl Timer {
             Timer::LazyFree => engine.data.has_lazy_free_work().then_some(subsystems.cron.next_free_slice),
             // As soon as the clients that wait have been served.
             Timer::Indexing => engine.data.has_index_work().then_some(Mono(0)),
-            Timer::Search => engine.search_tasks.next_timeout(),
+            Timer::Search => engine.tasks.next_timeout(),
             Timer::Script => engine.scripts.next_slice(),
             Timer::BlockedClients => engine.data.blocked_clients.next_deadline(),
             Timer::Replication => subsystems.replication.next_timeout(engine),
@@ -89,7 +89,7 @@ impl Timer {
             Timer::Indexing => engine.data.index_slice(),
             Timer::Search => {
                 subsystems.shard_links.send_calls(engine, effects);
-                if let Some(id) = engine.run_search_slice() {
+                if let Some(id) = engine.run_task_slice() {
                     subsystems.release_late_reply(engine, id);
                 }
             }

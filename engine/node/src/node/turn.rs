@@ -1,22 +1,21 @@
 //! The subsystems of a node, and the order in which one turn serves them.
 
-use std::collections::BTreeSet;
 use std::io;
 use std::ops::Range;
 
 use bytes::{Bytes, BytesMut};
 use squall_clock::Mono;
+use squall_commands::acl::Acl;
 use squall_commands::administration::info;
-use squall_commands::node_status::GroupService;
 use squall_commands::session::Peer;
-use squall_commands::{ClientId, Engine, Session};
+use squall_commands::{ClientId, Engine, Session, Waiters};
 use squall_group::Record;
 
 use super::cron::Cron;
 use super::log_reload::LogReload;
+use super::requests;
 use super::scripts::SlowScript;
-use super::shutdown::{Restart, Shutdown};
-use super::{requests, shutdown};
+use super::shutdown::{self, Restart, Shutdown};
 use crate::acl_file::AclFile;
 use crate::cluster::ClusterPart;
 use crate::cluster::slot_migration::SlotMigrator;
@@ -62,8 +61,7 @@ pub(crate) struct Subsystems {
     pub shard_links: ShardLinks,
     pub prefetcher: Prefetcher,
     pub slow_script: SlowScript,
-    /// Clients whose next request waits: for CLIENT PAUSE, for a failover, or for a slot.
-    pub paused_clients: BTreeSet<ClientId>,
+    pub waiters: Waiters,
 }
 
 impl Subsystems {
@@ -91,7 +89,7 @@ impl Subsystems {
             shard_links: ShardLinks::default(),
             prefetcher: Prefetcher::default(),
             slow_script: SlowScript::default(),
-            paused_clients: BTreeSet::new(),
+            waiters: Waiters::default(),
         }
     }
 
@@ -99,6 +97,10 @@ impl Subsystems {
     pub fn start(&mut self, engine: &mut Engine) {
         for line in &engine.config.ignored_lines {
             self.effects.notice(line.as_str());
+        }
+        if let Err(reason) = Acl::from_config(&engine.config) {
+            self.effects.warning(format!("Aborting startup because of ACL errors: {reason}"));
+            return self.effects.push(Effect::Exit { status: 1 });
         }
         if !engine.config.aclfile.is_empty() {
             self.acl_file.load_at_start(engine, &mut self.effects);
@@ -169,21 +171,15 @@ impl Subsystems {
             self.record_writes(engine, stream, &unlogged);
         }
         self.release_output(engine, session, has_written);
-        self.wake_paused_clients(engine);
+        self.wake_waiters(engine);
     }
 
     /// Wakes the clients whose requests need not wait any more.
-    pub fn wake_paused_clients(&mut self, engine: &Engine) {
-        if !self.paused_clients.is_empty()
-            && engine.data.write_holds.pause.is_none()
-            && engine.data.write_holds.by_shutdown.is_none()
-            && engine.node_status.group != Some(GroupService::Waits)
-            && !engine.data.write_holds.by_node
-            && engine.migrating_keys.is_empty()
-            && !engine.has_paused_slots()
-        {
-            let postponed = std::mem::take(&mut self.paused_clients);
-            self.effects.extend(postponed.into_iter().map(Effect::WakeClient));
+    #[inline]
+    pub fn wake_waiters(&mut self, engine: &Engine) {
+        if !self.waiters.is_empty() {
+            let woken = self.waiters.wake(|hold| !engine.is_held(hold));
+            self.effects.extend(woken.into_iter().map(Effect::WakeClient));
         }
     }
 

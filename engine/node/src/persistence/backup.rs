@@ -7,7 +7,7 @@ use std::collections::VecDeque;
 
 use bytes::BytesMut;
 use squall_commands::config::Config;
-use squall_commands::{Engine, Requester};
+use squall_commands::{Engine, ReplyTicket};
 use squall_resp::Reply;
 
 use super::aof::Recorded;
@@ -40,9 +40,9 @@ pub(crate) struct Backup {
     ticket: Option<DiskTicket>,
     steps: VecDeque<DiskOp>,
     /// The client that waits for these operations.
-    requester: Option<Requester>,
+    requester: Option<ReplyTicket>,
     /// Replies that the node has to send.
-    pub answers: Vec<(Requester, Result<(), String>)>,
+    pub answers: Vec<(ReplyTicket, Result<(), String>)>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -94,7 +94,7 @@ impl Backup {
         self.state == State::Pending
     }
 
-    pub fn start(&mut self, config: &Config, requester: Requester, effects: &mut Effects) -> Ordered {
+    pub fn start(&mut self, config: &Config, requester: ReplyTicket, effects: &mut Effects) -> Ordered {
         match self.state {
             State::Idle | State::Failed => {
                 self.list_directory(config, State::Preparing, Some(requester), effects)
@@ -107,7 +107,7 @@ impl Backup {
     pub fn clean_up(
         &mut self,
         config: &Config,
-        requester: Option<Requester>,
+        requester: Option<ReplyTicket>,
         effects: &mut Effects,
     ) -> Ordered {
         match self.state {
@@ -122,7 +122,7 @@ impl Backup {
         &mut self,
         config: &Config,
         state: State,
-        requester: Option<Requester>,
+        requester: Option<ReplyTicket>,
         effects: &mut Effects,
     ) -> Ordered {
         if [".", "..", &config.appenddirname].contains(&self.directory.as_str()) {
@@ -174,7 +174,7 @@ impl Backup {
         self.go_on(effects);
     }
 
-    pub fn seal(&mut self, requester: Requester, effects: &mut Effects) -> Ordered {
+    pub fn seal(&mut self, requester: ReplyTicket, effects: &mut Effects) -> Ordered {
         let (State::Incrementing, Some(file)) = (self.state, self.increment) else {
             return Err("No backup ready to seal (must be in the incrementing state)");
         };

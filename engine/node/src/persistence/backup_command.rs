@@ -1,7 +1,7 @@
 //! BACKUP. A subcommand that changes files is answered when they are changed.
 
 use squall_commands::node_control::BackupOrder;
-use squall_commands::{BlockedOn, CommandError, CommandResult, Engine, Session};
+use squall_commands::{CommandError, CommandResult, Engine, Session};
 use squall_resp::Reply;
 
 use super::Persistence;
@@ -16,10 +16,10 @@ impl Persistence {
         order: BackupOrder,
         reply: &mut Reply<'_>,
     ) -> CommandResult {
-        let (backup, requester) = (&mut self.backup, session.requester());
+        let (backup, requester) = (&mut self.backup, session.ticket());
         let mut wait_for = |ordered: Result<(), &str>| {
             ordered
-                .map(|()| session.blocked = Some(BlockedOn::Disk))
+                .map(|()| session.reply_later())
                 .map_err(|reason| CommandError::line(format!("ERR {reason}")))
         };
         match order {

@@ -4,7 +4,7 @@
 use bytes::Bytes;
 use squall_clock::Mono;
 use squall_commands::config::Config;
-use squall_commands::{Engine, Requester, access_clock};
+use squall_commands::{Engine, ReplyTicket, access_clock};
 use squall_store::rdb::{Aux, VersionSeries};
 use squall_store::{SnapshotOptions, SnapshotState};
 
@@ -19,7 +19,7 @@ pub(crate) enum SaveFor {
     /// BGSAVE, or a save point.
     Background,
     /// SAVE: the client waits.
-    Client(Requester),
+    Client(ReplyTicket),
     /// SHUTDOWN: the node waits.
     Shutdown,
     /// The base of the append-only file.

@@ -8,7 +8,7 @@ use squall_base::host_of;
 use squall_clock::{Mono, Nanos};
 use squall_commands::node_status::ReplicationBuffers;
 use squall_commands::session::Peer;
-use squall_commands::{ClientId, CommandError, CommandResult, Engine, Session};
+use squall_commands::{ClientId, CommandError, CommandResult, Engine, Hold, Session};
 use squall_replication::{Backlog, PrimaryEvent, PsyncReply, ReplconfReply, ReplicaKey, SyncRequest};
 use squall_resp::{Args, Reply};
 
@@ -197,7 +197,7 @@ impl Replication {
 
     /// Asks the replicas how far they are, unless a failover needs the stream to stand still.
     pub fn ask_for_acknowledgements(&mut self, engine: &mut Engine, effects: &mut Effects) {
-        if self.primary.online_replicas().next().is_some() && !engine.data.write_holds.by_node {
+        if self.primary.online_replicas().next().is_some() && !engine.is_held(Hold::Failover) {
             self.primary.request_acknowledgements(engine.data.now.mono);
             self.serve(engine, effects);
         }

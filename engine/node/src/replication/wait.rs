@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use squall_clock::{Mono, Nanos};
 use squall_commands::node_control::WaitAofTarget;
-use squall_commands::{BlockedOn, ClientId, CommandResult, Engine, Session};
+use squall_commands::{ClientId, CommandResult, Engine, Session};
 use squall_replication::{Position, ReplOffset};
 use squall_resp::Reply;
 
@@ -113,7 +113,7 @@ impl Replication {
             waiter.answer(reached, reply);
             return Ok(());
         }
-        session.blocked = Some(BlockedOn::Wait { offset: offset.0, replicas, deadline });
+        session.reply_later();
         self.wait_clients.clients.insert(session.id, waiter);
         self.wait_clients.asks_replicas = true;
         Ok(())
@@ -240,10 +240,7 @@ impl Waiter {
 
 /// Writes the reply that a blocked client waits for, and lets the client continue.
 fn answer(engine: &mut Engine, effects: &mut Effects, id: ClientId, write: impl FnOnce(&mut Reply<'_>)) {
-    let Some(client) = engine.clients.get_mut(id) else { return };
-    client.session.blocked = None;
-    write(&mut Reply::new(&mut client.output, client.session.protocol));
-    effects.push(Effect::WakeClient(id));
+    effects.extend(engine.complete(id.into(), write).map(Effect::WakeClient));
 }
 
 const ROLE_CHANGED: &str =

@@ -3,7 +3,7 @@
 
 use squall_cluster::{MigrationLink, MigrationMessage};
 use squall_commands::session::Peer;
-use squall_commands::{BlockedOn, ClientId, Engine, NodeControl, Session};
+use squall_commands::{ClientId, Engine, NodeControl, Session};
 use squall_resp::{Args, Limits, Output, Parsed, Reply, RequestParser};
 
 use super::{Context, LinkEnd, SlotMigrator};
@@ -44,7 +44,7 @@ impl SlotMigrator {
         match self.answer.take() {
             Some(answer) => write_answer(&answer, reply),
             // The reply comes later.
-            None => session.blocked = Some(BlockedOn::Disk),
+            None => session.reply_later(),
         }
     }
 

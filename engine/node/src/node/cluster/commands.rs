@@ -1,7 +1,6 @@
 //! CLUSTER. A subcommand that changes nodes.conf is answered when the new nodes.conf is durable.
 
 use squall_cluster::{FailoverKind, NodeId};
-use squall_commands::session::BlockedOn;
 use squall_commands::{CommandError, CommandResult, Engine, Session};
 use squall_resp::{Args, Reply};
 
@@ -76,7 +75,7 @@ impl Subsystems {
         self.poll_cluster(engine);
         match pending.filter(|_| !session.deny_blocking) {
             Some(generation) => {
-                session.blocked = Some(BlockedOn::Disk);
+                session.reply_later();
                 self.cluster_state.for_command()?.waiting_for_save.push((generation, session.id));
             }
             None => reply.ok(),

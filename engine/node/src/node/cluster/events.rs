@@ -104,7 +104,7 @@ impl Subsystems {
             let before = engine.routing.replace(Box::new(routing));
             engine.handle_slot_changes(before.as_deref());
             // Requests that waited for a slot can be routed now.
-            let postponed = std::mem::take(&mut self.paused_clients);
+            let postponed = self.waiters.wake(|_| true);
             self.effects.extend(postponed.into_iter().map(Effect::WakeClient));
         }
     }

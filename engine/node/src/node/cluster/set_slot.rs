@@ -1,7 +1,6 @@
 //! CLUSTER SETSLOT on a primary and on its replicas; see `cluster::set_slot`.
 
 use squall_cluster::{SetSlot, Slot};
-use squall_commands::session::BlockedOn;
 use squall_commands::{CommandError, CommandResult, Engine, Role, Session};
 use squall_resp::{Args, Reply};
 
@@ -39,7 +38,7 @@ impl Subsystems {
         if tells && has_replicas && !session.deny_blocking {
             let waiting = WaitingRequest { slot, step, client: session.id, offset, until };
             cluster_state.set_slot.waiting.push(waiting);
-            session.blocked = Some(BlockedOn::Disk);
+            session.reply_later();
             return Ok(());
         }
         cluster_state.cluster.set_slot(slot, step, has_keys, engine.data.now).map_err(CommandError::line)?;

@@ -17,7 +17,7 @@ mod valkey;
 use bytes::{Buf, BytesMut};
 use squall_clock::{Mono, Nanos};
 use squall_cluster::NodeId;
-use squall_commands::{Engine, NodeControl};
+use squall_commands::{Engine, NodeControl, Writer};
 use squall_resp::{Limits, Parsed, RequestParser, Value};
 
 use self::translator::{Channel, Expected, Failure, Outbox, Translated, Translator};
@@ -105,7 +105,7 @@ impl Bridge {
             && match self.translator.expects(channel) {
                 Expected::Nothing => false,
                 Expected::Reply | Expected::Steps => true,
-                Expected::Data => !engine.scripts.is_suspended() && !engine.data.write_holds.by_node,
+                Expected::Data => engine.may_change(Writer::SlotImport).is_ok(),
             }
     }
 

@@ -3,6 +3,11 @@
 //! Such a command is a task with a stack of its own, as a script is. It never borrows the engine: it hands over a closure and
 //! suspends. Its first slice runs at once, and most tasks end there. Otherwise its client is blocked, and the node gives the
 //! tasks their slices in turn, between the requests of other clients.
+//!
+//! `scatter` asks all shards of a cluster for a task, and `coverage` tells which slots each one answers for.
+
+pub(crate) mod coverage;
+pub(crate) mod scatter;
 
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -24,7 +29,7 @@ const SPARE_STACKS_MAX: usize = 64;
 
 /// The tasks that have not ended in their first slice.
 #[derive(Default)]
-pub struct SearchTasks {
+pub struct Tasks {
     suspended: BTreeMap<u64, Suspended>,
     /// When tasks go on. Those that are due at once take turns by the second number.
     due: BTreeSet<(Mono, u64, u64)>,
@@ -33,10 +38,10 @@ pub struct SearchTasks {
     unsent: Vec<ShardCall>,
     spare_stacks: Vec<DefaultStack>,
     /// The running command comes from another node, and is not passed on.
-    pub(super) is_forwarded: bool,
+    pub(crate) is_forwarded: bool,
 }
 
-/// A request for another node of the cluster. The node sends it, and passes the outcome to [`SearchTasks::answer`].
+/// A request for another node of the cluster. The node sends it, and passes the outcome to [`Tasks::answer`].
 pub struct ShardCall {
     pub id: CallId,
     pub to: NodeAddress,
@@ -131,7 +136,7 @@ impl Task<'_> {
 }
 
 /// Whether the command may take several turns.
-pub(super) fn may_wait(context: &Context<'_>) -> bool {
+pub(crate) fn may_wait(context: &Context<'_>) -> bool {
     !context.session.deny_blocking && !context.session.is_primary_link()
 }
 
@@ -141,17 +146,17 @@ pub(crate) fn start(
     body: impl FnOnce(&Task<'_>, &mut Reply<'_>) -> CommandResult + 'static,
 ) -> CommandResult {
     let may_wait = may_wait(context);
-    let (id, mut task) = context.engine.search_tasks.create(context.reply.protocol(), may_wait, body)?;
+    let (id, mut task) = context.engine.tasks.create(context.reply.protocol(), may_wait, body)?;
     (task.client, task.is_silent) = (Some(context.session.id), context.session.suppresses_replies());
     match context.engine.resume_task(id, task) {
         Some(ended) => context.reply.output().append(ended?),
-        None => context.session.blocked = Some(BlockedOn::Search),
+        None => context.session.blocked = Some(BlockedOn::Pending { only_reads: true }),
     }
     Ok(())
 }
 
-impl SearchTasks {
-    /// When [`Engine::run_search_slice`] is due, or calls have to be taken.
+impl Tasks {
+    /// When [`Engine::run_task_slice`] is due, or calls have to be taken.
     #[inline]
     pub fn next_timeout(&self) -> Option<Mono> {
         if self.unsent.is_empty() { self.due.first().map(|(at, ..)| *at) } else { Some(Mono(0)) }
@@ -176,7 +181,7 @@ impl SearchTasks {
     }
 
     /// Starts a task for no client, in a later turn.
-    pub(super) fn spawn(&mut self, body: impl FnOnce(&Task<'_>) + 'static) {
+    pub(crate) fn spawn(&mut self, body: impl FnOnce(&Task<'_>) + 'static) {
         let silent = |task: &Task<'_>, _: &mut Reply<'_>| {
             body(task);
             Ok(())
@@ -235,28 +240,27 @@ impl SearchTasks {
 
 impl Engine {
     /// Gives one task a slice. Returns its client if the task has ended: the client has its reply and is unblocked.
-    pub fn run_search_slice(&mut self) -> Option<ClientId> {
-        let (id, task) = self.search_tasks.take_due(self.data.now.mono)?;
+    pub fn run_task_slice(&mut self) -> Option<ClientId> {
+        let (id, task) = self.tasks.take_due(self.data.now.mono)?;
         let (client, is_silent) = (task.client, task.is_silent);
         let ended = self.resume_task(id, task)?;
-        let client = self.clients.get_mut(client?)?;
-        client.session.blocked = None;
-        match ended {
-            _ if is_silent => {}
-            Ok(reply) => client.output.append(reply),
-            Err(error) => {
-                self.stats.count_error(&error.text());
-                Reply::new(&mut client.output, client.session.protocol).error_bytes(&error.text());
-            }
+        let client = client?;
+        if let (Err(error), false) = (&ended, is_silent) {
+            self.stats.count_error(&error.text());
         }
+        self.complete(client.into(), |reply| match ended {
+            _ if is_silent => {}
+            Ok(output) => reply.output().append(output),
+            Err(error) => reply.error_bytes(&error.text()),
+        })?;
         // A group holds the reply back until all that it may show is committed.
         self.has_used_data = true;
-        Some(client.session.id)
+        Some(client)
     }
 
     /// Ends the task of a client that has gone.
-    pub(crate) fn cancel_search_task(&mut self, client: ClientId) {
-        let tasks = &mut self.search_tasks.suspended;
+    pub(crate) fn cancel_task(&mut self, client: ClientId) {
+        let tasks = &mut self.tasks.suspended;
         let Some(id) = tasks.iter().find(|(_, task)| task.client == Some(client)).map(|(id, _)| *id) else {
             return;
         };
@@ -271,7 +275,7 @@ impl Engine {
                 true => task.answers.drain(..).flatten().collect(),
                 false => Vec::new(),
             };
-            let tasks = &mut self.search_tasks;
+            let tasks = &mut self.tasks;
             match task.coroutine.resume(answers) {
                 CoroutineResult::Yield(Suspension::WithEngine(work)) => work(self),
                 CoroutineResult::Yield(Suspension::OnThread(work)) => {
@@ -300,7 +304,7 @@ impl Engine {
                 }
             }
         }
-        self.search_tasks.suspended.insert(id, task);
+        self.tasks.suspended.insert(id, task);
         None
     }
 }

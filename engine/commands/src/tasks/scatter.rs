@@ -6,15 +6,15 @@ use serde::de::DeserializeOwned;
 use squall_clock::Nanos;
 use squall_resp::Value;
 
+use super::Task;
 use super::coverage::{Coverage, Redirection};
-use super::tasks::Task;
 use crate::cluster::NodeAddress;
 use crate::{CommandError, Context};
 
 /// Two nodes may name each other as the owner of a slot for a moment. The waits between the rounds add up to a second.
 const ROUNDS_MAX: u64 = 16;
 
-pub(super) const IN_TRANSACTION: &str =
+pub(crate) const IN_TRANSACTION: &str =
     "ERR This command asks other nodes of the cluster, which a transaction or a script cannot do";
 
 /// The nodes to ask, with their slots. `None` stands for this node.
@@ -91,7 +91,7 @@ fn decode<P: DeserializeOwned>(
 }
 
 /// Another node's error. Clients try again after CLUSTERDOWN, and would take NOAUTH for their own fault.
-pub(super) fn error_of((host, port): &NodeAddress, error: &str) -> CommandError {
+pub(crate) fn error_of((host, port): &NodeAddress, error: &str) -> CommandError {
     CommandError::line(match error.split_once(' ') {
         Some(("CLUSTERDOWN" | "LOADING" | "BUSY" | "READONLY", why)) => {
             format!("CLUSTERDOWN Node {host}:{port}: {why}")

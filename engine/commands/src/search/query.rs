@@ -10,11 +10,11 @@ use squall_dataset::indexes::INDEXED_DB;
 use squall_resp::{OwnedArgs, Reply};
 use squall_search::{Index, IndexView, Meter, SearchError};
 
-use super::coverage::{Coverage, Division, Redirection};
 use super::options::QueryOptions;
-use super::tasks::{self, Task};
 use super::{index, shards};
 use crate::config::Config;
+use crate::tasks::coverage::{Coverage, Division, Redirection};
+use crate::tasks::{self, Task};
 use crate::{CommandError, CommandResult, Context, Engine};
 
 /// Each view keeps what was replaced since it began. Further queries wait.
@@ -22,7 +22,7 @@ const VIEWS_MAX: usize = 64;
 /// How soon a query tries again to begin.
 const RETRY: Nanos = Nanos::from_millis(5);
 
-pub(super) trait Question: Sized + 'static {
+pub(super) trait ShardedQuery: Sized + 'static {
     /// What one shard contributes.
     type Part: Serialize + DeserializeOwned;
     /// What FT._SHARD calls it.
@@ -100,7 +100,7 @@ impl IndexId {
 }
 
 /// Answers a command whose first argument names an index. `missing`: the error if there is none.
-pub(super) fn ask<Q: Question>(context: &mut Context<'_>, missing: SearchError) -> CommandResult {
+pub(super) fn ask<Q: ShardedQuery>(context: &mut Context<'_>, missing: SearchError) -> CommandResult {
     let index = index(context, context.arg(1), missing)?;
     let (words, config) = (context.args.skip(2), Arc::clone(&context.engine.config));
     let question = Q::read(&index, &words.iter().collect::<Vec<_>>(), &config)?;
@@ -108,7 +108,7 @@ pub(super) fn ask<Q: Question>(context: &mut Context<'_>, missing: SearchError) 
         options.check_format(&index, context.reply.protocol())?;
         context.engine.data.indexes.note_dialect(&index.definition.name, options.dialect);
     }
-    let (id, shards) = (IndexId::of(&index), super::scatter::owners(context)?);
+    let (id, shards) = (IndexId::of(&index), crate::tasks::scatter::owners(context)?);
     let in_cluster = shards.map(|shards| (shards, OwnedArgs::from_args(words)));
     // A change would copy the index while this clone exists.
     drop(index);
@@ -123,7 +123,7 @@ pub(super) fn ask<Q: Question>(context: &mut Context<'_>, missing: SearchError) 
 }
 
 /// This node's part, and who has the slots that it was asked for and does not have.
-pub(super) fn own_part<Q: Question>(
+pub(super) fn own_part<Q: ShardedQuery>(
     task: &Task<'_>,
     question: &Q,
     id: &IndexId,
@@ -172,7 +172,7 @@ struct Moment {
 
 impl Engine {
     /// `None` if the query has to wait.
-    fn begin_view<Q: Question>(
+    fn begin_view<Q: ShardedQuery>(
         &mut self,
         reader: u64,
         may_wait: bool,

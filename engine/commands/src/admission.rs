@@ -1,0 +1,211 @@
+//! Admission: whether a request runs now, is queued in a transaction, waits, belongs to another node, or is refused.
+//!
+//! Nearly every request passes all checks, so they cost a single test: each command has a set of
+//! [`Preconditions`], the state of the server and of the session yields the set of unmet ones, and only if
+//! the two sets intersect are the checks made one by one.
+
+use squall_dataset::error::READONLY;
+use squall_resp::Protocol;
+
+use crate::cluster::Redirect;
+use crate::eviction::EvictionOutcome;
+use crate::request::Request;
+use crate::table::{Flag, Preconditions, Row};
+use crate::{CommandError, CommandResult, Engine, Hold, Role, Session};
+
+pub(crate) const OUT_OF_MEMORY: &str = "OOM command not allowed when used memory > 'maxmemory'.";
+
+const MISCONF_SNAPSHOT: &str = "MISCONF Redis is configured to save RDB snapshots, but it's currently unable to persist to disk. \
+Commands that may modify the data set are disabled, because this instance is configured to report errors during \
+writes if RDB snapshotting fails (stop-writes-on-bgsave-error option). Please check the Redis logs for details about \
+the RDB error.";
+
+pub(crate) enum Admission {
+    Run,
+    Queue,
+    Wait(Hold),
+    Redirect(Redirect),
+    Refuse(CommandError),
+}
+
+impl From<CommandError> for Admission {
+    fn from(error: CommandError) -> Admission {
+        Admission::Refuse(error)
+    }
+}
+
+impl Engine {
+    /// False if [`Engine::admit`] would let the command run, whatever its arguments are.
+    #[inline]
+    pub(crate) fn needs_admission(&self, row: &Row, session: &Session) -> bool {
+        self.node_status.group.is_some() || row.preconditions.intersects(self.unmet_preconditions(session))
+    }
+
+    pub(crate) fn admit(&mut self, request: &Request<'_>, session: &Session) -> Admission {
+        match self.check_request(request, session) {
+            Err(admission) => admission,
+            Ok(()) if session.transaction.is_some() && !request.call.has(Flag::NeverQueued) => {
+                Admission::Queue
+            }
+            Ok(()) => Admission::Run,
+        }
+    }
+
+    /// Makes the checks one by one, in the order of Redis.
+    fn check_request(&mut self, request: &Request<'_>, session: &Session) -> Result<(), Admission> {
+        let call = &request.call;
+        if self.node_status.group.is_some() && !session.is_primary_link() {
+            self.check_group(request, session)?;
+            if !call.row.preconditions.intersects(self.unmet_preconditions(session)) {
+                return Ok(());
+            }
+        }
+        if !session.authenticated && !call.has(Flag::NoAuth) {
+            return Err(CommandError::line("NOAUTH Authentication required.").into());
+        }
+        self.check_permission(session, call)?;
+        if self.scripts.is_suspended() && !call.has(Flag::AllowBusy) {
+            return Err(self.busy_error().into());
+        }
+        if session.transaction.is_some() && call.has(Flag::NoMulti) {
+            return Err(CommandError::line("ERR Command not allowed inside a transaction").into());
+        }
+        if session.is_primary_link() {
+            return Ok(());
+        }
+        // This comes before any rejection: a node that is handing over its role may be a replica for a moment
+        // only.
+        if self.data.is_held(Hold::Failover) && !session.is_replica() && self.may_write(request) {
+            return Err(Admission::Wait(Hold::Failover));
+        }
+        if let Some(slot) = self.awaited_slot(request, session.db) {
+            return Err(Admission::Wait(Hold::Slot(slot)));
+        }
+        if call.row.is_routed() {
+            if self.writes_to_migrating_keys(request, session.db) {
+                return Err(Admission::Wait(Hold::KeysInTransit));
+            }
+            self.routed_slot = self.route(request, session, session.db, session.asking)?;
+        }
+        self.check_server_state(request, session)?;
+        if self.data.is_held(Hold::Pause) && !session.is_replica() && self.is_paused(request) {
+            return Err(Admission::Wait(Hold::Pause));
+        }
+        Ok(())
+    }
+
+    fn may_write(&self, request: &Request<'_>) -> bool {
+        request.any(|call| {
+            call.row.preconditions.intersects(Preconditions(Preconditions::WRITE))
+                && !self.runs_without_writes(call.row, call.args)
+        })
+    }
+
+    /// CLIENT PAUSE holds back all commands or only writes.
+    fn is_paused(&self, request: &Request<'_>) -> bool {
+        let pause = self.data.write_holds.pause.filter(|pause| self.data.now.mono < pause.until);
+        pause.is_some_and(|pause| pause.includes_reads) && !request.call.has(Flag::EndsPause)
+            || request.call.has(Flag::PausedWithWrites)
+            || self.may_write(request)
+    }
+
+    /// The preconditions that the current state of the server and of the session does not meet.
+    #[inline]
+    fn unmet_preconditions(&self, session: &Session) -> Preconditions {
+        let mut bits = 0;
+        let mut require = |condition: bool, required: u16| bits |= if condition { required } else { 0 };
+        require(session.transaction.is_some(), Preconditions::MULTI);
+        if session.is_primary_link() {
+            return Preconditions(bits);
+        }
+        require(!session.authenticated, Preconditions::AUTHENTICATED);
+        require(
+            session.is_subscribed && session.protocol == Protocol::Resp2,
+            Preconditions::NOT_WHILE_SUBSCRIBED,
+        );
+        require(self.routing.is_some() || !self.migrating_keys.is_empty(), Preconditions::ROUTED);
+        require(self.data.loading, Preconditions::NOT_WHILE_LOADING);
+        require(
+            self.data.is_held(Hold::Pause) || self.scripts.is_suspended() || self.acl.has_restrictions(),
+            Preconditions::ANY,
+        );
+        require(self.config.maxmemory_bytes != 0, Preconditions::DENY_OOM);
+        require(
+            self.node_status.snapshot_failed || self.node_status.aof_write_error.is_some(),
+            Preconditions::WRITE | Preconditions::DISK,
+        );
+        require(
+            self.data.role == Role::Replica || self.config.min_replicas_to_write != 0,
+            Preconditions::WRITE,
+        );
+        require(self.data.is_held(Hold::Failover) || self.has_paused_slots(), Preconditions::WRITE);
+        require(self.node_status.primary_link_down, Preconditions::NOT_WHILE_STALE);
+        Preconditions(bits)
+    }
+
+    /// Rejects commands that the current state of the server or session does not allow.
+    fn check_server_state(&mut self, request: &Request<'_>, session: &Session) -> CommandResult {
+        let row = request.call.row;
+        let flags = row.command.flags;
+        if request.any(|call| call.has(Flag::DenyOom))
+            && self.is_over_maxmemory()
+            && self.evict_for_command() == EvictionOutcome::NothingToEvict
+        {
+            return Err(CommandError::line(OUT_OF_MEMORY));
+        }
+        if flags.has(Flag::ReportsDisk) {
+            self.check_disk()?;
+        }
+        if request.writes() {
+            self.check_writes_allowed()?;
+            if self.data.role == Role::Replica && self.config.replica_read_only {
+                return Err(CommandError::line(READONLY));
+            }
+        }
+        if session.is_subscribed && session.protocol == Protocol::Resp2 && !flags.has(Flag::WhileSubscribed) {
+            return Err(CommandError::line(format!(
+                "ERR Can't execute '{}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in \
+                 this context",
+                row.full_name
+            )));
+        }
+        let stale = self.node_status.primary_link_down && !self.config.replica_serve_stale_data;
+        if stale && request.any_flags(|flags| !flags.has(Flag::Stale)) {
+            return Err(CommandError::line(
+                "MASTERDOWN Link with MASTER is down and replica-serve-stale-data is set to 'no'.",
+            ));
+        }
+        if self.data.loading && request.any_flags(|flags| !flags.has(Flag::Loading)) {
+            return Err(CommandError::line("LOADING Redis is loading the dataset in memory"));
+        }
+        Ok(())
+    }
+
+    /// Rejects all writes while persistence or replication is not as healthy as the configuration demands.
+    pub(crate) fn check_writes_allowed(&self) -> CommandResult {
+        if self.data.role != Role::Primary {
+            return Ok(());
+        }
+        self.check_disk()?;
+        if self.node_status.good_replicas < self.config.min_replicas_to_write {
+            return Err(CommandError::line("NOREPLICAS Not enough good replicas to write."));
+        }
+        Ok(())
+    }
+
+    /// Fails while a primary refuses writes because it cannot keep them. PING fails as well, so that a Sentinel replaces
+    /// the primary.
+    pub fn check_disk(&self) -> CommandResult {
+        if self.data.role != Role::Primary {
+            return Ok(());
+        }
+        let saves = !self.config.save.is_empty();
+        if self.node_status.snapshot_failed && saves && self.config.stop_writes_on_bgsave_error {
+            return Err(CommandError::line(MISCONF_SNAPSHOT));
+        }
+        if let Some(reason) = &self.node_status.aof_write_error {
+            return Err(CommandError::line(format!("MISCONF Errors writing to the AOF file: {reason}")));
+        }
+        Ok(())
+    }
+}

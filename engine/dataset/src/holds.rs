@@ -1,0 +1,107 @@
+//! May data change now? A [`Hold`] is a reason why it may not, and each [`Writer`] waits for some of them.
+
+use squall_clock::Mono;
+use squall_store::Slot;
+
+use crate::Dataset;
+
+/// Why a change or a client's request has to wait.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub enum Hold {
+    /// CLIENT PAUSE, or a shutdown that waits for the replicas.
+    Pause,
+    /// A failover is in progress, or a replica has to catch up. The replication stream stands still.
+    Failover,
+    /// This primary of a group has not heard from the others for a moment.
+    Group,
+    /// A dataset is being loaded.
+    Loading,
+    /// `import-mode`: the source may still change any key.
+    Import,
+    /// This site takes no writes yet.
+    Site,
+    /// A script waits for its next time slice.
+    Script,
+    /// MIGRATE has sent keys and not deleted them yet.
+    KeysInTransit,
+    /// The append-only file cannot be written.
+    Disk,
+    /// The owner of this slot is about to change.
+    Slot(Slot),
+}
+
+/// Who wants to change data, other than a client. Admission decides about those, request by request.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Writer {
+    Expiry,
+    Eviction,
+    /// A read that stores what it has computed: PFCOUNT.
+    CachingRead,
+    /// Applies the writes of another site.
+    OtherSite,
+    /// Applies what the source of a slot migration sends.
+    SlotImport,
+    /// Adds to the replication stream without changing a key.
+    Stream,
+}
+
+impl Writer {
+    /// The first reason for which this writer has to wait.
+    #[inline]
+    pub fn check(self, is_held: impl Fn(Hold) -> bool) -> Result<(), Hold> {
+        use Hold::*;
+        let holds: &[Hold] = match self {
+            Writer::Expiry => &[Pause, Failover, Group, Loading, Import],
+            Writer::CachingRead => &[Pause, Failover, Group],
+            Writer::Eviction => &[Pause, Failover, Group, Loading, Import, Site, Script],
+            Writer::OtherSite => &[Pause, Failover, Group, Script, KeysInTransit, Disk],
+            Writer::SlotImport => &[Failover, Script],
+            Writer::Stream => &[Failover, Group],
+        };
+        holds.iter().copied().find(|hold| is_held(*hold)).map_or(Ok(()), Err)
+    }
+}
+
+/// The holds that the node and clients set.
+#[derive(Clone, Copy, Default, Debug)]
+pub struct WriteHolds {
+    /// `CLIENT PAUSE`.
+    pub pause: Option<Pause>,
+    /// A failover is in progress, or a replica has to catch up.
+    pub by_node: bool,
+    /// This primary of a group has not heard from the others for a moment.
+    pub by_group: bool,
+    /// A shutdown waits for the replicas, at most until then.
+    pub by_shutdown: Option<Mono>,
+}
+
+/// `CLIENT PAUSE`: its end, and whether it holds back reads as well as writes.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Pause {
+    pub until: Mono,
+    pub includes_reads: bool,
+}
+
+impl Dataset {
+    #[inline]
+    pub fn is_held(&self, hold: Hold) -> bool {
+        let holds = &self.write_holds;
+        match hold {
+            Hold::Pause => {
+                holds.pause.is_some_and(|pause| self.now.mono < pause.until) || holds.by_shutdown.is_some()
+            }
+            Hold::Failover => holds.by_node,
+            Hold::Group => holds.by_group,
+            Hold::Loading => self.loading,
+            Hold::Import => self.config.import_mode,
+            Hold::Site => self.site.as_ref().is_some_and(|site| !site.may_write()),
+            // The engine knows these. Expiry and reads, the writers that ask here, do not wait for them.
+            Hold::Script | Hold::KeysInTransit | Hold::Disk | Hold::Slot(_) => false,
+        }
+    }
+
+    /// For writers within a command. The others ask `Engine::may_change`.
+    pub fn may_change(&self, by: Writer) -> Result<(), Hold> {
+        by.check(|hold| self.is_held(hold))
+    }
+}
