@@ -49,13 +49,16 @@ pub fn run_parallel<I, R>(
                 while !stop.is_requested()
                     && let Some(item) = next()
                 {
-                    if results.send(work(item)).is_err() {
+                    let (taken, wait) = sync_channel::<()>(0);
+                    if results.send((work(item), taken)).is_err() {
                         return;
                     }
+                    // `take` may ask to stop, and then no further item must have begun.
+                    let _ = wait.recv();
                 }
             });
         }
         drop(results);
-        inbox.into_iter().for_each(&mut take);
+        inbox.into_iter().for_each(|(result, _taken)| take(result));
     });
 }
