@@ -2,10 +2,10 @@
 
 use std::path::Path;
 
-use crate::file::Scenario;
+use crate::format::file::Scenario;
+use crate::format::scenario_error::{ScenarioError, closest_name};
 use crate::generate::{cluster_group_swarm, cluster_swarm, group_swarm, sentinel_swarm, site_swarm, swarm};
-use crate::recording::Recording;
-use crate::scenario_error::{ScenarioError, closest_name};
+use crate::report::recording::Recording;
 
 /// A built-in scenario.
 #[derive(Clone, Copy, Debug)]

@@ -12,7 +12,7 @@ use super::group_swarm::breaks_promise;
 use super::lasting;
 use super::swarm::{expect_zero, family_of, links};
 use super::templates::ClusterDraft;
-use crate::file::{ClusterFormation, ClusterSpec, Scenario, Setting};
+use crate::format::file::{ClusterFormation, ClusterSpec, Scenario, Setting};
 
 /// Generates the scenario of a seed.
 pub fn draw(seed: u64) -> Scenario {

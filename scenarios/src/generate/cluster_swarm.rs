@@ -16,11 +16,11 @@ use super::swarm::{
     mixed_command_clients, pick, scenario_of_course, spread_over_databases, unspanned,
 };
 use super::templates::{self, ClusterDraft};
-use crate::file::{
+use crate::format::file::{
     ClientGroup, ClusterFormation, ClusterSpec, FailoverMode, OperatorStep, Order, RecoveryPhase, Scenario,
     Setting,
 };
-use crate::roles::slots_of_shard;
+use crate::nodes::roles::slots_of_shard;
 
 const FAULTS_MAX: u64 = 8;
 const ORDERS_MAX: u64 = 4;

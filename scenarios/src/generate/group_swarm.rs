@@ -13,7 +13,7 @@ use super::swarm::{
     scenario_of_course, spread_over_databases, unspanned,
 };
 use super::{lasting, templates};
-use crate::file::{ClientGroup, NodeSpec, OperatorStep, Order, Scenario, Setting};
+use crate::format::file::{ClientGroup, NodeSpec, OperatorStep, Order, Scenario, Setting};
 
 const FAULTS_MAX: u64 = 12;
 

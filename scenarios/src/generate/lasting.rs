@@ -10,7 +10,7 @@ use squall_sim::random::{below, chance, seeded_rng};
 use squall_sim::{DiskFault, Fault, FaultStep, Latency, LinkChange, Size, Span, Workload, WorkloadKind};
 
 use super::swarm::{expect_zero, family_of, pick, unspanned};
-use crate::file::{Bound, ClientGroup, Expectation, OperatorStep, Order, Scenario, Setting};
+use crate::format::file::{Bound, ClientGroup, Expectation, OperatorStep, Order, Scenario, Setting};
 
 /// When the slow faults begin.
 const SLOW_FROM_MS: u64 = 500;

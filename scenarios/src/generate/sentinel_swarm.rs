@@ -11,8 +11,8 @@ use squall_sim::{Fault, FaultPlan, FaultStep, RandomPlanOptions, Span, Workload,
 use super::group_swarm::node;
 use super::lasting;
 use super::swarm::{draw_each, family_of, links, pick, scenario_of_course, unspanned};
-use crate::file::{ClientGroup, NodeSpec, OperatorStep, Order, Scenario, Setting};
-use crate::sentinel_group::SentinelGroup;
+use crate::format::file::{ClientGroup, NodeSpec, OperatorStep, Order, Scenario, Setting};
+use crate::format::sentinel_group::SentinelGroup;
 
 const FAULTS_MAX: u64 = 10;
 

@@ -10,8 +10,8 @@ use squall_sim::{DiskFault, Fault, FaultPlan, FaultStep, RandomPlanOptions, Span
 use super::group_swarm::breaks_promise;
 use super::lasting;
 use super::swarm::{draw_each, expect_zero, family_of, pick, scenario_of_course, unspanned};
-use crate::file::{ClientGroup, OperatorStep, Order, Scenario, Setting};
-use crate::site_spec::SiteSpec;
+use crate::format::file::{ClientGroup, OperatorStep, Order, Scenario, Setting};
+use crate::format::site_spec::SiteSpec;
 
 const SITES: [(&str, char); 4] = [("fra", 'a'), ("nyc", 'b'), ("sgp", 'c'), ("rio", 'd')];
 const LASTING_MS: u64 = 9_000;

@@ -19,7 +19,7 @@ use squall_sim::{
 use toml::Spanned;
 
 use super::{lasting, templates};
-use crate::file::{
+use crate::format::file::{
     Bound, ClientGroup, Expectation, FaultPhase, NodeSpec, Observe, OperatorStep, Order, RecoveryPhase,
     Route, Scenario, Setting, Zone,
 };

@@ -9,13 +9,13 @@ use std::sync::{Mutex, PoisonError};
 
 use serde_json::{Value, json};
 use squall_clock::Nanos;
-use squall_server::{Probe, Probes};
+use squall_driver::{Probe, Probes};
 
 use crate::catalog::Source;
 use crate::generate::swarm;
-use crate::runner::{RunOptions, play};
-use crate::seeds::{Seeds, Shard};
-use crate::worker_pool::{StopSignal, run_parallel};
+use crate::run::runner::{RunOptions, play};
+use crate::run::seeds::{Seeds, Shard};
+use crate::run::worker_pool::{StopSignal, run_parallel};
 
 /// The result of one seed.
 #[derive(Clone, Debug)]

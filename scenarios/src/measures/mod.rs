@@ -1,18 +1,28 @@
 //! The measures of a run, one row each. `squall measures`, the summary and the expectations of a scenario use this
 //! table.
 
+pub(crate) mod amount;
+pub(crate) mod checked_run;
+pub mod cluster_checks;
+pub(crate) mod failover;
+pub mod lag;
+pub(crate) mod latency;
+pub(crate) mod losses;
+pub mod statistics;
+pub(crate) mod subject;
 mod values;
 
 use squall_clock::Nanos;
 use squall_sim::checkers::Linearizability;
 use squall_sim::{Action, BROKEN_PROMISE, OpId, Operation, Outcome};
 
-use crate::amount::{Amount, Unit};
-use crate::checked_run::{CheckedRun, Outage};
-use crate::failover::failover;
-use crate::file::Scenario;
-use crate::latency::Latencies;
-use crate::subject::Subject;
+use self::amount::{Amount, Unit};
+use self::checked_run::{CheckedRun, Outage};
+use self::failover::failover;
+use self::latency::Latencies;
+use self::subject::Subject;
+use crate::format::file::Scenario;
+
 pub use values::Measures;
 
 /// A measure: its name in `[[expect]]`, its description, and the function that computes it.

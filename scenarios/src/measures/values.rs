@@ -7,12 +7,12 @@ use squall_sim::checkers::{Divergence, ImpossibleOffset, StaleReads};
 use squall_sim::{Action, Answer, OpId, Outcome};
 
 use super::{MEASURES, Measure};
-use crate::amount::Amount;
-use crate::checked_run::{CheckedRun, Outage};
-use crate::cluster_checks::ClusterChecks;
-use crate::file::Scenario;
-use crate::lag::Lag;
-use crate::run_record::RunRecord;
+use crate::format::file::Scenario;
+use crate::measures::amount::Amount;
+use crate::measures::checked_run::{CheckedRun, Outage};
+use crate::measures::cluster_checks::ClusterChecks;
+use crate::measures::lag::Lag;
+use crate::run::run_record::RunRecord;
 
 /// The values of all measures, and details for the summary.
 #[derive(Clone, Debug)]

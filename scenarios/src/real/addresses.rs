@@ -6,7 +6,7 @@ use std::str::FromStr;
 
 use super::network::is_free;
 use super::server::ServerAddress;
-use crate::bootstrap::BUS_PORT_OFFSET;
+use crate::run::bootstrap::BUS_PORT_OFFSET;
 
 /// What the user has asked for.
 #[derive(Clone, Copy, Debug, Default)]

@@ -8,7 +8,7 @@ use bytes::{Buf, BytesMut};
 use squall_clock::Mono;
 use squall_resp::{Value, decode};
 
-use crate::program::ProgramCommand;
+use crate::run::program::ProgramCommand;
 
 /// All commands of the program, in the order in which they were sent.
 pub type ProgramCommands = Rc<RefCell<Vec<ProgramCommand>>>;

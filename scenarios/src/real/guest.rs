@@ -13,8 +13,8 @@ use squall_sim::{MachineId, Testbed};
 
 use super::command_log::ProgramCommands;
 use super::world::RealWorld;
-use crate::file::{PROGRAM, Scenario};
-use crate::program::{Guest, ProgramEnd, ProgramRun};
+use crate::format::file::{PROGRAM, Scenario};
+use crate::run::program::{Guest, ProgramEnd, ProgramRun};
 
 /// What works beside the scenario's clients.
 #[derive(Clone, Debug)]

@@ -9,9 +9,9 @@ use squall_net::{Address, Host};
 use squall_sim::TestbedHost;
 
 use super::host::RealMachine;
-use crate::node_client::NodeClient;
-use crate::node_state::NodeState;
-use crate::roles::{Registration, RoleDirectory};
+use crate::nodes::node_client::NodeClient;
+use crate::nodes::node_state::NodeState;
+use crate::nodes::roles::{Registration, RoleDirectory};
 
 /// The maximum age of the known state, apart from the time of a reply.
 const POLL_INTERVAL: Nanos = Nanos::from_millis(20);

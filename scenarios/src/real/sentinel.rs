@@ -14,7 +14,7 @@ use tokio::net::{TcpListener, TcpStream};
 
 use super::host::RealMachine;
 use super::world::RealWorld;
-use crate::operator::CompletedOrder;
+use crate::run::operator::CompletedOrder;
 
 /// The name of the monitored primary.
 pub(super) const MASTER_NAME: &str = "mymaster";

@@ -11,10 +11,10 @@ use std::process::Command;
 use squall_net::Address;
 
 use super::process::find_on_path;
-use crate::bootstrap::BUS_PORT_OFFSET;
-use crate::file::{NodeSpec, Scenario};
+use crate::format::file::{NodeSpec, Scenario};
+use crate::format::sentinel_group::SentinelGroup;
 use crate::report::ServerProgram;
-use crate::sentinel_group::SentinelGroup;
+use crate::run::bootstrap::BUS_PORT_OFFSET;
 
 pub(super) const CONFIG_FILE: &str = "server.conf";
 /// The file whose presence makes the process a sentinel.

@@ -5,7 +5,7 @@ use std::fmt;
 
 use squall_sim::{Fault, FaultStep};
 
-use crate::file::Scenario;
+use crate::format::file::Scenario;
 
 /// A part of a scenario that real processes do not support.
 #[derive(Clone, PartialEq, Eq, Debug)]

@@ -4,15 +4,14 @@
 
 use std::cell::{RefCell, RefMut};
 use std::collections::BTreeMap;
-use std::fmt;
 use std::future::Future;
-use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::process::ExitStatus;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::{fmt, io};
 
 use rustix::process::Signal;
 use squall_clock::{Mono, Nanos};
@@ -31,7 +30,7 @@ use super::host::RealMachine;
 use super::network::{self, Connection};
 use super::process::{Processes, log_tail};
 use super::server::ServerAddress;
-use crate::file::PROGRAM;
+use crate::format::file::PROGRAM;
 use crate::report::ServerProgram;
 
 /// A handle to the testbed; a clone is a handle to the same one.

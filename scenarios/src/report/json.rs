@@ -1,12 +1,12 @@
 //! The report as JSON. Renamed fields are written with their old names as well.
 
 use serde_json::{Value, json};
-use squall_server::Probe;
+use squall_driver::Probe;
 
 use super::{Failure, Report, WallTime};
-use crate::amount::Amount;
-use crate::program::ProgramRun;
-use crate::recording::VERSION;
+use crate::measures::amount::Amount;
+use crate::report::recording::VERSION;
+use crate::run::program::ProgramRun;
 
 impl Report {
     pub fn to_json(&self, wall: Option<WallTime>) -> Value {

@@ -1,23 +1,29 @@
 //! The result of a run: failures, a summary for people ([`summary`]), and JSON for programs ([`json`]). A report does
 //! not depend on the computer that made it; only [`WallTime`] does.
 
+pub mod artefacts;
+pub(crate) mod html_report;
 mod json;
+pub mod recording;
+pub mod seed_figures;
 mod story;
 mod summary;
+pub(crate) mod text_table;
+pub mod variant_table;
 
 use std::path::PathBuf;
 
 use serde_json::Value;
 use squall_clock::{Mono, Nanos};
-use squall_server::Probes;
+use squall_driver::Probes;
 use squall_sim::checkers::{Divergence, ImpossibleOffset};
 use squall_sim::{Fault, OpId, Run, Span};
 
-use crate::amount::{Amount, Seconds};
-use crate::file::{Bound, Compatible, Expectation, Scenario};
+use crate::format::file::{Bound, Compatible, Expectation, Scenario};
+use crate::measures::amount::{Amount, Seconds};
 use crate::measures::{MEASURES, Measures, measure_by_name};
-use crate::program::ProgramRun;
-use crate::run_record::{FaultKind, RunRecord};
+use crate::run::program::ProgramRun;
+use crate::run::run_record::{FaultKind, RunRecord};
 use summary::LagTable;
 
 /// Programs that need all operations can read the data of the HTML report.

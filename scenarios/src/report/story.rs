@@ -6,11 +6,11 @@ use std::collections::BTreeMap;
 use squall_clock::{Mono, Nanos};
 use squall_sim::{Fault, InjectedFault, Operation};
 
-use crate::amount::Amount;
-use crate::file::Scenario;
+use crate::format::file::Scenario;
 use crate::measures::Measures;
-use crate::run_record::RunRecord;
-use crate::sampler::StateSample;
+use crate::measures::amount::Amount;
+use crate::nodes::sampler::StateSample;
+use crate::run::run_record::RunRecord;
 
 /// A paragraph tells this many events of each kind, and counts the others.
 const TOLD_MAX: usize = 3;

@@ -5,9 +5,9 @@ use std::fmt::{self, Write};
 use squall_clock::Nanos;
 
 use super::Report;
-use crate::amount::{Amount, Seconds};
-use crate::file::{Compatible, Observe};
+use crate::format::file::{Compatible, Observe};
 use crate::measures::Measures;
+use crate::measures::amount::{Amount, Seconds};
 
 /// Rows that consist of counts: the label, and each measure with its words.
 const COUNTED: &[(&str, &[(&str, &str)])] = &[

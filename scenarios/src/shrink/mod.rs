@@ -17,10 +17,10 @@ use squall_sim::{LinkSettings, RunFailure, Size, Span};
 use toml::Spanned;
 
 use self::fewer::{prune_zones, smaller_clusters, without_node};
-use crate::file::{ClientGroup, Order, Scenario};
-use crate::run_record::FaultKind;
-use crate::runner::{RunOptions, play};
-use crate::worker_pool::StopSignal;
+use crate::format::file::{ClientGroup, Order, Scenario};
+use crate::run::run_record::FaultKind;
+use crate::run::runner::{RunOptions, play};
+use crate::run::worker_pool::StopSignal;
 
 /// The size of a scenario.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -3,7 +3,7 @@
 
 use std::borrow::Cow;
 
-use crate::file::Scenario;
+use crate::format::file::Scenario;
 use crate::study::{Experiment, Point, Sweep};
 
 /// The parameters of the base scenario.

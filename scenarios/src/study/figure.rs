@@ -8,7 +8,7 @@ use plotters::coord::ranged1d::{DefaultFormatting, KeyPointHint, Ranged};
 use plotters::prelude::*;
 
 use super::{StudyResults, Sweep};
-use crate::statistics::Estimate;
+use crate::measures::statistics::Estimate;
 
 /// Colours that remain distinct for colour-blind people.
 const SERIES: &[RGBColor] = &[

@@ -21,12 +21,13 @@ use squall_clock::Nanos;
 use squall_cluster_sim::gossip_cost::ClusterSetup;
 use squall_sim::RunFailure;
 
-use crate::file::Scenario;
+use crate::format::file::Scenario;
+use crate::measures::statistics::Estimate;
+use crate::report::text_table::aligned;
 use crate::report::{Detail, Report};
-use crate::runner::{RunOptions, play};
-use crate::statistics::Estimate;
-use crate::text_table::aligned;
-use crate::worker_pool::{StopSignal, run_parallel};
+use crate::run::runner::{RunOptions, play};
+use crate::run::worker_pool::{StopSignal, run_parallel};
+
 pub(crate) use gossip_cost::GossipMeasurement;
 pub use own_file::{Variation, plan_of_file};
 pub use questions::STUDIES;

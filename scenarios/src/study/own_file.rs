@@ -8,12 +8,12 @@ use squall_sim::{Rate, Size, Span};
 use toml::{Table, Value};
 
 use super::{Experiment, Extraction, Point, StudyOutcome, StudyPlan, Sweep};
-use crate::amount::Unit;
 use crate::catalog::LoadedScenario;
-use crate::file::Scenario;
+use crate::format::file::Scenario;
+use crate::format::scenario_error::closest_name;
+use crate::format::variants::chosen_entry;
+use crate::measures::amount::Unit;
 use crate::measures::{MEASURES, current_name, key_measures, measure_by_name};
-use crate::scenario_error::closest_name;
-use crate::variants::chosen_entry;
 
 /// A parameter and its values: `links.latency=1ms,10ms`.
 #[derive(Clone, PartialEq, Eq, Debug)]

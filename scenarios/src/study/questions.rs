@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use crate::file::Scenario;
+use crate::format::file::Scenario;
 use crate::study::{
     Experiment, Outcome, Point, Study, StudyOutcome, Sweep, elections, gossip_cost, price_of_safety,
     staleness,

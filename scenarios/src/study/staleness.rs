@@ -3,7 +3,7 @@
 
 use squall_clock::Nanos;
 
-use crate::file::Scenario;
+use crate::format::file::Scenario;
 use crate::report::Report;
 use crate::study::questions::{points, read, value_of};
 use crate::study::{Experiment, Outcome, Point, Study, StudyOutcome, Sweep};

@@ -1,6 +1,6 @@
 //! Files for other programs.
 
-use squall_scenarios::artefacts::{FinishedRun, junit};
+use squall_scenarios::report::artefacts::{FinishedRun, junit};
 
 #[test]
 fn junit_contains_failures_and_the_command_to_repeat_them() {

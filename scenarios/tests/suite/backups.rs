@@ -10,9 +10,9 @@ use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
 use squall_backup::{Catalog, Folder, Pace, Source, back_up, restore};
 use squall_clock::Nanos;
+use squall_driver::{Config, ProcessInfo, ServerOptions, start};
 use squall_net::{Address, Host};
 use squall_resp::Value;
-use squall_server::{Config, ProcessInfo, ServerOptions, start};
 use squall_sim::{Client, MachineId, MachineStatus, Process, Program, SimHost, World, WorldOptions, run};
 
 const CONFIG: &str = "bind *\nprotected-mode no\nsave \"\"\nenable-debug-command yes\nappendonly yes\n\

@@ -8,9 +8,9 @@ use std::cell::RefCell;
 use std::rc::Rc;
 
 use squall_clock::{Mono, Nanos};
+use squall_driver::{Config, LogLine, ProcessInfo, ServerOptions, start};
 use squall_net::{Address, Host};
 use squall_resp::Value;
-use squall_server::{Config, LogLine, ProcessInfo, ServerOptions, start};
 use squall_sim::{
     Client, DiskFault, MachineId, MachineStatus, Process, Program, SimHost, TornTail, World, WorldOptions,
     run,

@@ -8,7 +8,7 @@ use std::process::Command;
 use clap::ValueEnum;
 use squall_scenarios::Scenario;
 use squall_scenarios::catalog::LoadedScenario;
-use squall_scenarios::starter::{Answers, Servers, Setup, Trouble, Work};
+use squall_scenarios::format::starter::{Answers, Servers, Setup, Trouble, Work};
 use tempfile::TempDir;
 
 use crate::verdicts::split_brain;

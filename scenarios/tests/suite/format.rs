@@ -1,6 +1,7 @@
 //! The reference of scenario files: it is up to date, its examples are valid, and short forms mean what it says.
 
-use squall_scenarios::{Scenario, format_reference};
+use squall_scenarios::Scenario;
+use squall_scenarios::format::format_reference;
 
 const BASE: &str = "[cluster]\nprimaries = 3\nreplicas = 1\n[[clients]]\ncount = 3\n";
 

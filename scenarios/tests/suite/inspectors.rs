@@ -2,11 +2,11 @@
 
 use squall_clock::Nanos;
 use squall_scenarios::catalog::load;
-use squall_scenarios::node_client::{NodeClient, TIMEOUT, query_states};
-use squall_scenarios::node_state::NodeInspector;
-use squall_scenarios::operator::run_on_machine;
-use squall_scenarios::runner::Runner;
-use squall_scenarios::sampler::Samples;
+use squall_scenarios::nodes::node_client::{NodeClient, TIMEOUT, query_states};
+use squall_scenarios::nodes::node_state::NodeInspector;
+use squall_scenarios::nodes::sampler::Samples;
+use squall_scenarios::run::operator::run_on_machine;
+use squall_scenarios::run::runner::Runner;
 use squall_sim::checkers::find_divergences;
 use squall_sim::{World, WorldOptions, run};
 

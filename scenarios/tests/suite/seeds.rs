@@ -1,11 +1,11 @@
 //! Seeds: their ranges and shards, the order in which a hunt tries them, and its summary.
 
 use squall_clock::Nanos;
+use squall_driver::{Probe, Probes};
 use squall_scenarios::generate::swarm;
 use squall_scenarios::hunt::{HuntSummary, SeedRange, SeedResult, SeedScheduler};
-use squall_scenarios::seeds::{Seeds, Shard};
-use squall_scenarios::worker_pool::{StopSignal, run_parallel};
-use squall_server::{Probe, Probes};
+use squall_scenarios::run::seeds::{Seeds, Shard};
+use squall_scenarios::run::worker_pool::{StopSignal, run_parallel};
 
 #[test]
 fn shards_cover_a_range_without_overlap() {

@@ -1,8 +1,8 @@
 //! Failing scenarios are reduced to what matters.
 
 use squall_scenarios::Scenario;
+use squall_scenarios::run::worker_pool::StopSignal;
 use squall_scenarios::shrink::{Shrunk, Unshrinkable, failure_of, shrink};
-use squall_scenarios::worker_pool::StopSignal;
 
 /// Two nodes and one client suffice to lose writes that a primary acknowledged while it was cut off. The third
 /// node, the readers, the slow links, the slow disk and the wrong clock are irrelevant.

@@ -3,9 +3,9 @@
 use std::path::Path;
 
 use squall_scenarios::Scenario;
+use squall_scenarios::run::worker_pool::StopSignal;
 use squall_scenarios::study::own_file::{Axis, set};
 use squall_scenarios::study::{Experiment, STUDIES, Variation, conduct, find};
-use squall_scenarios::worker_pool::StopSignal;
 use toml::{Table, Value};
 
 fn text_of(directory: &Path, name: &str) -> String {

@@ -23,6 +23,7 @@ const TOP: &[&str] = &[
     "SECURITY.md",
     "bench",
     "clippy.toml",
+    "deny.toml",
     "docs",
     "engine",
     "examples",
@@ -247,10 +248,20 @@ fn the_modules_of_node_and_scenarios_form_no_circle() {
 fn modules_in_circles(folder: &str) -> BTreeSet<String> {
     let mut uses: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
     let name = |text: &str| text.chars().take_while(|c| c.is_alphanumeric() || *c == '_').collect::<String>();
+    // In these folders of scenarios, each file is a module of its own.
+    let module = |path: &str| match path.split_once(['/', ':']) {
+        Some((group @ ("format" | "nodes" | "run" | "measures" | "report"), rest)) => {
+            let inner = name(rest.trim_start_matches(':'));
+            let is_file = ["", ".rs"].map(|end| root().join(format!("{folder}{group}/{inner}{end}")));
+            let is_module = !["", "mod"].contains(&inner.as_str()) && is_file.iter().any(|it| it.exists());
+            if is_module { format!("{group}::{inner}") } else { group.to_owned() }
+        }
+        _ => name(path),
+    };
     for source in sources() {
         let Some(path) = source.path.strip_prefix(folder) else { continue };
         if !path.starts_with("bin/") && path != "lib.rs" {
-            uses.entry(name(path)).or_default().extend(source.text.split("crate::").skip(1).map(name));
+            uses.entry(module(path)).or_default().extend(source.text.split("crate::").skip(1).map(module));
         }
     }
     let is_free = |uses: &BTreeMap<String, BTreeSet<String>>, module: &String| {

@@ -1,8 +1,8 @@
 //! Commands of a user's program.
 
 use squall_clock::{Mono, Nanos};
-use squall_scenarios::program::{ProgramCommand, ProgramEnd, ProgramRun};
 use squall_scenarios::real::command_log::{ConnectionLog, ProgramCommands};
+use squall_scenarios::run::program::{ProgramCommand, ProgramEnd, ProgramRun};
 
 #[test]
 fn replies_are_matched_with_commands() {

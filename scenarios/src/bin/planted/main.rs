@@ -21,7 +21,7 @@ use clap::Parser;
 use squall_scenarios::catalog::{GENERATED_SCENARIOS, GROUP_SWARM, SITE_SWARM, find_source};
 use squall_scenarios::planted::PlantedBug;
 use squall_scenarios::planted::score::{BugResult, Score};
-use squall_scenarios::seeds::Seeds;
+use squall_scenarios::run::seeds::Seeds;
 use squall_sim::Span;
 
 use mutant_build::{Detection, MutantBuild};

@@ -2,9 +2,9 @@
 
 use std::fmt::Write;
 
+use squall_driver::Probe;
 use squall_scenarios::MEASURES;
 use squall_scenarios::catalog::{BUILTIN_SCENARIOS, GENERATED_SCENARIOS, load};
-use squall_server::Probe;
 use squall_sim::WorkloadKind;
 
 /// Each scenario with its title. The swarms generate scenarios that may fail, so scripts that run all scenarios leave

@@ -8,11 +8,11 @@ use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use clap::Args;
-use squall_scenarios::artefacts::{FinishedRun, save_run, write_json};
 use squall_scenarios::catalog::{BUILTIN_SCENARIOS, Source, load};
 use squall_scenarios::hunt::{HuntSummary, SeedRange, SeedResult, hunt};
-use squall_scenarios::seeds::{Seeds, Shard};
-use squall_scenarios::worker_pool::StopSignal;
+use squall_scenarios::report::artefacts::{FinishedRun, save_run, write_json};
+use squall_scenarios::run::seeds::{Seeds, Shard};
+use squall_scenarios::run::worker_pool::StopSignal;
 use squall_sim::Span;
 
 use crate::progress::StatusLine;

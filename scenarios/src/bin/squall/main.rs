@@ -14,10 +14,11 @@ use std::io::{IsTerminal, Write};
 use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
+use squall_driver::Probe;
 use squall_scenarios::catalog::{BUILTIN_SCENARIOS, Source, find_source};
-use squall_scenarios::recording::VERSION;
-use squall_scenarios::{MEASURES, Report, ScenarioError, format_reference};
-use squall_server::Probe;
+use squall_scenarios::format::format_reference;
+use squall_scenarios::report::recording::VERSION;
+use squall_scenarios::{MEASURES, Report, ScenarioError};
 use squall_sim::WorkloadKind;
 
 use hunt::HuntArguments;

@@ -5,8 +5,8 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::{Args, ValueEnum, value_parser};
-use squall_scenarios::artefacts::prepare_output;
-use squall_scenarios::starter::{Answers, Servers, Setup, Trouble, Work};
+use squall_scenarios::format::starter::{Answers, Servers, Setup, Trouble, Work};
+use squall_scenarios::report::artefacts::prepare_output;
 
 use crate::{EXIT_INVALID, exit_with_error, print_text};
 

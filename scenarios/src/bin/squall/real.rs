@@ -5,12 +5,12 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::Args;
-use squall_scenarios::artefacts::{FinishedRun, prepare_output, write_junit, write_page};
 use squall_scenarios::catalog::LoadedScenario;
 use squall_scenarios::real::addresses::{Addresses, FirstAddress, PortRange};
 use squall_scenarios::real::compare::{Column, Comparison};
 use squall_scenarios::real::{GuestProgram, RealError, RealOptions, ServerProgram, play_real};
-use squall_scenarios::worker_pool::StopSignal;
+use squall_scenarios::report::artefacts::{FinishedRun, prepare_output, write_junit, write_page};
+use squall_scenarios::run::worker_pool::StopSignal;
 use squall_scenarios::{Report, RunOptions, play};
 
 use crate::progress::{Progress, StatusLine};

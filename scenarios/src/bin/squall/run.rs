@@ -8,11 +8,11 @@ use std::time::Instant;
 
 use clap::Args;
 use squall_clock::Nanos;
-use squall_scenarios::artefacts::{FinishedRun, prepare_output, save_run, write_junit, write_page};
 use squall_scenarios::catalog::{BUILTIN_SCENARIOS, LoadedScenario, Source, find_source};
-use squall_scenarios::seeds::{Seeds, Shard};
-use squall_scenarios::variant_table::{VariantRow, VariantTable};
-use squall_scenarios::worker_pool::{StopSignal, run_parallel};
+use squall_scenarios::report::artefacts::{FinishedRun, prepare_output, save_run, write_junit, write_page};
+use squall_scenarios::report::variant_table::{VariantRow, VariantTable};
+use squall_scenarios::run::seeds::{Seeds, Shard};
+use squall_scenarios::run::worker_pool::{StopSignal, run_parallel};
 use squall_scenarios::{Detail, Report, RunOptions, SeedFigures, WallTime, play};
 use squall_sim::{RunFailure, TraceSink};
 

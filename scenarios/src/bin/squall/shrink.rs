@@ -4,9 +4,9 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::Args;
-use squall_scenarios::artefacts::prepare_output;
+use squall_scenarios::report::artefacts::prepare_output;
+use squall_scenarios::run::worker_pool::StopSignal;
 use squall_scenarios::shrink::{ScenarioSize, shrink};
-use squall_scenarios::worker_pool::StopSignal;
 
 use crate::progress::StatusLine;
 use crate::{EXIT_INVALID, exit_with_error, find_one, print_text};

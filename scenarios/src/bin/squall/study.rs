@@ -4,10 +4,10 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use clap::Args;
-use squall_scenarios::artefacts::prepare_output;
 use squall_scenarios::catalog::load;
+use squall_scenarios::report::artefacts::prepare_output;
+use squall_scenarios::run::worker_pool::StopSignal;
 use squall_scenarios::study::{STUDIES, StudyPlan, Variation, conduct, find, plan_of_file};
-use squall_scenarios::worker_pool::StopSignal;
 
 use crate::progress::StatusLine;
 use crate::{EXIT_FAILED, EXIT_INVALID, exit_with_error, print_text};

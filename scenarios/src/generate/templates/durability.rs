@@ -5,7 +5,7 @@ use squall_sim::random::{below, chance};
 use squall_sim::{DiskFault, DiskOp, Fault, Size, Span, TornTail, Workload, WorkloadKind};
 
 use super::{Draft, appending_clients, client_group, coin_flip, disk, large_values, step, text};
-use crate::file::Setting;
+use crate::format::file::Setting;
 use crate::generate::swarm::{pick, promote_and_repoint};
 
 /// Limits the number of crashes and power losses.

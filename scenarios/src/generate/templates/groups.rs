@@ -6,7 +6,7 @@ use squall_sim::random::{below, seeded_rng};
 use squall_sim::{DiskFault, Fault, FaultStep, Latency, LinkChange, Size, Span, Workload, WorkloadKind};
 
 use super::{Draft, Template, attempt, client_group, coin_flip, disk, step, text};
-use crate::file::{ClientGroup, Setting};
+use crate::format::file::{ClientGroup, Setting};
 use crate::generate::swarm::{family_of, pick};
 
 const TEMPLATES: [Template; 6] = [

@@ -13,11 +13,11 @@ use rand_chacha::ChaCha8Rng;
 use squall_sim::random::{below, chance, seeded_rng};
 use squall_sim::{DiskFault, Fault, FaultStep, LinkChange, Size, Span, Workload, WorkloadKind};
 
+use crate::format::file::{Bound, ClientGroup, Expectation, NodeSpec, OperatorStep, Order, Setting};
+use crate::generate::swarm::family_of;
+
 pub(super) use clusters::{ClusterDraft, draw as of_cluster};
 pub(super) use groups::draw as of_group;
-
-use crate::file::{Bound, ClientGroup, Expectation, NodeSpec, OperatorStep, Order, Setting};
-use crate::generate::swarm::family_of;
 
 #[derive(Default)]
 pub(super) struct Draft {

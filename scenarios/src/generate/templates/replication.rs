@@ -9,7 +9,7 @@ use squall_sim::{
 use super::{
     Draft, appending_clients, at_most, attempt, client_group, coin_flip, disk, large_values, path, step, text,
 };
-use crate::file::{Bound, ClientGroup, OperatorStep, Order, Setting};
+use crate::format::file::{Bound, ClientGroup, OperatorStep, Order, Setting};
 use crate::generate::swarm::{expect_zero, pick, promote_and_repoint};
 
 /// Replicas without data receive a large dataset over a slow link, while writes continue, links break and processes

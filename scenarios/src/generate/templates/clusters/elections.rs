@@ -6,7 +6,7 @@ use squall_sim::{BusMessage, Fault, LinkChange, Rate, Size, Span, Workload, Work
 
 use super::super::{at_most, client_group};
 use super::{ClusterDraft, appending, bus_delay, power_loss};
-use crate::file::Bound;
+use crate::format::file::Bound;
 use crate::generate::swarm::{expect_zero, pick};
 
 /// Less than half of the primaries lose power at once, and some bus messages are delayed. Each shard soon has one new

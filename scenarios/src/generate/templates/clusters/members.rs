@@ -7,7 +7,7 @@ use squall_sim::{BusMessage, DiskFault, Fault, Size, Span, Workload, WorkloadKin
 
 use super::super::{client_group, coin_flip, disk};
 use super::{ClusterDraft, NODE_TIMEOUT, bus_delay, command, crash, fail_over_to, power_loss};
-use crate::file::Setting;
+use crate::format::file::Setting;
 use crate::generate::swarm::expect_zero;
 
 /// Nodes are restarted in turn, as for an upgrade; a primary hands over first. Clients hardly notice.

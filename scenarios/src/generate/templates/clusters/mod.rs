@@ -12,7 +12,7 @@ use squall_sim::random::{below, chance, seeded_rng};
 use squall_sim::{BusMessage, Fault, FaultStep, LinkSettings, Span, Workload, WorkloadKind};
 
 use super::{at_most, client_group, coin_flip, step};
-use crate::file::{
+use crate::format::file::{
     Bound, ClientGroup, ClusterFormation, ClusterSpec, Expectation, FailoverMode, OperatorStep, Order,
     Setting,
 };

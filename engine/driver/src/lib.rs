@@ -1,0 +1,112 @@
+//! The driver of a [`Node`](squall_node::Node). It moves bytes between the node and a [`Host`](squall_net::Host)'s
+//! network, disk and clocks, and decides nothing. The same driver runs on real sockets (the `squall-server` binary) and
+//! in the simulator.
+//!
+//! Everything runs on one thread, unless `io-threads` asks for more: [`workers`] then serve the clients' connections,
+//! and this thread executes their requests. Each other connection is a task that reads, calls the node and writes
+//! ([`connection`]). Other tasks accept connections ([`listeners`]), run disk operations ([`disk_queues`]) and call the
+//! node at its deadlines ([`timer`]). [`driver`] holds what the tasks share and performs the node's effects. [`tls`]
+//! translates the configuration for the host. [`bus_watchdog`] answers for a busy node from a thread of its own.
+//! [`sentinel`] drives a Sentinel instead of a node.
+#![forbid(unsafe_code)]
+
+mod bus_watchdog;
+mod connection;
+mod disk_queues;
+mod driver;
+mod listeners;
+mod notify;
+pub mod sentinel;
+mod socket;
+mod timer;
+mod tls;
+mod workers;
+
+use std::rc::Rc;
+
+use squall_clock::Now;
+use squall_net::Host;
+use squall_node::NodeOptions;
+pub use squall_node::{
+    CONFIG_READER, Config, LogLevel, MemoryUsage, Node, Probe, Probes, ProcessInfo, ReplicationStatus,
+};
+
+use driver::Driver;
+pub use tls::tls_settings;
+
+/// What a server is started with.
+pub struct ServerOptions {
+    pub config: Config,
+    pub environment: ProcessInfo,
+    /// Receives each line of the log, in order.
+    pub log: Box<dyn Fn(LogLine<'_>)>,
+}
+
+/// One line of the log. The receiver formats it.
+#[derive(Clone, Copy, Debug)]
+pub struct LogLine<'a> {
+    pub at: Now,
+    /// `M` for a primary, `S` for a replica.
+    pub role: char,
+    pub level: LogLevel,
+    pub message: &'a str,
+}
+
+/// A running server. A clone is another handle to the same server, which goes on when all handles are dropped.
+pub struct RunningServer<H: Host> {
+    driver: Rc<Driver<H>>,
+}
+
+/// Starts a server on `host`. It listens and loads its dataset as soon as the host polls its tasks.
+pub fn start<H: Host>(host: H, options: ServerOptions) -> RunningServer<H> {
+    let mut seed = [0; 32];
+    host.entropy(&mut seed);
+    let ServerOptions { config, environment, log } = options;
+    let node = Node::new(NodeOptions { config, seed, environment }, host.now());
+    let driver = Rc::new(Driver::new(host, node, log));
+    driver.start();
+    RunningServer { driver }
+}
+
+impl<H: Host> RunningServer<H> {
+    /// Waits until clients can connect. False if the server has ended before.
+    pub async fn listening(&self) -> bool {
+        self.driver.listening().await
+    }
+
+    /// Waits for the exit, and returns the exit status. Nothing is served afterwards.
+    pub async fn exited(&self) -> i32 {
+        self.driver.exited().await
+    }
+
+    /// Asks for an orderly shutdown, as SIGTERM does. During a pause the request waits.
+    pub async fn terminate(&self) {
+        self.driver.turn_after_pause(|node, now| node.terminate(now)).await;
+    }
+
+    /// The same, as SIGINT does.
+    pub async fn interrupt(&self) {
+        self.driver.turn_after_pause(|node, now| node.interrupt(now)).await;
+    }
+
+    /// Updates what INFO shows about the process.
+    pub fn set_environment(&self, environment: ProcessInfo) {
+        self.driver.turn(|node, _| node.set_environment(environment));
+    }
+
+    /// Reads the node between two turns.
+    pub fn inspect<R>(&self, look: impl FnOnce(&Node) -> R) -> R {
+        self.driver.inspect(look)
+    }
+
+    /// Shows the node to `observer` at the end of every turn from now on. Only the first observer is kept.
+    pub fn observe(&self, observer: impl Fn(&Node, Now) + 'static) {
+        self.driver.observer.get_or_init(|| Box::new(observer));
+    }
+}
+
+impl<H: Host> Clone for RunningServer<H> {
+    fn clone(&self) -> RunningServer<H> {
+        RunningServer { driver: self.driver.clone() }
+    }
+}

@@ -1,0 +1,63 @@
+//! `[[sentinel]]`: the sentinels of a scenario, and their configuration file.
+
+use std::collections::BTreeMap;
+use std::fmt::Write;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use squall_net::Address;
+
+use crate::format::setting::Setting;
+
+/// The name of the monitored group, unless the scenario names the primary.
+pub(crate) const DEFAULT_GROUP: &str = "mymaster";
+
+/// Sentinels with the same configuration.
+#[derive(Clone, Debug, JsonSchema, Deserialize, Serialize)]
+#[serde(deny_unknown_fields, default)]
+pub struct SentinelGroup {
+    /// Their machines are named after it: `s1`, `s2`, ...
+    pub name: String,
+    /// The number of sentinels.
+    pub count: u32,
+    /// The primary that they watch, under its own name. Default: the first node that is no replica, as `mymaster`.
+    pub watch: Option<String>,
+    /// How many have to agree that the primary is down. Default: a majority.
+    pub quorum: Option<u32>,
+    /// Settings as in sentinel.conf. Default: `down-after-milliseconds = 5000`, `failover-timeout = 60000`.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub config: BTreeMap<String, Setting>,
+}
+
+impl Default for SentinelGroup {
+    fn default() -> SentinelGroup {
+        SentinelGroup { name: "s".to_owned(), count: 3, watch: None, quorum: None, config: BTreeMap::new() }
+    }
+}
+
+impl SentinelGroup {
+    pub fn machine_names(&self) -> impl Iterator<Item = String> + '_ {
+        (1..=self.count).map(|number| format!("{}{number}", self.name))
+    }
+
+    /// The name under which the primary is monitored.
+    pub(crate) fn group(&self) -> &str {
+        self.watch.as_deref().unwrap_or(DEFAULT_GROUP)
+    }
+
+    /// The file with which a sentinel starts for the first time.
+    pub(crate) fn file_text(&self, port: u16, primary: &Address) -> String {
+        let quorum = self.quorum.unwrap_or(self.count / 2 + 1);
+        let (group, Address { host, port: primary_port }) = (self.group(), primary);
+        let mut text = format!("port {port}\nsentinel monitor {group} {host} {primary_port} {quorum}\n");
+        let defaults = [("down-after-milliseconds", 5_000), ("failover-timeout", 60_000)];
+        let defaults = defaults.map(|(name, value)| (name.to_owned(), Setting::Number(value)));
+        let settings = BTreeMap::from(defaults).into_iter().chain(self.config.clone());
+        for (name, setting) in settings.collect::<BTreeMap<String, Setting>>() {
+            for line in setting.config_lines(&format!("{name} {group}")) {
+                let _ = writeln!(text, "sentinel {line}");
+            }
+        }
+        text
+    }
+}

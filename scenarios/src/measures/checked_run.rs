@@ -1,0 +1,223 @@
+//! A run with the results of its checkers. Each checker runs when its result is first needed, because a hunt needs only
+//! a few of them.
+
+use std::cell::OnceCell;
+use std::collections::BTreeMap;
+
+use squall_clock::{Mono, Nanos};
+use squall_sim::checkers::{
+    AtomicityViolations, DeliveryReport, Divergence, FencingReport, ImpossibleOffset, Linearizability,
+    LockOverlap, LostWrites, MemoryReport, OffsetSample, PubSubReport, RateLimitReport, SessionViolations,
+    StaleReads, check_atomicity, check_deliveries, check_fencing, check_memory, check_pubsub,
+    check_rate_limits, check_sessions, find_divergences, impossible_offsets, linearizable_keys,
+    lock_overlaps, lost_writes, stale_reads, withdrawn_reads,
+};
+use squall_sim::{Action, FinalData, OpId, Operation};
+
+use crate::measures::amount::Amount;
+use crate::measures::cluster_checks::ClusterChecks;
+use crate::measures::lag::Lag;
+use crate::measures::latency::{PhaseLatencies, waits_for_elements};
+use crate::measures::losses::Losses;
+use crate::measures::statistics::quantile;
+use crate::nodes::sampler::StateSample;
+use crate::nodes::site_state::SiteState;
+use crate::run::run_record::RunRecord;
+
+pub(crate) struct CheckedRun<'a> {
+    pub(crate) record: &'a RunRecord,
+    /// The final data; empty if it could not be read.
+    final_data: FinalData,
+    pub(crate) results: Results,
+}
+
+/// Defines a method for each checker, and the cell that keeps its result.
+macro_rules! results {
+    ($($name:ident($run:ident): $result:ty = $check:expr;)*) => {
+        #[derive(Default)]
+        pub(crate) struct Results {
+            $(pub(crate) $name: OnceCell<$result>,)*
+        }
+
+        impl CheckedRun<'_> {
+            $(pub(crate) fn $name(&self) -> &$result {
+                let $run = self;
+                self.results.$name.get_or_init(|| $check)
+            })*
+        }
+    };
+}
+
+results! {
+    withdrawn_reads(run): Vec<OpId> = withdrawn_reads(&run.record.history);
+    losses(run): LostWrites = lost_writes(&run.record.history, &run.final_data);
+    lost(run): Losses = Losses::of(run.record, &run.final_data, run.losses());
+    fencing(run): FencingReport = check_fencing(&run.record.history);
+    rate_limits(run): RateLimitReport = check_rate_limits(&run.record.history);
+    reads(run): StaleReads = stale_reads(&run.record.history);
+    linearizability(run): BTreeMap<String, Linearizability> = linearizable_keys(&run.record.history);
+    sessions(run): SessionViolations = check_sessions(&run.record.history);
+    lock_overlaps(run): Vec<LockOverlap> = lock_overlaps(&run.record.lock_holds);
+    atomicity(run): AtomicityViolations = check_atomicity(&run.record.history, &run.final_data);
+    deliveries(run): DeliveryReport = check_deliveries(&run.record.history, &run.final_data);
+    pubsub(run): PubSubReport =
+        check_pubsub(&run.record.history, &run.record.received_messages, &run.record.subscriptions);
+    outage(run): Option<Outage> = longest_outage(run.record.history.iter(), run.record.stopped);
+    write_outage(run): Option<Outage> = longest_outage(
+        run.record.history.iter().filter(|operation| operation.action != Action::Read),
+        run.record.stopped,
+    );
+    lag(run): Lag = Lag::of(run.record);
+    latencies(run): PhaseLatencies = PhaseLatencies::of(run.record);
+    changes(run): SampleChanges = SampleChanges::between_samples(&run.record.samples, run.record.begin);
+    impossible_offsets(run): Vec<ImpossibleOffset> = impossible_offsets(&positions(&run.record.samples));
+    memory(run): MemoryReport = check_memory(&run.record.memory);
+    // Inspectors and requests may return digests of different kinds, so the two sets are compared separately.
+    divergences(run): Vec<Divergence> =
+        [find_divergences(&run.record.digests), find_divergences(&run.record.final_datasets)].concat();
+    cluster(run): ClusterChecks = ClusterChecks::check(run.record);
+}
+
+impl<'a> CheckedRun<'a> {
+    pub(crate) fn new(record: &'a RunRecord) -> CheckedRun<'a> {
+        let final_data = record.final_data.clone().unwrap_or_default();
+        CheckedRun { record, final_data, results: Results::default() }
+    }
+
+    pub(crate) fn operations(&self, which: fn(&Operation) -> bool) -> Amount {
+        Amount::Count(self.record.history.iter().filter(|operation| which(operation)).count() as u64)
+    }
+
+    pub(crate) fn ids(&self, which: fn(&Operation) -> bool) -> Vec<OpId> {
+        self.record
+            .history
+            .iter()
+            .filter(|operation| which(operation))
+            .map(|operation| operation.id)
+            .collect()
+    }
+
+    pub(crate) fn keys(&self, which: fn(&Linearizability) -> bool) -> Amount {
+        Amount::Count(self.linearizability().values().filter(|verdict| which(verdict)).count() as u64)
+    }
+
+    /// The highest value of a figure of sites, in all samples.
+    pub(crate) fn most_of_sites(&self, figure: fn(&SiteState) -> u64) -> u64 {
+        self.record
+            .samples
+            .iter()
+            .filter_map(|sample| sample.state.site.as_deref())
+            .map(figure)
+            .max()
+            .unwrap_or(0)
+    }
+
+    /// Samples are too few to tell a quantile.
+    pub(crate) fn lag_quantile(&self, q: f64) -> Amount {
+        match self.lag().peak_at_most {
+            Some(_) => Amount::Unknown,
+            None => quantile(&self.lag().of_writes, q).map_or(Amount::Never, Amount::Time),
+        }
+    }
+}
+
+/// A time in which a client asked and was not served.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(crate) struct Outage {
+    pub(crate) client: String,
+    pub(crate) from: Mono,
+    pub(crate) to: Mono,
+}
+
+impl Outage {
+    pub(crate) fn length(&self) -> Nanos {
+        self.to.since(self.from)
+    }
+
+    /// The operations that the client began meanwhile.
+    pub(crate) fn operations(&self, history: &[Operation]) -> Vec<OpId> {
+        let during = |operation: &&Operation| {
+            operation.client == self.client && (self.from..self.to).contains(&operation.invoked)
+        };
+        history.iter().filter(during).map(|operation| operation.id).collect()
+    }
+}
+
+/// Changes between consecutive samples since the beginning.
+#[derive(Default)]
+pub(crate) struct SampleChanges {
+    pub(crate) promotions: u64,
+    pub(crate) full: u64,
+    pub(crate) partial: u64,
+    pub(crate) refused: u64,
+    pub(crate) interrupted: u64,
+}
+
+impl SampleChanges {
+    fn between_samples(samples: &[StateSample], begin: Mono) -> SampleChanges {
+        let mut changes = SampleChanges::default();
+        let mut last: BTreeMap<&str, &StateSample> = BTreeMap::new();
+        for sample in samples {
+            let before = last.insert(&sample.node, sample);
+            let Some(before) = before.filter(|_| sample.at > begin) else { continue };
+            let (was, is) = (&before.state, &sample.state);
+            changes.promotions += u64::from(is.is_primary && !was.is_primary);
+            // A restarted process counts from zero.
+            let anew = before.start != sample.start;
+            let gained = |was, is| if anew { is } else { gained(was, is) };
+            changes.full += gained(was.full_syncs, is.full_syncs);
+            changes.partial += gained(was.partial_syncs, is.partial_syncs);
+            changes.refused += gained(was.refused_partial_syncs, is.refused_partial_syncs);
+            // A transfer was interrupted if the process restarted, or if it is neither syncing nor linked any more.
+            let lost = anew || !is.syncing && !is.link_up;
+            changes.interrupted += u64::from(was.syncing && lost);
+        }
+        changes
+    }
+}
+
+/// The growth of a counter. A smaller value means that the process has restarted.
+fn gained(was: u64, is: u64) -> u64 {
+    if is >= was { is - was } else { is }
+}
+
+/// The offsets of all nodes. A node without replicas so far has no offset.
+fn positions(samples: &[StateSample]) -> Vec<OffsetSample> {
+    let mut positions: Vec<OffsetSample> = samples
+        .iter()
+        .map(|StateSample { at, answered, node, start, state }| OffsetSample {
+            at: *at,
+            answered: *answered,
+            node: node.clone(),
+            start: *start,
+            is_primary: state.is_primary,
+            replid: state.replid.clone(),
+            offset: state.offset,
+        })
+        .collect();
+    positions.sort_by_key(|position| position.at);
+    positions
+}
+
+/// The longest time from the start of an operation until its client was served. After operations that were not served,
+/// it counts from the first of them. A client that pauses, or holds a lock, misses nothing.
+fn longest_outage<'a>(history: impl Iterator<Item = &'a Operation>, stopped: Mono) -> Option<Outage> {
+    let mut waiting: BTreeMap<&str, Mono> = BTreeMap::new();
+    let mut outages = Vec::new();
+    for operation in history {
+        let client = operation.client.as_str();
+        let before = waiting.remove(client);
+        let from = before.unwrap_or(operation.invoked);
+        match operation.completed.filter(|_| operation.is_served()) {
+            Some(to) if before.is_some() || !waits_for_elements(operation) => {
+                outages.push((client, from, to));
+            }
+            Some(_) => {}
+            None => drop(waiting.insert(client, from)),
+        }
+    }
+    outages.extend(waiting.into_iter().map(|(client, from)| (client, from, stopped.max(from))));
+    // Of equal outages, the first.
+    let longest = outages.into_iter().rev().max_by_key(|(_, from, to)| to.since(*from));
+    longest.map(|(client, from, to)| Outage { client: client.to_owned(), from, to })
+}

@@ -1,0 +1,194 @@
+//! Replication lag. The lag of a write at a replica is the time from when its offset entered the primary's stream
+//! until the replica had applied it. A write that a replica never gets counts for the peak only, until the replica
+//! turns to another history. The PINGs of an idle primary are no writes.
+//!
+//! Where only samples exist, all figures are lower bounds, and the peak has an upper bound as well.
+
+use std::collections::BTreeMap;
+
+use squall_clock::{Mono, Nanos};
+
+use crate::nodes::offset_log::{PING_BYTES, Step, Track};
+use crate::nodes::sampler::StateSample;
+use crate::run::run_record::RunRecord;
+
+/// How far a replica is behind at one moment: the bytes that it lacks, and the age of the oldest write among them.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct LagPoint {
+    pub at: Mono,
+    pub bytes: u64,
+    pub time: Nanos,
+}
+
+/// The lag of all replicas since the beginning.
+#[derive(Clone, Debug, Default)]
+pub struct Lag {
+    /// Of each write at each replica, sorted. Empty where only samples exist.
+    pub of_writes: Vec<Nanos>,
+    pub peak: Nanos,
+    /// The highest peak that the samples allow; `None` where the times are exact.
+    pub peak_at_most: Option<Nanos>,
+    pub peak_bytes: u64,
+    /// For each replica, at each of its samples for which a primary's offset is known.
+    pub over_time: BTreeMap<String, Vec<LagPoint>>,
+}
+
+/// What the primaries of one replication ID have written.
+#[derive(Default)]
+struct Stream<'a> {
+    /// By rising offset.
+    steps: Vec<Step>,
+    /// The steps other than PINGs.
+    writes: Vec<Step>,
+    continues: Option<(&'a str, u64)>,
+}
+
+struct Streams<'a>(BTreeMap<&'a str, Stream<'a>>);
+
+impl Lag {
+    pub fn of(record: &RunRecord) -> Lag {
+        let sampled = record.offsets.is_none().then(|| tracks_of_samples(&record.samples));
+        let tracks = record.offsets.as_deref().or(sampled.as_deref()).unwrap_or_default();
+        let streams = Streams::of(tracks);
+        let mut lag = Lag { peak_at_most: sampled.is_some().then_some(Nanos::ZERO), ..Lag::default() };
+        let mut last: BTreeMap<&str, (&Track, u64)> = BTreeMap::new();
+        for track in tracks {
+            for step in &track.steps {
+                let before = last.insert(&track.node, (track, step.offset));
+                if let Some(before) =
+                    before.filter(|(before, _)| !before.is_primary && step.latest > record.begin)
+                {
+                    lag.add_step(&streams, before, track, *step, record.begin);
+                }
+            }
+        }
+        for sample in
+            record.samples.iter().filter(|sample| sample.at > record.begin && !sample.state.is_primary)
+        {
+            let Some(point) = streams.lag_at(sample) else { continue };
+            (lag.peak, lag.peak_bytes) = (lag.peak.max(point.time), lag.peak_bytes.max(point.bytes));
+            lag.over_time.entry(sample.node.clone()).or_default().push(point);
+        }
+        lag.of_writes.sort_unstable();
+        lag.peak_at_most = lag.peak_at_most.map(|bound| bound.max(lag.peak));
+        lag
+    }
+
+    /// A replica has moved on from an offset of the track `before`.
+    fn add_step(
+        &mut self,
+        streams: &Streams<'_>,
+        (before, from): (&Track, u64),
+        track: &Track,
+        step: Step,
+        begin: Mono,
+    ) {
+        let applied = streams.writes_between((&before.replid, from), (&track.replid, step.offset));
+        for write in applied.iter().flatten().filter(|write| write.latest >= begin) {
+            self.add_wait(*write, step);
+            self.of_writes.extend(self.peak_at_most.is_none().then(|| step.latest.since(write.latest)));
+        }
+        // When an ended process stopped waiting is unknown.
+        let waited = streams.0.get(before.replid.as_str()).filter(|_| before.start == track.start);
+        if let Some(stream) = waited {
+            self.peak_bytes = self.peak_bytes.max(stream.offset_at(step.earliest).saturating_sub(from));
+            if let Some(write) = stream.writes_beyond(from).first().filter(|_| before.replid != track.replid)
+            {
+                self.add_wait(*write, step);
+            }
+        }
+    }
+
+    fn add_wait(&mut self, write: Step, end: Step) {
+        self.peak = self.peak.max(end.earliest.since(write.latest));
+        self.peak_at_most = self.peak_at_most.map(|bound| bound.max(end.latest.since(write.earliest)));
+    }
+}
+
+impl Stream<'_> {
+    fn writes_beyond(&self, offset: u64) -> &[Step] {
+        &self.writes[self.writes.partition_point(|write| write.offset <= offset)..]
+    }
+
+    /// The offset that the primary had certainly reached at this time.
+    fn offset_at(&self, time: Mono) -> u64 {
+        self.steps[..self.steps.partition_point(|step| step.latest <= time)]
+            .last()
+            .map_or(0, |step| step.offset)
+    }
+}
+
+impl<'a> Streams<'a> {
+    fn of(tracks: &'a [Track]) -> Streams<'a> {
+        let mut streams: BTreeMap<&str, Stream<'_>> = BTreeMap::new();
+        for track in tracks.iter().filter(|track| track.is_primary) {
+            let stream = streams.entry(&track.replid).or_default();
+            let continues = track.continues.as_ref().map(|(replid, offset)| (replid.as_str(), *offset));
+            stream.continues = stream.continues.or(continues);
+            for step in &track.steps {
+                match stream.steps.last().map(|last| step.offset.saturating_sub(last.offset)) {
+                    Some(0) => continue,
+                    None | Some(PING_BYTES) => {}
+                    Some(_) => stream.writes.push(*step),
+                }
+                stream.steps.push(*step);
+            }
+        }
+        Streams(streams)
+    }
+
+    /// The writes that lead from one position to a later one, also through promotions. `None` if none do.
+    fn writes_between(&self, (origin, from): (&str, u64), (replid, until): (&str, u64)) -> Option<Vec<Step>> {
+        let (mut writes, mut replid, mut until) = (Vec::new(), replid, until);
+        for _ in 0..self.0.len() {
+            let stream = self.0.get(replid)?;
+            writes.extend(stream.writes_beyond(from).iter().take_while(|write| write.offset <= until));
+            if replid == origin {
+                return (from <= until).then_some(writes);
+            }
+            let (earlier, end) = stream.continues?;
+            (replid, until) = (earlier, until.min(end));
+        }
+        None
+    }
+
+    fn lag_at(&self, sample: &StateSample) -> Option<LagPoint> {
+        let (at, offset) = (sample.at, sample.state.offset);
+        let stream = self.0.get(sample.state.replid.as_str())?;
+        let time = stream.writes_beyond(offset).first().map_or(Nanos::ZERO, |write| at.since(write.latest));
+        Some(LagPoint { at, bytes: stream.offset_at(at).saturating_sub(offset), time })
+    }
+}
+
+/// What samples tell of the tracks: an offset was reached after the sample before.
+fn tracks_of_samples(samples: &[StateSample]) -> Vec<Track> {
+    let mut tracks: Vec<Track> = Vec::new();
+    let mut last: BTreeMap<&str, (&StateSample, usize)> = BTreeMap::new();
+    for sample in samples {
+        let StateSample { at, answered, node, start, state } = sample;
+        let before = last.get(node.as_str()).copied();
+        let is_same_track = |(before, _): &(&StateSample, usize)| {
+            (before.start, before.state.is_primary, &before.state.replid)
+                == (*start, state.is_primary, &state.replid)
+        };
+        let current = before.filter(is_same_track).map_or(tracks.len(), |(_, track)| track);
+        if current == tracks.len() {
+            let (node, replid, is_primary) = (node.clone(), state.replid.clone(), state.is_primary);
+            tracks.push(Track {
+                node,
+                start: *start,
+                is_primary,
+                replid,
+                continues: None,
+                steps: Vec::new(),
+            });
+        }
+        let steps = &mut tracks[current].steps;
+        if steps.last().is_none_or(|step| step.offset != state.offset) {
+            let earliest = before.map_or(*at, |(before, _)| before.at);
+            steps.push(Step { earliest, latest: *answered, offset: state.offset });
+        }
+        last.insert(node, (sample, current));
+    }
+    tracks
+}

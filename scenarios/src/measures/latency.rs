@@ -1,0 +1,50 @@
+//! The latency of operations before, during and after the faults.
+
+use squall_clock::{Mono, Nanos};
+use squall_sim::{Action, Operation};
+
+use crate::measures::statistics::quantile;
+use crate::run::run_record::RunRecord;
+
+/// The latencies of one phase, sorted.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Latencies(Vec<Nanos>);
+
+/// The latencies of served operations by the phase in which they began.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct PhaseLatencies {
+    pub(crate) before: Latencies,
+    pub(crate) during: Latencies,
+    pub(crate) after: Latencies,
+}
+
+impl PhaseLatencies {
+    pub(crate) fn of(record: &RunRecord) -> PhaseLatencies {
+        let (first, last) = (record.first_fault().unwrap_or(Mono(u64::MAX)), record.faults_end());
+        let mut phases = PhaseLatencies::default();
+        for operation in record.history.iter().filter(|operation| operation.is_served()) {
+            let phase = match operation.invoked {
+                at if at < first => &mut phases.before,
+                at if at < last => &mut phases.during,
+                _ => &mut phases.after,
+            };
+            phase.0.extend(operation.latency().filter(|_| !waits_for_elements(operation)));
+        }
+        for phase in [&mut phases.before, &mut phases.during, &mut phases.after] {
+            phase.0.sort_unstable();
+        }
+        phases
+    }
+}
+
+impl Latencies {
+    /// `None` if no operation was served in this phase.
+    pub(crate) fn quantile(&self, q: f64) -> Option<Nanos> {
+        quantile(&self.0, q)
+    }
+}
+
+/// Whether the operation takes as long as a queue or stream is empty, which tells nothing about the server.
+pub(crate) fn waits_for_elements(operation: &Operation) -> bool {
+    matches!(operation.action, Action::Pop | Action::Claim)
+}

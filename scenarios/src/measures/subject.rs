@@ -1,0 +1,72 @@
+//! What a measure is about. A scenario without that subject gets zero whatever happens in it, so it may not expect
+//! anything of the measure, and reports do not show it.
+
+use squall_sim::WorkloadKind::{
+    self, Counters, FencedLocks, Queues, RateLimits, Registers, ReliableQueues, Scripts, Streams,
+    Transactions,
+};
+
+use crate::format::file::Scenario;
+
+#[derive(Clone, Copy)]
+pub(crate) enum Subject {
+    Anything,
+    Cluster,
+    Sites,
+    /// Clients with one of these workloads.
+    Work(fn(WorkloadKind) -> bool),
+    /// The same, with a share of reads.
+    Reads(fn(WorkloadKind) -> bool),
+}
+
+fn counts(kind: WorkloadKind) -> bool {
+    matches!(kind, Counters | Transactions | Scripts)
+}
+
+impl Subject {
+    pub(crate) const CLIENTS: Subject = Subject::Work(|_| true);
+    pub(crate) const KEPT_WRITES: Subject =
+        Subject::Work(|kind| kind.is_append_only() || counts(kind) || kind == Streams);
+    pub(crate) const REGISTER_READS: Subject = Subject::Reads(|kind| kind == Registers);
+    pub(crate) const COUNTER_READS: Subject = Subject::Reads(counts);
+    pub(crate) const VALUES: Subject = Subject::Work(|kind| kind == Registers || counts(kind));
+    pub(crate) const PAIRS: Subject = Subject::Work(|kind| matches!(kind, Transactions | Scripts));
+    pub(crate) const QUEUES: Subject = Subject::Work(WorkloadKind::is_consumed);
+    pub(crate) const POPS: Subject = Subject::Reads(|kind| kind == Queues);
+    pub(crate) const CLAIMS: Subject = Subject::Reads(|kind| matches!(kind, ReliableQueues | Streams));
+    pub(crate) const CHANNELS: Subject = Subject::Work(WorkloadKind::is_pubsub);
+    pub(crate) const PROMISES: Subject = Subject::Work(|kind| kind == WorkloadKind::Promises);
+    pub(crate) const LOCKS: Subject = Subject::Work(WorkloadKind::is_locking);
+    pub(crate) const TOKENS: Subject = Subject::Work(|kind| kind == FencedLocks);
+    pub(crate) const LIMITS: Subject = Subject::Work(|kind| kind == RateLimits);
+
+    pub(crate) fn is_in(self, scenario: &Scenario) -> bool {
+        let mut works = scenario.clients.iter().map(|group| &group.get_ref().work);
+        match self {
+            Subject::Anything => true,
+            Subject::Sites => !scenario.sites.is_empty(),
+            Subject::Cluster => scenario.cluster.is_some(),
+            Subject::Work(fits) => works.any(|work| fits(work.kind)),
+            Subject::Reads(fits) => works.any(|work| fits(work.kind) && work.reads > 0.0),
+        }
+    }
+
+    /// What a scenario needs to have the subject.
+    pub(crate) fn requirement(self) -> String {
+        let clients = |fits: fn(WorkloadKind) -> bool| {
+            let kinds = WorkloadKind::ALL.into_iter().filter(|kind| fits(*kind));
+            let names: Vec<&str> = kinds.map(|kind| kind.name_and_meaning().0).collect();
+            match names.len() == WorkloadKind::ALL.len() {
+                true => "[[clients]]".to_owned(),
+                false => format!("clients with one of the workloads {}", names.join(", ")),
+            }
+        };
+        match self {
+            Subject::Anything => "nothing".to_owned(),
+            Subject::Cluster => "a [cluster]".to_owned(),
+            Subject::Sites => "a [[site]]".to_owned(),
+            Subject::Work(fits) => clients(fits),
+            Subject::Reads(fits) => format!("{}, and `reads` above 0", clients(fits)),
+        }
+    }
+}

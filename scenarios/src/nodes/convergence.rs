@@ -1,0 +1,133 @@
+//! Whether the nodes agree. Without a cluster, all must follow one primary, or each its own
+//! where there are several from the start. In a cluster, all must have the same view
+//! of slots and roles, every slot must be served, and every replica must be linked.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use squall_sim::checkers::{ClusterView, ObservedView, replicas_of_replicas};
+
+use crate::format::file::Scenario;
+use crate::nodes::node_state::NodeState;
+use crate::nodes::roles::SLOT_COUNT;
+
+/// The nodes that must agree at the end.
+pub(crate) fn nodes_to_agree(scenario: &Scenario) -> BTreeSet<String> {
+    let without = |name: &String| !scenario.recovery.without.contains(name);
+    scenario.nodes.iter().map(|node| node.get_ref().name.clone()).filter(without).collect()
+}
+
+/// The reason why the nodes do not agree, if there is one.
+pub(crate) fn disagreement(scenario: &Scenario, states: &[(String, NodeState)]) -> Option<String> {
+    let concerned = nodes_to_agree(scenario);
+    let states: Vec<&(String, NodeState)> =
+        states.iter().filter(|(name, _)| concerned.contains(name)).collect();
+    if let Some(silent) = concerned.iter().find(|name| !states.iter().any(|(node, _)| node == *name)) {
+        return Some(format!("{silent} does not answer"));
+    }
+    match scenario.cluster {
+        None if !scenario.sites.is_empty() => disagreement_of_sites(scenario, &states),
+        None if scenario.has_independent_primaries() => disagreement_of_replica_sets(scenario, &states),
+        None if agree_on_primary(&states) => None,
+        None => Some("not all follow one primary".to_owned()),
+        Some(_) if scenario.fault_phase.permanent && !scenario.recovery.without.is_empty() => {
+            let states: Vec<_> = states.iter().map(|state| without_departed(state, &states)).collect();
+            agree_on_views(&states.iter().collect::<Vec<_>>()).err()
+        }
+        Some(_) => agree_on_views(&states).err(),
+    }
+}
+
+/// The state without the members that have failed, have been replaced, and are none of the running nodes.
+fn without_departed(
+    (node, state): &(String, NodeState),
+    all: &[&(String, NodeState)],
+) -> (String, NodeState) {
+    let is_running =
+        |id: &str| all.iter().filter_map(|(_, state)| state.view.as_ref()).any(|view| view.myself == id);
+    let mut state = state.clone();
+    if let Some(view) = &mut state.view {
+        let members = &mut Arc::make_mut(view).members;
+        members.retain(|id, member| !member.is_failed || !member.slots.is_empty() || is_running(id));
+    }
+    (node.clone(), state)
+}
+
+/// Each of several independent primaries is judged alone, with its replicas. An order may have joined it to another.
+fn disagreement_of_replica_sets(scenario: &Scenario, states: &[&(String, NodeState)]) -> Option<String> {
+    let mut led = BTreeSet::new();
+    states.iter().find_map(|(node, state)| {
+        let set = scenario.replica_set_of(node);
+        let agrees = if state.is_primary { led.insert(set) } else { state.link_up && !state.syncing };
+        (!agrees).then(|| format!("{set} and its replicas do not follow one primary"))
+    })
+}
+
+/// Each site has one primary, which exchanges writes with all others.
+fn disagreement_of_sites(scenario: &Scenario, states: &[&(String, NodeState)]) -> Option<String> {
+    for site in &scenario.sites {
+        let own: Vec<_> = states.iter().copied().filter(|(node, _)| site.nodes.contains(node)).collect();
+        if !own.is_empty() && !agree_on_primary(&own) {
+            return Some(format!("not all nodes of {} follow one primary", site.name));
+        }
+    }
+    states
+        .iter()
+        .find_map(|(node, state)| Some(format!("{node} says {}", state.site.as_ref()?.trouble.as_ref()?)))
+}
+
+/// Whether all follow one primary, directly or through other replicas, with all links up.
+pub fn agree_on_primary(states: &[&(String, NodeState)]) -> bool {
+    states.iter().filter(|(_, state)| state.is_primary).count() == 1
+        && states.iter().all(|(_, state)| state.is_primary || state.link_up && !state.syncing)
+}
+
+/// A node that has not joined yet forms a cluster by itself.
+pub fn agree_on_views(states: &[&(String, NodeState)]) -> Result<(), String> {
+    let met = |state: &&&(String, NodeState)| state.1.view.as_ref().is_none_or(|view| !is_alone(view));
+    let mut first: Option<&ClusterView> = None;
+    for (node, state) in states.iter().filter(met) {
+        let Some(view) = &state.view else { return Err(format!("{node} says nothing of its cluster")) };
+        if let Some(flaw) = view_problem(view, state) {
+            return Err(format!("{node} {flaw}"));
+        }
+        if let Some(difference) = first.and_then(|first| view.difference(first)) {
+            return Err(format!("{node} sees another cluster than others do: {difference}"));
+        }
+        first.get_or_insert(view);
+    }
+    let first = first.ok_or("no node has joined the cluster")?;
+    let observed = ObservedView { at: squall_clock::Mono(0), node: String::new(), view: first.clone() };
+    replicas_of_replicas(&[observed])
+        .is_empty()
+        .then_some(())
+        .ok_or_else(|| "replicas follow replicas".to_owned())
+}
+
+/// The first problem that a node reports about itself or another node.
+fn view_problem(view: &ClusterView, state: &NodeState) -> Option<String> {
+    let known = || view.members.values().filter(|member| !member.is_unconfirmed);
+    if let Some(member) = known().find(|member| member.is_failed || member.is_suspected) {
+        return Some(format!("marks {} as failed", member.address));
+    }
+    if view.members.values().any(|member| member.is_unconfirmed && !member.slots.is_empty()) {
+        return Some("knows no address of an owner of slots".to_owned());
+    }
+    if view.own_member().is_primary != state.is_primary {
+        return Some("has not taken up its role".to_owned());
+    }
+    if !state.is_primary && (!state.link_up || state.syncing) {
+        return Some(format!("is not in step with {}", state.primary));
+    }
+    if view.slots_owned() != u64::from(SLOT_COUNT) {
+        return Some(format!("knows owners of {} slots", view.slots_owned()));
+    }
+    if let Some(slot) = view.own_member().open_slots.first() {
+        return Some(format!("has slot {slot} open"));
+    }
+    (!view.ok).then(|| "says that the cluster is down".to_owned())
+}
+
+fn is_alone(view: &ClusterView) -> bool {
+    view.members.len() == 1 && view.slots_owned() == 0
+}

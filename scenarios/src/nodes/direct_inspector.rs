@@ -1,0 +1,89 @@
+//! Reads the state of a simulated node directly from memory: what INFO and CLUSTER NODES would return, without a
+//! request. Nodes are sampled all the time, and this must not affect their behaviour.
+
+use std::cell::RefCell;
+use std::rc::Rc;
+
+use squall_driver::{Node, RunningServer};
+use squall_sim::SimHost;
+use squall_sim::checkers::{DatasetSample, MemorySample};
+
+use crate::nodes::node_state::{NodeInspector, NodeState};
+use crate::nodes::site_state::SiteState;
+use crate::nodes::view_reader::ViewReader;
+
+/// Inspects a simulated node in memory.
+#[derive(Clone)]
+pub(crate) struct DirectInspector {
+    running: RunningServer<SimHost>,
+    clustered: bool,
+    views: Rc<RefCell<ViewReader>>,
+}
+
+impl DirectInspector {
+    pub(crate) fn new(running: RunningServer<SimHost>, clustered: bool) -> DirectInspector {
+        DirectInspector { running, clustered, views: Rc::default() }
+    }
+
+    /// `None` until the node has loaded its files.
+    pub(crate) fn read_state(&self) -> Option<NodeState> {
+        self.running.inspect(|node| state_of(node, self.clustered, &mut self.views.borrow_mut()))
+    }
+}
+
+impl NodeInspector for DirectInspector {
+    async fn state(&mut self) -> Option<NodeState> {
+        self.read_state()
+    }
+
+    async fn memory(&mut self) -> Option<MemorySample> {
+        Some(self.running.inspect(memory_of))
+    }
+
+    async fn dataset(&mut self, name: &str) -> Option<DatasetSample> {
+        self.running.inspect(|node| data_of(node, name))
+    }
+}
+
+fn state_of(node: &Node, clustered: bool, views: &mut ViewReader) -> Option<NodeState> {
+    let status = node.replication_status()?;
+    let view = node.cluster().map(|cluster| views.read(cluster));
+    (view.is_some() == clustered).then(|| NodeState {
+        is_primary: status.is_primary,
+        primary: status.follows.unwrap_or_default(),
+        link_up: status.link_is_up,
+        syncing: status.is_syncing,
+        replid: status.replid,
+        offset: status.offset,
+        full_syncs: status.full_syncs,
+        partial_syncs: status.partial_syncs,
+        refused_partial_syncs: status.refused_partial_syncs,
+        backlog_bytes: status.backlog_bytes,
+        backlog_bytes_max: status.backlog_bytes_max,
+        replicas: status.replicas as u64,
+        view,
+        site: SiteState::parse(&node.site_info()),
+    })
+}
+
+fn memory_of(node: &Node) -> MemorySample {
+    let (held, config) = (node.memory_usage(), node.config());
+    MemorySample {
+        dataset: held.dataset,
+        dataset_max: config.maxmemory_bytes,
+        stream: held.stream,
+        replica_output_max: config.client_output_buffer_limit.replica.hard_bytes_max,
+        clients: held.clients,
+        bus_link: held.bus_link,
+        bus_link_max: config.cluster_link_sendbuf_bytes_max,
+        ..MemorySample::default()
+    }
+}
+
+fn data_of(node: &Node, name: &str) -> Option<DatasetSample> {
+    let (status, digest) = (node.replication_status()?, node.dataset_digest()?);
+    assert_eq!(node.index_difference(), None, "an index equals one that is built afresh");
+    let digits = digest.iter().flat_map(|byte| [byte >> 4, byte & 15]);
+    let digest = digits.filter_map(|digit| char::from_digit(digit.into(), 16)).collect();
+    Some(DatasetSample { node: name.to_owned(), replid: status.replid, offset: status.offset, digest })
+}

@@ -1,0 +1,353 @@
+//! Reads the final state after all nodes have converged: the clients' data from the primaries, and the digest of each
+//! node together with its replication offset.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use squall_resp::Value;
+use squall_sim::checkers::{ClusterView, DatasetSample, ObservedView};
+use squall_sim::{
+    Action, AnyClient, CONSUMER_GROUP, FinalData, History, Operation, Testbed, TestbedHost, claimed_list_key,
+    database_of, pair_key, parse_appended,
+};
+
+use crate::format::file::Scenario;
+use crate::nodes::convergence::{disagreement, nodes_to_agree};
+use crate::nodes::node_client::{NodeClient, READ_TIMEOUT, query_states};
+use crate::nodes::node_state::{NodeInspector, NodeState, reply_text};
+use crate::nodes::offset_log::PING_BYTES;
+use crate::nodes::sites::check_at_rest;
+
+/// Data, digests and views after all nodes have converged.
+pub(crate) struct FinalState {
+    pub(crate) datasets: Vec<DatasetSample>,
+    pub(crate) data: FinalData,
+    pub(crate) views: Vec<ObservedView>,
+    pub(crate) stray_keys: u64,
+}
+
+impl FinalState {
+    /// Fails if the nodes have not converged yet: they disagree, or a replica's offset differs from its primary's.
+    /// With `allows_ping`, it may differ by one PING: a lasting lag can keep one in flight at every look.
+    pub(crate) async fn read(
+        host: &impl TestbedHost,
+        scenario: &Scenario,
+        history: &History,
+        allows_ping: bool,
+    ) -> Result<FinalState, String> {
+        let clustered = scenario.cluster.is_some();
+        let wanted = nodes_to_agree(scenario);
+        let mut nodes = NodeClient::for_all(host, scenario, READ_TIMEOUT);
+        nodes.retain(|node| wanted.contains(&node.node));
+        // Digests of large datasets are expensive, so the states are compared first.
+        let states = query_states(&mut nodes).await;
+        if let Some(reason) = disagreement(scenario, &states) {
+            return Err(reason);
+        }
+        let offsets = states.iter().map(|(name, state)| (name.clone(), (state.replid.clone(), state.offset)));
+        check_in_sync(host, scenario, &states, &offsets.collect(), allows_ping)?;
+        check_at_rest(&states)?;
+        let mut datasets = Vec::new();
+        for node in &mut nodes {
+            let name = node.node.clone();
+            let sample = node.dataset(&name).await;
+            datasets.push(sample.ok_or_else(|| format!("{name} does not return its digest"))?);
+        }
+        let offsets =
+            datasets.iter().map(|sample| (sample.node.clone(), (sample.replid.clone(), sample.offset)));
+        check_in_sync(host, scenario, &states, &offsets.collect(), allows_ping)?;
+        if allows_ping {
+            // Digests are compared at equal offsets, and a PING changes no data.
+            let ends: Vec<_> = datasets.iter().map(|sample| (sample.replid.clone(), sample.offset)).collect();
+            for sample in &mut datasets {
+                let of_history = ends.iter().filter(|(replid, _)| *replid == sample.replid);
+                sample.offset = of_history.map(|(_, offset)| *offset).fold(sample.offset, u64::max);
+            }
+        }
+        if !scenario.sites.is_empty() {
+            // A key may have expired between the two looks.
+            if !query_states(&mut nodes)
+                .await
+                .iter()
+                .map(|it| &it.1.site)
+                .eq(states.iter().map(|it| &it.1.site))
+            {
+                return Err("the sites still write".to_owned());
+            }
+            datasets = states
+                .iter()
+                .zip(&datasets)
+                .filter_map(|((_, state), data)| state.site.as_ref()?.by_writes(data))
+                .collect();
+        }
+        let primaries = states.iter().filter(|(_, state)| state.is_primary).map(|(name, _)| name.clone());
+        let mut clients = DatabaseClients {
+            host: host.clone(),
+            primaries: primaries.collect(),
+            homes: primaries_of_keys(host, scenario, &states, history),
+            clustered,
+            clients: BTreeMap::new(),
+        };
+        let data = read_final_data(&mut clients, history).await?;
+        let mut stray_keys = 0;
+        for node in &mut nodes {
+            let state = states.iter().find(|(name, state)| *name == node.node && state.is_primary);
+            if let Some(view) = state.and_then(|(_, state)| state.view.clone()) {
+                let found = node.count_stray_keys(&view).await;
+                stray_keys += found.ok_or_else(|| format!("{} does not list its keys", node.node))?;
+            }
+        }
+        let at = host.world().now();
+        let views = states.into_iter().filter_map(|(node, state)| {
+            Some(ObservedView { at, node, view: ClusterView::clone(state.view.as_deref()?) })
+        });
+        Ok(FinalState { datasets, data, views: views.collect(), stray_keys })
+    }
+}
+
+/// All nodes of one shard, or of one primary, must have the same replication ID and offset.
+fn check_in_sync(
+    host: &impl TestbedHost,
+    scenario: &Scenario,
+    states: &[(String, NodeState)],
+    offsets: &BTreeMap<String, (String, u64)>,
+    allows_ping: bool,
+) -> Result<(), String> {
+    let has_several = scenario.cluster.is_some() || scenario.has_independent_primaries();
+    let primary_of = |node: &str, state: &NodeState| match has_several {
+        true => host.world().machine_name_at(&state.primary),
+        false => states
+            .iter()
+            .find(|(name, state)| state.is_primary && scenario.site_of(name) == scenario.site_of(node))
+            .map(|(name, _)| name.clone()),
+    };
+    let is_in_sync = |(name, state): &(String, NodeState)| {
+        let agrees = |primary: String| match (offsets.get(&primary), offsets.get(name)) {
+            (Some(one), Some(other)) if allows_ping && one.1.abs_diff(other.1) == PING_BYTES => {
+                one.0 == other.0
+            }
+            (one, other) => one == other,
+        };
+        state.is_primary || primary_of(name, state).is_some_and(agrees)
+    };
+    let Some((name, state)) = states.iter().find(|state| !is_in_sync(state)) else { return Ok(()) };
+    let address = |name: &str| match offsets.get(name) {
+        Some((replid, offset)) => format!("at {offset} of {replid}"),
+        None => "nowhere".to_owned(),
+    };
+    let primary = primary_of(name, state).unwrap_or_else(|| state.primary.clone());
+    let places = (address(name), address(&primary));
+    Err(format!("{name} is {}, and {primary}, which it follows, {}", places.0, places.1))
+}
+
+/// With independent primaries: the one that holds each key now, which the key's clients have written to or follow.
+fn primaries_of_keys(
+    host: &impl TestbedHost,
+    scenario: &Scenario,
+    states: &[(String, NodeState)],
+    history: &History,
+) -> BTreeMap<String, String> {
+    if !scenario.has_independent_primaries() {
+        return BTreeMap::new();
+    }
+    let followed = |node: &String| {
+        let (_, state) = states.iter().find(|(name, state)| name == node && !state.is_primary)?;
+        host.world().machine_name_at(&state.primary)
+    };
+    let used: BTreeMap<String, String> = history.inspect(|operations| {
+        operations.iter().map(|operation| (operation.key.clone(), operation.node.clone())).collect()
+    });
+    let primary = |node| std::iter::successors(Some(node), followed).take(states.len()).last();
+    used.into_iter().filter_map(|(key, node)| Some((key, primary(node)?))).collect()
+}
+
+/// The clients that read the final data from the primaries, one for each database and independent primary.
+struct DatabaseClients<H: TestbedHost> {
+    host: H,
+    primaries: Vec<String>,
+    homes: BTreeMap<String, String>,
+    clustered: bool,
+    clients: BTreeMap<(u32, Option<String>), AnyClient<H>>,
+}
+
+impl<H: TestbedHost> DatabaseClients<H> {
+    fn of(&mut self, key: &str) -> &mut AnyClient<H> {
+        let DatabaseClients { host, primaries, homes, clustered, clients } = self;
+        let (database, home) = (database_of(key), homes.get(key));
+        let nodes = home.map_or(&primaries[..], std::slice::from_ref);
+        let client = || AnyClient::new(host, nodes, READ_TIMEOUT, *clustered, database);
+        clients.entry((database, home.cloned())).or_insert_with(client)
+    }
+}
+
+/// Reads every key that the history has changed; the error names what could not be read.
+async fn read_final_data<H: TestbedHost>(
+    clients: &mut DatabaseClients<H>,
+    history: &History,
+) -> Result<FinalData, String> {
+    let keys_of =
+        |action| distinct(history, |operation| (operation.action == action).then_some(&operation.key));
+    let mut data = FinalData::default();
+    for key in &keys_of(Action::Append) {
+        let client = clients.of(key);
+        let entries = match key.split_once(':') {
+            Some(("list", _)) => read_elements(client, &[b"LRANGE", key.as_bytes(), b"0", b"-1"]).await?,
+            Some(("set", _)) => read_elements(client, &[b"SMEMBERS", key.as_bytes()]).await?,
+            Some(("stream", _)) => {
+                let stream = StreamState::read(client, key).await?;
+                data.undelivered.insert(key.to_owned(), stream.undelivered());
+                stream.entries.into_values().collect()
+            }
+            _ => read_appended(client, key).await?,
+        };
+        data.appended.insert(key.to_owned(), entries);
+    }
+    for key in &keys_of(Action::Increment) {
+        let client = clients.of(key);
+        let held = read_counter(client, key).await?;
+        let has_twin = key.starts_with("pair:") || key.starts_with("script:");
+        if has_twin && read_counter(client, &pair_key(key)).await? != held {
+            data.split_pairs.push(key.to_owned());
+        }
+        data.counters.insert(key.to_owned(), held);
+    }
+    for key in &keys_of(Action::Put) {
+        let client = clients.of(key);
+        let mut waiting = read_elements(client, &[b"LRANGE", key.as_bytes(), b"0", b"-1"]).await?;
+        for reader in &consumers(history, key) {
+            let own = claimed_list_key(key, reader);
+            waiting.extend(read_elements(client, &[b"LRANGE", own.as_bytes(), b"0", b"-1"]).await?);
+        }
+        data.undelivered.insert(key.to_owned(), waiting);
+    }
+    Ok(data)
+}
+
+/// The clients that claimed elements from a queue, as each has a list of its own for them.
+fn consumers(history: &History, key: &str) -> BTreeSet<String> {
+    distinct(history, |operation| {
+        (operation.action == Action::Claim && operation.key == key).then_some(&operation.client)
+    })
+}
+
+/// The texts that `pick` finds in the operations.
+fn distinct(history: &History, pick: impl Fn(&Operation) -> Option<&String>) -> BTreeSet<String> {
+    let mut found = BTreeSet::new();
+    history.inspect(|operations| {
+        for text in operations.iter().filter_map(pick) {
+            if !found.contains(text) {
+                found.insert(text.clone());
+            }
+        }
+    });
+    found
+}
+
+/// A stream and the state of its consumer group.
+struct StreamState {
+    entries: BTreeMap<EntryId, u64>,
+    /// The last entry that the group delivered; `None` without a group.
+    last_delivered: Option<EntryId>,
+    pending: BTreeSet<EntryId>,
+}
+
+type EntryId = (u64, u64);
+
+impl StreamState {
+    async fn read<H: TestbedHost>(client: &mut AnyClient<H>, key: &str) -> Result<StreamState, String> {
+        let misshapen = || format!("{key} has an entry of another shape");
+        let key = key.as_bytes();
+        let mut entries = BTreeMap::new();
+        for entry in array(query(client, key, &[b"XRANGE", key, b"-", b"+"]).await?) {
+            let [id, fields] = <[Value; 2]>::try_from(array(entry)).map_err(|_| misshapen())?;
+            let number =
+                array(fields).into_iter().nth(1).and_then(|value| entry_numbers(value).first().copied());
+            entries.insert(entry_id(id).ok_or_else(misshapen)?, number.unwrap_or(0));
+        }
+        let mut stream = StreamState { entries, last_delivered: None, pending: BTreeSet::new() };
+        // XINFO GROUPS fails if the key does not exist.
+        if stream.entries.is_empty() {
+            return Ok(stream);
+        }
+        let group = array(query(client, key, &[b"XINFO", b"GROUPS", key]).await?).into_iter().next();
+        let words = group.map(array).unwrap_or_default();
+        let address = words.iter().position(|word| *word == Value::Bulk("last-delivered-id".into()));
+        stream.last_delivered = address.and_then(|address| entry_id(words.get(address + 1)?.clone()));
+        if stream.last_delivered.is_some() {
+            let request: &[&[u8]] = &[b"XPENDING", key, CONSUMER_GROUP.as_bytes(), b"-", b"+", b"1000000"];
+            for entry in array(query(client, key, request).await?) {
+                let id = array(entry).into_iter().next().and_then(entry_id);
+                stream.pending.insert(id.ok_or_else(misshapen)?);
+            }
+        }
+        Ok(stream)
+    }
+
+    /// Entries that were not delivered, or not acknowledged.
+    fn undelivered(&self) -> Vec<u64> {
+        let waits =
+            |id: &EntryId| self.last_delivered.is_none_or(|until| *id > until) || self.pending.contains(id);
+        self.entries.iter().filter(|(id, _)| waits(id)).map(|(_, number)| *number).collect()
+    }
+}
+
+fn entry_id(value: Value) -> Option<EntryId> {
+    let text = reply_text(value)?;
+    let (millis, serial) = text.split_once('-')?;
+    Some((millis.parse().ok()?, serial.parse().ok()?))
+}
+
+fn array(value: Value) -> Vec<Value> {
+    match value {
+        Value::Array(values) => values,
+        _ => Vec::new(),
+    }
+}
+
+/// Sends a request about `key` to its owner; an error reply is an error.
+async fn query<H: TestbedHost>(
+    client: &mut AnyClient<H>,
+    key: &[u8],
+    request: &[&[u8]],
+) -> Result<Value, String> {
+    let refused = |reason: String| {
+        format!("{} of {} is answered with: {reason}", request[0].escape_ascii(), key.escape_ascii())
+    };
+    let answers = client.pipeline(key, &[request], false).await;
+    match answers.map_err(|error| refused(error.to_string()))?.pop() {
+        Some(Value::Error(error)) => Err(refused(error)),
+        Some(reply) => Ok(reply),
+        None => Err(refused("nothing".to_owned())),
+    }
+}
+
+async fn read_appended<H: TestbedHost>(client: &mut AnyClient<H>, key: &str) -> Result<Vec<u64>, String> {
+    match query(client, key.as_bytes(), &[b"GET", key.as_bytes()]).await? {
+        Value::Bulk(text) => Ok(parse_appended(&text)),
+        _ => Ok(Vec::new()),
+    }
+}
+
+async fn read_elements<H: TestbedHost>(
+    client: &mut AnyClient<H>,
+    request: &[&[u8]],
+) -> Result<Vec<u64>, String> {
+    Ok(array(query(client, request[1], request).await?).into_iter().flat_map(entry_numbers).collect())
+}
+
+async fn read_counter<H: TestbedHost>(client: &mut AnyClient<H>, key: &str) -> Result<i64, String> {
+    match query(client, key.as_bytes(), &[b"GET", key.as_bytes()]).await? {
+        Value::Bulk(text) => {
+            let count = std::str::from_utf8(&text).ok().and_then(|text| text.parse().ok());
+            count.ok_or_else(|| format!("{key} holds {}, which is no count", text.escape_ascii()))
+        }
+        _ => Ok(0),
+    }
+}
+
+/// The operation numbers in an element.
+fn entry_numbers(element: Value) -> Vec<u64> {
+    match element {
+        Value::Bulk(text) => parse_appended(&text),
+        _ => vec![0],
+    }
+}

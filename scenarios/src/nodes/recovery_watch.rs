@@ -1,0 +1,82 @@
+//! Finds the time at which all nodes agree after a fault, and all replicas have caught up. The nodes are looked at from
+//! outside, so the run is the same with and without this.
+
+use std::cell::Cell;
+use std::collections::VecDeque;
+use std::rc::Rc;
+
+use squall_clock::{Mono, Nanos};
+use squall_sim::{FaultInjector, Testbed};
+
+use crate::format::file::Scenario;
+use crate::nodes::convergence::disagreement;
+use crate::nodes::node_state::NodeState;
+use crate::nodes::roles::RoleDirectory;
+
+/// The time since which all nodes have agreed, if they have since the last fault.
+pub(crate) type AgreedSince = Rc<Cell<Option<Mono>>>;
+
+const INTERVAL: Nanos = Nanos::from_millis(10);
+/// A replica has caught up when it has what its primary had at a look no longer ago than this. Under a steady stream of
+/// writes it never has everything.
+const LAG_MAX: Nanos = Nanos::from_secs(1);
+
+/// The replication ids and offsets of the primaries, at the recent looks at which all nodes agreed.
+#[derive(Default)]
+struct Targets(VecDeque<(Mono, Vec<(String, u64)>)>);
+
+impl Targets {
+    fn are_reached(&mut self, now: Mono, states: &[&NodeState]) -> bool {
+        let primaries = states.iter().filter(|state| state.is_primary);
+        self.0.push_back((now, primaries.map(|state| (state.replid.clone(), state.offset)).collect()));
+        self.0.retain(|(at, _)| now.since(*at) <= LAG_MAX);
+        let (_, oldest) = &self.0[0];
+        states.iter().all(|state| {
+            oldest.iter().any(|(replid, offset)| state.replid == *replid && state.offset >= *offset)
+        })
+    }
+}
+
+/// Starts to watch the nodes.
+pub(crate) fn watch_recovery<W: Testbed>(
+    world: &W,
+    scenario: &Rc<Scenario>,
+    roles: &RoleDirectory,
+    faults: &FaultInjector<W>,
+) -> AgreedSince {
+    let found = AgreedSince::default();
+    let (scenario, roles, faults, agreed) =
+        (Rc::clone(scenario), roles.clone(), faults.clone(), found.clone());
+    // The number of faults at the last look, and when all of them were found to have ended.
+    let (mut seen, mut calm_since, mut next) = (0, None, Mono(0));
+    let mut targets = Targets::default();
+    world.watch(INTERVAL, move |now| {
+        let count = faults.injected_count();
+        if count != seen || !faults.is_idle() {
+            (seen, calm_since, next) = (count, None, Mono(0));
+            agreed.set(None);
+            targets.0.clear();
+        }
+        if agreed.get().is_none() && faults.is_idle() && now >= next {
+            // Looking is expensive in a large cluster. The result is accurate to a hundredth.
+            let since = *calm_since.get_or_insert(now);
+            next = now + INTERVAL.max(Nanos(now.since(since).0 / 100));
+            let states = roles.states();
+            let concerned = states.iter().filter(|(node, _)| !scenario.recovery.without.contains(node));
+            let concerned: Vec<&NodeState> = concerned.map(|(_, state)| state).collect();
+            if disagreement(&scenario, &states).is_some() || !primaries_know_replicas(&states) {
+                targets.0.clear();
+            } else if targets.are_reached(now, &concerned) {
+                agreed.set(Some(now));
+            }
+        }
+        true
+    });
+    found
+}
+
+/// A replica notices late that its primary's process has ended. The next process knows no replica yet.
+fn primaries_know_replicas(states: &[(String, NodeState)]) -> bool {
+    let linked = states.iter().filter(|(_, state)| !state.is_primary && state.link_up).count() as u64;
+    states.iter().map(|(_, state)| state.replicas).sum::<u64>() >= linked
+}

@@ -1,0 +1,125 @@
+//! Samples the state of each node at regular intervals from its own machine, so that no cut path interferes. A real
+//! process is asked over the network. A simulated node is read from memory, which is much cheaper and does not affect
+//! it.
+
+use std::cell::RefCell;
+use std::rc::Rc;
+
+use squall_clock::{Mono, Nanos};
+use squall_sim::checkers::{DatasetSample, MemorySample};
+use squall_sim::{Testbed, TestbedHost};
+
+use crate::format::file::Observe;
+use crate::nodes::node_state::{NodeInspector, NodeState};
+use crate::nodes::offset_log::OffsetLog;
+use crate::nodes::roles::RoleDirectory;
+
+/// One sample of one node.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct StateSample {
+    /// When the request was sent, and when the reply arrived.
+    pub at: Mono,
+    pub answered: Mono,
+    pub node: String,
+    /// The number of the process, counted from 1.
+    pub start: u32,
+    pub state: NodeState,
+}
+
+/// All samples of a run, in order.
+#[derive(Clone)]
+pub struct Samples {
+    states: Rc<RefCell<Vec<StateSample>>>,
+    digests: Rc<RefCell<Vec<DatasetSample>>>,
+    memory: Rc<RefCell<Vec<MemorySample>>>,
+    interval: Nanos,
+    digest_interval: Nanos,
+    /// The roles of a cluster's nodes.
+    pub roles: RoleDirectory,
+    /// Set if simulated nodes are to be observed after every turn.
+    pub(crate) offsets: Option<OffsetLog>,
+}
+
+impl Samples {
+    pub fn new(observe: &Observe) -> Samples {
+        Samples {
+            states: Rc::default(),
+            digests: Rc::default(),
+            memory: Rc::default(),
+            interval: observe.every.0,
+            digest_interval: observe.digest_every.0,
+            roles: RoleDirectory::default(),
+            offsets: None,
+        }
+    }
+
+    pub(crate) fn add(&self, sample: StateSample) {
+        self.states.borrow_mut().push(sample);
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.states.borrow().is_empty()
+    }
+
+    /// Takes all states out.
+    pub(crate) fn take_states(&self) -> Vec<StateSample> {
+        self.states.take()
+    }
+
+    /// Memory usage of the nodes.
+    pub fn memory(&self) -> Vec<MemorySample> {
+        self.memory.borrow().clone()
+    }
+
+    /// Digests of the nodes' data, with their offsets.
+    pub fn digests(&self) -> Vec<DatasetSample> {
+        self.digests.borrow().clone()
+    }
+}
+
+/// Samples this machine's node at each multiple of the interval, so that the samples of different nodes coincide.
+pub(crate) async fn sample_periodically<H: TestbedHost>(
+    host: H,
+    mut inspector: impl NodeInspector,
+    samples: Samples,
+) {
+    let (node, start) = (host.name(), host.world().start_count(host.machine()));
+    loop {
+        let now = host.now().mono;
+        host.sleep_until(Mono((now.0 / samples.interval.0 + 1) * samples.interval.0)).await;
+        let at = host.now().mono;
+        let known = inspector.state().await;
+        let is_digest_due = at.0 / samples.digest_interval.0 > now.0 / samples.digest_interval.0;
+        let for_digest = is_digest_due.then(|| known.clone().unwrap_or_default());
+        if let Some(mut state) = known {
+            state.primary = host.world().machine_name_at(&state.primary).unwrap_or(state.primary);
+            samples.add(StateSample { at, answered: host.now().mono, node: node.clone(), start, state });
+        }
+        if let Some(state) = for_digest {
+            let held = inspector.memory().await;
+            let held = held.map(|held| MemorySample { at, node: node.clone(), ..held });
+            samples.memory.borrow_mut().extend(held.map(|held| with_role_limits(held, &state)));
+            // The offset is zero until the first replica connects, so data could not be compared by it.
+            let data = inspector.dataset(&node).await;
+            let by_writes = state.site.zip(data.as_ref()).and_then(|(site, data)| site.by_writes(data));
+            samples
+                .digests
+                .borrow_mut()
+                .extend(data.filter(|sample| sample.offset > 0).into_iter().chain(by_writes));
+        }
+    }
+}
+
+/// Adjusts the limits to the node's role.
+fn with_role_limits(mut held: MemorySample, state: &NodeState) -> MemorySample {
+    (held.backlog, held.backlog_max) = (state.backlog_bytes, state.backlog_bytes_max);
+    if !state.is_primary {
+        // A replica leaves eviction to its primary.
+        held.dataset_max = 0;
+    }
+    if held.replica_output_max == 0 && state.replicas > 0 {
+        // The backlog reaches back to the slowest replica, however far behind it is.
+        held.backlog_max = 0;
+    }
+    held
+}

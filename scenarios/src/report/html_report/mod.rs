@@ -1,0 +1,150 @@
+//! The HTML report of a scenario: what it adds to the page of `squall-sim`. All times count from the beginning of the
+//! scenario.
+
+mod states;
+
+use serde_json::{Value, json};
+use squall_clock::Mono;
+use squall_sim::page::{OperationTable, TimelineView, render};
+use squall_sim::{OpId, Run};
+
+use crate::format::file::{Compatible, Scenario};
+use crate::measures::MEASURES;
+use crate::measures::amount::Amount;
+use crate::report::Report;
+use crate::report::recording::VERSION;
+use crate::run::program::ProgramRun;
+use crate::run::run_record::RunRecord;
+use states::{SENTINEL_LEGEND, states_of, states_of_sentinel};
+
+/// The data of the page, in addition to that of the report.
+pub(crate) fn page_data(scenario: &Scenario, run: &Run<RunRecord>, report: &Report) -> Value {
+    let record = &run.outcome;
+    let view = TimelineView { timeline: &run.timeline, begin: record.begin };
+    let us = |at: Mono| view.micros(at);
+    let sentinels: Vec<String> =
+        scenario.sentinels.iter().flat_map(|group| group.get_ref().machine_names()).collect();
+    let nodes: Vec<&str> = scenario.nodes.iter().map(|node| node.get_ref().name.as_str()).collect();
+    let members = scenario.cluster.map(|spec| (spec.member_names(), usize::from(spec.primaries)));
+    let shard_of = |name: &str| {
+        let (members, shards) = members.as_ref()?;
+        Some(members.iter().position(|member| member == name)? % shards + 1)
+    };
+    let lanes = nodes.iter().map(|name| {
+        json!({ "name": name, "shard": shard_of(name), "states": view.states(&states_of(name, run, view)) })
+    });
+    let lanes = lanes.chain(sentinels.iter().map(|name| {
+json!({ "name": name, "shard": "sentinels", "states": view.states(&states_of_sentinel(name, run, view)) })
+}));
+    let clients: Vec<Value> = scenario
+        .clients
+        .iter()
+        .flat_map(|group| {
+            let group = group.get_ref();
+            group.machine_names().map(|name| json!({ "name": name, "group": group.name }))
+        })
+        .chain(record.programs.iter().flat_map(program_lanes))
+        .collect();
+    let lag: serde_json::Map<String, Value> = report
+        .measures
+        .lag
+        .over_time
+        .iter()
+        .map(|(node, points)| {
+            let rows = points.iter().map(|point| json!([us(point.at), point.bytes, point.time.as_micros()]));
+            (node.clone(), rows.collect())
+        })
+        .collect();
+    let orders = record.completed_orders.iter();
+    json!({
+        "title": scenario.title,
+        "about": scenario.about,
+        "start": us(Mono(0)),
+        "healed": us(record.faults_end()),
+        "stopped": us(record.stopped),
+        "end": us(Mono(run.simulated.0)),
+        "recovered": record.recovered.map(us),
+        "nodes": lanes.collect::<Vec<_>>(),
+        "clients": clients,
+        "operations": operations(view, record, report),
+        "orders": orders.map(|order| json!([us(order.at), order.machines, order.order.to_string()])).collect::<Vec<_>>(),
+        "messages": view.messages(&nodes),
+        "faults": view.faults(&record.injected_faults),
+        "remarks": view.annotations(),
+        "lag": lag,
+        "more_legend": if sentinels.is_empty() { &[][..] } else { &SENTINEL_LEGEND[..] },
+        "left_out": run.timeline.omitted,
+    })
+}
+
+/// The whole page, if its data was requested for the run.
+pub(crate) fn to_page(report: &Report, scenario: &str) -> Option<String> {
+    let mut data = report.page_data.clone()?;
+    data["name"] = json!(report.name);
+    data["seed"] = json!(report.seed);
+    data["server"] = json!(report.server.as_ref().map(|server| server.name.as_str()));
+    data["scenario"] = json!(scenario);
+    data["version"] = json!(VERSION);
+    data["servers"] = json!(report.compatible.map(Compatible::description));
+    data["story"] = json!(report.story);
+    data["harms"] = json!(report.measures.harms());
+    data["passed"] = json!(report.passed());
+    data["replay"] = json!(report.replay_command());
+    data["trace"] = json!(format!("{:016x}", report.trace_hash));
+    data["failures"] = report
+        .failures
+        .iter()
+        .map(|failure| json!({ "text": failure.text, "proof": numbers(&failure.proof) }))
+        .collect();
+    data["measures"] = MEASURES
+        .iter()
+        .filter(|measure| report.measures.applies(measure.name))
+        .map(|measure| {
+            let amount = report.measures.get(measure.name);
+            json!({
+                "name": measure.name, "amount": amount.to_string(), "meaning": measure.meaning,
+                "harm": measure.harm, "is_bad": measure.harm.is_some() && amount != Amount::Count(0),
+            })
+        })
+        .collect();
+    let title = format!("{} (seed {}): {}", report.name, report.seed, report.verdict());
+    Some(render(&title, &data))
+}
+
+fn operations(view: TimelineView<'_>, record: &RunRecord, report: &Report) -> Value {
+    let mut table = OperationTable::new(view, record.stopped);
+    record.history.iter().for_each(|operation| table.add(operation));
+    for program in &record.programs {
+        let lanes = program.lanes();
+        for command in &program.commands {
+            let lane = lane_name(program, lanes.get(&command.connection).copied().unwrap_or_default());
+            let end = command.answered.map(|at| (at, command.error.as_deref()));
+            table.add_command(&program.machine, &lane, &command.node, &command.text, command.sent, end);
+        }
+    }
+    let mut data = table.to_json();
+    for (name, measures) in [
+        ("lost", &["lost-writes", "missing-deliveries"][..]),
+        ("stale", &["stale-reads"]),
+        ("resurrected", &["resurrected-writes"]),
+        ("stuck", &["non-linearizable-keys"]),
+        ("violating", &["fencing-violations", "rate-limit-violations"]),
+    ] {
+        data[name] = measures.iter().flat_map(|measure| numbers(report.measures.proof(measure))).collect();
+    }
+    data
+}
+
+/// The lanes of the connections of a program of the user's.
+fn program_lanes(program: &ProgramRun) -> Vec<Value> {
+    let lanes = 0..program.lanes().into_values().max().map_or(0, |last| last + 1);
+    lanes.map(|lane| json!({ "name": lane_name(program, lane), "group": program.machine })).collect()
+}
+
+fn lane_name(program: &ProgramRun, lane: usize) -> String {
+    format!("{} {}", program.machine, lane + 1)
+}
+
+fn numbers(ids: &[OpId]) -> Vec<u64> {
+    ids.iter().map(|id| id.0).collect()
+}

@@ -1,0 +1,81 @@
+//! What a page or a saved folder says about its run, so that the run can be repeated elsewhere.
+
+#![allow(clippy::disallowed_methods, reason = "the files are read before any world begins")]
+
+use std::path::Path;
+
+use serde_json::Value;
+use squall_sim::page::embedded_data;
+
+use crate::run::seeds::Seeds;
+
+/// The version of this program. A release adds its commit.
+pub const VERSION: &str = match option_env!("SQUALL_VERSION") {
+    Some(version) => version,
+    None => env!("CARGO_PKG_VERSION"),
+};
+
+/// A recorded run, or the runs of a comparison of variants.
+#[derive(Clone, Debug)]
+pub struct Recording {
+    pub seed: Option<u64>,
+    pub seeds: Option<Seeds>,
+    version: Option<String>,
+    trace_hash: Option<String>,
+    /// The server program, if the run had real processes.
+    server: Option<String>,
+}
+
+impl Recording {
+    /// Whether the path is that of a page or of a folder.
+    pub(crate) fn is_at(path: &str) -> bool {
+        path.ends_with(".html") || path.ends_with(".htm") || Path::new(path).is_dir()
+    }
+
+    /// The text of the scenario, and the rest.
+    pub(crate) fn read(path: &Path) -> Result<(String, Recording), String> {
+        if !path.is_dir() {
+            let page = std::fs::read_to_string(path).map_err(|error| error.to_string())?;
+            let data = embedded_data(&page)
+                .ok_or("this is no page of `squall run --report`, or it is incomplete")?;
+            let text = data["scenario"]
+                .as_str()
+                .ok_or("the page does not carry its scenario; run the command that it shows")?;
+            return Ok((text.to_owned(), Recording::of(&data, &data["trace"])));
+        }
+        let read = |name: &str| {
+            std::fs::read_to_string(path.join(name)).map_err(|error| {
+                format!("{name}: {error}; name the folder of one seed, as --artefacts saves it")
+            })
+        };
+        let text = read("scenario.toml")?;
+        let result: Value =
+            serde_json::from_str(&read("result.json")?).map_err(|error| format!("result.json: {error}"))?;
+        Ok((text, Recording::of(&result, &result["trace"]["hash"])))
+    }
+
+    fn of(data: &Value, trace_hash: &Value) -> Recording {
+        let text = |value: &Value| Some(value.as_str()?.replace(char::is_control, " "));
+        Recording {
+            seed: data["seed"].as_u64(),
+            seeds: data["seeds"].as_str().and_then(|seeds| seeds.parse().ok()),
+            version: text(&data["version"]),
+            trace_hash: text(trace_hash),
+            server: text(&data["server"]),
+        }
+    }
+
+    /// Whether a run with this trace is the recorded one, in words.
+    pub fn compare(&self, trace_hash: u64) -> Option<String> {
+        let version = self.version.as_deref().unwrap_or("of an unknown version");
+        Some(match &self.server {
+            Some(server) => format!("with {server}; this run was simulated, `squall real` repeats that one"),
+            None if *self.trace_hash.as_ref()? == format!("{trace_hash:016x}") => {
+                format!("by squall {version}; this is the same run, byte for byte")
+            }
+            None => format!(
+                "by squall {version}; this run of squall {VERSION} DIFFERS: the program or the scenario has changed"
+            ),
+        })
+    }
+}

@@ -1,0 +1,252 @@
+//! The variants of a file beside each other: as a table for a terminal, and as a page with a figure.
+
+use std::fmt::{self, Write};
+
+use serde_json::json;
+use squall_sim::page::{embed_data, escaped};
+
+use crate::catalog::LoadedScenario;
+use crate::format::file::Compatible;
+use crate::measures::amount::Amount;
+use crate::measures::{Measure, key_measures, measure_by_name};
+use crate::report::recording::VERSION;
+use crate::report::seed_figures::{SeedFigures, median_and_range, spread};
+use crate::report::text_table::aligned;
+use crate::run::seeds::Seeds;
+use crate::study::page::page_head;
+
+pub struct VariantTable<'a> {
+    pub file: &'a LoadedScenario,
+    pub seeds: Seeds,
+    pub rows: Vec<VariantRow<'a>>,
+}
+
+/// The runs of one variant.
+pub struct VariantRow<'a> {
+    pub variant: &'a LoadedScenario,
+    pub figures: &'a SeedFigures,
+    pub runs: usize,
+    pub passed: usize,
+}
+
+impl VariantRow<'_> {
+    fn name(&self) -> &str {
+        self.variant.name.rsplit('#').next().unwrap_or_default()
+    }
+
+    fn servers(&self) -> &'static str {
+        match self.variant.scenario.compatible.unwrap_or_default() {
+            Compatible::Squall => "Squall",
+            Compatible::Redis => "as Redis",
+        }
+    }
+
+    fn verdict(&self) -> String {
+        match self.runs - self.passed {
+            0 if self.variant.scenario.expectations.is_empty() => "none".to_owned(),
+            0 => "met".to_owned(),
+            failed if failed == self.runs => "FAILED".to_owned(),
+            failed => format!("FAILED in {failed} of {}", self.runs),
+        }
+    }
+
+    /// The median. Harm shows its worst seed as well, since a median of zero would hide it.
+    fn cell(&self, measure: &Measure) -> String {
+        let values = self.figures.values(measure.name);
+        match spread(values) {
+            _ if values.is_empty() => "-".to_owned(),
+            Some([_, median, most]) if values.iter().all(|value| value.number().is_some()) => {
+                let total =
+                    measure.total.filter(|_| most != Amount::Count(0)).and_then(|name| self.median(name));
+                let total = total.map(|total| format!(" of {total}")).unwrap_or_default();
+                match measure.harm.is_some() && most != median {
+                    true => format!("{median}{total} (up to {most})"),
+                    false => rounded(median) + &total,
+                }
+            }
+            _ => median_and_range(values),
+        }
+    }
+
+    fn median(&self, measure: &str) -> Option<Amount> {
+        spread(self.figures.values(measure)).map(|[_, median, _]| median)
+    }
+
+    fn is_harmed(&self, measure: &Measure) -> bool {
+        measure.harm.is_some()
+            && self.figures.values(measure.name).iter().any(|value| *value != Amount::Count(0))
+    }
+}
+
+impl VariantTable<'_> {
+    /// What the workloads can suffer, the times of a failover, and whatever else the file expects.
+    fn measures(&self) -> Vec<&'static Measure> {
+        let mut measures: Vec<&Measure> = Vec::new();
+        for scenario in self.rows.iter().map(|row| &row.variant.scenario) {
+            let expected = scenario
+                .expectations
+                .iter()
+                .filter_map(|expected| measure_by_name(&expected.get_ref().measure));
+            for measure in key_measures(scenario).chain(expected) {
+                if measures.iter().all(|known| known.name != measure.name) {
+                    measures.push(measure);
+                }
+            }
+        }
+        measures.retain(|measure| {
+            let mut values = self.rows.iter().flat_map(|row| row.figures.values(measure.name));
+            let is_expected = self.rows.iter().any(|row| row.variant.scenario.expects(measure.name));
+            is_expected || values.any(|value| *value != Amount::Never)
+        });
+        measures.sort_by_key(|measure| measure.harm.is_none());
+        measures
+    }
+
+    /// Which variant to take, and its price against the first one. Of those that do no harm and pass in every seed, it
+    /// is the one with the shortest outage.
+    fn advice(&self, measures: &[&Measure]) -> String {
+        const PRICES: [(&str, &str); 2] =
+            [("longest-outage", "the longest outage"), ("latency-p50-before", "the median latency")];
+        let is_safe = |row: &&VariantRow<'_>| {
+            row.passed == row.runs && !measures.iter().any(|measure| row.is_harmed(measure))
+        };
+        let safe: Vec<&VariantRow<'_>> = self.rows.iter().filter(is_safe).collect();
+        let best = safe.iter().min_by_key(|row| row.median("longest-outage").and_then(Amount::number));
+        let Some((best, first)) = best.zip(self.rows.first()) else {
+            return "Every variant does harm, or fails, in some seed.".to_owned();
+        };
+        if safe.len() == self.rows.len() {
+            return "No variant does harm or fails in these seeds.".to_owned();
+        }
+        let reason = match safe.len() {
+            1 => "it alone does no harm and passes in every seed".to_owned(),
+            count => format!(
+                "of the {count} variants that do no harm and pass in every seed, it has the shortest outage"
+            ),
+        };
+        let prices = PRICES.iter().filter_map(|(name, what)| {
+            let (own, other) = best.median(name).zip(first.median(name))?;
+            // A tenth more is within the spread of seeds.
+            (own.as_f64()? > other.as_f64()? * 1.1)
+                .then(|| format!("{what} is {} instead of {}", rounded(own), rounded(other)))
+        });
+        let price = match prices.collect::<Vec<_>>().join(", and ") {
+            prices if prices.is_empty() => String::new(),
+            prices => format!(" The price, against {}: {prices}.", first.name()),
+        };
+        format!("Take {}: {reason}.{price}", best.name())
+    }
+
+    fn method(&self) -> String {
+        match self.rows.first().map_or(0, |row| row.runs) {
+            _ if self.seeds.is_one() => format!("seed {}", self.seeds),
+            runs => format!("the median of {runs} seeds"),
+        }
+    }
+
+    /// The page. It carries the file and the seeds, so `squall run` repeats it.
+    pub fn to_page(&self) -> String {
+        let (scenario, measures) = (&self.file.scenario, self.measures());
+        let title = if scenario.title.is_empty() { &self.file.name } else { &scenario.title };
+        let mut page =
+            page_head(title, &format!("{} variants, {}", self.rows.len(), self.method()), &scenario.about);
+        let _ = writeln!(page, "<p class=\"lead\"><b>{}</b></p>", escaped(&self.advice(&measures)));
+        page.push_str("<figure><div class=\"panels\">\n");
+        page.extend(measures.iter().map(|measure| self.panel(measure)));
+        page.push_str("</div><figcaption>A bar is the median, its line reaches from the least to the greatest seed.</figcaption></figure>\n");
+        page.push_str(&self.html_table(&measures));
+        let data = json!({ "scenario": self.file.text, "seeds": self.seeds.to_string(), "version": VERSION });
+        let _ = writeln!(
+            page,
+            "<p class=\"eyebrow\">Simulated by squall {VERSION}. <code>squall run THIS-PAGE.html</code> gives these \
+             numbers again, and <code>squall run THIS-PAGE.html#VARIANT --report run.html</code> shows one run.</p>\n\
+             <details><summary>The scenario</summary><pre>{}</pre></details>\n{}</main></body></html>",
+            escaped(&self.file.text),
+            embed_data(&data)
+        );
+        page
+    }
+
+    /// One measure, with a bar for each variant.
+    fn panel(&self, measure: &Measure) -> String {
+        let all = self.rows.iter().flat_map(|row| row.figures.values(measure.name));
+        let top = all.filter_map(|value| value.number()).max().unwrap_or(0).max(1) as f64;
+        let mut panel = format!("<section><h2>{}</h2>\n", heading(measure));
+        for row in &self.rows {
+            let values = row.figures.values(measure.name);
+            let known = spread(values).filter(|_| !values.contains(&Amount::Unknown));
+            let [least, median, most] = known.map_or([0.0; 3], |known| {
+                known.map(|value| value.number().unwrap_or(0) as f64 * 100.0 / top)
+            });
+            let _ = writeln!(
+                panel,
+                "<span>{}</span><span class=\"track{}\"><i style=\"width:{median:.1}%\"></i>\
+                 <u style=\"left:{least:.1}%;width:{:.1}%\"></u></span><b>{}</b>",
+                escaped(row.name()),
+                if row.is_harmed(measure) { " bad" } else { "" },
+                most - least,
+                row.cell(measure)
+            );
+        }
+        panel + "</section>\n"
+    }
+
+    fn html_table(&self, measures: &[&Measure]) -> String {
+        let cell = |text: String, is_bad: bool| {
+            format!("<td{}>{text}</td>", if is_bad { " class=\"bad\"" } else { "" })
+        };
+        let headings: String =
+            measures.iter().map(|measure| format!("<th>{}</th>", heading(measure))).collect();
+        let mut table = format!(
+            "<div class=\"variants\"><table><tr><th>variant</th><th>servers</th>{headings}<th>expectations</th></tr>\n"
+        );
+        for row in &self.rows {
+            let changes = escaped(&self.file.scenario.variant_changes(row.name()).join("\n"));
+            let _ = write!(
+                table,
+                "<tr><td><b>{}</b><pre>{changes}</pre></td><td>{}</td>",
+                escaped(row.name()),
+                row.servers()
+            );
+            table.extend(measures.iter().map(|measure| cell(row.cell(measure), row.is_harmed(measure))));
+            let _ = writeln!(table, "{}</tr>", cell(row.verdict(), row.passed < row.runs));
+        }
+        table + "</table></div>\n"
+    }
+}
+
+impl fmt::Display for VariantTable<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let measures = self.measures();
+        let line = |names: [&str; 2], cell: &dyn Fn(&Measure) -> String, last: String| -> Vec<String> {
+            names
+                .map(str::to_owned)
+                .into_iter()
+                .chain(measures.iter().map(|measure| cell(measure)))
+                .chain([last])
+                .collect()
+        };
+        let mut lines = vec![line(["variant", "servers"], &heading, "expectations".to_owned())];
+        lines.extend(
+            self.rows
+                .iter()
+                .map(|row| line([row.name(), row.servers()], &|measure| row.cell(measure), row.verdict())),
+        );
+        writeln!(f, "{}: {} variants, {}", self.file.name, self.rows.len(), self.method())?;
+        if !self.file.scenario.title.is_empty() {
+            writeln!(f, "{}", self.file.scenario.title)?;
+        }
+        writeln!(f, "\n{}\n{}\n", aligned(&lines, 2), self.advice(&measures))
+    }
+}
+
+fn heading(measure: &Measure) -> String {
+    measure.harm.map_or_else(|| measure.name.replace('-', " "), str::to_owned)
+}
+
+fn rounded(amount: Amount) -> String {
+    match amount {
+        Amount::Time(time) if time.as_millis() >= 100 => format!("{:.1} s", time.0 as f64 / 1e9),
+        other => other.to_string(),
+    }
+}

@@ -1,0 +1,13 @@
+//! Runs a scenario in any testbed: starts its machines, plays its orders, and records what happens.
+
+pub mod bootstrap;
+pub mod operator;
+pub(crate) mod processes;
+pub mod program;
+pub(crate) mod reshard;
+pub mod run_record;
+pub mod runner;
+pub mod seeds;
+pub(crate) mod sentinel_process;
+pub(crate) mod trace_clock;
+pub mod worker_pool;

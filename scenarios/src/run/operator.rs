@@ -1,0 +1,223 @@
+//! The operator and the observer, which use the network only. The operator executes the scenario's orders, and
+//! repeats each one until the node accepts it. The observer, on another machine, asks all nodes for their state.
+
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use std::rc::Rc;
+
+use squall_clock::{Mono, Nanos};
+use squall_sim::{FaultInjector, MachineId, Process, Testbed, TestbedHost};
+use tokio::sync::oneshot;
+
+use crate::format::file::{Condition, FailoverMode, OperatorStep, Order};
+use crate::nodes::node_client::{NodeClient, POLL_INTERVAL, RETRY_AFTER, TIMEOUT, send_until_accepted};
+use crate::nodes::roles::RoleDirectory;
+use crate::run::processes::NodeStarter;
+use crate::run::reshard::SlotMover;
+
+/// An order that a node has accepted.
+#[derive(Clone, PartialEq, Debug)]
+pub(crate) struct CompletedOrder {
+    pub(crate) at: Mono,
+    pub(crate) order: Order,
+    /// The machines that the order named, or that had the named roles when it was given.
+    pub(crate) machines: Vec<String>,
+}
+
+/// Executes orders, with everything that they need besides sending commands.
+pub(crate) struct Operator<H: TestbedHost> {
+    pub(crate) host: H,
+    pub(crate) faults: FaultInjector<H::Testbed>,
+    pub(crate) starter: NodeStarter<H::Testbed>,
+    pub(crate) roles: RoleDirectory,
+    /// No order is tried after this time.
+    pub(crate) deadline: Mono,
+}
+
+/// Runs `work` as the program of a machine, and waits for its result.
+pub async fn run_on_machine<W: Testbed, T: 'static, F: Future<Output = T> + 'static>(
+    world: &W,
+    machine: MachineId,
+    work: impl Fn(W::Host) -> F + 'static,
+) -> T {
+    let (sender, receiver) = oneshot::channel();
+    let (sender, work) = (Rc::new(Cell::new(Some(sender))), Rc::new(work));
+    let program = move |host| {
+        let (sender, work) = (Rc::clone(&sender), Rc::clone(&work));
+        Box::pin(async move {
+            let value = work(host).await;
+            if let Some(sender) = sender.take() {
+                // The receiver is gone if the run has ended.
+                let _ = sender.send(value);
+            }
+        }) as Process
+    };
+    world.start(machine, Rc::new(program));
+    receiver.await.expect("the machine keeps its program until the program ends")
+}
+
+/// Executes the orders in turn, each at its time or later; gives up at `deadline`.
+pub(crate) async fn run_orders<H: TestbedHost>(
+    operator: Operator<H>,
+    steps: Vec<OperatorStep>,
+    begin: Mono,
+    completed: Rc<RefCell<Vec<CompletedOrder>>>,
+) {
+    for step in steps {
+        operator.host.sleep_until(begin + step.at.0).await;
+        let named = step.order.node_names().into_iter();
+        let machines = named.filter_map(|name| operator.roles.resolve(name)).collect();
+        if !operator.execute(&step.order).await {
+            return;
+        }
+        completed.borrow_mut().push(CompletedOrder {
+            at: operator.host.now().mono,
+            order: step.order,
+            machines,
+        });
+    }
+}
+
+impl CompletedOrder {
+    /// The replica that the order made a primary.
+    pub(crate) fn promoted(&self) -> Option<&str> {
+        match &self.order {
+            Order::Promote { node } => Some(node),
+            _ => None,
+        }
+    }
+
+    /// Whether the order asked a working primary to hand over to its replica.
+    pub(crate) fn is_hand_over(&self) -> bool {
+        matches!(self.order, Order::Failover { how: FailoverMode::Agreed, .. })
+    }
+}
+
+impl<H: TestbedHost> Operator<H> {
+    async fn execute(&self, order: &Order) -> bool {
+        let Operator { host, deadline, .. } = self;
+        match order {
+            Order::Heal => {
+                self.faults.heal_all();
+                true
+            }
+            Order::Await { node, until } => self.await_condition(node, *until).await,
+            Order::Promote { node } => {
+                send_until_accepted(host, node, &[&["REPLICAOF", "NO", "ONE"]], *deadline).await
+            }
+            Order::Replicate { node, of } => {
+                send_until_accepted(host, node, &[&["REPLICAOF", of, "6379"]], *deadline).await
+            }
+            Order::Send { node, words } => self.command(node, words, *deadline).await,
+            Order::SendOnce { node, words } => {
+                // The deadline is over after the first attempt.
+                self.command(node, words, host.now().mono + Nanos(1)).await;
+                true
+            }
+            Order::Restart { node, config } => {
+                let node = self.roles.resolve(node);
+                node.inspect(|node| self.starter.restart(node, config)).is_some()
+            }
+            Order::RollingRestart { nodes } => self.restart_in_turn(nodes).await,
+            Order::Failover { node, how } => self.fail_over(node, *how).await,
+            Order::Reshard { from, to, slots } => self.slot_mover().reshard(from, to, *slots).await,
+            Order::Close { slot } => {
+                self.slot_mover().close(*slot).await;
+                true
+            }
+            Order::Transaction { node, commands } => {
+                let (first, last) = (["MULTI".to_owned()], ["EXEC".to_owned()]);
+                let commands = commands.iter().map(Vec::as_slice);
+                let all: Vec<&[String]> =
+                    [&first[..]].into_iter().chain(commands).chain([&last[..]]).collect();
+                send_until_accepted(host, node, &all, *deadline).await
+            }
+        }
+    }
+
+    /// Each attempt goes to the machine that has the role at that time.
+    async fn command(&self, node: &str, words: &[String], deadline: Mono) -> bool {
+        loop {
+            let node = self.roles.resolve(node).unwrap_or_else(|| node.to_owned());
+            let words: Vec<String> = words.iter().map(|word| self.expand_placeholder(word)).collect();
+            let until = deadline.min(self.host.now().mono + RETRY_AFTER);
+            let is_done = send_until_accepted(&self.host, &node, &[&words], until).await;
+            if is_done || self.host.now().mono >= deadline {
+                return is_done;
+            }
+        }
+    }
+
+    /// Roles are resolved before the first restart, which may change them.
+    async fn restart_in_turn(&self, nodes: &[String]) -> bool {
+        let machines: Vec<_> = nodes.iter().map(|node| self.roles.resolve(node)).collect();
+        for machine in machines {
+            let Some(machine) = machine else { return false };
+            self.starter.restart(&machine, &BTreeMap::new());
+            if !send_until_accepted(&self.host, &machine, &[&["READY"]], self.deadline).await {
+                return false;
+            }
+        }
+        true
+    }
+
+    fn slot_mover(&self) -> SlotMover<'_, H> {
+        SlotMover { host: &self.host, roles: &self.roles, deadline: self.deadline }
+    }
+
+    /// Replaces `{id a2}` by a node ID and `{ip a2}` by an address, as they are now.
+    fn expand_placeholder(&self, word: &str) -> String {
+        let Some((what, name)) =
+            word.strip_prefix('{').and_then(|word| word.strip_suffix('}')?.split_once(' '))
+        else {
+            return word.to_owned();
+        };
+        let node = self.roles.resolve(name).unwrap_or_else(|| name.to_owned());
+        let world = self.host.world();
+        let found = match what {
+            "id" => self.roles.id_of(&node),
+            "ip" => Some(world.ip_of(&node)),
+            _ => None,
+        };
+        found.unwrap_or_else(|| word.to_owned())
+    }
+
+    /// Promotes the machine that has the role now. The command is repeated only if the node rejects it.
+    async fn fail_over(&self, name: &str, how: FailoverMode) -> bool {
+        let words: &[&str] = match how {
+            FailoverMode::Agreed => &["CLUSTER", "FAILOVER"],
+            FailoverMode::Force => &["CLUSTER", "FAILOVER", "FORCE"],
+            FailoverMode::Takeover => &["CLUSTER", "FAILOVER", "TAKEOVER"],
+        };
+        while self.host.now().mono < self.deadline {
+            let until = self.deadline.min(self.host.now().mono + RETRY_AFTER);
+            if let Some(node) = self.roles.resolve(name)
+                && send_until_accepted(&self.host, &node, &[words], until).await
+            {
+                return true;
+            }
+            self.host.sleep_until(self.host.now().mono + RETRY_AFTER).await;
+        }
+        false
+    }
+
+    async fn await_condition(&self, node: &str, until: Condition) -> bool {
+        while self.host.now().mono < self.deadline {
+            if let Some(node) = self.roles.resolve(node) {
+                let mut client = NodeClient::new(&self.host, &node, self.roles.is_clustered(), TIMEOUT);
+                let is_met = client.role().await.is_some_and(|state| match until {
+                    Condition::Primary => state.is_primary,
+                    Condition::Linked => !state.is_primary && state.link_up,
+                    Condition::Syncing => state.syncing,
+                    Condition::ClusterOk => state.view.is_some_and(|view| view.ok),
+                    Condition::ClusterDown => state.view.is_some_and(|view| !view.ok),
+                });
+                if is_met {
+                    return true;
+                }
+            }
+            self.host.sleep_until(self.host.now().mono + POLL_INTERVAL).await;
+        }
+        false
+    }
+}

@@ -1,0 +1,192 @@
+//! Starts the machines of a scenario. In a simulated world, a node's machine runs the production server and a sampler
+//! of its state. In every testbed, a client's machine runs a client of the workload.
+
+use std::cell::Cell;
+use std::collections::BTreeMap;
+use std::rc::Rc;
+
+use squall_clock::Nanos;
+use squall_driver::{
+    CONFIG_READER, LogLevel, LogLine, Probes, ProcessInfo, RunningServer, ServerOptions, start,
+};
+use squall_net::Host;
+use squall_sim::{History, MachineId, MachineStatus, Process, Program, SimHost, Testbed, WorkloadClient};
+
+use crate::format::file::{NodeSpec, Scenario, Setting};
+use crate::nodes::direct_inspector::DirectInspector;
+use crate::nodes::roles::Registration;
+use crate::nodes::sampler::{Samples, sample_periodically};
+
+/// Counts the running clients, and tells them to stop.
+#[derive(Clone, Default)]
+pub(crate) struct ClientPool {
+    running: Rc<Cell<u32>>,
+    stopped: Rc<Cell<bool>>,
+}
+
+/// The coverage probes that nodes have reached, including those of ended processes.
+#[derive(Clone, Default)]
+pub(crate) struct ReachedProbes(Rc<Cell<Probes>>);
+
+impl ReachedProbes {
+    pub(crate) fn probes(&self) -> Probes {
+        self.0.get()
+    }
+}
+
+/// A server process. Its probes are saved when it ends for any reason.
+struct ServerProcess {
+    running: RunningServer<SimHost>,
+    probes: ReachedProbes,
+    _registration: Registration,
+}
+
+impl Drop for ServerProcess {
+    fn drop(&mut self) {
+        // A panic may leave the node in an inconsistent state, and the run has failed anyway.
+        if !std::thread::panicking() {
+            let mut probes = self.probes.0.get();
+            probes.join(self.running.inspect(|node| node.probes()));
+            self.probes.0.set(probes);
+        }
+    }
+}
+
+/// Returns the program of a node's machine.
+type NodeProgram<W> = dyn Fn(&NodeSpec) -> Program<<W as Testbed>::Host>;
+
+/// Starts and restarts the processes of nodes.
+pub(crate) struct NodeStarter<W: Testbed> {
+    world: W,
+    nodes: Vec<NodeSpec>,
+    program: Rc<NodeProgram<W>>,
+}
+
+/// A process that exits by itself is restarted after this time, as by a service manager.
+const SUPERVISOR_RESTART_DELAY: Nanos = Nanos::from_secs(1);
+
+impl<W: Testbed> NodeStarter<W> {
+    /// `program` returns the program of a node's machine.
+    pub(crate) fn new(
+        world: &W,
+        scenario: &Scenario,
+        program: impl Fn(&NodeSpec) -> Program<W::Host> + 'static,
+    ) -> NodeStarter<W> {
+        let nodes = scenario.nodes.iter().map(|node| node.get_ref().clone()).collect();
+        NodeStarter { world: world.clone(), nodes, program: Rc::new(program) }
+    }
+
+    /// Adds and starts a machine for each node. A replica may start before its primary, and retries then.
+    pub(crate) fn start_all(&self) -> Vec<MachineId> {
+        let machines: Vec<MachineId> =
+            self.nodes.iter().map(|spec| self.world.add_machine(&spec.name)).collect();
+        for (spec, machine) in self.nodes.iter().zip(&machines) {
+            self.world.start(*machine, (self.program)(spec));
+        }
+        machines
+    }
+
+    /// Kills a node's process, and starts it with additional lines of configuration.
+    pub(crate) fn restart(&self, name: &str, more: &BTreeMap<String, Setting>) {
+        let spec = self.nodes.iter().find(|spec| spec.name == name).expect("the scenario has been checked");
+        let machine = self.world.machine_by_name(name).expect("a node has a machine");
+        self.world.crash(machine);
+        self.world.start(machine, (self.program)(&spec.with_config(more)));
+    }
+}
+
+impl<W: Testbed> Clone for NodeStarter<W> {
+    fn clone(&self) -> NodeStarter<W> {
+        let (world, nodes, program) = (self.world.clone(), self.nodes.clone(), Rc::clone(&self.program));
+        NodeStarter { world, nodes, program }
+    }
+}
+
+/// Adds a machine for each client; all run until the pool is stopped.
+pub(crate) fn start_clients<W: Testbed>(
+    world: &W,
+    scenario: &Scenario,
+    history: &History,
+    pool: &ClientPool,
+) {
+    let mut number = 0;
+    for group in &scenario.clients {
+        for name in group.get_ref().machine_names() {
+            let machine = world.machine_by_name(&name).expect("the machines have been added");
+            let (work, history, pool) = (group.get_ref().work.clone(), history.clone(), pool.clone());
+            pool.running.set(pool.running.get() + 1);
+            let program = move |host: W::Host| {
+                let client = WorkloadClient::new(&host, number, &work, &history);
+                let pool = pool.clone();
+                Box::pin(async move {
+                    let stopped = Rc::clone(&pool.stopped);
+                    client.run(move || stopped.get()).await;
+                    pool.running.set(pool.running.get() - 1);
+                }) as Process
+            };
+            world.start(machine, Rc::new(program));
+            number += 1;
+        }
+    }
+}
+
+impl ClientPool {
+    pub(crate) fn stop(&self) {
+        self.stopped.set(true);
+    }
+
+    /// Whether all clients have finished their last operation.
+    pub(crate) fn is_idle(&self) -> bool {
+        self.running.get() == 0
+    }
+}
+
+/// The server of a node, as a simulated machine runs it.
+pub(crate) fn server_program(
+    scenario: &Scenario,
+    spec: &NodeSpec,
+    samples: &Samples,
+    reached: &ReachedProbes,
+) -> Program {
+    let text = scenario.config_text(spec);
+    let config = CONFIG_READER.text(&spec.name, text.as_bytes()).expect("the scenario has been checked");
+    let (samples, reached) = (samples.clone(), reached.clone());
+    Rc::new(move |host: SimHost| {
+        let (config, samples, reached) = (config.clone(), samples.clone(), reached.clone());
+        Box::pin(async move {
+            let (world, name) = (host.world().clone(), host.name());
+            let log = move |line: LogLine<'_>| match line.level {
+                LogLevel::Notice | LogLevel::Warning => {
+                    world
+                        .annotate(&name, format_args!("log {} {:?} {}", line.role, line.level, line.message));
+                }
+                _ => world.trace(&name, format_args!("log {} {:?} {}", line.role, line.level, line.message)),
+            };
+            let boot_id = host.world().boot_id(host.machine());
+            let environment = ProcessInfo { process_id: 1, boot_id, ..ProcessInfo::default() };
+            let running = start(host.clone(), ServerOptions { config, environment, log: Box::new(log) });
+            samples.offsets.iter().for_each(|offsets| offsets.observe(&host, &running));
+            let inspector = DirectInspector::new(running.clone(), samples.roles.is_clustered());
+            let watched = inspector.clone();
+            let registration = samples.roles.register(host.name(), Rc::new(move || watched.read_state()));
+            let process = ServerProcess { running, probes: reached, _registration: registration };
+            host.spawn(sample_periodically(host.clone(), inspector, samples));
+            let status = process.running.exited().await;
+            drop(process);
+            if status != 0 {
+                restart_after_exit(&host);
+            }
+        }) as Process
+    })
+}
+
+/// Restarts the machine's process after the delay, unless it has been started by then.
+fn restart_after_exit(host: &SimHost) {
+    let (world, machine) = (host.world(), host.machine());
+    let start = world.start_count(machine);
+    world.schedule(world.now() + SUPERVISOR_RESTART_DELAY, move |world| {
+        if world.start_count(machine) == start && world.status(machine) == MachineStatus::Stopped {
+            world.restart(machine);
+        }
+    });
+}

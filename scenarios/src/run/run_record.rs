@@ -1,0 +1,115 @@
+//! The record of a run, which the checkers evaluate.
+
+use std::collections::BTreeSet;
+
+use squall_clock::{Mono, Nanos};
+use squall_driver::Probes;
+use squall_sim::checkers::{
+    DatasetSample, LockHold, MemorySample, ObservedView, ReceivedMessage, Subscription,
+};
+use squall_sim::{Action, Fault, FinalData, InjectedFault, OpId, Operation, Vote};
+
+use crate::nodes::offset_log::Track;
+use crate::nodes::sampler::StateSample;
+use crate::run::operator::CompletedOrder;
+use crate::run::program::ProgramRun;
+
+/// Tells a partition from a crash, but not one partition from another.
+pub(crate) type FaultKind = std::mem::Discriminant<Fault>;
+
+#[derive(Clone, Debug, Default)]
+pub struct RunRecord {
+    /// When all replicas were in sync for the first time. The times of a scenario count from here.
+    pub(crate) begin: Mono,
+    /// When the time of faults and orders was over.
+    pub(crate) phase_end: Mono,
+    /// When the runner saw after that time that all nodes agree and serve writes.
+    pub(crate) recovered: Option<Mono>,
+    /// When all nodes agreed and had caught up, for the first time after the last fault.
+    pub(crate) agreed: Option<Mono>,
+    /// When the clients stopped, or the wait for them was given up.
+    pub stopped: Mono,
+    pub history: Vec<Operation>,
+    pub(crate) lock_holds: Vec<LockHold>,
+    pub(crate) received_messages: Vec<ReceivedMessage>,
+    pub(crate) subscriptions: Vec<Subscription>,
+    pub samples: Vec<StateSample>,
+    /// The exact times of all replication offsets, if the nodes could be observed.
+    pub(crate) offsets: Option<Vec<Track>>,
+    /// Digests of the nodes' data during the run.
+    pub(crate) digests: Vec<DatasetSample>,
+    /// Memory usage of the nodes during the run.
+    pub(crate) memory: Vec<MemorySample>,
+    pub(crate) completed_orders: Vec<CompletedOrder>,
+    /// Orders that no node accepted, or that were never given because of that.
+    pub(crate) unfinished_orders: Vec<String>,
+    pub(crate) injected_faults: Vec<InjectedFault>,
+    /// The coverage probes that any node has reached.
+    pub(crate) probes: Probes,
+    /// The servers elect their primaries, or sentinels do.
+    pub(crate) elects_primaries: bool,
+    /// The number of restarted processes.
+    pub(crate) restarts: u64,
+    /// The final digest of each node.
+    pub(crate) final_datasets: Vec<DatasetSample>,
+    pub(crate) final_data: Option<FinalData>,
+    /// In a cluster: the final view of each node.
+    pub final_views: Vec<ObservedView>,
+    /// Keys at a primary in slots that it does not own.
+    pub(crate) stray_keys: u64,
+    /// All votes on the cluster bus.
+    pub votes: Vec<Vote>,
+    /// The IDs of the cluster's nodes at the beginning.
+    pub(crate) initial_members: BTreeSet<String>,
+    /// The user's programs.
+    pub(crate) programs: Vec<ProgramRun>,
+    /// Why the run ended early.
+    pub(crate) abort_reason: Option<String>,
+}
+
+impl RunRecord {
+    pub(crate) fn operation(&self, id: OpId) -> Option<&Operation> {
+        self.history.get(usize::try_from(id.0).ok()?.checked_sub(1)?)
+    }
+
+    /// When the first fault began.
+    pub(crate) fn first_fault(&self) -> Option<Mono> {
+        self.injected_faults.iter().map(|fault| fault.from).min()
+    }
+
+    /// The kinds of the faults that were active at the first of these operations. If there were none, of those that are
+    /// next to it in time; without operations, of all faults.
+    pub(crate) fn faults_around(&self, operations: &[OpId]) -> Vec<FaultKind> {
+        let first = self.history.iter().find(|operation| operations.contains(&operation.id));
+        let distance = |fault: &InjectedFault| {
+            let Some(operation) = first else { return Nanos::ZERO };
+            let (begun, ended) = (operation.invoked, operation.completed.unwrap_or(self.stopped));
+            fault.from.since(ended).max(begun.since(fault.until.unwrap_or(self.phase_end)))
+        };
+        let nearest = self.injected_faults.iter().map(distance).min();
+        let around = self.injected_faults.iter().filter(|fault| Some(distance(fault)) == nearest);
+        around.map(|fault| std::mem::discriminant(&fault.fault)).collect()
+    }
+
+    /// When the last fault ended; without a fault, when the time for them was over.
+    pub(crate) fn faults_end(&self) -> Mono {
+        let ends = self.injected_faults.iter().map(|fault| fault.until.unwrap_or(self.phase_end));
+        ends.max().unwrap_or(self.phase_end)
+    }
+
+    /// The time from the end of the last fault until all nodes agree, have caught up and serve writes. Time in which
+    /// no client asks does not count.
+    pub(crate) fn recovery(&self) -> Option<Nanos> {
+        let (end, agreed) = (self.faults_end(), self.recovered.and(self.agreed)?);
+        let mut asked =
+            self.history.iter().filter(|asked| asked.invoked > end && asked.action != Action::Read);
+        let first = asked.clone().map(|asked| asked.invoked).min().unwrap_or(end);
+        let served =
+            asked.clone().filter(|asked| asked.is_served()).filter_map(|asked| asked.completed).min();
+        let waited = served.map_or(Nanos::ZERO, |served| served.since(first));
+        let is_late =
+            asked.any(|asked| !asked.is_served() && served.is_some_and(|served| asked.invoked < served));
+        let serves = if is_late { served.unwrap_or(end) } else { end + waited };
+        Some(agreed.max(serves).since(end))
+    }
+}

@@ -1,0 +1,531 @@
+//! Runs a scenario in any testbed, in phases: the nodes get in sync; clients work during faults and orders; all
+//! faults end and the nodes must agree again; the clients stop; the final state is read.
+
+use std::cell::RefCell;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
+
+use squall_clock::{Mono, Nanos};
+use squall_sim::{
+    FaultInjector, FaultPlan, History, MachineId, Process, Program, Run, RunFailure, Testbed, TestbedHost,
+    TraceSink, World, WorldOptions, run,
+};
+
+use crate::format::file::{ClusterFormation, NodeSpec, Order, PROGRAM, Route, Scenario};
+use crate::format::sentinel_group::SentinelGroup;
+use crate::measures::LAG_MEASURES;
+use crate::nodes::convergence::{disagreement, nodes_to_agree};
+use crate::nodes::final_state::FinalState;
+use crate::nodes::node_client::{
+    NodeClient, POLL_INTERVAL, READ_TIMEOUT, TIMEOUT, next_poll, query_roles, query_states,
+};
+use crate::nodes::node_state::{NodeState, reply_text};
+use crate::nodes::offset_log::OffsetLog;
+use crate::nodes::recovery_watch::{AgreedSince, watch_recovery};
+use crate::nodes::sampler::{Samples, StateSample};
+use crate::report::html_report::page_data;
+use crate::report::{Detail, Report};
+use crate::run::bootstrap::{form_by_commands, install_files};
+use crate::run::operator::{CompletedOrder, Operator, run_on_machine, run_orders};
+use crate::run::processes::{ClientPool, NodeStarter, ReachedProbes, server_program, start_clients};
+use crate::run::program::Guest;
+use crate::run::run_record::RunRecord;
+use crate::run::sentinel_process::{sentinel_disagreement, sentinel_program};
+use crate::run::trace_clock::{BEGINNING, with_scenario_clock};
+
+#[derive(Default)]
+pub struct RunOptions {
+    pub seed: u64,
+    pub trace: Option<TraceSink>,
+    /// Whether to collect the data of the HTML report.
+    pub html_report: bool,
+    /// Receives the simulated time of the run, in nanoseconds.
+    pub progress: Option<Arc<AtomicU64>>,
+    /// Only with [`Detail::Full`], the run writes a trace.
+    pub detail: Detail,
+}
+
+impl RunOptions {
+    /// Options for finding out only whether the seed fails, and how.
+    pub fn verdict(seed: u64) -> RunOptions {
+        RunOptions { seed, detail: Detail::Verdict, ..RunOptions::default() }
+    }
+}
+
+/// The nodes must be in sync within this time after their start.
+const SYNC_TIMEOUT: Nanos = Nanos::from_secs(60);
+/// Replicas must catch up within this time after the clients have stopped. A site waits a minute for a replica that has
+/// left its address, and keeps its log so long.
+const CATCH_UP_TIMEOUT: Nanos = Nanos::from_secs(90);
+const FIRST_COMMAND_POLL_INTERVAL: Nanos = Nanos::from_millis(2);
+/// Clients must finish their last operation within this time.
+const CLIENTS_FINISH_TIMEOUT: Nanos = Nanos::from_secs(300);
+
+/// Runs `scenario` in a simulated world and checks the results; `name` is its name for the report.
+pub fn play(name: &str, scenario: &Scenario, options: RunOptions) -> Result<Report, RunFailure> {
+    let (seed, html_report, detail) = (options.seed, options.html_report, options.detail);
+    let run = record(scenario, options)?;
+    let mut report = Report::new(name, scenario, seed, &run, detail);
+    report.page_data = html_report.then(|| page_data(scenario, &run, &report));
+    Ok(report)
+}
+
+/// Runs `scenario` in a simulated world, without judging it.
+pub fn record(scenario: &Scenario, options: RunOptions) -> Result<Run<RunRecord>, RunFailure> {
+    let RunOptions { seed, trace, html_report, progress, detail } = options;
+    let trace = trace.map(with_scenario_clock);
+    let untraced = trace.is_none() && detail != Detail::Full;
+    let world =
+        WorldOptions { links: scenario.links.clone(), trace, untraced, timeline: html_report, progress };
+    let script = scenario.clone();
+    let times_recovery = detail != Detail::Verdict || scenario.expects("recovery");
+    let times_lag = detail != Detail::Verdict || LAG_MEASURES.iter().any(|name| scenario.expects(name));
+    run(seed, world, async move |world: World| {
+        let mut samples = Samples::new(&script.observe);
+        samples.offsets = times_lag.then(OffsetLog::default);
+        Runner { times_recovery, ..Runner::simulated(world, &script, &samples) }.run().await
+    })
+}
+
+/// A scenario whose machines exist and whose nodes are running.
+pub struct Runner<W: Testbed> {
+    world: W,
+    scenario: Rc<Scenario>,
+    nodes: Vec<MachineId>,
+    starter: NodeStarter<W>,
+    operator: MachineId,
+    /// Asks nodes for their state, while the operator executes orders.
+    observer: MachineId,
+    samples: Samples,
+    history: History,
+    clients: ClientPool,
+    faults: FaultInjector<W>,
+    /// The faults that are never healed.
+    permanent_faults: FaultInjector<W>,
+    reached: ReachedProbes,
+    pub(crate) orders: Rc<RefCell<Vec<CompletedOrder>>>,
+    /// Whether to find out when the nodes agree again, for the measure.
+    times_recovery: bool,
+    /// Programs of the user's beside the clients.
+    pub(crate) guests: Vec<Rc<dyn Guest>>,
+    /// Why the nodes did not agree at the last check.
+    disagreement: Rc<RefCell<Option<String>>>,
+}
+
+impl Runner<World> {
+    /// Prepares a scenario in a simulated world, with the production server on its nodes.
+    pub fn simulated(world: World, scenario: &Scenario, samples: &Samples) -> Runner<World> {
+        let reached = ReachedProbes::default();
+        let (theirs, installed) = ((scenario.clone(), samples.clone(), reached.clone()), world.clone());
+        let program = move |spec: &NodeSpec| {
+            install_files(&installed, &theirs.0, spec, &theirs.1.roles);
+            server_program(&theirs.0, spec, &theirs.1, &theirs.2)
+        };
+        let runner = Runner::prepare(world, scenario, samples, &reached, program);
+        runner.start_sentinels(|group, name| sentinel_program(scenario, group, name));
+        runner
+    }
+}
+
+impl<W: Testbed> Runner<W> {
+    /// `program` returns the program of a node's machine, which stores its observations in `samples`.
+    pub(crate) fn prepare(
+        world: W,
+        scenario: &Scenario,
+        samples: &Samples,
+        reached: &ReachedProbes,
+        program: impl Fn(&NodeSpec) -> Program<W::Host> + 'static,
+    ) -> Runner<W> {
+        samples.roles.set_cluster(scenario.cluster);
+        let starter = NodeStarter::new(&world, scenario, program);
+        let nodes = starter.start_all();
+        for group in &scenario.sentinels {
+            group.get_ref().machine_names().for_each(|name| {
+                world.add_machine(&name);
+            });
+        }
+        for group in &scenario.clients {
+            for name in group.get_ref().machine_names() {
+                world.add_machine(&name);
+            }
+        }
+        let (operator, observer) = (world.add_machine("operator"), world.add_machine("observer"));
+        if scenario.names_program() {
+            world.add_machine(PROGRAM);
+        }
+        // Programs of the user's that run in a zone.
+        for name in scenario.zones.iter().flat_map(|zone| &zone.get_ref().machines) {
+            if world.machine_by_name(name).is_none() {
+                world.add_machine(name);
+            }
+        }
+        scenario.apply_site_links(&world);
+        apply_zone_links(&world, scenario);
+        Runner {
+            operator,
+            observer,
+            faults: FaultInjector::new(&world).with_roles(samples.roles.resolver()),
+            permanent_faults: FaultInjector::new(&world).with_roles(samples.roles.resolver()),
+            scenario: Rc::new(scenario.clone()),
+            starter,
+            history: History::default(),
+            clients: ClientPool::default(),
+            orders: Rc::default(),
+            times_recovery: true,
+            guests: Vec::new(),
+            disagreement: Rc::default(),
+            world,
+            nodes,
+            samples: samples.clone(),
+            reached: reached.clone(),
+        }
+    }
+
+    /// Starts the sentinels, whose program `program` returns. Their machines exist.
+    pub(crate) fn start_sentinels(&self, program: impl Fn(&SentinelGroup, &str) -> Program<W::Host>) {
+        for group in self.scenario.sentinels.iter().map(toml::Spanned::get_ref) {
+            for name in group.machine_names() {
+                let machine = self.world.machine_by_name(&name).expect("the machines have been added");
+                self.world.start(machine, program(group, &name));
+            }
+        }
+    }
+
+    pub(crate) async fn run(self) -> RunRecord {
+        let mut phases = RunRecord::default();
+        phases.abort_reason = self.run_phases(&mut phases).await.err();
+        let completed_orders = self.orders.borrow().clone();
+        let later = self.scenario.operator.iter().skip(completed_orders.len());
+        let mut record = RunRecord {
+            unfinished_orders: later.map(|step| step.get_ref().to_string()).collect(),
+            completed_orders,
+            history: match self.clients.is_idle() {
+                true => self.history.take_operations(),
+                false => self.history.operations(),
+            },
+            lock_holds: self.history.lock_holds(),
+            received_messages: self.history.received_messages(),
+            subscriptions: self.history.subscriptions(),
+            samples: self.samples.take_states(),
+            offsets: self.samples.offsets.as_ref().map(OffsetLog::take),
+            digests: self.samples.digests(),
+            memory: self.samples.memory(),
+            injected_faults: [self.faults.injected(), self.permanent_faults.injected()].concat(),
+            votes: self.world.votes(),
+            elects_primaries: self.scenario.elects_primaries(),
+            ..phases
+        };
+        record.injected_faults.sort_by_key(|fault| fault.from);
+        for guest in &self.guests {
+            guest.stop();
+            record.programs.push(guest.result());
+        }
+        // A node reports its probes when its process ends.
+        self.nodes.iter().for_each(|node| self.world.crash(*node));
+        self.world.sleep(Nanos::from_micros(1)).await;
+        record.probes = self.reached.probes();
+        let restarts = |id: &MachineId| u64::from(self.world.start_count(*id)).saturating_sub(1);
+        record.restarts = self.nodes.iter().map(restarts).sum();
+        record
+    }
+
+    /// Runs all phases and records what each one returns. An error ends the run.
+    async fn run_phases(&self, record: &mut RunRecord) -> Result<(), String> {
+        self.form_cluster().await?;
+        if self.await_agreement(self.scenario_at_start(), SYNC_TIMEOUT, None).await.is_none() {
+            let reason = self.disagreement.borrow_mut().take().unwrap_or_default();
+            return Err(format!("the nodes were not in sync after {} s: {reason}", SYNC_TIMEOUT.as_secs()));
+        }
+        self.start_guests().await;
+        record.begin = self.world.now();
+        let views = self.samples.roles.views();
+        record.initial_members = views.into_values().map(|view| view.myself.clone()).collect();
+        let agreed = self.times_recovery.then(|| self.watch_recovery());
+        record.phase_end = self.inject_faults().await;
+        record.recovered = self.await_recovery(record.phase_end).await;
+        record.stopped = self.world.now();
+        if record.recovered.is_none() {
+            return Err(self.explain_failed_recovery().await);
+        }
+        self.await_guests().await;
+        record.stopped = self.stop_clients().await?;
+        let FinalState { datasets, data, views, stray_keys } = self.await_final_state().await?;
+        // A replica that cannot keep up catches up only when the clients have stopped.
+        record.agreed = agreed.map(|agreed| agreed.get().unwrap_or(self.world.now()));
+        (record.final_datasets, record.final_data) = (datasets, Some(data));
+        (record.final_views, record.stray_keys) = (views, stray_keys);
+        Ok(())
+    }
+
+    /// Nodes that a permanent fault will take away have to agree at the start.
+    fn scenario_at_start(&self) -> Rc<Scenario> {
+        let mut scenario = Rc::clone(&self.scenario);
+        if scenario.fault_phase.permanent {
+            Rc::make_mut(&mut scenario).recovery.without.clear();
+        }
+        scenario
+    }
+
+    /// Forms the cluster by commands, if the scenario asks for it.
+    async fn form_cluster(&self) -> Result<(), String> {
+        let Some(spec) = self.scenario.cluster.filter(|spec| spec.formed == ClusterFormation::ByCommands)
+        else {
+            return Ok(());
+        };
+        let deadline = self.world.now() + SYNC_TIMEOUT;
+        let form = move |host: W::Host| async move { form_by_commands(&host, spec, deadline).await };
+        match run_on_machine(&self.world, self.operator, form).await {
+            true => Ok(()),
+            false => Err(format!("the nodes did not form a cluster within {} s", SYNC_TIMEOUT.as_secs())),
+        }
+    }
+
+    /// Starts the user's programs, and waits for the first command of each. A program may take long to start, and would
+    /// miss the faults.
+    async fn start_guests(&self) {
+        self.guests.iter().for_each(|guest| guest.start());
+        let deadline = self.deadline_of_guests();
+        let is_starting = |guest: &Rc<dyn Guest>| !guest.has_sent() && !guest.has_ended();
+        while self.guests.iter().any(is_starting) && self.world.now() < deadline {
+            self.world.sleep(FIRST_COMMAND_POLL_INTERVAL).await;
+        }
+    }
+
+    fn deadline_of_guests(&self) -> Mono {
+        let patience = self.guests.first().and_then(|guest| guest.patience());
+        patience.map_or(Mono(u64::MAX), |patience| self.world.now() + patience)
+    }
+
+    fn watch_recovery(&self) -> AgreedSince {
+        watch_recovery(&self.world, &self.scenario, &self.samples.roles, &self.faults)
+    }
+
+    /// Lets clients, faults and orders happen. Returns when that time was over and all faults had ended.
+    async fn inject_faults(&self) -> Mono {
+        let scenario = &self.scenario;
+        let begin = self.world.now();
+        self.world.annotate("*", format_args!("{BEGINNING}"));
+        start_clients(&self.world, scenario, &self.history, &self.clients);
+        let steps = scenario.fault_plan(self.world.seed()).steps.into_iter();
+        let (permanent, passing) =
+            steps.partition(|step| scenario.fault_phase.permanent && step.lasting.is_none());
+        for (injector, steps) in [(&self.faults, passing), (&self.permanent_faults, permanent)] {
+            injector.schedule(&FaultPlan { steps }).expect("the scenario has been validated");
+        }
+        let end = begin + scenario.fault_phase.duration.0;
+        self.start_operator(begin, end + scenario.recovery.within.0);
+        self.await_end_of_faults(end).await;
+        self.await_rolling_restarts(end + scenario.recovery.within.0).await;
+        self.faults.heal_all();
+        self.world.annotate("*", format_args!("chaos ends"));
+        self.world.now()
+    }
+
+    /// Without clients of the scenario's own, nobody is left to notice a fault once the user's programs have ended.
+    async fn await_end_of_faults(&self, end: Mono) {
+        if self.guests.is_empty() {
+            return self.world.sleep_until(end).await;
+        }
+        while self.world.now() < end && !(self.have_guests_ended() && self.scenario.clients.is_empty()) {
+            self.world.sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    /// Between two restarts the nodes agree for a moment, which must not count as their recovery.
+    async fn await_rolling_restarts(&self, deadline: Mono) {
+        let mut orders = self.scenario.operator.iter().map(|step| &step.get_ref().order);
+        let Some(last) = orders.rposition(|order| matches!(order, Order::RollingRestart { .. })) else {
+            return;
+        };
+        while self.orders.borrow().len() <= last && self.world.now() < deadline {
+            self.world.sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    /// Asks each of them, so that each end has its own time.
+    fn have_guests_ended(&self) -> bool {
+        self.guests.iter().filter(|guest| guest.has_ended()).count() == self.guests.len()
+    }
+
+    async fn await_guests(&self) {
+        let deadline = self.deadline_of_guests();
+        while !self.have_guests_ended() && self.world.now() < deadline {
+            self.world.sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    fn start_operator(&self, begin: Mono, deadline: Mono) {
+        let orders: Vec<_> = self.scenario.operator.iter().map(|step| step.get_ref().clone()).collect();
+        let (faults, starter) = (self.faults.clone(), self.starter.clone());
+        let (roles, completed) = (self.samples.roles.clone(), Rc::clone(&self.orders));
+        let program = move |host| {
+            let (faults, starter, roles) = (faults.clone(), starter.clone(), roles.clone());
+            let operator = Operator { host, faults, starter, roles, deadline };
+            Box::pin(run_orders(operator, orders.clone(), begin, Rc::clone(&completed))) as Process
+        };
+        self.world.start(self.operator, Rc::new(program));
+    }
+
+    /// Waits until all nodes agree and a write that began after `healed` has been acknowledged.
+    async fn await_recovery(&self, healed: Mono) -> Option<Mono> {
+        let history = (!self.scenario.clients.is_empty()).then(|| self.history.clone());
+        let scenario = Rc::clone(&self.scenario);
+        self.await_agreement(
+            scenario,
+            self.scenario.recovery.within.0,
+            history.map(|history| (history, healed)),
+        )
+        .await
+    }
+
+    async fn explain_failed_recovery(&self) -> String {
+        if self.scenario.cluster.is_some() {
+            self.trace_node_tables().await;
+        }
+        let reason = self.disagreement.borrow_mut().take();
+        let reason = reason.unwrap_or_else(|| "no write was acknowledged".to_owned());
+        let seconds = self.scenario.recovery.within.0.as_secs();
+        format!("the nodes did not agree again within {seconds} s: {reason}")
+    }
+
+    /// Writes each node's CLUSTER NODES to the trace, to explain why the cluster did not recover.
+    async fn trace_node_tables(&self) {
+        let scenario = Rc::clone(&self.scenario);
+        run_on_machine(&self.world, self.observer, move |host| {
+            let mut nodes = NodeClient::for_all(&host, &scenario, TIMEOUT);
+            async move {
+                for NodeClient { node, client, .. } in &mut nodes {
+                    let table = client.call(&[b"CLUSTER", b"NODES"]).await.ok().and_then(reply_text);
+                    let table = table.unwrap_or_else(|| "nothing that it would tell".to_owned());
+                    table.lines().for_each(|line| host.world().trace(node, format_args!("knows {line}")));
+                }
+            }
+        })
+        .await;
+    }
+
+    /// Waits until all nodes agree and, if `served` is given, until a write that began after its time has been
+    /// acknowledged.
+    async fn await_agreement(
+        &self,
+        scenario: Rc<Scenario>,
+        within: Nanos,
+        served: Option<(History, Mono)>,
+    ) -> Option<Mono> {
+        let deadline = self.world.now() + within;
+        let (samples, found) = (self.samples.clone(), Rc::clone(&self.disagreement));
+        run_on_machine(&self.world, self.observer, move |host| {
+            let (scenario, served, samples) = (Rc::clone(&scenario), served.clone(), samples.clone());
+            let found = Rc::clone(&found);
+            async move {
+                let mut nodes = clients_of_observer(&host, &scenario);
+                let since = host.world().now();
+                loop {
+                    let served =
+                        served.as_ref().is_none_or(|(history, since)| history.has_write_since(*since));
+                    // The directly sampled states avoid useless requests, but only the nodes' replies count.
+                    let seen = samples.roles.states();
+                    let mut reason = disagreement(&scenario, &seen).filter(|_| !seen.is_empty());
+                    if reason.is_none() && served {
+                        let states = query_roles(&mut nodes).await;
+                        reason = disagreement(&scenario, &states);
+                        if reason.is_none() {
+                            reason = sentinel_disagreement(&host, &scenario, &states).await;
+                        }
+                    }
+                    let agreed = reason.is_none();
+                    *found.borrow_mut() = reason;
+                    if agreed && served {
+                        // Counters of later events start from these samples.
+                        let asked = host.world().now();
+                        let states = query_states(&mut nodes).await;
+                        states
+                            .into_iter()
+                            .for_each(|(node, state)| samples.add(sample_of(&host, asked, node, state)));
+                        return Some(host.world().now());
+                    }
+                    let now = host.world().now();
+                    if now >= deadline {
+                        return None;
+                    }
+                    host.world().sleep_until(next_poll(since, now).min(deadline)).await;
+                }
+            }
+        })
+        .await
+    }
+
+    /// Returns when the last client has finished.
+    async fn stop_clients(&self) -> Result<Mono, String> {
+        self.clients.stop();
+        let deadline = self.world.now() + CLIENTS_FINISH_TIMEOUT;
+        while !self.clients.is_idle() {
+            if self.world.now() > deadline {
+                return Err("a client never finished its last operation".to_owned());
+            }
+            self.world.sleep(POLL_INTERVAL).await;
+        }
+        let stopped = self.world.now();
+        self.world.annotate("*", format_args!("clients have stopped"));
+        Ok(stopped)
+    }
+
+    /// Waits until the replicas have caught up, and reads the final state.
+    async fn await_final_state(&self) -> Result<FinalState, String> {
+        let (scenario, history) = (Rc::clone(&self.scenario), self.history.clone());
+        let deadline = self.world.now() + CATCH_UP_TIMEOUT;
+        let found = run_on_machine(&self.world, self.observer, move |host| {
+            let (scenario, history) = (Rc::clone(&scenario), history.clone());
+            async move {
+                loop {
+                    let is_late = host.world().now() + Nanos(CATCH_UP_TIMEOUT.0 / 2) >= deadline;
+                    let allows_ping = scenario.fault_phase.permanent && is_late;
+                    match FinalState::read(&host, &scenario, &history, allows_ping).await {
+                        Ok(state) => return Ok(state),
+                        Err(reason) if host.world().now() >= deadline => return Err(reason),
+                        Err(_) => host.world().sleep(POLL_INTERVAL).await,
+                    }
+                }
+            }
+        })
+        .await;
+        let seconds = CATCH_UP_TIMEOUT.as_secs();
+        found.map_err(|reason| format!("the nodes had not converged after {seconds} s: {reason}"))
+    }
+}
+
+/// Under permanent faults, nodes may be slow to answer, and those that need not agree may never do so.
+fn clients_of_observer<H: TestbedHost>(host: &H, scenario: &Scenario) -> Vec<NodeClient<H>> {
+    if !scenario.fault_phase.permanent {
+        return NodeClient::for_all(host, scenario, TIMEOUT);
+    }
+    let (mut nodes, wanted) = (NodeClient::for_all(host, scenario, READ_TIMEOUT), nodes_to_agree(scenario));
+    nodes.retain(|node| wanted.contains(&node.node));
+    nodes
+}
+
+/// Applies the scenario's link settings between zones.
+fn apply_zone_links<W: Testbed>(world: &W, scenario: &Scenario) {
+    for Route { between: [one, other], link } in scenario.routes.iter().map(toml::Spanned::get_ref) {
+        let machines = |zone: &str| -> Vec<MachineId> {
+            let names = scenario.zone(zone).unwrap_or_default().iter();
+            names.filter_map(|name| world.machine_by_name(name)).collect()
+        };
+        for (from, to) in
+            machines(one).into_iter().flat_map(|from| machines(other).into_iter().map(move |to| (from, to)))
+        {
+            if from != to {
+                world.change_link(from, to, link);
+                world.change_link(to, from, link);
+            }
+        }
+    }
+}
+
+fn sample_of(host: &impl TestbedHost, asked: Mono, node: String, mut state: NodeState) -> StateSample {
+    let world = host.world();
+    state.primary = world.machine_name_at(&state.primary).unwrap_or(state.primary);
+    let machine = world.machine_by_name(&node).expect("a node has a machine");
+    StateSample { at: asked, answered: world.now(), start: world.start_count(machine), node, state }
+}

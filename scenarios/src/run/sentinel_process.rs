@@ -1,0 +1,103 @@
+//! The processes of `[[sentinel]]` in a simulated world: the production driver of `squall-server --sentinel`.
+
+use std::rc::Rc;
+
+use squall_clock::Nanos;
+use squall_driver::sentinel::{
+    SentinelOptions, no_scripts, parse_sentinel_file, read_sentinel_file, start_sentinel,
+};
+use squall_driver::{LogLevel, LogLine};
+use squall_net::Address;
+use squall_resp::Value;
+use squall_sim::{Process, Program, SimHost, Testbed, TestbedHost};
+
+use crate::format::file::Scenario;
+use crate::format::sentinel_group::SentinelGroup;
+use crate::nodes::node_client::client;
+use crate::nodes::node_state::NodeState;
+
+const FILE: &str = "sentinel.conf";
+/// How long a sentinel may take to say what it knows.
+const ANSWER_TIMEOUT: Nanos = Nanos::from_secs(1);
+
+impl Scenario {
+    /// The primary that a group of sentinels watches.
+    pub(crate) fn watched_primary(&self, group: &SentinelGroup) -> String {
+        let first = || {
+            let mut nodes = self.nodes.iter().map(|node| node.get_ref());
+            nodes.find(|node| node.replica_of.is_none()).expect("a chain of replicas ends").name.clone()
+        };
+        group.watch.clone().unwrap_or_else(first)
+    }
+}
+
+/// The program of a sentinel's machine. It reads the file that it has written before, if there is one.
+pub(crate) fn sentinel_program(scenario: &Scenario, group: &SentinelGroup, name: &str) -> Program {
+    let primary = scenario.watched_primary(group);
+    let compatible = scenario.compatible.unwrap_or_default().sentinel_config(group.group());
+    let (group, name) = (group.clone(), name.to_owned());
+    Rc::new(move |host: SimHost| {
+        let world = host.world();
+        let address = Address { host: world.ip_of(&primary), port: world.address_of(&primary).port };
+        let first = group.file_text(world.address_of(&name).port, &address) + &compatible;
+        Box::pin(run(host, first)) as Process
+    })
+}
+
+async fn run(host: SimHost, first: String) {
+    let (world, name) = (host.world().clone(), host.name());
+    let text = match read_sentinel_file(&host, FILE).await {
+        Ok(text) => text.unwrap_or_else(|| first.into_bytes()),
+        Err(error) => return world.annotate(&name, format_args!("{FILE} cannot be read: {error}")),
+    };
+    let (config, sentinel) = match parse_sentinel_file(FILE, &text, &[]) {
+        Ok(parsed) => parsed,
+        Err(error) => return world.annotate(&name, format_args!("{error}")),
+    };
+    let log = move |line: LogLine<'_>| match line.level {
+        LogLevel::Notice | LogLevel::Warning => world.annotate(&name, format_args!("log X {}", line.message)),
+        _ => world.trace(&name, format_args!("log X {}", line.message)),
+    };
+    let options = SentinelOptions {
+        config,
+        sentinel,
+        file: FILE.to_owned(),
+        process_id: 1,
+        run_script: no_scripts(),
+        log: Box::new(log),
+    };
+    let running = start_sentinel(host.clone(), options).expect("the file has no users");
+    running.exited().await;
+}
+
+/// Why the sentinels do not agree with the nodes, if they do not: each has to know all others, and name the primary.
+pub(crate) async fn sentinel_disagreement<H: TestbedHost>(
+    host: &H,
+    scenario: &Scenario,
+    states: &[(String, NodeState)],
+) -> Option<String> {
+    let groups = || scenario.sentinels.iter().map(|group| group.get_ref());
+    for group in groups() {
+        let others = groups().filter(|other| other.group() == group.group());
+        let count: u32 = others.map(|other| other.count).sum();
+        for name in group.machine_names() {
+            let mut client = client(host, &name, ANSWER_TIMEOUT);
+            let reply = client.call(&[b"INFO", b"sentinel"]).await;
+            let Ok(Value::Bulk(text)) = reply else { return Some(format!("{name} does not answer")) };
+            let text = String::from_utf8_lossy(&text).into_owned();
+            let known = text.lines().find_map(|line| line.strip_prefix("master0:")).unwrap_or_default();
+            let field = |wanted: &str| {
+                let found = known.split(',').find_map(|field| field.strip_prefix(wanted)?.strip_prefix('='));
+                found.unwrap_or_default().to_owned()
+            };
+            let address = field("address");
+            let named = host.world().machine_name_at(address.split(':').next().unwrap_or_default());
+            let is_primary =
+                states.iter().any(|(node, state)| state.is_primary && Some(node) == named.as_ref());
+            if field("status") != "ok" || !is_primary || field("sentinels") != count.to_string() {
+                return Some(format!("{name} says: {known}"));
+            }
+        }
+    }
+    None
+}
