@@ -29,9 +29,9 @@ for architecture in ${TARGETS:-x86_64 aarch64}; do
     # Debian's name
     case $architecture in x86_64) debian=amd64 ;; aarch64) debian=arm64 ;; esac
     echo "== $target"
-    cargo zigbuild --release --target "$target" --bin squall-server
-    (cd "$work/sources" && cargo zigbuild --release --target "$target" --bin squall)
-    binaries=$CARGO_TARGET_DIR/$target/release
+    cargo zigbuild --profile dist --target "$target" --bin squall-server
+    (cd "$work/sources" && cargo zigbuild --profile dist --target "$target" --bin squall)
+    binaries=$CARGO_TARGET_DIR/$target/dist
     packaging/testbed/pack.sh "$binaries" "$architecture" "$out"
 
     name=squall-$version-$architecture-linux

@@ -39,7 +39,7 @@ impl MutantBuild {
         let mut command = Command::new("cargo");
         command.args(["build", "--release", "--bin", "squall"]);
         // Compiling quickly matters more than the speed of the result.
-        command.env("CARGO_PROFILE_RELEASE_LTO", "off").env("CARGO_PROFILE_RELEASE_CODEGEN_UNITS", "16");
+        command.env("CARGO_PROFILE_RELEASE_CODEGEN_UNITS", "16");
         command.env("CARGO_INCREMENTAL", "1").env("CARGO_TARGET_DIR", &self.build).current_dir(&self.copy);
         match command.status() {
             Ok(status) if status.success() => Ok(()),
