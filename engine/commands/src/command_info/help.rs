@@ -1,6 +1,6 @@
 //! HELP of every container command, generated from the rows of its subcommands.
 
-use crate::table::{Argument, ArgumentKind};
+use crate::table::{Argument, ArgumentKind, Row};
 use crate::{CommandResult, Context};
 
 /// The handler of every HELP subcommand.
@@ -24,6 +24,13 @@ pub(crate) fn write_lines(context: &mut Context<'_>, lines: &[String]) {
     context.reply.array(lines.len());
     for line in lines {
         context.reply.simple(line);
+    }
+}
+
+impl Row {
+    /// The command's name with its arguments, as HELP writes them.
+    pub fn syntax(&self) -> String {
+        with_syntax(self.full_name.replace('|', " ").to_uppercase(), self.command.arguments)
     }
 }
 

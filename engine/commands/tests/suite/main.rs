@@ -28,6 +28,7 @@ mod older_replicas;
 mod oracle;
 mod probabilistic;
 mod pubsub;
+mod references;
 mod replies;
 mod scans;
 mod script_limits;
