@@ -32,13 +32,15 @@ pub fn compare(options: &CompareOptions) -> Result<(), Failure> {
     let mut measured = BTreeMap::new();
     for part in &options.parts {
         let tables = part.measure(&comparison)?;
-        let text = header(part.servers(&comparison), options.rounds, part.clients(options))
-            + &report::markdown(&tables, &part.columns(&comparison));
+        let text = |with_goals| {
+            header(part.servers(&comparison), options.rounds, part.clients(options))
+                + &report::markdown(&tables, &part.columns(&comparison), with_goals)
+        };
         if !options.json {
-            println!("{text}");
+            println!("{}", text(true));
         }
         if let Some(file) = &options.into {
-            replace_section(file, &part.name(), &text)?;
+            replace_section(file, &part.name(), &text(false))?;
         }
         measured.insert(part.name(), tables);
     }
@@ -61,7 +63,7 @@ fn pin_to_core(core: usize) -> Result<(), Failure> {
 
 fn header(servers: &[ServerProgram], rounds: usize, clients: u32) -> String {
     let servers: String = servers.iter().map(|one| format!("- {}: {}\n", one.name, one.version)).collect();
-    format!("{servers}\n{rounds} rounds, {clients} clients. A ratio is the first figure over the other.\n")
+    format!("{servers}\n{rounds} rounds, {clients} clients. A ratio is the median of the rounds' ratios.\n")
 }
 
 /// Replaces the text between the two marks of a part.

@@ -4,11 +4,12 @@ use std::fmt::Write;
 
 use crate::figures::{Goal, Row, Table};
 
-/// One part of the comparison; `servers` are their names, Squall's first.
-pub fn markdown(tables: &[Table], servers: &[String]) -> String {
+/// One part of the comparison; `servers` are their names, Squall's first. Goals are for whoever measures, not for the
+/// docs.
+pub fn markdown(tables: &[Table], servers: &[String], with_goals: bool) -> String {
     let mut text = String::new();
     for table in tables {
-        let has_goals = table.rows.iter().any(|row| row.goal.is_some());
+        let has_goals = with_goals && table.rows.iter().any(|row| row.goal.is_some());
         heading(&mut text, table, servers, has_goals);
         table.rows.iter().for_each(|row| line(&mut text, row, has_goals));
     }
@@ -73,7 +74,9 @@ mod tests {
             labels: vec!["test", "pipeline"],
             rows: vec![row(Some(Goal::RatioAtMost(0.8))), row(Some(Goal::RatioAtMost(0.4))), row(None)],
         };
-        let text = markdown(&[table], &["squall".to_owned(), "redis-server".to_owned()]);
+        let (tables, servers) = ([table], ["squall".to_owned(), "redis-server".to_owned()]);
+        assert!(!markdown(&tables, &servers, false).contains("at most"));
+        let text = markdown(&tables, &servers, true);
         let lines: Vec<&str> = text.lines().collect();
         assert_eq!(
             lines[3..],

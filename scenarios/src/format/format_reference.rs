@@ -8,7 +8,8 @@ use serde_json::Value;
 use crate::format::file::Scenario;
 
 /// Sections that a file repeats with double brackets.
-const REPEATED: &[&str] = &["node", "sentinel", "zone", "route", "clients", "fault", "operator", "expect"];
+const REPEATED: &[&str] =
+    &["site", "node", "sentinel", "zone", "route", "clients", "fault", "operator", "expect"];
 /// The order of the page; what is not listed follows.
 const ORDER: &[&str] = &[
     "title", "about", "node", "cluster", "sentinel", "server", "clients", "fault", "operator", "faults",
