@@ -27,7 +27,7 @@ pub(crate) fn put_key(engine: &Engine, db: usize, key: &[u8], form: Form, out: &
 pub(crate) fn put_entry(entry: &Entry, form: Form, out: &mut BytesMut) {
     let (mut time, mut digits, key) = (itoa::Buffer::new(), itoa::Buffer::new(), entry.key());
     let at = entry.expire_at().map(|at| time.format(at.0.max(1)).as_bytes());
-    let mut put = |words: &[&[u8]]| encode_command(out, words.iter().copied());
+    let mut put = |args: &[&[u8]]| encode_command(out, args.iter().copied());
     let (string, series) = match form {
         Form::Dumps => (None, VersionSeries::Redis),
         Form::Cheapest(series) => (entry.string(), series),

@@ -21,13 +21,13 @@ const CHANGES_SLOTS: [&[u8]; 8] = [
 ];
 
 impl ClusterPart {
-    /// Subcommands that change nothing. False if `word` is none of them.
+    /// Subcommands that change nothing. False if `subcommand` is none of them.
     pub fn query(
         &self,
         engine: &Engine,
         effects: &Effects,
         session: &Session,
-        word: &[u8],
+        subcommand: &[u8],
         args: Args<'_>,
         reply: &mut Reply<'_>,
     ) -> Result<bool, CommandError> {
@@ -37,7 +37,7 @@ impl ClusterPart {
         let pending = |link| effects.links.waiting_bytes(LinkId::Bus(link)) as u64;
         let (config, db) = (&engine.config, session.db);
         let approach = EndpointKind::of(session, config);
-        match word {
+        match subcommand {
             b"info" => reply.verbatim("txt", &replies::info(cluster, *overfull_links)),
             b"nodes" => reply.verbatim("txt", &replies::nodes(cluster, config, approach)),
             b"slots" => replies::slots(cluster, config, approach, reply),
@@ -85,10 +85,10 @@ impl ClusterPart {
     }
 
     /// Refuses the CLUSTER subcommands that are not for this member of a group.
-    pub fn check_group_allows(&self, word: &[u8], args: Args<'_>) -> CommandResult {
+    pub fn check_group_allows(&self, subcommand: &[u8], args: Args<'_>) -> CommandResult {
         let Some(cluster) = self.protocol() else { return Ok(()) };
         let Some(group) = cluster.group() else { return Ok(()) };
-        let changes_slots = match word {
+        let changes_slots = match subcommand {
             b"replicate" => {
                 let primary = args.get(2).and_then(NodeId::parse).and_then(|id| cluster.member(id));
                 if primary.is_some_and(|node| node.shard == Some(group.shard)) {
@@ -123,12 +123,12 @@ pub(crate) enum OrderReply {
 pub(crate) fn run_order(
     cluster: &mut Cluster,
     engine: &Engine,
-    word: &[u8],
+    subcommand: &[u8],
     args: Args<'_>,
 ) -> Result<OrderReply, CommandError> {
     let now = engine.data.now;
     let is_empty = engine.data.keyspace.is_empty();
-    match word {
+    match subcommand {
         b"addslots" => cluster.add_slots(&listed(args)?, now),
         b"delslots" => cluster.delete_slots(&listed(args)?, now),
         b"addslotsrange" => cluster.add_slots(&ranges(args)?, now),

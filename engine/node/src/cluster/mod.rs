@@ -3,7 +3,7 @@
 //!
 //! - `bus`: its links; `lost_keys`: keys in slots of other nodes;
 //! - `commands`, `replies`: CLUSTER's arguments and replies; `set_slot`: CLUSTER SETSLOT;
-//! - `slot_migration`: slots that move as a whole;
+//! - `slot_migration`: atomic slot migration;
 //! - `options`: redis.conf in the protocol's terms; `routes`: the protocol's slots in the engine's terms.
 
 pub(crate) mod bus;
@@ -17,6 +17,7 @@ pub(crate) mod slot_migration;
 
 use std::collections::{BTreeMap, VecDeque};
 
+use squall_base::Address;
 use squall_cluster::Cluster;
 use squall_commands::cluster::Routing;
 use squall_commands::{ClientId, CommandError, Engine};
@@ -59,10 +60,7 @@ pub(crate) enum AssignedRole {
     Primary,
     /// A primary without a dataset.
     EmptyPrimary,
-    Replica {
-        host: String,
-        port: u16,
-    },
+    Replica(Address),
 }
 
 impl ClusterPart {
@@ -85,7 +83,7 @@ impl ClusterPart {
     /// Whether the cluster has assigned this node a primary.
     pub fn is_replica(&self) -> bool {
         let role = self.running().and_then(|state| state.assigned_role.as_ref());
-        matches!(role, Some(AssignedRole::Replica { .. }))
+        matches!(role, Some(AssignedRole::Replica(_)))
     }
 
     /// This node's part in its cluster, for a command that needs it.
@@ -134,10 +132,10 @@ impl ClusterPart {
 
 impl AssignedRole {
     /// The address of the primary that this node replicates.
-    pub fn primary(&self) -> Option<(String, u16)> {
+    pub fn primary(&self) -> Option<Address> {
         match self {
             AssignedRole::Primary | AssignedRole::EmptyPrimary => None,
-            AssignedRole::Replica { host, port } => Some((host.clone(), *port)),
+            AssignedRole::Replica(primary) => Some(primary.clone()),
         }
     }
 }

@@ -1,5 +1,5 @@
 //! CLUSTER SETSLOT. The primary first sends the change to its replicas, in the replication stream. It applies the
-//! change when all replicas that are in step have acknowledged it, and refuses it after a timeout. After a failover at
+//! change when all replicas that are in sync have acknowledged it, and refuses it after a timeout. After a failover at
 //! any moment the slot is therefore in the state that the operator was told. Valkey 8 documents the same.
 
 use squall_clock::{Mono, Nanos};
@@ -63,7 +63,7 @@ pub(crate) fn parse(args: Args<'_>) -> Result<(Slot, SetSlot, Option<Nanos>), Co
         b"node" => (SetSlot::Owner(node()?), 5),
         _ => return Err(CommandError::line(UNKNOWN_ACTION)),
     };
-    let patience = match (args.len() - rest, args.get(rest).map(<[u8]>::to_ascii_lowercase).as_deref()) {
+    let timeout = match (args.len() - rest, args.get(rest).map(<[u8]>::to_ascii_lowercase).as_deref()) {
         (0, _) => None,
         (2, Some(b"timeout")) => {
             let ms = parse_i64(args.at(rest + 1)).and_then(|ms| u64::try_from(ms).ok());
@@ -71,7 +71,7 @@ pub(crate) fn parse(args: Args<'_>) -> Result<(Slot, SetSlot, Option<Nanos>), Co
         }
         _ => return Err(CommandError::line(UNKNOWN_ACTION)),
     };
-    Ok((slot, step, patience.map(Nanos::from_millis)))
+    Ok((slot, step, timeout.map(Nanos::from_millis)))
 }
 
 const UNKNOWN_ACTION: &str = "ERR Invalid CLUSTER SETSLOT action or number of arguments. Try CLUSTER HELP";

@@ -45,7 +45,7 @@ pub(crate) struct GroupState {
     /// `group.conf` says that the process ends in an orderly way.
     pub has_noted_end: bool,
     /// The last primary that clients were told of.
-    pub last_primary: Option<(String, u16)>,
+    pub last_primary: Option<Address>,
 }
 
 impl GroupFile {

@@ -148,8 +148,8 @@ impl GroupPart {
         }
     }
 
-    /// CLUSTER FAILOVER at a member of a group: the primary hands its place over. FORCE and TAKEOVER do the same, since
-    /// a group without a primary elects one by itself.
+    /// CLUSTER FAILOVER at a member of a group: a planned failover to this member. FORCE and TAKEOVER do the same,
+    /// since a group without a primary elects one by itself.
     pub fn request_place(&mut self, engine: &Engine) -> CommandResult {
         let state = self.for_command()?;
         state

@@ -42,13 +42,12 @@ impl GroupPart {
             awaited: texts(group.awaited()),
         };
         let primary = view.members.iter().find(|member| member.is_primary);
-        let primary = primary.map(|member| (member.host.clone(), member.port));
+        let primary = primary.map(|member| Address::new(&member.host, member.port));
         engine.group_view = view;
         let Some(primary) = primary else { return };
         let before = state.last_primary.replace(primary.clone());
-        if let Some((old_host, old_port)) = before.filter(|before| *before != primary) {
-            let (name, (host, port)) = (&engine.config.group_name, primary);
-            let message = format!("{name} {old_host} {old_port} {host} {port}");
+        if let Some(old) = before.filter(|before| *before != primary) {
+            let message = format!("{} {} {}", engine.config.group_name, old.words(), primary.words());
             engine.publish(b"+switch-master", message.as_bytes());
         }
     }

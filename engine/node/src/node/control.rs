@@ -47,7 +47,7 @@ impl ReplicationControl for Subsystems {
     ) -> CommandResult {
         self.flush_writes(engine, None);
         if self.group_state.is_configured() {
-            return self.hand_over_group(engine, request, reply);
+            return self.fail_over_group(engine, request, reply);
         }
         self.replication.failover(engine, &mut self.effects, request, reply)
     }

@@ -129,9 +129,9 @@ impl Subsystems {
                 self.group_state.publish(engine);
             }
             GroupEvent::Write(record) => self.write_record(engine, record),
-            GroupEvent::Follow(Address { host, port }) => {
+            GroupEvent::Follow(primary) => {
                 let is_member = state.group.records().iter().any(|(record, ..)| record.term > Term(0));
-                self.replication.follow_member(engine, &mut self.effects, (host, port), is_member);
+                self.replication.follow_member(engine, &mut self.effects, primary, is_member);
                 self.group_state.publish(engine);
             }
             GroupEvent::Detach => {
@@ -205,7 +205,7 @@ impl Subsystems {
     // --- Orders ---
 
     /// `FAILOVER`: another member takes the primary's place, and no request is lost over it.
-    pub fn hand_over_group(
+    pub fn fail_over_group(
         &mut self,
         engine: &mut Engine,
         request: FailoverRequest,
@@ -227,13 +227,13 @@ impl Subsystems {
         &mut self,
         engine: &Engine,
         to: Option<&Address>,
-        patience: Option<Nanos>,
+        timeout: Option<Nanos>,
     ) -> Result<Mono, &'static str> {
-        // The heir needs all that this turn has written.
+        // The successor needs all that this turn has written.
         self.report_to_group(engine);
         let state =
             self.group_state.running_mut().ok_or("this server does not take part in its group yet")?;
-        state.group.give_up(to, patience, engine.data.now.mono)
+        state.group.give_up(to, timeout, engine.data.now.mono)
     }
 
     /// The outcome of the requests whose replies wait is unknown, and an error would claim that nothing has happened.

@@ -20,10 +20,10 @@ const STREAM_BYTES_PER_TURN: usize = 64 * 1024;
 const EVICTED_KEYS_PER_TURN: usize = 1_000;
 
 /// Replies that may wait for a client that has not logged in and does not read them.
-const STRANGERS_UNREAD_BYTES_MAX: usize = 1024;
+const UNAUTHENTICATED_UNREAD_BYTES_MAX: usize = 1024;
 
 /// Replies to one batch of requests of a client that has not logged in.
-const STRANGERS_BATCH_BYTES_MAX: usize = 16 * 1024;
+const UNAUTHENTICATED_BATCH_BYTES_MAX: usize = 16 * 1024;
 
 /// What has become of a client's input and output, and what its connection does next.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
@@ -91,7 +91,7 @@ pub(crate) fn data(
         subsystems.bridge_data(engine, LinkEnd::Client(id), input);
         return Taken { consumed: input.len(), ..Taken::default() };
     }
-    if !client.session.authenticated && client.output.len() > STRANGERS_UNREAD_BYTES_MAX {
+    if !client.session.authenticated && client.output.len() > UNAUTHENTICATED_UNREAD_BYTES_MAX {
         close_for_unread_output(engine, subsystems, &mut client);
     }
     let mut taken = execute_requests(engine, subsystems, &mut client, input);
@@ -396,7 +396,7 @@ fn execute_requests(
                 if client.session.authenticated != limits.authenticated {
                     limits = limits_of(engine, subsystems, &client.session);
                 }
-                if !limits.authenticated && client.output.len() > STRANGERS_BATCH_BYTES_MAX {
+                if !limits.authenticated && client.output.len() > UNAUTHENTICATED_BATCH_BYTES_MAX {
                     close_for_unread_output(engine, subsystems, client);
                 }
             }

@@ -46,7 +46,7 @@ enum Stage {
         deadline: Mono,
     },
     /// Until a replica has taken over, or none can.
-    HandingOver {
+    FailingOver {
         deadline: Mono,
     },
     Saving,
@@ -68,7 +68,7 @@ impl Shutdown {
                 Some(deadline)
             }
             // After the deadline, the cluster's own timeouts apply.
-            Stage::HandingOver { deadline } => Some(deadline).filter(|&deadline| deadline > now),
+            Stage::FailingOver { deadline } => Some(deadline).filter(|&deadline| deadline > now),
             Stage::Saving | Stage::SyncingLog | Stage::Exiting => None,
         }
     }
@@ -112,9 +112,9 @@ pub(crate) fn advance(engine: &mut Engine, subsystems: &mut Subsystems) {
         }
         Stage::LeavingPrimaryToOthers { deadline } if subsystems.group_state.leads() && now < deadline => {}
         Stage::Asked | Stage::LeavingPrimaryToOthers { .. } => {
-            let patience = if options.now { 0 } else { engine.config.shutdown_timeout_seconds };
+            let timeout = if options.now { 0 } else { engine.config.shutdown_timeout_seconds };
             subsystems.replication.ask_replicas();
-            let deadline = now + Nanos::from_secs(patience);
+            let deadline = now + Nanos::from_secs(timeout);
             set_stage(subsystems, Stage::WaitingForReplicas { deadline });
             engine.data.write_holds.by_shutdown = Some(deadline);
             advance(engine, subsystems);
@@ -126,7 +126,7 @@ pub(crate) fn advance(engine: &mut Engine, subsystems: &mut Subsystems) {
             }
         }
         Stage::WaitingForReplicas { deadline } => {
-            if now < deadline && !subsystems.replication.replicas_are_in_step(engine) {
+            if now < deadline && !subsystems.replication.replicas_are_in_sync(engine) {
                 return;
             }
             engine.data.write_holds.by_shutdown = None;
@@ -138,11 +138,11 @@ pub(crate) fn advance(engine: &mut Engine, subsystems: &mut Subsystems) {
                 return save(engine, subsystems, options);
             }
             subsystems.effects.notice("A replica is asked to take over.");
-            let patience = Nanos::from_millis(u64::from(engine.config.cluster_manual_failover_timeout_ms));
-            set_stage(subsystems, Stage::HandingOver { deadline: now + patience });
+            let timeout = Nanos::from_millis(u64::from(engine.config.cluster_manual_failover_timeout_ms));
+            set_stage(subsystems, Stage::FailingOver { deadline: now + timeout });
             subsystems.start_failover(engine);
         }
-        Stage::HandingOver { deadline } => {
+        Stage::FailingOver { deadline } => {
             match subsystems.cluster_state.protocol().is_some_and(Cluster::has_writes_paused) {
                 _ if !subsystems.serves_slots() => save(engine, subsystems, options),
                 // A replica may still take over.
@@ -180,7 +180,7 @@ fn save(engine: &mut Engine, subsystems: &mut Subsystems, options: ShutdownOptio
         return sync_log(engine, subsystems);
     }
     subsystems.replication.abort_transfers(engine, &mut subsystems.effects);
-    subsystems.site.iter_mut().for_each(|site| site.abort_giving(engine));
+    subsystems.site.iter_mut().for_each(|site| site.abort_full_sync(engine));
     subsystems.effects.notice("Saving the final RDB snapshot before exiting.");
     set_stage(subsystems, Stage::Saving);
     let aux = subsystems.replication.snapshot_aux(engine);

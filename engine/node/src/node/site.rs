@@ -8,7 +8,7 @@ use squall_resp::Reply;
 use squall_site::Record;
 
 use super::turn::Subsystems;
-use crate::site::{Answer, Giving, Reach, SitePrimary, ledger, status};
+use crate::site::{Answer, FullSync, Reach, SitePrimary, ledger, status};
 
 impl Subsystems {
     /// A primary is its site's writer. Without `site-id` it makes the dataset a plain one.
@@ -71,7 +71,7 @@ impl Subsystems {
         let Some(site) = &mut self.site else { return };
         if is_tick
             && may_change
-            && site.giving.is_none()
+            && site.full_sync.is_none()
             && !engine.data.keyspace.snapshot_running()
             && let Some(seen) = ledger(engine).map(|ledger| ledger.seen.clone())
             && let Some(to) = site.exchange.take_copy_request()
@@ -81,7 +81,7 @@ impl Subsystems {
                 site.exchange.owner(to).unwrap_or_default()
             ));
             let aux = self.replication.snapshot_aux(engine);
-            site.giving = Some(Giving::begin(engine, to, seen, &aux));
+            site.full_sync = Some(FullSync::begin(engine, to, seen, &aux));
         }
         site.send(engine, &mut self.effects);
         for (client, answer) in site.requests.take_answers(&site.exchange, engine.data.now.mono) {
@@ -162,11 +162,11 @@ impl Subsystems {
                 site.requests.check(engine, &site.exchange, session.id, seen(engine));
                 session.blocked = Some(BlockedOn::Disk);
             }
-            (SitesRequest::Join(giver), Some(_)) => {
+            (SitesRequest::Join(source), Some(_)) => {
                 self.effects
-                    .warning(format!("SITES JOIN: the dataset of the site {giver} will replace this one"));
+                    .warning(format!("SITES JOIN: the dataset of the site {source} will replace this one"));
                 self.end_writer(engine);
-                self.site = Some(Box::new(SitePrimary::begin(engine, Some(giver))));
+                self.site = Some(Box::new(SitePrimary::begin(engine, Some(source))));
                 reply.ok();
             }
         }

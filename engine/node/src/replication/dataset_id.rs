@@ -5,10 +5,10 @@
 //! The id is an auxiliary field of RDB files. Redis does not write it. From such a primary a replica refuses only a
 //! dataset without keys whose replication id is not the one that it followed.
 //!
-//! A server that replaced its dataset on an operator's word names both ids to its own replicas, which then follow
-//! without another word.
+//! A server that replaced its dataset on an operator's command names both ids to its own replicas, which then follow
+//! without another command.
 //!
-//! The operator's word is REPLICAOF, also to the current primary. It is valid until the next synchronisation.
+//! That command is REPLICAOF, also to the current primary. It is valid until the next synchronisation.
 //! `replica-keep-dataset no` gives it permanently.
 
 use std::fmt;
@@ -205,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn without_a_dataset_id_only_an_empty_stranger_is_refused() {
+    fn without_a_dataset_id_only_an_empty_unknown_primary_is_refused() {
         for (own, theirs) in [(None, Some(2)), (Some(1), None), (None, None)] {
             assert_eq!(judge(own, theirs, false, 0, false), Verdict::Undecided);
             assert!(refused(judge(own, theirs, false, 0, true)));

@@ -1,7 +1,7 @@
-//! FAILOVER: a primary hands its role to one of its replicas and loses no write over it.
+//! FAILOVER: a planned failover to one of the replicas, which loses no write.
 //!
 //! ```text
-//!   none --FAILOVER--> waiting for a replica in step --> handed over: PSYNC ... FAILOVER --taken--> its replica
+//!   none --FAILOVER--> waiting for a replica in sync --> in progress: PSYNC ... FAILOVER --taken--> its replica
 //!    ^                        | timeout, ABORT                    | declined, ABORT
 //!    +------------------------+-----------------------------------+
 //! ```
@@ -77,7 +77,7 @@ impl Replication {
     pub(super) fn next_failover_timeout(&self, now: Mono) -> Option<Mono> {
         match self.failover.as_ref()? {
             Failover::WaitingForSync { target, .. }
-                if self.in_step_for_failover(target.as_ref()).is_some() =>
+                if self.in_sync_for_failover(target.as_ref()).is_some() =>
             {
                 Some(now)
             }
@@ -86,15 +86,15 @@ impl Replication {
         }
     }
 
-    /// Hands over when a replica is in step, or when the time is over. Not while a request runs.
+    /// Fails over when a replica is in sync, or when the time is over. Not while a request runs.
     pub(super) fn advance_failover(&mut self, engine: &mut Engine, effects: &mut Effects) {
         let Some(Failover::WaitingForSync { target, deadline, force }) = &self.failover else { return };
         let is_over = deadline.is_some_and(|deadline| deadline <= engine.data.now.mono);
-        match (self.in_step_for_failover(target.as_ref()), target.clone(), *force) {
-            (Some(successor), ..) => self.hand_over(engine, effects, successor),
+        match (self.in_sync_for_failover(target.as_ref()), target.clone(), *force) {
+            (Some(successor), ..) => self.promote_successor(engine, effects, successor),
             (None, Some(target), true) if is_over => {
                 effects.notice(format!("FAILOVER to {target}: its time is over, and it is forced."));
-                self.hand_over(engine, effects, target);
+                self.promote_successor(engine, effects, target);
             }
             (None, ..) if is_over => {
                 self.end_failover(engine, effects, "no replica was in step within the time");
@@ -125,14 +125,14 @@ impl Replication {
         }
     }
 
-    fn hand_over(&mut self, engine: &mut Engine, effects: &mut Effects, successor: Address) {
+    fn promote_successor(&mut self, engine: &mut Engine, effects: &mut Effects, successor: Address) {
         effects.notice(format!("FAILOVER to {successor}: asking it to take over."));
         let Address { host, port } = successor;
         self.failover = Some(Failover::InProgress);
         self.follow(engine, effects, host, port, FollowReason::Failover);
     }
 
-    fn in_step_for_failover(&self, target: Option<&Address>) -> Option<Address> {
+    fn in_sync_for_failover(&self, target: Option<&Address>) -> Option<Address> {
         let fits = |address: &&Address| target.is_none_or(|target| *target == **address);
         self.primary.caught_up_replicas().find(fits).cloned()
     }

@@ -3,6 +3,7 @@
 //! goes.
 
 use bytes::BytesMut;
+use squall_base::Address;
 use squall_commands::{Engine, Role};
 use squall_replication::{Position, ReplId, ReplOffset};
 use squall_resp::{Args, encode_command};
@@ -44,7 +45,7 @@ impl Replication {
         &mut self,
         engine: &mut Engine,
         effects: &mut Effects,
-        (host, port): (String, u16),
+        Address { host, port }: Address,
         is_member: bool,
     ) {
         self.primary.detach_replicas();

@@ -34,6 +34,7 @@ use std::collections::VecDeque;
 
 use bytes::Bytes;
 use rand_core::Rng;
+use squall_base::Address;
 use squall_clock::{Mono, Nanos, soonest};
 use squall_commands::Role;
 use squall_commands::node_status::GroupService;
@@ -73,7 +74,7 @@ pub(crate) struct Replication {
     /// A dataset of the primary has been loaded, and the cluster has not been told.
     has_new_dataset: bool,
     /// While this server's files are loaded: the primary that it will follow afterwards.
-    next_primary: Option<(String, u16)>,
+    next_primary: Option<Address>,
     /// The change of role that the running request asked for. It takes effect when all writes of the request are in the
     /// stream, so that a transaction belongs to the old role as a whole.
     role_change: Option<RoleChange>,
@@ -139,7 +140,8 @@ impl Replication {
         let (host, port) = UNKNOWN_PRIMARY;
         let of_group = (!engine.config.group_members.is_empty()).then(|| (host.to_owned(), port));
         engine.data.journal.reach_bytes = options::primary_options(&engine.config).backlog_bytes;
-        replication.will_follow(engine, engine.config.replicaof.clone().or(of_group));
+        let primary = engine.config.replicaof.clone().or(of_group);
+        replication.will_follow(engine, primary.map(|(host, port)| Address { host, port }));
         replication
     }
 
@@ -147,7 +149,7 @@ impl Replication {
 
     /// The role that this server will have when its files are loaded. It names it from the start, so that nobody takes
     /// a replica for a primary.
-    pub fn will_follow(&mut self, engine: &mut Engine, primary: Option<(String, u16)>) {
+    pub fn will_follow(&mut self, engine: &mut Engine, primary: Option<Address>) {
         engine.data.role = if primary.is_some() { Role::Replica } else { Role::Primary };
         self.next_primary = primary;
     }
@@ -183,17 +185,17 @@ impl Replication {
         let now = engine.data.now.mono;
         let link = self.upstream.link().and_then(PrimaryLink::next_timeout);
         let slice = soonest([self.next_full_sync_slice(engine), self.next_rewind_slice(engine)]);
-        let beat = (engine.config.min_replicas_to_write > 0).then_some(self.next_replica_check);
+        let replica_check = (engine.config.min_replicas_to_write > 0).then_some(self.next_replica_check);
         let failover = self.next_failover_timeout(now);
-        let may_feed = !awaits_heir(engine);
+        let may_feed = !awaits_successor(engine);
         let waiting = self.wait_clients.next_timeout(now, may_feed);
         let primary = self.primary.poll_timeout().filter(|_| may_feed);
-        soonest([primary, link, slice, beat, waiting, failover])
+        soonest([primary, link, slice, replica_check, waiting, failover])
     }
 
     pub fn timeout(&mut self, engine: &mut Engine, persistence: &mut Persistence, effects: &mut Effects) {
         let now = engine.data.now.mono;
-        let may_feed = !awaits_heir(engine);
+        let may_feed = !awaits_successor(engine);
         if may_feed && self.wait_clients.take_ask_replicas() && self.upstream.is_none() {
             self.primary.request_acknowledgements(now);
         }
@@ -334,8 +336,8 @@ impl Replication {
     /// The role that the cluster has assigned. It takes effect at the end of the request.
     pub fn set_cluster_role(&mut self, role: AssignedRole) {
         self.role_change = match role {
-            AssignedRole::Replica { host, port } if self.follows(&host, port) => return,
-            AssignedRole::Replica { host, port } => Some(RoleChange::Follow { host, port }),
+            AssignedRole::Replica(Address { host, port }) if self.follows(&host, port) => return,
+            AssignedRole::Replica(Address { host, port }) => Some(RoleChange::Follow { host, port }),
             AssignedRole::Primary => Some(RoleChange::Promote),
             AssignedRole::EmptyPrimary => Some(RoleChange::StartEmpty),
         };
@@ -491,9 +493,9 @@ impl Replication {
     }
 }
 
-/// Whether this primary may be handing over to a member of its group. Even a ping would then put it ahead of its heir,
-/// which would not be elected.
-fn awaits_heir(engine: &Engine) -> bool {
+/// Whether this primary may be failing over to a member of its group. Even a ping would then put it ahead of its
+/// successor, which would not be elected.
+fn awaits_successor(engine: &Engine) -> bool {
     engine.node_status.group == Some(GroupService::Waits)
 }
 

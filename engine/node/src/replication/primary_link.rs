@@ -24,7 +24,7 @@ pub(super) struct PrimaryLink {
     incoming_changes: Option<IncomingChanges>,
     /// All keys that differ have been received, and have not been replaced yet.
     complete_changes: Option<Changes>,
-    /// How often the keys that differ have been requested since the link was in step.
+    /// How often the keys that differ have been requested since the link was in sync.
     pub(super) rewind_attempts: u32,
     /// An operator has named this primary, and its dataset has not been received since.
     pub(super) accepts_any_dataset: bool,
@@ -202,8 +202,8 @@ impl PrimaryLink {
         self.replica.retry_now(now);
     }
 
-    /// The replica is in step. From now on another dataset id is refused.
-    pub fn in_step(&mut self) {
+    /// The replica is in sync. From now on another dataset id is refused.
+    pub fn mark_in_sync(&mut self) {
         self.accepts_any_dataset = false;
         self.refuses_other_dataset = false;
         self.rewind_attempts = 0;
@@ -310,7 +310,7 @@ impl PrimaryLink {
                 }
                 ReplicaEvent::Disconnect => self.disconnect(engine, effects),
                 ReplicaEvent::Continued { id } => {
-                    self.in_step();
+                    self.mark_in_sync();
                     if let Some(id) = id {
                         return Some(LinkEvent::Renamed(id));
                     }
@@ -356,7 +356,7 @@ impl PrimaryLink {
 
     /// This server has the primary's data at the position that the link has announced. Its stream begins in `db`.
     pub fn data_replaced(&mut self, db: usize, now: Mono) {
-        self.in_step();
+        self.mark_in_sync();
         self.applier.as_mut().expect("no command is executed").start_at(db);
         self.replica.dataset_loaded(now);
     }

@@ -176,17 +176,17 @@ impl Replication {
     }
 
     /// A cluster failover of this shard begins or ends.
-    pub fn hand_over_shard(&mut self, engine: &mut Engine, hands_over: bool) {
-        self.cluster_failover_started = hands_over;
+    pub fn set_cluster_failover(&mut self, engine: &mut Engine, is_failing_over: bool) {
+        self.cluster_failover_started = is_failing_over;
         self.decide_on_writes(engine);
     }
 
     /// Holds writes back during a failover, and to let a replica catch up.
     pub(super) fn decide_on_writes(&mut self, engine: &mut Engine) {
-        let hands_over = self.failover.is_some() || self.cluster_failover_started;
+        let is_failing_over = self.failover.is_some() || self.cluster_failover_started;
         let is_throttled = self.primary.awaited_replica().is_some();
         self.write_delay.set(engine, is_throttled);
-        engine.data.write_holds.by_node = hands_over || is_throttled;
+        engine.data.write_holds.by_node = is_failing_over || is_throttled;
     }
 
     /// The address of each replica that reads the stream, and the offset that it has acknowledged.
@@ -204,7 +204,7 @@ impl Replication {
     }
 
     /// Whether all replicas have acknowledged everything.
-    pub fn replicas_are_in_step(&self, engine: &Engine) -> bool {
+    pub fn replicas_are_in_sync(&self, engine: &Engine) -> bool {
         let offset = self.primary.history().offset;
         self.is_following()
             || self.primary.replicas(engine.data.now.mono).all(|(_, facts)| {

@@ -2,11 +2,12 @@
 
 use std::fmt::Write;
 
+use squall_base::Address;
 use squall_clock::Mono;
 use squall_commands::Engine;
 use squall_commands::Role;
 use squall_commands::administration::info::InfoFields;
-use squall_replication::{History, LinkState, Replica, ReplicaInfo, ReplicaKey};
+use squall_replication::{History, LinkState, Replica, ReplicaKey};
 use squall_resp::Reply;
 
 use super::Replication;
@@ -108,13 +109,12 @@ impl Replication {
     }
 
     /// Under which addresses replicas can be reached.
-    pub fn replica_addresses(&self, now: Mono) -> Vec<(String, u16)> {
-        let address = |info: ReplicaInfo| (info.address.host, info.address.port);
-        self.primary.replicas(now).map(|(_, info)| address(info)).collect()
+    pub fn replica_addresses(&self, now: Mono) -> Vec<Address> {
+        self.primary.replicas(now).map(|(_, info)| info.address).collect()
     }
 
     /// Replicas that receive the stream.
-    pub fn replicas_in_step(&self) -> impl Iterator<Item = ReplicaKey> {
+    pub fn replicas_in_sync(&self) -> impl Iterator<Item = ReplicaKey> {
         self.primary.online_replicas()
     }
 
@@ -187,7 +187,7 @@ impl Replication {
     }
 
     fn next_primary_address(&self) -> Option<(&str, u16)> {
-        self.next_primary.as_ref().map(|(host, port)| (host.as_str(), *port))
+        self.next_primary.as_ref().map(|primary| (primary.host.as_str(), primary.port))
     }
 
     fn info_of_upstream(&self, engine: &Engine, (host, port): (&str, u16), fields: &mut InfoFields<'_>) {

@@ -65,7 +65,7 @@ impl Replication {
         self.wait_clients.asks_replicas = true;
     }
 
-    /// Whether every replica that is in step has acknowledged `offset`.
+    /// Whether every replica that is in sync has acknowledged `offset`.
     pub fn has_reached_all(&self, offset: u64) -> bool {
         self.primary.count_acknowledged(ReplOffset(offset)) >= self.primary.online_replicas().count()
     }

@@ -13,15 +13,15 @@ use squall_site::{Connection, Message};
 use crate::effect::{Effect, Effects, LinkId};
 use crate::peers::{self, PeerError, PeerLink, Purpose, Retries};
 
-/// Each piece is a sign of life, also on a slow link.
+/// Each piece serves as a heartbeat, also on a slow link.
 const PIECE_BYTES: usize = 16 << 10;
 const KEPT_BYTES_MAX: usize = 256 << 10;
 const STATUS_BYTES_MAX: usize = 1 << 20;
 /// A connection that is silent for so many ticks is opened again: after a partition the kernel would wait for many
 /// seconds before it sends on the old one. Ticks do not pass while this server stalls.
 const SILENT_TICKS_MAX: u32 = 30;
-/// The beginning of a copy may stall its giver.
-const SILENT_TICKS_OF_COPY_MAX: u32 = 150;
+/// The beginning of a full sync may stall its source.
+const FULL_SYNC_SILENT_TICKS_MAX: u32 = 150;
 const DIALING_TICKS_MAX: u32 = 20;
 
 #[derive(Default)]
@@ -55,8 +55,8 @@ pub(super) fn waiting_bytes(effects: &Effects, connection: Connection) -> usize 
 
 impl SiteLinks {
     /// Dials the sites that have no link. Returns the connections that it has closed.
-    pub fn tick(&mut self, engine: &mut Engine, effects: &mut Effects, is_copying: bool) -> Vec<Connection> {
-        let patience = if is_copying { SILENT_TICKS_OF_COPY_MAX } else { SILENT_TICKS_MAX };
+    pub fn tick(&mut self, engine: &mut Engine, effects: &mut Effects, is_syncing: bool) -> Vec<Connection> {
+        let silent_ticks_max = if is_syncing { FULL_SYNC_SILENT_TICKS_MAX } else { SILENT_TICKS_MAX };
         let (config, mut closed) = (engine.config.clone(), Vec::new());
         for (number, link) in &mut self.dialed {
             link.silent_ticks += 1;
@@ -65,7 +65,7 @@ impl SiteLinks {
                 .site_peers
                 .iter()
                 .any(|peer| peer.site == link.site && peer.addresses.contains(&address));
-            let timeout = if link.peer.is_open() { patience } else { DIALING_TICKS_MAX };
+            let timeout = if link.peer.is_open() { silent_ticks_max } else { DIALING_TICKS_MAX };
             let has_timed_out = link.silent_ticks > timeout * link.backoff;
             if has_timed_out {
                 self.retries.entry(link.site.clone()).or_default().timeouts += 1;
@@ -76,7 +76,7 @@ impl SiteLinks {
         }
         for (id, client) in &mut self.accepted {
             client.silent_ticks += 1;
-            closed.extend((client.silent_ticks > patience).then_some(Connection::Accepted(id.0)));
+            closed.extend((client.silent_ticks > silent_ticks_max).then_some(Connection::Accepted(id.0)));
         }
         closed.iter().for_each(|connection| self.close(engine, effects, *connection));
         for SitePeer { site, addresses } in &config.site_peers {
@@ -201,7 +201,7 @@ impl SiteLinks {
         client.input.extend_from_slice(bytes);
     }
 
-    /// A unit is as long as a transaction, so only the first message has a limit.
+    /// A batch is as long as a transaction, so only the first message has a limit.
     pub fn next_message(&mut self, id: ClientId, is_admitted: bool) -> Result<Option<Message>, String> {
         let Some(client) = self.accepted.get_mut(&id).filter(|client| !client.is_refused) else {
             return Ok(None);

@@ -1,9 +1,9 @@
 //! The primary of a site among the other sites. `squall-site` decides, and this folder carries it out.
 //!
-//! - `links`: the connections; `safety`: what no failover can take; `giving`: the dataset on its way to another site;
+//! - `links`: the connections; `safety`: what no failover can take; `full_sync`: the dataset, sent to another site;
 //! - `requests`: SITES WAIT and SITES CHECK; `status`: SITES and INFO.
 
-mod giving;
+mod full_sync;
 mod links;
 mod requests;
 mod safety;
@@ -18,7 +18,7 @@ use squall_commands::config::Config;
 use squall_commands::{ClientId, Engine};
 use squall_site::{Action, Connection, Exchange, Ledger, Message, Options, Record, Standing, Writer};
 
-pub(crate) use self::giving::Giving;
+pub(crate) use self::full_sync::FullSync;
 use self::links::SiteLinks;
 pub(crate) use self::requests::Answer;
 use self::requests::Requests;
@@ -41,7 +41,7 @@ pub(crate) struct SitePrimary {
     pub exchange: Exchange,
     links: SiteLinks,
     pub safety: Safety,
-    pub giving: Option<Giving>,
+    pub full_sync: Option<FullSync>,
     pub requests: Requests,
     next_tick: Mono,
     /// The last turn has left records for the next.
@@ -80,7 +80,7 @@ impl SitePrimary {
             exchange: Exchange::new(options(&engine.config, engine.data.keyspace.databases()), writer, joins),
             links: SiteLinks::default(),
             safety: Safety::default(),
-            giving: None,
+            full_sync: None,
             requests: Requests::default(),
             next_tick: engine.data.now.mono,
             has_records: false,
@@ -92,8 +92,8 @@ impl SitePrimary {
 
     /// Returns the clients that wait for an answer.
     pub fn end(mut self, engine: &mut Engine, effects: &mut Effects) -> Vec<ClientId> {
-        if let Some(giving) = self.giving.take() {
-            giving.abort(engine);
+        if let Some(full_sync) = self.full_sync.take() {
+            full_sync.abort(engine);
         }
         self.links.close_all(engine, effects);
         if let Some(site) = &mut engine.data.site {
@@ -103,10 +103,10 @@ impl SitePrimary {
     }
 
     /// Frees the snapshot cursor. The other site asks again.
-    pub fn abort_giving(&mut self, engine: &mut Engine) {
-        if let Some(giving) = self.giving.take() {
-            self.exchange.close(giving.to);
-            giving.abort(engine);
+    pub fn abort_full_sync(&mut self, engine: &mut Engine) {
+        if let Some(full_sync) = self.full_sync.take() {
+            self.exchange.close(full_sync.to);
+            full_sync.abort(engine);
         }
     }
 
@@ -125,7 +125,8 @@ impl SitePrimary {
     }
 
     pub fn next_timeout(&self, now: Mono) -> Mono {
-        let has_slice = self.giving.as_ref().is_some_and(|giving| giving.wants_slice(&self.exchange));
+        let has_slice =
+            self.full_sync.as_ref().is_some_and(|full_sync| full_sync.wants_slice(&self.exchange));
         if self.has_records || has_slice { now } else { self.next_tick }
     }
 
@@ -136,9 +137,9 @@ impl SitePrimary {
     /// `may_change`: nothing holds writes back.
     pub fn tick(&mut self, engine: &mut Engine, effects: &mut Effects, may_change: bool) {
         self.next_tick = engine.data.now.mono + TICK;
-        let is_copying =
-            self.giving.is_some() || matches!(self.exchange.standing(ledger(engine)), Standing::Copying(_));
-        for silent in self.links.tick(engine, effects, is_copying) {
+        let is_syncing = self.full_sync.is_some()
+            || matches!(self.exchange.standing(ledger(engine)), Standing::Copying(_));
+        for silent in self.links.tick(engine, effects, is_syncing) {
             self.exchange.closed(silent);
         }
         self.exchange.tick(ledger(engine), engine.data.now);
@@ -200,8 +201,10 @@ impl SitePrimary {
             }
         }
         let mut messages = self.requests.messages(engine, &self.exchange);
-        self.giving =
-            self.giving.take().and_then(|giving| giving.advance(engine, &self.exchange, &mut messages));
+        self.full_sync = self
+            .full_sync
+            .take()
+            .and_then(|full_sync| full_sync.advance(engine, &self.exchange, &mut messages));
         for (connection, message) in messages {
             self.links.send(engine, effects, connection, &message);
         }

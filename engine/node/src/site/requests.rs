@@ -6,7 +6,7 @@ use squall_clock::{Mono, Nanos};
 use squall_commands::{ClientId, Engine};
 use squall_site::{Comparison, Connection, Exchange, Message, Seen};
 
-const CHECK_PATIENCE: Nanos = Nanos::from_secs(60);
+const CHECK_TIMEOUT: Nanos = Nanos::from_secs(60);
 const KEYS_SHOWN_MAX: usize = 100;
 
 pub(crate) enum Answer {
@@ -29,7 +29,7 @@ struct Wait {
 }
 
 struct Check {
-    question: Message,
+    request: Message,
     /// The sites that have not answered, and the connection over which each was asked.
     awaited: BTreeMap<String, Option<Connection>>,
     lines: BTreeMap<String, Vec<String>>,
@@ -45,10 +45,10 @@ impl Requests {
         let silent =
             |site: &String| (site.clone(), vec![format!("{site} is not compared: it does not answer")]);
         let check = Check {
-            question: Message::Check { number: client.0, seen, digests: engine.data.slot_digests() },
+            request: Message::Check { number: client.0, seen, digests: engine.data.slot_digests() },
             awaited: exchange.outlets().map(|(site, _)| (site.to_owned(), None)).collect(),
             lines: engine.config.site_peers.iter().map(|peer| silent(&peer.site)).collect(),
-            deadline: engine.data.now.mono + CHECK_PATIENCE,
+            deadline: engine.data.now.mono + CHECK_TIMEOUT,
         };
         self.checks.insert(client, check);
     }
@@ -76,7 +76,7 @@ impl Requests {
         }
     }
 
-    /// Questions and answers that can leave now.
+    /// Requests and replies that can leave now.
     pub fn messages(&mut self, engine: &Engine, exchange: &Exchange) -> Vec<(Connection, Message)> {
         let mut messages = Vec::new();
         if self.checks.is_empty() && self.asked.is_empty() || engine.scripts.is_suspended() {
@@ -90,7 +90,7 @@ impl Requests {
                     .get_mut(site)
                     .is_some_and(|asked| asked.replace(connection) != Some(connection))
                 {
-                    messages.push((connection, check.question.clone()));
+                    messages.push((connection, check.request.clone()));
                 }
             }
             let ready = self.asked.extract_if(.., |(asker, _), (seen, _)| {

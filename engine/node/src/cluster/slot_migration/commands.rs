@@ -4,17 +4,17 @@ use squall_cluster::{Cluster, JobId, JobState, JobStatus, NodeId, Operation, Slo
 use squall_commands::{CommandError, CommandResult, Engine};
 use squall_resp::{Args, Reply};
 
-/// False if `word` is none of these commands.
+/// False if `subcommand` is none of these commands.
 pub(crate) fn run(
     cluster: &mut Cluster,
     engine: &Engine,
-    word: &[u8],
+    subcommand: &[u8],
     args: Args<'_>,
     reply: &mut Reply<'_>,
 ) -> Result<bool, CommandError> {
     let over_max = engine.config.cluster_slot_migration_log_max as usize;
     let now = engine.data.now;
-    match word {
+    match subcommand {
         b"migrateslots" => {
             cluster.migrate_slots(requested_slots(args)?, now).map_err(CommandError::line)?;
             reply.ok();

@@ -99,8 +99,8 @@ impl Applier {
     }
 }
 
-pub(super) fn write_answer(words: &MigrationMessage, reply: &mut Reply<'_>) {
-    match words {
+pub(super) fn write_answer(message: &MigrationMessage, reply: &mut Reply<'_>) {
+    match message {
         MigrationMessage::Refused(reason) => reply.error(reason),
         answer => reply.simple(&answer.to_args().join(" ")),
     }

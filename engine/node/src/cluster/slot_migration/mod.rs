@@ -76,7 +76,7 @@ pub(crate) struct Context<'a> {
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum LinkEnd {
-    Dialled(LinkId),
+    Dialed(LinkId),
     Client(ClientId),
 }
 
@@ -109,7 +109,7 @@ impl SlotMigrator {
 
     fn close(&mut self, cx: &mut Context<'_>, link: MigrationLink) {
         match self.link_ends.remove(&link) {
-            Some(LinkEnd::Dialled(id)) => {
+            Some(LinkEnd::Dialed(id)) => {
                 self.outgoing.remove(&id);
                 cx.effects.close_link(id);
             }
@@ -128,8 +128,8 @@ impl SlotMigrator {
 
     fn send(&mut self, cx: &mut Context<'_>, link: MigrationLink, message: MigrationMessage) {
         match self.link_ends.get(&link).copied() {
-            Some(LinkEnd::Dialled(id)) => {
-                self.outgoing.get_mut(&id).expect("it was dialled").send_message(&message, cx.effects)
+            Some(LinkEnd::Dialed(id)) => {
+                self.outgoing.get_mut(&id).expect("it was dialed").send_message(&message, cx.effects)
             }
             Some(LinkEnd::Client(id)) if self.asking == Some(id) => self.answer = Some(message),
             Some(LinkEnd::Client(id)) => {
@@ -148,8 +148,8 @@ impl SlotMigrator {
         let copier = |series| Some(Copier::of(slots.iter().collect(), series));
         if let Some(bridge) = self.bridges.get_mut(&link) {
             bridge.copier = copier(bridge.translator.series());
-        } else if let Some(LinkEnd::Dialled(id)) = self.link_ends.get(&link) {
-            self.outgoing.get_mut(id).expect("it was dialled").copier = copier(VersionSeries::Redis);
+        } else if let Some(LinkEnd::Dialed(id)) = self.link_ends.get(&link) {
+            self.outgoing.get_mut(id).expect("it was dialed").copier = copier(VersionSeries::Redis);
         }
     }
 
@@ -182,7 +182,7 @@ impl SlotMigrator {
         let connections = || self.bridges.values().flat_map(|bridge| &bridge.connections);
         let ends =
             connections().filter_map(|connection| connection.end).chain(self.link_ends.values().copied());
-        let waiting = |end| if let LinkEnd::Dialled(id) = end { links.waiting_bytes(id) as u64 } else { 0 };
+        let waiting = |end| if let LinkEnd::Dialed(id) = end { links.waiting_bytes(id) as u64 } else { 0 };
         PendingBytes {
             slots_out: ends.map(waiting).sum(),
             slots_in: connections().map(|connection| connection.input.len() as u64).sum(),

@@ -33,7 +33,7 @@ impl SlotMigrator {
         // A negative number means no limit.
         let rest_bytes_max =
             usize::try_from(cx.engine.config.slot_migration_rest_bytes_max).unwrap_or(usize::MAX);
-        self.link_ends.insert(link, LinkEnd::Dialled(peer.id));
+        self.link_ends.insert(link, LinkEnd::Dialed(peer.id));
         let outgoing =
             Outgoing { link, peer, commands: BytesMut::new(), copier: None, rest_bytes_max, reported: false };
         self.outgoing.insert(outgoing.peer.id, outgoing);
@@ -43,13 +43,13 @@ impl SlotMigrator {
         if let Some(outgoing) = self.outgoing.get_mut(&id) {
             outgoing.peer.opened(cx.effects);
             cx.cluster.migration_opened(outgoing.link, cx.now);
-        } else if let Some((_, channel, bridge)) = self.bridge_at(LinkEnd::Dialled(id)) {
+        } else if let Some((_, channel, bridge)) = self.bridge_at(LinkEnd::Dialed(id)) {
             bridge.connections[channel as usize].peer.iter_mut().for_each(|peer| peer.opened(cx.effects));
         }
     }
 
     pub fn link_closed(&mut self, cx: &mut Context<'_>, id: LinkId) {
-        self.bridge_end_closed(cx, LinkEnd::Dialled(id));
+        self.bridge_end_closed(cx, LinkEnd::Dialed(id));
         if let Some(outgoing) = self.outgoing.remove(&id) {
             self.link_ends.remove(&outgoing.link);
             cx.cluster.migration_closed(outgoing.link, cx.now);
@@ -82,7 +82,10 @@ impl SlotMigrator {
             outgoing.copy(cx.engine, cx.effects);
             cx.effects.push(Effect::WakeLink(*id));
             let is_done = outgoing.copier.as_ref().is_some_and(Copier::is_done);
-            if is_done && !outgoing.reported && outgoing.is_little(cx.effects.links.waiting_bytes(*id)) {
+            if is_done
+                && !outgoing.reported
+                && outgoing.is_below_handoff_limit(cx.effects.links.waiting_bytes(*id))
+            {
                 outgoing.reported = true;
                 cx.cluster.migration_copied(outgoing.link, cx.now);
             }
@@ -140,30 +143,27 @@ impl Outgoing {
     pub fn has_work(&self, waiting_bytes: usize) -> bool {
         let may_copy = waiting_bytes < WAITING_BYTES_MAX;
         self.copier.as_ref().is_some_and(|copier| {
-            !copier.is_done() && may_copy || !self.reported && self.is_little(waiting_bytes)
+            !copier.is_done() && may_copy || !self.reported && self.is_below_handoff_limit(waiting_bytes)
         })
     }
 
-    fn is_little(&self, waiting_bytes: usize) -> bool {
+    fn is_below_handoff_limit(&self, waiting_bytes: usize) -> bool {
         waiting_bytes <= self.rest_bytes_max
     }
 
-    pub fn send_message(&mut self, words: &MigrationMessage, effects: &mut Effects) {
-        if *words == MigrationMessage::Complete {
-            self.copier = None;
-        }
+    pub fn send_message(&mut self, message: &MigrationMessage, effects: &mut Effects) {
+        self.copier.take_if(|_| *message == MigrationMessage::Complete);
         self.pack(effects);
-        let said = words.to_args();
-        let mut words = vec![&b"CLUSTER"[..], b"SYNCSLOTS"];
-        words.extend(said.iter().map(String::as_bytes));
-        self.peer.command(effects, words.into_iter());
+        let mut args = message.to_args();
+        args.splice(0..0, ["CLUSTER".to_owned(), "SYNCSLOTS".to_owned()]);
+        self.peer.command(effects, args.iter().map(String::as_bytes));
     }
 
     /// Puts the commands into an APPLY.
     fn pack(&mut self, effects: &mut Effects) {
         if !self.commands.is_empty() {
-            let words: [&[u8]; 4] = [b"CLUSTER", b"SYNCSLOTS", b"APPLY", &self.commands];
-            self.peer.command(effects, words.into_iter());
+            let args: [&[u8]; 4] = [b"CLUSTER", b"SYNCSLOTS", b"APPLY", &self.commands];
+            self.peer.command(effects, args.into_iter());
             self.commands.clear();
         }
     }

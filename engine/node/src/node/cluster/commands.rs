@@ -17,23 +17,23 @@ impl Subsystems {
         args: Args<'_>,
         reply: &mut Reply<'_>,
     ) -> CommandResult {
-        let word = args.at(1).to_ascii_lowercase();
+        let subcommand = args.at(1).to_ascii_lowercase();
         let is_in_cluster = self.cluster_state.protocol().is_some();
-        if word == b"syncslots" && (session.is_primary_link() || is_in_cluster) {
+        if subcommand == b"syncslots" && (session.is_primary_link() || is_in_cluster) {
             return self.sync_slots(engine, session, args, reply);
         }
-        if session.is_primary_link() && word == b"failover" && is_in_cluster {
+        if session.is_primary_link() && subcommand == b"failover" && is_in_cluster {
             return self.take_over_from_primary(engine, args);
         }
-        if word == b"setslot" && session.is_primary_link() {
+        if subcommand == b"setslot" && session.is_primary_link() {
             return self.primary_set_slot(engine, args);
         }
         if session.is_primary_link() {
             return Err(CommandError::line("ERR a primary gives its replica no orders about the cluster"));
         }
         self.cluster_state.for_command()?;
-        self.cluster_state.check_group_allows(&word, args)?;
-        if word == b"failover" && self.group_state.is_configured() {
+        self.cluster_state.check_group_allows(&subcommand, args)?;
+        if subcommand == b"failover" && self.group_state.is_configured() {
             self.group_state.request_place(engine)?;
             reply.ok();
             return Ok(());
@@ -41,20 +41,20 @@ impl Subsystems {
         if slot_migration::commands::run(
             &mut self.cluster_state.for_command()?.cluster,
             engine,
-            &word,
+            &subcommand,
             args,
             reply,
         )? {
             self.poll_cluster(engine);
             return Ok(());
         }
-        if self.cluster_state.query(engine, &self.effects, session, &word, args, reply)? {
+        if self.cluster_state.query(engine, &self.effects, session, &subcommand, args, reply)? {
             return Ok(());
         }
-        if word == b"setslot" {
+        if subcommand == b"setslot" {
             return self.set_slot(engine, session, args, reply);
         }
-        let done = run_order(&mut self.cluster_state.for_command()?.cluster, engine, &word, args)?;
+        let done = run_order(&mut self.cluster_state.for_command()?.cluster, engine, &subcommand, args)?;
         match done {
             OrderReply::WhenSaved => self.answer_when_saved(engine, session, reply),
             OrderReply::Text(text) => {

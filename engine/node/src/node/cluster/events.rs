@@ -1,6 +1,7 @@
 //! What the cluster protocol decides, carried out: messages to links, nodes.conf to the disk, roles to replication,
 //! slots to the engine.
 
+use squall_base::Address;
 use squall_cluster::Event;
 use squall_commands::Engine;
 
@@ -52,7 +53,7 @@ impl Subsystems {
                 cluster_state.has_synced &= same_shard;
                 cluster_state.lost_slots.clear();
                 self.slot_migrator.leave();
-                cluster_state.assigned_role = Some(AssignedRole::Replica { host, port });
+                cluster_state.assigned_role = Some(AssignedRole::Replica(Address { host, port }));
             }
             Event::SlotsLost(slots) => {
                 let keys: usize = slots.iter().map(|slot| engine.data.keys_in_slot(slot)).sum();
@@ -63,7 +64,7 @@ impl Subsystems {
                 cluster_state.lost_slots.extend(slots.iter());
             }
             Event::PauseWrites => {
-                self.replication.hand_over_shard(engine, true);
+                self.replication.set_cluster_failover(engine, true);
                 // The offset that the replica is told includes everything before the pause.
                 self.flush_writes(engine, None);
                 let offset = self.replication.offset();
@@ -72,7 +73,7 @@ impl Subsystems {
                 }
             }
             Event::ResumeWrites => {
-                self.replication.hand_over_shard(engine, false);
+                self.replication.set_cluster_failover(engine, false);
                 self.flush_writes(engine, None);
             }
             Event::Published(published) => {

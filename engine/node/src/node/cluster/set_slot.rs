@@ -22,14 +22,14 @@ impl Subsystems {
                 "ERR SETSLOT waits for the group, so it cannot be a part of a transaction",
             ));
         }
-        let has_replicas = in_group || self.replication.replicas_in_step().next().is_some();
-        let (slot, step, patience) = parse(args)?;
+        let has_replicas = in_group || self.replication.replicas_in_sync().next().is_some();
+        let (slot, step, timeout) = parse(args)?;
         let cluster = &mut self.cluster_state.for_command()?.cluster;
         let has_keys = engine.data.keys_in_slot(slot) > 0;
         cluster.check_set_slot(slot, step, has_keys).map_err(CommandError::line)?;
         let tells = cluster.replicas_accept_set_slot();
-        let until = engine.data.now.mono + patience.unwrap_or(cluster.set_slot_timeout());
-        // Also if no replica is in step: one that reconnects continues the stream, and reads this before it reads of
+        let until = engine.data.now.mono + timeout.unwrap_or(cluster.set_slot_timeout());
+        // Also if no replica is in sync: one that reconnects continues the stream, and reads this before it reads of
         // the slot.
         if tells {
             self.send_to_replicas(engine, slot, step);
@@ -80,7 +80,7 @@ impl Subsystems {
     pub(super) fn is_acknowledged(&self, order: &WaitingRequest) -> bool {
         // If all replicas have left, they may follow one of them by now, which has not heard of the slot.
         let has_replicas =
-            self.group_state.is_configured() || self.replication.replicas_in_step().next().is_some();
+            self.group_state.is_configured() || self.replication.replicas_in_sync().next().is_some();
         has_replicas && self.survives_failover(order.offset)
     }
 
@@ -118,11 +118,11 @@ impl Subsystems {
     fn inform_new_replicas(&mut self, engine: &mut Engine) {
         let Some(cluster_state) = self.cluster_state.running_mut() else { return };
         let orders = &mut cluster_state.set_slot;
-        if self.replication.replicas_in_step().eq(orders.informed_replicas.iter().copied()) {
+        if self.replication.replicas_in_sync().eq(orders.informed_replicas.iter().copied()) {
             return;
         }
         let before =
-            std::mem::replace(&mut orders.informed_replicas, self.replication.replicas_in_step().collect());
+            std::mem::replace(&mut orders.informed_replicas, self.replication.replicas_in_sync().collect());
         let nobody_came = orders.informed_replicas.iter().all(|key| before.contains(key));
         let ordered: Vec<_> = orders.waiting.iter().map(|order| (order.slot, order.step)).collect();
         let cluster = &cluster_state.cluster;

@@ -7,7 +7,7 @@ use std::net::IpAddr;
 use squall_cluster::{Member, ShardGroup, ShardId};
 use squall_commands::Engine;
 use squall_commands::node_status::GroupService;
-use squall_group::{GroupId, Service};
+use squall_group::{Address, GroupId, Service};
 use squall_store::SLOT_COUNT;
 
 use crate::cluster::ClusterState;
@@ -48,10 +48,10 @@ impl Subsystems {
             return;
         }
         let addresses = match group.primary().filter(|_| !group.is_primary()) {
-            Some(primary) => vec![(primary.address.host.clone(), primary.address.port)],
+            Some(primary) => vec![primary.address.clone()],
             None => self.replication.replica_addresses(engine.data.now.mono),
         };
-        for (host, port) in addresses {
+        for Address { host, port } in addresses {
             let is_known = cluster.members().any(|node| node.host == host && node.ports.client == port);
             // The name of a host is none of the cluster's addresses.
             if !is_known

@@ -91,7 +91,7 @@ impl Subsystems {
     }
 
     pub fn slot_migration_data(&mut self, engine: &mut Engine, id: LinkId, input: &mut BytesMut) {
-        self.bridge_data(engine, LinkEnd::Dialled(id), input);
+        self.bridge_data(engine, LinkEnd::Dialed(id), input);
         while self.with_migrator(engine, |migrator, cx| migrator.read_reply(cx, id, input)) == Some(true) {}
     }
 

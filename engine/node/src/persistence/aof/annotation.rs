@@ -1,4 +1,4 @@
-//! Lines in the log that are no commands. Redis passes over every line that begins with `#`, and so does
+//! Lines in the log that are no commands. Redis ignores every line that begins with `#`, and so does
 //! whoever reads its files; this server writes six kinds:
 //!
 //! ```text

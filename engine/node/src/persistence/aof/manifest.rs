@@ -6,7 +6,7 @@
 //! kind     := "b" base, at most one | "i" increment | "h" history: replaced, to be removed
 //! ```
 //! This server adds `kept bytes` to replaced increments that stay for a while, so that a backup can copy them. Other
-//! servers pass over the words and remove the files.
+//! servers ignore these fields and remove the files.
 //!
 //! The dataset is the base, then the increments in order of their numbers. The manifest is only ever
 //! replaced as a whole, so the names in it are those of one moment; what it does not name is nobody's data.
@@ -127,7 +127,7 @@ impl Manifest {
                 b"seq" => sequence = value.parse::<u64>().ok().filter(|&number| number > 0),
                 b"type" => kind = Some(value.to_owned()),
                 b"kept" => kept_bytes = value.parse().ok(),
-                // Later versions may add more words.
+                // Later versions may add more fields.
                 _ => {}
             }
         }

@@ -80,11 +80,11 @@ pub(crate) enum Scanned {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct Damage {
     pub offset: u64,
-    pub what: Fault,
+    pub what: DamageKind,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Fault {
+pub(crate) enum DamageKind {
     /// Neither a command nor an annotation begins here.
     NoItem,
     /// A command without arguments, or with impossible lengths.
@@ -144,10 +144,10 @@ impl Scanner {
                 Ok(Parsed::Command { consumed }) if is_well_formed(self.parser.args(input), input) => {
                     Ok(Scanned::Item { item: Item::Command, len: consumed })
                 }
-                Ok(Parsed::Command { .. }) => Err(self.damage(Fault::Command)),
-                Ok(Parsed::Empty { .. }) | Err(_) => Err(self.damage(Fault::Command)),
+                Ok(Parsed::Command { .. }) => Err(self.damage(DamageKind::Command)),
+                Ok(Parsed::Empty { .. }) | Err(_) => Err(self.damage(DamageKind::Command)),
             },
-            Some(_) => Err(self.damage(Fault::NoItem)),
+            Some(_) => Err(self.damage(DamageKind::NoItem)),
         }
     }
 
@@ -182,26 +182,26 @@ impl Scanner {
         let within = &input[..input.len().min(LINE_BYTES_MAX)];
         let Some(end) = within.iter().position(|&byte| byte == b'\n') else {
             let is_too_long = input.len() >= LINE_BYTES_MAX;
-            return if is_too_long { Err(self.damage(Fault::Line)) } else { Ok(Scanned::Incomplete) };
+            return if is_too_long { Err(self.damage(DamageKind::Line)) } else { Ok(Scanned::Incomplete) };
         };
         let line = input[..end].strip_suffix(b"\r").unwrap_or(&input[..end]);
         if line.iter().any(u8::is_ascii_control) {
-            return Err(self.damage(Fault::Line));
+            return Err(self.damage(DamageKind::Line));
         }
         let item = match Annotation::parse(line) {
             Annotation::Other => Item::Other,
             Annotation::Time(seconds) => Item::Time(seconds),
             Annotation::DatasetId(dataset_id) => Item::DatasetId(dataset_id),
             Annotation::Synced(synced_bytes) => match self.group {
-                Some(group) => return Err(Damage { offset: group.start, what: Fault::Checksum }),
+                Some(group) => return Err(Damage { offset: group.start, what: DamageKind::Checksum }),
                 None => Item::Synced(synced_bytes),
             },
             Annotation::History(id) => Item::History(id),
             Annotation::Offset { offset, checksum } => {
-                let unknown = Damage { offset: self.whole_up_to, what: Fault::Checksum };
+                let unknown = Damage { offset: self.whole_up_to, what: DamageKind::Checksum };
                 let group = self.group.ok_or(unknown)?;
                 if crc64(group.checksum, &line[..checked_len(line)]) != checksum {
-                    return Err(Damage { offset: group.start, what: Fault::Checksum });
+                    return Err(Damage { offset: group.start, what: DamageKind::Checksum });
                 }
                 Item::Offset(offset)
             }
@@ -209,7 +209,7 @@ impl Scanner {
         Ok(Scanned::Item { item, len: end + 1 })
     }
 
-    fn damage(&self, what: Fault) -> Damage {
+    fn damage(&self, what: DamageKind) -> Damage {
         Damage { offset: self.offset, what }
     }
 }
@@ -220,14 +220,14 @@ impl fmt::Display for Damage {
     }
 }
 
-impl fmt::Display for Fault {
+impl fmt::Display for DamageKind {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Fault::NoItem => "no command and no annotation begins",
-            Fault::Command => "an impossible command begins",
-            Fault::Line => "a line without end, or with other than text, begins",
-            Fault::Checksum => "commands that do not match their checksum begin",
-            Fault::Group => "a group of commands without its end begins",
+            DamageKind::NoItem => "no command and no annotation begins",
+            DamageKind::Command => "an impossible command begins",
+            DamageKind::Line => "a line without end, or with other than text, begins",
+            DamageKind::Checksum => "commands that do not match their checksum begin",
+            DamageKind::Group => "a group of commands without its end begins",
         })
     }
 }

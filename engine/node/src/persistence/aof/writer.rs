@@ -123,7 +123,7 @@ struct Syncing {
 const RETRY_PERIOD: Nanos = Nanos::from_secs(1);
 const SYNC_PERIOD: Nanos = Nanos::from_secs(1);
 /// Appends wait for a sync that takes longer than this, so that a loss of power cannot lose more than the last seconds.
-const SYNC_PATIENCE: Nanos = Nanos::from_secs(2);
+const SYNC_TIMEOUT: Nanos = Nanos::from_secs(2);
 
 impl Writer {
     /// A writer for an open file of `size_bytes` durable bytes. Positions start at `start`.
@@ -448,10 +448,10 @@ impl Writer {
         }
         first.group_start = 0;
         let (data, end) = (first.recorded.split().freeze(), first.end);
-        self.hand_over(effects, data, end, now);
+        self.promote_successor(effects, data, end, now);
     }
 
-    fn hand_over(&mut self, effects: &mut Effects, data: Bytes, end: LogPosition, now: Mono) {
+    fn promote_successor(&mut self, effects: &mut Effects, data: Bytes, end: LogPosition, now: Mono) {
         let file = self.files[0].file;
         let ticket =
             effects.disk(DiskOwner::AppendLog, DiskQueue::Log, DiskOp::Append { file, data: data.clone() });
@@ -491,7 +491,7 @@ impl Writer {
     fn retry(&mut self, effects: &mut Effects, now: Mono) {
         match std::mem::replace(&mut self.appending, Appending::Idle) {
             Appending::Waiting { until, data, end, clean } if until <= now => match clean {
-                true => self.hand_over(effects, data, end, now),
+                true => self.promote_successor(effects, data, end, now),
                 false => self.cut(effects, data, end),
             },
             other => self.appending = other,
@@ -516,7 +516,7 @@ impl Writer {
     /// With `everysec`, a sync that takes too long delays later appends.
     fn is_held_up(&mut self, policy: SyncPolicy, effects: &mut Effects, now: Mono) -> bool {
         let Some(syncing) = &mut self.syncing else { return false };
-        let held = policy.fsync == AppendFsync::Everysec && now.since(syncing.began) > SYNC_PATIENCE;
+        let held = policy.fsync == AppendFsync::Everysec && now.since(syncing.began) > SYNC_TIMEOUT;
         if held && !syncing.delayed && self.files.front().is_some_and(|first| !first.recorded.is_empty()) {
             syncing.delayed = true;
             self.delayed_syncs += 1;

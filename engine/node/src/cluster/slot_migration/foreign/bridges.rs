@@ -160,7 +160,7 @@ impl SlotMigrator {
         let peer = PeerLink::connect(cx.engine, cx.effects, Purpose::ForeignSlotMigration(node.secret), to);
         let connection = &mut bridge.connections[channel as usize];
         close(cx.effects, &std::mem::take(connection));
-        (connection.end, connection.peer) = (Some(LinkEnd::Dialled(peer.id)), Some(peer));
+        (connection.end, connection.peer) = (Some(LinkEnd::Dialed(peer.id)), Some(peer));
         Some(())
     }
 
@@ -252,7 +252,7 @@ fn send_slice(cx: &mut Context<'_>, bridge: &mut Bridge) -> Translated {
 
 fn close(effects: &mut Effects, connection: &Connection) {
     match connection.end {
-        Some(LinkEnd::Dialled(id)) => effects.close_link(id),
+        Some(LinkEnd::Dialed(id)) => effects.close_link(id),
         Some(LinkEnd::Client(id)) => effects.push(Effect::CloseClient(id)),
         None => {}
     }

@@ -36,7 +36,7 @@ const SLICE_BYTES: usize = 64 << 10;
 pub(crate) struct Bridge {
     pub translator: Box<dyn Translator>,
     pub outbox: Outbox,
-    /// The node that is dialled for further connections.
+    /// The node that is dialed for further connections.
     pub peer: Option<NodeId>,
     /// By [`Channel`].
     pub connections: [Connection; 3],
@@ -49,7 +49,7 @@ pub(crate) struct Bridge {
 #[derive(Default)]
 pub(crate) struct Connection {
     pub end: Option<LinkEnd>,
-    /// If this node has dialled.
+    /// If this node has dialed.
     pub peer: Option<PeerLink>,
     pub input: BytesMut,
     /// Whether `input` may begin with something complete.
@@ -87,7 +87,7 @@ impl Bridge {
     pub fn waiting_bytes(&self, engine: &Engine, links: &Links) -> usize {
         let channel = self.translator.data_channel() as usize;
         let handed_over = match self.connections[channel].end {
-            Some(LinkEnd::Dialled(id)) => links.waiting_bytes(id),
+            Some(LinkEnd::Dialed(id)) => links.waiting_bytes(id),
             Some(LinkEnd::Client(id)) => engine.clients.get(id).map_or(0, |client| client.output.len()),
             None => 0,
         };

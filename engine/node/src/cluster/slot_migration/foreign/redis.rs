@@ -106,8 +106,8 @@ impl Translator for ToRedis {
         Ok(())
     }
 
-    fn step(&mut self, words: &[&[u8]], out: &mut Outbox) -> Translated {
-        match (self.state, words) {
+    fn step(&mut self, args: &[&[u8]], out: &mut Outbox) -> Translated {
+        match (self.state, args) {
             (SourceState::Greeting, [b"CONF", options @ ..]) => {
                 let named = options.chunks_exact(2).find(|option| option[0] == b"NODE-ID");
                 self.target = named.and_then(|option| NodeId::parse(option[1])).or(self.target);
@@ -233,8 +233,8 @@ impl Translator for FromRedis {
         Ok(())
     }
 
-    fn step(&mut self, words: &[&[u8]], out: &mut Outbox) -> Translated {
-        match (self.state, words) {
+    fn step(&mut self, args: &[&[u8]], out: &mut Outbox) -> Translated {
+        match (self.state, args) {
             (_, [b"CONF", ..]) => {}
             (TargetState::ReceivingKeys, [b"SNAPSHOT-EOF"]) => self.state = TargetState::CatchingUp,
             (TargetState::Streaming(since), [b"STREAM-EOF"]) => {

@@ -25,7 +25,7 @@ pub(crate) trait Translator: Send {
     }
 
     /// The arguments of a CLUSTER SYNCSLOTS from the other node.
-    fn step(&mut self, _words: &[&[u8]], _out: &mut Outbox) -> Translated {
+    fn step(&mut self, _args: &[&[u8]], _out: &mut Outbox) -> Translated {
         Err(Failure::unexpected())
     }
 
@@ -135,10 +135,10 @@ impl Outbox {
         Ok(())
     }
 
-    /// Sends a command whose words have no blanks.
+    /// Sends a command whose arguments have no blanks.
     pub fn command(&mut self, channel: Channel, line: &str) {
-        let words: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
-        encode_command(&mut self.bytes[channel as usize], words.into_iter());
+        let args: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
+        encode_command(&mut self.bytes[channel as usize], args.into_iter());
     }
 
     pub fn step(&mut self, channel: Channel, line: &str) {

@@ -60,8 +60,8 @@ impl Translator for ToValkey {
         Ok(())
     }
 
-    fn step(&mut self, words: &[&[u8]], out: &mut Outbox) -> Translated {
-        match (&self, words) {
+    fn step(&mut self, args: &[&[u8]], out: &mut Outbox) -> Translated {
+        match (&self, args) {
             (_, [b"ACK" | b"CAPA", ..]) => {}
             (ToValkey::Copied, [b"REQUEST-PAUSE"]) => out.act(Action::CaughtUp),
             (ToValkey::Copied, [b"REQUEST-FAILOVER"]) => out.tell(MigrationMessage::Ready),
@@ -127,8 +127,8 @@ impl Translator for FromValkey {
         Ok(())
     }
 
-    fn step(&mut self, words: &[&[u8]], out: &mut Outbox) -> Translated {
-        match (*self, words) {
+    fn step(&mut self, args: &[&[u8]], out: &mut Outbox) -> Translated {
+        match (*self, args) {
             (_, [b"ACK" | b"CAPA", ..]) => {}
             (FromValkey::Receiving, [b"SNAPSHOT-EOF"]) => {
                 *self = FromValkey::CatchingUp { offset: out.offset, since: out.now }

@@ -58,7 +58,7 @@ impl LogLoad {
             let path = self.sources[self.current].path.clone();
             return self.fail(effects, &path, &reason);
         };
-        let damage = Damage { offset, what: Fault::Checksum };
+        let damage = Damage { offset, what: DamageKind::Checksum };
         self.judge(effects, damage, Some(reason));
         None
     }
@@ -123,7 +123,7 @@ impl LogLoad {
         let cut = self.offset - from;
         effects.warning(format!("{path}: {damage}. The end of the file is cut off ({cut} bytes)."));
         // The commands of a damaged group have been executed, and must not stay.
-        let then = if self.replay.group_start().is_some() || damage.what == Fault::Checksum {
+        let then = if self.replay.group_start().is_some() || damage.what == DamageKind::Checksum {
             Then::Restart
         } else {
             Then::OpenLast
@@ -144,7 +144,7 @@ impl LogLoad {
     }
 
     fn is_zeros(&self, judging: &TailCheck) -> bool {
-        judging.damage.what == Fault::NoItem && self.damaged(judging).iter().all(|&byte| byte == 0)
+        judging.damage.what == DamageKind::NoItem && self.damaged(judging).iter().all(|&byte| byte == 0)
     }
 
     fn damaged(&self, judging: &TailCheck) -> &[u8] {

@@ -18,7 +18,7 @@ use super::cleanup::IncrementSizes;
 use super::manifest::Manifest;
 use super::replay::Replay;
 pub(crate) use super::replay::Replayed;
-use super::scanner::{Damage, Fault};
+use super::scanner::{Damage, DamageKind};
 use super::{AppendLog, FileNames, LogFile, Sizes};
 use crate::atomic_file::{AtomicWrite, FileRead};
 use crate::effect::{
@@ -459,7 +459,7 @@ impl LogLoad {
             return self.fail(effects, &path, &reason);
         }
         if let Some(offset) = self.replay.group_start() {
-            self.judge(effects, Damage { offset, what: Fault::Group }, None);
+            self.judge(effects, Damage { offset, what: DamageKind::Group }, None);
             return None;
         }
         if let Some(unit) = self.replay.unfinished() {

@@ -1,4 +1,4 @@
-//! The dataset on its way to another site: a snapshot with its versions, encoded in slices as fast as that site takes it.
+//! The source of a full sync: a snapshot with its versions, encoded in slices as fast as the other site takes it.
 
 use squall_commands::{Engine, access_clock};
 use squall_site::{Connection, Exchange, Message, Seen};
@@ -8,22 +8,22 @@ use squall_store::{SnapshotOptions, SnapshotState};
 const SLICE_BYTES: usize = 64 << 10;
 const WINDOW_BYTES: u64 = 16 << 20;
 
-pub(crate) struct Giving {
+pub(crate) struct FullSync {
     pub to: Connection,
-    /// The units in the snapshot.
+    /// The version vector of the snapshot.
     seen: Seen,
     sent_bytes: u64,
     uses_cursor: bool,
 }
 
-impl Giving {
+impl FullSync {
     /// The snapshot cursor has to be free.
-    pub fn begin(engine: &mut Engine, to: Connection, seen: Seen, aux: &Aux) -> Giving {
+    pub fn begin(engine: &mut Engine, to: Connection, seen: Seen, aux: &Aux) -> FullSync {
         let access_clock = access_clock::snapshot_recency(&engine.config, engine.data.now);
         let options =
             SnapshotOptions { compress: true, checksum: true, access_clock, series: VersionSeries::Redis };
         engine.data.keyspace.begin_snapshot(options, aux).expect("the cursor is free");
-        Giving { to, seen, sent_bytes: 0, uses_cursor: true }
+        FullSync { to, seen, sent_bytes: 0, uses_cursor: true }
     }
 
     pub fn wants_slice(&self, exchange: &Exchange) -> bool {
@@ -39,7 +39,7 @@ impl Giving {
         engine: &mut Engine,
         exchange: &Exchange,
         messages: &mut Vec<(Connection, Message)>,
-    ) -> Option<Giving> {
+    ) -> Option<FullSync> {
         if exchange.owner(self.to).is_none() {
             self.abort(engine);
             return None;
@@ -50,7 +50,7 @@ impl Giving {
             self.uses_cursor = state == SnapshotState::Running;
             messages.extend(pieces.into_iter().map(|piece| (self.to, Message::CopyPart(piece))));
         }
-        // This site could not get back units that it loses, if the copy has them and no log has.
+        // This site could not get back batches that it loses, if the snapshot has them and no log has.
         if self.uses_cursor || !exchange.is_secured(&self.seen) {
             return Some(self);
         }
