@@ -1,6 +1,7 @@
 //! MIGRATE, whose keys are on their way while other clients are served.
 
 use bytes::BytesMut;
+use squall_clock::Nanos;
 use squall_resp::Value;
 
 use crate::common::World;
@@ -48,4 +49,29 @@ fn databases_are_swapped_after_the_key_has_left() {
     assert_eq!(world.received(client), b"+OK\r\n");
     world.try_call(client, &["SELECT", "0"]);
     assert_eq!(world.try_call(client, &["GET", "key"]), Some(Value::Bulk("another".into())));
+}
+
+#[test]
+fn only_a_confirmed_key_is_deleted() {
+    for (replies, error, left) in [
+        ("+OK\r\n+OK\r\n-BUSYKEY\r\n", "ERR Target instance replied with error: BUSYKEY", 1),
+        (
+            "+OK\r\nHTTP/1.1 400\r\n",
+            "ERR Target instance replied with error: it is no server of this kind",
+            2,
+        ),
+        ("+OK\r\n+OK\r\n+O", "IOERR error or timeout reading to target instance", 1),
+    ] {
+        let mut world = World::new(&["--save", ""]);
+        let client = world.connect();
+        world.call(client, &["MSET", "a", "1", "b", "2"]);
+        // The first reply is that to SELECT.
+        world.try_call(client, &["MIGRATE", "there", "6379", "", "1", "50", "KEYS", "a", "b"]);
+        world.node.link_opened(world.links[0], "here:1".to_owned(), world.now);
+        world.node.link_data(world.links[0], &mut replies.into(), world.now);
+        world.advance(Nanos::from_millis(50));
+        assert_eq!(world.reply(client), Some(Value::Error(error.to_owned())));
+        assert_eq!(world.call(client, &["DBSIZE"]), Value::Integer(left));
+        assert_eq!(world.call(client, &["EXISTS", "b"]), Value::Integer(1));
+    }
 }
