@@ -1,13 +1,18 @@
-//! The small types that the protocols, the node and its host all need: addresses, log levels, formatted numbers, and
-//! errors without passwords.
+//! The small types that the protocols, the node and its host all need: addresses, log levels, hash slots, glob
+//! patterns, formatted numbers, and errors without passwords.
 #![forbid(unsafe_code)]
 
 mod address;
+#[doc(hidden)]
+pub mod glob;
 pub mod number_format;
 mod secrets;
+mod slot;
 
 pub use address::{Address, host_of, is_local};
+pub use glob::glob_match;
 pub use secrets::without_secrets;
+pub use slot::{SLOT_COUNT, Slot, slot_of};
 
 /// The log levels of Redis, shown as `.`, `-`, `*` and `#`.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]

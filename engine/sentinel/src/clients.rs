@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
+use squall_base::glob_match;
 use squall_clock::Mono;
 use squall_resp::{Output, Protocol, Reply, RequestParser};
-use squall_store::glob_match;
 
 use crate::core::Core;
 use crate::effect::ConnectionId;

@@ -15,7 +15,7 @@ use std::hash::Hasher;
 use foldhash::SharedSeed;
 use foldhash::quality::FoldHasher;
 
-use crate::slot::{SLOT_COUNT, slot_of};
+use crate::{SLOT_COUNT, slot_of};
 
 /// One past the last position, for keys in a database and for members in a collection.
 pub const POSITION_END: u64 = 1 << POSITION_BITS;

@@ -40,8 +40,6 @@ mod digest;
 pub mod document;
 #[doc(hidden)]
 pub mod entry;
-#[doc(hidden)]
-pub mod glob;
 mod hash;
 #[doc(hidden)]
 pub mod hash_position;
@@ -62,7 +60,6 @@ pub mod sampling;
 pub mod set;
 #[doc(hidden)]
 pub mod short_bytes;
-mod slot;
 mod snapshot;
 pub mod stream;
 pub mod suggestions;
@@ -77,7 +74,6 @@ pub use collection::{Collection, ExpiringCollection, ReadableCollection};
 pub use db::{Cursor, Db, EntryMut, Inserted, Prefetch, StoredDocument, SweepProgress};
 pub use digest::{Digest, Mixer};
 pub use entry::{DataType, Entry, INLINE_BYTES_MAX, Removed, StringRef, StringValue, Value};
-pub use glob::glob_match;
 pub use hash::{FIELD_EXPIRY_MAX, Hash, HashView};
 pub use hash_position::Partitioning;
 pub use keyspace::Keyspace;
@@ -87,8 +83,8 @@ pub use list::{End, List};
 pub use module::{ModuleType, ModuleValue};
 pub use number::parse_i64;
 pub use set::Set;
-pub use slot::{SLOT_COUNT, Slot, slot_of};
 pub use snapshot::{SnapshotOptions, SnapshotRunning, SnapshotState};
+pub use squall_base::{SLOT_COUNT, Slot, glob_match, slot_of};
 pub use stream::Stream;
 pub use vector_set::{
     Added, Match, Projection, Quantization, Search, Searchable, StoredVector, UnitVector, VectorSet,

@@ -14,4 +14,4 @@ pub use map::SlotMap;
 pub use set::{SlotRange, SlotSet};
 pub use slot_transfer::SetSlot;
 pub(crate) use slot_transfer::UnconfirmedOwner;
-pub use squall_store::{SLOT_COUNT, Slot};
+pub use squall_base::{SLOT_COUNT, Slot};

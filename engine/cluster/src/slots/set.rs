@@ -6,7 +6,7 @@ use std::fmt;
 use std::ops::Range;
 use std::sync::{Arc, OnceLock};
 
-use squall_store::{SLOT_COUNT, Slot};
+use squall_base::{SLOT_COUNT, Slot};
 
 /// Length of a set on the bus.
 pub const SET_BYTES: usize = SLOT_COUNT / 8;

@@ -1,7 +1,6 @@
 //! The SENTINEL command.
 
-use squall_base::{Address, LogLevel};
-use squall_store::glob_match;
+use squall_base::{Address, LogLevel, glob_match};
 
 use super::status::{primary_fields, replica_fields, sentinel_fields, write_fields};
 use super::{Call, Outcome, wrong_arity};

@@ -7,11 +7,11 @@
 use rand_core::Rng;
 
 use super::Db;
+use crate::Slot;
 use crate::dict::{Dict, SEGMENT_ENTRIES_MAX, Segment};
 use crate::entry::Entry;
 use crate::hash_position::{POSITION_END, position_of_cursor};
 use crate::sampling::below;
-use crate::slot::Slot;
 
 /// Where a scan continues. Zero starts a scan, and is returned when it is complete. Always below 2^46.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]

@@ -7,7 +7,6 @@ mod cow_maps;
 mod databases;
 mod documents;
 mod entries;
-mod glob_patterns;
 mod hash_templates;
 mod hashes;
 mod integer_sets;

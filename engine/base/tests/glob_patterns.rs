@@ -1,8 +1,7 @@
 //! Glob patterns compared with their definition.
 
 use proptest::prelude::*;
-use squall_store::glob::match_one;
-use squall_store::glob_match;
+use squall_base::glob::{glob_match, match_one};
 
 fn matches(pattern: &str, text: &str) -> bool {
     glob_match(pattern.as_bytes(), text.as_bytes())
