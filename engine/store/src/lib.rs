@@ -12,11 +12,11 @@
 //!
 //! Strings, lists, sets, sorted sets, hashes, streams and arrays are variants of [`Value`]. All other types, which Redis
 //! keeps in modules, are behind one variant and one trait, [`ModuleValue`]. To add such a type:
-//! 1. write a folder with a struct that implements [`ModuleValue`], `Clone`, `PartialEq`, `Debug` and `Default`, as
+//! 1. write a folder in `types/` with a struct that implements [`ModuleValue`], `Clone`, `PartialEq`, `Debug` and `Default`, as
 //!    `vector_set/` does. Clones have to be cheap for any size, because COPY and snapshots use them while commands
 //!    change the original: share chunks (`Arc`, and `Arc::make_mut` before a change);
 //! 2. add a function to it that reads what `put_piece` writes, and checks every byte;
-//! 3. add a row to the table in `module/types.rs`.
+//! 3. add a row to the table in `types/registry.rs`.
 //!
 //! [`Collection`] comes with the trait. Commands use it through `read`, `edit` and `edit_or_create` of their engine,
 //! which delete empty collections. They are a family of their own, with a row in the registry of `commands`.
@@ -37,7 +37,6 @@ pub mod db;
 #[doc(hidden)]
 pub mod dict;
 mod digest;
-pub mod document;
 #[doc(hidden)]
 pub mod entry;
 mod hash;
@@ -51,9 +50,7 @@ mod limits;
 #[doc(hidden)]
 pub mod list;
 pub mod listpack;
-mod module;
 mod number;
-pub mod probabilistic;
 pub mod rdb;
 pub mod sampling;
 #[doc(hidden)]
@@ -62,10 +59,8 @@ pub mod set;
 pub mod short_bytes;
 mod snapshot;
 pub mod stream;
-pub mod suggestions;
 pub mod table;
-pub mod time_series;
-mod vector_set;
+mod types;
 #[doc(hidden)]
 pub mod zset;
 
@@ -80,14 +75,14 @@ pub use keyspace::Keyspace;
 pub use lazy_free::LazyFreeQueue;
 pub use limits::EncodingLimits;
 pub use list::{End, List};
-pub use module::{ModuleType, ModuleValue};
 pub use number::parse_i64;
 pub use set::Set;
 pub use snapshot::{SnapshotOptions, SnapshotRunning, SnapshotState};
 pub use squall_base::{SLOT_COUNT, Slot, glob_match, slot_of};
 pub use stream::Stream;
-pub use vector_set::{
+pub use types::vector_set::{
     Added, Match, Projection, Quantization, Search, Searchable, StoredVector, UnitVector, VectorSet,
     VectorSetOptions,
 };
+pub use types::{ModuleType, ModuleValue, document, probabilistic, suggestions, time_series};
 pub use zset::{ZSet, ZSetIter};

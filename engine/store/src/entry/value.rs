@@ -7,10 +7,10 @@ use super::block::{Content, INLINE_BYTES_MAX};
 use crate::array::Array;
 use crate::hash::Hash;
 use crate::list::List;
-use crate::module::{ModuleType, ModuleValue};
 use crate::number::parse_i64;
 use crate::set::Set;
 use crate::stream::Stream;
+use crate::types::{ModuleType, ModuleValue};
 use crate::zset::ZSet;
 
 /// The data type of a value, as in TYPE.

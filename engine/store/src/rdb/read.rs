@@ -10,9 +10,9 @@ use crate::entry::{INLINE_BYTES_MAX, StringValue, Value};
 use crate::hash;
 use crate::limits::EncodingLimits;
 use crate::list;
-use crate::module;
 use crate::set;
 use crate::stream;
+use crate::types;
 use crate::zset;
 
 /// Why an item could not be read.
@@ -200,7 +200,7 @@ impl<'a> Reader<'a> {
             ValueKind::Module if self.clone().length()? == set::rdb::EXPIRING_ID => {
                 set::rdb::begin_expiring(self)
             }
-            ValueKind::Module => module::begin(self, limits),
+            ValueKind::Module => types::begin(self, limits),
             ValueKind::Array => array::rdb::begin(self),
             ValueKind::ZSet => zset::rdb::begin(type_byte, self, limits),
         }

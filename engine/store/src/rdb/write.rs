@@ -11,10 +11,10 @@ use crate::array;
 use crate::entry::{Entry, StoredValue, StringRef, Value};
 use crate::hash;
 use crate::list;
-use crate::module;
 use crate::number::parse_i64;
 use crate::set;
 use crate::stream;
+use crate::types;
 use crate::zset;
 
 /// Shorter strings are not worth compressing.
@@ -143,7 +143,7 @@ pub(crate) fn put_piece(
         Value::Set(set) => set::rdb::put_piece(set, number, out, compress_strings),
         Value::Hash(hash) => hash::rdb::put_piece(hash, number, out, compress_strings, series),
         Value::Stream(stream) => stream::rdb::put_piece(stream, number, out, compress_strings),
-        Value::Module(value) => module::put_piece(&**value, number, out, compress_strings),
+        Value::Module(value) => types::put_piece(&**value, number, out, compress_strings),
         Value::Array(array) => array::rdb::put_piece(array, number, out, compress_strings),
         Value::ZSet(zset) => zset::rdb::put_piece(zset, number, out, compress_strings),
     }

@@ -1,7 +1,12 @@
 //! Types that Redis keeps in modules. All that the store asks of a value of such a type is [`ModuleValue`];
-//! `types.rs` lists the types.
+//! `registry.rs` lists the types.
 
-mod types;
+pub mod document;
+pub mod probabilistic;
+mod registry;
+pub mod suggestions;
+pub mod time_series;
+pub(crate) mod vector_set;
 
 use std::any::Any;
 use std::fmt::Debug;
@@ -12,8 +17,8 @@ use crate::collection::{Collection, ReadableCollection};
 use crate::digest::Mixer;
 use crate::entry::Value;
 use crate::time_series::Labels;
-pub use types::ModuleType;
-pub(crate) use types::{begin, put_piece};
+pub use registry::ModuleType;
+pub(crate) use registry::{begin, put_piece};
 
 /// A value of a module's type. Its `clone` has to be cheap for any size: clones share what neither of them changes.
 pub trait ModuleValue: CloneEq + Debug + Send + Sync {

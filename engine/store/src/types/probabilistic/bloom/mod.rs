@@ -1,14 +1,16 @@
 //! Bloom filters: they remember which items were added, and mistake a few others for these. A filter that is full gets
 //! another layer, with half the errors of the one before.
 
+pub(crate) mod rdb;
+
 use bytes::BytesMut;
 
 use super::logarithm::ln;
 use super::murmur::murmur64;
 use super::pages::Pages;
-use super::{BYTES_MAX, TooLarge, bloom_forms};
+use super::{BYTES_MAX, TooLarge};
 use crate::digest::Mixer;
-use crate::module::{ModuleType, ModuleValue};
+use crate::types::{ModuleType, ModuleValue};
 
 /// The square of the natural logarithm of two, with RedisBloom's digits.
 const LN2_SQUARED: f64 = 0.480_453_013_918_201;
@@ -31,27 +33,27 @@ pub enum Growth {
 
 #[derive(Clone)]
 pub struct BloomFilter {
-    pub(super) layers: Vec<BloomLayer>,
-    pub(super) items: u64,
-    pub(super) growth: Growth,
+    layers: Vec<BloomLayer>,
+    items: u64,
+    growth: Growth,
     /// Memory on the heap of all layers.
-    pub(super) layer_bytes: usize,
+    layer_bytes: usize,
 }
 
 #[derive(Clone, PartialEq)]
 pub struct BloomLayer {
-    pub(super) bits: Pages,
+    bits: Pages,
     /// For how many items it keeps its promise.
     pub capacity: u64,
     pub items: u64,
     /// The share of other items that it mistakes for added ones when it is full.
     pub error: f64,
-    pub(super) bits_per_item: f64,
+    bits_per_item: f64,
     /// How many bits an item sets.
     pub hashes: u32,
     /// The bytes and the stored pieces of all layers before it. A filter can have thousands.
-    pub(super) first_byte: u64,
-    pub(super) first_piece: usize,
+    first_byte: u64,
+    first_piece: usize,
 }
 
 /// Why an item was not added.
@@ -77,7 +79,7 @@ impl BloomFilter {
         Ok(filter)
     }
 
-    pub(super) fn push(&mut self, mut layer: BloomLayer) {
+    fn push(&mut self, mut layer: BloomLayer) {
         layer.first_byte = self.data_bytes();
         layer.first_piece = self.layers.last().map_or(0, |last| last.first_piece + last.bits.pieces());
         self.layer_bytes += layer.heap_bytes();
@@ -163,7 +165,7 @@ impl BloomLayer {
         self.bits.len()
     }
 
-    pub(super) fn heap_bytes(&self) -> usize {
+    fn heap_bytes(&self) -> usize {
         size_of::<BloomLayer>() + self.bits.heap_bytes()
     }
 
@@ -218,11 +220,11 @@ impl ModuleValue for BloomFilter {
     }
 
     fn put_piece(&self, number: usize, out: &mut BytesMut, compress_strings: bool) -> bool {
-        bloom_forms::put_piece(self, number, out, compress_strings)
+        rdb::put_piece(self, number, out, compress_strings)
     }
 
     fn mix_into(&self, digest: &mut Mixer) {
-        digest.mix(&bloom_forms::header(self));
+        digest.mix(&rdb::header(self));
         self.layers.iter().for_each(|layer| layer.bits.mix_into(digest));
     }
 }
@@ -230,7 +232,7 @@ impl ModuleValue for BloomFilter {
 /// How much memory equal bits take may differ.
 impl PartialEq for BloomFilter {
     fn eq(&self, other: &BloomFilter) -> bool {
-        bloom_forms::header(self) == bloom_forms::header(other) && self.layers == other.layers
+        rdb::header(self) == rdb::header(other) && self.layers == other.layers
     }
 }
 

@@ -9,13 +9,13 @@
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 
-use super::bloom::{BloomFilter, BloomLayer, Growth};
-use super::chunks::{self, BadChunk};
-use super::pages::Pages;
-use super::{BYTES_MAX, TooLarge};
+use super::{BloomFilter, BloomLayer, Growth};
 use crate::collection::Collection;
 use crate::entry::Value;
 use crate::limits::EncodingLimits;
+use crate::probabilistic::chunks::{self, BadChunk};
+use crate::probabilistic::pages::Pages;
+use crate::probabilistic::{BYTES_MAX, TooLarge};
 use crate::rdb::{
     ElementReader, RdbFault, ReadError, Reader, ValueRead, put_module_double, put_module_end,
     put_module_integer, put_module_integers,

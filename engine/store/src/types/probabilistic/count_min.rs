@@ -9,8 +9,8 @@ use super::{BYTES_MAX, TooLarge};
 use crate::collection::Collection;
 use crate::digest::Mixer;
 use crate::limits::EncodingLimits;
-use crate::module::{ModuleType, ModuleValue};
 use crate::rdb::{RdbFault, ReadError, Reader, ValueRead, put_module_end, put_module_integers};
+use crate::types::{ModuleType, ModuleValue};
 
 const MALFORMED: RdbFault = RdbFault::Malformed("count-min sketch");
 

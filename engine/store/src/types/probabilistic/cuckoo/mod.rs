@@ -1,13 +1,15 @@
 //! Cuckoo filters: as Bloom filters, but items can be deleted and counted. A filter keeps a fingerprint of each item in one
 //! of two buckets; a full one moves fingerprints to their other buckets, and gets another layer if that does not help.
 
+pub(crate) mod rdb;
+
 use bytes::BytesMut;
 
 use super::murmur::murmur64;
 use super::pages::Pages;
-use super::{BYTES_MAX, TooLarge, cuckoo_forms};
+use super::{BYTES_MAX, TooLarge};
 use crate::digest::Mixer;
-use crate::module::{ModuleType, ModuleValue};
+use crate::types::{ModuleType, ModuleValue};
 
 const LAYERS_MAX: usize = 1024;
 /// A filter is compacted when the items that were deleted since are more than this share of those that it has.
@@ -28,16 +30,16 @@ pub struct CuckooOptions {
 
 #[derive(Clone)]
 pub struct CuckooFilter {
-    pub(super) layers: Vec<Pages>,
+    layers: Vec<Pages>,
     /// Buckets of the first layer, a power of two.
-    pub(super) buckets: u64,
-    pub(super) bucket_size: u8,
-    pub(super) iterations_max: u16,
-    pub(super) expansion: u16,
-    pub(super) items: u64,
-    pub(super) deleted: u64,
+    buckets: u64,
+    bucket_size: u8,
+    iterations_max: u16,
+    expansion: u16,
+    items: u64,
+    deleted: u64,
     /// Memory on the heap of all layers.
-    pub(super) layer_bytes: usize,
+    layer_bytes: usize,
 }
 
 /// Why an item was not added.
@@ -219,7 +221,7 @@ impl CuckooFilter {
     }
 
     /// Adds a layer.
-    pub(super) fn grow(&mut self) -> Result<(), TooLarge> {
+    fn grow(&mut self) -> Result<(), TooLarge> {
         let factor = u64::from(self.expansion).checked_pow(self.layers.len() as u32);
         let buckets = factor.and_then(|factor| self.buckets.checked_mul(factor)).ok_or(TooLarge)?;
         let bytes = buckets.checked_mul(self.bucket_size.into()).ok_or(TooLarge)?;
@@ -290,7 +292,7 @@ impl CuckooFilter {
     }
 }
 
-pub(super) fn layer_heap_bytes(layer: &Pages) -> usize {
+fn layer_heap_bytes(layer: &Pages) -> usize {
     size_of::<Pages>() + layer.heap_bytes()
 }
 
@@ -315,11 +317,11 @@ impl ModuleValue for CuckooFilter {
     }
 
     fn put_piece(&self, number: usize, out: &mut BytesMut, compress_strings: bool) -> bool {
-        cuckoo_forms::put_piece(self, number, out, compress_strings)
+        rdb::put_piece(self, number, out, compress_strings)
     }
 
     fn mix_into(&self, digest: &mut Mixer) {
-        digest.mix(&cuckoo_forms::header(self));
+        digest.mix(&rdb::header(self));
         self.layers.iter().for_each(|layer| layer.mix_into(digest));
     }
 }
@@ -327,7 +329,7 @@ impl ModuleValue for CuckooFilter {
 /// How much memory equal bytes take may differ.
 impl PartialEq for CuckooFilter {
     fn eq(&self, other: &CuckooFilter) -> bool {
-        cuckoo_forms::header(self) == cuckoo_forms::header(other) && self.layers == other.layers
+        rdb::header(self) == rdb::header(other) && self.layers == other.layers
     }
 }
 

@@ -21,7 +21,7 @@ use bytes::BytesMut;
 
 use crate::cow_map::CowMap;
 use crate::digest::Mixer;
-use crate::module::{ModuleType, ModuleValue};
+use crate::types::{ModuleType, ModuleValue};
 pub use aggregation::{Aggregation, Aggregator};
 pub use buckets::{Aggregated, Buckets, Grouping, Selection, TooManyBuckets};
 pub use chunk::{Chunk, Sample};

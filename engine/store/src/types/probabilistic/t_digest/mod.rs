@@ -1,15 +1,17 @@
 //! t-digests: quantiles and ranks of many numbers, known best at both ends. Neighbouring numbers are merged into centroids,
 //! the more the nearer they are to the median; new numbers wait until there are enough to be merged at once.
 
+pub(crate) mod rdb;
+
 use std::f64::consts::PI;
 use std::sync::Arc;
 
 use bytes::BytesMut;
 
+use super::TooLarge;
 use super::logarithm::ln;
-use super::{TooLarge, t_digest_form};
 use crate::digest::Mixer;
-use crate::module::{ModuleType, ModuleValue};
+use crate::types::{ModuleType, ModuleValue};
 
 /// More would make a merge take long.
 const COMPRESSION_MAX: u64 = 1 << 16;
@@ -181,7 +183,7 @@ impl ModuleValue for TDigest {
     }
 
     fn put_piece(&self, number: usize, out: &mut BytesMut, _compress_strings: bool) -> bool {
-        t_digest_form::put_piece(self, number, out)
+        rdb::put_piece(self, number, out)
     }
 
     fn mix_into(&self, digest: &mut Mixer) {

@@ -8,13 +8,13 @@
 
 use bytes::{Buf, BufMut, BytesMut};
 
-use super::TooLarge;
-use super::chunks::{self, BadChunk};
-use super::cuckoo::{CuckooFilter, CuckooOptions, layer_heap_bytes};
-use super::pages::Pages;
+use super::{CuckooFilter, CuckooOptions, layer_heap_bytes};
 use crate::collection::Collection;
 use crate::entry::Value;
 use crate::limits::EncodingLimits;
+use crate::probabilistic::TooLarge;
+use crate::probabilistic::chunks::{self, BadChunk};
+use crate::probabilistic::pages::Pages;
 use crate::rdb::{
     ElementReader, RdbFault, ReadError, Reader, ValueRead, put_module_end, put_module_integer,
     put_module_integers,

@@ -29,15 +29,15 @@ macro_rules! module_types {
 }
 
 module_types! {
-    BloomFilter: Row::of("MBbloom--", 4..=4, crate::probabilistic::bloom_forms::begin),
-    CountMinSketch: Row::of("CMSk-TYPE", 0..=0, crate::probabilistic::count_min::begin),
-    CuckooFilter: Row::of("MBbloomCF", 4..=4, crate::probabilistic::cuckoo_forms::begin),
-    Json: Row::of("ReJSON-RL", 3..=4, crate::document::rdb::begin).written_as(3),
-    Suggestions: Row::of("trietype0", 1..=2, crate::suggestions::rdb::begin).written_as(1),
-    TDigest: Row::of("TDIS-TYPE", 0..=0, crate::probabilistic::t_digest_form::begin),
-    TimeSeries: Row::of("TSDB-TYPE", 7..=9, crate::time_series::rdb::begin).written_as(8),
-    TopK: Row::of("TopK-TYPE", 0..=0, crate::probabilistic::top_k_form::begin),
-    VectorSet: Row::of("vectorset", 0..=0, crate::vector_set::rdb::begin),
+    BloomFilter: Row::of("MBbloom--", 4..=4, super::probabilistic::bloom::rdb::begin),
+    CountMinSketch: Row::of("CMSk-TYPE", 0..=0, super::probabilistic::count_min::begin),
+    CuckooFilter: Row::of("MBbloomCF", 4..=4, super::probabilistic::cuckoo::rdb::begin),
+    Json: Row::of("ReJSON-RL", 3..=4, super::document::rdb::begin).written_as(3),
+    Suggestions: Row::of("trietype0", 1..=2, super::suggestions::rdb::begin).written_as(1),
+    TDigest: Row::of("TDIS-TYPE", 0..=0, super::probabilistic::t_digest::rdb::begin),
+    TimeSeries: Row::of("TSDB-TYPE", 7..=9, super::time_series::rdb::begin).written_as(8),
+    TopK: Row::of("TopK-TYPE", 0..=0, super::probabilistic::top_k::rdb::begin),
+    VectorSet: Row::of("vectorset", 0..=0, super::vector_set::rdb::begin),
 }
 
 /// What the store knows of a type without a value.

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use bytes::{Bytes, BytesMut};
 
 use crate::digest::Mixer;
-use crate::module::{ModuleType, ModuleValue};
+use crate::types::{ModuleType, ModuleValue};
 
 /// A chunk is copied as a whole.
 const CHUNK_LEN_MAX: usize = 256;

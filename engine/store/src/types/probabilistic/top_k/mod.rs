@@ -3,6 +3,8 @@
 //!
 //! Whether a cell forgets is drawn from the number of draws before. It is a part of the value, so replicas draw alike.
 
+pub(crate) mod rdb;
+
 use std::cmp::Reverse;
 use std::sync::Arc;
 
@@ -10,29 +12,29 @@ use bytes::BytesMut;
 
 use super::murmur::murmur32;
 use super::pages::Pages;
-use super::{BYTES_MAX, TooLarge, top_k_form};
+use super::{BYTES_MAX, TooLarge};
 use crate::digest::Mixer;
-use crate::module::{ModuleType, ModuleValue};
+use crate::types::{ModuleType, ModuleValue};
 
 const PRINT_SEED: u32 = 1919;
 
 #[derive(Clone, PartialEq)]
 pub struct TopK {
-    pub(super) width: u32,
-    pub(super) depth: u32,
-    pub(super) decay: f64,
+    width: u32,
+    depth: u32,
+    decay: f64,
     /// Rows of cells, each a fingerprint and a count of 32 bits.
-    pub(super) cells: Pages,
+    cells: Pages,
     /// The lowest count is at the root. Places without an item are part of the heap.
-    pub(super) heap: Pages<Ranked>,
-    pub(super) draws: u32,
+    heap: Pages<Ranked>,
+    draws: u32,
     /// Memory of all items in the heap.
-    pub(super) item_bytes: usize,
+    item_bytes: usize,
 }
 
 /// A place in the heap.
 #[derive(Clone, Default, PartialEq, Debug)]
-pub(super) struct Ranked {
+struct Ranked {
     pub item: Option<Arc<[u8]>>,
     pub print: u32,
     pub count: u32,
@@ -43,7 +45,7 @@ impl TopK {
     pub fn new(k: u32, width: u32, depth: u32, decay: f64) -> Result<TopK, TooLarge> {
         let cell_bytes = (u64::from(width) * u64::from(depth)).checked_mul(8);
         let cell_bytes = cell_bytes.filter(|bytes| *bytes <= BYTES_MAX).ok_or(TooLarge)?;
-        if u64::from(k) * top_k_form::RANKED_BYTES as u64 > BYTES_MAX {
+        if u64::from(k) * rdb::RANKED_BYTES as u64 > BYTES_MAX {
             return Err(TooLarge);
         }
         let (cells, heap) = (Pages::empty(cell_bytes as usize), Pages::empty(k as usize));
@@ -209,7 +211,7 @@ impl TopK {
 }
 
 /// Memory of an item in the heap.
-pub(super) fn item_bytes(len: usize) -> usize {
+fn item_bytes(len: usize) -> usize {
     2 * size_of::<usize>() + len
 }
 
@@ -231,7 +233,7 @@ impl ModuleValue for TopK {
     }
 
     fn put_piece(&self, number: usize, out: &mut BytesMut, compress_strings: bool) -> bool {
-        top_k_form::put_piece(self, number, out, compress_strings)
+        rdb::put_piece(self, number, out, compress_strings)
     }
 
     fn mix_into(&self, digest: &mut Mixer) {

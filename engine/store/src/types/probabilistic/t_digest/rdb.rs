@@ -12,11 +12,11 @@ use std::sync::Arc;
 
 use bytes::BytesMut;
 
-use super::TooLarge;
-use super::t_digest::{Centroid, TDigest};
+use super::{Centroid, TDigest};
 use crate::collection::Collection;
 use crate::entry::Value;
 use crate::limits::EncodingLimits;
+use crate::probabilistic::TooLarge;
 use crate::rdb::{
     ElementReader, RdbFault, ReadError, Reader, ValueRead, put_module_doubles, put_module_end,
     put_module_integers,

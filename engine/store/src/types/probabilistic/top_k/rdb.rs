@@ -11,11 +11,11 @@ use std::sync::Arc;
 
 use bytes::{Buf, BufMut, BytesMut};
 
-use super::pages::{Pages, put_string_piece};
-use super::top_k::{Ranked, TopK, item_bytes};
+use super::{Ranked, TopK, item_bytes};
 use crate::collection::Collection;
 use crate::entry::Value;
 use crate::limits::EncodingLimits;
+use crate::probabilistic::pages::{Pages, put_string_piece};
 use crate::rdb::{
     ElementReader, RdbFault, ReadError, Reader, ValueRead, put_module_double, put_module_end,
     put_module_integers, put_module_string,

@@ -27,7 +27,7 @@ use std::ops::Range;
 use bytes::BytesMut;
 
 use crate::digest::Mixer;
-use crate::module::{ModuleType, ModuleValue};
+use crate::types::{ModuleType, ModuleValue};
 use branch::{Node, Replacement, Single, TextLen};
 pub use fault::JsonFault;
 pub use precision::Precision;
