@@ -1,4 +1,4 @@
-//! Numbers and strings in units, messages and snapshots. A number has seven bits a byte, the lowest first, and the high
+//! Numbers and strings in batches, messages and snapshots. A number has seven bits a byte, the lowest first, and the high
 //! bit says that more follow. A string or a list follows its length.
 
 /// Appends to an encoding.

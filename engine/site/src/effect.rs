@@ -5,8 +5,8 @@
 //! ```
 
 use crate::codec::{Put, Reader};
-use crate::seen::Version;
 use crate::store::Key;
+use crate::version_vector::Version;
 
 /// The type of a key, as far as merging tells types apart.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
@@ -18,16 +18,16 @@ pub enum Kind {
     SortedSet,
     /// The names of the elements are ids, which give their order.
     List,
-    /// Any other type: one element without a name, which is the whole value.
+    /// Any other type: one element without a name, which is the whole value. The last writer wins.
     Whole,
     /// The names of the entries are their ids. The element without a name is the stream itself.
     Stream,
 }
 
-/// What becomes of a value that lies beside others.
+/// How a value merges with concurrent ones.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub enum Merging {
-    /// The newest is shown.
+    /// Last writer wins.
     Newest,
     /// An increment began it. It is added to what is shown.
     Counter,
@@ -37,7 +37,7 @@ pub enum Merging {
     Sketch,
 }
 
-/// A change of a value whose order among others of its sort does not count.
+/// A change of a value that commutes with others of its sort.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Step {
     Add(i64),
@@ -187,7 +187,7 @@ impl<'a> Effect<'a> {
     }
 }
 
-/// The effects of a unit.
+/// The effects of a batch.
 #[derive(Clone, Debug)]
 pub struct Effects<'a>(pub(crate) Reader<'a>);
 

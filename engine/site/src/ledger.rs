@@ -1,7 +1,7 @@
-//! Which units a dataset has, which of them every site has, and the log of those that some site may lack.
+//! Which batches a dataset has, which of them every site has, and the log of those that some site may lack.
 //!
 //! ```text
-//! unit:  version | name of the site, in a writer's first unit | what the writer has learned since its last | effects
+//! batch: version | name of the site, in a writer's first batch | what the writer has learned since its last | effects
 //! ```
 
 use std::collections::{BTreeMap, VecDeque};
@@ -10,11 +10,11 @@ use bytes::Bytes;
 
 use crate::codec::{Put, Reader};
 use crate::effect::{Effect, Effects};
-use crate::seen::{Seen, Version, Writer};
+use crate::version_vector::{Seen, Version, Writer};
 
-/// What a unit takes in the log beside its bytes.
+/// What a batch takes in the log besides its bytes.
 const LOGGED_OVERHEAD_BYTES: u64 = 64;
-/// What a writer had seen is forgotten when a writer of its site is settled that is this many eras younger.
+/// What a writer had seen is forgotten when a writer of its site that is this many eras younger is stable.
 const ERAS_KEPT: u64 = 8;
 
 /// The effects of one turn of a writer.
@@ -44,7 +44,7 @@ impl Unit {
     }
 }
 
-/// Whether a unit can be applied.
+/// Whether a batch can be applied.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Fit {
     /// It has been applied before.
@@ -62,7 +62,7 @@ pub struct Ledger {
     pub origin: u64,
     pub seen: Seen,
     pub settled: Seen,
-    /// The units that have left the log.
+    /// The batches that have left the log.
     pub dropped: Seen,
     accounts: BTreeMap<Writer, Account>,
     log_bytes: u64,
@@ -72,16 +72,16 @@ pub struct Ledger {
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Default)]
 struct Account {
     site: String,
-    /// What it had seen at its last unit, with that unit.
+    /// What it had seen at its last batch, with that batch.
     knew: Seen,
-    /// Its units after those that were dropped, each with the size of all up to it.
+    /// Its batches after those that were dropped, each with the size of all up to it.
     log: VecDeque<(Bytes, u64)>,
 }
 
 impl Account {
-    fn push(&mut self, unit: Bytes) -> u64 {
-        let size = logged_size(&unit);
-        self.log.push_back((unit, self.log.back().map_or(0, |last| last.1) + size));
+    fn push(&mut self, batch: Bytes) -> u64 {
+        let size = logged_size(&batch);
+        self.log.push_back((batch, self.log.back().map_or(0, |last| last.1) + size));
         size
     }
 }
@@ -91,34 +91,34 @@ impl Ledger {
         Ledger { origin, ..Ledger::default() }
     }
 
-    pub fn fit(&self, unit: &Unit) -> Fit {
-        let Version { writer, number, .. } = unit.version;
+    pub fn fit(&self, batch: &Unit) -> Fit {
+        let Version { writer, number, .. } = batch.version;
         let last = self.seen.of(writer);
         if number <= last {
             return Fit::Known;
         }
-        if number > last + 1 || !self.seen.covers(&unit.learned) {
+        if number > last + 1 || !self.seen.covers(&batch.learned) {
             return Fit::Early;
         }
         let knew = self.accounts.get(&writer).map(|account| &account.knew);
-        let had = |other| unit.learned.of(other).max(knew.map_or(0, |knew| knew.of(other)));
-        let had_all_settled = self.settled.iter().all(|(other, number)| had(other) >= number);
-        if had_all_settled && had(writer) == last { Fit::Next } else { Fit::Late }
+        let had = |other| batch.learned.of(other).max(knew.map_or(0, |knew| knew.of(other)));
+        let had_all_stable = self.settled.iter().all(|(other, number)| had(other) >= number);
+        if had_all_stable && had(writer) == last { Fit::Next } else { Fit::Late }
     }
 
-    /// Enters the next unit of its writer. Returns what its author had seen, with the unit itself.
-    pub(crate) fn enter(&mut self, unit: &Unit) -> &Seen {
-        let Version { writer, number, .. } = unit.version;
+    /// Enters the next batch of its writer. Returns what its author had seen, with the batch itself.
+    pub(crate) fn enter(&mut self, batch: &Unit) -> &Seen {
+        let Version { writer, number, .. } = batch.version;
         self.seen.raise(writer, number);
-        let first = || Account { site: unit.site.clone(), ..Account::default() };
+        let first = || Account { site: batch.site.clone(), ..Account::default() };
         let account = self.accounts.entry(writer).or_insert_with(first);
-        self.log_bytes += account.push(unit.bytes.clone());
-        account.knew.unite(&unit.learned);
+        self.log_bytes += account.push(batch.bytes.clone());
+        account.knew.unite(&batch.learned);
         account.knew.raise(writer, number);
         &account.knew
     }
 
-    /// What has been applied here since the last unit of `writer`.
+    /// What has been applied here since the last batch of `writer`.
     pub(crate) fn news_for(&self, writer: Writer) -> Seen {
         self.accounts
             .get(&writer)
@@ -138,7 +138,7 @@ impl Ledger {
         for (writer, number) in dropped.beyond(&self.dropped).iter() {
             let Some(account) = self.accounts.get_mut(&writer) else { continue };
             let count = (number - self.dropped.of(writer)) as usize;
-            self.log_bytes -= account.log.drain(..count).map(|(unit, _)| logged_size(&unit)).sum::<u64>();
+            self.log_bytes -= account.log.drain(..count).map(|(batch, _)| logged_size(&batch)).sum::<u64>();
             if account.log.len() <= account.log.capacity() / 8 {
                 account.log.shrink_to_fit();
             }
@@ -146,17 +146,17 @@ impl Ledger {
         self.dropped.unite(dropped);
     }
 
-    /// What has to leave the log so that it takes `bytes_max` at most. The units of other sites go first, since their
+    /// What has to leave the log so that it takes `bytes_max` at most. The batches of other sites go first, since their
     /// authors keep them.
     pub(crate) fn overflow(&self, site: &str, bytes_max: u64) -> Seen {
         let (mut dropped, mut left) = (self.dropped.clone(), self.log_bytes);
         for is_own in [false, true] {
             for (writer, account) in self.accounts.iter().filter(|(_, it)| (it.site == site) == is_own) {
-                for (unit, _) in &account.log {
+                for (batch, _) in &account.log {
                     if left <= bytes_max {
                         return dropped;
                     }
-                    left -= logged_size(unit);
+                    left -= logged_size(batch);
                     dropped.raise(*writer, dropped.of(*writer) + 1);
                 }
             }
@@ -164,36 +164,36 @@ impl Ledger {
         dropped
     }
 
-    /// A unit of the log, and the size of its writer's units up to it.
+    /// A batch of the log, and the size of its writer's batches up to it.
     pub(crate) fn logged(&self, writer: Writer, number: u64) -> Option<&(Bytes, u64)> {
         self.accounts.get(&writer)?.log.get(number.checked_sub(self.dropped.of(writer) + 1)? as usize)
     }
 
-    pub(crate) fn unit(&self, writer: Writer, number: u64) -> Option<Unit> {
+    pub(crate) fn batch(&self, writer: Writer, number: u64) -> Option<Unit> {
         Unit::read(self.logged(writer, number)?.0.clone())
     }
 
-    /// The units that `other` lacks, writer by writer. `None` if the log has not all of them.
+    /// The batches that `other` lacks, writer by writer. `None` if the log has not all of them.
     pub fn units_beyond(&self, other: &Seen) -> Option<impl Iterator<Item = Unit>> {
         let of =
-            move |(writer, last)| (other.of(writer) + 1..=last).filter_map(move |at| self.unit(writer, at));
+            move |(writer, last)| (other.of(writer) + 1..=last).filter_map(move |at| self.batch(writer, at));
         other.covers(&self.dropped).then(|| self.seen.iter().flat_map(of))
     }
 
-    /// The units that `copy` lacks, in an order in which it can take them. `None` if it cannot take all.
-    pub fn units_for(&self, copy: &Ledger) -> Option<Vec<Unit>> {
-        let (mut trial, mut units) = (copy.clone(), Vec::new());
+    /// The batches that `source` lacks, in an order in which it can take them. `None` if it cannot take all.
+    pub fn units_for(&self, source: &Ledger) -> Option<Vec<Unit>> {
+        let (mut trial, mut batches) = (source.clone(), Vec::new());
         while !trial.seen.covers(&self.seen) {
             let heads =
-                self.seen.iter().filter_map(|(writer, _)| self.unit(writer, trial.seen.of(writer) + 1));
-            let unit = { heads }.find(|unit| trial.fit(unit) == Fit::Next)?;
-            trial.enter(&unit);
-            units.push(unit);
+                self.seen.iter().filter_map(|(writer, _)| self.batch(writer, trial.seen.of(writer) + 1));
+            let batch = { heads }.find(|batch| trial.fit(batch) == Fit::Next)?;
+            trial.enter(&batch);
+            batches.push(batch);
         }
-        (self.origin == copy.origin).then_some(units)
+        (self.origin == source.origin).then_some(batches)
     }
 
-    /// When the oldest unit of `site` was written that is in the log and that `other` lacks.
+    /// When the oldest batch of `site` was written that is in the log and that `other` lacks.
     pub(crate) fn oldest_beyond(&self, site: &str, other: &Seen) -> Option<u64> {
         let first = |writer| self.logged(writer, other.of(writer).max(self.dropped.of(writer)) + 1);
         self.writers_of(site)
@@ -201,7 +201,7 @@ impl Ledger {
             .min()
     }
 
-    /// A number that is equal where the origin and the units are, and so the data.
+    /// A number that is equal where the origin and the batches are, and so the data.
     pub fn writes_id(&self) -> u64 {
         let mix = |id: u64, part: u64| (id ^ part).wrapping_mul(0x9e37_79b9_7f4a_7c15).rotate_left(29);
         self.seen.iter().flat_map(|(writer, number)| [writer.0, number]).fold(mix(0, self.origin), mix)
@@ -215,8 +215,8 @@ impl Ledger {
         self.accounts.get(&writer).map(|account| account.site.as_str())
     }
 
-    pub fn site_of_unit<'a>(&'a self, unit: &'a Unit) -> &'a str {
-        self.site_of(unit.version.writer).unwrap_or(&unit.site)
+    pub fn site_of_unit<'a>(&'a self, batch: &'a Unit) -> &'a str {
+        self.site_of(batch.version.writer).unwrap_or(&batch.site)
     }
 
     /// The era of the next writer of `site`.
@@ -236,7 +236,7 @@ impl Ledger {
             out.number(writer.0);
             out.string(account.site.as_bytes());
             account.knew.write(out);
-            out.list(&account.log, |out, (unit, _)| out.string(unit));
+            out.list(&account.log, |out, (batch, _)| out.string(batch));
         });
     }
 
@@ -258,6 +258,6 @@ impl Ledger {
     }
 }
 
-fn logged_size(unit: &Bytes) -> u64 {
-    unit.len() as u64 + LOGGED_OVERHEAD_BYTES
+fn logged_size(batch: &Bytes) -> u64 {
+    batch.len() as u64 + LOGGED_OVERHEAD_BYTES
 }

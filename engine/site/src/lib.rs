@@ -1,19 +1,19 @@
-//! Sites take writes at once and merge them. This crate decides what they send each other and what comes out. It
-//! reaches keys through [`Store`], and knows neither commands nor sockets.
+//! Active-active replication between sites, as operation-based CRDTs with causal delivery. This crate decides what sites
+//! send each other and how it merges. It reaches keys through [`Store`], and knows neither commands nor sockets.
 //!
-//! A value needs a version only while some site can still write without having seen it. So a key that all sites have
-//! costs nothing, and a delete leaves nothing behind.
+//! A value has a version only until it is causally stable. So a key that all sites have costs nothing, and a delete
+//! leaves no tombstone.
 //!
 //! | word | meaning |
 //! | --- | --- |
 //! | writer | one primary of a site, from its promotion or start to its end |
 //! | effect | what a command did to one element: it put a value, added to a number, or removed something |
-//! | unit | the effects of one turn. Each writer numbers its units, and a unit is applied as a whole |
-//! | seen | for each writer, the number of its last unit that is applied |
-//! | settled | what every site has, so that no failover can take it |
-//! | beside | said of values of one element whose authors did not know of each other |
+//! | batch | the effects of one turn. Each writer numbers its batches, and a batch is applied atomically |
+//! | version vector | for each writer, the number of its last batch that is applied |
+//! | stable | causally stable: every site has it, and no failover can lose it |
+//! | concurrent | said of values of one element whose authors did not know of each other |
 //!
-//! - [`State`] belongs to the dataset: the [`Ledger`] of units, and the [`Versions`] of values. [`Record`]s in the
+//! - [`State`] belongs to the dataset: the [`Ledger`] of batches, and the [`Versions`] of values. [`Record`]s in the
 //!   replication stream change it, so replicas and the append-only file have the same.
 //! - [`Exchange`] belongs to one writer: what it knows of the other sites, and what it sends them.
 
@@ -25,9 +25,9 @@ mod exchange;
 mod ledger;
 mod message;
 mod record;
-mod seen;
 mod state;
 mod store;
+mod version_vector;
 mod versions;
 
 pub use effect::{Change, Effect, Effects, Kind, Merging, Step};
@@ -35,7 +35,7 @@ pub use exchange::{Action, Connection, Exchange, Options, PeerState, PeerView, S
 pub use ledger::{Fit, Ledger, Unit};
 pub use message::{Comparison, FORMAT, Message, Status};
 pub use record::Record;
-pub use seen::{Seen, Version, Writer};
 pub use state::State;
 pub use store::{Content, Key, Store};
+pub use version_vector::{Seen, Version, Writer};
 pub use versions::{Value, Versions};

@@ -7,9 +7,9 @@
 use bytes::{Buf, Bytes, BytesMut};
 
 use crate::codec::{Put, Reader};
-use crate::seen::{Seen, Writer};
+use crate::version_vector::{Seen, Writer};
 
-/// Changes with the form or the meaning of messages and units.
+/// Changes with the form or the meaning of messages and batches.
 pub const FORMAT: u8 = 1;
 
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
@@ -19,7 +19,7 @@ pub enum Message {
     /// Why the connection is of no use.
     Refused(String),
     Unit(Bytes),
-    CopyWanted,
+    FullSyncWanted,
     CopyPart(Bytes),
     CopyEnd,
     Publish {
@@ -54,14 +54,14 @@ pub struct Status {
     pub dropped: Seen,
     /// Its report: what no failover can take from it.
     pub safe: Option<Seen>,
-    /// The writers that are connected to it. It needs the units of all others from whoever has them.
+    /// The writers that are connected to it. It needs the batches of all others from whoever has them.
     pub hears: Vec<Writer>,
     pub unix_ms: u64,
     /// By how much the receiver's last status was ahead of the sender's clock.
     pub lead_ms: i64,
-    /// How much of a copy it has taken.
+    /// How much of a full sync it has taken.
     pub copied_bytes: u64,
-    /// It cannot merge a unit that the receiver has sent.
+    /// It cannot merge a batch that the receiver has sent.
     pub is_stuck: bool,
 }
 
@@ -88,7 +88,7 @@ impl Message {
                 (1, &fields)
             }
             Message::Unit(bytes) => (2, bytes),
-            Message::CopyWanted => (3, b""),
+            Message::FullSyncWanted => (3, b""),
             Message::CopyPart(bytes) => (4, bytes),
             Message::CopyEnd => (5, b""),
             Message::Publish { channel, message } => {
@@ -145,7 +145,7 @@ impl Message {
             0 => Message::Status(Box::new(Status::read(from)?)),
             1 => Message::Refused(from.text()?),
             2 => Message::Unit(Bytes::copy_from_slice(from.0)),
-            3 => Message::CopyWanted,
+            3 => Message::FullSyncWanted,
             4 => Message::CopyPart(Bytes::copy_from_slice(from.0)),
             5 => Message::CopyEnd,
             6 => Message::Publish { channel: from.string()?.to_vec(), message: from.string()?.to_vec() },

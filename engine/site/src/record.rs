@@ -5,7 +5,7 @@ use bytes::Bytes;
 
 use crate::codec::{Put, Reader};
 use crate::ledger::Unit;
-use crate::seen::Seen;
+use crate::version_vector::Seen;
 
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub enum Record {
@@ -21,7 +21,7 @@ pub enum Record {
     CopyPart(Bytes),
     /// The parts so far are of no use.
     CopyBroken,
-    /// The copy replaces the dataset. With `keeps_own`, the units that it lacks are applied to it.
+    /// The received dataset replaces this one. With `keeps_own`, the batches that it lacks are applied to it.
     CopyEnd {
         keeps_own: bool,
     },
@@ -34,7 +34,7 @@ impl Record {
     pub fn to_words(&self) -> (&'static [u8], Bytes) {
         let mut out = Vec::new();
         let name: &[u8] = match self {
-            Record::Unit(unit) => return (b"unit", unit.bytes.clone()),
+            Record::Unit(batch) => return (b"unit", batch.bytes.clone()),
             Record::CopyPart(bytes) => return (b"copy-part", bytes.clone()),
             Record::Found(origin) => {
                 out.number(*origin);

@@ -1,4 +1,4 @@
-//! What belongs to the dataset of a site beside its keys, and the unit that its primary is writing.
+//! What belongs to the dataset of a site besides its keys, and the batch that its primary is writing.
 
 use std::collections::VecDeque;
 
@@ -7,13 +7,13 @@ use bytes::Bytes;
 use crate::codec::{Put, Reader};
 use crate::effect::Effect;
 use crate::ledger::{Ledger, Unit};
-use crate::seen::{Seen, Version, Writer};
 use crate::store::Store;
+use crate::version_vector::{Seen, Version, Writer};
 use crate::versions::{Author, Versions};
 
 /// With more periods than this, the newest one grows.
 const PERIODS_MAX: usize = 64;
-/// Capacity of the buffer for one unit that is kept for the next.
+/// Capacity of the buffer for one batch that is kept for the next.
 const KEPT_BYTES_MAX: usize = 256 << 10;
 
 #[derive(Clone, Debug)]
@@ -21,9 +21,9 @@ pub struct State {
     pub ledger: Ledger,
     pub versions: Versions,
     /// Periods that have ended, each with what had been applied at its end. Versions go period by period, in the order
-    /// in which writes were applied here: a value that all have may lie beside one whose removal not all have.
+    /// in which writes were applied here: a value that all have may be concurrent with one whose removal not all have.
     periods: VecDeque<(u64, Seen)>,
-    /// The unit that is being written, without its bytes, and those.
+    /// The batch that is being written, without its bytes, and those.
     open: Option<Unit>,
     written: Vec<u8>,
 }
@@ -35,7 +35,7 @@ impl State {
         State { ledger, versions, periods: VecDeque::new(), open: None, written: Vec::new() }
     }
 
-    /// Begins a unit of this site, unless one is open.
+    /// Begins a batch of this site, unless one is open.
     #[inline]
     pub fn open(&mut self, writer: Writer, site: &str, unix_ms: u64) {
         if self.open.is_some() {
@@ -51,38 +51,38 @@ impl State {
             Some(Unit { version, site, learned, effects_at: self.written.len(), bytes: Bytes::new() });
     }
 
-    /// Adds to the open unit what a command has done to the store.
+    /// Adds to the open batch what a command has done to the store.
     #[inline]
     pub fn note(&mut self, effect: &Effect<'_>) {
         effect.write(&mut self.written);
-        self.versions.note(effect, self.open.as_ref().expect("a unit is open").version);
+        self.versions.note(effect, self.open.as_ref().expect("a batch is open").version);
     }
 
-    /// The size of the open unit.
+    /// The size of the open batch.
     pub fn open_bytes(&self) -> usize {
         self.written.len()
     }
 
-    /// Ends the open unit, if there is one.
+    /// Ends the open batch, if there is one.
     pub fn seal(&mut self) -> Option<Unit> {
-        let mut unit = self.open.take()?;
-        unit.bytes = Bytes::copy_from_slice(&self.written);
+        let mut batch = self.open.take()?;
+        batch.bytes = Bytes::copy_from_slice(&self.written);
         self.written.clear();
         self.written.shrink_to(KEPT_BYTES_MAX);
-        self.ledger.enter(&unit);
-        Some(unit)
+        self.ledger.enter(&batch);
+        Some(batch)
     }
 
-    /// Merges a unit that [`Ledger::fit`] calls the next. `merged` is called after each effect.
+    /// Merges a batch that [`Ledger::fit`] calls the next. `merged` is called after each effect.
     pub fn merge<S: Store>(
         &mut self,
-        unit: &Unit,
+        batch: &Unit,
         store: &mut S,
         mut merged: impl FnMut(&mut S, &Effect<'_>),
     ) {
-        assert!(self.open.is_none(), "a unit names all that its author had seen");
-        let author = Author { version: unit.version, knew: self.ledger.enter(unit) };
-        for effect in unit.effects() {
+        assert!(self.open.is_none(), "a batch names all that its author had seen");
+        let author = Author { version: batch.version, knew: self.ledger.enter(batch) };
+        for effect in batch.effects() {
             self.versions.merge(&effect, author, store);
             merged(store, &effect);
         }

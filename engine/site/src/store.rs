@@ -28,7 +28,7 @@ impl Content {
             .then_some(number)
     }
 
-    /// Sums wrap around, so that their order never counts.
+    /// Sums wrap around, so that they commute.
     pub fn take_step(&mut self, step: Step) {
         match step {
             Step::Add(amount) => {

@@ -1,8 +1,8 @@
-//! A site's primary and the other sites. It dials each of them, and sends its units over that connection. Statuses go
+//! A site's primary and the other sites. It dials each of them, and sends its batches over that connection. Statuses go
 //! both ways over both connections.
 //!
-//! - `admission`: whose connections count; `units`: which units leave, and when one that came is applied;
-//! - `settling`: when versions go; `copies`: founding, joining, and sites that the log does not reach;
+//! - `admission`: whose connections count; `batches`: which batches leave, and when one that came is applied;
+//! - `stability`: when versions are dropped; `full_sync`: founding, joining, and sites that the log does not reach;
 //! - `view`: what an operator is told.
 //!
 //! The calling contract: after any call, apply each [`Exchange::next_record`] while the dataset may change, call
@@ -10,9 +10,9 @@
 //! ends the exchange: close its connections, and begin another one with a new writer.
 
 mod admission;
-mod copies;
-mod settling;
-mod units;
+mod batches;
+mod full_sync;
+mod stability;
 mod view;
 
 use std::collections::{BTreeMap, VecDeque};
@@ -20,13 +20,13 @@ use std::collections::{BTreeMap, VecDeque};
 use squall_base::LogLevel;
 use squall_clock::{Mono, Now};
 
-use self::copies::IncomingCopy;
-use self::settling::Report;
+use self::full_sync::IncomingSync;
+use self::stability::Report;
 pub use self::view::{PeerState, PeerView, Standing};
 use crate::ledger::{Ledger, Unit};
 use crate::message::{Message, Status};
 use crate::record::Record;
-use crate::seen::{Seen, Writer};
+use crate::version_vector::{Seen, Writer};
 
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub struct Options {
@@ -34,7 +34,7 @@ pub struct Options {
     pub peers: Vec<String>,
     pub databases: usize,
     pub log_bytes_max: u64,
-    /// Units leave only when they are safe. So other sites never see a write that a group has not committed.
+    /// Batches leave only when they are safe. So other sites never see a write that a group has not committed.
     pub sends_only_safe: bool,
 }
 
@@ -64,16 +64,16 @@ pub struct Exchange {
     serial: u64,
     /// What no failover can take. `None` while that is not even true of the dataset's origin.
     safe: Option<Seen>,
-    /// No other site has units of this site's earlier writers that this one lacks.
+    /// No other site has batches of this site's earlier writers that this one lacks.
     is_whole: bool,
     /// The site whose dataset an operator wants in place of this one.
     joins: Option<String>,
-    /// What others have settled. A site that lacks some of it has lost data.
-    settled_elsewhere: Seen,
-    copy: Option<IncomingCopy>,
-    /// Parts of a copy were recorded whose end will not come.
-    has_broken_copy: bool,
-    may_settle: bool,
+    /// What is stable at other sites. A site that lacks some of it has lost data.
+    stable_elsewhere: Seen,
+    sync: Option<IncomingSync>,
+    /// Parts of a full sync were recorded whose end will not come.
+    has_broken_sync: bool,
+    may_stabilize: bool,
     /// The first tick.
     began: Option<Mono>,
     /// The last line of the log on each subject, so that none is repeated.
@@ -91,18 +91,18 @@ struct Peer {
     lead_ms: i64,
     /// What went over `dialed`.
     sent: Seen,
-    /// Units that came over `accepted` and wait for their causes.
+    /// Batches that came over `accepted` and wait for their causes.
     waiting: BTreeMap<Writer, VecDeque<Unit>>,
-    /// It has sent a unit that cannot be merged any more.
-    has_late_unit: bool,
+    /// It has sent a batch that cannot be merged any more.
+    has_late_batch: bool,
     /// What it had when it began to hear this writer in place of earlier ones.
     answer: Option<Seen>,
     report: Option<Report>,
-    /// A report that has overtaken units.
+    /// A report that has overtaken batches.
     early_report: Option<Report>,
     /// What this site had when it found that it needs the other's dataset.
     owed: Option<Seen>,
-    wants_copy: bool,
+    wants_full_sync: bool,
     /// Why there is no connection.
     trouble: Option<String>,
 }
@@ -130,10 +130,10 @@ impl Exchange {
             safe: None,
             is_whole: false,
             joins,
-            settled_elsewhere: Seen::default(),
-            copy: None,
-            has_broken_copy: false,
-            may_settle: false,
+            stable_elsewhere: Seen::default(),
+            sync: None,
+            has_broken_sync: false,
+            may_stabilize: false,
             began: None,
             told: BTreeMap::new(),
         }
@@ -153,7 +153,7 @@ impl Exchange {
         self.options = options;
     }
 
-    /// No failover or restart can take these units from the site any more.
+    /// No failover or restart can take these batches from the site any more.
     pub fn secured(&mut self, safe: Seen) {
         self.safe = Some(safe);
     }
@@ -174,18 +174,18 @@ impl Exchange {
         let peer = self.peers.get_mut(&site).expect("it owns the connection");
         let was_connected = peer.connected().is_some();
         if peer.dialed == Some(connection) {
-            (peer.dialed, peer.is_answering, peer.sent, peer.wants_copy) =
+            (peer.dialed, peer.is_answering, peer.sent, peer.wants_full_sync) =
                 (None, false, Seen::default(), false);
         } else {
-            (peer.accepted, peer.waiting, peer.has_late_unit) = (None, BTreeMap::new(), false);
-            self.has_broken_copy |= self.copy.take_if(|copy| copy.from == site).is_some();
+            (peer.accepted, peer.waiting, peer.has_late_batch) = (None, BTreeMap::new(), false);
+            self.has_broken_sync |= self.sync.take_if(|sync| sync.from == site).is_some();
         }
         if was_connected {
             self.tell(&site, LogLevel::Warning, format!("The site {site} is away"));
         }
     }
 
-    /// Returns a message that is not about units and datasets, with the name of its sender.
+    /// Returns a message that is not about batches and datasets, with the name of its sender.
     pub fn receive(
         &mut self,
         connection: Connection,
@@ -204,15 +204,15 @@ impl Exchange {
         };
         match (message, connection) {
             (Message::Refused(reason), _) => self.fail(connection, &reason),
-            (Message::CopyWanted, Connection::Dialed(_)) => peer.wants_copy = peer.is_answering,
+            (Message::FullSyncWanted, Connection::Dialed(_)) => peer.wants_full_sync = peer.is_answering,
             (_, Connection::Dialed(_)) => self.fail(connection, "it sends data over the wrong connection"),
             (Message::Unit(bytes), _) => match Unit::read(bytes) {
-                Some(unit) => peer.waiting.entry(unit.version.writer).or_default().push_back(unit),
+                Some(batch) => peer.waiting.entry(batch.version.writer).or_default().push_back(batch),
                 None => self.fail(connection, "a unit is not understood"),
             },
             (part @ (Message::CopyPart(_) | Message::CopyEnd), _) => {
-                match self.copy.as_mut().filter(|copy| copy.from == *site) {
-                    Some(copy) => copy.take(part),
+                match self.sync.as_mut().filter(|sync| sync.from == *site) {
+                    Some(sync) => sync.take(part),
                     None => self.fail(connection, "it sends a dataset that nobody asked for"),
                 }
             }
@@ -223,12 +223,12 @@ impl Exchange {
 
     /// To be called ten times a second.
     pub fn tick(&mut self, ledger: Option<&Ledger>, now: Now) {
-        self.may_settle = true;
+        self.may_stabilize = true;
         if let Some(ledger) = ledger {
             self.take_reports(ledger);
         }
         self.began.get_or_insert(now.mono);
-        self.ask_for_copy(ledger, now.mono);
+        self.request_full_sync(ledger, now.mono);
         self.tell_changes(ledger, now);
         self.send_statuses(ledger, now);
     }
@@ -244,11 +244,11 @@ impl Exchange {
 
     /// The next change of the dataset.
     pub fn next_record(&mut self, ledger: Option<&Ledger>) -> Option<Record> {
-        if let Some(record) = self.next_copy_record(ledger) {
+        if let Some(record) = self.next_sync_record(ledger) {
             return Some(record);
         }
         let ledger = self.shared(ledger)?;
-        self.next_unit(ledger).map(Record::Unit).or_else(|| self.next_settlement(ledger))
+        self.next_batch(ledger).map(Record::Unit).or_else(|| self.next_stable_record(ledger))
     }
 
     pub fn next_action(&mut self) -> Option<Action> {
@@ -295,8 +295,8 @@ impl Exchange {
             hears: heard.filter_map(|peer| Some(peer.status.as_deref().filter(reaches)?.writer)).collect(),
             unix_ms: now.unix_ms().0,
             lead_ms: self.peers[to].lead_ms,
-            copied_bytes: self.copy.as_ref().map_or(0, |copy| copy.recorded_bytes),
-            is_stuck: self.peers[to].has_late_unit,
+            copied_bytes: self.sync.as_ref().map_or(0, |sync| sync.recorded_bytes),
+            is_stuck: self.peers[to].has_late_batch,
         };
         self.actions.push_back(Action::Send(connection, Message::Status(Box::new(status))));
     }

@@ -111,8 +111,8 @@ impl fmt::Display for PeerState {
 
 impl Exchange {
     pub fn standing(&self, ledger: Option<&Ledger>) -> Standing {
-        match (&self.copy, self.shared(ledger)) {
-            (Some(copy), _) => Standing::Copying(copy.from.clone()),
+        match (&self.sync, self.shared(ledger)) {
+            (Some(sync), _) => Standing::Copying(sync.from.clone()),
             (None, None) => Standing::Joining(self.unaware_sites()),
             (None, Some(_)) if self.may_write(ledger) => Standing::Serving,
             (None, Some(_)) => Standing::Outdated,
@@ -133,7 +133,7 @@ impl Exchange {
                 lag_ms: own
                     .oldest_beyond(&self.options.site, has)
                     .map_or(0, |at| now.unix_ms().0.saturating_sub(at)),
-                // The offset lies between the two leads, since the way takes time.
+                // The offset lies between the two leads, since a message takes time.
                 clock_offset_ms: status.map_or(0, |status| peer.lead_ms.max(0) - status.lead_ms.max(0)),
                 also_counts: counted.filter(|site| !self.counts(site)).cloned().collect(),
             }
@@ -150,7 +150,7 @@ impl Exchange {
         match status.origin {
             None => PeerState::Joining,
             Some(_) if !status.seen.covers(&ledger.settled) => PeerState::Outdated,
-            Some(_) if (is_unreached || status.is_stuck) && self.needs_copy_of(peer, ledger) => {
+            Some(_) if (is_unreached || status.is_stuck) && self.needs_full_sync_from(peer, ledger) => {
                 PeerState::Parted
             }
             Some(_) if is_unreached => PeerState::Joining,

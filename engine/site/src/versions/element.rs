@@ -1,10 +1,10 @@
-//! The values of one element that lie beside each other, and what a client sees of them.
+//! An element as a multi-value register: its concurrent values, and what a client sees of them.
 
 use super::Author;
 use crate::codec::{Put, Reader};
 use crate::effect::{Merging, Step};
-use crate::seen::Version;
 use crate::store::{Content, Store};
+use crate::version_vector::Version;
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Value {

@@ -10,13 +10,13 @@ use super::element::{Element, Value};
 use super::name::Name;
 use crate::codec::{Put, Reader};
 use crate::effect::{Change, Kind, Merging};
-use crate::seen::Version;
 use crate::store::{Content, Key, Store};
+use crate::version_vector::Version;
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct KeyVersions {
     pub elements: BTreeMap<(Kind, Name), Element>,
-    /// Expiry times beside each other. They outlast the key, since an element may be on its way.
+    /// Concurrent expiry times. They outlast the key, since an element may be on its way.
     times: Vec<(Version, Option<u64>)>,
     times_period: u64,
 }
@@ -91,7 +91,7 @@ impl KeyVersions {
     }
 }
 
-/// A key while a change of a unit merges into it.
+/// A key while a change of a batch merges into it.
 pub(super) struct Merge<'a, S> {
     pub key: Key<'a>,
     pub versions: &'a mut KeyVersions,
@@ -107,7 +107,7 @@ impl<S: Store> Merge<'_, S> {
         if let Some((_, time @ Some(_))) = head
             && self.versions.times.is_empty()
         {
-            self.versions.times.push((Version::SETTLED, time));
+            self.versions.times.push((Version::STABLE, time));
         }
         match change {
             Change::Set { bytes, expires } => {
@@ -145,7 +145,7 @@ impl<S: Store> Merge<'_, S> {
         self.versions.times_period = self.period;
     }
 
-    /// Of times that were set at once the latest counts.
+    /// Of concurrent times the latest counts.
     pub fn show_time(&mut self) {
         let Some((_, shown)) = self.store.head(self.key) else {
             self.versions.times_period = self.period;
@@ -156,7 +156,7 @@ impl<S: Store> Merge<'_, S> {
         if latest != shown {
             self.store.set_expiry(self.key, latest);
         }
-        self.versions.times.retain(|(version, _)| *version != Version::SETTLED);
+        self.versions.times.retain(|(version, _)| *version != Version::STABLE);
     }
 
     /// Removes what the author had seen, unless it is of the kind `spared`, and takes the rest out of the store.
@@ -193,7 +193,7 @@ impl<S: Store> Merge<'_, S> {
                 return self.store.step(self.key, kind, name, step);
             }
             let on =
-                if on == Version::SETTLED { element.fold_seen(self.author, self.store) } else { Some(on) };
+                if on == Version::STABLE { element.fold_seen(self.author, self.store) } else { Some(on) };
             let counts = on.is_some_and(|on| element.take_step(on, step));
             *self.conflicts += u64::from(!counts);
             // A long string is not put together anew for one bit.

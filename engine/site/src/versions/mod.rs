@@ -1,10 +1,10 @@
-//! The versions of the values that not every site is known to have, and how effects merge by them.
+//! The versions of the values that not every site is known to have, and how effects merge by them (observed-remove).
 //!
 //! ```text
-//! put v         drop the values that the author had seen; lay v beside the rest
+//! put v         drop the values that the author had seen; keep v with the concurrent ones
 //! remove        the same without v
 //! add n to p    if p is here, or has no version any more, add n; otherwise nothing
-//! shown         the newest value, and all counters beside it
+//! shown         the newest value, and all concurrent counters
 //! ```
 
 mod element;
@@ -23,10 +23,10 @@ use self::key::{KeyVersions, Merge};
 use self::name::Name;
 use crate::codec::{Put, Reader};
 use crate::effect::{Change, Effect, Kind, Step};
-use crate::seen::{Seen, Version};
 use crate::store::{Key, Store};
+use crate::version_vector::{Seen, Version};
 
-/// The unit that is being merged, and what its author had seen.
+/// The batch that is being merged, and what its author had seen.
 #[derive(Clone, Copy)]
 pub(crate) struct Author<'a> {
     pub version: Version,
@@ -97,10 +97,10 @@ impl Versions {
     /// The version on which a step of this site counts. `None` if the result has to be sent in its place.
     pub fn base_of(&self, key: Key<'_>, kind: Kind, element: &[u8], step: Step) -> Option<Version> {
         match self.find(key) {
-            None => Some(Version::SETTLED),
+            None => Some(Version::STABLE),
             Some(Form::Set { version, .. }) => Some(*version),
             Some(Form::General(versions)) => match versions.elements.get(&(kind, element.into())) {
-                None => Some(Version::SETTLED),
+                None => Some(Version::STABLE),
                 Some(element) => element.base_of(step),
             },
         }

@@ -13,10 +13,10 @@ use crate::one_key::Data;
 
 #[derive(Clone)]
 struct World {
-    /// Each with a hash of the order in which it has got its units.
+    /// Each with a hash of the order in which it has got its batches.
     sites: Vec<(Rc<Data>, u64)>,
     writes: Rc<Vec<Write>>,
-    units: Rc<Vec<Unit>>,
+    batches: Rc<Vec<Unit>>,
 }
 
 fn hash(value: impl Hash) -> u64 {
@@ -28,7 +28,7 @@ fn hash(value: impl Hash) -> u64 {
 impl World {
     fn with(mut self, at: usize, mut data: Data) -> World {
         data.check(&self.writes);
-        // Each unit has a period of its own, so that versions go as early as they may.
+        // Each batch has a period of its own, so that versions go as early as they may.
         data.state.settle(&Seen::default(), &Seen::default());
         let ((before, order), seen) = (&self.sites[at], &data.state.ledger.seen);
         let hash = if before.state.ledger.seen == *seen { *order } else { hash((order, seen)) };
@@ -41,24 +41,24 @@ impl World {
         for command in commands {
             let (mut world, mut data) = (self.clone(), own.clone());
             let clock = self.writes.len() as u64 + if at == 0 { ahead_ms } else { 0 };
-            if let Some(unit) =
+            if let Some(batch) =
                 data.write(*command, ("", Writer(at as u64 + 1)), clock, Rc::make_mut(&mut world.writes))
             {
-                Rc::make_mut(&mut world.units).push(unit);
+                Rc::make_mut(&mut world.batches).push(batch);
                 next.push(world.with(at, data));
             }
         }
         // A report follows the writes that its site has made before it.
         let mut everywhere = own.state.ledger.seen.clone();
         self.sites.iter().for_each(|(other, _)| everywhere.intersect(&other.state.ledger.seen));
-        for (unit, write) in self.units.iter().zip(self.writes.iter()) {
-            match own.state.ledger.fit(unit) {
+        for (batch, write) in self.batches.iter().zip(self.writes.iter()) {
+            match own.state.ledger.fit(batch) {
                 Fit::Known => continue,
                 Fit::Late => panic!("a version was dropped too early"),
                 Fit::Early => {}
                 Fit::Next => {
                     let mut data = own.clone();
-                    data.merge(unit);
+                    data.merge(batch);
                     next.push(self.clone().with(at, data));
                 }
             }
@@ -77,13 +77,16 @@ impl World {
 /// `ahead_ms`: by how many writes the first site's clock is wrong.
 fn explore(sites: usize, writes: usize, commands: &[Command], ahead_ms: u64) {
     let writes = writes + usize::from(crate::is_long());
-    let first =
-        World { sites: vec![(Rc::new(Data::new(0)), 0); sites], writes: Rc::default(), units: Rc::default() };
+    let first = World {
+        sites: vec![(Rc::new(Data::new(0)), 0); sites],
+        writes: Rc::default(),
+        batches: Rc::default(),
+    };
     let (mut open, mut known) = (vec![first], BTreeSet::new());
     while let Some(world) = open.pop() {
         if known.insert(hash((
             world.sites.iter().map(|(data, order)| (order, data.versions())).collect::<Vec<_>>(),
-            &world.units,
+            &world.batches,
         ))) {
             let commands = if world.writes.len() < writes { commands } else { &[] };
             (0..sites).for_each(|at| world.steps_of(at, commands, ahead_ms, &mut open));

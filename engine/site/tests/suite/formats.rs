@@ -7,13 +7,13 @@ use squall_site::{Comparison, FORMAT, Message, Record, State, Status, Unit, Writ
 use crate::meaning::{Command, STRING, X};
 use crate::one_key::Data;
 
-/// A dataset with values of two kinds, and its last unit.
+/// A dataset with values of two kinds, and its last batch.
 fn sample() -> (Data, Unit) {
     let (mut one, mut other, mut writes) = (Data::new(7), Data::new(7), Vec::new());
     one.write(Command::Put(STRING), ("a", Writer(1)), 5, &mut writes);
-    let unit = other.write(Command::Increment(X), ("b", Writer(2)), 6, &mut writes).expect("a write");
-    one.merge(&unit);
-    (one, unit)
+    let batch = other.write(Command::Increment(X), ("b", Writer(2)), 6, &mut writes).expect("a write");
+    one.merge(&batch);
+    (one, batch)
 }
 
 fn damaged(bytes: &[u8]) -> impl Iterator<Item = Vec<u8>> {
@@ -24,7 +24,7 @@ fn damaged(bytes: &[u8]) -> impl Iterator<Item = Vec<u8>> {
 
 #[test]
 fn messages_are_read_as_they_were_written() {
-    let (data, unit) = sample();
+    let (data, batch) = sample();
     let seen = data.state.ledger.seen;
     let status = Status {
         site: "a".into(),
@@ -37,7 +37,7 @@ fn messages_are_read_as_they_were_written() {
         Comparison { different_slots: vec![3], skipped_slots: 1, keys: vec![(0, b"k".to_vec(), 9)] };
     for message in [
         Message::Status(Box::new(status)),
-        Message::Unit(unit.bytes),
+        Message::Unit(batch.bytes),
         Message::Check { number: 1, seen, digests: vec![u64::MAX; 20] },
         Message::Checked { number: 1, comparison },
         Message::CopyEnd,
@@ -53,9 +53,9 @@ fn messages_are_read_as_they_were_written() {
 
 #[test]
 fn stored_forms_stay_what_they_are() {
-    let (data, unit) = sample();
-    assert_eq!(&unit.bytes[..], b"\x06\x02\x01\x01b\0\0\x01k\x01\x01\x01x\x012\0\x01\0\x01k\x06");
-    damaged(&unit.bytes).for_each(|bytes| drop(Record::from_words(b"unit", &bytes)));
+    let (data, batch) = sample();
+    assert_eq!(&batch.bytes[..], b"\x06\x02\x01\x01b\0\0\x01k\x01\x01\x01x\x012\0\x01\0\x01k\x06");
+    damaged(&batch.bytes).for_each(|bytes| drop(Record::from_words(b"unit", &bytes)));
     let bytes = data.encoded();
     damaged(&bytes).for_each(|bytes| drop(State::read(&mut Reader(&bytes), 0)));
     let state = State::read(&mut Reader(&bytes), 3).expect("it is whole");

@@ -130,13 +130,13 @@ impl Data {
         if begins_or_ends_key && matches!(change, Change::Put { .. } | Change::Remove { .. }) {
             self.state.note(&Effect { key: KEY, change: Change::DropExpiry });
         }
-        let unit = self.state.seal()?;
-        writes.push(Write { command, amount, version: unit.version, knew, on, begins_or_ends_key });
-        Some(unit)
+        let batch = self.state.seal()?;
+        writes.push(Write { command, amount, version: batch.version, knew, on, begins_or_ends_key });
+        Some(batch)
     }
 
-    pub fn merge(&mut self, unit: &Unit) {
-        self.state.merge(unit, &mut self.store, |_, _| {});
+    pub fn merge(&mut self, batch: &Unit) {
+        self.state.merge(batch, &mut self.store, |_, _| {});
     }
 
     fn known<'w>(&self, writes: &'w [Write]) -> Vec<&'w Write> {

@@ -152,7 +152,7 @@ impl World {
         let mut data = self.data(at).unwrap_or_else(|| Data::new(0));
         match record {
             Record::Found(origin) => data = Data::new(*origin),
-            Record::Unit(unit) => data.merge(unit),
+            Record::Unit(batch) => data.merge(batch),
             Record::Settle { settled, dropped } => assert!(data.state.settle(settled, dropped)),
             Record::CopyPart(bytes) => return self.sites[at].copy = usize::from(bytes[0]),
             Record::CopyBroken | Record::Leave => return,
@@ -164,7 +164,7 @@ impl World {
                 let own = std::mem::replace(&mut data, self.copies[self.sites[at].copy].clone());
                 match own.state.ledger.units_for(&data.state.ledger) {
                     _ if !keeps_own => {}
-                    Some(units) => units.iter().for_each(|unit| data.merge(unit)),
+                    Some(batches) => batches.iter().for_each(|batch| data.merge(batch)),
                     None => return self.sites[at].exchange.refuse_copy("it lacks writes"),
                 }
             }
@@ -189,7 +189,7 @@ impl World {
             let part = Message::CopyPart(vec![self.copies.len() as u8].into());
             actions.extend([part, Message::CopyEnd].map(|message| Action::Send(to, message)));
             self.copies.extend(self.data(at));
-            // A node ends a copy when all of it is safe.
+            // A node ends a full sync when all of it is safe.
             self.secure(at);
         }
         for action in actions {

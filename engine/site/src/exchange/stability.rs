@@ -1,18 +1,18 @@
-//! When versions go, and units leave the log: when every site has reported that it has them for good.
+//! Causal stability: versions are dropped, and batches leave the log, when every site has reported them as safe.
 
 use super::Exchange;
 use crate::ledger::Ledger;
 use crate::message::Status;
 use crate::record::Record;
-use crate::seen::Seen;
+use crate::version_vector::Seen;
 
 #[derive(Clone, Debug)]
 pub(super) struct Report {
     safe: Seen,
-    /// The report counts when these units are here. Some of them were written without `safe` in sight.
+    /// The report counts when these batches are here. Some of them are concurrent with `safe`.
     after: Seen,
     unix_ms: u64,
-    /// The sites from which its sender still took units.
+    /// The sites from which its sender still took batches.
     peers: Vec<String>,
 }
 
@@ -24,7 +24,7 @@ impl Report {
 }
 
 impl Exchange {
-    /// A new writer reports nothing while a unit of an earlier one may still turn up.
+    /// A new writer reports nothing while a batch of an earlier one may still turn up.
     pub(super) fn own_report(&self, ledger: Option<&Ledger>) -> Option<&Seen> {
         self.safe.as_ref().filter(|_| self.is_whole && self.may_write(ledger))
     }
@@ -62,8 +62,8 @@ impl Exchange {
         self.reports().map_or(0, earliest)
     }
 
-    pub(super) fn next_settlement(&mut self, ledger: &Ledger) -> Option<Record> {
-        if std::mem::take(&mut self.may_settle)
+    pub(super) fn next_stable_record(&mut self, ledger: &Ledger) -> Option<Record> {
+        if std::mem::take(&mut self.may_stabilize)
             && let (Some(own), Some(reports)) = (self.own_report(Some(ledger)), self.reports())
         {
             let mut settled = own.clone();

@@ -1,4 +1,4 @@
-//! Writers, the versions that they give, and sets of their units.
+//! Writers, the versions that they give, and version vectors.
 
 use crate::codec::{Put, Reader};
 
@@ -14,13 +14,13 @@ impl Writer {
         Writer(era << RANDOM_BITS | random & ((1 << RANDOM_BITS) - 1))
     }
 
-    /// Greater than that of all earlier writers of its site whose units it had.
+    /// Greater than that of all earlier writers of its site whose batches it had.
     pub fn era(self) -> u64 {
         self.0 >> RANDOM_BITS
     }
 }
 
-/// The unit that put a value. Of two versions the greater one is the newer.
+/// The batch that put a value. Of two versions the greater one is the newer.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct Version {
     pub unix_ms: u64,
@@ -30,7 +30,7 @@ pub struct Version {
 
 impl Version {
     /// In place of a version that was dropped. Everybody has seen it.
-    pub const SETTLED: Version = Version { unix_ms: 0, writer: Writer(0), number: 0 };
+    pub const STABLE: Version = Version { unix_ms: 0, writer: Writer(0), number: 0 };
 
     pub(crate) fn write(self, out: &mut Vec<u8>) {
         [self.unix_ms, self.writer.0, self.number].into_iter().for_each(|number| out.number(number));
@@ -41,7 +41,7 @@ impl Version {
     }
 }
 
-/// A set of units: for each writer, those up to a number.
+/// A version vector, as a set of batches: for each writer, those up to a number.
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Default)]
 pub struct Seen(Vec<(Writer, u64)>);
 
@@ -62,7 +62,7 @@ impl Seen {
         self.0.iter().copied()
     }
 
-    /// Adds the units of `writer` up to `number`.
+    /// Adds the batches of `writer` up to `number`.
     pub fn raise(&mut self, writer: Writer, number: u64) {
         match self.find(writer) {
             Ok(at) => self.0[at].1 = self.0[at].1.max(number),
@@ -85,7 +85,7 @@ impl Seen {
         Seen(self.iter().filter(|(writer, number)| other.of(*writer) < *number).collect())
     }
 
-    /// How many of these units `other` lacks.
+    /// How many of these batches `other` lacks.
     pub fn count_beyond(&self, other: &Seen) -> u64 {
         self.iter()
             .map(|(writer, number)| number.saturating_sub(other.of(writer)))

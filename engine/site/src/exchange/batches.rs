@@ -1,13 +1,13 @@
-//! Units on their way. A writer sends its own to each site. It also sends those of every writer that the site does not
+//! Batches on their way. A writer sends its own to each site. It also sends those of every writer that the site does not
 //! hear: a site that is cut off from that one, or a primary that is gone. So a new primary gets back what its site has
 //! lost.
 
 use super::{Action, Exchange};
 use crate::ledger::{Fit, Ledger, Unit};
 use crate::message::Message;
-use crate::seen::Seen;
+use crate::version_vector::Seen;
 
-/// How much of one writer may be on its way to a site, or wait there. Each writer has its own window, so that units
+/// How much of one writer may be on its way to a site, or wait there. Each writer has its own window, so that batches
 /// which wait never keep their causes out.
 const WINDOW_BYTES: u64 = 16 << 20;
 
@@ -26,12 +26,12 @@ impl Exchange {
                 if !is_needed || first > last {
                     continue;
                 }
-                // Units that are on their way may have left the log.
+                // Batches that are on their way may have left the log.
                 let oldest = applied.max(ledger.dropped.of(writer)) + 1;
                 let Some((_, begin)) = ledger.logged(writer, oldest) else { continue };
                 for number in first..=last {
-                    let unit = ledger.logged(writer, number).filter(|(_, end)| end - begin <= WINDOW_BYTES);
-                    let Some((bytes, _)) = unit else { break };
+                    let batch = ledger.logged(writer, number).filter(|(_, end)| end - begin <= WINDOW_BYTES);
+                    let Some((bytes, _)) = batch else { break };
                     self.actions.push_back(Action::Send(connection, Message::Unit(bytes.clone())));
                     peer.sent.raise(writer, number);
                 }
@@ -39,28 +39,28 @@ impl Exchange {
         }
     }
 
-    /// A unit whose causes are here.
-    pub(super) fn next_unit(&mut self, ledger: &Ledger) -> Option<Unit> {
+    /// A batch whose causes are here.
+    pub(super) fn next_batch(&mut self, ledger: &Ledger) -> Option<Unit> {
         for peer in self.peers.values_mut() {
-            for units in peer.waiting.values_mut() {
-                while let Some(unit) = units.front() {
-                    match ledger.fit(unit) {
-                        Fit::Known => drop(units.pop_front()),
-                        Fit::Next => return units.pop_front(),
+            for batches in peer.waiting.values_mut() {
+                while let Some(batch) = batches.front() {
+                    match ledger.fit(batch) {
+                        Fit::Known => drop(batches.pop_front()),
+                        Fit::Next => return batches.pop_front(),
                         Fit::Early => break,
                         Fit::Late => {
-                            peer.has_late_unit = true;
+                            peer.has_late_batch = true;
                             break;
                         }
                     }
                 }
             }
-            peer.waiting.retain(|_, units| !units.is_empty());
+            peer.waiting.retain(|_, batches| !batches.is_empty());
         }
         None
     }
 
-    /// How many other sites have said that they have these units.
+    /// How many other sites have said that they have these batches.
     pub fn sites_with(&self, seen: &Seen) -> usize {
         let statuses = self.peers.values().filter_map(|peer| peer.status.as_ref());
         statuses.filter(|status| status.origin.is_some() && status.seen.covers(seen)).count()

@@ -1,4 +1,4 @@
-//! Whole datasets. A site takes one when it has none, when it has lost data, and when units cannot bring it up to date.
+//! Full syncs. A site takes one when it has no dataset, when it has lost data, and when batches cannot bring it up to date.
 //! Only an operator makes it take one that lacks writes which it has.
 
 use std::collections::VecDeque;
@@ -15,14 +15,14 @@ use crate::record::Record;
 const CONNECTING_TIME: Nanos = Nanos::from_secs(5);
 
 #[derive(Clone, Debug, Default)]
-pub(super) struct IncomingCopy {
+pub(super) struct IncomingSync {
     pub from: String,
     parts: VecDeque<Bytes>,
     is_complete: bool,
     pub recorded_bytes: u64,
 }
 
-impl IncomingCopy {
+impl IncomingSync {
     pub fn take(&mut self, message: Message) {
         match message {
             Message::CopyPart(bytes) => self.parts.push_back(bytes),
@@ -34,7 +34,7 @@ impl IncomingCopy {
 impl Exchange {
     /// Whether the site has all values whose versions others have dropped. A write without them could not be merged.
     pub fn may_write(&self, ledger: Option<&Ledger>) -> bool {
-        self.shared(ledger).is_some_and(|ledger| ledger.seen.covers(&self.settled_elsewhere))
+        self.shared(ledger).is_some_and(|ledger| ledger.seen.covers(&self.stable_elsewhere))
     }
 
     /// The sites that may still drop versions without this writer's word.
@@ -49,8 +49,8 @@ impl Exchange {
         sites
     }
 
-    /// Whether the peer has units that can come here in no other way than with its dataset.
-    pub(super) fn needs_copy_of(&self, peer: &Peer, ledger: &Ledger) -> bool {
+    /// Whether the peer has batches that can come here in no other way than with its dataset.
+    pub(super) fn needs_full_sync_from(&self, peer: &Peer, ledger: &Ledger) -> bool {
         let Some(status) = peer.connected() else { return false };
         let is_logged = |writer, number| {
             let has = |other: &Status| {
@@ -58,59 +58,59 @@ impl Exchange {
             };
             self.peers.values().filter_map(Peer::connected).any(has)
         };
-        peer.has_late_unit
+        peer.has_late_batch
             || status.dropped.beyond(&ledger.seen).iter().any(|(writer, number)| !is_logged(writer, number))
     }
 
-    /// Whether a site is about to connect, whose log may make a copy needless. Each copy ends all connections, so a site
-    /// that did not wait would take the dataset of its nearest peer over and over.
+    /// Whether a site is about to connect, whose log may make a full sync needless. Each full sync ends all connections,
+    /// so a site that did not wait would take the dataset of its nearest peer over and over.
     fn awaits_a_log(&self, now: Mono) -> bool {
         let is_recent =
             |peer: &Peer| peer.heard_at.or(self.began).is_some_and(|at| now < at + CONNECTING_TIME);
         self.peers.values().any(|peer| peer.connected().is_none() && is_recent(peer))
     }
 
-    pub(super) fn ask_for_copy(&mut self, ledger: Option<&Ledger>, now: Mono) {
+    pub(super) fn request_full_sync(&mut self, ledger: Option<&Ledger>, now: Mono) {
         let waits =
             if self.may_write(ledger) { self.awaits_a_log(now) } else { !self.unaware_sites().is_empty() };
-        if self.copy.is_some() || waits {
+        if self.sync.is_some() || waits {
             return;
         }
         for site in self.options.peers.clone() {
             let ledger = self.shared(ledger);
-            let needs = ledger.is_some_and(|ledger| self.needs_copy_of(&self.peers[&site], ledger));
+            let needs = ledger.is_some_and(|ledger| self.needs_full_sync_from(&self.peers[&site], ledger));
             let peer = self.peers.get_mut(&site).expect("it is listed");
             peer.owed = ledger
                 .filter(|_| needs)
                 .map(|ledger| peer.owed.take().unwrap_or_else(|| ledger.seen.clone()));
             let (Some(status), Some(connection)) = (peer.connected(), peer.accepted) else { continue };
-            let is_giver = match (ledger, &peer.owed) {
+            let is_source = match (ledger, &peer.owed) {
                 (None, _) => self.joins.as_ref().is_none_or(|named| *named == site),
                 (Some(ledger), Some(owed)) => status.seen.covers(owed) && status.seen.covers(&ledger.dropped),
                 (Some(_), None) => false,
             };
-            if is_giver && status.origin.is_some() && status.seen.covers(&self.settled_elsewhere) {
-                self.actions.push_back(Action::Send(connection, Message::CopyWanted));
-                self.copy = Some(IncomingCopy { from: site, ..IncomingCopy::default() });
+            if is_source && status.origin.is_some() && status.seen.covers(&self.stable_elsewhere) {
+                self.actions.push_back(Action::Send(connection, Message::FullSyncWanted));
+                self.sync = Some(IncomingSync { from: site, ..IncomingSync::default() });
                 return;
             }
         }
     }
 
-    pub(super) fn next_copy_record(&mut self, ledger: Option<&Ledger>) -> Option<Record> {
-        if std::mem::take(&mut self.has_broken_copy) {
+    pub(super) fn next_sync_record(&mut self, ledger: Option<&Ledger>) -> Option<Record> {
+        if std::mem::take(&mut self.has_broken_sync) {
             return Some(Record::CopyBroken);
         }
         let keeps_own = self.shared(ledger).is_some();
-        let Some(copy) = &mut self.copy else {
+        let Some(sync) = &mut self.sync else {
             return (ledger.is_none() && self.is_founder()).then_some(Record::Found(self.writer.0));
         };
-        match copy.parts.pop_front() {
+        match sync.parts.pop_front() {
             Some(part) => {
-                copy.recorded_bytes += part.len() as u64;
+                sync.recorded_bytes += part.len() as u64;
                 Some(Record::CopyPart(part))
             }
-            None => std::mem::take(&mut copy.is_complete).then_some(Record::CopyEnd { keeps_own }),
+            None => std::mem::take(&mut sync.is_complete).then_some(Record::CopyEnd { keeps_own }),
         }
     }
 
@@ -121,9 +121,9 @@ impl Exchange {
             && self.unaware_sites().is_empty()
     }
 
-    /// A record of the copy could not be applied.
+    /// A record of the full sync could not be applied.
     pub fn refuse_copy(&mut self, reason: &str) {
-        let Some(peer) = self.copy.as_ref().and_then(|copy| self.peers.get_mut(&copy.from)) else { return };
+        let Some(peer) = self.sync.as_ref().and_then(|sync| self.peers.get_mut(&sync.from)) else { return };
         peer.owed = None;
         if let Some(connection) = peer.accepted {
             self.fail(connection, &format!("the dataset cannot be used: {reason}"));
@@ -133,12 +133,12 @@ impl Exchange {
     /// A connection over which the dataset is to be sent now. Its origin has to be safe: a founder that lost it would
     /// choose another one.
     pub fn take_copy_request(&mut self) -> Option<Connection> {
-        let peer = self.peers.values_mut().find(|peer| peer.wants_copy && self.safe.is_some())?;
-        peer.wants_copy = false;
+        let peer = self.peers.values_mut().find(|peer| peer.wants_full_sync && self.safe.is_some())?;
+        peer.wants_full_sync = false;
         peer.dialed
     }
 
-    /// How much of a copy has been taken at the other end. `None` if the connection has ended.
+    /// How much of a full sync has been taken at the other end. `None` if the connection has ended.
     pub fn copied_bytes(&self, connection: Connection) -> Option<u64> {
         Some(self.peers[self.owner(connection)?].status.as_ref()?.copied_bytes)
     }
