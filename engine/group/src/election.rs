@@ -1,6 +1,6 @@
-//! Elections. A candidate first asks whether it would win, which changes nothing at a voter, so that a member that
-//! comes back from a partition does not depose a healthy primary. Then it votes for itself and asks for votes in a new
-//! term. A vote goes to one candidate a term, and only to data that is not behind the voter's.
+//! Leader election. A candidate begins with a pre-vote, which changes nothing at a voter, so that a member that comes
+//! back from a partition does not depose a healthy primary. Then it votes for itself and asks for votes in a new term.
+//! A vote goes to one candidate a term, and only to data that is not behind the voter's.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -63,7 +63,7 @@ impl Group {
             self.promise.stands_at = now + self.options.timeout;
             return self.warn_once("No term is left for another election: found the group anew".to_owned());
         }
-        let retry_at = now + self.beat_period() + self.jitter();
+        let retry_at = now + self.heartbeat_period() + self.jitter();
         let supporters = if self.is_short() { BTreeSet::new() } else { BTreeSet::from([me]) };
         let stage = Stage::Asking { supporters, answers: BTreeMap::new() };
         self.role = Role::Candidate(Election { term, stage, retry_at });
@@ -72,7 +72,7 @@ impl Group {
         }
         let end = self.end;
         for member in self.peers() {
-            self.send_to(member, Message::Ask { term, end });
+            self.send_to(member, Message::PreVote { term, end });
         }
         self.count_supporters();
     }
@@ -105,13 +105,13 @@ impl Group {
         }
         if yes {
             // The request for the vote follows when the candidate's disk has its own.
-            self.promise.stands_at = self.promise.stands_at.max(self.now + self.patience());
+            self.promise.stands_at = self.promise.stands_at.max(self.now + self.election_timeout());
         }
         if let Some(address) = self.address_of(from) {
             self.answered.insert(address, (term, self.end));
         }
         let (own, end, past) = (self.term(), self.end, self.past());
-        self.send(from, Message::Answer { term, yes, own, end, past });
+        self.send(from, Message::PreVoteReply { term, yes, own, end, past });
     }
 
     pub(crate) fn answered(
@@ -147,14 +147,14 @@ impl Group {
         let own = self.own_address().cloned().expect("a candidate belongs to a group");
         // The former primary serves nobody meanwhile, and goes on if nobody is elected within this time.
         let is_released = matches!(reason, VoteReason::Released(_));
-        let patience = if is_released { self.options.timeout } else { self.patience() };
+        let timeout = if is_released { self.options.timeout } else { self.election_timeout() };
         let Role::Candidate(election) = &mut self.role else { unreachable!("a candidate asks for votes") };
         let term = election.term;
         election.stage = match by_all {
             true => Stage::VotingByAll { voters: BTreeSet::from([own]) },
             false => Stage::Voting { voters: BTreeSet::from([me]) },
         };
-        election.retry_at = now + patience;
+        election.retry_at = now + timeout;
         self.change(|stored| {
             (stored.term, stored.vote) = (term, Some(me));
             stored.recovers_in = by_all.then_some(term);
@@ -196,15 +196,16 @@ impl Group {
         });
         // This member's own disk may delay the vote. It must not stand against the candidate before the vote arrives.
         self.failed_elections = self.failed_elections.saturating_add(u32::from(vote.is_none()));
-        self.promise.stands_at = self.now + (self.options.timeout + self.jitter()).max(self.patience());
+        self.promise.stands_at =
+            self.now + (self.options.timeout + self.jitter()).max(self.election_timeout());
         self.send_when_stored(from, Message::Vote { term });
         self.store();
     }
 
     /// How long a candidate waits for votes. A vote waits for two disks. Where they are slow, the next request, or that
     /// of another candidate, would always overtake the votes.
-    fn patience(&mut self) -> Nanos {
-        let usual = self.beat_period().0 + self.jitter().0;
+    fn election_timeout(&mut self) -> Nanos {
+        let usual = self.heartbeat_period().0 + self.jitter().0;
         Nanos(usual.saturating_mul(1 << self.failed_elections.min(DOUBLINGS_MAX)))
     }
 

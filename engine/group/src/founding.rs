@@ -18,7 +18,7 @@ const MEMBERS_MIN: usize = 3;
 /// How old a hello may be that counts for the founding.
 const HELLO_AGE_MAX: Nanos = Nanos::from_secs(1);
 /// How long the others may take to start before the log names them.
-const START_PATIENCE: Nanos = Nanos::from_secs(2);
+const START_TIMEOUT: Nanos = Nanos::from_secs(2);
 
 #[derive(Clone, Debug)]
 pub(crate) struct Founding {
@@ -39,7 +39,7 @@ impl Founding {
 
 impl Group {
     pub(crate) fn look_for_group(&mut self) {
-        let (now, period) = (self.now, self.beat_period());
+        let (now, period) = (self.now, self.heartbeat_period());
         let Role::Founding(founding) = &mut self.role else { unreachable!("a server without a group") };
         if now < founding.next_hello {
             return;
@@ -64,7 +64,7 @@ impl Group {
     /// Names the servers that do not answer, once they had time to start.
     fn tell_missing(&mut self) {
         let Role::Founding(founding) = &self.role else { return };
-        if self.now.since(founding.since) < START_PATIENCE || founding.has_found_group {
+        if self.now.since(founding.since) < START_TIMEOUT || founding.has_found_group {
             return;
         }
         let is_fresh = |address: &Address| {

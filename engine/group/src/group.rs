@@ -38,7 +38,7 @@ pub enum GroupEvent {
     },
     /// Replace `group.conf`. The answer is `stored` or `store_failed`.
     Store(String),
-    /// This member is the primary of this term: it takes the role, and writes the record as its first unit.
+    /// This member is the primary of this term: it takes the role, and writes the record as its first entry.
     Lead(Record),
     /// Write the record: the list of members changes.
     Write(Record),
@@ -255,18 +255,18 @@ impl Group {
         }
         match message {
             Message::Hello(_) | Message::Welcome { .. } => {}
-            Message::Ask { term, end } => self.asked(from, term, end),
-            Message::Answer { term, yes, own, end, past } => {
+            Message::PreVote { term, end } => self.asked(from, term, end),
+            Message::PreVoteReply { term, yes, own, end, past } => {
                 self.answered(from, is_short, term, yes, own, Remains { end, past });
             }
             Message::RequestVote { term, end, reason } => self.vote_requested(from, term, end, reason),
             Message::Vote { term } => self.voted(from, term),
             Message::Outdated { term } => self.outdated(term),
-            Message::Beat { term, beat, committed, timeout_ms, reports } => {
-                self.beat(from, term, beat, committed, Nanos::from_millis(timeout_ms));
+            Message::Heartbeat { term, heartbeat, committed, timeout_ms, reports } => {
+                self.heartbeat(from, term, heartbeat, committed, Nanos::from_millis(timeout_ms));
                 self.reports = reports;
             }
-            Message::Heard { term, beat } => self.heard(from, is_short, term, beat),
+            Message::HeartbeatReply { term, heartbeat } => self.heard(from, is_short, term, heartbeat),
             Message::Holds { term, offset } => self.holds(from, is_short, term, offset),
             Message::RequestPlace { term } => self.place_requested(from, term),
             Message::TakeOver(released) => self.take_over(from, released),
@@ -290,7 +290,7 @@ impl Group {
             Role::Founding(founding) => Some(founding.next_hello),
             Role::Replica(_) => Some(self.stands_at()),
             Role::Candidate(election) => Some(election.retry_at),
-            Role::Primary(leading) => Some(leading.next_beat),
+            Role::Primary(leading) => Some(leading.next_heartbeat),
         };
         soonest([role, self.storage.next_timeout()])
     }
@@ -510,7 +510,7 @@ impl Group {
     }
 
     pub(crate) fn envelope(&self, message: Message) -> Envelope {
-        let is_acknowledgement = matches!(message, Message::Holds { .. } | Message::Heard { .. });
+        let is_acknowledgement = matches!(message, Message::Holds { .. } | Message::HeartbeatReply { .. });
         Envelope {
             group: self.stored.as_ref().map(|stored| stored.group),
             from: self.me(),
@@ -557,8 +557,8 @@ impl Group {
         Nanos(self.rng.next_u64() % (self.options.timeout.0 / 4).max(1))
     }
 
-    /// How often the primary beats.
-    pub(crate) fn beat_period(&self) -> Nanos {
+    /// How often the primary sends a heartbeat.
+    pub(crate) fn heartbeat_period(&self) -> Nanos {
         Nanos((self.options.timeout.0 / 8).max(1))
     }
 

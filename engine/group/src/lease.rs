@@ -1,6 +1,6 @@
-//! Beats, promises and leases. A member that answers a beat promises neither to vote nor to stand for `group-timeout`,
+//! Heartbeats and leases. A member that answers a heartbeat promises neither to vote nor to stand for `group-timeout`,
 //! by its own clock. When a majority has answered, the primary knows for a little less than that time, counted from
-//! when it *sent* the beat, that there is no other primary. So it answers reads alone.
+//! when it *sent* the heartbeat, that there is no other primary. So it answers reads alone.
 
 use squall_base::LogLevel;
 use squall_clock::{Mono, Nanos};
@@ -15,7 +15,7 @@ pub(crate) struct Promise {
     pub until: Mono,
     /// When the member stands if it hears nothing, some time after the end of the promise.
     pub stands_at: Mono,
-    /// The last beat that was answered.
+    /// The last heartbeat that was answered.
     last: Option<Released>,
 }
 
@@ -26,7 +26,7 @@ impl Promise {
 
     /// The primary has given up the lease that rests on this promise.
     pub fn is_released_by(&self, released: Released) -> bool {
-        self.last.is_some_and(|last| last.term == released.term && last.beat <= released.beat)
+        self.last.is_some_and(|last| last.term == released.term && last.heartbeat <= released.heartbeat)
     }
 }
 
@@ -36,8 +36,15 @@ pub(crate) fn lease_duration(timeout: Nanos) -> Nanos {
 }
 
 impl Group {
-    /// A beat of a primary.
-    pub(crate) fn beat(&mut self, from: MemberId, term: Term, beat: u64, committed: u64, timeout: Nanos) {
+    /// A heartbeat of a primary.
+    pub(crate) fn heartbeat(
+        &mut self,
+        from: MemberId,
+        term: Term,
+        heartbeat: u64,
+        committed: u64,
+        timeout: Nanos,
+    ) {
         if term < self.term() {
             return self.send(from, Message::Outdated { term: self.term() });
         }
@@ -68,7 +75,7 @@ impl Group {
         }
         let until = self.now + self.options.timeout;
         let stands_at = until + self.jitter();
-        self.promise = Promise { until, stands_at, last: Some(Released { term, beat }) };
+        self.promise = Promise { until, stands_at, last: Some(Released { term, heartbeat }) };
         if let Role::Replica(Replica { is_streaming: true, .. }) = &self.role {
             // Before this member follows the stream, the offset says nothing about its own data.
             let committed = committed.min(self.end.offset);
@@ -77,7 +84,7 @@ impl Group {
             }
             self.readmitted();
         }
-        self.send(from, Message::Heard { term, beat });
+        self.send(from, Message::HeartbeatReply { term, heartbeat });
         self.repeat_holds();
     }
 
@@ -88,8 +95,8 @@ impl Group {
             return;
         }
         // The timer comes late to a process that was busy or stopped. What waits in its sockets is read first.
-        if self.now.since(due) > self.beat_period() {
-            let pause = self.beat_period();
+        if self.now.since(due) > self.heartbeat_period() {
+            let pause = self.heartbeat_period();
             self.promise.stands_at = self.now + pause + self.jitter();
             return;
         }

@@ -1,17 +1,13 @@
-//! A group: three or five servers that elect their primary among themselves and lose no acknowledged write. [`Group`]
-//! is one member's part of the protocol, as a state machine without input or output. It decides which member leads,
-//! what is committed, and whether this member may serve clients. The data travels on the ordinary replication stream,
-//! which this crate does not know.
+//! A group: three, five or seven servers that elect their primary with a Raft-style protocol and lose no acknowledged
+//! write. [`Group`] is one member's part of it, as a state machine without input or output: leader election, commit, and
+//! the lease under which the primary (Raft's leader) serves reads.
 //!
-//! Words:
-//! - **term**: the number of an election. A term has at most one primary.
-//! - **record**: a unit of the stream that belongs to the protocol. The first unit of each primary is a record with its
-//!   term and the list of members ([`Record`]).
-//! - **log end**: the term of the last record that a member has applied, and its offset ([`LogEnd`]). A term has one
-//!   writer, so equal log ends mean equal data.
-//! - **committed**: held by a majority of the members. Every later primary has it.
-//! - **short**: said of a member that may lack something that it has acknowledged, as after the loss of its disk. It
-//!   counts for nothing until the group has given it a new number.
+//! It differs from Raft in three ways:
+//! - The log is the ordinary replication stream, which this crate does not know. Only a [`Record`] in it names a term, and
+//!   each primary begins with one. So a [`LogEnd`] is the term of the last record and an offset.
+//! - A write is executed before it is committed, that is, held by a majority. Its reply waits.
+//! - Storage may be lost. A member that may lack something that it has acknowledged is **short**: it counts for nothing
+//!   until the group has given it a new number.
 //!
 //! The calling contract: after any call, poll events until there are none, then wait for input or for `poll_timeout`.
 //! Messages may be lost, doubled or late. `docs/groups.md` states the guarantee and the rules behind it.

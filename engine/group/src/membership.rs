@@ -60,7 +60,7 @@ impl Group {
             {
                 self.joining.clone_from(&told.joining);
             }
-            // The former primary may have been told of a server just before it handed its place over.
+            // The former primary may have been told of a server just before its planned failover.
             Role::Candidate(_) | Role::Primary(_) if self.former_primary.as_ref() == Some(by) => {
                 self.former_primary = None;
                 told.joining.iter().for_each(|address| self.await_server(address.clone()));

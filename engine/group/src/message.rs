@@ -39,11 +39,11 @@ pub enum Message {
         founders: Vec<(MemberId, u64)>,
     },
     /// Would you vote for me in this term?
-    Ask {
+    PreVote {
         term: Term,
         end: LogEnd,
     },
-    Answer {
+    PreVoteReply {
         term: Term,
         yes: bool,
         /// The sender's own term and data.
@@ -64,18 +64,18 @@ pub enum Message {
         term: Term,
     },
     /// From the primary, many times a second.
-    Beat {
+    Heartbeat {
         term: Term,
-        beat: u64,
+        heartbeat: u64,
         committed: u64,
         /// The sender's `group-timeout`, on which its lease rests.
         timeout_ms: u64,
         /// What the primary knows of the members that answer it. Some releases do not say it.
         reports: Option<Vec<MemberReport>>,
     },
-    Heard {
+    HeartbeatReply {
         term: Term,
-        beat: u64,
+        heartbeat: u64,
     },
     /// The sender has this term's stream up to here, as safely as it promises to keep it.
     Holds {
@@ -86,7 +86,7 @@ pub enum Message {
     RequestPlace {
         term: Term,
     },
-    /// The primary wants the receiver to take its place.
+    /// The primary wants the receiver to stand at once (Raft's TimeoutNow).
     TakeOver(Released),
 }
 
@@ -104,7 +104,7 @@ pub struct MemberReport {
 pub enum VoteReason {
     /// The primary is silent.
     Silence,
-    /// The primary has given its lease up: a voter that has answered none of its beats after this one is free.
+    /// The primary has given its lease up: a voter that has answered none of its heartbeats after this one is free.
     Released(Released),
     /// Too many members are short, and all have answered.
     Recovery,
@@ -123,11 +123,11 @@ pub struct Hello {
     pub has_data: bool,
 }
 
-/// The last beat of a primary that gives its place away.
+/// The last heartbeat of a primary before a planned failover.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Hash)]
 pub struct Released {
     pub term: Term,
-    pub beat: u64,
+    pub heartbeat: u64,
 }
 
 impl Envelope {
@@ -169,8 +169,10 @@ impl Message {
         let newest = |past: &Past| past.0.iter().map(|(term, _)| *term).max().unwrap_or_default();
         match self {
             Message::Hello(_) => Term(0),
-            Message::Ask { term, end } => *term.max(&end.term),
-            Message::Answer { term, own, end, past, .. } => newest(past).max(*term).max(*own).max(end.term),
+            Message::PreVote { term, end } => *term.max(&end.term),
+            Message::PreVoteReply { term, own, end, past, .. } => {
+                newest(past).max(*term).max(*own).max(end.term)
+            }
             Message::RequestVote { term, end, reason: VoteReason::Released(released) } => {
                 *term.max(&end.term).max(&released.term)
             }
@@ -178,8 +180,8 @@ impl Message {
             Message::Welcome { term, .. }
             | Message::Vote { term }
             | Message::Outdated { term }
-            | Message::Beat { term, .. }
-            | Message::Heard { term, .. }
+            | Message::Heartbeat { term, .. }
+            | Message::HeartbeatReply { term, .. }
             | Message::Holds { term, .. }
             | Message::RequestPlace { term }
             | Message::TakeOver(Released { term, .. }) => *term,
@@ -199,8 +201,8 @@ impl Message {
             Message::Welcome { process, id, term, list, founders } => {
                 words("WELCOME", &[process, &id.0, &term.0, list, &joined(founders, |id| u64::from(id.0))])
             }
-            Message::Ask { term, end } => words("ASK", &[&term.0, &end.term.0, &end.offset]),
-            Message::Answer { term, yes, own, end, past } => {
+            Message::PreVote { term, end } => words("ASK", &[&term.0, &end.term.0, &end.offset]),
+            Message::PreVoteReply { term, yes, own, end, past } => {
                 let past = joined(&past.0, |term| term.0);
                 words("ANSWER", &[&term.0, &u8::from(*yes), &own.0, &end.term.0, &end.offset, &past])
             }
@@ -209,26 +211,26 @@ impl Message {
                 match reason {
                     VoteReason::Silence => words("REQUESTVOTE", &values),
                     VoteReason::Recovery => words("REQUESTVOTE", &[&values[..], &[&"RECOVERY"]].concat()),
-                    VoteReason::Released(Released { term, beat }) => {
-                        words("REQUESTVOTE", &[&values[..], &[&"RELEASED", &term.0, beat]].concat())
+                    VoteReason::Released(Released { term, heartbeat }) => {
+                        words("REQUESTVOTE", &[&values[..], &[&"RELEASED", &term.0, heartbeat]].concat())
                     }
                 }
             }
             Message::Vote { term } => words("VOTE", &[&term.0]),
             Message::Outdated { term } => words("OUTDATED", &[&term.0]),
-            Message::Beat { term, beat, committed, timeout_ms, reports } => {
+            Message::Heartbeat { term, heartbeat, committed, timeout_ms, reports } => {
                 let report = |report: &MemberReport| {
                     format!("{}:{}:{}", report.id.0, report.offset, u8::from(report.has_vote))
                 };
                 let reports = reports.as_ref().map(|reports| reports.iter().map(report).collect::<Vec<_>>());
-                let mut words = words("BEAT", &[&term.0, beat, committed, timeout_ms]);
+                let mut words = words("BEAT", &[&term.0, heartbeat, committed, timeout_ms]);
                 words.extend(reports.map(|reports| reports.join(",")));
                 words
             }
-            Message::Heard { term, beat } => words("HEARD", &[&term.0, beat]),
+            Message::HeartbeatReply { term, heartbeat } => words("HEARD", &[&term.0, heartbeat]),
             Message::Holds { term, offset } => words("HOLDS", &[&term.0, offset]),
             Message::RequestPlace { term } => words("REQUESTPLACE", &[&term.0]),
-            Message::TakeOver(released) => words("TAKEOVER", &[&released.term.0, &released.beat]),
+            Message::TakeOver(released) => words("TAKEOVER", &[&released.term.0, &released.heartbeat]),
         }
     }
 
@@ -256,8 +258,8 @@ impl Message {
                 list: words.value()?,
                 founders: words.pairs(|id| u32::try_from(id).ok().map(MemberId))?,
             },
-            "ASK" => Message::Ask { term: words.term()?, end: words.end()? },
-            "ANSWER" => Message::Answer {
+            "ASK" => Message::PreVote { term: words.term()?, end: words.end()? },
+            "ANSWER" => Message::PreVoteReply {
                 term: words.term()?,
                 yes: words.flag()?,
                 own: words.term()?,
@@ -276,9 +278,9 @@ impl Message {
             }
             "VOTE" => Message::Vote { term: words.term()? },
             "OUTDATED" => Message::Outdated { term: words.term()? },
-            "BEAT" => Message::Beat {
+            "BEAT" => Message::Heartbeat {
                 term: words.term()?,
-                beat: words.value()?,
+                heartbeat: words.value()?,
                 committed: words.value()?,
                 timeout_ms: words.value()?,
                 reports: match words.text() {
@@ -286,7 +288,7 @@ impl Message {
                     Some(text) => Some(reports(text)?),
                 },
             },
-            "HEARD" => Message::Heard { term: words.term()?, beat: words.value()? },
+            "HEARD" => Message::HeartbeatReply { term: words.term()?, heartbeat: words.value()? },
             "HOLDS" => Message::Holds { term: words.term()?, offset: words.value()? },
             "REQUESTPLACE" => Message::RequestPlace { term: words.term()? },
             "TAKEOVER" => Message::TakeOver(words.released()?),
@@ -342,6 +344,6 @@ impl<'a, I: Iterator<Item = &'a [u8]>> Words<I> {
     }
 
     fn released(&mut self) -> Option<Released> {
-        Some(Released { term: self.term()?, beat: self.value()? })
+        Some(Released { term: self.term()?, heartbeat: self.value()? })
     }
 }

@@ -1,5 +1,4 @@
-//! The primary: its lease and the loss of it, what is committed, changes of the list of members, and the hand-over to
-//! another member.
+//! The primary: its lease, the commit offset, membership changes, and planned failover (Raft's leadership transfer).
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -11,10 +10,10 @@ use crate::lease::lease_duration;
 use crate::message::{Released, VoteReason};
 use crate::{Address, MemberId, MemberList, Message, Record, Term};
 
-/// Beats whose answers can still make a lease.
-const BEATS_REMEMBERED: usize = 32;
+/// Heartbeats whose answers can still make a lease.
+const HEARTBEATS_REMEMBERED: usize = 32;
 
-/// Where no member can keep writes, the primary's place does not go round more often than this.
+/// Where no member can keep writes, the primary changes at most this often.
 const RESIGNATION_PERIOD: Nanos = Nanos::from_secs(5);
 
 #[derive(Clone, Debug)]
@@ -28,24 +27,24 @@ pub(crate) struct Leading {
     changed_at: u64,
     /// How far each of the others has this term's stream.
     holds: BTreeMap<MemberId, u64>,
-    beat: u64,
-    pub(crate) next_beat: Mono,
-    /// When the latest beats were sent.
+    heartbeat: u64,
+    pub(crate) next_heartbeat: Mono,
+    /// When the latest heartbeats were sent.
     sent: VecDeque<(u64, Mono)>,
-    /// The last beat that each of the others has answered.
+    /// The last heartbeat that each of the others has answered.
     heard: BTreeMap<MemberId, u64>,
     lease_until: Mono,
     /// The member that takes over, once it has everything.
-    heir: Option<Heir>,
+    successor: Option<Successor>,
     pub(crate) since: Mono,
-    /// When the primary may next give its place up of its own accord.
+    /// When the primary may next step down of its own accord.
     resigns_at: Mono,
 }
 
 #[derive(Clone, Debug)]
-struct Heir {
+struct Successor {
     id: MemberId,
-    /// The heir has been asked, and no beat is sent any more.
+    /// The successor has been asked, and no heartbeat is sent any more.
     is_asked: bool,
     deadline: Mono,
 }
@@ -58,12 +57,12 @@ impl Leading {
             opening: None,
             changed_at: 0,
             holds: BTreeMap::new(),
-            beat: 0,
-            next_beat: now,
+            heartbeat: 0,
+            next_heartbeat: now,
             sent: VecDeque::new(),
             heard: BTreeMap::new(),
             lease_until: now,
-            heir: None,
+            successor: None,
             since: now,
             resigns_at: now + RESIGNATION_PERIOD,
         }
@@ -79,39 +78,39 @@ impl Leading {
     }
 
     pub fn service(&self, now: Mono) -> Service {
-        match self.heir.is_none() && self.has_lease(now) {
+        match self.successor.is_none() && self.has_lease(now) {
             true => Service::Serves,
             false => Service::Waits,
         }
     }
 
-    /// A lease follows from the latest beat that a majority has answered, this member included.
+    /// A lease follows from the latest heartbeat that a majority has answered, this member included.
     fn renew_lease(&mut self, me: MemberId, list: &MemberList, timeout: Nanos) {
         let others = list.members.iter().filter(|member| member.id != me);
         let mut answered: Vec<u64> =
             others.map(|member| self.heard.get(&member.id).copied().unwrap_or(0)).collect();
         answered.sort_unstable_by(|a, b| b.cmp(a));
         let Some(wanted) = list.majority().checked_sub(2) else {
-            return self.lease_until = self.lease_until.max(self.next_beat + timeout);
+            return self.lease_until = self.lease_until.max(self.next_heartbeat + timeout);
         };
-        let beat = answered.get(wanted).copied().unwrap_or(0);
-        if let Some((_, sent_at)) = self.sent.iter().find(|(number, _)| *number == beat) {
+        let heartbeat = answered.get(wanted).copied().unwrap_or(0);
+        if let Some((_, sent_at)) = self.sent.iter().find(|(number, _)| *number == heartbeat) {
             self.lease_until = self.lease_until.max(*sent_at + lease_duration(timeout));
         }
     }
 }
 
 impl Group {
-    /// Beats, and notices that the majority is gone.
+    /// Sends heartbeats, and notices that the majority is gone.
     pub(crate) fn lead(&mut self) {
-        let (period, timeout, now) = (self.beat_period(), self.options.timeout, self.now);
-        let Role::Primary(leading) = &mut self.role else { unreachable!("the primary beats") };
-        if now < leading.next_beat {
+        let (period, timeout, now) = (self.heartbeat_period(), self.options.timeout, self.now);
+        let Role::Primary(leading) = &mut self.role else { unreachable!("only a primary sends heartbeats") };
+        if now < leading.next_heartbeat {
             return;
         }
-        leading.next_beat = now + period;
-        if leading.heir.as_ref().is_some_and(|heir| heir.deadline <= now) {
-            leading.heir = None;
+        leading.next_heartbeat = now + period;
+        if leading.successor.as_ref().is_some_and(|successor| successor.deadline <= now) {
+            leading.successor = None;
             leading.lease_until = now;
             self.log(
                 LogLevel::Warning,
@@ -119,24 +118,25 @@ impl Group {
             );
         }
         let Role::Primary(leading) = &mut self.role else { unreachable!("looked at above") };
-        if now >= leading.lease_until + timeout && leading.heir.is_none() {
-            // Others may hear this member although it does not hear them. As long as it beats, there is no election.
+        if now >= leading.lease_until + timeout && leading.successor.is_none() {
+            // Others may hear this member although it does not hear them. As long as it sends heartbeats, there is no election.
             self.log(LogLevel::Warning, "This member has lost the majority of its group".to_owned());
             self.step_down();
             self.promise.stands_at = now + self.jitter();
             return;
         }
-        if leading.heir.as_ref().is_some_and(|heir| heir.is_asked) {
+        if leading.successor.as_ref().is_some_and(|successor| successor.is_asked) {
             return;
         }
-        leading.beat += 1;
-        leading.sent.push_back((leading.beat, now));
-        if leading.sent.len() > BEATS_REMEMBERED {
+        leading.heartbeat += 1;
+        leading.sent.push_back((leading.heartbeat, now));
+        if leading.sent.len() > HEARTBEATS_REMEMBERED {
             leading.sent.pop_front();
         }
-        let (term, beat, committed) = (leading.term, leading.beat, self.committed);
+        let (term, heartbeat, committed) = (leading.term, leading.heartbeat, self.committed);
         let reports = Some(self.watch_members());
-        let message = Message::Beat { term, beat, committed, timeout_ms: timeout.as_millis(), reports };
+        let message =
+            Message::Heartbeat { term, heartbeat, committed, timeout_ms: timeout.as_millis(), reports };
         for member in self.others() {
             self.send(member, message.clone());
         }
@@ -145,16 +145,16 @@ impl Group {
         }
     }
 
-    pub(crate) fn heard(&mut self, from: MemberId, is_short: bool, term: Term, beat: u64) {
+    pub(crate) fn heard(&mut self, from: MemberId, is_short: bool, term: Term, heartbeat: u64) {
         let (me, timeout) = (self.me(), self.options.timeout);
         let is_voter = |list: &&MemberList| !is_short && list.get(from).is_some();
         let Some(list) = self.list().filter(is_voter).cloned() else { return };
         if let Role::Primary(leading) = &mut self.role
             && leading.term == term
-            && beat <= leading.beat
+            && heartbeat <= leading.heartbeat
         {
             let last = leading.heard.entry(from).or_default();
-            *last = beat.max(*last);
+            *last = heartbeat.max(*last);
             leading.renew_lease(me, &list, timeout);
         }
     }
@@ -175,7 +175,7 @@ impl Group {
             *last = offset.max(*last);
         }
         self.count_committed();
-        self.hand_over();
+        self.transfer_leadership();
     }
 
     /// Committed is what a majority of the newest list has, once that includes this term's first record. What earlier
@@ -212,7 +212,9 @@ impl Group {
     pub fn may_change_members(&self) -> bool {
         match &self.role {
             Role::Primary(leading) => {
-                leading.opening.is_some() && leading.heir.is_none() && self.committed >= leading.changed_at
+                leading.opening.is_some()
+                    && leading.successor.is_none()
+                    && self.committed >= leading.changed_at
             }
             _ => false,
         }
@@ -228,14 +230,14 @@ impl Group {
         self.events.push_back(GroupEvent::Write(Record { group, term: self.term(), list }));
     }
 
-    // --- Hand-over ---
+    // --- Planned failover ---
 
-    /// Gives the primary's place to a member that has everything, or to this one of them. Requests wait until then, but
+    /// Begins a planned failover to a member that has everything, or to this one of them. Requests wait until then, but
     /// not beyond the returned time.
     pub fn give_up(
         &mut self,
         to: Option<&Address>,
-        patience: Option<Nanos>,
+        timeout: Option<Nanos>,
         now: Mono,
     ) -> Result<Mono, &'static str> {
         self.now = now;
@@ -252,17 +254,17 @@ impl Group {
         let furthest = held.max_by_key(|(member, offset)| (*offset, self.spoke_at(&member.address)));
         let id = furthest.ok_or("no such member follows the stream, and answers")?.0.id;
         let Role::Primary(leading) = &mut self.role else { unreachable!("looked at above") };
-        let deadline = now + patience.unwrap_or(Nanos(self.options.timeout.0 * 2));
-        leading.heir = Some(Heir { id, is_asked: false, deadline });
-        self.hand_over();
+        let deadline = now + timeout.unwrap_or(Nanos(self.options.timeout.0 * 2));
+        leading.successor = Some(Successor { id, is_asked: false, deadline });
+        self.transfer_leadership();
         Ok(deadline)
     }
 
-    /// This primary cannot keep writes, and gives its place to a member that may.
+    /// This primary cannot keep writes, and fails over to a member that may.
     pub fn resign(&mut self, now: Mono) {
         self.now = now;
         let Role::Primary(leading) = &mut self.role else { return };
-        if leading.heir.is_some() || now < leading.resigns_at {
+        if leading.successor.is_some() || now < leading.resigns_at {
             return;
         }
         leading.resigns_at = now + RESIGNATION_PERIOD;
@@ -279,23 +281,25 @@ impl Group {
         }
     }
 
-    fn hand_over(&mut self) {
+    fn transfer_leadership(&mut self) {
         let end = self.end.offset;
         let Role::Primary(leading) = &mut self.role else { return };
         let has_all = |id: &MemberId| leading.holds.get(id).is_some_and(|offset| *offset >= end);
-        let Some(heir) = leading.heir.as_mut().filter(|heir| !heir.is_asked && has_all(&heir.id)) else {
+        let Some(successor) =
+            leading.successor.as_mut().filter(|successor| !successor.is_asked && has_all(&successor.id))
+        else {
             return;
         };
-        heir.is_asked = true;
-        let id = heir.id;
-        // Answers to earlier beats are still on their way. The promises in them are released now, and make no lease.
+        successor.is_asked = true;
+        let id = successor.id;
+        // Answers to earlier heartbeats are still on their way. The promises in them are released now, and make no lease.
         leading.sent.clear();
         leading.lease_until = self.now;
-        let released = Released { term: leading.term, beat: leading.beat };
+        let released = Released { term: leading.term, heartbeat: leading.heartbeat };
         self.send(id, Message::TakeOver(released));
     }
 
-    /// At a replica: asks the primary for its place.
+    /// At a replica: asks the primary for a planned failover to this member.
     pub fn request_place(&mut self, now: Mono) -> Result<(), &'static str> {
         self.now = now;
         let term = self.term();
@@ -341,7 +345,7 @@ impl Group {
 
     /// The last message may have been lost.
     pub(crate) fn repeat_holds(&mut self) {
-        let period = self.beat_period();
+        let period = self.heartbeat_period();
         if let Role::Replica(replica) = &mut self.role
             && self.now.since(replica.told_at) >= period
         {

@@ -1,6 +1,6 @@
 //! Members that have lost data. Such a member counts for nothing: it neither votes nor stands, and what it holds makes
-//! no majority. The primary brings it into step and gives it a new number. When that record is committed without its
-//! help, and it has the record, it counts again. Being in step alone is not enough: the member may have voted in this
+//! no majority. The primary brings it in sync and gives it a new number. When that record is committed without its
+//! help, and it has the record, it counts again. Being in sync alone is not enough: the member may have voted in this
 //! term before, and does not know it.
 
 use squall_base::LogLevel;

@@ -38,7 +38,7 @@ pub struct LogEnd {
     pub offset: u64,
 }
 
-/// A unit of the stream: the first one of a term, or a changed list of members. It is one argument of `REPLCONF
+/// An entry of the stream: the first one of a term, or a changed list of members. It is one argument of `REPLCONF
 /// GETACK`, which other servers take for a question.
 #[derive(Clone, PartialEq, Eq, Debug, Hash)]
 pub struct Record {

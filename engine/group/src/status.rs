@@ -1,5 +1,5 @@
 //! What an operator may know of a group: which members answer, how far they have the stream, whether they vote, and for
-//! whom the group waits. The primary knows it, and its beats tell the others. Each change is one line in the log.
+//! whom the group waits. The primary knows it, and its heartbeats tell the others. Each change is one line in the log.
 
 use squall_base::LogLevel;
 use squall_clock::{Mono, Nanos};
@@ -91,8 +91,8 @@ impl Group {
     pub(crate) fn is_silent(&self, address: &Address) -> bool {
         let spoke = self.contacts.get(address).map(|contact| contact.at);
         let since = if let Role::Primary(leading) = &self.role { Some(leading.since) } else { None };
-        let patience = Nanos(self.options.timeout.0.saturating_mul(2));
-        spoke.max(since).is_none_or(|at| self.now.since(at) >= patience)
+        let timeout = Nanos(self.options.timeout.0.saturating_mul(2));
+        spoke.max(since).is_none_or(|at| self.now.since(at) >= timeout)
     }
 
     pub(crate) fn spoke_at(&self, address: &Address) -> Mono {

@@ -2,11 +2,11 @@
 
 use squall_group::Service;
 
-use crate::server::Unit;
+use crate::server::Entry;
 use crate::world::{Event, MILLISECOND, World};
 
 /// How long a client waits for a reply.
-const PATIENCE: u64 = 100 * MILLISECOND;
+const TIMEOUT: u64 = 100 * MILLISECOND;
 
 #[derive(Clone)]
 pub struct Client {
@@ -46,7 +46,7 @@ impl World {
             Client { request: Some((number, self.time)), is_write, seen, prefers: server, requests: number };
         let after = self.below(self.thinking) + self.latency();
         self.schedule(after, Event::Request { client, server, number });
-        self.schedule(after + PATIENCE, Event::Impatience { client, number });
+        self.schedule(after + TIMEOUT, Event::ClientTimeout { client, number });
     }
 
     /// The outcome is unknown, or nothing was done.
@@ -59,7 +59,7 @@ impl World {
         self.clients[client] =
             Client { request: Some((number, self.time)), is_write, seen, prefers: server, requests: number };
         self.schedule(wait, Event::Request { client, server, number });
-        self.schedule(wait + PATIENCE, Event::Impatience { client, number });
+        self.schedule(wait + TIMEOUT, Event::ClientTimeout { client, number });
     }
 
     pub fn request(&mut self, client: usize, index: usize, number: u64) {
@@ -78,7 +78,7 @@ impl World {
             Some(Service::Serves) => {
                 if self.clients[client].is_write {
                     self.numbers += 1;
-                    let write = Unit::Write(self.numbers);
+                    let write = Entry::Write(self.numbers);
                     self.append(index, write);
                 }
                 // A read shows the last write, and waits until that is committed.
@@ -91,7 +91,7 @@ impl World {
     }
 
     /// The request may still be executed, but its reply is lost.
-    pub fn lose_patience(&mut self, client: usize, number: u64) {
+    pub fn time_out(&mut self, client: usize, number: u64) {
         if self.clients[client].request.map(|(request, _)| request) == Some(number) {
             for server in &mut self.servers {
                 server.held.retain(|(holder, _)| *holder != client);

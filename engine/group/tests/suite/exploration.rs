@@ -11,7 +11,7 @@ use rand_chacha::ChaCha8Rng;
 use rand_core::{Rng, SeedableRng};
 use squall_group::{Group, Service};
 
-use crate::server::Unit;
+use crate::server::Entry;
 use crate::world::{Event, Persistence, SECOND, World};
 
 const WALKS: u64 = 100;
@@ -47,7 +47,7 @@ impl State {
         for server in &mut world.servers {
             server.held.clear();
         }
-        world.events.retain(|_, event| !matches!(event, Event::Request { .. } | Event::Impatience { .. }));
+        world.events.retain(|_, event| !matches!(event, Event::Request { .. } | Event::ClientTimeout { .. }));
         world.run_until(2 * SECOND);
         State { world, budget }
     }
@@ -92,7 +92,7 @@ impl State {
             }
             Step::Write(index) => {
                 budget.writes -= 1;
-                world.append(index, Unit::Write(u64::from(budget.writes)));
+                world.append(index, Entry::Write(u64::from(budget.writes)));
                 world.settle(index);
             }
             Step::Crash(index) => {
@@ -132,7 +132,7 @@ impl State {
         let leads = |index: usize| world.servers[index].group.as_ref().is_some_and(Group::is_primary);
         let is_on_its_way = |wanted: u64| {
             let stream = |event: &Event| match event {
-                Event::Units { stream, .. } | Event::Snapshot { stream, .. } => Some(*stream),
+                Event::Entries { stream, .. } | Event::Snapshot { stream, .. } => Some(*stream),
                 _ => None,
             };
             world.events.values().any(|event| stream(event) == Some(wanted))

@@ -48,17 +48,17 @@ fn messages_are_read_as_they_were_written() {
             list: list(),
             founders: vec![(MemberId(2), u64::MAX)],
         },
-        Message::Ask { term: Term(4), end },
-        Message::Answer {
+        Message::PreVote { term: Term(4), end },
+        Message::PreVoteReply {
             term: Term(4),
             yes: false,
             own: Term(3),
             end,
             past: Past(vec![(Term(1), 0), (Term(3), 50)]),
         },
-        Message::Answer { term: Term(4), yes: true, own: Term(3), end, past: Past(Vec::new()) },
+        Message::PreVoteReply { term: Term(4), yes: true, own: Term(3), end, past: Past(Vec::new()) },
         Message::Vote { term: Term(4) },
-        Message::Beat { term: Term(4), beat: 12, committed: 77, timeout_ms: 400, reports: None },
+        Message::Heartbeat { term: Term(4), heartbeat: 12, committed: 77, timeout_ms: 400, reports: None },
         Message::Holds { term: Term(4), offset: 77 },
     ];
     for message in messages {
@@ -72,13 +72,18 @@ fn messages_are_read_as_they_were_written() {
     assert_eq!(Envelope::parse([&b"-"[..], b"x", b"-", b"\xff"]), None);
 }
 
-/// The release before this one reads as many words of a beat as it knows.
+/// The release before this one reads as many words of a heartbeat as it knows.
 #[test]
-fn a_beat_says_more_at_its_end() {
+fn a_heartbeat_says_more_at_its_end() {
     let report = |id, has_vote| MemberReport { id: MemberId(id), offset: 70, has_vote };
     for reports in [vec![], vec![report(1, true), report(3, false)]] {
-        let message =
-            Message::Beat { term: Term(4), beat: 12, committed: 77, timeout_ms: 400, reports: Some(reports) };
+        let message = Message::Heartbeat {
+            term: Term(4),
+            heartbeat: 12,
+            committed: 77,
+            timeout_ms: 400,
+            reports: Some(reports),
+        };
         let envelope = Envelope { group: None, from: MemberId(1), address: None, is_short: false, message };
         let words = envelope.to_words();
         assert_eq!(words[..8].join(" "), "- 1 - BEAT 4 12 77 400");

@@ -1,11 +1,11 @@
-//! A server of the simulated world: a log of units, a disk, and the member's [`Group`].
+//! A server of the simulated world: a log of entries, a disk, and the member's [`Group`].
 
 use squall_clock::Mono;
 use squall_group::{Address, Group, Kept, LogEnd, Record, Stored, Term};
 
-/// A unit of the stream. An offset is a number of units.
+/// An entry of the stream. An offset is a number of entries.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum Unit {
+pub enum Entry {
     Record(Record),
     Write(u64),
 }
@@ -18,12 +18,12 @@ pub struct Server {
     /// Counts the processes, so that nothing reaches a later one that was meant for an earlier one.
     pub process: u64,
     pub boot: u64,
-    /// Each unit with the term of the last record before it.
-    pub log: Vec<(Term, Unit)>,
-    /// Units that a loss of power leaves.
+    /// Each entry with the term of the last record before it.
+    pub log: Vec<(Term, Entry)>,
+    /// Entries that a loss of power leaves.
     pub synced: usize,
     pub sync_running: bool,
-    /// Units in the last snapshot, which is all that a server without an append-only file keeps.
+    /// Entries in the last snapshot, which is all that a server without an append-only file keeps.
     pub snapshot: usize,
     /// `group.conf`, and the text that replaces it.
     pub conf: Option<String>,
@@ -79,18 +79,18 @@ impl Server {
         LogEnd { term: self.log.last().map_or(Term(0), |(term, _)| *term), offset: self.log.len() as u64 }
     }
 
-    pub fn push(&mut self, unit: Unit) {
-        let term = match &unit {
-            Unit::Record(record) => record.term,
-            Unit::Write(_) => self.end().term,
+    pub fn push(&mut self, entry: Entry) {
+        let term = match &entry {
+            Entry::Record(record) => record.term,
+            Entry::Write(_) => self.end().term,
         };
-        self.log.push((term, unit));
+        self.log.push((term, entry));
     }
 
     pub fn last_write(&self) -> u64 {
         self.log
             .iter()
-            .rposition(|(_, unit)| matches!(unit, Unit::Write(_)))
+            .rposition(|(_, entry)| matches!(entry, Entry::Write(_)))
             .map_or(0, |index| index as u64 + 1)
     }
 
@@ -101,9 +101,9 @@ impl Server {
     /// The records of the log, as a snapshot carries them.
     pub fn records(&self) -> Vec<(Record, u64, u64)> {
         let numbered = (0..).zip(&self.log);
-        let record = |(index, (_, unit)): (u64, &(Term, Unit))| match unit {
-            Unit::Record(record) => Some((record.clone(), index, index + 1)),
-            Unit::Write(_) => None,
+        let record = |(index, (_, entry)): (u64, &(Term, Entry))| match entry {
+            Entry::Record(record) => Some((record.clone(), index, index + 1)),
+            Entry::Write(_) => None,
         };
         numbered.filter_map(record).collect()
     }

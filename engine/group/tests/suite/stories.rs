@@ -102,7 +102,7 @@ fn members_come_and_go_while_requests_are_served() {
 }
 
 #[test]
-fn a_hand_over_takes_less_than_a_lease() {
+fn a_planned_failover_takes_less_than_a_lease() {
     let mut world = begun(3, Persistence::Always);
     let primary = world.primary().expect("the group has begun");
     world.with(primary, |group, now| _ = group.give_up(None, Some(Nanos::from_secs(1)), now).unwrap());
@@ -112,8 +112,8 @@ fn a_hand_over_takes_less_than_a_lease() {
     assert!(world.primary().is_some(), "{}", world.state());
 }
 
-/// The answer to a beat comes after the primary has given its place away and taken it back. The heir may still be elected
-/// by the voter that gave it.
+/// The answer to a heartbeat comes after the primary has begun a planned failover and ended it. The successor may
+/// still be elected by the voter that gave it.
 #[test]
 fn a_promise_that_was_released_makes_no_lease() {
     let mut world = begun(3, Persistence::Always);
@@ -124,34 +124,35 @@ fn a_promise_that_was_released_makes_no_lease() {
     let server = &world.servers[primary];
     let (mut group, now) = (server.group.clone().expect("it runs"), server.clock(world.time));
     let list = group.list().expect("it has a group").clone();
-    let beat_period = Nanos::from_millis(50);
-    let last_beat = |group: &mut Group| {
+    let heartbeat_period = Nanos::from_millis(50);
+    let last_heartbeat = |group: &mut Group| {
         let events = std::iter::from_fn(|| group.poll_event());
-        let beats = events.filter_map(|event| match event {
+        let heartbeats = events.filter_map(|event| match event {
             GroupEvent::Send {
-                envelope: Envelope { message: Message::Beat { beat, term, .. }, .. }, ..
-            } => Some((beat, term)),
+                envelope: Envelope { message: Message::Heartbeat { heartbeat, term, .. }, .. },
+                ..
+            } => Some((heartbeat, term)),
             _ => None,
         });
-        beats.last().expect("a primary beats")
+        heartbeats.last().expect("a primary sends heartbeats")
     };
-    let answer = |group: &mut Group, (beat, term), now| {
+    let answer = |group: &mut Group, (heartbeat, term), now| {
         let me = group.me();
         for member in list.members.iter().filter(|member| member.id != me) {
-            let message = Message::Heard { term, beat };
+            let message = Message::HeartbeatReply { term, heartbeat };
             let address = Some(member.address.clone());
             let envelope =
                 Envelope { group: group.group(), from: member.id, address, is_short: false, message };
             group.receive(envelope, now);
         }
     };
-    let given_up = now + beat_period;
+    let given_up = now + heartbeat_period;
     group.timeout(given_up);
-    let released = last_beat(&mut group);
+    let released = last_heartbeat(&mut group);
     group.give_up(None, Some(Nanos::from_millis(1)), given_up).expect("others follow the stream");
-    let resumed = given_up + beat_period;
+    let resumed = given_up + heartbeat_period;
     group.timeout(resumed);
-    let next = last_beat(&mut group);
+    let next = last_heartbeat(&mut group);
     answer(&mut group, released, resumed);
     assert_eq!(group.service(resumed), Service::Waits);
     answer(&mut group, next, resumed);

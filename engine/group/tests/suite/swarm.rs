@@ -75,8 +75,8 @@ fn disturb(world: &mut World, members: usize) {
         12 => (0..members).for_each(|server| world.save(server)),
         13 if all_whole && world.below(4) == 0 => world.crash_all(restart + 1),
         _ => {
-            let patience = Nanos::from_millis([1, 60, 500][world.below(3) as usize]);
-            world.with(a, |group, now| _ = group.give_up(None, Some(patience), now));
+            let timeout = Nanos::from_millis([1, 60, 500][world.below(3) as usize]);
+            world.with(a, |group, now| _ = group.give_up(None, Some(timeout), now));
         }
     }
 }

@@ -8,7 +8,7 @@ use squall_clock::Nanos;
 use squall_group::{Address, Envelope, Group, GroupEvent, GroupOptions, Kept, Membership, Term};
 
 use crate::clients::Client;
-use crate::server::{Server, Unit};
+use crate::server::{Entry, Server};
 
 pub const MILLISECOND: u64 = 1_000_000;
 pub const SECOND: u64 = 1_000 * MILLISECOND;
@@ -54,13 +54,13 @@ pub enum Event {
         process: u64,
         to: Address,
     },
-    /// The primary's units after `from`.
-    Units {
+    /// The primary's entries after `from`.
+    Entries {
         server: usize,
         process: u64,
         stream: u64,
         from: usize,
-        units: Vec<Unit>,
+        entries: Vec<Entry>,
     },
     /// The primary looks for something to send.
     Feed {
@@ -75,7 +75,7 @@ pub enum Event {
         process: u64,
         stream: u64,
         primary: usize,
-        log: Vec<(Term, Unit)>,
+        log: Vec<(Term, Entry)>,
     },
     Request {
         client: usize,
@@ -83,7 +83,7 @@ pub enum Event {
         number: u64,
     },
     /// The client has waited long enough.
-    Impatience {
+    ClientTimeout {
         client: usize,
         number: u64,
     },
@@ -112,7 +112,7 @@ pub struct World {
     pub numbers: u64,
     pub clients: Vec<Client>,
     /// The one history that was ever committed.
-    pub committed: Vec<(Term, Unit)>,
+    pub committed: Vec<(Term, Entry)>,
     leaders: BTreeMap<Term, usize>,
     /// The greatest offset that an answered request has shown.
     pub shown: u64,
@@ -224,12 +224,12 @@ impl World {
 
     /// All members have lost power. What none of them has any more cannot come back.
     pub fn forget_what_all_have_lost(&mut self) {
-        let common = |log: &[(Term, Unit)]| {
+        let common = |log: &[(Term, Entry)]| {
             log.iter().zip(&self.committed).take_while(|(own, all)| own == all).count()
         };
         let left = self.servers.iter().map(|server| common(&server.log)).max().unwrap_or(0);
         self.committed.truncate(left);
-        let last_write = self.committed.iter().rposition(|(_, unit)| matches!(unit, Unit::Write(_)));
+        let last_write = self.committed.iter().rposition(|(_, entry)| matches!(entry, Entry::Write(_)));
         let shown = last_write.map_or(0, |index| index as u64 + 1);
         self.shown = self.shown.min(shown);
         for client in &mut self.clients {
@@ -291,13 +291,13 @@ impl World {
             | Event::Stored { server, .. }
             | Event::Synced { server, .. }
             | Event::Connect { server, .. }
-            | Event::Units { server, .. }
+            | Event::Entries { server, .. }
             | Event::Snapshot { server, .. }
             | Event::Reply { server, .. }
             | Event::Request { server, .. } => vec![*server],
             Event::Feed { server, primary, .. } => vec![*server, *primary],
             Event::Deliver { to, .. } => vec![self.index_of(to)],
-            Event::Restart { .. } | Event::Impatience { .. } => Vec::new(),
+            Event::Restart { .. } | Event::ClientTimeout { .. } => Vec::new(),
         };
         // A stopped process finds everything in its sockets when it goes on.
         let stopped_until =
@@ -308,7 +308,7 @@ impl World {
         match event {
             Event::Restart { server } if self.servers[server].group.is_none() => self.start(server),
             Event::Restart { .. } => {}
-            Event::Impatience { client, number } => self.lose_patience(client, number),
+            Event::ClientTimeout { client, number } => self.time_out(client, number),
             Event::Timer { server, process, number } => {
                 if self.is_current(server, process) && self.servers[server].timer == number {
                     self.with(server, |group, now| group.timeout(now));
@@ -342,11 +342,11 @@ impl World {
             Event::Feed { server, process, stream, primary, primary_process } => {
                 self.feed(server, process, stream, primary, primary_process);
             }
-            Event::Units { server, process, stream, from, units } => {
+            Event::Entries { server, process, stream, from, entries } => {
                 if self.is_current(server, process) && self.servers[server].stream == Some(stream) {
                     assert_eq!(self.servers[server].log.len(), from, "a stream has no gaps");
-                    for unit in units {
-                        self.append(server, unit);
+                    for entry in entries {
+                        self.append(server, entry);
                     }
                     self.settle(server);
                 }
@@ -382,11 +382,11 @@ impl World {
         }
     }
 
-    pub fn append(&mut self, index: usize, unit: Unit) {
+    pub fn append(&mut self, index: usize, entry: Entry) {
         let server = &mut self.servers[index];
         let (begin, now) = (server.log.len() as u64, server.clock(self.time));
-        server.push(unit.clone());
-        if let (Unit::Record(record), Some(group)) = (unit, &mut server.group) {
+        server.push(entry.clone());
+        if let (Entry::Record(record), Some(group)) = (entry, &mut server.group) {
             group.recorded(record, begin, begin + 1, now);
         }
     }
@@ -445,9 +445,9 @@ impl World {
                 let before = self.leaders.insert(record.term, index);
                 assert_eq!(before, None, "a term has one primary: {record}");
                 self.drop_stream(index);
-                self.append(index, Unit::Record(record));
+                self.append(index, Entry::Record(record));
             }
-            GroupEvent::Write(record) => self.append(index, Unit::Record(record)),
+            GroupEvent::Write(record) => self.append(index, Entry::Record(record)),
             GroupEvent::Follow(address) => {
                 self.drop_stream(index);
                 self.servers[index].follows = Some(address.clone());
@@ -515,12 +515,12 @@ impl World {
             return;
         }
         let from = self.servers[index].log.len();
-        let units =
-            self.servers[primary].log[from..].iter().map(|(_, unit)| unit.clone()).collect::<Vec<_>>();
+        let entries =
+            self.servers[primary].log[from..].iter().map(|(_, entry)| entry.clone()).collect::<Vec<_>>();
         let after = self.latency();
-        let is_idle = units.is_empty();
+        let is_idle = entries.is_empty();
         if !is_idle {
-            self.schedule(after, Event::Units { server: index, process, stream, from, units });
+            self.schedule(after, Event::Entries { server: index, process, stream, from, entries });
         }
         self.schedule(
             if is_idle { MILLISECOND } else { after + 1 },

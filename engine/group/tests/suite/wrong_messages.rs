@@ -1,4 +1,4 @@
-//! Messages that no healthy member sends: terms and numbers at the ends of their types, addresses of strangers, lists
+//! Messages that no healthy member sends: terms and numbers at the ends of their types, unknown addresses, lists
 //! that do not fit. A member survives them, talks to nobody whom its group does not name, and can start again with what
 //! it has stored.
 
@@ -70,11 +70,11 @@ impl Draw {
     }
 
     fn released(&mut self) -> Released {
-        Released { term: self.term(), beat: self.number(20) }
+        Released { term: self.term(), heartbeat: self.number(20) }
     }
 
     fn message(&mut self) -> Message {
-        let (term, end, beat) = (self.term(), self.end(), self.number(20));
+        let (term, end, heartbeat) = (self.term(), self.end(), self.number(20));
         match self.below(15) {
             0 => Message::Hello(Hello {
                 process: self.rng.next_u64(),
@@ -84,13 +84,13 @@ impl Draw {
                 has_data: true,
             }),
             1 => {
-                let founders = vec![(self.id(), beat)];
-                Message::Welcome { process: beat, id: self.id(), term, list: self.list(), founders }
+                let founders = vec![(self.id(), heartbeat)];
+                Message::Welcome { process: heartbeat, id: self.id(), term, list: self.list(), founders }
             }
-            2 => Message::Ask { term, end },
+            2 => Message::PreVote { term, end },
             3 | 4 => {
                 let past = Past(vec![(self.term(), self.offset()), (self.term(), self.offset())]);
-                Message::Answer { term, yes: self.below(2) == 0, own: self.term(), end, past }
+                Message::PreVoteReply { term, yes: self.below(2) == 0, own: self.term(), end, past }
             }
             5 => Message::RequestVote { term, end, reason: VoteReason::Silence },
             6 => Message::RequestVote { term, end, reason: VoteReason::Released(self.released()) },
@@ -103,9 +103,15 @@ impl Draw {
                     offset: self.offset(),
                     has_vote: self.below(2) == 0,
                 }]);
-                Message::Beat { term, beat, committed: self.offset(), timeout_ms: self.number(400), reports }
+                Message::Heartbeat {
+                    term,
+                    heartbeat,
+                    committed: self.offset(),
+                    timeout_ms: self.number(400),
+                    reports,
+                }
             }
-            11 => Message::Heard { term, beat },
+            11 => Message::HeartbeatReply { term, heartbeat },
             12 => Message::Holds { term, offset: self.offset() },
             13 => Message::RequestPlace { term },
             _ => Message::TakeOver(self.released()),
@@ -180,7 +186,7 @@ fn a_member_survives_every_message_and_talks_to_members_alone() {
                     let record = Record { group: draw.group, term: draw.term(), list: draw.list() };
                     let reply = Membership { record, begin: draw.offset(), joining: vec![draw.address()] };
                     let reply = reply.to_string();
-                    // The replies of members are believed, and strangers have no connection on which they could reply.
+                    // The replies of members are believed, and unknown servers have no connection on which they could reply.
                     if let Ok(membership) = reply.parse()
                         && !reply.contains("stranger")
                     {
@@ -223,13 +229,13 @@ fn a_group_goes_on_when_somebody_names_far_terms() {
         let term = Term(u64::MAX - number % 3);
         let message = match number % 4 {
             0 => Message::Outdated { term },
-            1 => Message::Ask { term, end: LogEnd { term, offset: u64::MAX } },
+            1 => Message::PreVote { term, end: LogEnd { term, offset: u64::MAX } },
             2 => Message::RequestVote {
                 term,
                 end: LogEnd { term, offset: u64::MAX },
                 reason: VoteReason::Silence,
             },
-            _ => Message::Beat { term, beat: 1, committed: 0, timeout_ms: 400, reports: None },
+            _ => Message::Heartbeat { term, heartbeat: 1, committed: 0, timeout_ms: 400, reports: None },
         };
         let envelope =
             Envelope { group, from: MemberId(2), address: address.clone(), is_short: false, message };
