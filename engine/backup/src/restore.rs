@@ -31,7 +31,14 @@ pub struct Restored {
     pub commands: u64,
     pub left_out: LeftOut,
     pub origin: Origin,
-    pub has_nodes_conf: bool,
+}
+
+impl Restored {
+    /// The slots are those at the end of the backup. A write that was left out may have brought one, and claiming it would
+    /// make its earlier owner delete its keys.
+    pub fn has_nodes_conf(&self) -> bool {
+        !self.origin.slots.is_empty() && self.left_out.commands == 0
+    }
 }
 
 /// Writes of the backup that are later than the second that was asked for.
@@ -88,28 +95,18 @@ pub async fn restore<H: Host, T: Target>(
     let bytes = restore.bytes;
     let log = dataset.log();
     let left_out = LeftOut { commands: log.commands - commands, newest: log.newest };
-    // The slots are those at the end of the backup. A later write may have brought one, and claiming it would make its
-    // earlier owner delete its keys.
-    let has_nodes_conf = !origin.slots.is_empty() && left_out.commands == 0;
-    if has_nodes_conf {
+    let restored =
+        Restored { backup, bytes, manifest: dataset.manifest, snapshot, commands, left_out, origin };
+    if restored.has_nodes_conf() {
         let mut seed = [0; 32];
         host.entropy(&mut seed);
-        let text = nodes_conf_with(&origin.slots, seed, host.now());
+        let text = nodes_conf_with(&restored.origin.slots, seed, host.now());
         write_whole(disk, &format!("{directory}/nodes.conf"), text.into()).await?;
     }
     disk.sync_dir(directory).await.about(directory)?;
     disk.remove(&format!("{directory}/{NOTE}")).await.about(directory)?;
     disk.sync_dir(directory).await.about(directory)?;
-    Ok(Restored {
-        backup,
-        bytes,
-        manifest: dataset.manifest,
-        snapshot,
-        commands,
-        left_out,
-        origin,
-        has_nodes_conf,
-    })
+    Ok(restored)
 }
 
 /// The restore that was interrupted in this directory. None if there is nothing in it.

@@ -110,7 +110,7 @@ pub fn restored(restored: &Restored, directory: &str, second: Option<u64>) {
     } else {
         say("Left out: nothing of this backup.");
     }
-    if restored.has_nodes_conf {
+    if restored.has_nodes_conf() {
         say(&format!("It is of {}. A new nodes.conf gives the node these slots.", restored.origin));
     } else if !restored.origin.slots.is_empty() {
         say(&format!(
