@@ -63,7 +63,7 @@ pub static IGNORED: &[IgnoredDirectives] = &[
         &["cluster-slot-migration-max-archived-tasks", "cluster-slot-migration-sync-buffer-drain-timeout"],
     ),
     ignored(
-        "the other parameters of modules are internal, or belong to other editions",
+        "all other parameters of modules are internal, or belong to other editions",
         &["bf-*", "cf-*", "search-*", "ts-*"],
     ),
 ];

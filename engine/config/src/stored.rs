@@ -165,7 +165,7 @@ stored_parameters! {
         "hash-rdb-load-max-template-entries": u64 = 0, Integer::long_from(0);
         "hash-rdb-load-template-disassembly-threshold": u64 = 0, Integer::long_from(0);
     }
-    "searches in vector sets run in the thread of the commands" {
+    "long searches in vector sets run on other threads wherever io-threads gives the server some" {
         "vset-force-single-threaded-execution": bool = false, YesNo;
     }
     "indexing and queries run in time slices and on the threads of io-threads" {
