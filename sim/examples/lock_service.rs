@@ -23,7 +23,7 @@ use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncWrite, AsyncWriteExt, BufReader
 
 const PORT: u16 = 7000;
 const LEASE: Nanos = Nanos::from_secs(3);
-const PATIENCE: Nanos = Nanos::from_millis(200);
+const TIMEOUT: Nanos = Nanos::from_millis(200);
 /// The interval at which the primary copies its leases to the backup.
 const BACKUP_EVERY: Nanos = Nanos::from_millis(500);
 
@@ -128,8 +128,7 @@ async fn ask<H: Host>(host: &H, server: &Address, name: &str) -> Option<bool> {
 }
 
 async fn within_time<H: Host, T>(host: &H, future: impl Future<Output = Option<T>>) -> Option<T> {
-    let (mut future, mut timeout) =
-        (Box::pin(future), Box::pin(host.sleep_until(host.now().mono + PATIENCE)));
+    let (mut future, mut timeout) = (Box::pin(future), Box::pin(host.sleep_until(host.now().mono + TIMEOUT)));
     std::future::poll_fn(|context| match future.as_mut().poll(context) {
         std::task::Poll::Ready(answer) => std::task::Poll::Ready(answer),
         std::task::Poll::Pending => timeout.as_mut().poll(context).map(|()| None),

@@ -309,10 +309,10 @@ impl Cluster {
         let Some(pinged) = node.ping_sent else { return Nanos::ZERO };
         let heard = node.data_received.unwrap_or(Mono(0));
         // redis-server suspects a killed node no sooner than a silent one: it counts from when the next ping is due.
-        let is_patient = !self.options.quick_failover && node.refused_since.is_some();
+        let awaits_timeout = !self.options.quick_failover && node.refused_since.is_some();
         let ping_due = node
             .pong_received
-            .filter(|_| is_patient)
+            .filter(|_| awaits_timeout)
             .map_or(Mono(0), |pong| pong + Nanos(self.options.node_timeout.0 / 2));
         self.now.mono.since(pinged.max(heard).max(ping_due))
     }

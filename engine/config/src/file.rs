@@ -77,10 +77,9 @@ impl ConfigReader {
 
     /// Reads the same, and skips every line that is wrong. Returns all errors.
     pub fn check_command_line(self, args: &[String], read: ReadFiles<'_>) -> (Config, Vec<ConfigError>) {
-        let mut loader =
-            Loader { commands: self.commands, passed_over: Some(Vec::new()), ..Loader::default() };
+        let mut loader = Loader { commands: self.commands, ignored: Some(Vec::new()), ..Loader::default() };
         let last = loader.read_command_line(args, read).err();
-        let mut errors = loader.passed_over.take().unwrap_or_default();
+        let mut errors = loader.ignored.take().unwrap_or_default();
         errors.extend(last);
         errors.extend(loader.config.conflicts().into_iter().map(ConfigError::conflict));
         (loader.config, errors)
@@ -145,8 +144,8 @@ struct Loader {
     save_points_seen: bool,
     /// The parameters that directives have set. Arguments of modules do not override them.
     set_by_directives: BTreeSet<&'static str>,
-    /// Errors of lines that were passed over. None if the first error ends the reading.
-    passed_over: Option<Vec<ConfigError>>,
+    /// Errors of lines that were ignored. None if the first error ends the reading.
+    ignored: Option<Vec<ConfigError>>,
 }
 
 impl Loader {
@@ -182,16 +181,16 @@ impl Loader {
             let words: Vec<&[u8]> = line.words.iter().map(Vec::as_slice).collect();
             let text = line.text();
             let applied = self.apply_line(&line.name, &words, read, 0, &LineLocation::command_line(&text));
-            self.pass_over(applied)?;
+            self.ignore_or_fail(applied)?;
         }
         Ok(())
     }
 
     /// The outcome of a line. An error ends the reading, unless all errors are wanted.
-    fn pass_over(&mut self, outcome: Result<(), ConfigError>) -> Result<(), ConfigError> {
-        match (&mut self.passed_over, outcome) {
-            (Some(passed_over), Err(error)) if passed_over.len() < ERRORS_MAX => {
-                passed_over.push(error);
+    fn ignore_or_fail(&mut self, outcome: Result<(), ConfigError>) -> Result<(), ConfigError> {
+        match (&mut self.ignored, outcome) {
+            (Some(ignored), Err(error)) if ignored.len() < ERRORS_MAX => {
+                ignored.push(error);
                 Ok(())
             }
             (_, outcome) => outcome,
@@ -228,7 +227,7 @@ impl Loader {
                 continue;
             }
             let read = self.read_line(&LineLocation { file, line_number: index + 1, line }, read, depth);
-            self.pass_over(read)?;
+            self.ignore_or_fail(read)?;
         }
         Ok(())
     }

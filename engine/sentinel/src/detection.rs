@@ -69,11 +69,11 @@ impl Group {
     /// A primary that says it is a replica serves no writes: it counts as down, unless it changes its mind soon.
     fn has_lost_its_role(&self, core: &Core, address: &Address) -> bool {
         let server = &self.servers[address];
-        let patience = Nanos(self.down_after().0 + 2 * core.timings.info_period().0);
+        let timeout = Nanos(self.down_after().0 + 2 * core.timings.info_period().0);
         *address == self.primary
             && self.failover.is_none()
             && server.reported == Role::Replica
-            && core.now.mono.since(server.reported_at) > patience
+            && core.now.mono.since(server.reported_at) > timeout
     }
 
     /// A primary that has restarted with another dataset counts as down while its replicas keep the former one. They

@@ -42,7 +42,7 @@ pub(crate) enum Request {
     /// AUTH. The log is told of a refusal.
     Login,
     /// FAILOVER, sent to a primary. An error ends the failover.
-    HandOver,
+    PlannedFailover,
     /// `SENTINEL is-master-down-by-addr`, about the primary of this group.
     IsDown(String),
     /// The reply changes nothing.

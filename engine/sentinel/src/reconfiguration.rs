@@ -11,7 +11,7 @@ use crate::server::{Reconfiguration, Role, Server, Stage};
 use crate::server_info::ServerInfo;
 
 /// How many publish periods a server may have a wrong role: a newer configuration may be on its way.
-const ROLE_PATIENCE_PERIODS: u64 = 4;
+const ROLE_TIMEOUT_PERIODS: u64 = 4;
 
 impl Group {
     /// A reply to INFO.
@@ -86,11 +86,11 @@ impl Group {
         if self.is_being_promoted(address) {
             return self.promoted(core, address);
         }
-        let patience = Nanos(ROLE_PATIENCE_PERIODS * core.timings.publish_period().0);
+        let timeout = Nanos(ROLE_TIMEOUT_PERIODS * core.timings.publish_period().0);
         let since = self.servers[address].reported_at;
         if self.failover.is_none()
             && self.primary_is_sane(core)
-            && core.now.mono.since(since) > patience
+            && core.now.mono.since(since) > timeout
             && !self.servers[address].is_down()
         {
             let primary = self.primary.clone();
@@ -112,11 +112,11 @@ impl Group {
         if has_right_primary || self.is_foreign(server) {
             return;
         }
-        let patience = self.failover_timeout();
+        let timeout = self.failover_timeout();
         let since = server.misdirected_since.unwrap_or(core.now.mono);
-        let is_patient = core.now.mono.since(since) <= patience;
+        let is_within_timeout = core.now.mono.since(since) <= timeout;
         self.servers.get_mut(address).expect("it was found above").misdirected_since = Some(since);
-        if !is_patient && self.primary_is_sane(core) && !self.servers[address].is_down() {
+        if !is_within_timeout && self.primary_is_sane(core) && !self.servers[address].is_down() {
             let primary = self.primary.clone();
             self.order_role(core, address, Some(&primary));
             self.event_of_server(core, LogLevel::Notice, "+fix-slave-config", address, "");

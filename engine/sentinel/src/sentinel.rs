@@ -449,9 +449,9 @@ impl Group {
                 }
             }
             Some(Request::Login) => core.login_answered(&address.to_string(), &value),
-            Some(Request::HandOver) => {
+            Some(Request::PlannedFailover) => {
                 if let Value::Error(reason) = value {
-                    self.hand_over_refused(core, &reason);
+                    self.planned_failover_refused(core, &reason);
                 }
             }
             _ => {}
@@ -491,10 +491,10 @@ fn random_id(rng: &mut ChaCha8Rng) -> String {
 
 impl crate::server::Server {
     /// Replaces links that may be dead although nobody has closed them.
-    fn close_dead_links(&mut self, core: &mut Core, patience: Nanos, age_min: Nanos) {
+    fn close_dead_links(&mut self, core: &mut Core, timeout: Nanos, age_min: Nanos) {
         let now = core.now.mono;
-        let is_silent = self.health.unanswered_since.is_some_and(|since| now.since(since) > patience)
-            && now.since(self.health.answered_at) > patience;
+        let is_silent = self.health.unanswered_since.is_some_and(|since| now.since(since) > timeout)
+            && now.since(self.health.answered_at) > timeout;
         if is_silent && self.commands.is_older_than(age_min, now) {
             self.commands.close(core);
         }

@@ -12,9 +12,9 @@
 //!
 //! Strings, lists, sets, sorted sets, hashes, streams and arrays are variants of [`Value`]. All other types, which Redis
 //! keeps in modules, are behind one variant and one trait, [`ModuleValue`]. To add such a type:
-//! 1. write a folder in `types/` with a struct that implements [`ModuleValue`], `Clone`, `PartialEq`, `Debug` and `Default`, as
-//!    `vector_set/` does. Clones have to be cheap for any size, because COPY and snapshots use them while commands
-//!    change the original: share chunks (`Arc`, and `Arc::make_mut` before a change);
+//! 1. write a folder in `types/` with a struct that implements [`ModuleValue`], `Clone`, `PartialEq`, `Debug` and
+//!    `Default`, as `vector_set/` does. Clones have to be cheap for any size, because COPY and snapshots use them
+//!    while commands change the original: share chunks (`Arc`, and `Arc::make_mut` before a change);
 //! 2. add a function to it that reads what `put_piece` writes, and checks every byte;
 //! 3. add a row to the table in `types/registry.rs`.
 //!

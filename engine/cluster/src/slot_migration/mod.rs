@@ -168,7 +168,7 @@ impl Cluster {
 
     /// Sets the records of this shard's replication stream. To call whenever they change.
     pub fn set_migration_records(&mut self, records: BTreeMap<JobId, MigrationRecord>) {
-        // A slot that moves as a whole had an owner before: an earlier SETSLOT is settled.
+        // A slot in an atomic migration had an owner before: an earlier SETSLOT is settled.
         let is_moving = |slot: &crate::Slot| records.values().any(|record| record.slots.contains(*slot));
         self.unconfirmed_owners.retain(|slot, _| !is_moving(slot));
         self.slot_migrations.has_seen_taking |= self.slot_migrations.is_about_to_take_slots();

@@ -3,7 +3,7 @@
 
 use std::borrow::Cow;
 
-use squall_store::json::{EscapeFault, JsonReader, Token, unescaped};
+use squall_store::json::{EscapeError, JsonReader, Token, unescaped};
 
 use super::json::{ARRAY_MARK, DEPTH_MAX, Settings};
 use super::list::List;
@@ -144,7 +144,7 @@ impl<'a> Parser<'a, '_> {
         let found = match token {
             Token::String => match self.reader.string().unescaped() {
                 Ok(text) => Found::String(text),
-                Err(fault) => return self.wrong_escape(fault),
+                Err(error) => return self.wrong_escape(error),
             },
             Token::Number => {
                 fast_float2::parse(self.reader.number()).map_or(Found::Wrong(INVALID_NUMBER), Found::Number)
@@ -164,7 +164,7 @@ impl<'a> Parser<'a, '_> {
             0 => (start, Found::Token(Token::End)),
             b'"' => match unescaped(&rest[1..]) {
                 Ok(_) => (start + rest.len(), Found::Wrong("unexpected end of string")),
-                Err(fault) => self.wrong_escape(fault),
+                Err(error) => self.wrong_escape(error),
             },
             b'-' | b'0'..=b'9' => (start, self.number()),
             _ => (start, self.word()),
@@ -173,10 +173,10 @@ impl<'a> Parser<'a, '_> {
 
     /// `at`: the position in the latest string.
     #[cold]
-    fn wrong_escape(&self, (at, fault): (usize, EscapeFault)) -> Placed<'a> {
-        let what = match fault {
-            EscapeFault::Letter => "invalid escape code",
-            EscapeFault::Unicode => "invalid unicode escape code",
+    fn wrong_escape(&self, (at, error): (usize, EscapeError)) -> Placed<'a> {
+        let what = match error {
+            EscapeError::Letter => "invalid escape code",
+            EscapeError::Unicode => "invalid unicode escape code",
         };
         (self.reader.token_position() + 1 + at, Found::Wrong(what))
     }

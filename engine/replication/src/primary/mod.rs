@@ -60,7 +60,7 @@ pub struct PrimaryOptions {
     /// Only members of a group may follow the stream. A replica from outside could be promoted without every
     /// acknowledged write.
     pub members_only: bool,
-    /// Whether the stream has the records of a site, which other servers would pass over.
+    /// Whether the stream has the records of a site, which other servers would ignore.
     pub in_site: bool,
 }
 

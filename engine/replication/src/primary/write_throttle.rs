@@ -34,7 +34,7 @@ const PROGRESS_TIMEOUT: Nanos = Nanos::from_secs(5);
 /// The allowance is at least this part of the limit.
 const ALLOWANCE_DIVISOR: u64 = 4;
 /// When at most this part of the limit waits, the replica has caught up, and the usual limits apply.
-const IN_STEP_DIVISOR: u64 = 8;
+const IN_SYNC_DIVISOR: u64 = 8;
 
 /// The state of a replica that is catching up.
 #[derive(Debug)]
@@ -79,7 +79,7 @@ impl Primary {
         }
         let ceiling = throttle.ceiling.unwrap_or_else(|| pending.clamp(limit / ALLOWANCE_DIVISOR, limit));
         throttle.ceiling = Some(ceiling.saturating_sub(count / 2).max(limit / ALLOWANCE_DIVISOR));
-        if pending <= limit / IN_STEP_DIVISOR {
+        if pending <= limit / IN_SYNC_DIVISOR {
             replica.throttle = None;
         }
     }

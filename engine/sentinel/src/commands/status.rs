@@ -167,7 +167,7 @@ fn step_name(step: &Step) -> &'static str {
         Step::Electing => "wait_start",
         Step::Selecting => "select_slave",
         Step::Promoting { is_ordered: false, .. } => "send_slaveof_noone",
-        Step::HandingOver(_) | Step::Promoting { .. } => "wait_promotion",
+        Step::PlannedFailover(_) | Step::Promoting { .. } => "wait_promotion",
         Step::Reconfiguring(_) => "reconf_slaves",
     }
 }

@@ -6,7 +6,7 @@ use squall_resp::split_line;
 use super::{ConfigError, GroupConfig, SentinelConfig, SetError, Settings, is_sentinel_line};
 
 impl SentinelConfig {
-    /// Reads a file. General parameters are passed over.
+    /// Reads a file. General parameters are ignored.
     pub fn parse(text: &[u8]) -> Result<SentinelConfig, ConfigError> {
         let (config, errors) = SentinelConfig::check(text);
         errors.into_iter().next().map_or(Ok(config), Err)

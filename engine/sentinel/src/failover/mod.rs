@@ -3,7 +3,7 @@
 //! ```text
 //! Electing -> Selecting -> Promoting -> Reconfiguring -> the group has another primary
 //!                 |            ^
-//!                 +-> HandingOver, if the primary takes part (SENTINEL FAILOVER ... COORDINATED)
+//!                 +-> PlannedFailover, if the primary takes part (SENTINEL FAILOVER ... COORDINATED)
 //! ```
 //!
 //! `selection` chooses the replica.
@@ -36,7 +36,7 @@ pub(crate) enum FailoverKind {
     Automatic,
     /// An operator wants it, without asking the other sentinels.
     Forced,
-    /// An operator wants it, and the primary hands over when the replica has everything.
+    /// An operator wants it, and the primary does a planned failover when the replica has everything.
     Coordinated,
 }
 
@@ -44,7 +44,7 @@ pub(crate) enum FailoverKind {
 pub(crate) enum Step {
     Electing,
     Selecting,
-    HandingOver(Address),
+    PlannedFailover(Address),
     Promoting { replica: Address, is_ordered: bool },
     Reconfiguring(Address),
 }
@@ -105,7 +105,7 @@ impl Group {
         match failover.step {
             Step::Electing => self.await_election(core, &failover),
             Step::Selecting => self.select_replica(core, &failover),
-            Step::HandingOver(replica) => {
+            Step::PlannedFailover(replica) => {
                 if core.now.mono.since(failover.since) > self.failover_timeout() {
                     self.order_primary(core, &["FAILOVER", "ABORT"], Request::Other);
                     self.event_of_server(
@@ -171,9 +171,9 @@ impl Group {
             let target = self.shown(core, &replica);
             let (port, timeout) = (target.port.to_string(), self.settings.failover_timeout_ms.to_string());
             let words = ["FAILOVER", "TO", &target.host, &port, "TIMEOUT", &timeout];
-            self.order_primary(core, &words, Request::HandOver);
+            self.order_primary(core, &words, Request::PlannedFailover);
             self.event_of_server(core, LogLevel::Notice, "+failover-state-wait-promotion", &replica, "");
-            return self.enter(core, Step::HandingOver(replica));
+            return self.enter(core, Step::PlannedFailover(replica));
         }
         self.event_of_server(core, LogLevel::Notice, "+failover-state-send-slaveof-noone", &replica, "");
         self.enter(core, Step::Promoting { replica, is_ordered: false });
@@ -223,7 +223,7 @@ impl Group {
     /// Makes the other replicas follow the new primary, `parallel-syncs` at a time.
     fn reconfigure_replicas(&mut self, core: &mut Core, since: Mono, promoted: &Address) {
         let (now, timeout) = (core.now.mono, self.failover_timeout());
-        let patience = Nanos::from_millis(core.timings.replica_reconf_timeout_ms);
+        let reconf_timeout = Nanos::from_millis(core.timings.replica_reconf_timeout_ms);
         let is_over = now.since(since) > timeout;
         let (mut busy, mut waiting) = (0, Vec::new());
         for replica in self.servers.values_mut() {
@@ -233,7 +233,7 @@ impl Group {
             match &mut replica.reconfiguration {
                 Some(Reconfiguration { stage: Stage::Done, .. }) => {}
                 // The order got lost, or the replica cannot follow: later orders repair that.
-                Some(state) if state.stage == Stage::Sent && now.since(state.since) > patience => {
+                Some(state) if state.stage == Stage::Sent && now.since(state.since) > reconf_timeout => {
                     state.stage = Stage::Done;
                 }
                 _ if replica.down_since.is_some() => {}
@@ -309,9 +309,9 @@ impl Group {
         self.primary_mut().commands.send_durably(core, &words, request);
     }
 
-    /// The primary does not hand over.
-    pub fn hand_over_refused(&mut self, core: &mut Core, reason: &str) {
-        if let Some(Failover { step: Step::HandingOver(_), .. }) = &self.failover {
+    /// The primary refuses the planned failover.
+    pub fn planned_failover_refused(&mut self, core: &mut Core, reason: &str) {
+        if let Some(Failover { step: Step::PlannedFailover(_), .. }) = &self.failover {
             core.log(
                 LogLevel::Warning,
                 format!("The primary of {} refuses the failover: {reason}", self.name),
@@ -331,7 +331,9 @@ impl Group {
     /// Whether a replica reports that it has carried out the order to become the primary.
     pub fn is_being_promoted(&self, address: &Address) -> bool {
         self.failover.as_ref().is_some_and(|failover| match &failover.step {
-            Step::HandingOver(replica) | Step::Promoting { replica, is_ordered: true } => replica == address,
+            Step::PlannedFailover(replica) | Step::Promoting { replica, is_ordered: true } => {
+                replica == address
+            }
             _ => false,
         }) && self.servers[address].reported == Role::Primary
     }

@@ -18,7 +18,7 @@ const SILENT_PERIODS_MAX: u64 = 5;
 const COMPATIBLE_UNLINKED_PERIODS_MAX: u64 = 10;
 
 impl Group {
-    /// The replica to promote. With `needs_fresh_data`, replicas with old data are passed over.
+    /// The replica to promote. With `needs_fresh_data`, replicas with old data are ignored.
     pub(super) fn best_replica(&self, core: &Core, needs_fresh_data: bool) -> Option<Address> {
         let is_candidate = |replica: &&Server| {
             self.is_reachable(core, replica)
@@ -33,7 +33,7 @@ impl Group {
         best.map(|replica| replica.address.clone())
     }
 
-    /// Logs why replicas were passed over that look healthy.
+    /// Logs why replicas that look healthy were ignored.
     pub(super) fn explain_missing_candidate(&self, core: &mut Core) {
         let stale: Vec<Address> = self
             .replicas()

@@ -39,18 +39,18 @@ impl<T: Clone> Graph<T> {
     /// Prefers candidates in different directions: one that is nearer to a chosen candidate than to the node
     /// can be reached through it.
     fn link_with_nearest(&mut self, vectors: &impl Vectors, node: u32, nearest: &[Candidate], level: usize) {
-        let (mut chosen, mut passed_over) = (Vec::<Candidate>::new(), Vec::new());
+        let (mut chosen, mut pruned) = (Vec::<Candidate>::new(), Vec::new());
         for candidate in nearest {
             if chosen.len() == self.links_max {
                 break;
             }
             let is_apart =
                 |other: &Candidate| vectors.distance_between(candidate.node, other.node) > candidate.distance;
-            let list = if chosen.iter().all(is_apart) { &mut chosen } else { &mut passed_over };
+            let list = if chosen.iter().all(is_apart) { &mut chosen } else { &mut pruned };
             list.push(*candidate);
         }
         let mut linked = 0;
-        for candidate in chosen.iter().chain(&passed_over) {
+        for candidate in chosen.iter().chain(&pruned) {
             if linked == self.links_max {
                 return;
             }

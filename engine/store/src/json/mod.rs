@@ -3,7 +3,7 @@
 
 mod strings;
 
-pub use strings::{EscapeFault, Quoted, code_unit, is_first_of_pair, is_plain, joined, plain_len, unescaped};
+pub use strings::{EscapeError, Quoted, code_unit, is_first_of_pair, is_plain, joined, plain_len, unescaped};
 use strings::{Marks, string_len};
 
 /// A reading position in a text.

@@ -13,7 +13,7 @@ pub struct Quoted<'a> {
 
 /// What is wrong with an escape.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum EscapeFault {
+pub enum EscapeError {
     /// No escape begins with this letter, or the letter is missing.
     Letter,
     /// The hexadecimal digits of `\u` are wrong, or half a surrogate pair is missing.
@@ -49,20 +49,20 @@ pub(super) fn string_len(text: &[u8]) -> Option<(usize, Marks)> {
 
 impl<'a> Quoted<'a> {
     /// The string itself. A wrong escape is reported with its position in `raw`.
-    pub fn unescaped(&self) -> Result<Cow<'a, [u8]>, (usize, EscapeFault)> {
+    pub fn unescaped(&self) -> Result<Cow<'a, [u8]>, (usize, EscapeError)> {
         if self.has_escapes { unescaped(self.raw).map(Cow::Owned) } else { Ok(Cow::Borrowed(self.raw)) }
     }
 }
 
 /// Replaces the escapes of a text. A wrong one is reported with its position.
-pub fn unescaped(text: &[u8]) -> Result<Vec<u8>, (usize, EscapeFault)> {
+pub fn unescaped(text: &[u8]) -> Result<Vec<u8>, (usize, EscapeError)> {
     let (mut plain, mut at) = (Vec::with_capacity(text.len()), 0);
     while at < text.len() {
         let len = plain_len(&text[at..]);
         plain.extend_from_slice(&text[at..at + len]);
         at += len;
         match text.get(at) {
-            Some(b'\\') => at += push_escaped(&text[at..], &mut plain).map_err(|fault| (at, fault))?,
+            Some(b'\\') => at += push_escaped(&text[at..], &mut plain).map_err(|error| (at, error))?,
             // A control character.
             Some(other) => {
                 plain.push(*other);
@@ -75,8 +75,8 @@ pub fn unescaped(text: &[u8]) -> Result<Vec<u8>, (usize, EscapeFault)> {
 }
 
 /// Adds the character of the escape at the start of a text; returns the escape's length.
-fn push_escaped(text: &[u8], plain: &mut Vec<u8>) -> Result<usize, EscapeFault> {
-    plain.push(match text.get(1).ok_or(EscapeFault::Letter)? {
+fn push_escaped(text: &[u8], plain: &mut Vec<u8>) -> Result<usize, EscapeError> {
+    plain.push(match text.get(1).ok_or(EscapeError::Letter)? {
         letter @ (b'"' | b'\\' | b'/') => *letter,
         b'b' => 0x08,
         b'f' => 0x0c,
@@ -84,11 +84,11 @@ fn push_escaped(text: &[u8], plain: &mut Vec<u8>) -> Result<usize, EscapeFault> 
         b'r' => b'\r',
         b't' => b'\t',
         b'u' => {
-            let (character, len) = escaped_character(text).ok_or(EscapeFault::Unicode)?;
+            let (character, len) = escaped_character(text).ok_or(EscapeError::Unicode)?;
             plain.extend_from_slice(character.encode_utf8(&mut [0; 4]).as_bytes());
             return Ok(len);
         }
-        _ => return Err(EscapeFault::Letter),
+        _ => return Err(EscapeError::Letter),
     });
     Ok(2)
 }

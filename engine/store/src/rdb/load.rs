@@ -164,7 +164,7 @@ impl Loader {
                 Ok(Loading::NeedMore)
             }
             Some(ReadError::Invalid(fault)) => {
-                Err(RdbError { offset: self.offset, fault, key: self.faulty_key(input) })
+                Err(RdbError { offset: self.offset, fault, key: self.damaged_key(input) })
             }
         }
     }
@@ -191,8 +191,8 @@ impl Loader {
         RdbError { offset: self.offset, fault: RdbFault::Truncated, key }
     }
 
-    /// The key whose value is faulty, if the fault lies in a value. `input` begins with the faulty item.
-    fn faulty_key(&mut self, input: &[u8]) -> Option<Vec<u8>> {
+    /// The key whose value is damaged, if the error lies in a value. `input` begins with the damaged item.
+    fn damaged_key(&mut self, input: &[u8]) -> Option<Vec<u8>> {
         let partial = self.partial_pair.take().map(|partial| partial.key);
         self.refused_key.take().or(partial).or_else(|| self.key_at(input))
     }

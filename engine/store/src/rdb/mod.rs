@@ -140,7 +140,7 @@ const TYPE_NAMES: [&str; 28] = [
 /// The type byte of a module's value, which begins with the module's id.
 pub(crate) const TYPE_MODULE: u8 = 7;
 
-/// An auxiliary field before each key that is never evicted. Other servers pass over it.
+/// An auxiliary field before each key that is never evicted. Other servers ignore it.
 const BLESSED_FIELD: &[u8] = b"squall-blessed";
 
 /// How many bytes of a key an error message shows.
@@ -149,10 +149,10 @@ const KEY_BYTES_SHOWN_MAX: usize = 200;
 /// An error in RDB data.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct RdbError {
-    /// Offset of the faulty item in the file or payload.
+    /// Offset of the damaged item in the file or payload.
     pub offset: u64,
     pub fault: RdbFault,
-    /// The key whose value is faulty, if the fault lies in a value.
+    /// The key whose value is damaged, if the error lies in a value.
     pub key: Option<Vec<u8>>,
 }
 

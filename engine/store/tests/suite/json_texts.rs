@@ -1,7 +1,7 @@
 //! The tokens of JSON texts, and strings of every length, since they are searched in steps of eight bytes.
 
 use proptest::prelude::*;
-use squall_store::json::{EscapeFault, JsonReader, Token, unescaped};
+use squall_store::json::{EscapeError, JsonReader, Token, unescaped};
 
 /// All tokens up to the end or the first one that JSON does not have, and the texts of strings and numbers.
 fn tokens(text: &str) -> (Vec<Token>, Vec<&[u8]>) {
@@ -55,11 +55,11 @@ fn only_words_of_json_are_tokens() {
 fn escapes_are_replaced() {
     let text = r#"\"\\\/\b\f\n\r\t\u00e9\ud83d\ude00"#;
     assert_eq!(unescaped(text.as_bytes()).unwrap(), "\"\\/\x08\x0c\n\r\té😀".as_bytes());
-    let fault = |text: &str| unescaped(text.as_bytes()).unwrap_err();
-    assert_eq!(fault(r"ab\x"), (2, EscapeFault::Letter));
-    assert_eq!(fault(r"\n\"), (2, EscapeFault::Letter));
+    let error = |text: &str| unescaped(text.as_bytes()).unwrap_err();
+    assert_eq!(error(r"ab\x"), (2, EscapeError::Letter));
+    assert_eq!(error(r"\n\"), (2, EscapeError::Letter));
     for text in [r"a\u12", r"a\u12g4", r"a\ud83d", r"a\ud83dabcdef", r"a\ud83d\u0041", r"a\ude00"] {
-        assert_eq!(fault(text), (1, EscapeFault::Unicode), "{text}");
+        assert_eq!(error(text), (1, EscapeError::Unicode), "{text}");
     }
 }
 

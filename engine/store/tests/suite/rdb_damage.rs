@@ -123,7 +123,7 @@ fn module_data_is_skipped_and_reported() {
     }
 }
 
-/// The key helps to find the fault in the file.
+/// The key helps to find the error in the file.
 #[test]
 fn an_error_names_the_key() {
     for (items, key) in [
@@ -237,7 +237,7 @@ fn opcodes_that_only_other_servers_write() {
 }
 
 #[test]
-fn errors_name_the_fault_and_its_offset() {
+fn errors_name_their_kind_and_offset() {
     let error = |version: &str, item: &[u8]| load(&file(version, &[item])).err().unwrap().to_string();
     assert_eq!(
         error("REDIS0010", b"\x07\x01k\x00"),

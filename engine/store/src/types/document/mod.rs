@@ -2,7 +2,7 @@
 //!
 //! - `packed.rs`: small values as one run of bytes; `branch.rs`: large ones in parts that clones share;
 //!   `builder.rs` makes either of them from a value's pieces;
-//! - `value.rs` reads, `parse.rs` and `print.rs` are for text, and `fault.rs` says what is wrong with one;
+//! - `value.rs` reads, `parse.rs` and `print.rs` are for text, and `error.rs` says what is wrong with one;
 //! - `path/`: which values a JSONPath means;
 //! - `rdb.rs`: the stored form, which is RedisJSON's; `cbor.rs` reads its newer one;
 //! - `precision.rs`: floating-point types of arrays.
@@ -12,7 +12,7 @@
 mod branch;
 mod builder;
 mod cbor;
-mod fault;
+mod error;
 mod packed;
 mod parse;
 pub mod path;
@@ -29,7 +29,7 @@ use bytes::BytesMut;
 use crate::digest::Mixer;
 use crate::types::{ModuleType, ModuleValue};
 use branch::{Node, Replacement, Single, TextLen};
-pub use fault::JsonFault;
+pub use error::JsonFault;
 pub use precision::Precision;
 pub use print::{Layout, print, print_number, print_string};
 pub use value::{Children, JsonValue, Number, View};

@@ -1,9 +1,9 @@
 //! From text to a value, in steps, so that a long text need not be read at once. A text that is no JSON is read a second
-//! time by `fault.rs`, which finds out what to say.
+//! time by `error.rs`, which finds out what to say.
 
 use super::branch::Node;
 use super::builder::Builder;
-use super::fault::{self, JsonFault};
+use super::error::{self, JsonFault};
 use super::value::Number;
 use super::{TEXT_DEPTH_MAX, packed};
 use crate::json::{JsonReader, Token};
@@ -48,7 +48,7 @@ pub(super) fn parse(text: &[u8]) -> Result<(Parsed, &[u8]), JsonFault> {
     };
     whole(text).or_else(|NotJson| {
         // The first value may be complete even so, and be followed by something that joins it: `1x`.
-        let (first, rest) = text.split_at(fault::value_len(text)?);
+        let (first, rest) = text.split_at(error::value_len(text)?);
         match whole(first) {
             Ok((parsed, _)) => Ok((parsed, rest)),
             Err(NotJson) => Err(JsonFault::unexplained()),

@@ -1,7 +1,7 @@
-//! JSONPath as RedisJSON has it, and its older paths without `$`.
+//! JSONPath as RedisJSON has it, and its legacy paths without `$`.
 //!
 //! ```text
-//! path     := "$" step*                           an older one has no "$", and may omit its first dot
+//! path     := "$" step*                           a legacy path has no "$", and may omit its first dot
 //! step     := ["." | ".."] selector               ".." selects in all values below, too
 //! selector := name | "*" | "[" list "]"           a name needs a dot
 //! list     := string ("," string)* | int ("," int)* | [int] ":" [int] [":" [step]] | "*" | "?" filter
@@ -27,7 +27,7 @@ mod select;
 use super::value::JsonValue;
 use cost::Budget;
 use expression::Expression;
-pub use parse::PathFault;
+pub use parse::PathError;
 
 /// An expression that computes values from a document, such as `$.price * 2` or `$.items.length()`.
 #[derive(Debug)]
@@ -48,7 +48,7 @@ impl Projection {
 #[derive(Debug)]
 pub struct Path {
     steps: Vec<Step>,
-    /// Whether the path is of the older kind, which means one value.
+    /// Whether it is a legacy path, which means one value.
     pub is_legacy: bool,
 }
 
@@ -139,7 +139,7 @@ impl Path {
         Path { steps: vec![Step { is_deep: false, selector: Selector::All }], is_legacy: false }
     }
 
-    pub fn parse(text: &str) -> Result<Path, PathFault> {
+    pub fn parse(text: &str) -> Result<Path, PathError> {
         parse::parse(text)
     }
 

@@ -16,7 +16,7 @@ const DEEP_STEPS_MAX: usize = 3;
 
 /// Why a text is no path.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct PathFault {
+pub struct PathError {
     path: String,
     at: usize,
     expected: Vec<Expected>,
@@ -66,7 +66,7 @@ impl Expected {
     }
 }
 
-impl fmt::Display for PathFault {
+impl fmt::Display for PathError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.limit {
             Some(Limit::Steps) => return write!(f, "ERR a path can have {NESTED_STEPS_MAX} steps at most"),
@@ -87,7 +87,7 @@ impl fmt::Display for PathFault {
     }
 }
 
-pub(super) fn parse(text: &str) -> Result<Path, PathFault> {
+pub(super) fn parse(text: &str) -> Result<Path, PathError> {
     let is_legacy = !(text == "$" || text.starts_with("$.") || text.starts_with("$["));
     let owned;
     let text = match is_legacy {
@@ -111,7 +111,7 @@ pub(super) fn parse(text: &str) -> Result<Path, PathFault> {
     parser.expected.dedup();
     // A position within a character is one that no path reaches; it cannot be shown.
     let at = (0..=parser.farthest).rev().find(|at| text.is_char_boundary(*at)).unwrap_or(0);
-    Err(PathFault { path: text.to_owned(), at, expected: parser.expected, limit: parser.limit })
+    Err(PathError { path: text.to_owned(), at, expected: parser.expected, limit: parser.limit })
 }
 
 /// Reads a whole text as an expression that computes its result. `None` for a wrong one, and for a plain path.

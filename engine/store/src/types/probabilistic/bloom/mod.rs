@@ -1,5 +1,4 @@
-//! Bloom filters: they remember which items were added, and mistake a few others for these. A filter that is full gets
-//! another layer, with half the errors of the one before.
+//! Bloom filters: sets with false positives. A full filter gets another layer, with half the rate of the one before.
 
 pub(crate) mod rdb;
 
@@ -14,7 +13,7 @@ use crate::types::{ModuleType, ModuleValue};
 
 /// The square of the natural logarithm of two, with RedisBloom's digits.
 const LN2_SQUARED: f64 = 0.480_453_013_918_201;
-/// Each layer promises this share of the errors of the one before.
+/// The false positive rate of each layer, as a share of that of the one before.
 const TIGHTENING: f64 = 0.5;
 /// A layer has a multiple of this many bits.
 const BITS_STEP: u64 = 64;
@@ -46,7 +45,7 @@ pub struct BloomLayer {
     /// For how many items it keeps its promise.
     pub capacity: u64,
     pub items: u64,
-    /// The share of other items that it mistakes for added ones when it is full.
+    /// The false positive rate when it is full.
     pub error: f64,
     bits_per_item: f64,
     /// How many bits an item sets.
