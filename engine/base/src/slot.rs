@@ -3,15 +3,12 @@
 
 use std::fmt;
 
-/// How many hash slots a cluster has.
 pub const SLOT_COUNT: usize = 16_384;
 
-/// A hash slot.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Hash)]
 pub struct Slot(u16);
 
 impl Slot {
-    /// The slot with this number, or `None` if there is none.
     pub fn checked(number: u64) -> Option<Slot> {
         (number < SLOT_COUNT as u64).then_some(Slot(number as u16))
     }
@@ -37,7 +34,6 @@ impl fmt::Display for Slot {
     }
 }
 
-/// The slot that `key` belongs to.
 pub fn slot_of(key: &[u8]) -> Slot {
     Slot(crc16::State::<crc16::XMODEM>::calculate(hash_tag(key)) & (SLOT_COUNT as u16 - 1))
 }

@@ -262,11 +262,11 @@ impl Group {
             Message::RequestVote { term, end, reason } => self.vote_requested(from, term, end, reason),
             Message::Vote { term } => self.voted(from, term),
             Message::Outdated { term } => self.outdated(term),
-            Message::Heartbeat { term, heartbeat, committed, timeout_ms, reports } => {
-                self.heartbeat(from, term, heartbeat, committed, Nanos::from_millis(timeout_ms));
+            Message::Heartbeat { term, round, committed, timeout_ms, reports } => {
+                self.heartbeat(from, term, round, committed, Nanos::from_millis(timeout_ms));
                 self.reports = reports;
             }
-            Message::HeartbeatReply { term, heartbeat } => self.heard(from, is_short, term, heartbeat),
+            Message::HeartbeatReply { term, round } => self.heard(from, is_short, term, round),
             Message::Holds { term, offset } => self.holds(from, is_short, term, offset),
             Message::RequestPlace { term } => self.place_requested(from, term),
             Message::TakeOver(released) => self.take_over(from, released),
@@ -557,7 +557,6 @@ impl Group {
         Nanos(self.rng.next_u64() % (self.options.timeout.0 / 4).max(1))
     }
 
-    /// How often the primary sends a heartbeat.
     pub(crate) fn heartbeat_period(&self) -> Nanos {
         Nanos((self.options.timeout.0 / 8).max(1))
     }

@@ -26,7 +26,7 @@ impl Promise {
 
     /// The primary has given up the lease that rests on this promise.
     pub fn is_released_by(&self, released: Released) -> bool {
-        self.last.is_some_and(|last| last.term == released.term && last.heartbeat <= released.heartbeat)
+        self.last.is_some_and(|last| last.term == released.term && last.round <= released.round)
     }
 }
 
@@ -36,15 +36,7 @@ pub(crate) fn lease_duration(timeout: Nanos) -> Nanos {
 }
 
 impl Group {
-    /// A heartbeat of a primary.
-    pub(crate) fn heartbeat(
-        &mut self,
-        from: MemberId,
-        term: Term,
-        heartbeat: u64,
-        committed: u64,
-        timeout: Nanos,
-    ) {
+    pub(crate) fn heartbeat(&mut self, from: MemberId, term: Term, round: u64, commit: u64, timeout: Nanos) {
         if term < self.term() {
             return self.send(from, Message::Outdated { term: self.term() });
         }
@@ -75,16 +67,16 @@ impl Group {
         }
         let until = self.now + self.options.timeout;
         let stands_at = until + self.jitter();
-        self.promise = Promise { until, stands_at, last: Some(Released { term, heartbeat }) };
+        self.promise = Promise { until, stands_at, last: Some(Released { term, round }) };
         if let Role::Replica(Replica { is_streaming: true, .. }) = &self.role {
             // Before this member follows the stream, the offset says nothing about its own data.
-            let committed = committed.min(self.end.offset);
+            let committed = commit.min(self.end.offset);
             if committed > self.committed {
                 (self.committed, self.failed_elections) = (committed, 0);
             }
             self.readmitted();
         }
-        self.send(from, Message::HeartbeatReply { term, heartbeat });
+        self.send(from, Message::HeartbeatReply { term, round });
         self.repeat_holds();
     }
 

@@ -63,10 +63,10 @@ pub enum Message {
     Outdated {
         term: Term,
     },
-    /// From the primary, many times a second.
+    /// From the primary, many times a second. `round` counts them.
     Heartbeat {
         term: Term,
-        heartbeat: u64,
+        round: u64,
         committed: u64,
         /// The sender's `group-timeout`, on which its lease rests.
         timeout_ms: u64,
@@ -75,7 +75,7 @@ pub enum Message {
     },
     HeartbeatReply {
         term: Term,
-        heartbeat: u64,
+        round: u64,
     },
     /// The sender has this term's stream up to here, as safely as it promises to keep it.
     Holds {
@@ -127,7 +127,7 @@ pub struct Hello {
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Hash)]
 pub struct Released {
     pub term: Term,
-    pub heartbeat: u64,
+    pub round: u64,
 }
 
 impl Envelope {
@@ -211,26 +211,26 @@ impl Message {
                 match reason {
                     VoteReason::Silence => words("REQUESTVOTE", &values),
                     VoteReason::Recovery => words("REQUESTVOTE", &[&values[..], &[&"RECOVERY"]].concat()),
-                    VoteReason::Released(Released { term, heartbeat }) => {
-                        words("REQUESTVOTE", &[&values[..], &[&"RELEASED", &term.0, heartbeat]].concat())
+                    VoteReason::Released(Released { term, round }) => {
+                        words("REQUESTVOTE", &[&values[..], &[&"RELEASED", &term.0, round]].concat())
                     }
                 }
             }
             Message::Vote { term } => words("VOTE", &[&term.0]),
             Message::Outdated { term } => words("OUTDATED", &[&term.0]),
-            Message::Heartbeat { term, heartbeat, committed, timeout_ms, reports } => {
+            Message::Heartbeat { term, round, committed, timeout_ms, reports } => {
                 let report = |report: &MemberReport| {
                     format!("{}:{}:{}", report.id.0, report.offset, u8::from(report.has_vote))
                 };
                 let reports = reports.as_ref().map(|reports| reports.iter().map(report).collect::<Vec<_>>());
-                let mut words = words("BEAT", &[&term.0, heartbeat, committed, timeout_ms]);
+                let mut words = words("BEAT", &[&term.0, round, committed, timeout_ms]);
                 words.extend(reports.map(|reports| reports.join(",")));
                 words
             }
-            Message::HeartbeatReply { term, heartbeat } => words("HEARD", &[&term.0, heartbeat]),
+            Message::HeartbeatReply { term, round } => words("HEARD", &[&term.0, round]),
             Message::Holds { term, offset } => words("HOLDS", &[&term.0, offset]),
             Message::RequestPlace { term } => words("REQUESTPLACE", &[&term.0]),
-            Message::TakeOver(released) => words("TAKEOVER", &[&released.term.0, &released.heartbeat]),
+            Message::TakeOver(released) => words("TAKEOVER", &[&released.term.0, &released.round]),
         }
     }
 
@@ -280,7 +280,7 @@ impl Message {
             "OUTDATED" => Message::Outdated { term: words.term()? },
             "BEAT" => Message::Heartbeat {
                 term: words.term()?,
-                heartbeat: words.value()?,
+                round: words.value()?,
                 committed: words.value()?,
                 timeout_ms: words.value()?,
                 reports: match words.text() {
@@ -288,7 +288,7 @@ impl Message {
                     Some(text) => Some(reports(text)?),
                 },
             },
-            "HEARD" => Message::HeartbeatReply { term: words.term()?, heartbeat: words.value()? },
+            "HEARD" => Message::HeartbeatReply { term: words.term()?, round: words.value()? },
             "HOLDS" => Message::Holds { term: words.term()?, offset: words.value()? },
             "REQUESTPLACE" => Message::RequestPlace { term: words.term()? },
             "TAKEOVER" => Message::TakeOver(words.released()?),
@@ -344,6 +344,6 @@ impl<'a, I: Iterator<Item = &'a [u8]>> Words<I> {
     }
 
     fn released(&mut self) -> Option<Released> {
-        Some(Released { term: self.term()?, heartbeat: self.value()? })
+        Some(Released { term: self.term()?, round: self.value()? })
     }
 }

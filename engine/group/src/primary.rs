@@ -27,7 +27,7 @@ pub(crate) struct Leading {
     changed_at: u64,
     /// How far each of the others has this term's stream.
     holds: BTreeMap<MemberId, u64>,
-    heartbeat: u64,
+    round: u64,
     pub(crate) next_heartbeat: Mono,
     /// When the latest heartbeats were sent.
     sent: VecDeque<(u64, Mono)>,
@@ -57,7 +57,7 @@ impl Leading {
             opening: None,
             changed_at: 0,
             holds: BTreeMap::new(),
-            heartbeat: 0,
+            round: 0,
             next_heartbeat: now,
             sent: VecDeque::new(),
             heard: BTreeMap::new(),
@@ -93,8 +93,8 @@ impl Leading {
         let Some(wanted) = list.majority().checked_sub(2) else {
             return self.lease_until = self.lease_until.max(self.next_heartbeat + timeout);
         };
-        let heartbeat = answered.get(wanted).copied().unwrap_or(0);
-        if let Some((_, sent_at)) = self.sent.iter().find(|(number, _)| *number == heartbeat) {
+        let round = answered.get(wanted).copied().unwrap_or(0);
+        if let Some((_, sent_at)) = self.sent.iter().find(|(number, _)| *number == round) {
             self.lease_until = self.lease_until.max(*sent_at + lease_duration(timeout));
         }
     }
@@ -119,7 +119,7 @@ impl Group {
         }
         let Role::Primary(leading) = &mut self.role else { unreachable!("looked at above") };
         if now >= leading.lease_until + timeout && leading.successor.is_none() {
-            // Others may hear this member although it does not hear them. As long as it sends heartbeats, there is no election.
+            // Others may hear this member although it does not hear them. Its heartbeats would prevent an election.
             self.log(LogLevel::Warning, "This member has lost the majority of its group".to_owned());
             self.step_down();
             self.promise.stands_at = now + self.jitter();
@@ -128,15 +128,14 @@ impl Group {
         if leading.successor.as_ref().is_some_and(|successor| successor.is_asked) {
             return;
         }
-        leading.heartbeat += 1;
-        leading.sent.push_back((leading.heartbeat, now));
+        leading.round += 1;
+        leading.sent.push_back((leading.round, now));
         if leading.sent.len() > HEARTBEATS_REMEMBERED {
             leading.sent.pop_front();
         }
-        let (term, heartbeat, committed) = (leading.term, leading.heartbeat, self.committed);
+        let (term, round, committed) = (leading.term, leading.round, self.committed);
         let reports = Some(self.watch_members());
-        let message =
-            Message::Heartbeat { term, heartbeat, committed, timeout_ms: timeout.as_millis(), reports };
+        let message = Message::Heartbeat { term, round, committed, timeout_ms: timeout.as_millis(), reports };
         for member in self.others() {
             self.send(member, message.clone());
         }
@@ -145,16 +144,16 @@ impl Group {
         }
     }
 
-    pub(crate) fn heard(&mut self, from: MemberId, is_short: bool, term: Term, heartbeat: u64) {
+    pub(crate) fn heard(&mut self, from: MemberId, is_short: bool, term: Term, round: u64) {
         let (me, timeout) = (self.me(), self.options.timeout);
         let is_voter = |list: &&MemberList| !is_short && list.get(from).is_some();
         let Some(list) = self.list().filter(is_voter).cloned() else { return };
         if let Role::Primary(leading) = &mut self.role
             && leading.term == term
-            && heartbeat <= leading.heartbeat
+            && round <= leading.round
         {
             let last = leading.heard.entry(from).or_default();
-            *last = heartbeat.max(*last);
+            *last = round.max(*last);
             leading.renew_lease(me, &list, timeout);
         }
     }
@@ -285,9 +284,7 @@ impl Group {
         let end = self.end.offset;
         let Role::Primary(leading) = &mut self.role else { return };
         let has_all = |id: &MemberId| leading.holds.get(id).is_some_and(|offset| *offset >= end);
-        let Some(successor) =
-            leading.successor.as_mut().filter(|successor| !successor.is_asked && has_all(&successor.id))
-        else {
+        let Some(successor) = leading.successor.as_mut().filter(|it| !it.is_asked && has_all(&it.id)) else {
             return;
         };
         successor.is_asked = true;
@@ -295,7 +292,7 @@ impl Group {
         // Answers to earlier heartbeats are still on their way. The promises in them are released now, and make no lease.
         leading.sent.clear();
         leading.lease_until = self.now;
-        let released = Released { term: leading.term, heartbeat: leading.heartbeat };
+        let released = Released { term: leading.term, round: leading.round };
         self.send(id, Message::TakeOver(released));
     }
 

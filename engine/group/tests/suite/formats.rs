@@ -58,7 +58,7 @@ fn messages_are_read_as_they_were_written() {
         },
         Message::PreVoteReply { term: Term(4), yes: true, own: Term(3), end, past: Past(Vec::new()) },
         Message::Vote { term: Term(4) },
-        Message::Heartbeat { term: Term(4), heartbeat: 12, committed: 77, timeout_ms: 400, reports: None },
+        Message::Heartbeat { term: Term(4), round: 12, committed: 77, timeout_ms: 400, reports: None },
         Message::Holds { term: Term(4), offset: 77 },
     ];
     for message in messages {
@@ -76,14 +76,9 @@ fn messages_are_read_as_they_were_written() {
 #[test]
 fn a_heartbeat_says_more_at_its_end() {
     let report = |id, has_vote| MemberReport { id: MemberId(id), offset: 70, has_vote };
-    for reports in [vec![], vec![report(1, true), report(3, false)]] {
-        let message = Message::Heartbeat {
-            term: Term(4),
-            heartbeat: 12,
-            committed: 77,
-            timeout_ms: 400,
-            reports: Some(reports),
-        };
+    for reports in [Some(vec![]), Some(vec![report(1, true), report(3, false)])] {
+        let message =
+            Message::Heartbeat { term: Term(4), round: 12, committed: 77, timeout_ms: 400, reports };
         let envelope = Envelope { group: None, from: MemberId(1), address: None, is_short: false, message };
         let words = envelope.to_words();
         assert_eq!(words[..8].join(" "), "- 1 - BEAT 4 12 77 400");

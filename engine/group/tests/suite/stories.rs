@@ -129,17 +129,17 @@ fn a_promise_that_was_released_makes_no_lease() {
         let events = std::iter::from_fn(|| group.poll_event());
         let heartbeats = events.filter_map(|event| match event {
             GroupEvent::Send {
-                envelope: Envelope { message: Message::Heartbeat { heartbeat, term, .. }, .. },
+                envelope: Envelope { message: Message::Heartbeat { round, term, .. }, .. },
                 ..
-            } => Some((heartbeat, term)),
+            } => Some((round, term)),
             _ => None,
         });
         heartbeats.last().expect("a primary sends heartbeats")
     };
-    let answer = |group: &mut Group, (heartbeat, term), now| {
+    let answer = |group: &mut Group, (round, term), now| {
         let me = group.me();
         for member in list.members.iter().filter(|member| member.id != me) {
-            let message = Message::HeartbeatReply { term, heartbeat };
+            let message = Message::HeartbeatReply { term, round };
             let address = Some(member.address.clone());
             let envelope =
                 Envelope { group: group.group(), from: member.id, address, is_short: false, message };

@@ -70,11 +70,11 @@ impl Draw {
     }
 
     fn released(&mut self) -> Released {
-        Released { term: self.term(), heartbeat: self.number(20) }
+        Released { term: self.term(), round: self.number(20) }
     }
 
     fn message(&mut self) -> Message {
-        let (term, end, heartbeat) = (self.term(), self.end(), self.number(20));
+        let (term, end, round) = (self.term(), self.end(), self.number(20));
         match self.below(15) {
             0 => Message::Hello(Hello {
                 process: self.rng.next_u64(),
@@ -84,8 +84,8 @@ impl Draw {
                 has_data: true,
             }),
             1 => {
-                let founders = vec![(self.id(), heartbeat)];
-                Message::Welcome { process: heartbeat, id: self.id(), term, list: self.list(), founders }
+                let founders = vec![(self.id(), round)];
+                Message::Welcome { process: round, id: self.id(), term, list: self.list(), founders }
             }
             2 => Message::PreVote { term, end },
             3 | 4 => {
@@ -103,15 +103,10 @@ impl Draw {
                     offset: self.offset(),
                     has_vote: self.below(2) == 0,
                 }]);
-                Message::Heartbeat {
-                    term,
-                    heartbeat,
-                    committed: self.offset(),
-                    timeout_ms: self.number(400),
-                    reports,
-                }
+                let (committed, timeout_ms) = (self.offset(), self.number(400));
+                Message::Heartbeat { term, round, committed, timeout_ms, reports }
             }
-            11 => Message::HeartbeatReply { term, heartbeat },
+            11 => Message::HeartbeatReply { term, round },
             12 => Message::Holds { term, offset: self.offset() },
             13 => Message::RequestPlace { term },
             _ => Message::TakeOver(self.released()),
@@ -235,7 +230,7 @@ fn a_group_goes_on_when_somebody_names_far_terms() {
                 end: LogEnd { term, offset: u64::MAX },
                 reason: VoteReason::Silence,
             },
-            _ => Message::Heartbeat { term, heartbeat: 1, committed: 0, timeout_ms: 400, reports: None },
+            _ => Message::Heartbeat { term, round: 1, committed: 0, timeout_ms: 400, reports: None },
         };
         let envelope =
             Envelope { group, from: MemberId(2), address: address.clone(), is_short: false, message };

@@ -11,7 +11,7 @@ use crate::meaning::Command::{Delete, Expire, Flush, Increment, Put, Remove};
 use crate::meaning::{Command, STRING, Write, X, Y};
 use crate::one_key::Data;
 
-#[derive(Clone)]
+#[derive(Clone, Default)]
 struct World {
     /// Each with a hash of the order in which it has got its batches.
     sites: Vec<(Rc<Data>, u64)>,
@@ -77,11 +77,7 @@ impl World {
 /// `ahead_ms`: by how many writes the first site's clock is wrong.
 fn explore(sites: usize, writes: usize, commands: &[Command], ahead_ms: u64) {
     let writes = writes + usize::from(crate::is_long());
-    let first = World {
-        sites: vec![(Rc::new(Data::new(0)), 0); sites],
-        writes: Rc::default(),
-        batches: Rc::default(),
-    };
+    let first = World { sites: vec![(Rc::new(Data::new(0)), 0); sites], ..World::default() };
     let (mut open, mut known) = (vec![first], BTreeSet::new());
     while let Some(world) = open.pop() {
         if known.insert(hash((

@@ -146,7 +146,6 @@ const BLESSED_FIELD: &[u8] = b"squall-blessed";
 /// How many bytes of a key an error message shows.
 const KEY_BYTES_SHOWN_MAX: usize = 200;
 
-/// An error in RDB data.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct RdbError {
     /// Offset of the damaged item in the file or payload.
