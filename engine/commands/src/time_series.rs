@@ -9,9 +9,7 @@ use std::rc::Rc;
 
 use serde::{Deserialize, Serialize};
 use squall_clock::Nanos;
-use squall_module_commands::time_series::{
-    FILTERS, Found, LATEST, Lookup, RANGES, SHOWN_LABELS, check_arity,
-};
+use squall_module_commands::time_series::{ARITY, FILTERS, Found, LATEST, Lookup, RANGES, SHOWN_LABELS};
 use squall_resp::{Args, OwnedArgs};
 
 use crate::cluster::NodeAddress;
@@ -155,7 +153,7 @@ fn own_part(
 
 /// TS._SHARD.
 fn answer(context: &mut Context<'_>) -> CommandResult {
-    check_arity(context.args, 4..=usize::MAX)?;
+    ARITY.check(context.args, 4..)?;
     let request = postcard::from_bytes(context.arg(2)).ok().filter(|_| context.arg(1) == FORMAT);
     let Request { db, coverage } =
         request.ok_or(CommandError::line("ERR The query comes from a node of another version"))?;

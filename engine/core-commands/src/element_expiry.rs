@@ -4,7 +4,7 @@ use squall_clock::UnixMs;
 use squall_dataset::element_expiry::arguments::{parse_list, unknown_argument};
 use squall_dataset::element_expiry::{Elements, Names};
 use squall_dataset::{CommandError, CommandResult, DataContext};
-use squall_resp::Args;
+use squall_resp::{Args, one_of};
 use squall_store::{FIELD_EXPIRY_MAX, Hash, Set};
 
 use crate::expire_options::TimeUnit;
@@ -60,9 +60,10 @@ enum Condition {
 
 impl Condition {
     fn named(word: &[u8]) -> Option<Condition> {
-        const NAMES: [(&[u8], Condition); 4] =
-            [(b"NX", Condition::Nx), (b"XX", Condition::Xx), (b"GT", Condition::Gt), (b"LT", Condition::Lt)];
-        NAMES.into_iter().find(|(name, _)| name.eq_ignore_ascii_case(word)).map(|(_, condition)| condition)
+        one_of(
+            word,
+            &[("NX", Condition::Nx), ("XX", Condition::Xx), ("GT", Condition::Gt), ("LT", Condition::Lt)],
+        )
     }
 
     /// An element without expiry time counts as expiring never.
@@ -148,22 +149,19 @@ fn parse_condition_and_elements<'a>(
     names: &Names,
     args: Args<'a>,
 ) -> Result<(Condition, Args<'a>), CommandError> {
-    let (mut condition, mut has_several, mut elements, mut at) = (None, false, None, 3);
-    while let Some(word) = args.get(at) {
+    let (mut condition, mut has_several, mut elements) = (None, false, None);
+    let mut args = args.reader_at(3);
+    while let Some(word) = args.next_arg() {
         if let Some(named) = Condition::named(word) {
             has_several |= condition.replace(named).is_some_and(|before| before != named);
-            at += 1;
         } else if names.is_keyword(word) {
-            if elements.is_none() && args.get(at + 2).is_none() {
+            if elements.is_none() && args.len() < 2 {
                 return Err(names.list_is_empty());
             }
-            let (listed, next) = parse_list(args, at, 1, || {
-                format!("ERR Parameter `{}` should be greater than 0", names.count)
-            })?;
-            if elements.replace(listed).is_some() {
+            let none = || format!("ERR Parameter `{}` should be greater than 0", names.count);
+            if elements.replace(parse_list(&mut args, 1, none)?).is_some() {
                 return Err(names.list_is_repeated());
             }
-            at = next;
         } else {
             return Err(unknown_argument(word));
         }

@@ -2,8 +2,8 @@
 
 use squall_clock::UnixMs;
 use squall_dataset::CommandError;
-use squall_resp::Args;
-use squall_store::parse_i64;
+use squall_dataset::arguments::counts::integer;
+use squall_resp::ArgReader;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum TimeUnit {
@@ -43,23 +43,21 @@ impl ExpiryChange<'_> {
 }
 
 impl<'a> ExpireOption<'a> {
-    /// Parses `EX`, `PX`, `EXAT` or `PXAT` and the following number at `index`. `None` if there is another
-    /// argument.
-    pub fn parse_at(args: Args<'a>, index: usize) -> Option<ExpireOption<'a>> {
-        const WORDS: [(&[u8], TimeUnit, bool); 4] = [
-            (b"EX", TimeUnit::Seconds, false),
-            (b"PX", TimeUnit::Milliseconds, false),
-            (b"EXAT", TimeUnit::Seconds, true),
-            (b"PXAT", TimeUnit::Milliseconds, true),
+    /// Reads `EX`, `PX`, `EXAT` or `PXAT` and its number, if both come next.
+    pub fn take(args: &mut ArgReader<'a>) -> Option<ExpireOption<'a>> {
+        const KEYWORDS: &[(&str, (TimeUnit, bool))] = &[
+            ("EX", (TimeUnit::Seconds, false)),
+            ("PX", (TimeUnit::Milliseconds, false)),
+            ("EXAT", (TimeUnit::Seconds, true)),
+            ("PXAT", (TimeUnit::Milliseconds, true)),
         ];
-        let word = args.get(index)?;
-        let (_, unit, absolute) = WORDS.into_iter().find(|(name, _, _)| name.eq_ignore_ascii_case(word))?;
-        Some(ExpireOption { text: args.get(index + 1)?, unit, absolute })
+        let (unit, absolute) = if args.len() > 1 { args.take_one_of(KEYWORDS)? } else { return None };
+        Some(ExpireOption { text: args.next_arg()?, unit, absolute })
     }
 
     /// The Unix time, for commands that reject times that are not positive.
     pub fn resolve_positive(self, now: UnixMs, command: &'static str) -> Result<UnixMs, CommandError> {
-        if parse_i64(self.text).ok_or(CommandError::NotAnInteger)? <= 0 {
+        if integer(self.text)? <= 0 {
             return Err(CommandError::InvalidExpire { command });
         }
         let at = self.resolve_ms(now, command)?;
@@ -68,7 +66,7 @@ impl<'a> ExpireOption<'a> {
 
     /// The Unix time in milliseconds. It may be negative, which EXPIRE and its like accept.
     pub fn resolve_ms(self, now: UnixMs, command: &'static str) -> Result<i64, CommandError> {
-        let number = parse_i64(self.text).ok_or(CommandError::NotAnInteger)?;
+        let number = integer(self.text)?;
         let scale = if self.unit == TimeUnit::Seconds { 1_000 } else { 1 };
         let base = if self.absolute { 0 } else { now.0 as i64 };
         number

@@ -56,25 +56,22 @@ impl<'a> ScanOptions<'a> {
             slot: None,
         };
         let of_keys = matches!(of, ScanTarget::Keys | ScanTarget::ClusterKeys);
-        let mut words = args.iter();
-        while let Some(word) = words.next() {
-            if let Some((option, command, among)) = flag_option(word) {
+        let mut args = args.reader_at(0);
+        while !args.is_empty() {
+            if let Some((option, command, among)) = args.take_parsed(flag_option) {
                 if of != among {
                     let line = format!("ERR {option} option can only be used in {command}");
                     return Err(CommandError::line(line));
                 }
                 options.without_values = true;
-                continue;
-            }
-            let value = words.next().ok_or(CommandError::Syntax)?;
-            if word.eq_ignore_ascii_case(b"COUNT") {
-                options.count = positive_or(value, || CommandError::Syntax)?;
-            } else if word.eq_ignore_ascii_case(b"MATCH") {
-                options.pattern = Some(value).filter(|pattern| *pattern != b"*");
-            } else if word.eq_ignore_ascii_case(b"TYPE") && of_keys {
-                options.type_name = Some(value);
-            } else if word.eq_ignore_ascii_case(b"SLOT") && of == ScanTarget::ClusterKeys {
-                options.slot = Some(squall_dataset::arguments::slot::parse_slot(value)?);
+            } else if args.take("COUNT") {
+                options.count = positive_or(args.value()?, || CommandError::Syntax)?;
+            } else if args.take("MATCH") {
+                options.pattern = Some(args.value()?).filter(|pattern| *pattern != b"*");
+            } else if of_keys && args.take("TYPE") {
+                options.type_name = Some(args.value()?);
+            } else if of == ScanTarget::ClusterKeys && args.take("SLOT") {
+                options.slot = Some(squall_dataset::arguments::slot::parse_slot(args.value()?)?);
             } else {
                 return Err(CommandError::Syntax);
             }

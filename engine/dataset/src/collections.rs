@@ -145,20 +145,12 @@ pub fn parse_mpop<'a, E>(
     end_of: impl FnOnce(&[u8]) -> Result<E, CommandError>,
 ) -> Result<(Args<'a>, E, usize), CommandError> {
     let keys = positive(args.at(first)).ok_or(CommandError::line("ERR numkeys should be greater than 0"))?;
-    let at = keys.saturating_add(first + 1);
-    let end = end_of(args.get(at).ok_or(CommandError::Syntax)?)?;
-    let count = match (args.get(at + 1), args.get(at + 2)) {
-        (None, _) => 1,
-        (Some(word), Some(count)) if word.eq_ignore_ascii_case(b"COUNT") => {
-            let count = positive(count).ok_or(CommandError::line("ERR count should be greater than 0"))?;
-            if args.len() > at + 3 {
-                return Err(CommandError::Syntax);
-            }
-            count
-        }
-        _ => return Err(CommandError::Syntax),
-    };
-    Ok((args.skip(first + 1).first(keys), end, count))
+    let mut args = args.reader_at(first + 1);
+    let keys = args.values(keys)?;
+    let end = end_of(args.value()?)?;
+    let count = args.take_value("COUNT").map_or(Some(1), positive);
+    let count = count.ok_or(CommandError::line("ERR count should be greater than 0"))?;
+    if args.is_empty() { Ok((keys, end, count)) } else { Err(CommandError::Syntax) }
 }
 
 #[inline]

@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 use std::fmt;
 
+use squall_resp::MissingValue;
 use squall_search::SearchError;
 
 pub type CommandResult = Result<(), CommandError>;
@@ -72,6 +73,12 @@ impl fmt::Display for CommandError {
             CommandError::Line(text) => f.write_str(text),
             CommandError::Bytes(text) => f.write_str(&String::from_utf8_lossy(text)),
         }
+    }
+}
+
+impl From<MissingValue> for CommandError {
+    fn from(_: MissingValue) -> CommandError {
+        CommandError::Syntax
     }
 }
 

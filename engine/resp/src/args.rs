@@ -2,6 +2,8 @@
 
 use std::ops::Index;
 
+use crate::ArgReader;
+
 /// Where an argument lies in its buffer. With four bytes per field the ranges of a request fit into one or
 /// two cache lines; the parser refuses requests that are too long for that.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -68,6 +70,17 @@ impl<'a> Args<'a> {
             [only] => only.len as usize,
             [] => 0,
         }
+    }
+
+    /// A reader whose next argument is the one at `index`.
+    #[inline]
+    pub fn reader_at(self, index: usize) -> ArgReader<'a> {
+        ArgReader::new(self, index)
+    }
+
+    /// The index of the first argument that is this keyword, in any case.
+    pub fn position(self, keyword: &str) -> Option<usize> {
+        self.iter().position(|arg| arg.eq_ignore_ascii_case(keyword.as_bytes()))
     }
 
     pub fn iter(self) -> ArgsIter<'a> {

@@ -4,10 +4,12 @@
 //! those of a running Redis 7.0. The crate knows no commands.
 //!
 //! - [`RequestParser`] finds one request at a time in a read buffer, and returns slices of it ([`Args`]).
+//!   [`ArgReader`] reads options from these.
 //! - [`Reply`] writes a reply of either protocol into an [`Output`], from which the server sends it.
 //! - [`decode`] and [`encode_command`] are for clients: connections to other servers, and tests.
 #![forbid(unsafe_code)]
 
+mod arg_reader;
 mod args;
 mod double;
 mod encode;
@@ -20,6 +22,7 @@ mod reply;
 mod request;
 mod value;
 
+pub use arg_reader::{ArgList, ArgReader, MissingValue, one_of};
 pub use args::{ArgRange, Args, ArgsIter, OwnedArgs};
 pub use double::DoubleText;
 pub use encode::encode_command;

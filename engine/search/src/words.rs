@@ -1,4 +1,8 @@
-//! The arguments of a command, read one after the other. A faulty one is named as RediSearch names it.
+//! The arguments of a search command. A wrong one is reported as RediSearch reports it.
+
+use std::ops::{Deref, DerefMut};
+
+use squall_resp::ArgReader;
 
 use crate::error::{Result, SearchError};
 
@@ -6,47 +10,26 @@ const WRONG_KIND: &str = "Could not convert argument to expected type";
 const OUT_OF_BOUNDS: &str = "Value is outside acceptable bounds";
 const MISSING: &str = "Expected an argument, but none provided";
 
-/// The arguments that are still to be read.
+/// An [`ArgReader`] with the errors of search. `of` is the option that an error names.
 #[derive(Clone, Debug)]
-pub struct Words<'a> {
-    all: &'a [&'a [u8]],
-    at: usize,
+pub struct Words<'a>(ArgReader<'a, &'a [&'a [u8]]>);
+
+impl<'a> Deref for Words<'a> {
+    type Target = ArgReader<'a, &'a [&'a [u8]]>;
+    fn deref(&self) -> &Self::Target {
+        &self.0
+    }
+}
+
+impl DerefMut for Words<'_> {
+    fn deref_mut(&mut self) -> &mut Self::Target {
+        &mut self.0
+    }
 }
 
 impl<'a> Words<'a> {
     pub fn new(all: &'a [&'a [u8]]) -> Words<'a> {
-        Words { all, at: 0 }
-    }
-
-    /// How many words have been read.
-    pub fn position(&self) -> usize {
-        self.at
-    }
-
-    pub fn len(&self) -> usize {
-        self.all.len() - self.at
-    }
-
-    pub fn is_empty(&self) -> bool {
-        self.len() == 0
-    }
-
-    pub fn peek(&self) -> Option<&'a [u8]> {
-        self.all.get(self.at).copied()
-    }
-
-    /// Reads the next word.
-    pub fn word(&mut self) -> Option<&'a [u8]> {
-        let word = self.peek()?;
-        self.at += 1;
-        Some(word)
-    }
-
-    /// Reads a keyword, if it comes next.
-    pub fn take(&mut self, keyword: &str) -> bool {
-        let found = self.peek().is_some_and(|word| word.eq_ignore_ascii_case(keyword.as_bytes()));
-        self.at += usize::from(found);
-        found
+        Words(ArgReader::new(all, 0))
     }
 
     /// Reads `ASC` or `DESC`, if one comes next.
@@ -54,9 +37,9 @@ impl<'a> Words<'a> {
         !self.take("ASC") && self.take("DESC")
     }
 
-    /// The next word, which belongs to the option `of`.
+    /// The next argument, which has to be there.
     pub fn text(&mut self, of: &str) -> Result<&'a [u8]> {
-        self.word().ok_or_else(|| bad(of, MISSING))
+        self.next_arg().ok_or_else(|| bad(of, MISSING))
     }
 
     pub fn float(&mut self, of: &str) -> Result<f64> {
@@ -80,11 +63,7 @@ impl<'a> Words<'a> {
     /// A list that is preceded by its length.
     pub fn list(&mut self, of: &str) -> Result<&'a [&'a [u8]]> {
         let count = self.count(of)?;
-        if count > self.len() {
-            return Err(bad(of, MISSING));
-        }
-        self.at += count;
-        Ok(&self.all[self.at - count..self.at])
+        self.values(count).map_err(|_| bad(of, MISSING))
     }
 }
 

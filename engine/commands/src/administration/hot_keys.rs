@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use squall_clock::{Mono, Nanos};
-use squall_resp::Args;
+use squall_resp::ArgReader;
 use squall_store::{SLOT_COUNT, Slot, parse_i64, slot_of};
 
 use super::command_log::FinishedCommand;
@@ -180,14 +180,13 @@ fn start(context: &mut Context<'_>) -> CommandResult {
         uses: 0,
         keys: BTreeMap::new(),
     };
-    let args = context.args.skip(2);
-    let mut index = read_metrics(args, &mut hot)?;
-    while let Some(word) = args.get(index) {
-        let text = args.get(index + 1).ok_or(CommandError::Syntax)?;
+    let mut args = context.args.reader_at(2);
+    read_metrics(&mut args, &mut hot)?;
+    while let Some(word) = args.next_arg() {
+        let text = args.value()?;
         let number = |range: std::ops::RangeInclusive<i64>, error: &'static str| {
             parse_i64(text).filter(|number| range.contains(number)).ok_or(CommandError::line(error))
         };
-        index += 2;
         match word.to_ascii_uppercase().as_slice() {
             b"COUNT" => {
                 hot.shown = number(1..=SHOWN_KEYS_MAX, "ERR COUNT must be between 1 and 64")? as usize
@@ -204,10 +203,9 @@ fn start(context: &mut Context<'_>) -> CommandResult {
                 }
                 let count =
                     number(1..=SLOT_COUNT as i64, "ERR SLOTS count must be between 1 and 16384")? as usize;
-                let slot = |index| parse_slot(args.get(index).unwrap_or_default());
-                hot.slots = (index..index + count).map(slot).collect::<Result<_, _>>()?;
+                let slot = |_| parse_slot(args.next_arg().unwrap_or_default());
+                hot.slots = (0..count).map(slot).collect::<Result<_, _>>()?;
                 hot.slots.sort_unstable();
-                index += count;
             }
             _ => return Err(CommandError::Syntax),
         }
@@ -217,30 +215,28 @@ fn start(context: &mut Context<'_>) -> CommandResult {
     Ok(())
 }
 
-/// Parses `METRICS count [CPU] [NET]`. Returns the number of words.
-fn read_metrics(args: Args<'_>, hot: &mut HotKeys) -> Result<usize, CommandError> {
-    if !args.get(0).is_some_and(|word| word.eq_ignore_ascii_case(b"METRICS")) {
+/// Reads `METRICS count metric ...`.
+fn read_metrics(args: &mut ArgReader<'_>, hot: &mut HotKeys) -> CommandResult {
+    if !args.take("METRICS") {
         return Err(CommandError::line("ERR METRICS parameter is required"));
     }
-    let count = args.get(1).and_then(parse_i64).filter(|count| (1..=2).contains(count));
+    let count = args.take_parsed(parse_i64).filter(|count| (1..=2).contains(count));
     let count = count.ok_or(CommandError::line("ERR METRICS count must be > 0 and <= 2"))?;
-    let mut index = 2;
-    while let Some(word) = args.get(index) {
-        match word.to_ascii_uppercase().as_slice() {
-            b"CPU" if !hot.counts_cpu => hot.counts_cpu = true,
-            b"NET" if !hot.counts_bytes => hot.counts_bytes = true,
-            _ => break,
+    loop {
+        match () {
+            () if !hot.counts_cpu && args.take("CPU") => hot.counts_cpu = true,
+            () if !hot.counts_bytes && args.take("NET") => hot.counts_bytes = true,
+            () => break,
         }
-        index += 1;
     }
-    match index as i64 - 2 {
-        0 if args.len() > 2 => {
+    match i64::from(hot.counts_cpu) + i64::from(hot.counts_bytes) {
+        0 if !args.is_empty() => {
             Err(CommandError::line("ERR METRICS no valid metrics passed. Supported: CPU|NET"))
         }
         named if named != count => {
             Err(CommandError::line("ERR METRICS count does not match number of metric types provided"))
         }
-        _ => Ok(index),
+        _ => Ok(()),
     }
 }
 

@@ -2,6 +2,7 @@
 //! the commands.
 
 use squall_clock::Nanos;
+use squall_dataset::arguments::counts::integer;
 
 use super::server;
 use crate::table::{Argument, Category, Command, Flag, Group};
@@ -146,25 +147,22 @@ fn failover(context: &mut Context<'_>) -> CommandResult {
 
 fn failover_request(context: &Context<'_>) -> Result<FailoverRequest, CommandError> {
     let (mut target, mut timeout, mut force) = (None, None, false);
-    let (mut at, end) = (1, context.args.len());
-    while at < end {
-        let word = context.arg(at);
-        if word.eq_ignore_ascii_case(b"abort") && end == 2 {
-            return Ok(FailoverRequest::Abort);
-        } else if word.eq_ignore_ascii_case(b"timeout") && at + 1 < end && timeout.is_none() {
-            let milliseconds = context.integer(at + 1)?;
+    let mut args = context.args.reader_at(1);
+    if args.len() == 1 && args.take("ABORT") {
+        return Ok(FailoverRequest::Abort);
+    }
+    while !args.is_empty() {
+        if timeout.is_none() && args.take("TIMEOUT") {
+            let milliseconds = integer(args.value()?)?;
             if milliseconds <= 0 {
                 return Err(CommandError::line("ERR FAILOVER timeout must be greater than 0"));
             }
             timeout = Some(Nanos::from_millis(milliseconds as u64));
-            at += 2;
-        } else if word.eq_ignore_ascii_case(b"to") && at + 2 < end && target.is_none() {
-            let host = String::from_utf8_lossy(context.arg(at + 1)).into_owned();
-            target = Some((host, context.integer(at + 2)?));
-            at += 3;
-        } else if word.eq_ignore_ascii_case(b"force") && !force {
+        } else if target.is_none() && args.take("TO") {
+            let host = String::from_utf8_lossy(args.value()?).into_owned();
+            target = Some((host, integer(args.value()?)?));
+        } else if !force && args.take("FORCE") {
             force = true;
-            at += 1;
         } else {
             return Err(CommandError::Syntax);
         }

@@ -130,13 +130,13 @@ impl SlotOrder {
         let metric = metric.filter(|metric| all_counted || *metric == Metric::Keys);
         let metric = metric.ok_or(CommandError::line("ERR Unrecognized sort metric for ORDERBY."))?;
         let mut order = SlotOrder { metric, limit: SLOT_COUNT, ascending: false };
-        let mut rest = words.iter().skip(1);
+        let mut rest = words.reader_at(1);
         let (mut limited, mut directed) = (false, false);
-        while let Some(word) = rest.next() {
+        while let Some(word) = rest.next_arg() {
             match word.to_ascii_lowercase().as_slice() {
                 b"limit" if !limited => {
                     limited = true;
-                    let limit = parse_i64(rest.next().ok_or(CommandError::Syntax)?);
+                    let limit = parse_i64(rest.value()?);
                     let limit = limit.and_then(|limit| usize::try_from(limit).ok());
                     let limit = limit.filter(|limit| (1..=SLOT_COUNT).contains(limit));
                     order.limit = limit.ok_or(CommandError::line(

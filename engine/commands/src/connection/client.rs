@@ -2,6 +2,7 @@
 
 use squall_clock::Nanos;
 use squall_dataset::Pause;
+use squall_resp::one_of;
 
 use super::CONNECTION;
 use super::client_filter::Filter;
@@ -197,11 +198,7 @@ pub(super) fn valid_name(name: &[u8]) -> Result<&[u8], CommandError> {
 
 /// Parses `ON` or `OFF` at `index`.
 fn on_off(context: &Context<'_>, index: usize) -> Result<bool, CommandError> {
-    match context.arg(index) {
-        word if word.eq_ignore_ascii_case(b"on") => Ok(true),
-        word if word.eq_ignore_ascii_case(b"off") => Ok(false),
-        _ => Err(CommandError::Syntax),
-    }
+    one_of(context.arg(index), &[("ON", true), ("OFF", false)]).ok_or(CommandError::Syntax)
 }
 
 fn id(context: &mut Context<'_>) -> CommandResult {
@@ -279,12 +276,8 @@ fn kill(context: &mut Context<'_>) -> CommandResult {
 }
 
 fn reply(context: &mut Context<'_>) -> CommandResult {
-    let mode = match context.arg(2) {
-        word if word.eq_ignore_ascii_case(b"on") => ReplyMode::On,
-        word if word.eq_ignore_ascii_case(b"off") => ReplyMode::Off,
-        word if word.eq_ignore_ascii_case(b"skip") => ReplyMode::SkipNext,
-        _ => return Err(CommandError::Syntax),
-    };
+    let modes = [("ON", ReplyMode::On), ("OFF", ReplyMode::Off), ("SKIP", ReplyMode::SkipNext)];
+    let mode = one_of(context.arg(2), &modes).ok_or(CommandError::Syntax)?;
     let session = &mut *context.session;
     match (session.reply_mode, mode) {
         // If replies were off, the dispatcher writes the reply.
@@ -331,12 +324,8 @@ fn no_touch(context: &mut Context<'_>) -> CommandResult {
 }
 
 fn pause(context: &mut Context<'_>) -> CommandResult {
-    let includes_reads = match context.args.get(3) {
-        None => true,
-        Some(word) if word.eq_ignore_ascii_case(b"all") => true,
-        Some(word) if word.eq_ignore_ascii_case(b"write") => false,
-        Some(_) => return Err(CommandError::line("ERR CLIENT PAUSE mode must be WRITE or ALL")),
-    };
+    let includes_reads = one_of(context.args.get(3).unwrap_or(b"ALL"), &[("ALL", true), ("WRITE", false)])
+        .ok_or(CommandError::line("ERR CLIENT PAUSE mode must be WRITE or ALL"))?;
     let timeout = context.timeout_ms(2)?;
     let engine = &mut *context.engine;
     let now = engine.data.now.mono;
@@ -365,14 +354,9 @@ fn unblock(context: &mut Context<'_>) -> CommandResult {
             "ERR unknown subcommand or wrong number of arguments for 'UNBLOCK'. Try CLIENT HELP.",
         ));
     }
-    let with_error = match context.args.get(3) {
-        None => false,
-        Some(word) if word.eq_ignore_ascii_case(b"timeout") => false,
-        Some(word) if word.eq_ignore_ascii_case(b"error") => true,
-        Some(_) => {
-            return Err(CommandError::line("ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR"));
-        }
-    };
+    let with_error =
+        one_of(context.args.get(3).unwrap_or(b"TIMEOUT"), &[("TIMEOUT", false), ("ERROR", true)])
+            .ok_or(CommandError::line("ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR"))?;
     let id = ClientId(context.integer(2)? as u64);
     let unblocked =
         context.engine.unblock(id, with_error) || context.node.unblock_client(context.engine, id, with_error);

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use squall_resp::{Args, Output};
+use squall_resp::{Args, Output, one_of};
 
 use super::client_info::{client_info_line, flags_of};
 use crate::CommandError;
@@ -81,15 +81,11 @@ impl Filter {
             true => squall_store::parse_i64(word).is_none(),
             false => is_condition(word),
         };
-        let mut index = 2;
-        while index < args.len() {
-            let (name, Some(value)) = (args.at(index), args.get(index + 1)) else {
-                return Err(CommandError::Syntax);
-            };
-            let name = name.to_ascii_lowercase();
+        let mut args = args.reader_at(2);
+        while let Some(name) = args.next_arg() {
+            let (name, value) = (name.to_ascii_lowercase(), args.value()?);
             let positive_name = name.strip_prefix(b"not-").unwrap_or(&name);
             let negated = positive_name.len() < name.len();
-            index += 2;
             if positive_name == b"skipme" && !negated {
                 filter.skip_caller = yes_or_no(value)?;
                 continue;
@@ -97,9 +93,8 @@ impl Filter {
             let wanted = if positive_name == b"id" {
                 let mut ids = BTreeSet::from([id(value, wrong_id)?]);
                 // An option may have several values. They end at the next option.
-                while let Some(word) = args.get(index).filter(|word| !ends_ids(word)) {
-                    ids.insert(id(word, wrong_id)?);
-                    index += 1;
+                while args.peek().is_some_and(|word| !ends_ids(word)) {
+                    ids.insert(id(args.value()?, wrong_id)?);
                 }
                 Criterion::Ids(ids)
             } else {
@@ -240,11 +235,7 @@ fn unknown_in_filter(option: &str, value: &[u8]) -> CommandError {
 }
 
 fn yes_or_no(word: &[u8]) -> Result<bool, CommandError> {
-    match word {
-        _ if word.eq_ignore_ascii_case(b"yes") => Ok(true),
-        _ if word.eq_ignore_ascii_case(b"no") => Ok(false),
-        _ => Err(CommandError::Syntax),
-    }
+    one_of(word, &[("YES", true), ("NO", false)]).ok_or(CommandError::Syntax)
 }
 
 fn seconds(word: &[u8], name: &str) -> Result<u64, CommandError> {

@@ -93,16 +93,12 @@ fn hello(context: &mut Context<'_>) -> CommandResult {
     }
     let mut credentials = None;
     let mut name = None;
-    let mut index = 2;
-    while index < context.args.len() {
-        let option = context.arg(index);
-        let words_left = context.args.len() - index - 1;
-        if option.eq_ignore_ascii_case(b"auth") && words_left >= 2 {
-            credentials = Some((context.arg(index + 1), context.arg(index + 2)));
-            index += 3;
-        } else if option.eq_ignore_ascii_case(b"setname") && words_left >= 1 {
-            name = Some(client::valid_name(context.arg(index + 1))?);
-            index += 2;
+    let mut args = context.args.reader_at(2);
+    while let Some(option) = args.peek() {
+        if args.take_before("AUTH", 2) {
+            credentials = Some((args.value()?, args.value()?));
+        } else if let Some(given) = args.take_value("SETNAME") {
+            name = Some(client::valid_name(given)?);
         } else {
             return Err(CommandError::Bytes([b"ERR Syntax error in HELLO option '", option, b"'"].concat()));
         }

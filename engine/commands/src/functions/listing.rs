@@ -6,19 +6,16 @@ use crate::{CommandError, CommandResult, Context};
 
 pub(super) fn list(context: &mut Context<'_>) -> CommandResult {
     let (mut with_code, mut pattern) = (false, None);
-    let mut index = 2;
-    while index < context.args.len() {
-        let word = context.arg(index);
-        if !with_code && word.eq_ignore_ascii_case(b"withcode") {
+    let mut args = context.args.reader_at(2);
+    while let Some(word) = args.peek() {
+        if !with_code && args.take("WITHCODE") {
             with_code = true;
-        } else if pattern.is_none() && word.eq_ignore_ascii_case(b"libraryname") {
-            index += 1;
-            let given = context.args.get(index);
-            pattern = Some(given.ok_or(CommandError::line("ERR library name argument was not given"))?);
+        } else if pattern.is_none() && args.take("LIBRARYNAME") {
+            pattern =
+                Some(args.next_arg().ok_or(CommandError::line("ERR library name argument was not given"))?);
         } else {
             return Err(CommandError::Bytes([b"ERR Unknown argument ", word].concat()));
         }
-        index += 1;
     }
     let libraries = &context.engine.scripts.libraries.by_name;
     let matches = |name: &[u8]| {

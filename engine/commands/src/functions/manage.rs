@@ -33,17 +33,15 @@ fn refuse_known_functions(engine: &Engine, name: &[u8], library: &Library) -> Co
 }
 
 pub(super) fn load(context: &mut Context<'_>) -> CommandResult {
-    let mut index = 2;
-    let mut replace = false;
-    while index < context.args.len() - 1 {
-        if !context.arg(index).eq_ignore_ascii_case(b"replace") {
-            let line = [b"ERR Unknown option given: ", context.arg(index)].concat();
-            return Err(CommandError::Bytes(line));
-        }
+    let (mut args, mut replace) = (context.args.reader_at(2), false);
+    while args.take_before("REPLACE", 1) {
         replace = true;
-        index += 1;
     }
-    let code = Bytes::copy_from_slice(context.arg(index));
+    let code = args.value()?;
+    if !args.is_empty() {
+        return Err(CommandError::Bytes([b"ERR Unknown option given: ", code].concat()));
+    }
+    let code = Bytes::copy_from_slice(code);
     let name = add(context.engine, &code, replace)?;
     context.engine.data.dirty += 1;
     context.reply.bulk(&name);

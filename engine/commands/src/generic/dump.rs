@@ -2,8 +2,8 @@
 
 use squall_clock::UnixMs;
 use squall_dataset::access_clock;
+use squall_dataset::arguments::counts::{integer, unsigned};
 use squall_resp::Args;
-use squall_store::parse_i64;
 use squall_store::rdb::{self, RdbError, RdbFault};
 
 use crate::config::EventClass;
@@ -94,21 +94,17 @@ fn propagate(context: &mut DataContext<'_>, expire_at: Option<UnixMs>, options: 
 impl RestoreOptions {
     fn parse(args: Args<'_>) -> Result<RestoreOptions, CommandError> {
         let mut options = RestoreOptions::default();
-        let mut words = args.skip(4).iter();
-        while let Some(word) = words.next() {
-            let more = words.len() > 0;
-            if word.eq_ignore_ascii_case(b"REPLACE") {
+        let mut args = args.reader_at(4);
+        while !args.is_empty() {
+            if args.take("REPLACE") {
                 options.replace = true;
-            } else if word.eq_ignore_ascii_case(b"ABSTTL") {
+            } else if args.take("ABSTTL") {
                 options.absolute_ttl = true;
-            } else if word.eq_ignore_ascii_case(b"IDLETIME") && more && options.frequency.is_none() {
-                let number = number_of(words.next())?;
-                let idle = u64::try_from(number)
-                    .map_err(|_| CommandError::line("ERR Invalid IDLETIME value, must be >= 0"))?;
-                options.idle_seconds = Some(idle);
-            } else if word.eq_ignore_ascii_case(b"FREQ") && more && options.idle_seconds.is_none() {
-                let number = number_of(words.next())?;
-                let frequency = u8::try_from(number)
+            } else if options.frequency.is_none() && args.take("IDLETIME") {
+                options.idle_seconds =
+                    Some(unsigned(args.value()?, "ERR Invalid IDLETIME value, must be >= 0")?);
+            } else if options.idle_seconds.is_none() && args.take("FREQ") {
+                let frequency = u8::try_from(integer(args.value()?)?)
                     .map_err(|_| CommandError::line("ERR Invalid FREQ value, must be >= 0 and <= 255"))?;
                 options.frequency = Some(frequency);
             } else {
@@ -117,8 +113,4 @@ impl RestoreOptions {
         }
         Ok(options)
     }
-}
-
-fn number_of(word: Option<&[u8]>) -> Result<i64, CommandError> {
-    word.and_then(parse_i64).ok_or(CommandError::NotAnInteger)
 }

@@ -145,34 +145,25 @@ fn migrate(context: &mut Context<'_>) -> CommandResult {
 
 fn parse(context: &Context<'_>) -> Result<Options, CommandError> {
     let mut options = Options { keys: vec![context.arg(3).to_vec()], ..Options::default() };
-    let count = context.args.len();
-    let mut at = 6;
-    while at < count {
-        let word = context.arg(at).to_ascii_lowercase();
-        let left = count - at - 1;
-        match word.as_slice() {
-            b"copy" => options.copy = true,
-            b"replace" => options.replace = true,
-            b"auth" if left >= 1 => {
-                options.credentials = vec![context.arg(at + 1).to_vec()];
-                at += 1;
-            }
-            b"auth2" if left >= 2 => {
-                options.credentials = vec![context.arg(at + 1).to_vec(), context.arg(at + 2).to_vec()];
-                at += 2;
-            }
-            b"keys" if !context.arg(3).is_empty() => {
+    let mut args = context.args.reader_at(6);
+    while !args.is_empty() {
+        if args.take("COPY") {
+            options.copy = true;
+        } else if args.take("REPLACE") {
+            options.replace = true;
+        } else if let Some(count) = args.take_one_of(&[("AUTH", 1), ("AUTH2", 2)]) {
+            options.credentials = args.values(count)?.iter().map(<[u8]>::to_vec).collect();
+        } else if args.take("KEYS") {
+            if !context.arg(3).is_empty() {
                 return Err(CommandError::line(
                     "ERR When using MIGRATE KEYS option, the key argument must be set to the empty string",
                 ));
             }
-            b"keys" => {
-                options.keys = context.args.iter().skip(at + 1).map(<[u8]>::to_vec).collect();
-                at = count;
-            }
-            _ => return Err(CommandError::Syntax),
+            options.keys = args.rest().iter().map(<[u8]>::to_vec).collect();
+            break;
+        } else {
+            return Err(CommandError::Syntax);
         }
-        at += 1;
     }
     Ok(options)
 }

@@ -88,12 +88,12 @@ pub(super) fn copy(context: &mut DataContext<'_>) -> CommandResult {
 impl CopyOptions {
     fn parse(context: &DataContext<'_>) -> Result<CopyOptions, CommandError> {
         let mut options = CopyOptions { db: context.db, replace: false };
-        let mut words = context.args.skip(3).iter();
-        while let Some(word) = words.next() {
-            if word.eq_ignore_ascii_case(b"REPLACE") {
+        let mut args = context.args.reader_at(3);
+        while !args.is_empty() {
+            if args.take("REPLACE") {
                 options.replace = true;
-            } else if word.eq_ignore_ascii_case(b"DB") {
-                let number = database_number(words.next().ok_or(CommandError::Syntax)?)?;
+            } else if args.take("DB") {
+                let number = database_number(args.value()?)?;
                 options.db = database(context.data, number)?;
             } else {
                 return Err(CommandError::Syntax);

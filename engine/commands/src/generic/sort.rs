@@ -2,11 +2,12 @@
 
 use std::cmp::Ordering;
 
+use squall_dataset::arguments::counts::integer;
 use squall_dataset::arguments::float::{parse_bound, parse_float};
 use squall_dataset::element_expiry::sets::LiveSet;
 use squall_dataset::string_of;
 use squall_resp::Args;
-use squall_store::{End, List, Set, Slot, ZSet, parse_i64, slot_of};
+use squall_store::{End, List, Set, Slot, ZSet, slot_of};
 
 use crate::config::EventClass;
 use crate::table::{FoundKey, KeyFlag, KeyFlags};
@@ -70,25 +71,17 @@ impl<'a> Options<'a> {
         let leaves_slot = |pattern: &[u8]| slot.is_some_and(|slot| !pattern_stays_in_slot(slot, pattern));
         let is_denied = |pattern: &[u8]| pattern.contains(&b'*') && !may_read_all_keys();
         let mut options = Options::default();
-        let mut at = 0;
-        while let Some(word) = args.get(at) {
-            let is = |name: &[u8]| word.eq_ignore_ascii_case(name);
-            let value = args.get(at + 1);
-            at += 1;
-            if is(b"ASC") {
-                options.descending = false;
-            } else if is(b"DESC") {
-                options.descending = true;
-            } else if is(b"ALPHA") {
+        let mut args = args.reader_at(0);
+        while !args.is_empty() {
+            if let Some(descending) = args.take_one_of(&[("ASC", false), ("DESC", true)]) {
+                options.descending = descending;
+            } else if args.take("ALPHA") {
                 options.as_text = true;
-            } else if is(b"LIMIT") && args.len() > at + 1 {
-                let number = |at| parse_i64(args.at(at)).ok_or(CommandError::NotAnInteger);
-                options.limit = Some((number(at)?, number(at + 1)?));
-                at += 2;
-            } else if let Some(value) = value.filter(|_| may_store && is(b"STORE")) {
-                options.destination = Some(value);
-                at += 1;
-            } else if let Some(value) = value.filter(|_| is(b"BY")) {
+            } else if args.take_before("LIMIT", 2) {
+                options.limit = Some((integer(args.value()?)?, integer(args.value()?)?));
+            } else if may_store && args.take("STORE") {
+                options.destination = Some(args.value()?);
+            } else if let Some(value) = args.take_value("BY") {
                 if value.contains(&b'*') && leaves_slot(value) {
                     return Err(denied_in_cluster("BY"));
                 }
@@ -96,8 +89,7 @@ impl<'a> Options<'a> {
                     return Err(denied_to_user("BY"));
                 }
                 options.by = Some(value);
-                at += 1;
-            } else if let Some(value) = value.filter(|_| is(b"GET")) {
+            } else if let Some(value) = args.take_value("GET") {
                 if value != b"#" && leaves_slot(value) {
                     return Err(denied_in_cluster("GET"));
                 }
@@ -105,7 +97,6 @@ impl<'a> Options<'a> {
                     return Err(denied_to_user("GET"));
                 }
                 options.get.push(value);
-                at += 1;
             } else {
                 return Err(CommandError::Syntax);
             }

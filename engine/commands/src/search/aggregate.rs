@@ -10,7 +10,7 @@ use squall_search::{Index, Meter, Result, SearchError, SoughtWords, Words};
 use super::options::{QueryOptions, bounds, fail_if_partial, limit};
 use super::query::{Replier, Shard, ShardedQuery, ask};
 use super::results::{begin_results, end_results, reply_fields, reply_sort_key};
-use super::{check_arity, no_such_index};
+use super::{ARITY, no_such_index};
 use crate::config::Config;
 use crate::search::cursors::open_cursor;
 use crate::{CommandResult, Context};
@@ -32,7 +32,7 @@ pub(super) struct AggregateOptions {
 }
 
 pub(super) fn aggregate(context: &mut Context<'_>) -> CommandResult {
-    check_arity(context, 2, usize::MAX)?;
+    ARITY.check(context.args, 2..)?;
     ask::<Aggregation>(context, no_such_index(context.arg(1)))
 }
 
@@ -103,7 +103,7 @@ fn read(
         cursor: None,
     };
     let (mut words, mut shows_sort_keys) = (Words::new(steps), false);
-    while let Some(word) = words.word() {
+    while let Some(word) = words.next_arg() {
         // The query has the place before the first step.
         let place = words.position();
         if pipeline.read(word, &mut words)? || options.common.read(word, &mut words)? {

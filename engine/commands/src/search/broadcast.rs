@@ -75,7 +75,7 @@ pub(super) fn everywhere(context: &mut Context<'_>, change: ServerHandler) -> Co
 
 /// FT._LOCAL.
 pub(super) fn only_here(context: &mut Context<'_>) -> CommandResult {
-    super::check_arity(context, 3, usize::MAX)?;
+    super::ARITY.check(context.args, 3..)?;
     let Context { engine, session, reply, args, node } = context;
     let command = args.skip(1);
     let row = match engine.table.find(command) {

@@ -7,7 +7,7 @@ use squall_search::aggregate::Rows;
 use squall_search::{Meter, Result, SearchError};
 
 use super::aggregate::reply_rows;
-use super::{check_arity, check_permission};
+use super::{ARITY, check_permission};
 use crate::{CommandError, CommandResult, Context, Dataset};
 
 /// Replies with the first rows, and keeps the others.
@@ -74,7 +74,7 @@ fn advance_cursor(data: &mut Dataset, reply: &mut Reply<'_>, id: u64, mut cursor
 
 /// `FT.CURSOR READ index id [COUNT count]`, `FT.CURSOR DEL index id`, and `FT.CURSOR GC index 0`, which ends expired cursors.
 pub(super) fn cursor(context: &mut Context<'_>) -> CommandResult {
-    check_arity(context, 4, 6)?;
+    ARITY.check(context.args, 4..=6)?;
     let data = &mut context.engine.data;
     let before = data.cursors.0.len();
     data.cursors.drop_expired(data.now.mono);

@@ -5,11 +5,11 @@ use squall_search::SearchError;
 use squall_search::schema::Definition;
 
 use super::results::reply_name;
-use super::{check_arity, check_named_index, check_permission, check_prefixes, words};
+use super::{ARITY, check_named_index, check_permission, check_prefixes, words};
 use crate::{CommandError, CommandResult, Context};
 
 pub(super) fn create(context: &mut Context<'_>) -> CommandResult {
-    check_arity(context, 5, usize::MAX)?;
+    ARITY.check(context.args, 5..)?;
     if context.session.db != INDEXED_DB {
         return Err(CommandError::line("Cannot create index on db != 0"));
     }
@@ -46,7 +46,7 @@ fn words_of(args: squall_resp::Args<'_>) -> Vec<&[u8]> {
 
 /// FT._CREATEIFNX.
 pub(super) fn create_unless_there(context: &mut Context<'_>) -> CommandResult {
-    check_arity(context, 5, usize::MAX)?;
+    ARITY.check(context.args, 5..)?;
     if context.engine.data.indexes.names().any(|name| name == context.arg(1)) {
         check_named_index(context, context.arg(1))?;
         context.reply.ok();
@@ -67,7 +67,7 @@ pub(super) fn alter_unless_there(context: &mut Context<'_>) -> CommandResult {
 }
 
 pub(super) fn alter(context: &mut Context<'_>) -> CommandResult {
-    check_arity(context, 5, usize::MAX)?;
+    ARITY.check(context.args, 5..)?;
     check_named_index(context, context.arg(1))?;
     let is_empty = context.args.len() == 5 && context.arg(4).eq_ignore_ascii_case(b"ADD");
     if is_empty && is_from_client(context) {
@@ -83,7 +83,7 @@ pub(super) fn alter(context: &mut Context<'_>) -> CommandResult {
 
 /// `FT.DROPINDEX index [DD]`. With DD its documents are deleted, too, and those of a temporary index always.
 pub(super) fn drop_index(context: &mut Context<'_>) -> CommandResult {
-    check_arity(context, 2, 3)?;
+    ARITY.check(context.args, 2..=3)?;
     let data = &context.engine.data;
     let is_temporary =
         data.indexes.get(context.arg(1)).is_some_and(|held| held.index.definition.temporary_s.is_some());
@@ -112,13 +112,13 @@ fn has_option(context: &Context<'_>, option: &str) -> Result<bool, CommandError>
 
 /// FT.DROP, which deletes the documents unless KEEPDOCS is said.
 pub(super) fn drop_with_documents(context: &mut Context<'_>) -> CommandResult {
-    check_arity(context, 2, 3)?;
+    ARITY.check(context.args, 2..=3)?;
     let keeps = has_option(context, "KEEPDOCS")? || context.args.get(2) == Some(KEEPS_DOCUMENTS);
     remove(context, !keeps)
 }
 
 pub(super) fn drop_if_there(context: &mut Context<'_>, drop: crate::context::ServerHandler) -> CommandResult {
-    check_arity(context, 2, 3)?;
+    ARITY.check(context.args, 2..=3)?;
     if context.engine.data.indexes.get(context.arg(1)).is_none() {
         context.reply.ok();
         return Ok(());
@@ -148,7 +148,7 @@ fn remove(context: &mut Context<'_>, deletes_documents: bool) -> CommandResult {
 }
 
 pub(super) fn list(context: &mut Context<'_>) -> CommandResult {
-    check_arity(context, 1, 1)?;
+    ARITY.check(context.args, 1..=1)?;
     let indexes = &context.engine.data.indexes;
     context.reply.set(indexes.len());
     indexes.names().for_each(|name| reply_name(&mut context.reply, name));
@@ -157,7 +157,7 @@ pub(super) fn list(context: &mut Context<'_>) -> CommandResult {
 
 /// `FT.ALIASLIST index`.
 pub(super) fn alias_list(context: &mut Context<'_>) -> CommandResult {
-    check_arity(context, 2, 2)?;
+    ARITY.check(context.args, 2..=2)?;
     let (indexes, name) = (&context.engine.data.indexes, context.args.at(1));
     if indexes.names().all(|known| known != name) {
         return Err(SearchError::about("SEARCH_INDEX_NOT_FOUND Index not found: ", name, "").into());
@@ -183,7 +183,7 @@ pub(super) fn alias_update(context: &mut Context<'_>) -> CommandResult {
 }
 
 pub(super) fn alias_add_unless_there(context: &mut Context<'_>) -> CommandResult {
-    check_arity(context, 3, 3)?;
+    ARITY.check(context.args, 3..=3)?;
     if context.engine.data.indexes.has_alias(context.arg(1)) {
         context.reply.ok();
         return Ok(());
@@ -192,7 +192,7 @@ pub(super) fn alias_add_unless_there(context: &mut Context<'_>) -> CommandResult
 }
 
 fn set_alias(context: &mut Context<'_>, replaces: bool) -> CommandResult {
-    check_arity(context, 3, 3)?;
+    ARITY.check(context.args, 3..=3)?;
     let words = words(context);
     check_alias(context)?;
     check_named_index(context, words[2])?;
@@ -203,7 +203,7 @@ fn set_alias(context: &mut Context<'_>, replaces: bool) -> CommandResult {
 }
 
 pub(super) fn alias_delete(context: &mut Context<'_>) -> CommandResult {
-    check_arity(context, 2, 2)?;
+    ARITY.check(context.args, 2..=2)?;
     check_alias(context)?;
     context.engine.data.indexes.remove_alias(context.arg(1))?;
     context.engine.data.dirty += 1;
@@ -212,7 +212,7 @@ pub(super) fn alias_delete(context: &mut Context<'_>) -> CommandResult {
 }
 
 pub(super) fn alias_delete_if_there(context: &mut Context<'_>) -> CommandResult {
-    check_arity(context, 2, 2)?;
+    ARITY.check(context.args, 2..=2)?;
     if !context.engine.data.indexes.has_alias(context.arg(1)) {
         context.reply.ok();
         return Ok(());

@@ -9,7 +9,7 @@ use squall_search::text::Language;
 use squall_search::{Index, JsonForm, SearchError, Words, parse_float};
 
 use super::results::reply_value;
-use super::{check_arity, check_permission, index, unknown_index, words};
+use super::{ARITY, check_permission, index, unknown_index, words};
 use crate::config::EventClass;
 use crate::table::CommandLookup;
 use crate::{CommandError, CommandResult, Context};
@@ -37,7 +37,7 @@ impl<'a> Addition<'a> {
         }
         let mut metadata = Vec::new();
         while !words.take("FIELDS") {
-            let word = words.word().ok_or_else(|| SearchError::new("No field list found"))?;
+            let word = words.next_arg().ok_or_else(|| SearchError::new("No field list found"))?;
             match word.to_ascii_uppercase().as_slice() {
                 b"REPLACE" => addition.replaces = true,
                 b"PARTIAL" => addition.is_partial = true,
@@ -55,7 +55,7 @@ impl<'a> Addition<'a> {
         if words.len() % 2 == 1 {
             return Err(SearchError::new("Fields must be specified in FIELD VALUE pairs"));
         }
-        addition.pairs.extend(std::iter::from_fn(|| words.word()));
+        addition.pairs.extend(std::iter::from_fn(|| words.next_arg()));
         if score != definition.score || addition.is_partial || addition.pairs.is_empty() {
             metadata.push((definition.score_name(), arguments[0]));
         }
@@ -68,7 +68,7 @@ impl<'a> Addition<'a> {
 
 /// `FT.ADD index key score [REPLACE [PARTIAL] [NOCREATE]] [LANGUAGE language] [PAYLOAD payload] [IF condition] FIELDS field value …`.
 pub(super) fn add(context: &mut Context<'_>) -> CommandResult {
-    check_arity(context, 4, usize::MAX)?;
+    ARITY.check(context.args, 4..)?;
     let arguments = words(context);
     let (index, key) = (index(context, arguments[1], unknown_index())?, arguments[2]);
     if index.definition.kind != DocumentKind::Hash || context.session.db != INDEXED_DB {
@@ -133,7 +133,7 @@ fn reply_document(context: &mut Context<'_>, name: &[u8], key: &[u8]) {
 }
 
 pub(super) fn get(context: &mut Context<'_>) -> CommandResult {
-    check_arity(context, 3, 3)?;
+    ARITY.check(context.args, 3..=3)?;
     let arguments = words(context);
     index(context, arguments[1], SearchError::new("Unknown Index name"))?;
     reply_document(context, arguments[1], arguments[2]);
@@ -141,7 +141,7 @@ pub(super) fn get(context: &mut Context<'_>) -> CommandResult {
 }
 
 pub(super) fn get_many(context: &mut Context<'_>) -> CommandResult {
-    check_arity(context, 3, usize::MAX)?;
+    ARITY.check(context.args, 3..)?;
     let arguments = words(context);
     index(context, arguments[1], SearchError::new("Unknown Index name"))?;
     context.reply.array(arguments.len() - 2);
@@ -151,7 +151,7 @@ pub(super) fn get_many(context: &mut Context<'_>) -> CommandResult {
 
 /// `FT.DEL index key [DD]`. The document is deleted with or without the last word.
 pub(super) fn delete(context: &mut Context<'_>) -> CommandResult {
-    check_arity(context, 3, 4)?;
+    ARITY.check(context.args, 3..=4)?;
     let arguments = words(context);
     let index = index(context, arguments[1], unknown_index())?;
     check_permission(context, &index, true)?;

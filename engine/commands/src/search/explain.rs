@@ -12,13 +12,13 @@ use super::find::{Best, Search};
 use super::options::{QueryOptions, SearchOptions};
 use super::query::{Replier, Shard, ShardedQuery, ask};
 use super::results::reply_name;
-use super::{check_arity, index, no_such_index, words};
+use super::{ARITY, index, no_such_index, words};
 use crate::config::Config;
 use crate::{CommandError, CommandResult, Context};
 
 /// The tree of a query, a line for each node.
 fn explained(context: &mut Context<'_>) -> Result<String, CommandError> {
-    check_arity(context, 3, usize::MAX)?;
+    ARITY.check(context.args, 3..)?;
     let arguments = words(context);
     let index = index(context, arguments[1], no_such_index(arguments[1]))?;
     let options = SearchOptions::parse(&index, &arguments[2..], &context.engine.config)?;
@@ -43,7 +43,7 @@ pub(super) fn explain_lines(context: &mut Context<'_>) -> CommandResult {
 /// `FT.PROFILE index SEARCH | AGGREGATE [LIMITED] QUERY query …`: the reply of the query, and what its parts find and
 /// cost. Times are counted steps, since queries read no clock.
 pub(super) fn profile(context: &mut Context<'_>) -> CommandResult {
-    check_arity(context, 5, usize::MAX)?;
+    ARITY.check(context.args, 5..)?;
     ask::<Profile>(context, no_such_index(context.arg(1)))
 }
 

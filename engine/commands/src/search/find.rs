@@ -8,12 +8,12 @@ use squall_search::{Index, Result, SearchError};
 use super::options::{QueryOptions, SearchOptions, fail_if_partial};
 use super::query::{Replier, Shard, ShardedQuery, ask};
 use super::results::{ShownDocument, reply_found, shown_documents};
-use super::{check_arity, no_such_index};
+use super::{ARITY, no_such_index};
 use crate::config::Config;
 use crate::{CommandResult, Context};
 
 pub(super) fn search(context: &mut Context<'_>) -> CommandResult {
-    check_arity(context, 2, usize::MAX)?;
+    ARITY.check(context.args, 2..)?;
     ask::<Search>(context, no_such_index(context.arg(1)))
 }
 

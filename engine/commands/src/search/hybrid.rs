@@ -24,7 +24,7 @@ use squall_search::{Index, Meter, Result, STEPS_PER_MS, SearchError, SoughtWords
 use super::options::{QueryOptions, bounds, fail_if_partial, limit, scorer};
 use super::query::{Replier, Shard, ShardedQuery, ask};
 use super::results::reply_fields;
-use super::{check_arity, no_such_index};
+use super::{ARITY, no_such_index};
 use crate::config::Config;
 use crate::search::cursors::open_cursors;
 use crate::{CommandResult, Context};
@@ -157,7 +157,7 @@ impl Clauses {
         }
         let mut options = Words::new(words.list("FILTER")?);
         self.filter = Some(options.text("FILTER")?.to_vec());
-        while let Some(option) = options.word() {
+        while let Some(option) = options.next_arg() {
             match option.to_ascii_uppercase().as_slice() {
                 b"POLICY" if options.take("ADHOC") => self.add_attribute(b"HYBRID_POLICY", b"ADHOC_BF"),
                 b"POLICY" if options.take("BATCHES") => self.add_attribute(b"HYBRID_POLICY", b"BATCHES"),
@@ -174,7 +174,7 @@ impl Clauses {
             if words.take("KNN") {
                 let mut options = Words::new(words.list("KNN")?);
                 let mut count = 10;
-                while let Some(option) = options.word() {
+                while let Some(option) = options.next_arg() {
                     match option.to_ascii_uppercase().as_slice() {
                         b"K" => count = options.positive("K")?,
                         b"EF_RUNTIME" | b"SHARD_K_RATIO" => self.add_attribute(option, options.text("KNN")?),
@@ -189,7 +189,7 @@ impl Clauses {
             } else if words.take("RANGE") {
                 let mut options = Words::new(words.list("RANGE")?);
                 let mut radius = None;
-                while let Some(option) = options.word() {
+                while let Some(option) = options.next_arg() {
                     match option.to_ascii_uppercase().as_slice() {
                         b"RADIUS" => radius = Some(options.float("RADIUS")?),
                         b"EPSILON" => self.add_attribute(option, options.text("EPSILON")?),
@@ -219,7 +219,7 @@ impl Clauses {
         }
         let mut options = Words::new(words.list("COMBINE")?);
         let (mut constant, mut alpha, mut beta) = (60.0, None, None);
-        while let Some(option) = options.word() {
+        while let Some(option) = options.next_arg() {
             match option.to_ascii_uppercase().as_slice() {
                 b"CONSTANT" if !is_linear => constant = options.float("CONSTANT")?,
                 b"ALPHA" if is_linear => alpha = Some(options.float("ALPHA")?),
@@ -230,8 +230,9 @@ impl Clauses {
             }
         }
         if self.combined_score.is_none() && words.take("YIELD_SCORE_AS") {
-            let name =
-                words.word().ok_or_else(|| SearchError::new("Missing argument value for YIELD_SCORE_AS"))?;
+            let name = words
+                .next_arg()
+                .ok_or_else(|| SearchError::new("Missing argument value for YIELD_SCORE_AS"))?;
             self.combined_score = Some(name.to_vec());
         }
         self.combination = match (alpha, beta) {
@@ -312,7 +313,7 @@ fn escaped(name: &[u8]) -> Vec<u8> {
 }
 
 pub(super) fn hybrid(context: &mut Context<'_>) -> CommandResult {
-    check_arity(context, 3, usize::MAX)?;
+    ARITY.check(context.args, 3..)?;
     ask::<Hybrid>(context, no_such_index(context.arg(1)))
 }
 
@@ -441,7 +442,7 @@ fn read(
     options.common.dialect = options.common.dialect.max(DIALECT_MIN);
     options.common.request.scorer = clauses.scorer.unwrap_or(options.common.request.scorer);
     let (mut words, mut seen) = (Words::new(steps), std::collections::BTreeSet::new());
-    while let Some(word) = words.word() {
+    while let Some(word) = words.next_arg() {
         let keyword = word.to_ascii_uppercase();
         match keyword.as_slice() {
             b"COMBINE" if !seen.contains(&keyword) => clauses.read_combination(&mut words)?,

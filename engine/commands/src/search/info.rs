@@ -9,7 +9,7 @@ use squall_search::{Index, SearchError};
 
 use super::query::{Replier, Shard, ShardedQuery, ask};
 use super::results::reply_name;
-use super::{check_arity, unknown_index};
+use super::{ARITY, unknown_index};
 use crate::config::Config;
 use crate::{CommandResult, Context, Dataset};
 
@@ -58,7 +58,7 @@ fn map<'a>(reply: &mut Reply<'a>, write: impl FnOnce(&mut Map<'_, 'a>)) {
 }
 
 pub(super) fn info(context: &mut Context<'_>) -> CommandResult {
-    check_arity(context, 2, usize::MAX)?;
+    ARITY.check(context.args, 2..)?;
     ask::<Info>(context, unknown_index())
 }
 

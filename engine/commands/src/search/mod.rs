@@ -36,17 +36,12 @@ pub use command_table::COMMANDS;
 
 use std::sync::Arc;
 
+use squall_dataset::arguments::arity::ArityCheck;
 use squall_search::{Index, SearchError};
 
 use crate::{CommandError, Context};
 
-/// Checks the number of arguments, including the name.
-fn check_arity(context: &Context<'_>, least: usize, most: usize) -> Result<(), CommandError> {
-    match (least..=most).contains(&context.args.len()) {
-        true => Ok(()),
-        false => Err(CommandError::Arity { command: String::from_utf8_lossy(context.arg(0)).into_owned() }),
-    }
-}
+const ARITY: ArityCheck = ArityCheck::NameAsSent;
 
 fn words<'a>(context: &Context<'a>) -> Vec<&'a [u8]> {
     context.args.iter().collect()

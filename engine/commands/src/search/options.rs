@@ -80,7 +80,8 @@ impl QueryOptions {
             b"SLOP" => self.request.slop = usize::try_from(words.integer("SLOP")?).ok(),
             b"TIMEOUT" => self.timeout_ms = timeout_ms(words)?,
             b"FORMAT" => {
-                let format = words.word().ok_or_else(|| SearchError::new("Need an argument for FORMAT"))?;
+                let format =
+                    words.next_arg().ok_or_else(|| SearchError::new("Need an argument for FORMAT"))?;
                 self.expands = format.eq_ignore_ascii_case(b"EXPAND");
                 if !self.expands && !format.eq_ignore_ascii_case(b"STRING") {
                     return Err(SearchError::about("FORMAT ", format, " is not supported"));
@@ -158,7 +159,7 @@ impl SearchOptions {
     /// Reads the arguments after the name of the index.
     pub fn parse(index: &Index, arguments: &[&[u8]], config: &Config) -> Result<SearchOptions> {
         let mut words = Words::new(arguments);
-        let Some(query) = words.word() else { return Err(SearchError::new("No query string provided")) };
+        let Some(query) = words.next_arg() else { return Err(SearchError::new("No query string provided")) };
         let mut options = SearchOptions {
             query: query.to_vec(),
             common: QueryOptions::new(index, config),
@@ -168,7 +169,7 @@ impl SearchOptions {
             count: config.search_results_max.min(10) as usize,
             shown: Shown::default(),
         };
-        while let Some(word) = words.word() {
+        while let Some(word) = words.next_arg() {
             let place = words.position() - 1;
             if !options.read_flag(word)
                 && !options.read(word, &mut words, config)?
@@ -209,7 +210,9 @@ impl SearchOptions {
                 self.shown.fields = Some(returned(fields)?);
             }
             b"SORTBY" => {
-                let Some(field) = words.word() else { return Err(SearchError::new("Bad SORTBY arguments")) };
+                let Some(field) = words.next_arg() else {
+                    return Err(SearchError::new("Bad SORTBY arguments"));
+                };
                 if self.sort_by.is_some() {
                     return Err(SearchError::new("Multiple SORTBY steps are not allowed"));
                 }
@@ -250,7 +253,9 @@ impl SearchOptions {
                     Some(owned(words.list("INFIELDS")?)).filter(|fields| !fields.is_empty())
             }
             b"FILTER" => {
-                let [Some(field), Some(from), Some(to)] = [words.word(), words.word(), words.word()] else {
+                let [Some(field), Some(from), Some(to)] =
+                    [words.next_arg(), words.next_arg(), words.next_arg()]
+                else {
                     return Err(SearchError::new("FILTER requires 3 arguments"));
                 };
                 let ((from, excludes_from), (to, excludes_to)) = (bound(from, "lower")?, bound(to, "upper")?);
@@ -320,7 +325,7 @@ fn summary(words: &mut Words<'_>) -> Option<(Vec<Vec<u8>>, Summary)> {
 /// A text that may stand at every word of a document.
 fn mark(words: &mut Words<'_>) -> Option<Vec<u8>> {
     const BYTES_MAX: usize = 1024;
-    words.word().filter(|text| text.len() <= BYTES_MAX).map(<[u8]>::to_vec)
+    words.next_arg().filter(|text| text.len() <= BYTES_MAX).map(<[u8]>::to_vec)
 }
 
 fn owned(words: &[&[u8]]) -> Vec<Vec<u8>> {
@@ -330,10 +335,10 @@ fn owned(words: &[&[u8]]) -> Vec<Vec<u8>> {
 /// `title AS t price`. A field that is named twice comes once.
 fn returned(words: &[&[u8]]) -> Result<Vec<(Vec<u8>, Vec<u8>)>> {
     let (mut fields, mut names, mut words) = (Vec::new(), BTreeSet::new(), Words::new(words));
-    while let Some(field) = words.word() {
+    while let Some(field) = words.next_arg() {
         let name = if words.take("AS") {
             words
-                .word()
+                .next_arg()
                 .ok_or_else(|| SearchError::new("RETURN path AS name - must be accompanied with NAME"))?
         } else {
             field

@@ -1,6 +1,6 @@
 //! FT.CONFIG, the older way to the parameters that CONFIG calls `search-*`.
 
-use super::check_arity;
+use super::ARITY;
 use crate::config::{Config, Parameter, Property, modules::SEARCH_NAMES};
 use crate::{CommandError, CommandResult, Context};
 
@@ -9,7 +9,7 @@ const UNLIMITED: &str = "2147483648";
 
 /// `FT.CONFIG GET option` and `FT.CONFIG HELP option`, where `*` stands for all, and `FT.CONFIG SET option value`.
 pub(super) fn config(context: &mut Context<'_>) -> CommandResult {
-    check_arity(context, 3, 4)?;
+    ARITY.check(context.args, 3..=4)?;
     let option = context.arg(2);
     let known = SEARCH_NAMES
         .iter()

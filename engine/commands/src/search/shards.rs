@@ -13,7 +13,7 @@ use squall_resp::Args;
 use squall_search::SearchError;
 
 use super::query::{IndexId, ShardedQuery, own_part};
-use super::{check_arity, index};
+use super::{ARITY, index};
 use crate::cluster::NodeAddress;
 use crate::config::Config;
 use crate::tasks::coverage::Coverage;
@@ -57,7 +57,7 @@ pub(super) fn answer(context: &mut Context<'_>) -> CommandResult {
     use super::info::Info;
     use super::vocabulary::{SpellCheck, TagValues};
 
-    check_arity(context, 4, usize::MAX)?;
+    ARITY.check(context.args, 4..)?;
     let unreadable = || CommandError::line("ERR The query comes from a node of another version");
     let request = postcard::from_bytes(context.arg(2)).ok().filter(|_| context.arg(1) == FORMAT);
     let answer = match context.arg(3) {

@@ -3,6 +3,7 @@
 use squall_search::text::distance_within;
 use squall_store::suggestions::{Suggestion, Suggestions, folded};
 
+use super::ARITY;
 use crate::config::EventClass;
 use crate::{CommandError, CommandResult, DataContext};
 
@@ -14,25 +15,18 @@ const OTHER_LETTER: f64 = 0.135_335_283_236_612_7;
 const TRIM_FACTOR: f64 = 10.0;
 const SHOWN_DEFAULT: usize = 5;
 
-fn check_arity(context: &DataContext<'_>, least: usize, most: usize) -> CommandResult {
-    match (least..=most).contains(&context.args.len()) {
-        true => Ok(()),
-        false => Err(CommandError::Arity { command: String::from_utf8_lossy(context.arg(0)).into_owned() }),
-    }
-}
-
 /// `FT.SUGADD key text score [INCR] [PAYLOAD payload]`.
 pub(super) fn add(context: &mut DataContext<'_>) -> CommandResult {
-    check_arity(context, 4, 7)?;
+    ARITY.check(context.args, 4..=7)?;
     let (db, key, text) = (context.db, context.arg(1), context.arg(2));
     let (mut adds_up, mut payload): (_, &[u8]) = (false, b"");
-    let mut options = context.args.skip(4).iter();
-    while let Some(option) = options.next() {
-        if option.eq_ignore_ascii_case(b"INCR") {
+    let mut options = context.args.reader_at(4);
+    while let Some(option) = options.peek() {
+        if options.take("INCR") {
             adds_up = true;
-        } else if option.eq_ignore_ascii_case(b"PAYLOAD") {
+        } else if options.take("PAYLOAD") {
             payload = options
-                .next()
+                .next_arg()
                 .ok_or(CommandError::line("Invalid payload: Expected an argument, but none provided"))?;
         } else {
             return Err(CommandError::Bytes([b"Unknown argument `", option, b"`"].concat()));
@@ -58,7 +52,7 @@ pub(super) fn add(context: &mut DataContext<'_>) -> CommandResult {
 
 /// `FT.SUGDEL key text`.
 pub(super) fn delete(context: &mut DataContext<'_>) -> CommandResult {
-    check_arity(context, 3, 3)?;
+    ARITY.check(context.args, 3..=3)?;
     let (db, key, text) = (context.db, context.arg(1), context.arg(2));
     let removed = context.data.edit(db, key, |all: &mut Suggestions, _| all.remove(text))?.unwrap_or(false);
     context.data.record_write(db, key, u64::from(removed), EventClass::Module, "ft.sugdel");
@@ -67,7 +61,7 @@ pub(super) fn delete(context: &mut DataContext<'_>) -> CommandResult {
 }
 
 pub(super) fn len(context: &mut DataContext<'_>) -> CommandResult {
-    check_arity(context, 2, 2)?;
+    ARITY.check(context.args, 2..=2)?;
     let len = context.data.read::<Suggestions>(context.db, context.arg(1))?.map_or(0, Suggestions::len);
     context.reply.integer(len as i64);
     Ok(())
@@ -75,10 +69,10 @@ pub(super) fn len(context: &mut DataContext<'_>) -> CommandResult {
 
 /// `FT.SUGGET key prefix [FUZZY] [WITHSCORES] [WITHPAYLOADS] [TRIM] [MAX count]`.
 pub(super) fn get(context: &mut DataContext<'_>) -> CommandResult {
-    check_arity(context, 3, 10)?;
+    ARITY.check(context.args, 3..=10)?;
     let (mut is_fuzzy, mut scores, mut payloads, mut count) = (false, false, false, SHOWN_DEFAULT);
-    let (mut options, mut trims) = (context.args.skip(3).iter(), false);
-    while let Some(option) = options.next() {
+    let (mut options, mut trims) = (context.args.reader_at(3), false);
+    while let Some(option) = options.next_arg() {
         match option.to_ascii_uppercase().as_slice() {
             b"FUZZY" => is_fuzzy = true,
             b"TRIM" => trims = true,
@@ -86,8 +80,7 @@ pub(super) fn get(context: &mut DataContext<'_>) -> CommandResult {
             b"WITHPAYLOADS" => payloads = true,
             b"MAX" => {
                 count = options
-                    .next()
-                    .and_then(squall_dataset::arguments::counts::positive)
+                    .take_parsed(squall_dataset::arguments::counts::positive)
                     .ok_or(CommandError::line("MAX: Could not convert argument to expected type"))?;
             }
             _ => return Err(CommandError::Bytes([b"Unrecognized argument: ", option].concat())),

@@ -8,13 +8,13 @@ use squall_search::{Index, NearWords, SearchError, WordLists, Words};
 
 use super::options::QueryOptions;
 use super::query::{Replier, Shard, ShardedQuery, ask};
-use super::{check_arity, check_named_index, index, unknown_index, words};
+use super::{ARITY, check_named_index, index, unknown_index, words};
 use crate::config::Config;
 use crate::{CommandError, CommandResult, Context};
 
 /// `FT.TAGVALS index field`.
 pub(super) fn tag_values(context: &mut Context<'_>) -> CommandResult {
-    check_arity(context, 3, 3)?;
+    ARITY.check(context.args, 3..=3)?;
     ask::<TagValues>(context, unknown_index())
 }
 
@@ -50,7 +50,7 @@ impl ShardedQuery for TagValues {
 
 /// `FT.SYNUPDATE index group [SKIPINITIALSCAN] word …`.
 pub(super) fn add_synonyms(context: &mut Context<'_>) -> CommandResult {
-    check_arity(context, 4, usize::MAX)?;
+    ARITY.check(context.args, 4..)?;
     let arguments = words(context);
     check_named_index(context, arguments[1])?;
     let skips = usize::from(arguments[3].eq_ignore_ascii_case(b"SKIPINITIALSCAN"));
@@ -63,7 +63,7 @@ pub(super) fn add_synonyms(context: &mut Context<'_>) -> CommandResult {
 }
 
 pub(super) fn dump_synonyms(context: &mut Context<'_>) -> CommandResult {
-    check_arity(context, 2, 2)?;
+    ARITY.check(context.args, 2..=2)?;
     let arguments = words(context);
     let index = index(context, arguments[1], unknown_index())?;
     let words = index.synonyms.by_word();
@@ -78,7 +78,7 @@ pub(super) fn dump_synonyms(context: &mut Context<'_>) -> CommandResult {
 
 /// `FT.DICTADD dictionary word …`.
 pub(super) fn add_to_dictionary(context: &mut Context<'_>) -> CommandResult {
-    check_arity(context, 3, usize::MAX)?;
+    ARITY.check(context.args, 3..)?;
     let data = &mut context.engine.data;
     let known = data.indexes.dictionaries.entry(context.args.at(1).to_vec()).or_default();
     let added = context.args.skip(2).iter().filter(|word| known.insert(word.to_vec())).count();
@@ -88,7 +88,7 @@ pub(super) fn add_to_dictionary(context: &mut Context<'_>) -> CommandResult {
 }
 
 pub(super) fn remove_from_dictionary(context: &mut Context<'_>) -> CommandResult {
-    check_arity(context, 3, usize::MAX)?;
+    ARITY.check(context.args, 3..)?;
     let (data, name) = (&mut context.engine.data, context.args.at(1));
     let mut removed = 0;
     if let Some(known) = data.indexes.dictionaries.get_mut(name) {
@@ -103,7 +103,7 @@ pub(super) fn remove_from_dictionary(context: &mut Context<'_>) -> CommandResult
 }
 
 pub(super) fn dump_dictionary(context: &mut Context<'_>) -> CommandResult {
-    check_arity(context, 2, 2)?;
+    ARITY.check(context.args, 2..=2)?;
     let known = context.engine.data.indexes.dictionaries.get(context.args.at(1));
     let known = known.ok_or_else(|| CommandError::line("could not open dict key"))?;
     context.reply.set(known.len());
@@ -113,7 +113,7 @@ pub(super) fn dump_dictionary(context: &mut Context<'_>) -> CommandResult {
 
 /// `FT.SPELLCHECK index query [DISTANCE distance] [TERMS INCLUDE | EXCLUDE dictionary] … [FULLSCOREINFO]`.
 pub(super) fn check_spelling(context: &mut Context<'_>) -> CommandResult {
-    check_arity(context, 3, usize::MAX)?;
+    ARITY.check(context.args, 3..)?;
     ask::<SpellCheck>(context, unknown_index())
 }
 
@@ -137,17 +137,17 @@ impl ShardedQuery for SpellCheck {
         let (mut distance, mut dictionaries, mut shows_counts) = (1, Vec::new(), false);
         let (mut options, mut common) = (Words::new(arguments), QueryOptions::new(index, config));
         let query = options.text("query")?;
-        while let Some(option) = options.word() {
+        while let Some(option) = options.next_arg() {
             match option.to_ascii_uppercase().as_slice() {
                 b"DISTANCE" => {
-                    let number = options.word().and_then(squall_store::parse_i64);
+                    let number = options.next_arg().and_then(squall_store::parse_i64);
                     let number = number.filter(|number| (1..=4).contains(number));
                     distance = number.ok_or(SearchError::new(
                         "bad distance given, distance must be a natural number between 1 to 4",
                     ))? as usize;
                 }
                 b"TERMS" => {
-                    let [Some(kind), Some(name)] = [options.word(), options.word()] else {
+                    let [Some(kind), Some(name)] = [options.next_arg(), options.next_arg()] else {
                         return Err(SearchError::new("TERM arg is missing"));
                     };
                     let is_included = match kind.to_ascii_uppercase().as_slice() {

@@ -1,18 +1,16 @@
 //! CLIENT TRACKING, CACHING, GETREDIR, TRACKINGINFO.
 
 use bytes::Bytes;
+use squall_dataset::arguments::counts::integer;
 use squall_dataset::tracking::{TrackingMode, TrackingOptions};
+use squall_resp::one_of;
 
 use crate::session::ClientId;
 use crate::{CommandError, CommandResult, Context};
 
 /// `CLIENT TRACKING ON | OFF [REDIRECT id] [PREFIX prefix ...] [BCAST] [OPTIN] [OPTOUT] [NOLOOP]`
 pub(crate) fn tracking(context: &mut Context<'_>) -> CommandResult {
-    let on = match context.arg(2) {
-        word if word.eq_ignore_ascii_case(b"on") => true,
-        word if word.eq_ignore_ascii_case(b"off") => false,
-        _ => return Err(CommandError::Syntax),
-    };
+    let on = one_of(context.arg(2), &[("ON", true), ("OFF", false)]).ok_or(CommandError::Syntax)?;
     let mut options = parse(context, on)?;
     let id = context.session.id;
     if !on {
@@ -58,37 +56,31 @@ pub(crate) fn tracking(context: &mut Context<'_>) -> CommandResult {
 
 /// Parses the options. Conflicts between them only matter if `followed` is true, that is with ON.
 fn parse(context: &Context<'_>, followed: bool) -> Result<TrackingOptions, CommandError> {
-    let args = context.args;
+    let mut args = context.args.reader_at(3);
     let (mut options, mut prefixes, mut broadcasts) = (TrackingOptions::default(), Vec::new(), false);
     let (mut opts_in, mut opts_out) = (false, false);
-    let mut index = 3;
-    while let Some(word) = args.get(index) {
-        let more = index + 1 < args.len();
+    while let Some(word) = args.next_arg() {
         match word.to_ascii_uppercase().as_slice() {
-            b"REDIRECT" if more => {
-                index += 1;
+            b"REDIRECT" => {
+                let target = args.value()?;
                 if options.redirect.is_some() {
                     return Err(CommandError::line(
                         "ERR A client can only redirect to a single other client",
                     ));
                 }
-                let target = ClientId(context.integer(index)? as u64);
+                let target = ClientId(integer(target)? as u64);
                 if !context.engine.clients.contains(target) {
                     return Err(CommandError::line("ERR The client ID you want redirect to does not exist"));
                 }
                 options.redirect = Some(target);
             }
-            b"PREFIX" if more => {
-                index += 1;
-                prefixes.push(Bytes::copy_from_slice(args.at(index)));
-            }
+            b"PREFIX" => prefixes.push(Bytes::copy_from_slice(args.value()?)),
             b"BCAST" => broadcasts = true,
             b"OPTIN" => opts_in = true,
             b"OPTOUT" => opts_out = true,
             b"NOLOOP" => options.no_loop = true,
             _ => return Err(CommandError::Syntax),
         }
-        index += 1;
     }
     if !followed {
         return Ok(options);
@@ -149,21 +141,19 @@ pub(crate) fn caching(context: &mut Context<'_>) -> CommandResult {
             "ERR CLIENT CACHING can be called only when the client is in tracking mode with OPTIN or OPTOUT mode enabled",
         ));
     };
-    let word = context.args.at(2);
-    options.caching = match options.mode {
-        TrackingMode::OptIn if word.eq_ignore_ascii_case(b"yes") => Some(true),
-        TrackingMode::OptOut if word.eq_ignore_ascii_case(b"no") => Some(false),
-        _ if word.eq_ignore_ascii_case(b"yes") => {
+    let caches = one_of(context.args.at(2), &[("YES", true), ("NO", false)]).ok_or(CommandError::Syntax)?;
+    options.caching = match (options.mode, caches) {
+        (TrackingMode::OptIn, true) | (TrackingMode::OptOut, false) => Some(caches),
+        (_, true) => {
             return Err(CommandError::line(
                 "ERR CLIENT CACHING YES is only valid when tracking is enabled in OPTIN mode.",
             ));
         }
-        _ if word.eq_ignore_ascii_case(b"no") => {
+        (_, false) => {
             return Err(CommandError::line(
                 "ERR CLIENT CACHING NO is only valid when tracking is enabled in OPTOUT mode.",
             ));
         }
-        _ => return Err(CommandError::Syntax),
     };
     context.reply.ok();
     Ok(())

@@ -1,6 +1,7 @@
 //! BITCOUNT and BITPOS: count the bits in a range of a string, and find the first one that is set or clear.
 
 use squall_dataset::{CommandError, CommandResult, DataContext, string_of};
+use squall_resp::one_of;
 
 use super::read_string;
 
@@ -69,12 +70,8 @@ pub(super) fn bitpos(context: &mut DataContext<'_>) -> CommandResult {
 
 /// Whether the argument at `index` is `BIT`. Without it, the range is in bytes.
 fn unit_at(context: &DataContext<'_>, index: usize) -> Result<bool, CommandError> {
-    match context.args.get(index) {
-        None => Ok(false),
-        Some(word) if word.eq_ignore_ascii_case(b"BYTE") => Ok(false),
-        Some(word) if word.eq_ignore_ascii_case(b"BIT") => Ok(true),
-        Some(_) => Err(CommandError::Syntax),
-    }
+    let Some(unit) = context.args.get(index) else { return Ok(false) };
+    one_of(unit, &[("BYTE", false), ("BIT", true)]).ok_or(CommandError::Syntax)
 }
 
 impl StringRange {

@@ -2,6 +2,7 @@
 //! behaviour on overflow.
 
 use squall_config::EventClass;
+use squall_dataset::arguments::counts::integer;
 use squall_dataset::table::{FoundKey, KeyFlag, KeyFlags};
 use squall_dataset::{CommandError, CommandResult, DataContext};
 use squall_resp::Args;
@@ -12,16 +13,9 @@ use super::{bit_offset, read_string};
 /// The keys of BITFIELD, which are read-only if all of its operations are GET. Invalid arguments count as a
 /// write.
 pub(super) fn find_bitfield_keys(args: Args<'_>) -> Option<Vec<FoundKey>> {
-    let mut at = 2;
-    while let Some(word) = args.get(at) {
-        let left = args.len() - at - 1;
-        at += match word.to_ascii_uppercase().as_slice() {
-            b"GET" if left >= 2 => 3,
-            b"OVERFLOW" if left >= 1 => 2,
-            _ => break,
-        };
-    }
-    let only_reads = at >= args.len();
+    let mut args = args.reader_at(2);
+    while args.take_value("OVERFLOW").is_some() || (args.take_before("GET", 2) && args.values(2).is_ok()) {}
+    let only_reads = args.is_empty();
     let flags: &[KeyFlag] = if only_reads {
         &[KeyFlag::Ro, KeyFlag::Access]
     } else {
@@ -115,37 +109,28 @@ fn get_all(context: &mut DataContext<'_>, operations: &[Operation]) -> CommandRe
 }
 
 fn parse(context: &DataContext<'_>, read_only: bool) -> Result<Vec<Operation>, CommandError> {
-    let args = context.args;
+    let mut args = context.args.reader_at(2);
     let (mut operations, mut overflow) = (Vec::new(), Overflow::Wrap);
     let mut writes = false;
-    let mut index = 2;
-    while index < args.len() {
-        let word = args.at(index);
-        let left = args.len() - index - 1;
-        if word.eq_ignore_ascii_case(b"OVERFLOW") && left >= 1 {
-            overflow = Overflow::parse(args.at(index + 1))?;
-            index += 2;
+    while !args.is_empty() {
+        if let Some(name) = args.take_value("OVERFLOW") {
+            overflow = Overflow::parse(name)?;
             continue;
         }
-        let is = |name: &[u8], operands: usize| word.eq_ignore_ascii_case(name) && left >= operands;
-        let operands = if is(b"GET", 2) {
-            2
-        } else if is(b"SET", 3) || is(b"INCRBY", 3) {
-            3
-        } else {
-            return Err(CommandError::Syntax);
+        let write: Option<fn(i64) -> Action> = match () {
+            () if args.take_before("GET", 2) => None,
+            () if args.take_before("SET", 3) => Some(Action::Set),
+            () if args.take_before("INCRBY", 3) => Some(Action::Add),
+            () => return Err(CommandError::Syntax),
         };
-        let field = FieldType::parse(args.at(index + 1))?;
-        let offset = bit_offset(context, args.at(index + 2), Some(u64::from(field.width)))?;
-        let action = if operands == 2 {
-            Action::Get
-        } else {
-            let operand = parse_i64(args.at(index + 3)).ok_or(CommandError::NotAnInteger)?;
-            if is(b"SET", 3) { Action::Set(operand) } else { Action::Add(operand) }
+        let field = FieldType::parse(args.value()?)?;
+        let offset = bit_offset(context, args.value()?, Some(u64::from(field.width)))?;
+        let action = match write {
+            Some(write) => write(integer(args.value()?)?),
+            None => Action::Get,
         };
         writes |= action != Action::Get;
         operations.push(Operation { field, offset, action, overflow });
-        index += 1 + operands;
     }
     if writes && read_only {
         return Err(CommandError::line("ERR BITFIELD_RO only supports the GET subcommand"));

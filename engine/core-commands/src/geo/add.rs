@@ -9,17 +9,16 @@ use super::parse_coordinates;
 pub(super) fn geoadd(context: &mut DataContext<'_>) -> CommandResult {
     let (db, key, args) = (context.db, context.arg(1), context.args);
     let (mut only_new, mut only_present, mut reply_changed) = (false, false, false);
-    let mut first = 2;
-    while let Some(word) = args.get(first) {
-        match word.to_ascii_uppercase().as_slice() {
-            b"NX" => only_new = true,
-            b"XX" => only_present = true,
-            b"CH" => reply_changed = true,
-            _ => break,
+    let mut options = args.reader_at(2);
+    loop {
+        match () {
+            () if options.take("NX") => only_new = true,
+            () if options.take("XX") => only_present = true,
+            () if options.take("CH") => reply_changed = true,
+            () => break,
         }
-        first += 1;
     }
-    let triples = args.skip(first);
+    let (first, triples) = (options.position(), options.rest());
     if !triples.len().is_multiple_of(3) || (only_new && only_present) {
         return Err(CommandError::Syntax);
     }

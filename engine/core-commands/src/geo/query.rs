@@ -4,7 +4,7 @@
 use squall_dataset::CommandError;
 use squall_dataset::arguments::counts::positive_or;
 use squall_dataset::arguments::float::parse_float;
-use squall_resp::Args;
+use squall_resp::{ArgReader, Args};
 use squall_store::{ZSet, parse_i64};
 
 use super::area::{Area, Shape};
@@ -73,15 +73,12 @@ impl<'a> Query<'a> {
             stores_distance: false,
         };
         let mut area_options = AreaOptions::default();
-        let mut index = match command {
-            SearchCommand::Radius { by_member, .. } => {
-                query.take_circle(&mut area_options, args, by_member, zset)?
-            }
-            SearchCommand::Search | SearchCommand::SearchStore => 1,
-        };
-        while index < args.len() {
-            index +=
-                1 + query.take(&mut area_options, args, index, command, zset)?.ok_or(CommandError::Syntax)?;
+        let mut args = args.reader_at(1);
+        if let SearchCommand::Radius { by_member, .. } = command {
+            query.take_circle(&mut area_options, &mut args, by_member, zset)?;
+        }
+        while !args.is_empty() {
+            query.take(&mut area_options, &mut args, command, zset)?;
         }
         let stores = query.destination.is_some() || command == SearchCommand::SearchStore;
         query.check(stores, command)?;
@@ -96,97 +93,73 @@ impl<'a> Query<'a> {
         Ok(query)
     }
 
-    /// Parses the centre, radius and unit of GEORADIUS. Returns the index of the next argument.
+    /// Reads the centre, radius and unit of GEORADIUS.
     fn take_circle(
         &mut self,
         area_options: &mut AreaOptions,
-        args: Args<'_>,
+        args: &mut ArgReader<'_>,
         by_member: bool,
         zset: Option<&ZSet>,
-    ) -> Result<usize, CommandError> {
-        let index = match by_member {
-            true => {
-                area_options.from_member = Some(place_of(zset, args.at(1))?);
-                2
-            }
-            false => {
-                area_options.from_place = Some(parse_coordinates(args, 1)?);
-                3
-            }
-        };
+    ) -> Result<(), CommandError> {
+        match by_member {
+            true => area_options.from_member = Some(place_of(zset, args.value()?)?),
+            false => area_options.from_place = Some(parse_coordinates(args.values(2)?, 0)?),
+        }
+        let size = args.values(2)?;
         // With a missing key the result is empty, and Redis does not check the radius.
         area_options.circle = match area_options.from_member {
             Some(None) => Some(Shape::Circle { radius_m: 0.0 }),
-            _ => Some(self.circle(args, index)?),
+            _ => Some(self.circle(size)?),
         };
-        Ok(index + 2)
+        Ok(())
     }
 
-    /// Parses the option at `index` and returns the number of its operands. `None` if the option is invalid
-    /// here.
+    /// Reads the next option.
     fn take(
         &mut self,
         area_options: &mut AreaOptions,
-        args: Args<'a>,
-        index: usize,
+        args: &mut ArgReader<'a>,
         command: SearchCommand,
         zset: Option<&ZSet>,
-    ) -> Result<Option<usize>, CommandError> {
-        let left = args.len() - index - 1;
-        let is = |name: &str, operands: usize| {
-            args.at(index).eq_ignore_ascii_case(name.as_bytes()) && left >= operands
-        };
+    ) -> Result<(), CommandError> {
         let searches = matches!(command, SearchCommand::Search | SearchCommand::SearchStore);
         let may_store = matches!(command, SearchCommand::Radius { may_store: true, .. });
-        let operands = if self.take_simple(args.at(index)) {
-            0
-        } else if is("COUNT", 1) {
-            self.count = parse_count(args.at(index + 1))?;
-            1
-        } else if may_store && (is("STORE", 1) || is("STOREDIST", 1)) {
-            self.stores_distance = is("STOREDIST", 1);
-            self.destination = Some(args.at(index + 1));
-            1
-        } else if command == SearchCommand::SearchStore && is("STOREDIST", 0) {
-            self.stores_distance = true;
-            0
-        } else if searches && area_options.is_empty() && is("BYPOLYGON", 1) {
-            let corners = corners(args, index + 1)?;
-            let words = 1 + 2 * corners.len();
-            area_options.polygon = Some(corners);
-            words
-        } else if area_options.polygon.is_some() {
-            return Ok(None);
-        } else if searches && area_options.from_place.is_none() && is("FROMMEMBER", 1) {
-            area_options.from_member = Some(place_of(zset, args.at(index + 1))?);
-            1
-        } else if searches && area_options.from_member.is_none() && is("FROMLONLAT", 2) {
-            area_options.from_place = Some(parse_coordinates(args, index + 1)?);
-            2
-        } else if searches && area_options.rectangle.is_none() && is("BYRADIUS", 2) {
-            area_options.circle = Some(self.circle(args, index + 1)?);
-            2
-        } else if searches && area_options.circle.is_none() && is("BYBOX", 3) {
-            area_options.rectangle = Some(self.rectangle(args, index + 1)?);
-            3
-        } else {
-            return Ok(None);
-        };
-        Ok(Some(operands))
-    }
-
-    /// Parses an option without operands. Returns false if it is another one.
-    fn take_simple(&mut self, word: &[u8]) -> bool {
-        match word.to_ascii_uppercase().as_slice() {
-            b"WITHDIST" => self.with.distance = true,
-            b"WITHHASH" => self.with.hash = true,
-            b"WITHCOORD" => self.with.position = true,
-            b"ANY" => self.any = true,
-            b"ASC" => self.order = Some(Order::NearestFirst),
-            b"DESC" => self.order = Some(Order::FarthestFirst),
-            _ => return false,
+        match () {
+            () if args.take("WITHDIST") => self.with.distance = true,
+            () if args.take("WITHHASH") => self.with.hash = true,
+            () if args.take("WITHCOORD") => self.with.position = true,
+            () if args.take("ANY") => self.any = true,
+            () if args.take("ASC") => self.order = Some(Order::NearestFirst),
+            () if args.take("DESC") => self.order = Some(Order::FarthestFirst),
+            () if args.take("COUNT") => self.count = parse_count(args.value()?)?,
+            () if may_store && args.take("STORE") => {
+                (self.destination, self.stores_distance) = (Some(args.value()?), false)
+            }
+            () if may_store && args.take("STOREDIST") => {
+                (self.destination, self.stores_distance) = (Some(args.value()?), true)
+            }
+            () if command == SearchCommand::SearchStore && args.take("STOREDIST") => {
+                self.stores_distance = true
+            }
+            () if !searches || area_options.polygon.is_some() => return Err(CommandError::Syntax),
+            () if area_options.is_empty() && args.take("BYPOLYGON") => {
+                area_options.polygon = Some(corners(args)?)
+            }
+            () if area_options.from_place.is_none() && args.take("FROMMEMBER") => {
+                area_options.from_member = Some(place_of(zset, args.value()?)?)
+            }
+            () if area_options.from_member.is_none() && args.take("FROMLONLAT") => {
+                area_options.from_place = Some(parse_coordinates(args.values(2)?, 0)?)
+            }
+            () if area_options.rectangle.is_none() && args.take("BYRADIUS") => {
+                area_options.circle = Some(self.circle(args.values(2)?)?)
+            }
+            () if area_options.circle.is_none() && args.take("BYBOX") => {
+                area_options.rectangle = Some(self.rectangle(args.values(3)?)?)
+            }
+            () => return Err(CommandError::Syntax),
         }
-        true
+        Ok(())
     }
 
     fn check(&self, stores: bool, command: SearchCommand) -> Result<(), CommandError> {
@@ -201,21 +174,21 @@ impl<'a> Query<'a> {
         Err(CommandError::line(line))
     }
 
-    fn circle(&mut self, args: Args<'_>, index: usize) -> Result<Shape, CommandError> {
-        let radius = length(args.at(index), "radius")?;
+    fn circle(&mut self, args: Args<'_>) -> Result<Shape, CommandError> {
+        let radius = length(args.at(0), "radius")?;
         if radius < 0.0 {
             return Err(CommandError::line("ERR radius cannot be negative"));
         }
-        self.unit = Unit::parse(args.at(index + 1))?;
+        self.unit = Unit::parse(args.at(1))?;
         Ok(Shape::Circle { radius_m: radius * self.unit.0 })
     }
 
-    fn rectangle(&mut self, args: Args<'_>, index: usize) -> Result<Shape, CommandError> {
-        let (width, height) = (length(args.at(index), "width")?, length(args.at(index + 1), "height")?);
+    fn rectangle(&mut self, args: Args<'_>) -> Result<Shape, CommandError> {
+        let (width, height) = (length(args.at(0), "width")?, length(args.at(1), "height")?);
         if width < 0.0 || height < 0.0 {
             return Err(CommandError::line("ERR height or width cannot be negative"));
         }
-        self.unit = Unit::parse(args.at(index + 2))?;
+        self.unit = Unit::parse(args.at(2))?;
         Ok(Shape::Box { width_m: width * self.unit.0, height_m: height * self.unit.0 })
     }
 }
@@ -259,14 +232,13 @@ impl AreaOptions {
 }
 
 /// Parses `count longitude latitude [longitude latitude ...]`.
-fn corners(args: Args<'_>, index: usize) -> Result<Vec<Coordinates>, CommandError> {
+fn corners(args: &mut ArgReader<'_>) -> Result<Vec<Coordinates>, CommandError> {
     const CORNERS_MIN: usize = 3;
-    let count = parse_i64(args.at(index)).filter(|count| i32::try_from(*count).is_ok());
+    let count = parse_i64(args.value()?).filter(|count| i32::try_from(*count).is_ok());
     let count = count.ok_or(CommandError::line("ERR invalid number of vertices"))?;
-    let words = args.len() - index - 1;
-    let count = usize::try_from(count).ok().filter(|count| (CORNERS_MIN..=words / 2).contains(count));
+    let count = usize::try_from(count).ok().filter(|count| (CORNERS_MIN..=args.len() / 2).contains(count));
     let count = count.ok_or(CommandError::line("ERR GEOSEARCH BYPOLYGON must have at least 3 vertices"))?;
-    (0..count).map(|corner| parse_coordinates(args, index + 1 + 2 * corner)).collect()
+    (0..count).map(|_| parse_coordinates(args.values(2)?, 0)).collect()
 }
 
 fn length(text: &[u8], name: &str) -> Result<f64, CommandError> {

@@ -2,12 +2,13 @@
 
 use squall_clock::UnixMs;
 use squall_config::EventClass;
+use squall_dataset::arguments::counts::integer;
 use squall_dataset::collections::reply_item;
 use squall_dataset::element_expiry::Elements;
 use squall_dataset::element_expiry::arguments::{parse_list, unknown_argument};
 use squall_dataset::{CommandError, CommandResult, DataContext};
 use squall_resp::Args;
-use squall_store::{Hash, parse_i64};
+use squall_store::Hash;
 
 use super::fields::reply_values;
 use crate::element_expiry::{element_deadline, finish_element_removal, propagate_elements};
@@ -46,42 +47,38 @@ impl<'a> Options<'a> {
         command: &'static str,
         words_each: usize,
     ) -> Result<Options<'a>, CommandError> {
-        let (args, now, sets) = (context.args, context.data.now.unix_ms(), words_each == 2);
-        let (mut expiry, mut condition, mut key_exists, mut fields, mut at) = (None, None, None, None, 2);
-        while let Some(word) = args.get(at) {
-            let is = |name: &[u8]| word.eq_ignore_ascii_case(name);
-            if is(b"FIELDS") {
-                if fields.is_none() && args.skip(at + 1).len() <= words_each {
+        let (now, sets) = (context.data.now.unix_ms(), words_each == 2);
+        let (mut expiry, mut condition, mut key_exists, mut fields) = (None, None, None, None);
+        let mut args = context.args.reader_at(2);
+        while let Some(word) = args.peek() {
+            if args.take("FIELDS") {
+                if fields.is_none() && args.len() <= words_each {
                     return Err(CommandError::Arity { command: command.to_owned() });
                 }
-                let (listed, next) =
-                    parse_list(args, at, words_each, || "ERR invalid number of fields".to_owned())?;
+                let listed = parse_list(&mut args, words_each, || "ERR invalid number of fields".to_owned())?;
                 if fields.replace(listed).is_some() {
                     return Err(Hash::NAMES.list_is_repeated());
                 }
-                at = next;
-                continue;
-            } else if let Some(deadline) = ExpireOption::parse_at(args, at).filter(|_| expiry.is_none()) {
-                let number = parse_i64(deadline.text).ok_or(CommandError::NotAnInteger)?;
-                let time = element_deadline(number, deadline.unit, deadline.absolute, now, command)?;
-                expiry = Some(Expiry::At(time));
-                at += 1;
-            } else if expiry.is_none() && sets && is(b"KEEPTTL") {
+            } else if expiry.is_none()
+                && let Some(time) = ExpireOption::take(&mut args)
+            {
+                let at = element_deadline(integer(time.text)?, time.unit, time.absolute, now, command)?;
+                expiry = Some(Expiry::At(at));
+            } else if expiry.is_none() && sets && args.take("KEEPTTL") {
                 expiry = Some(Expiry::Keep);
-            } else if expiry.is_none() && !sets && is(b"PERSIST") {
+            } else if expiry.is_none() && !sets && args.take("PERSIST") {
                 expiry = Some(Expiry::Persist);
-            } else if condition.is_none() && sets && is(b"FNX") {
+            } else if condition.is_none() && sets && args.take("FNX") {
                 condition = Some(FieldCondition::Fnx);
-            } else if condition.is_none() && sets && is(b"FXX") {
+            } else if condition.is_none() && sets && args.take("FXX") {
                 condition = Some(FieldCondition::Fxx);
-            } else if sets && (is(b"NX") || is(b"XX")) {
-                if key_exists.replace(is(b"XX")).is_some_and(|exists| exists != is(b"XX")) {
+            } else if sets && let Some(exists) = args.take_one_of(&[("NX", false), ("XX", true)]) {
+                if key_exists.replace(exists) == Some(!exists) {
                     return Err(CommandError::Syntax);
                 }
             } else {
                 return Err(refusal(word, sets, expiry.is_some()));
             }
-            at += 1;
         }
         let (expiry, condition) =
             (expiry.unwrap_or(Expiry::Unspecified), condition.unwrap_or(FieldCondition::Any));

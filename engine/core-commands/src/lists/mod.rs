@@ -16,18 +16,14 @@ pub(crate) use command_table::HOW_MANY;
 
 use squall_config::EventClass;
 use squall_dataset::{CommandError, DataContext};
-use squall_resp::Reply;
+use squall_resp::{Reply, one_of};
 use squall_store::{End, List};
 
 use squall_dataset::collections::reply_item;
 
 /// Parses `LEFT` or `RIGHT`.
 pub(crate) fn parse_end(word: &[u8]) -> Result<End, CommandError> {
-    match () {
-        () if word.eq_ignore_ascii_case(b"LEFT") => Ok(End::Head),
-        () if word.eq_ignore_ascii_case(b"RIGHT") => Ok(End::Tail),
-        () => Err(CommandError::Syntax),
-    }
+    one_of(word, &[("LEFT", End::Head), ("RIGHT", End::Tail)]).ok_or(CommandError::Syntax)
 }
 
 pub(crate) fn push_event(end: End) -> &'static str {

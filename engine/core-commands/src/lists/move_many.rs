@@ -3,7 +3,7 @@
 use squall_config::EventClass;
 use squall_dataset::arguments::counts::positive;
 use squall_dataset::{CommandError, CommandResult, DataContext};
-use squall_resp::Args;
+use squall_resp::{Args, one_of};
 use squall_store::{End, List};
 
 use super::{parse_end, pop_command, pop_event, push_command, push_event};
@@ -46,20 +46,13 @@ impl MoveMany {
         if options.len() != 3 {
             return Err(CommandError::Syntax);
         }
-        self.all_or_none = one_of(options.at(0), b"COUNT", b"EXACTLY")?;
+        self.all_or_none =
+            one_of(options.at(0), &[("COUNT", false), ("EXACTLY", true)]).ok_or(CommandError::Syntax)?;
         let count = positive(options.at(1));
         self.count = count.ok_or(CommandError::line("ERR count should be greater than 0"))?;
-        self.one_by_one = one_of(options.at(2), b"BULK", b"OBO")?;
+        self.one_by_one =
+            one_of(options.at(2), &[("BULK", false), ("OBO", true)]).ok_or(CommandError::Syntax)?;
         Ok(self)
-    }
-}
-
-/// Whether `word` is the second of two keywords.
-fn one_of(word: &[u8], first: &[u8], second: &[u8]) -> Result<bool, CommandError> {
-    match () {
-        () if word.eq_ignore_ascii_case(first) => Ok(false),
-        () if word.eq_ignore_ascii_case(second) => Ok(true),
-        () => Err(CommandError::Syntax),
     }
 }
 

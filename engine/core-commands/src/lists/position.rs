@@ -1,11 +1,11 @@
 //! LINDEX, LSET, LINSERT, LREM, LPOS.
 
 use squall_config::EventClass;
-use squall_dataset::arguments::counts::out_of_i64_range;
+use squall_dataset::arguments::counts::{count_or, integer, out_of_i64_range};
 use squall_dataset::collections::reply_item;
 use squall_dataset::{CommandError, CommandResult, DataContext};
-use squall_resp::Args;
-use squall_store::{End, List, parse_i64};
+use squall_resp::{Args, one_of};
+use squall_store::{End, List};
 
 use super::index_within;
 
@@ -14,7 +14,7 @@ pub(super) fn lindex(context: &mut DataContext<'_>) -> CommandResult {
         context.reply.null();
         return Ok(());
     };
-    let index = parse_i64(context.args.at(2)).ok_or(CommandError::NotAnInteger)?;
+    let index = integer(context.args.at(2))?;
     match index_within(index, list.len()).and_then(|index| list.get(index)) {
         Some(element) => reply_item(&mut context.reply, element),
         None => context.reply.null(),
@@ -36,12 +36,7 @@ pub(super) fn lset(context: &mut DataContext<'_>) -> CommandResult {
 }
 
 pub(super) fn linsert(context: &mut DataContext<'_>) -> CommandResult {
-    let side = context.arg(2);
-    let after = match () {
-        () if side.eq_ignore_ascii_case(b"AFTER") => 1,
-        () if side.eq_ignore_ascii_case(b"BEFORE") => 0,
-        () => return Err(CommandError::Syntax),
-    };
+    let after = one_of(context.arg(2), &[("AFTER", 1), ("BEFORE", 0)]).ok_or(CommandError::Syntax)?;
     let (db, key, pivot, element) = (context.db, context.arg(1), context.arg(3), context.arg(4));
     let len = context.data.edit(db, key, |list: &mut List, limits| {
         let pivot = list.iter().position(|item| item.is(pivot))?;
@@ -113,25 +108,19 @@ impl LposOptions {
         const ZERO_RANK: &str = "ERR RANK can't be zero: use 1 to start from the first match, 2 from the second ... \
              or use negative to start from the end of the list";
         let mut matches = LposOptions { end: End::Head, skipped: 0, count: None, compared_max: usize::MAX };
-        let mut words = args.iter();
-        while let Some(word) = words.next() {
-            let text = words.next().ok_or(CommandError::Syntax)?;
-            let number = || parse_i64(text);
-            let count = |refusal: &'static str| {
-                let number = number().and_then(|number| usize::try_from(number).ok());
-                number.ok_or(CommandError::line(refusal))
-            };
-            if word.eq_ignore_ascii_case(b"RANK") {
-                let rank = number().ok_or(CommandError::NotAnInteger)?;
+        let mut args = args.reader_at(0);
+        while !args.is_empty() {
+            if let Some(rank) = args.take_value("RANK") {
+                let rank = integer(rank)?;
                 if rank == i64::MIN {
                     return Err(out_of_i64_range());
                 }
                 matches.end = if rank < 0 { End::Tail } else { End::Head };
                 matches.skipped = rank.unsigned_abs().checked_sub(1).ok_or(CommandError::line(ZERO_RANK))?;
-            } else if word.eq_ignore_ascii_case(b"COUNT") {
-                matches.count = Some(count("ERR COUNT can't be negative")?);
-            } else if word.eq_ignore_ascii_case(b"MAXLEN") {
-                matches.compared_max = match count("ERR MAXLEN can't be negative")? {
+            } else if let Some(count) = args.take_value("COUNT") {
+                matches.count = Some(count_or(count, "ERR COUNT can't be negative")?);
+            } else if let Some(len) = args.take_value("MAXLEN") {
+                matches.compared_max = match count_or(len, "ERR MAXLEN can't be negative")? {
                     0 => usize::MAX,
                     count => count,
                 };

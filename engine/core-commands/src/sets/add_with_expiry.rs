@@ -2,11 +2,12 @@
 
 use squall_clock::UnixMs;
 use squall_config::EventClass;
+use squall_dataset::arguments::counts::integer;
 use squall_dataset::element_expiry::Elements;
 use squall_dataset::element_expiry::arguments::{parse_list, unknown_argument};
 use squall_dataset::{CommandError, CommandResult, DataContext};
 use squall_resp::Args;
-use squall_store::{ExpiringCollection, Set, parse_i64};
+use squall_store::{ExpiringCollection, Set};
 
 use crate::element_expiry::{element_deadline, finish_element_removal, propagate_elements};
 use crate::expire_options::ExpireOption;
@@ -23,41 +24,31 @@ impl Options<'_> {
     /// Parses the options after the key, in any order.
     fn parse(args: Args<'_>, now: UnixMs) -> Result<Options<'_>, CommandError> {
         const TWO_TIMES: &str = "ERR Only one of EX, PX, EXAT, PXAT or KEEPTTL arguments can be specified";
-        let (mut exist, mut expire_at, mut keeps_expiry, mut members, mut at) = (None, None, false, None, 2);
-        while let Some(word) = args.get(at) {
-            let (is, time) =
-                (|name: &[u8]| word.eq_ignore_ascii_case(name), ExpireOption::parse_at(args, at));
-            at = match time {
-                _ if (time.is_some() || is(b"KEEPTTL")) && (expire_at.is_some() || keeps_expiry) => {
+        let (mut exist, mut expire_at, mut keeps_expiry, mut members) = (None, None, false, None);
+        let mut args = args.reader_at(2);
+        while let Some(word) = args.peek() {
+            let time = ExpireOption::take(&mut args);
+            if time.is_some() || args.take("KEEPTTL") {
+                if expire_at.is_some() || keeps_expiry {
                     return Err(CommandError::line(TWO_TIMES));
                 }
-                Some(time) => {
-                    let number = parse_i64(time.text).ok_or(CommandError::NotAnInteger)?;
-                    expire_at = Some(element_deadline(number, time.unit, time.absolute, now, "saddex")?);
-                    at + 2
+                keeps_expiry = time.is_none();
+                if let Some(time) = time {
+                    expire_at =
+                        Some(element_deadline(integer(time.text)?, time.unit, time.absolute, now, "saddex")?);
                 }
-                None if is(b"KEEPTTL") => {
-                    keeps_expiry = true;
-                    at + 1
+            } else if let Some(exists) = args.take_one_of(&[("MNX", false), ("MXX", true)]) {
+                if exist.replace(exists).is_some() {
+                    return Err(CommandError::line("ERR Only one of MXX or MNX arguments can be specified"));
                 }
-                None if is(b"MNX") || is(b"MXX") => {
-                    if exist.replace(is(b"MXX")).is_some() {
-                        return Err(CommandError::line(
-                            "ERR Only one of MXX or MNX arguments can be specified",
-                        ));
-                    }
-                    at + 1
+            } else if args.take(Set::NAMES.keyword) {
+                let listed = parse_list(&mut args, 1, || "ERR invalid number of members".to_owned())?;
+                if members.replace(listed).is_some() {
+                    return Err(Set::NAMES.list_is_repeated());
                 }
-                None if Set::NAMES.is_keyword(word) => {
-                    let (listed, next) =
-                        parse_list(args, at, 1, || "ERR invalid number of members".to_owned())?;
-                    if members.replace(listed).is_some() {
-                        return Err(Set::NAMES.list_is_repeated());
-                    }
-                    next
-                }
-                None => return Err(unknown_argument(word)),
-            };
+            } else {
+                return Err(unknown_argument(word));
+            }
         }
         Ok(Options {
             exist,

@@ -1,6 +1,7 @@
 //! SUNION, SINTER, SDIFF, the commands that store their results, and those that count them.
 
 use squall_config::EventClass;
+use squall_dataset::arguments::counts::count_or;
 use squall_dataset::{CommandError, CommandResult, DataContext};
 use squall_store::listpack::Item;
 use squall_store::{EncodingLimits, Set, parse_i64};
@@ -195,15 +196,13 @@ fn count_arguments(
         return Err(CommandError::line("ERR Number of keys can't be greater than number of args"));
     }
     let mut limit = usize::MAX;
-    let mut words = context.args.skip(2 + keys).iter();
-    while let Some(word) = words.next() {
-        if may_approximate && word.eq_ignore_ascii_case(b"APPROX") {
+    let mut args = context.args.reader_at(2 + keys);
+    while !args.is_empty() {
+        if may_approximate && args.take("APPROX") {
             continue;
         }
-        let text =
-            words.next().filter(|_| word.eq_ignore_ascii_case(b"LIMIT")).ok_or(CommandError::Syntax)?;
-        let number = parse_i64(text).and_then(|number| usize::try_from(number).ok());
-        limit = match number.ok_or(CommandError::line("ERR LIMIT can't be negative"))? {
+        let text = args.take_value("LIMIT").ok_or(CommandError::Syntax)?;
+        limit = match count_or(text, "ERR LIMIT can't be negative")? {
             0 => usize::MAX,
             number => number,
         };

@@ -78,19 +78,18 @@ impl AddOptions {
     /// Parses the options. Also returns the index of the first score.
     fn parse(args: Args<'_>) -> (AddOptions, usize) {
         let mut options = AddOptions::default();
-        for (index, word) in args.iter().enumerate().skip(2) {
-            let option = match word.to_ascii_uppercase().as_slice() {
-                b"NX" => &mut options.only_new,
-                b"XX" => &mut options.only_present,
-                b"GT" => &mut options.only_greater,
-                b"LT" => &mut options.only_less,
-                b"CH" => &mut options.reply_changed,
-                b"INCR" => &mut options.increment,
-                _ => return (options, index),
-            };
-            *option = true;
+        let mut args = args.reader_at(2);
+        loop {
+            match () {
+                () if args.take("NX") => options.only_new = true,
+                () if args.take("XX") => options.only_present = true,
+                () if args.take("GT") => options.only_greater = true,
+                () if args.take("LT") => options.only_less = true,
+                () if args.take("CH") => options.reply_changed = true,
+                () if args.take("INCR") => options.increment = true,
+                () => return (options, args.position()),
+            }
         }
-        (options, args.len())
     }
 
     fn check(self, members: usize) -> CommandResult {

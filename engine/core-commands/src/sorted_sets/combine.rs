@@ -1,12 +1,13 @@
 //! Unions, intersections and differences of sorted sets with weights: commands that reply with the result,
 //! commands that store it, and ZINTERCARD. Plain sets are accepted, too; their members have the score one.
 
+use squall_dataset::arguments::counts::count_or;
 use squall_dataset::arguments::float::parse_float;
 use squall_dataset::element_expiry::sets::LiveSet;
 use squall_dataset::{CommandError, CommandResult, DataContext};
 use squall_resp::Args;
 use squall_store::listpack::Item;
-use squall_store::{DataType, EncodingLimits, Value, ZSet, parse_i64};
+use squall_store::{DataType, EncodingLimits, Value, ZSet};
 
 use super::{reply_members, store};
 use crate::sorted_sets::move_members::propagate_zadd;
@@ -178,29 +179,22 @@ impl Options {
     ) -> Result<Options, CommandError> {
         let mut options = Options { aggregate: Aggregate::Sum, with_scores: false, limit: 0 };
         let is_weighted = operation != Operation::Difference && purpose != Purpose::Count;
-        let mut index = 0;
-        while index < args.len() {
-            let left = args.len() - index - 1;
-            let is = |name: &[u8]| args.at(index).eq_ignore_ascii_case(name);
-            if is_weighted && is(b"WEIGHTS") && left >= sources.len() {
+        let mut args = args.reader_at(0);
+        while !args.is_empty() {
+            if is_weighted && args.take_before("WEIGHTS", sources.len()) {
                 for source in &mut *sources {
-                    index += 1;
-                    let weight = parse_float(args.at(index));
+                    let weight = parse_float(args.value()?);
                     source.weight = weight.ok_or(CommandError::line("ERR weight value is not a float"))?;
                 }
-            } else if is_weighted && is(b"AGGREGATE") && left >= 1 {
-                index += 1;
-                options.aggregate = Aggregate::parse(args.at(index))?;
-            } else if purpose == Purpose::Reply && is(b"WITHSCORES") {
+            } else if is_weighted && args.take("AGGREGATE") {
+                options.aggregate = Aggregate::parse(args.value()?)?;
+            } else if purpose == Purpose::Reply && args.take("WITHSCORES") {
                 options.with_scores = true;
-            } else if purpose == Purpose::Count && is(b"LIMIT") && left >= 1 {
-                index += 1;
-                let limit = parse_i64(args.at(index)).and_then(|limit| usize::try_from(limit).ok());
-                options.limit = limit.ok_or(CommandError::line("ERR LIMIT can't be negative"))?;
+            } else if purpose == Purpose::Count && args.take("LIMIT") {
+                options.limit = count_or(args.value()?, "ERR LIMIT can't be negative")?;
             } else {
                 return Err(CommandError::Syntax);
             }
-            index += 1;
         }
         Ok(options)
     }

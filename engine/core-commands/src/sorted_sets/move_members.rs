@@ -4,7 +4,7 @@ use squall_config::EventClass;
 use squall_dataset::arguments::counts::positive;
 use squall_dataset::{CommandError, CommandResult, DataContext};
 use squall_resp::{Args, DoubleText};
-use squall_store::{ZSet, parse_i64};
+use squall_store::ZSet;
 
 use super::bounds::{Bounds, RangeBy};
 use super::pop::{Popped, ScoreEnd, take_range};
@@ -28,10 +28,7 @@ pub(super) fn zmove(context: &mut DataContext<'_>) -> CommandResult {
     } else {
         (Selection::End(ScoreEnd::parse(args.at(3))?), 4)
     };
-    let count = count_option(args, options)?.map(|text| {
-        let count = parse_i64(text).and_then(|count| usize::try_from(count).ok());
-        count.ok_or(CommandError::line("ERR value is out of range, must be positive"))
-    });
+    let count = count_option(args, options)?.map(squall_dataset::arguments::counts::parse_count);
     if !move_selected(context, selection, count.transpose()?)? {
         context.reply.null_array();
     }
@@ -48,27 +45,20 @@ pub(crate) fn bzmove(context: &mut DataContext<'_>) -> Result<bool, CommandError
 
 /// `ZMOVEMEMBER source destination [NX | XX] MEMBERS count member [member ...]`
 pub(super) fn zmovemember(context: &mut DataContext<'_>) -> CommandResult {
-    let args = context.args;
-    let (mut index, mut must_exist, mut members) = (3, None, None);
-    while let Some(word) = args.get(index) {
-        index += match word.to_ascii_uppercase().as_slice() {
-            option @ (b"NX" | b"XX") if must_exist.is_none() => {
-                must_exist = Some(option == b"XX");
-                1
-            }
-            b"MEMBERS" if members.is_none() => {
-                let count = args.get(index + 1).ok_or(CommandError::Syntax)?;
-                let count =
-                    positive(count).ok_or(CommandError::line("ERR num-members should be greater than 0"))?;
-                let rest = args.skip(index + 2);
-                if rest.len() < count {
-                    return Err(CommandError::Syntax);
-                }
-                members = Some(rest.first(count));
-                count + 2
-            }
-            _ => return Err(CommandError::Syntax),
-        };
+    let mut args = context.args.reader_at(3);
+    let (mut must_exist, mut members) = (None, None);
+    while !args.is_empty() {
+        if must_exist.is_none()
+            && let Some(exists) = args.take_one_of(&[("NX", false), ("XX", true)])
+        {
+            must_exist = Some(exists);
+        } else if members.is_none() && args.take("MEMBERS") {
+            let count = positive(args.value()?);
+            let count = count.ok_or(CommandError::line("ERR num-members should be greater than 0"))?;
+            members = Some(args.values(count)?);
+        } else {
+            return Err(CommandError::Syntax);
+        }
     }
     let members = members.ok_or(CommandError::Syntax)?;
     let (db, source, destination) = (context.db, context.arg(1), context.arg(2));
@@ -99,13 +89,9 @@ pub(super) fn zmovemember(context: &mut DataContext<'_>) -> CommandResult {
 
 /// The text after `COUNT`, the only option.
 fn count_option(args: Args<'_>, index: usize) -> Result<Option<&[u8]>, CommandError> {
-    match (args.get(index), args.get(index + 1)) {
-        (None, _) => Ok(None),
-        (Some(word), Some(count)) if word.eq_ignore_ascii_case(b"COUNT") && args.len() == index + 2 => {
-            Ok(Some(count))
-        }
-        _ => Err(CommandError::Syntax),
-    }
+    let mut args = args.reader_at(index);
+    let count = args.take_value("COUNT");
+    if args.is_empty() { Ok(count) } else { Err(CommandError::Syntax) }
 }
 
 /// Whether there is a source, and a destination other than it. Checks the types of both before anything is moved.

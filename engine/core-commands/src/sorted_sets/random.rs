@@ -1,8 +1,9 @@
 //! ZRANDMEMBER.
 
+use squall_dataset::arguments::counts::integer;
 use squall_dataset::collections::reply_item;
 use squall_dataset::{CommandError, CommandResult, DataContext};
-use squall_store::{ZSet, parse_i64};
+use squall_store::ZSet;
 
 use super::reply_members;
 
@@ -21,7 +22,7 @@ pub(super) fn zrandmember(context: &mut DataContext<'_>) -> CommandResult {
         }
         return Ok(());
     };
-    let count = parse_i64(text).ok_or(CommandError::NotAnInteger)?;
+    let count = integer(text)?;
     if count == i64::MIN {
         return Err(CommandError::line(
             "ERR value is out of range, value must between -9223372036854775807 and 9223372036854775807",

@@ -3,9 +3,10 @@
 
 use std::ops::Range;
 
+use squall_dataset::arguments::counts::integer;
 use squall_dataset::{CommandError, CommandResult, DataContext};
 use squall_resp::Args;
-use squall_store::{ZSet, parse_i64};
+use squall_store::ZSet;
 
 use super::bounds::{Bounds, RangeBy};
 use super::{reply_members, store};
@@ -107,25 +108,21 @@ impl<'a> Query<'a> {
     fn parse(args: Args<'a>, form: RangeForm) -> Result<Query<'a>, CommandError> {
         let (mut by, mut backwards) = (form.by, form.backwards);
         let (mut with_scores, mut limit) = (false, (0, -1));
-        let integer = |text| parse_i64(text).ok_or(CommandError::NotAnInteger);
-        let mut index = 2;
-        while index < args.len() {
-            let is = |name: &[u8]| args.at(index).eq_ignore_ascii_case(name);
-            if form.replies && is(b"WITHSCORES") {
+        let mut options = args.reader_at(2);
+        while !options.is_empty() {
+            if form.replies && options.take("WITHSCORES") {
                 with_scores = true;
-            } else if is(b"LIMIT") && index + 2 < args.len() {
-                limit = (integer(args.at(index + 1))?, integer(args.at(index + 2))?);
-                index += 2;
-            } else if backwards.is_none() && is(b"REV") {
+            } else if options.take_before("LIMIT", 2) {
+                limit = (integer(options.value()?)?, integer(options.value()?)?);
+            } else if backwards.is_none() && options.take("REV") {
                 backwards = Some(true);
-            } else if by.is_none() && form.backwards.is_none() && is(b"BYLEX") {
+            } else if by.is_none() && form.backwards.is_none() && options.take("BYLEX") {
                 by = Some(RangeBy::Lex);
-            } else if by.is_none() && form.backwards.is_none() && is(b"BYSCORE") {
+            } else if by.is_none() && form.backwards.is_none() && options.take("BYSCORE") {
                 by = Some(RangeBy::Score);
             } else {
                 return Err(CommandError::Syntax);
             }
-            index += 1;
         }
         let (by, backwards) = (by.unwrap_or(RangeBy::Rank), backwards.unwrap_or(false));
         if limit.1 != -1 && by == RangeBy::Rank {

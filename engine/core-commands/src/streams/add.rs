@@ -1,11 +1,11 @@
 //! XADD, XTRIM, XSETID.
 
 use squall_config::EventClass;
+use squall_dataset::arguments::counts::unsigned;
 use squall_dataset::arguments::stream_ids as ids;
 use squall_dataset::arguments::stream_ids::RequestedId;
 use squall_dataset::{CommandError, CommandResult, DataContext};
 use squall_resp::encode_command;
-use squall_store::parse_i64;
 use squall_store::stream::{Stream, StreamId};
 
 use super::producers::{NamedMessage, is_repeated, new_limits, reply_to_repeated};
@@ -18,26 +18,24 @@ const ENTRY_BYTES_MAX: usize = 1 << 30;
 
 pub(super) fn xadd(context: &mut DataContext<'_>) -> CommandResult {
     let args = context.args;
-    let (mut trimming, mut creates, mut index, mut message) = (Trimming::default(), true, 2, None);
+    let (mut trimming, mut creates, mut message) = (Trimming::default(), true, None);
+    let mut options = args.reader_at(2);
     let wanted = loop {
         // A wrong trimming option is reported before a missing ID.
-        let Some(word) = args.get(index) else { break None };
+        let Some(word) = options.peek() else { break None };
         if word == b"*" {
             break Some(RequestedId::Auto);
-        } else if let Some(words) = trimming.take(args, index)? {
-            index += words;
-        } else if word.eq_ignore_ascii_case(b"NOMKSTREAM") {
+        } else if options.take("NOMKSTREAM") {
             creates = false;
-            index += 1;
-        } else if let Some((named, words)) = NamedMessage::parse(args, index)? {
+        } else if let Some(named) = NamedMessage::take(&mut options)? {
             if message.replace(named).is_some() {
                 return Err(CommandError::line("ERR syntax error, IDMP/IDMPAUTO specified multiple times"));
             }
-            index += words;
-        } else {
+        } else if !trimming.take(&mut options)? {
             break Some(ids::parse_requested(word, 0)?);
         }
     };
+    let index = options.position();
     let from_primary = context.data.caller.is_primary_link;
     // The primary's stream and the append-only file name the entry; only there, a message without one was repeated.
     let is_decided = from_primary || context.data.loading;
@@ -108,9 +106,10 @@ pub(super) fn xadd(context: &mut DataContext<'_>) -> CommandResult {
 
 pub(super) fn xtrim(context: &mut DataContext<'_>) -> CommandResult {
     let args = context.args;
-    let (mut trimming, mut index) = (Trimming::default(), 2);
-    while index < args.len() {
-        index += trimming.take(args, index)?.ok_or(CommandError::Syntax)?;
+    let (mut trimming, mut options) = (Trimming::default(), args.reader_at(2));
+    while trimming.take(&mut options)? {}
+    if !options.is_empty() {
+        return Err(CommandError::Syntax);
     }
     let trim = trimming.resolve(&context.data.config, context.data.caller.is_primary_link)?;
     let trim =
@@ -134,18 +133,13 @@ pub(super) fn xtrim(context: &mut DataContext<'_>) -> CommandResult {
 
 pub(super) fn xsetid(context: &mut DataContext<'_>) -> CommandResult {
     let id = ids::parse(context.arg(2), 0)?;
-    let (mut added, mut max_deleted, mut index) = (None, None, 3);
-    while index < context.args.len() {
-        let (word, Some(value)) = (context.arg(index), context.args.get(index + 1)) else {
-            return Err(CommandError::Syntax);
-        };
-        if word.eq_ignore_ascii_case(b"ENTRIESADDED") {
-            let number = parse_i64(value).ok_or(CommandError::NotAnInteger)?;
-            let number = u64::try_from(number)
-                .map_err(|_| CommandError::line("ERR entries_added must be positive"))?;
-            added = Some(number);
-        } else if word.eq_ignore_ascii_case(b"MAXDELETEDID") {
-            let deleted = ids::parse(value, 0)?;
+    let (mut added, mut max_deleted) = (None, None);
+    let mut args = context.args.reader_at(3);
+    while !args.is_empty() {
+        if let Some(number) = args.take_value("ENTRIESADDED") {
+            added = Some(unsigned(number, "ERR entries_added must be positive")?);
+        } else if let Some(deleted) = args.take_value("MAXDELETEDID") {
+            let deleted = ids::parse(deleted, 0)?;
             if id < deleted {
                 return Err(CommandError::line(
                     "ERR The ID specified in XSETID is smaller than the provided max_deleted_entry_id",
@@ -155,7 +149,6 @@ pub(super) fn xsetid(context: &mut DataContext<'_>) -> CommandResult {
         } else {
             return Err(CommandError::Syntax);
         }
-        index += 2;
     }
     let (db, key) = (context.db, context.arg(1));
     let set = context.data.edit(db, key, |stream: &mut Stream, _| {

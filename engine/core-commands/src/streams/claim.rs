@@ -266,14 +266,14 @@ fn idle_ms(text: &[u8], command: &str) -> Result<u64, CommandError> {
 /// Parses `[COUNT count] [JUSTID]`.
 fn parse_autoclaim(args: Args<'_>) -> Result<(usize, bool), CommandError> {
     let (mut count, mut ids_only) = (AUTOCLAIM_ENTRIES_DEFAULT, false);
-    let mut words = args.skip(6).iter();
-    while let Some(word) = words.next() {
-        if word.eq_ignore_ascii_case(b"COUNT") && words.len() > 0 {
-            count = words.next().and_then(parse_i64).unwrap_or(0);
+    let mut args = args.reader_at(6);
+    while !args.is_empty() {
+        if let Some(text) = args.take_value("COUNT") {
+            count = parse_i64(text).unwrap_or(0);
             if count <= 0 || count > i64::MAX / size_of::<StreamId>() as i64 {
                 return Err(CommandError::line("ERR COUNT must be > 0"));
             }
-        } else if word.eq_ignore_ascii_case(b"JUSTID") {
+        } else if args.take("JUSTID") {
             ids_only = true;
         } else {
             return Err(CommandError::Syntax);
@@ -285,31 +285,26 @@ fn parse_autoclaim(args: Args<'_>) -> Result<(usize, bool), CommandError> {
 impl ClaimOptions {
     fn parse(args: Args<'_>, now_ms: u64) -> Result<ClaimOptions, CommandError> {
         let mut options = ClaimOptions::default();
-        let mut words = args.iter();
-        while let Some(word) = words.next() {
-            let name = word.to_ascii_uppercase();
-            let number = |text: Option<&[u8]>| {
-                let name = String::from_utf8_lossy(&name);
-                let invalid = || CommandError::line(format!("ERR Invalid {name} option argument for XCLAIM"));
-                text.and_then(parse_i64).ok_or_else(invalid)
-            };
-            match name.as_slice() {
-                b"FORCE" => options.force = true,
-                b"JUSTID" => options.ids_only = true,
-                b"IDLE" if words.len() > 0 => {
-                    options.delivered_ms = Some((now_ms as i64).saturating_sub(number(words.next())?));
-                }
-                b"TIME" if words.len() > 0 => options.delivered_ms = Some(number(words.next())?),
-                b"RETRYCOUNT" if words.len() > 0 => {
-                    options.deliveries = Some(number(words.next())?).filter(|count| *count >= 0);
-                }
-                b"LASTID" if words.len() > 0 => {
-                    options.last_id = Some(ids::parse(words.next().unwrap_or_default(), 0)?);
-                }
-                _ => {
-                    let head: &[u8] = b"ERR Unrecognized XCLAIM option '";
-                    return Err(CommandError::Bytes([head, word, b"'"].concat()));
-                }
+        let number = |text: &[u8], name: &str| {
+            parse_i64(text)
+                .ok_or_else(|| CommandError::line(format!("ERR Invalid {name} option argument for XCLAIM")))
+        };
+        let mut args = args.reader_at(0);
+        while let Some(word) = args.peek() {
+            if args.take("FORCE") {
+                options.force = true;
+            } else if args.take("JUSTID") {
+                options.ids_only = true;
+            } else if let Some(idle) = args.take_value("IDLE") {
+                options.delivered_ms = Some((now_ms as i64).saturating_sub(number(idle, "IDLE")?));
+            } else if let Some(time) = args.take_value("TIME") {
+                options.delivered_ms = Some(number(time, "TIME")?);
+            } else if let Some(count) = args.take_value("RETRYCOUNT") {
+                options.deliveries = Some(number(count, "RETRYCOUNT")?).filter(|count| *count >= 0);
+            } else if let Some(id) = args.take_value("LASTID") {
+                options.last_id = Some(ids::parse(id, 0)?);
+            } else {
+                return Err(CommandError::Bytes([b"ERR Unrecognized XCLAIM option '", word, b"'"].concat()));
             }
         }
         Ok(options)

@@ -1,10 +1,10 @@
 //! XDEL, XDELEX, XACKDEL.
 
 use squall_config::EventClass;
+use squall_dataset::arguments::counts::positive;
 use squall_dataset::arguments::stream_ids as ids;
 use squall_dataset::{CommandError, CommandResult, DataContext};
 use squall_resp::Args;
-use squall_store::parse_i64;
 use squall_store::stream::{References, Removal, Stream, StreamId};
 
 use super::trimming;
@@ -98,27 +98,19 @@ fn reply_outcomes(context: &mut DataContext<'_>, outcomes: Vec<i64>) {
 }
 
 /// Parses `[KEEPREF | DELREF | ACKED] IDS count id ...` at `index`.
-fn parse_choice(args: Args<'_>, mut index: usize) -> Result<(References, Args<'_>), CommandError> {
+fn parse_choice(args: Args<'_>, index: usize) -> Result<(References, Args<'_>), CommandError> {
+    const TOO_FEW: &str = "ERR The `numids` parameter must match the number of arguments";
     let (mut references, mut ids) = (None, None);
-    while let Some(word) = args.get(index) {
+    let mut args = args.reader_at(index);
+    while !args.is_empty() {
         if references.is_none()
-            && let Some(choice) = trimming::references(&word.to_ascii_uppercase())
+            && let Some(choice) = args.take_one_of(trimming::REFERENCES)
         {
             references = Some(choice);
-            index += 1;
-        } else if word.eq_ignore_ascii_case(b"IDS") && index + 1 < args.len() {
-            let count = parse_i64(args.at(index + 1))
-                .and_then(|count| usize::try_from(count).ok())
-                .filter(|&count| count > 0)
-                .ok_or(CommandError::line("ERR Number of IDs must be a positive integer"))?;
-            let words = args.skip(index + 2);
-            if count > words.len() {
-                return Err(CommandError::line(
-                    "ERR The `numids` parameter must match the number of arguments",
-                ));
-            }
-            ids = Some(words.first(count));
-            index += 2 + count;
+        } else if let Some(count) = args.take_value("IDS") {
+            let count =
+                positive(count).ok_or(CommandError::line("ERR Number of IDs must be a positive integer"))?;
+            ids = Some(args.values(count).map_err(|_| CommandError::line(TOO_FEW))?);
         } else {
             return Err(CommandError::Syntax);
         }

@@ -1,9 +1,8 @@
 //! XNACK: a consumer gives pending entries back to its group, which hands them to the next consumer that claims idle ones.
 
-use squall_dataset::arguments::counts::positive;
+use squall_dataset::arguments::counts::{positive, unsigned};
 use squall_dataset::{CommandError, CommandResult, DataContext};
 use squall_resp::Args;
-use squall_store::parse_i64;
 use squall_store::stream::{Pending, Stream, StreamId};
 
 use super::delete::parse_ids;
@@ -70,31 +69,22 @@ pub(super) fn xnack(context: &mut DataContext<'_>) -> CommandResult {
 impl GiveBackOptions {
     /// Parses `IDS count id ... [RETRYCOUNT count] [FORCE]`, in any order.
     fn parse(args: Args<'_>) -> Result<GiveBackOptions, CommandError> {
-        let (mut ids, mut deliveries, mut force, mut index) = (None, None, false, 0);
-        while let Some(word) = args.get(index) {
-            let is = |name: &str| word.eq_ignore_ascii_case(name.as_bytes());
-            let value = args.get(index + 1);
-            if let Some(count) = value.filter(|_| is("IDS")) {
+        let (mut ids, mut deliveries, mut force) = (None, None, false);
+        let mut args = args.reader_at(0);
+        while let Some(word) = args.peek() {
+            if let Some(count) = args.take_value("IDS") {
                 let count =
                     positive(count).ok_or(CommandError::line("ERR numids must be a positive integer"))?;
-                let words = args.skip(index + 2);
-                if count > words.len() {
-                    return Err(CommandError::line("ERR number of IDs doesn't match numids"));
-                }
-                ids = Some(words.first(count));
-                index += 2 + count;
-            } else if let Some(count) = value.filter(|_| is("RETRYCOUNT")) {
-                let count = parse_i64(count).ok_or(CommandError::NotAnInteger)?;
-                let count = u64::try_from(count)
-                    .map_err(|_| CommandError::line("ERR Invalid RETRYCOUNT value, must be >= 0"))?;
-                deliveries = Some(count);
-                index += 2;
-            } else if is("FORCE") {
+                ids = Some(
+                    args.values(count)
+                        .map_err(|_| CommandError::line("ERR number of IDs doesn't match numids"))?,
+                );
+            } else if let Some(count) = args.take_value("RETRYCOUNT") {
+                deliveries = Some(unsigned(count, "ERR Invalid RETRYCOUNT value, must be >= 0")?);
+            } else if args.take("FORCE") {
                 force = true;
-                index += 1;
             } else {
-                let head: &[u8] = b"ERR Unrecognized XNACK option '";
-                return Err(CommandError::Bytes([head, word, b"'"].concat()));
+                return Err(CommandError::Bytes([b"ERR Unrecognized XNACK option '", word, b"'"].concat()));
             }
         }
         let ids = ids.ok_or(CommandError::line("ERR syntax error, expected IDS keyword"))?;

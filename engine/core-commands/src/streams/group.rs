@@ -1,10 +1,10 @@
 //! XGROUP: creates, resets and removes consumer groups and their consumers.
 
 use squall_config::EventClass;
+use squall_dataset::arguments::counts::integer;
 use squall_dataset::arguments::stream_ids as ids;
 use squall_dataset::{CommandError, CommandResult, DataContext};
 use squall_resp::Args;
-use squall_store::parse_i64;
 use squall_store::stream::{Group, Stream, StreamId};
 
 use super::no_group_of_key;
@@ -143,18 +143,16 @@ fn no_key() -> CommandError {
 impl GroupOptions {
     fn parse(args: Args<'_>, creates: bool) -> Result<GroupOptions, CommandError> {
         let mut options = GroupOptions::default();
-        let mut index = 5;
-        while let Some(word) = args.get(index) {
-            if creates && word.eq_ignore_ascii_case(b"MKSTREAM") {
+        let mut rest = args.reader_at(5);
+        while !rest.is_empty() {
+            if creates && rest.take("MKSTREAM") {
                 options.makes_stream = true;
-                index += 1;
-            } else if word.eq_ignore_ascii_case(b"ENTRIESREAD") && index + 1 < args.len() {
-                let number = parse_i64(args.at(index + 1)).ok_or(CommandError::NotAnInteger)?;
+            } else if let Some(number) = rest.take_value("ENTRIESREAD") {
+                let number = integer(number)?;
                 if number < -1 {
                     return Err(CommandError::line("ERR value for ENTRIESREAD must be positive or -1"));
                 }
                 options.entries_read = Some(u64::try_from(number).ok());
-                index += 2;
             } else {
                 return Err(CommandError::unknown_subcommand("XGROUP", args.at(1)));
             }

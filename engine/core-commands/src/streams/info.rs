@@ -1,8 +1,8 @@
 //! XINFO.
 
+use squall_dataset::arguments::counts::integer;
 use squall_dataset::{CommandError, CommandResult, DataContext};
 use squall_resp::Reply;
-use squall_store::parse_i64;
 use squall_store::stream::{Consumer, Group, ProducerLimits, Producers, Stream, StreamId};
 
 use super::{no_group_of_key, reply_entry, reply_entry_or_null, reply_id};
@@ -14,18 +14,15 @@ const FULL_ENTRIES_DEFAULT: usize = 10;
 pub(super) fn stream(context: &mut DataContext<'_>) -> CommandResult {
     let (db, key, now_ms) = (context.db, context.args.at(2), now_ms(context));
     let stream = context.data.read::<Stream>(db, key)?.ok_or(CommandError::NoSuchKey)?;
-    let full = match (context.args.get(3), context.args.get(4), context.args.len()) {
-        (None, _, _) => None,
-        (Some(word), None, 4) if word.eq_ignore_ascii_case(b"FULL") => Some(FULL_ENTRIES_DEFAULT),
-        (Some(word), Some(option), 6)
-            if word.eq_ignore_ascii_case(b"FULL") && option.eq_ignore_ascii_case(b"COUNT") =>
-        {
-            Some(match parse_i64(context.args.at(5)).ok_or(CommandError::NotAnInteger)? {
-                0 => usize::MAX,
-                ..0 => FULL_ENTRIES_DEFAULT,
-                count => count as usize,
-            })
-        }
+    let mut args = context.args.reader_at(3);
+    let full = match args.len() {
+        0 => None,
+        1 if args.take("FULL") => Some(FULL_ENTRIES_DEFAULT),
+        3 if args.take("FULL") && args.take("COUNT") => Some(match integer(args.value()?)? {
+            0 => usize::MAX,
+            ..0 => FULL_ENTRIES_DEFAULT,
+            count => count as usize,
+        }),
         _ => return Err(CommandError::unknown_subcommand("XINFO", context.args.at(1))),
     };
     let reply = &mut context.reply;

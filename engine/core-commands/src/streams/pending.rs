@@ -1,9 +1,9 @@
 //! XACK, XPENDING.
 
+use squall_dataset::arguments::counts::integer;
 use squall_dataset::arguments::stream_ids as ids;
 use squall_dataset::{CommandError, CommandResult, DataContext};
 use squall_resp::Args;
-use squall_store::parse_i64;
 use squall_store::stream::{Stream, StreamId};
 
 use super::delete::parse_ids;
@@ -115,7 +115,7 @@ fn list(context: &mut DataContext<'_>) -> CommandResult {
 
 impl<'a> PendingQuery<'a> {
     fn parse(args: Args<'a>) -> Result<PendingQuery<'a>, CommandError> {
-        let number = |index: usize| parse_i64(args.at(index)).ok_or(CommandError::NotAnInteger);
+        let number = |index: usize| integer(args.at(index));
         if args.len() < 6 || args.len() > 9 {
             return Err(CommandError::Syntax);
         }

@@ -1,9 +1,9 @@
 //! Messages that a producer may send more than once (XADD with IDMP or IDMPAUTO), and the settings for them: XCFGSET.
 
+use squall_dataset::arguments::counts::integer;
 use squall_dataset::arguments::stream_ids as ids;
 use squall_dataset::{CommandError, CommandResult, DataContext};
-use squall_resp::Args;
-use squall_store::parse_i64;
+use squall_resp::{ArgReader, Args};
 use squall_store::stream::{ProducerLimits, Producers, Stream};
 
 use super::reply_id;
@@ -21,13 +21,12 @@ pub(super) struct NamedMessage<'a> {
 }
 
 impl<'a> NamedMessage<'a> {
-    /// Parses the option at `index`, if it is one; also returns its number of words.
-    pub fn parse(args: Args<'a>, index: usize) -> Result<Option<(NamedMessage<'a>, usize)>, CommandError> {
-        let (word, more) = (args.at(index), args.len() - 1 - index);
-        let message = if word.eq_ignore_ascii_case(b"IDMP") && more >= 2 {
-            NamedMessage { producer: args.at(index + 1), name: Some(args.at(index + 2)) }
-        } else if word.eq_ignore_ascii_case(b"IDMPAUTO") && more >= 1 {
-            NamedMessage { producer: args.at(index + 1), name: None }
+    /// Reads `IDMP producer name` or `IDMPAUTO producer`, if one comes next.
+    pub fn take(args: &mut ArgReader<'a>) -> Result<Option<NamedMessage<'a>>, CommandError> {
+        let message = if args.take_before("IDMP", 2) {
+            NamedMessage { producer: args.value()?, name: Some(args.value()?) }
+        } else if let Some(producer) = args.take_value("IDMPAUTO") {
+            NamedMessage { producer, name: None }
         } else {
             return Ok(None);
         };
@@ -39,7 +38,7 @@ impl<'a> NamedMessage<'a> {
         if message.name == Some(b"") {
             return Err(CommandError::line("ERR syntax error, IDMP requires a non-empty idempotent ID"));
         }
-        Ok(Some((message, 2 + usize::from(message.name.is_some()))))
+        Ok(Some(message))
     }
 
     /// The producer, and the name of the message with these fields.
@@ -140,24 +139,23 @@ pub(super) fn xidmprecord(context: &mut DataContext<'_>) -> CommandResult {
 
 /// Parses `[IDMP-DURATION seconds] [IDMP-MAXSIZE messages]`.
 fn parse_limits(args: Args<'_>, before: ProducerLimits) -> Result<ProducerLimits, CommandError> {
-    let (mut seconds, mut messages_max, mut index) = (None, None, 0);
-    while let Some(word) = args.get(index) {
-        let (limit, name, max, unit) = if word.eq_ignore_ascii_case(b"IDMP-DURATION") {
+    let (mut seconds, mut messages_max) = (None, None);
+    let mut args = args.reader_at(0);
+    while !args.is_empty() {
+        let (limit, name, max, unit) = if args.take("IDMP-DURATION") {
             (&mut seconds, "IDMP-DURATION", SECONDS_MAX, "seconds")
-        } else if word.eq_ignore_ascii_case(b"IDMP-MAXSIZE") {
+        } else if args.take("IDMP-MAXSIZE") {
             (&mut messages_max, "IDMP-MAXSIZE", MESSAGES_MAX, "entries")
         } else {
             return Err(CommandError::Syntax);
         };
-        let value = args.get(index + 1).ok_or(CommandError::Syntax)?;
+        let value = args.value()?;
         if limit.is_some() {
             return Err(CommandError::line(format!("ERR {name} specified multiple times")));
         }
-        let number = parse_i64(value).ok_or(CommandError::NotAnInteger)?;
-        let number = u64::try_from(number).ok().filter(|number| (1..=max).contains(number));
+        let number = u64::try_from(integer(value)?).ok().filter(|number| (1..=max).contains(number));
         let refusal = || CommandError::line(format!("ERR {name} must be between 1 and {max} {unit}"));
         *limit = Some(number.ok_or_else(refusal)?);
-        index += 2;
     }
     if seconds.or(messages_max).is_none() {
         return Err(CommandError::line("ERR At least one parameter must be specified"));

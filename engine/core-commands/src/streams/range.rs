@@ -1,8 +1,8 @@
 //! XLEN, XRANGE, XREVRANGE.
 
+use squall_dataset::arguments::counts::integer;
 use squall_dataset::arguments::stream_ids as ids;
 use squall_dataset::{CommandError, CommandResult, DataContext};
-use squall_store::parse_i64;
 use squall_store::stream::{Stream, StreamEntry};
 
 use super::reply_entry;
@@ -26,11 +26,9 @@ fn range(context: &mut DataContext<'_>, backwards: bool) -> CommandResult {
     let (start, end) = if backwards { (3, 2) } else { (2, 3) };
     let (start, end) = (ids::parse_start(context.arg(start))?, ids::parse_end(context.arg(end))?);
     let mut count = None;
-    let mut words = context.args.skip(4).iter();
-    while let Some(word) = words.next() {
-        let value =
-            words.next().filter(|_| word.eq_ignore_ascii_case(b"COUNT")).ok_or(CommandError::Syntax)?;
-        count = Some(parse_i64(value).ok_or(CommandError::NotAnInteger)?.max(0) as usize);
+    let mut args = context.args.reader_at(4);
+    while !args.is_empty() {
+        count = Some(integer(args.take_value("COUNT").ok_or(CommandError::Syntax)?)?.max(0) as usize);
     }
     let Some(stream) = context.data.read::<Stream>(context.db, context.args.at(1))? else {
         context.reply.array(0);

@@ -1,7 +1,7 @@
 //! XREAD, and what XREADGROUP shares with it: options, limits of the reply, and blocking.
 
 use squall_clock::Mono;
-use squall_dataset::arguments::counts::positive_or;
+use squall_dataset::arguments::counts::{integer, positive_or};
 use squall_dataset::arguments::stream_ids as ids;
 use squall_dataset::blocked_clients::KeyWait;
 use squall_dataset::{CommandError, CommandResult, DataContext};
@@ -162,51 +162,34 @@ impl Room {
 
 impl<'a> ReadOptions<'a> {
     pub fn parse(context: &DataContext<'a>, for_group: bool) -> Result<ReadOptions<'a>, CommandError> {
-        let args = context.args;
+        let mut args = context.args.reader_at(1);
         let (mut group, mut no_ack, mut count, mut block) = (None, false, usize::MAX, None);
         let (mut total_count, mut total_bytes, mut claims_idle_ms) = (usize::MAX, usize::MAX, None);
-        let mut index = 1;
-        let streams = loop {
-            let Some(word) = args.get(index) else { return Err(CommandError::Syntax) };
-            let more = args.len() - 1 - index;
-            let is = |name: &str| word.eq_ignore_ascii_case(name.as_bytes());
-            if is("BLOCK") && more > 0 {
-                block = Some(context.deadline_from_ms(args.at(index + 1))?);
-                index += 1;
-            } else if is("COUNT") && more > 0 {
-                let number = parse_i64(args.at(index + 1)).ok_or(CommandError::NotAnInteger)?;
+        let check_group = |option| if for_group { Ok(()) } else { Err(only_for_groups(option)) };
+        while !args.take_before("STREAMS", 1) {
+            if args.take("BLOCK") {
+                block = Some(context.deadline_from_ms(args.value()?)?);
+            } else if args.take("COUNT") {
+                let number = integer(args.value()?)?;
                 count = usize::try_from(number).ok().filter(|&count| count > 0).unwrap_or(usize::MAX);
-                index += 1;
-            } else if is("MAXCOUNT") && more > 0 {
-                total_count = positive(args.at(index + 1), "MAXCOUNT")?;
-                index += 1;
-            } else if is("MAXSIZE") && more > 0 {
-                total_bytes = positive(args.at(index + 1), "MAXSIZE")?;
-                index += 1;
-            } else if is("CLAIM") && more > 0 {
-                if !for_group {
-                    return Err(only_for_groups("CLAIM"));
-                }
-                claims_idle_ms = Some(idle_ms(args.at(index + 1))?);
-                index += 1;
-            } else if is("STREAMS") && more > 0 {
-                break args.skip(index + 1);
-            } else if is("GROUP") && more >= 2 {
-                if !for_group {
-                    return Err(only_for_groups("GROUP"));
-                }
-                group = Some((args.at(index + 1), args.at(index + 2)));
-                index += 2;
-            } else if is("NOACK") {
-                if !for_group {
-                    return Err(only_for_groups("NOACK"));
-                }
+            } else if args.take("MAXCOUNT") {
+                total_count = positive(args.value()?, "MAXCOUNT")?;
+            } else if args.take("MAXSIZE") {
+                total_bytes = positive(args.value()?, "MAXSIZE")?;
+            } else if let Some(idle) = args.take_value("CLAIM") {
+                check_group("CLAIM")?;
+                claims_idle_ms = Some(idle_ms(idle)?);
+            } else if args.take_before("GROUP", 2) {
+                check_group("GROUP")?;
+                group = Some((args.value()?, args.value()?));
+            } else if args.take("NOACK") {
+                check_group("NOACK")?;
                 no_ack = true;
             } else {
                 return Err(CommandError::Syntax);
             }
-            index += 1;
-        };
+        }
+        let streams = args.rest();
         if !streams.len().is_multiple_of(2) {
             return Err(unbalanced(for_group));
         }
@@ -220,7 +203,7 @@ impl<'a> ReadOptions<'a> {
         }
         let half = streams.len() / 2;
         let (keys, ids) = (streams.first(half), streams.skip(half));
-        let ids_at = args.len() - half;
+        let ids_at = context.args.len() - half;
         Ok(ReadOptions { group, count, total_count, total_bytes, block, keys, ids, ids_at })
     }
 

@@ -4,7 +4,7 @@
 use squall_config::EventClass;
 use squall_dataset::table::{FoundKey, KeyFlag, KeyFlags};
 use squall_dataset::{CommandError, CommandResult, DataContext, string_of};
-use squall_resp::Args;
+use squall_resp::{ArgReader, Args};
 use squall_store::{Entry, StringRef};
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -38,7 +38,7 @@ pub(super) fn delifeq(context: &mut DataContext<'_>) -> CommandResult {
 pub(super) fn delex(context: &mut DataContext<'_>) -> CommandResult {
     let condition = match context.args.len() {
         2 => None,
-        4 => Some(Condition::comparison(context.args, 2)),
+        4 => Some(Condition::take_comparison(&mut context.args.reader_at(2))),
         _ => return Err(CommandError::Arity { command: "delex".to_owned() }),
     };
     let Some(condition) = condition else { return delete_if(context, None) };
@@ -73,30 +73,18 @@ fn delete_if(context: &mut DataContext<'_>, condition: Option<Condition<'_>>) ->
 }
 
 impl<'a> Condition<'a> {
-    /// Parses the condition at `index`. Also returns its number of arguments.
-    pub(super) fn at(args: Args<'a>, index: usize) -> Result<Option<(Condition<'a>, usize)>, CommandError> {
-        let word = args.at(index);
-        if word.eq_ignore_ascii_case(b"NX") {
-            return Ok(Some((Condition::Missing, 1)));
-        }
-        if word.eq_ignore_ascii_case(b"XX") {
-            return Ok(Some((Condition::Exists, 1)));
-        }
-        Ok(Condition::comparison(args, index).map(|condition| (condition, 2)))
+    /// Reads a condition, if one comes next.
+    pub(super) fn take(args: &mut ArgReader<'a>) -> Option<Condition<'a>> {
+        args.take_one_of(&[("NX", Condition::Missing), ("XX", Condition::Exists)])
+            .or_else(|| Condition::take_comparison(args))
     }
 
-    /// Parses `IFEQ`, `IFNE`, `IFDEQ` or `IFDNE` and the operand at `index`.
-    fn comparison(args: Args<'a>, index: usize) -> Option<Condition<'a>> {
-        const WORDS: [&[u8]; 4] = [b"IFEQ", b"IFNE", b"IFDEQ", b"IFDNE"];
-        let word = args.at(index);
-        let operand = args.get(index + 1)?;
-        match WORDS.into_iter().position(|name| name.eq_ignore_ascii_case(word)) {
-            Some(0) => Some(Condition::Equals(operand)),
-            Some(1) => Some(Condition::Differs(operand)),
-            Some(2) => Some(Condition::DigestEquals(operand)),
-            Some(_) => Some(Condition::DigestDiffers(operand)),
-            None => None,
-        }
+    fn take_comparison(args: &mut ArgReader<'a>) -> Option<Condition<'a>> {
+        args.take_value("IFEQ")
+            .map(Condition::Equals)
+            .or_else(|| args.take_value("IFNE").map(Condition::Differs))
+            .or_else(|| args.take_value("IFDEQ").map(Condition::DigestEquals))
+            .or_else(|| args.take_value("IFDNE").map(Condition::DigestDiffers))
     }
 
     /// Whether older servers know the condition.

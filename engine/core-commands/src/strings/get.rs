@@ -109,11 +109,11 @@ pub(super) fn getrange(context: &mut DataContext<'_>) -> CommandResult {
 impl<'a> GetexOption<'a> {
     fn parse(args: Args<'a>) -> Result<GetexOption<'a>, CommandError> {
         let mut option = GetexOption::Nothing;
-        let mut index = 2;
-        while index < args.len() {
-            let (next, words) = match ExpireOption::parse_at(args, index) {
-                Some(deadline) => (GetexOption::At(deadline), 2),
-                None if args.at(index).eq_ignore_ascii_case(b"PERSIST") => (GetexOption::Persist, 1),
+        let mut args = args.reader_at(2);
+        while !args.is_empty() {
+            let next = match ExpireOption::take(&mut args) {
+                Some(deadline) => GetexOption::At(deadline),
+                None if args.take("PERSIST") => GetexOption::Persist,
                 None => return Err(CommandError::Syntax),
             };
             match (option, next) {
@@ -122,7 +122,6 @@ impl<'a> GetexOption<'a> {
                 _ => return Err(CommandError::Syntax),
             }
             option = next;
-            index += words;
         }
         Ok(option)
     }

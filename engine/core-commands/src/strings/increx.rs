@@ -120,32 +120,31 @@ impl<'a> Options<'a> {
     /// Every option may be given once.
     fn parse(args: Args<'a>) -> Result<Options<'a>, CommandError> {
         let mut options = Options::default();
-        let mut index = 2;
-        while let Some(word) = args.get(index) {
-            let operand = args.get(index + 1);
-            let (is_first, words) = match (word.to_ascii_uppercase().as_slice(), operand) {
-                (b"SATURATE", _) => (!std::mem::replace(&mut options.saturate, true), 1),
-                (b"ENX", _) => (!std::mem::replace(&mut options.only_without_expiry, true), 1),
-                (b"PERSIST", _) => {
-                    (options.expire.is_none() && !std::mem::replace(&mut options.persist, true), 1)
-                }
-                (b"BYINT", Some(text)) => (options.by.replace((text, false)).is_none(), 2),
-                (b"BYFLOAT", Some(text)) => (options.by.replace((text, true)).is_none(), 2),
-                (b"LBOUND", Some(text)) => (options.lower.replace(text).is_none(), 2),
-                (b"UBOUND", Some(text)) => (options.upper.replace(text).is_none(), 2),
-                _ => match ExpireOption::parse_at(args, index) {
-                    Some(deadline) => (options.expire.replace(deadline).is_none() && !options.persist, 2),
-                    None => return Err(CommandError::Syntax),
-                },
-            };
-            if !is_first {
-                return Err(CommandError::Syntax);
-            }
-            if word.eq_ignore_ascii_case(b"BYINT") || word.eq_ignore_ascii_case(b"BYFLOAT") {
+        let mut args = args.reader_at(2);
+        // No option may be repeated.
+        while !args.is_empty() {
+            let has_expiry = options.persist || options.expire.is_some();
+            if !options.saturate && args.take("SATURATE") {
+                options.saturate = true;
+            } else if !options.only_without_expiry && args.take("ENX") {
+                options.only_without_expiry = true;
+            } else if options.by.is_none()
+                && let Some(is_float) = args.take_one_of(&[("BYINT", false), ("BYFLOAT", true)])
+            {
+                options.by = Some((args.value()?, is_float));
                 // A wrong increment is reported before anything that follows it.
                 Options { by: options.by, ..Options::default() }.increment()?;
+            } else if options.lower.is_none() && args.take("LBOUND") {
+                options.lower = Some(args.value()?);
+            } else if options.upper.is_none() && args.take("UBOUND") {
+                options.upper = Some(args.value()?);
+            } else if !has_expiry && args.take("PERSIST") {
+                options.persist = true;
+            } else if !has_expiry && let Some(deadline) = ExpireOption::take(&mut args) {
+                options.expire = Some(deadline);
+            } else {
+                return Err(CommandError::Syntax);
             }
-            index += words;
         }
         if options.only_without_expiry && options.persist {
             return Err(CommandError::Syntax);

@@ -1,9 +1,9 @@
 //! LCS: the longest common subsequence of two strings, its length, or the positions of its parts.
 
 use bytes::Bytes;
+use squall_dataset::arguments::counts::integer;
 use squall_dataset::{CommandError, CommandResult, DataContext};
 use squall_resp::Args;
-use squall_store::parse_i64;
 
 use super::common_subsequence::CommonSubsequence;
 
@@ -75,19 +75,14 @@ fn string_at(context: &mut DataContext<'_>, index: usize) -> Result<Bytes, Comma
 impl LcsOptions {
     fn parse(args: Args<'_>) -> Result<LcsOptions, CommandError> {
         let mut options = LcsOptions::default();
-        let mut words = args.skip(3).iter();
-        while let Some(word) = words.next() {
-            if word.eq_ignore_ascii_case(b"LEN") {
-                options.length = true;
-            } else if word.eq_ignore_ascii_case(b"IDX") {
-                options.positions = true;
-            } else if word.eq_ignore_ascii_case(b"WITHMATCHLEN") {
-                options.run_lengths = true;
-            } else if word.eq_ignore_ascii_case(b"MINMATCHLEN") {
-                let number = words.next().ok_or(CommandError::Syntax)?;
-                options.run_bytes_min = parse_i64(number).ok_or(CommandError::NotAnInteger)?;
-            } else {
-                return Err(CommandError::Syntax);
+        let mut args = args.reader_at(3);
+        while !args.is_empty() {
+            match () {
+                () if args.take("LEN") => options.length = true,
+                () if args.take("IDX") => options.positions = true,
+                () if args.take("WITHMATCHLEN") => options.run_lengths = true,
+                () if args.take("MINMATCHLEN") => options.run_bytes_min = integer(args.value()?)?,
+                () => return Err(CommandError::Syntax),
             }
         }
         Ok(options)

@@ -87,24 +87,18 @@ fn set_one(
 /// Parses the options: whether all keys must exist (or none), and the new expiry.
 fn options<'a>(args: Args<'a>, from: usize) -> Result<(Option<bool>, ExpiryChange<'a>), CommandError> {
     let (mut exist, mut expiration) = (None, ExpiryChange::Clear);
-    let mut index = from;
-    while index < args.len() {
-        let word = args.at(index);
-        if word.eq_ignore_ascii_case(b"NX") && exist != Some(true) {
+    let mut args = args.reader_at(from);
+    while !args.is_empty() {
+        if exist != Some(true) && args.take("NX") {
             exist = Some(false);
-        } else if word.eq_ignore_ascii_case(b"XX") && exist != Some(false) {
+        } else if exist != Some(false) && args.take("XX") {
             exist = Some(true);
-        } else if word.eq_ignore_ascii_case(b"KEEPTTL") && !matches!(expiration, ExpiryChange::At(_)) {
+        } else if !matches!(expiration, ExpiryChange::At(_)) && args.take("KEEPTTL") {
             expiration = ExpiryChange::Keep;
-        } else if let Some(deadline) = ExpireOption::parse_at(args, index)
-            && expiration.may_be_followed_by(deadline)
-        {
-            expiration = ExpiryChange::At(deadline);
-            index += 1;
         } else {
-            return Err(CommandError::Syntax);
+            let deadline = ExpireOption::take(&mut args).filter(|next| expiration.may_be_followed_by(*next));
+            expiration = ExpiryChange::At(deadline.ok_or(CommandError::Syntax)?);
         }
-        index += 1;
     }
     Ok((exist, expiration))
 }

@@ -139,34 +139,27 @@ fn propagate_set(context: &mut DataContext<'_>, value: &[u8], expire_at: UnixMs)
 impl<'a> SetOptions<'a> {
     fn parse(args: Args<'a>) -> Result<SetOptions<'a>, CommandError> {
         let mut options = SetOptions::default();
-        let mut index = 3;
-        while index < args.len() {
-            index += options.take(args, index)?.ok_or(CommandError::Syntax)?;
+        let mut args = args.reader_at(3);
+        while !args.is_empty() {
+            if args.take("GET") {
+                options.get = true;
+            } else if !matches!(options.expiration, ExpiryChange::At(_)) && args.take("KEEPTTL") {
+                options.expiration = ExpiryChange::Keep;
+            } else if let Some(deadline) = ExpireOption::take(&mut args) {
+                if !options.expiration.may_be_followed_by(deadline) {
+                    return Err(CommandError::Syntax);
+                }
+                options.expiration = ExpiryChange::At(deadline);
+            } else {
+                let condition = Condition::take(&mut args).ok_or(CommandError::Syntax)?;
+                // A condition may be repeated, but not joined by another one.
+                let earlier = options.condition.replace(condition);
+                if earlier.is_some_and(|earlier| discriminant(&earlier) != discriminant(&condition)) {
+                    return Err(CommandError::Syntax);
+                }
+            }
         }
         Ok(options)
-    }
-
-    /// Parses the option at `index`. Returns its number of arguments, or `None` if it is not allowed here.
-    fn take(&mut self, args: Args<'a>, index: usize) -> Result<Option<usize>, CommandError> {
-        let word = args.at(index);
-        if word.eq_ignore_ascii_case(b"GET") {
-            self.get = true;
-            return Ok(Some(1));
-        }
-        if word.eq_ignore_ascii_case(b"KEEPTTL") {
-            let is_first = !matches!(self.expiration, ExpiryChange::At(_));
-            self.expiration = ExpiryChange::Keep;
-            return Ok(is_first.then_some(1));
-        }
-        if let Some(deadline) = ExpireOption::parse_at(args, index) {
-            let is_allowed = self.expiration.may_be_followed_by(deadline);
-            self.expiration = ExpiryChange::At(deadline);
-            return Ok(is_allowed.then_some(2));
-        }
-        let Some((condition, words)) = Condition::at(args, index)? else { return Ok(None) };
-        // A condition may be repeated, but not joined by another one.
-        let earlier = self.condition.replace(condition);
-        Ok(earlier.is_none_or(|earlier| discriminant(&earlier) == discriminant(&condition)).then_some(words))
     }
 
     fn holds(&self, entry: Option<&Entry>) -> Result<bool, CommandError> {

@@ -1,8 +1,23 @@
-//! Counts among the arguments of a command, such as the number of keys that follow.
+//! Integers and counts among the arguments of a command, such as the number of keys that follow.
 
 use squall_store::parse_i64;
 
 use crate::CommandError;
+
+#[inline]
+pub fn integer(text: &[u8]) -> Result<i64, CommandError> {
+    parse_i64(text).ok_or(CommandError::NotAnInteger)
+}
+
+/// An integer that is not negative. `negative` is the error for one that is.
+pub fn unsigned(text: &[u8], negative: &'static str) -> Result<u64, CommandError> {
+    u64::try_from(integer(text)?).map_err(|_| CommandError::line(negative))
+}
+
+/// A count that is not negative. `refusal` is the error for any other text.
+pub fn count_or(text: &[u8], refusal: &'static str) -> Result<usize, CommandError> {
+    parse_i64(text).and_then(|number| usize::try_from(number).ok()).ok_or(CommandError::line(refusal))
+}
 
 /// A positive number.
 pub fn positive(text: &[u8]) -> Option<usize> {
@@ -11,8 +26,7 @@ pub fn positive(text: &[u8]) -> Option<usize> {
 
 /// A positive number. `refusal` is the error for other integers.
 pub fn positive_or(text: &[u8], refusal: impl FnOnce() -> CommandError) -> Result<usize, CommandError> {
-    let number = parse_i64(text).ok_or(CommandError::NotAnInteger)?;
-    usize::try_from(number).ok().filter(|number| *number > 0).ok_or_else(refusal)
+    usize::try_from(integer(text)?).ok().filter(|number| *number > 0).ok_or_else(refusal)
 }
 
 /// The error for the smallest `i64`, which cannot be negated.
@@ -23,8 +37,7 @@ pub fn out_of_i64_range() -> CommandError {
 
 /// Parses a count that must not be negative.
 pub fn parse_count(text: &[u8]) -> Result<usize, CommandError> {
-    let number = squall_store::parse_i64(text).and_then(|number| usize::try_from(number).ok());
-    number.ok_or(CommandError::line("ERR value is out of range, must be positive"))
+    count_or(text, "ERR value is out of range, must be positive")
 }
 
 /// Parses digits after optional blanks, zeros and a plus sign.
@@ -51,7 +64,7 @@ pub enum RandomCount {
 
 /// Parses a count. Negative numbers allow repetition.
 pub fn parse_random_count(text: &[u8]) -> Result<RandomCount, CommandError> {
-    let count = squall_store::parse_i64(text).ok_or(CommandError::NotAnInteger)?;
+    let count = integer(text)?;
     match count {
         0.. => Ok(RandomCount::Distinct(count as usize)),
         i64::MIN => Err(out_of_i64_range()),

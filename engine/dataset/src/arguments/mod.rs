@@ -1,5 +1,6 @@
 //! Parsers for the arguments that several families of commands take.
 
+pub mod arity;
 pub mod counts;
 pub mod float;
 pub mod float80;

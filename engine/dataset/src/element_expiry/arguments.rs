@@ -1,6 +1,6 @@
 //! Lists of elements among the arguments of a command: `FIELDS numfields field ...`, `MEMBERS nummembers member ...`.
 
-use squall_resp::Args;
+use squall_resp::{ArgReader, Args};
 
 use crate::CommandError;
 use crate::arguments::counts::positive;
@@ -43,20 +43,16 @@ impl Names {
     }
 }
 
-/// Parses a list at the index `at`, where other options may follow. Each element has `words_each` words. Also returns
-/// where the list ends. `none` is the error if the number is not positive.
-pub fn parse_list(
-    args: Args<'_>,
-    at: usize,
+/// Reads the count and the elements after a list's keyword. Each element has `words_each` arguments. `none` is the error if
+/// the count is not positive.
+pub fn parse_list<'a>(
+    args: &mut ArgReader<'a>,
     words_each: usize,
     none: impl FnOnce() -> String,
-) -> Result<(Args<'_>, usize), CommandError> {
-    let count = args.get(at + 1).and_then(positive).ok_or_else(|| CommandError::line(none()))?;
-    let words = args.skip(at + 2);
-    match count.checked_mul(words_each).filter(|&len| len <= words.len()) {
-        Some(len) => Ok((words.first(len), at + 2 + len)),
-        None => Err(CommandError::line("ERR wrong number of arguments")),
-    }
+) -> Result<Args<'a>, CommandError> {
+    let count = args.take_parsed(positive).ok_or_else(|| CommandError::line(none()))?;
+    args.values(count.saturating_mul(words_each))
+        .map_err(|_| CommandError::line("ERR wrong number of arguments"))
 }
 
 pub fn unknown_argument(word: &[u8]) -> CommandError {

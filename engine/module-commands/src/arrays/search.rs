@@ -95,20 +95,19 @@ impl<'a> Search<'a> {
             with_values: false,
             limit: usize::MAX,
         };
-        let mut words = args.iter();
-        while let Some(word) = words.next() {
-            let mut operand = || words.next().ok_or(CommandError::Syntax);
-            match word.to_ascii_uppercase().as_slice() {
-                b"AND" => search.all = true,
-                b"OR" => search.all = false,
-                b"NOCASE" => search.ignores_case = true,
-                b"WITHVALUES" => search.with_values = true,
-                b"LIMIT" => search.limit = parse_limit(operand()?)?,
-                b"EXACT" => search.predicates.push((Kind::Exact, operand()?)),
-                b"MATCH" => search.predicates.push((Kind::Contains, operand()?)),
-                b"GLOB" => search.predicates.push((Kind::Glob, operand()?)),
-                b"RE" => search.predicates.push((Kind::Regex, operand()?)),
-                _ => return Err(CommandError::Syntax),
+        let mut args = args.reader_at(0);
+        while !args.is_empty() {
+            match () {
+                () if args.take("AND") => search.all = true,
+                () if args.take("OR") => search.all = false,
+                () if args.take("NOCASE") => search.ignores_case = true,
+                () if args.take("WITHVALUES") => search.with_values = true,
+                () if args.take("LIMIT") => search.limit = parse_limit(args.value()?)?,
+                () if args.take("EXACT") => search.predicates.push((Kind::Exact, args.value()?)),
+                () if args.take("MATCH") => search.predicates.push((Kind::Contains, args.value()?)),
+                () if args.take("GLOB") => search.predicates.push((Kind::Glob, args.value()?)),
+                () if args.take("RE") => search.predicates.push((Kind::Regex, args.value()?)),
+                () => return Err(CommandError::Syntax),
             }
         }
         if search.predicates.is_empty() {

@@ -8,7 +8,7 @@ use squall_store::parse_i64;
 
 use super::edit::{Refusal, edit_matches, edit_some_matches, value_at};
 use super::expanded::Format;
-use super::{PathArgument, check_arity, parse_value};
+use super::{ARITY, PathArgument, parse_value};
 
 pub(super) const NO_INTEGER: CommandError = CommandError::Line(Cow::Borrowed("Couldn't parse as integer"));
 const NO_ARRAY: Refusal = Refusal { depth: 0, is_plain: false, what: Some("does not exist or not an array") };
@@ -54,7 +54,7 @@ fn insert(document: &mut Document, location: &[u32], at: usize, values: &[Docume
 }
 
 pub(super) fn arrappend(context: &mut DataContext<'_>) -> CommandResult {
-    check_arity(context, 4)?;
+    ARITY.check(context.args, 4..)?;
     let (values, depth) = values(context, 3)?;
     let path = PathArgument::parse(context, 2)?;
     let refusal = Refusal { depth: depth + 1, is_plain: true, ..NO_ARRAY };
@@ -69,7 +69,7 @@ pub(super) fn arrappend(context: &mut DataContext<'_>) -> CommandResult {
 
 /// JSON.ARRINSERT key path index value […]. The index may be the length.
 pub(super) fn arrinsert(context: &mut DataContext<'_>) -> CommandResult {
-    check_arity(context, 5)?;
+    ARITY.check(context.args, 5..)?;
     let index = parse_i64(context.arg(3)).ok_or(NO_INTEGER)?;
     let (values, depth) = values(context, 4)?;
     let path = PathArgument::parse(context, 2)?;
@@ -102,7 +102,7 @@ pub(super) fn arrinsert(context: &mut DataContext<'_>) -> CommandResult {
 
 /// JSON.ARRPOP key [FORMAT format] [path [index]]. An index beyond either end is that end.
 pub(super) fn arrpop(context: &mut DataContext<'_>) -> CommandResult {
-    check_arity(context, 2)?;
+    ARITY.check(context.args, 2..)?;
     // FORMAT may also be a legacy path, which only an index follows.
     let has_format = context.args.get(2).is_some_and(|word| word.eq_ignore_ascii_case(b"FORMAT"));
     let name = context.args.get(3).filter(|name| has_format && parse_i64(name).is_none());
@@ -161,7 +161,7 @@ pub(super) fn arrpop(context: &mut DataContext<'_>) -> CommandResult {
 
 /// JSON.ARRTRIM key path start stop: keeps the elements from the first index to the second one.
 pub(super) fn arrtrim(context: &mut DataContext<'_>) -> CommandResult {
-    check_arity(context, 5)?;
+    ARITY.check(context.args, 5..)?;
     let bound = |index| parse_i64(context.arg(index)).ok_or(NO_INTEGER);
     let (start, stop) = (bound(3)?, bound(4)?);
     let path = PathArgument::parse(context, 2)?;

@@ -4,7 +4,7 @@ use squall_dataset::{CommandError, CommandResult, DataContext};
 use squall_resp::Reply;
 use squall_store::document::{JsonValue, Number, View};
 
-use super::{Query, check_arity, read, text_of};
+use super::{ARITY, Query, read, text_of};
 
 /// How values are returned in RESP3.
 #[derive(Clone, Copy, PartialEq, Eq, Default)]
@@ -72,7 +72,7 @@ pub fn reply_expanded(reply: &mut Reply<'_>, value: JsonValue<'_>) {
 
 /// JSON.RESP: the form of the first RedisJSON. Arrays and objects are arrays that begin with their bracket.
 pub(super) fn resp(context: &mut DataContext<'_>) -> CommandResult {
-    check_arity(context, 2)?;
+    ARITY.check(context.args, 2..)?;
     let reply = &mut context.reply;
     let Some(document) = read(context.data, context.db, context.args.at(1))? else {
         reply.null();

@@ -6,7 +6,7 @@ use squall_resp::{Args, Reply};
 use squall_store::document::{Document, JsonValue, Layout, print, print_string};
 
 use super::expanded::Format;
-use super::{PathArgument, Query, check_arity, read, wrong_arity};
+use super::{ARITY, PathArgument, Query, read};
 
 #[derive(Default)]
 struct GetOptions<'a> {
@@ -16,7 +16,7 @@ struct GetOptions<'a> {
 }
 
 pub(super) fn get(context: &mut DataContext<'_>) -> CommandResult {
-    check_arity(context, 2)?;
+    ARITY.check(context.args, 2..)?;
     let options = GetOptions::parse(context)?;
     let Some(document) = read(context.data, context.db, context.args.at(1))? else {
         context.reply.null();
@@ -153,21 +153,20 @@ fn get_expanded(reply: &mut Reply<'_>, root: JsonValue<'_>, options: &GetOptions
 impl<'a> GetOptions<'a> {
     fn parse(context: &DataContext<'a>) -> Result<GetOptions<'a>, CommandError> {
         let mut options = GetOptions::default();
-        let mut words = context.args.skip(2).iter();
-        while let Some(word) = words.next() {
-            let mut value = || words.next().ok_or_else(|| wrong_arity(context));
-            // No option is a path that anyone uses: longer words need no comparison.
-            match word {
-                _ if word.len() > 8 => options.paths.push(word),
-                _ if word.eq_ignore_ascii_case(b"INDENT") => options.layout.indent = value()?,
-                _ if word.eq_ignore_ascii_case(b"NEWLINE") => options.layout.newline = value()?,
-                _ if word.eq_ignore_ascii_case(b"SPACE") => options.layout.space = value()?,
+        let mut args = context.args.reader_at(2);
+        let missing = |_| ARITY.error(context.args);
+        while !args.is_empty() {
+            match () {
+                () if args.take("INDENT") => options.layout.indent = args.value().map_err(missing)?,
+                () if args.take("NEWLINE") => options.layout.newline = args.value().map_err(missing)?,
+                () if args.take("SPACE") => options.layout.space = args.value().map_err(missing)?,
                 // Nothing is escaped that need not be.
-                _ if word.eq_ignore_ascii_case(b"NOESCAPE") => {}
-                _ if word.eq_ignore_ascii_case(b"FORMAT") => {
-                    options.format = Format::parse(&context.reply, value()?, b"STRING")?;
+                () if args.take("NOESCAPE") => {}
+                () if args.take("FORMAT") => {
+                    options.format =
+                        Format::parse(&context.reply, args.value().map_err(missing)?, b"STRING")?;
                 }
-                _ => options.paths.push(word),
+                () => options.paths.push(args.value()?),
             }
         }
         // Each value is written with these.
@@ -182,7 +181,7 @@ impl<'a> GetOptions<'a> {
 
 /// JSON.MGET: null for a key without a document, and where an older path finds nothing.
 pub(super) fn mget(context: &mut DataContext<'_>) -> CommandResult {
-    check_arity(context, 3)?;
+    ARITY.check(context.args, 3..)?;
     let path_at = context.args.len() - 1;
     let keys: Args<'_> = context.args.skip(1).first(path_at - 1);
     let query = Query::parse(context.arg(path_at)).ok();

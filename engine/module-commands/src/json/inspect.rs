@@ -6,13 +6,11 @@ use squall_resp::{Args, Reply};
 use squall_store::document::{Document, JsonValue, View};
 use squall_store::{ModuleValue, parse_i64};
 
-use super::{
-    NO_KEY, PathArgument, check_arity, parse_operand, read, type_name, utf8, wrong_arity, wrong_value,
-};
+use super::{ARITY, NO_KEY, PathArgument, parse_operand, read, type_name, utf8, wrong_value};
 
 /// JSON.TYPE. RESP3 has an array around the reply.
 pub(super) fn type_of(context: &mut DataContext<'_>) -> CommandResult {
-    check_arity(context, 2)?;
+    ARITY.check(context.args, 2..)?;
     let path = PathArgument::parse(context, 2)?;
     let reply = &mut context.reply;
     let document = read(context.data, context.db, context.args.at(1))?;
@@ -65,7 +63,7 @@ fn inspect(
     inspection: &Inspection,
     one: fn(&mut Reply<'_>, JsonValue<'_>) -> bool,
 ) -> CommandResult {
-    check_arity(context, 2)?;
+    ARITY.check(context.args, 2..)?;
     let path = PathArgument::parse(context, 2)?;
     let reply = &mut context.reply;
     let Some(document) = read(context.data, context.db, context.args.at(1))? else {
@@ -147,9 +145,9 @@ pub(super) fn objkeys(context: &mut DataContext<'_>) -> CommandResult {
 
 /// JSON.ARRINDEX key path value [start [stop]]. An end of zero is the end of the array.
 pub(super) fn arrindex(context: &mut DataContext<'_>) -> CommandResult {
-    check_arity(context, 4)?;
+    ARITY.check(context.args, 4..)?;
     if context.args.len() > 6 {
-        return Err(wrong_arity(context));
+        return Err(ARITY.error(context.args));
     }
     let bound = |index| match context.args.get(index) {
         Some(text) => parse_i64(text).ok_or(super::arrays::NO_INTEGER),
@@ -188,7 +186,7 @@ pub(super) fn arrindex(context: &mut DataContext<'_>) -> CommandResult {
 
 /// JSON.DEBUG MEMORY and HELP.
 pub(super) fn debug(context: &mut DataContext<'_>) -> CommandResult {
-    check_arity(context, 2)?;
+    ARITY.check(context.args, 2..)?;
     let subcommand = utf8(context.arg(1))?.to_ascii_uppercase();
     match subcommand.as_str() {
         "HELP" => {
@@ -198,7 +196,7 @@ pub(super) fn debug(context: &mut DataContext<'_>) -> CommandResult {
             Ok(())
         }
         "MEMORY" => {
-            check_arity(context, 3)?;
+            ARITY.check(context.args, 3..)?;
             memory(context)
         }
         _ => Err(CommandError::line("ERR unknown subcommand - try `JSON.DEBUG HELP`")),

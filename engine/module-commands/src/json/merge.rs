@@ -5,10 +5,10 @@ use squall_store::document::{Document, JsonValue, View};
 
 use super::edit::{change_each, check_depth, edit, last_to_first, value_at};
 use super::set::{add_member, create};
-use super::{Parsed, PathArgument, check_arity, exists, parse_value, utf8};
+use super::{ARITY, Parsed, PathArgument, exists, parse_value, utf8};
 
 pub(super) fn merge(context: &mut DataContext<'_>) -> CommandResult {
-    check_arity(context, 4)?;
+    ARITY.check(context.args, 4..)?;
     let (db, key, path) = (context.db, context.arg(1), utf8(context.arg(2))?);
     let Parsed { value, depth } = parse_value(context.data, context.arg(3))?;
     if !exists(context.data, db, key)? {

@@ -23,6 +23,7 @@ mod set;
 pub use command_table::COMMANDS;
 pub use expanded::reply_expanded;
 
+use squall_dataset::arguments::arity::ArityCheck;
 use squall_dataset::{CommandError, DataContext, Dataset};
 use squall_store::document::path::{Path, Projection};
 use squall_store::document::{Document, JsonFault, JsonValue, View, print};
@@ -39,14 +40,7 @@ const TOO_COSTLY: CommandError = CommandError::Line(std::borrow::Cow::Borrowed(
     "ERR the path visits or matches too much of this document",
 ));
 
-/// Checks the number of arguments, including the name.
-fn check_arity(context: &DataContext<'_>, least: usize) -> Result<(), CommandError> {
-    if context.args.len() >= least { Ok(()) } else { Err(wrong_arity(context)) }
-}
-
-fn wrong_arity(context: &DataContext<'_>) -> CommandError {
-    CommandError::Arity { command: String::from_utf8_lossy(context.arg(0)).to_ascii_lowercase() }
-}
+const ARITY: ArityCheck = ArityCheck::LowerCaseName;
 
 /// RedisJSON has an error of its own for a key of another type.
 fn wrong_type(error: CommandError) -> CommandError {

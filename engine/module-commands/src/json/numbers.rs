@@ -5,7 +5,7 @@ use squall_store::document::{Document, JsonValue, Number, View, print_number};
 
 use super::edit::{Refusal, edit_matches, value_at};
 use super::expanded::reply_number;
-use super::{NO_KEY, PathArgument, check_arity, parse_operand, read};
+use super::{ARITY, NO_KEY, PathArgument, parse_operand, read};
 
 const NO_NUMBER: Refusal =
     Refusal { depth: 0, is_plain: false, what: Some("does not exist or does not contains a number") };
@@ -85,7 +85,7 @@ impl Operation {
 }
 
 fn calculate(context: &mut DataContext<'_>, operation: &Operation) -> CommandResult {
-    check_arity(context, 4)?;
+    ARITY.check(context.args, 4..)?;
     let path = PathArgument::parse(context, 2)?;
     // A wrong operand is an error only where there is a number to change.
     let operand = parse_operand(context.arg(3)).and_then(|operand| match operand.value().view() {

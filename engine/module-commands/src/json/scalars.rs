@@ -5,11 +5,11 @@ use squall_store::document::{Document, View};
 
 use super::arrays::reply_numbers;
 use super::edit::{Refusal, edit_matches, value_at};
-use super::{PathArgument, check_arity, parse_operand, text_of, wrong_value};
+use super::{ARITY, PathArgument, parse_operand, text_of, wrong_value};
 
 /// JSON.STRAPPEND key [path] value.
 pub(super) fn strappend(context: &mut DataContext<'_>) -> CommandResult {
-    check_arity(context, 3)?;
+    ARITY.check(context.args, 3..)?;
     let (path, value_at_index) = match context.args.len() {
         3 => (PathArgument::of(b".")?, 2),
         _ => (PathArgument::parse(context, 2)?, 3),
@@ -37,7 +37,7 @@ pub(super) fn strappend(context: &mut DataContext<'_>) -> CommandResult {
 
 /// JSON.TOGGLE. An older path answers with a word, one with `$` with numbers.
 pub(super) fn toggle(context: &mut DataContext<'_>) -> CommandResult {
-    check_arity(context, 3)?;
+    ARITY.check(context.args, 3..)?;
     let path = PathArgument::parse(context, 2)?;
     let refusal = Refusal { depth: 0, is_plain: false, what: Some("does not exist or not a bool") };
     let results = edit_matches(context, &path, "json.toggle", &refusal, |document, location| {

@@ -2,12 +2,13 @@
 
 use squall_config::EventClass;
 use squall_dataset::{CommandError, CommandResult, DataContext, Dataset};
+use squall_resp::one_of;
 use squall_store::document::path::{Missing, Path};
 use squall_store::document::{Document, Number, Precision, View};
 use squall_store::{Collection, LazyFreeQueue};
 
 use super::edit::{change_each, check_depth, edit, outermost, remove_each, value_at};
-use super::{NO_KEY, Parsed, PathArgument, check_arity, exists, parse_value, utf8, wrong_arity, wrong_type};
+use super::{ARITY, NO_KEY, Parsed, PathArgument, exists, parse_value, utf8, wrong_type};
 
 const NOT_ROOT: &str = "ERR new objects must be created at the root";
 const SEVERAL_PLACES: &str = "Err wrong static path";
@@ -22,7 +23,7 @@ enum Condition {
 }
 
 pub(super) fn set(context: &mut DataContext<'_>) -> CommandResult {
-    check_arity(context, 4)?;
+    ARITY.check(context.args, 4..)?;
     let (condition, precision) = options(context)?;
     let (db, key, path) = (context.db, context.arg(1), utf8(context.arg(2))?);
     let is_there = exists(context.data, db, key)?;
@@ -66,31 +67,30 @@ pub(super) fn set(context: &mut DataContext<'_>) -> CommandResult {
 
 /// `[NX | XX] [FPHA type] [FORMAT JSON]`
 fn options(context: &DataContext<'_>) -> Result<(Condition, Option<Precision>), CommandError> {
+    const PRECISIONS: &[(&str, Precision)] = &[
+        ("BF16", Precision::Bf16),
+        ("FP16", Precision::Fp16),
+        ("FP32", Precision::Fp32),
+        ("FP64", Precision::Fp64),
+    ];
     let (mut condition, mut precision) = (Condition::Always, None);
-    let mut words = context.args.skip(4).iter();
-    while let Some(word) = words.next() {
-        condition = match word {
-            _ if condition == Condition::Always && word.eq_ignore_ascii_case(b"NX") => Condition::Missing,
-            _ if condition == Condition::Always && word.eq_ignore_ascii_case(b"XX") => Condition::Exists,
-            _ if word.eq_ignore_ascii_case(b"FORMAT") => match words.next() {
-                Some(b"STRING" | b"JSON") => condition,
-                Some(_) => return Err(CommandError::line("ERR wrong format")),
-                None => return Err(wrong_arity(context)),
-            },
-            _ if word.eq_ignore_ascii_case(b"FPHA") => {
-                precision = Some(
-                    match words.next().ok_or_else(|| wrong_arity(context))?.to_ascii_uppercase().as_slice() {
-                        b"BF16" => Precision::Bf16,
-                        b"FP16" => Precision::Fp16,
-                        b"FP32" => Precision::Fp32,
-                        b"FP64" => Precision::Fp64,
-                        _ => return Err(CommandError::line("ERR invalid FPHA type")),
-                    },
-                );
-                condition
+    let mut args = context.args.reader_at(4);
+    let missing = |_| ARITY.error(context.args);
+    while !args.is_empty() {
+        if condition == Condition::Always && args.take("NX") {
+            condition = Condition::Missing;
+        } else if condition == Condition::Always && args.take("XX") {
+            condition = Condition::Exists;
+        } else if args.take("FORMAT") {
+            if !matches!(args.value().map_err(missing)?, b"STRING" | b"JSON") {
+                return Err(CommandError::line("ERR wrong format"));
             }
-            _ => return Err(CommandError::Syntax),
-        };
+        } else if args.take("FPHA") {
+            let named = one_of(args.value().map_err(missing)?, PRECISIONS);
+            precision = Some(named.ok_or(CommandError::line("ERR invalid FPHA type"))?);
+        } else {
+            return Err(CommandError::Syntax);
+        }
     }
     Ok((condition, precision))
 }
@@ -173,10 +173,10 @@ pub(super) fn add_member(document: &mut Document, path: &Path, parsed: Parsed) -
 /// JSON.MSET key path value […]. All arguments are checked before anything is set; a path that finds no place is skipped, and
 /// the reply is null then.
 pub(super) fn mset(context: &mut DataContext<'_>) -> CommandResult {
-    check_arity(context, 4)?;
+    ARITY.check(context.args, 4..)?;
     let args = context.args.skip(1);
     if !args.len().is_multiple_of(3) {
-        return Err(wrong_arity(context));
+        return Err(ARITY.error(context.args));
     }
     let db = context.db;
     let mut named = std::collections::BTreeSet::new();
@@ -223,7 +223,7 @@ pub(super) fn mset(context: &mut DataContext<'_>) -> CommandResult {
 
 /// JSON.DEL and JSON.FORGET. The root takes its key with it, and so does its last member.
 pub(super) fn del(context: &mut DataContext<'_>) -> CommandResult {
-    check_arity(context, 2)?;
+    ARITY.check(context.args, 2..)?;
     let path = PathArgument::parse(context, 2)?;
     let (db, key) = (context.db, context.arg(1));
     if path.path.is_root() {
@@ -253,9 +253,9 @@ pub(super) fn del(context: &mut DataContext<'_>) -> CommandResult {
 
 /// JSON.CLEAR: empties arrays and objects, and sets numbers to zero. Counts those that were not so already.
 pub(super) fn clear(context: &mut DataContext<'_>) -> CommandResult {
-    check_arity(context, 2)?;
+    ARITY.check(context.args, 2..)?;
     if context.args.len() > 3 && !context.data.is_replaying() {
-        return Err(wrong_arity(context));
+        return Err(ARITY.error(context.args));
     }
     let path = PathArgument::parse(context, 2)?;
     let cleared = edit(context, "json.clear", |document| {

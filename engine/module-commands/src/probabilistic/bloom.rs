@@ -8,9 +8,7 @@ use squall_resp::{Args, Reply};
 use squall_store::probabilistic::{BadChunk, BloomFilter, BloomFull, Growth, TooLarge};
 use squall_store::{Collection, ModuleType, parse_i64};
 
-use super::{
-    Reserved, check_arity, edit_or_insert, is_share, is_there, position, propagate_verbatim, wrong_arity,
-};
+use super::{ARITY, Reserved, edit_or_insert, is_share, is_there, propagate_verbatim};
 
 const NOT_FOUND: CommandError = CommandError::Line(std::borrow::Cow::Borrowed("ERR not found"));
 const EXISTS: CommandError = CommandError::Line(std::borrow::Cow::Borrowed("ERR item exists"));
@@ -46,7 +44,7 @@ impl Promise {
 
 /// BF.RESERVE key error capacity [EXPANSION factor] [NONSCALING]. Other words are passed over.
 pub(super) fn reserve(context: &mut DataContext<'_>) -> CommandResult {
-    check_arity(context, 4..=7)?;
+    ARITY.check(context.args, 4..=7)?;
     let error = parse_float(context.arg(2)).ok_or(CommandError::line("ERR bad error rate"))?;
     if !is_share(error) {
         return Err(CommandError::line("ERR (0 < error rate range < 1) "));
@@ -56,7 +54,7 @@ pub(super) fn reserve(context: &mut DataContext<'_>) -> CommandResult {
         return Err(CommandError::line("ERR (capacity should be larger than 0)"));
     }
     let options = context.args.skip(4);
-    let expansion = position(options, "EXPANSION").map(|at| {
+    let expansion = options.position("EXPANSION").map(|at| {
         let factor = options.get(at + 1).ok_or(CommandError::line("ERR no expansion"))?;
         let factor = parse_i64(factor).ok_or(CommandError::line("ERR bad expansion"))?;
         if factor < 1 {
@@ -64,7 +62,7 @@ pub(super) fn reserve(context: &mut DataContext<'_>) -> CommandResult {
         }
         u32::try_from(factor).map_err(|_| CommandError::line("ERR bad expansion"))
     });
-    let growth = match (position(options, "NONSCALING"), expansion.transpose()?) {
+    let growth = match (options.position("NONSCALING"), expansion.transpose()?) {
         (None, Some(factor)) => Growth::By(factor),
         (None, None) => Promise::configured(&context.data.config).growth,
         (Some(_), None) => Growth::Refused,
@@ -85,7 +83,7 @@ fn filter_exists(context: &mut DataContext<'_>) -> Result<bool, CommandError> {
 }
 
 pub(super) fn add(context: &mut DataContext<'_>) -> CommandResult {
-    check_arity(context, 3..=3)?;
+    ARITY.check(context.args, 3..=3)?;
     let results = add_items(context, context.args.skip(2), &Promise::configured(&context.data.config), true)?;
     match results.as_slice() {
         [Ok(is_new)] => context.reply.boolean(*is_new),
@@ -96,7 +94,7 @@ pub(super) fn add(context: &mut DataContext<'_>) -> CommandResult {
 }
 
 pub(super) fn madd(context: &mut DataContext<'_>) -> CommandResult {
-    check_arity(context, 3..=usize::MAX)?;
+    ARITY.check(context.args, 3..)?;
     let results = add_items(context, context.args.skip(2), &Promise::configured(&context.data.config), true)?;
     reply_added(&mut context.reply, &results);
     Ok(())
@@ -104,15 +102,13 @@ pub(super) fn madd(context: &mut DataContext<'_>) -> CommandResult {
 
 /// BF.INSERT key [CAPACITY n] [ERROR share] [EXPANSION factor] [NOCREATE] [NONSCALING] ITEMS item …
 pub(super) fn insert(context: &mut DataContext<'_>) -> CommandResult {
-    check_arity(context, 4..=usize::MAX)?;
-    let (mut promise, mut creates, mut at) = (Promise::configured(&context.data.config), true, 2);
-    let mut is_fixed = false;
+    ARITY.check(context.args, 4..)?;
+    let (mut promise, mut creates, mut is_fixed) = (Promise::configured(&context.data.config), true, false);
     let bad = || CommandError::line("Bad argument received");
-    let items = loop {
-        let word = context.args.get(at).ok_or_else(|| wrong_arity(context))?.to_ascii_uppercase();
-        let value = || context.args.get(at + 1).ok_or_else(|| wrong_arity(context));
-        match word.as_slice() {
-            b"ITEMS" => break context.args.skip(at + 1),
+    let mut args = context.args.reader_at(2);
+    while !args.take("ITEMS") {
+        let mut value = || args.value().map_err(|_| ARITY.error(context.args));
+        match value()?.to_ascii_uppercase().as_slice() {
             b"NOCREATE" => creates = false,
             b"NONSCALING" => (promise.growth, is_fixed) = (Growth::Refused, true),
             b"CAPACITY" => {
@@ -132,10 +128,10 @@ pub(super) fn insert(context: &mut DataContext<'_>) -> CommandResult {
             }
             _ => return Err(CommandError::line("Unknown argument received")),
         }
-        at += if matches!(word.as_slice(), b"NOCREATE" | b"NONSCALING") { 1 } else { 2 };
-    };
+    }
+    let items = args.rest();
     if items.is_empty() {
-        return Err(wrong_arity(context));
+        return Err(ARITY.error(context.args));
     }
     let results = add_items(context, items, &promise, creates)?;
     reply_added(&mut context.reply, &results);
@@ -186,14 +182,14 @@ fn full_error(full: BloomFull) -> CommandError {
 
 /// BF.EXISTS. A key of another type has no items.
 pub(super) fn exists(context: &mut DataContext<'_>) -> CommandResult {
-    check_arity(context, 3..=3)?;
+    ARITY.check(context.args, 3..=3)?;
     let filter = context.data.read::<BloomFilter>(context.db, context.args.at(1)).ok().flatten();
     context.reply.boolean(filter.is_some_and(|filter| filter.contains(context.args.at(2))));
     Ok(())
 }
 
 pub(super) fn mexists(context: &mut DataContext<'_>) -> CommandResult {
-    check_arity(context, 3..=usize::MAX)?;
+    ARITY.check(context.args, 3..)?;
     let items = context.args.skip(2);
     let filter = context.data.read::<BloomFilter>(context.db, context.args.at(1)).ok().flatten();
     context.reply.array(items.len());
@@ -204,7 +200,7 @@ pub(super) fn mexists(context: &mut DataContext<'_>) -> CommandResult {
 }
 
 pub(super) fn card(context: &mut DataContext<'_>) -> CommandResult {
-    check_arity(context, 2..=2)?;
+    ARITY.check(context.args, 2..=2)?;
     let filter = context.data.read::<BloomFilter>(context.db, context.args.at(1))?;
     context.reply.integer(filter.map_or(0, BloomFilter::items) as i64);
     Ok(())
@@ -214,7 +210,7 @@ pub(super) fn card(context: &mut DataContext<'_>) -> CommandResult {
 pub(super) fn info(context: &mut DataContext<'_>) -> CommandResult {
     const FILTER_BYTES: u64 = 32;
     const LAYER_BYTES: u64 = 64;
-    check_arity(context, 2..=3)?;
+    ARITY.check(context.args, 2..=3)?;
     let filter = context.data.read::<BloomFilter>(context.db, context.args.at(1))?.ok_or(NOT_FOUND)?;
     let capacity = filter.layers().iter().fold(0u64, |sum, layer| sum.wrapping_add(layer.capacity));
     let layers = filter.layers().len() as u64;
@@ -257,7 +253,7 @@ pub(super) fn info(context: &mut DataContext<'_>) -> CommandResult {
 
 /// BF.DEBUG: a line about the filter, and one for each layer.
 pub(super) fn debug(context: &mut DataContext<'_>) -> CommandResult {
-    check_arity(context, 2..=2)?;
+    ARITY.check(context.args, 2..=2)?;
     let filter = context.data.read::<BloomFilter>(context.db, context.args.at(1))?.ok_or(NOT_FOUND)?;
     context.reply.array(1 + filter.layers().len());
     context.reply.bulk_str(&format!("size:{}", filter.items()));
@@ -277,7 +273,7 @@ pub(super) fn debug(context: &mut DataContext<'_>) -> CommandResult {
 
 /// BF.SCANDUMP key position.
 pub(super) fn scandump(context: &mut DataContext<'_>) -> CommandResult {
-    check_arity(context, 3..=3)?;
+    ARITY.check(context.args, 3..=3)?;
     let position = context.arg(2);
     let filter = context.data.read::<BloomFilter>(context.db, context.args.at(1))?.ok_or(NOT_FOUND)?;
     let position = parse_i64(position).ok_or(CommandError::line("Second argument must be numeric"))?;
@@ -292,7 +288,7 @@ pub(super) fn scandump(context: &mut DataContext<'_>) -> CommandResult {
 /// BF.LOADCHUNK key position chunk.
 pub(super) fn loadchunk(context: &mut DataContext<'_>) -> CommandResult {
     const BAD: CommandError = CommandError::Line(std::borrow::Cow::Borrowed("ERR received bad data"));
-    check_arity(context, 4..=4)?;
+    ARITY.check(context.args, 4..=4)?;
     let (db, key, chunk) = (context.db, context.arg(1), context.arg(3));
     let position =
         parse_i64(context.arg(2)).ok_or(CommandError::line("ERR Second argument must be numeric"))?;

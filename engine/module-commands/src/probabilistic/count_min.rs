@@ -8,13 +8,13 @@ use squall_resp::Args;
 use squall_store::probabilistic::{CountMinSketch, MergeOverflow, TooLarge};
 use squall_store::{Collection, ModuleType, parse_i64};
 
-use super::{check_arity, is_share, is_there, position, wrong_arity};
+use super::{ARITY, is_share, is_there};
 
 const NO_KEY: CommandError = CommandError::Line(Cow::Borrowed("CMS: key does not exist"));
 
 /// CMS.INITBYDIM key width depth.
 pub(super) fn init_by_dim(context: &mut DataContext<'_>) -> CommandResult {
-    check_arity(context, 4..=4)?;
+    ARITY.check(context.args, 4..=4)?;
     refuse_existing(context)?;
     let size = |index: usize| parse_i64(context.arg(index)).and_then(|size| u64::try_from(size).ok());
     let width = size(2).filter(|size| *size > 0).ok_or(CommandError::line("CMS: invalid width"))?;
@@ -25,7 +25,7 @@ pub(super) fn init_by_dim(context: &mut DataContext<'_>) -> CommandResult {
 /// CMS.INITBYPROB key error probability: estimates exceed the truth by more than `error` of all counts only with this
 /// probability.
 pub(super) fn init_by_prob(context: &mut DataContext<'_>) -> CommandResult {
-    check_arity(context, 4..=4)?;
+    ARITY.check(context.args, 4..=4)?;
     refuse_existing(context)?;
     let share = |index: usize| parse_float(context.arg(index)).filter(|share| is_share(*share));
     let error = share(2).ok_or(CommandError::line("CMS: invalid overestimation value"))?;
@@ -55,10 +55,10 @@ fn create(context: &mut DataContext<'_>, width: u64, depth: u64) -> CommandResul
 
 /// CMS.INCRBY key item increment …
 pub(super) fn incrby(context: &mut DataContext<'_>) -> CommandResult {
-    check_arity(context, 4..=usize::MAX)?;
+    ARITY.check(context.args, 4..)?;
     let pairs = context.args.skip(2);
     if !pairs.len().is_multiple_of(2) {
-        return Err(wrong_arity(context));
+        return Err(ARITY.error(context.args));
     }
     let (db, key) = (context.db, context.arg(1));
     if !is_there(context, ModuleType::CountMinSketch)? {
@@ -86,7 +86,7 @@ pub(super) fn incrby(context: &mut DataContext<'_>) -> CommandResult {
 }
 
 pub(super) fn query(context: &mut DataContext<'_>) -> CommandResult {
-    check_arity(context, 3..=usize::MAX)?;
+    ARITY.check(context.args, 3..)?;
     let items = context.args.skip(2);
     let sketch = context.data.read::<CountMinSketch>(context.db, context.args.at(1))?.ok_or(NO_KEY)?;
     context.reply.array(items.len());
@@ -95,7 +95,7 @@ pub(super) fn query(context: &mut DataContext<'_>) -> CommandResult {
 }
 
 pub(super) fn info(context: &mut DataContext<'_>) -> CommandResult {
-    check_arity(context, 2..=2)?;
+    ARITY.check(context.args, 2..=2)?;
     let sketch = context.data.read::<CountMinSketch>(context.db, context.args.at(1))?.ok_or(NO_KEY)?;
     let fields =
         [("width", sketch.width() as i64), ("depth", sketch.depth() as i64), ("count", sketch.total())];
@@ -110,7 +110,7 @@ pub(super) fn info(context: &mut DataContext<'_>) -> CommandResult {
 /// CMS.MERGE destination numkeys source … [WEIGHTS weight …]
 pub(super) fn merge(context: &mut DataContext<'_>) -> CommandResult {
     const WRONG_NUMBER: CommandError = CommandError::Line(Cow::Borrowed("CMS: wrong number of keys"));
-    check_arity(context, 4..=usize::MAX)?;
+    ARITY.check(context.args, 4..)?;
     let (db, key) = (context.db, context.arg(1));
     let target = sketch(context, key)?;
     let count = parse_i64(context.arg(2)).ok_or(CommandError::line("CMS: invalid numkeys"))?;
@@ -119,7 +119,7 @@ pub(super) fn merge(context: &mut DataContext<'_>) -> CommandResult {
         return Err(CommandError::line("CMS: Number of keys must be positive"));
     }
     let words = context.args.skip(3);
-    let weights = match position(words, "WEIGHTS") {
+    let weights = match words.position("WEIGHTS") {
         None if words.len() == count => None,
         None => return Err(WRONG_NUMBER),
         Some(at) if at == count && words.len() - at - 1 == count => Some(words.skip(at + 1)),

@@ -9,7 +9,7 @@ use squall_resp::Args;
 use squall_store::probabilistic::{CuckooFilter, CuckooFull, CuckooOptions, TooLarge};
 use squall_store::{Collection, ModuleType, parse_i64};
 
-use super::{Reserved, check_arity, edit_or_insert, is_there, position, propagate_verbatim, wrong_arity};
+use super::{ARITY, Reserved, edit_or_insert, is_there, propagate_verbatim};
 
 const NOT_FOUND: CommandError = CommandError::Line(Cow::Borrowed("ERR not found"));
 const EXISTS: CommandError = CommandError::Line(Cow::Borrowed("ERR item exists"));
@@ -49,9 +49,9 @@ fn new_filter(mut options: CuckooOptions) -> Result<Reserved<CuckooFilter>, Comm
 
 /// CF.RESERVE key capacity [BUCKETSIZE n] [MAXITERATIONS n] [EXPANSION n]. Other pairs of words are passed over.
 pub(super) fn reserve(context: &mut DataContext<'_>) -> CommandResult {
-    check_arity(context, 3..=11)?;
+    ARITY.check(context.args, 3..=11)?;
     if context.args.len().is_multiple_of(2) {
-        return Err(wrong_arity(context));
+        return Err(ARITY.error(context.args));
     }
     let capacity = capacity(context.arg(2))?;
     let (words, defaults) = (context.args.skip(3), configured(&context.data.config));
@@ -82,7 +82,7 @@ fn option(
     range: RangeInclusive<i64>,
     default: i64,
 ) -> Result<i64, CommandError> {
-    let Some(value) = position(words, name).and_then(|at| words.get(at + 1)) else { return Ok(default) };
+    let Some(value) = words.position(name).and_then(|at| words.get(at + 1)) else { return Ok(default) };
     let value = parse_i64(value).ok_or_else(|| CommandError::line(format!("Couldn't parse {name}")))?;
     if range.contains(&value) {
         return Ok(value);
@@ -119,7 +119,7 @@ pub(super) fn addnx(context: &mut DataContext<'_>) -> CommandResult {
 }
 
 fn add_one(context: &mut DataContext<'_>, is_only_new: bool) -> CommandResult {
-    check_arity(context, 3..=3)?;
+    ARITY.check(context.args, 3..=3)?;
     let addition = Addition { is_only_new, ..Addition::default() };
     let results = add_items(context, context.args.skip(2), addition)?;
     let is_added = results[0].map_err(full_error)?;
@@ -150,31 +150,27 @@ fn insert_many(
     context: &mut DataContext<'_>,
     is_only_new: bool,
 ) -> Result<Vec<Result<bool, CuckooFull>>, CommandError> {
-    check_arity(context, 4..=usize::MAX)?;
+    ARITY.check(context.args, 4..)?;
     let mut addition = Addition { capacity: None, is_only_new, never_creates: false, is_insert: true };
-    let mut at = 2;
-    let items = loop {
-        let word = context.args.get(at).ok_or_else(|| wrong_arity(context))?.to_ascii_uppercase();
-        match word.as_slice() {
-            b"ITEMS" => break context.args.skip(at + 1),
+    let mut args = context.args.reader_at(2);
+    while !args.take("ITEMS") {
+        let mut value = || args.value().map_err(|_| ARITY.error(context.args));
+        match value()?.to_ascii_uppercase().as_slice() {
             b"NOCREATE" => addition.never_creates = true,
             b"CAPACITY" => {
-                let text = context.args.get(at + 1).ok_or_else(|| wrong_arity(context))?;
-                let capacity = capacity(text)?;
+                let capacity = capacity(value()?)?;
                 // The primary has checked it against its own bucket size.
-                check_capacity(
-                    capacity,
-                    if context.data.is_replaying() { 1 } else { context.data.config.cf_bucket_size },
-                )?;
+                let bucket_size =
+                    if context.data.is_replaying() { 1 } else { context.data.config.cf_bucket_size };
+                check_capacity(capacity, bucket_size)?;
                 addition.capacity = Some(capacity);
-                at += 1;
             }
             _ => return Err(CommandError::line("Unknown argument received")),
         }
-        at += 1;
-    };
+    }
+    let items = args.rest();
     if items.is_empty() {
-        return Err(wrong_arity(context));
+        return Err(ARITY.error(context.args));
     }
     let results = add_items(context, items, addition)?;
     context.reply.array(results.len());
@@ -232,7 +228,7 @@ fn asked<'d>(context: &'d mut DataContext<'_>) -> Option<&'d CuckooFilter> {
 }
 
 pub(super) fn exists(context: &mut DataContext<'_>) -> CommandResult {
-    check_arity(context, 3..=3)?;
+    ARITY.check(context.args, 3..=3)?;
     let item = context.arg(2);
     let is_there = asked(context).is_some_and(|filter| filter.contains(item));
     context.reply.boolean(is_there);
@@ -240,7 +236,7 @@ pub(super) fn exists(context: &mut DataContext<'_>) -> CommandResult {
 }
 
 pub(super) fn mexists(context: &mut DataContext<'_>) -> CommandResult {
-    check_arity(context, 3..=usize::MAX)?;
+    ARITY.check(context.args, 3..)?;
     let items = context.args.skip(2);
     let filter = context.data.read::<CuckooFilter>(context.db, context.args.at(1)).ok().flatten();
     context.reply.array(items.len());
@@ -251,7 +247,7 @@ pub(super) fn mexists(context: &mut DataContext<'_>) -> CommandResult {
 }
 
 pub(super) fn count(context: &mut DataContext<'_>) -> CommandResult {
-    check_arity(context, 3..=3)?;
+    ARITY.check(context.args, 3..=3)?;
     let item = context.arg(2);
     let count = asked(context).map_or(0, |filter| filter.count(item));
     context.reply.integer(count as i64);
@@ -259,7 +255,7 @@ pub(super) fn count(context: &mut DataContext<'_>) -> CommandResult {
 }
 
 pub(super) fn del(context: &mut DataContext<'_>) -> CommandResult {
-    check_arity(context, 3..=3)?;
+    ARITY.check(context.args, 3..=3)?;
     let (db, key, item) = (context.db, context.arg(1), context.arg(2));
     let deleted = context.data.edit(db, key, |filter: &mut CuckooFilter, _| filter.delete(item));
     let is_deleted = deleted.ok().flatten().ok_or(CommandError::line("Not found"))?;
@@ -269,7 +265,7 @@ pub(super) fn del(context: &mut DataContext<'_>) -> CommandResult {
 }
 
 pub(super) fn compact(context: &mut DataContext<'_>) -> CommandResult {
-    check_arity(context, 2..=2)?;
+    ARITY.check(context.args, 2..=2)?;
     let (db, key) = (context.db, context.arg(1));
     let compacted = context.data.edit(db, key, |filter: &mut CuckooFilter, _| filter.compact(true));
     compacted.ok().flatten().ok_or(CommandError::line("Cuckoo filter was not found"))?;
@@ -282,7 +278,7 @@ pub(super) fn compact(context: &mut DataContext<'_>) -> CommandResult {
 pub(super) fn info(context: &mut DataContext<'_>) -> CommandResult {
     const FILTER_BYTES: u64 = 40;
     const LAYER_BYTES: u64 = 16;
-    check_arity(context, 2..=2)?;
+    ARITY.check(context.args, 2..=2)?;
     let filter = context.data.read::<CuckooFilter>(context.db, context.args.at(1))?.ok_or(NOT_FOUND)?;
     let layers = filter.layers_len() as u64;
     let fields = [
@@ -304,7 +300,7 @@ pub(super) fn info(context: &mut DataContext<'_>) -> CommandResult {
 }
 
 pub(super) fn debug(context: &mut DataContext<'_>) -> CommandResult {
-    check_arity(context, 2..=2)?;
+    ARITY.check(context.args, 2..=2)?;
     let filter = context.data.read::<CuckooFilter>(context.db, context.args.at(1))?.ok_or(NOT_FOUND)?;
     context.reply.bulk_str(&format!(
         "bktsize:{} buckets:{} items:{} deletes:{} filters:{} max_iterations:{} expansion:{}",
@@ -321,7 +317,7 @@ pub(super) fn debug(context: &mut DataContext<'_>) -> CommandResult {
 
 /// CF.SCANDUMP key position.
 pub(super) fn scandump(context: &mut DataContext<'_>) -> CommandResult {
-    check_arity(context, 3..=3)?;
+    ARITY.check(context.args, 3..=3)?;
     let position = parse_i64(context.arg(2)).and_then(|at| u64::try_from(at).ok()).ok_or(BAD_POSITION)?;
     let filter = context.data.read::<CuckooFilter>(context.db, context.args.at(1))?.ok_or(NOT_FOUND)?;
     let chunk = filter.chunk(position);
@@ -341,7 +337,7 @@ pub(super) fn scandump(context: &mut DataContext<'_>) -> CommandResult {
 
 /// CF.LOADCHUNK key position chunk.
 pub(super) fn loadchunk(context: &mut DataContext<'_>) -> CommandResult {
-    check_arity(context, 4..=4)?;
+    ARITY.check(context.args, 4..=4)?;
     let (db, key, chunk) = (context.db, context.arg(1), context.arg(3));
     let is_there = filter_exists(context)?;
     let position = parse_i64(context.arg(2)).and_then(|at| u64::try_from(at).ok()).filter(|at| *at > 0);

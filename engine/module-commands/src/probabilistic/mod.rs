@@ -14,25 +14,11 @@ mod top_k;
 
 pub use command_table::COMMANDS;
 
-use std::ops::RangeInclusive;
-
+use squall_dataset::arguments::arity::ArityCheck;
 use squall_dataset::{CommandError, DataContext};
-use squall_resp::Args;
 use squall_store::{DataType, ModuleType, ReadableCollection};
 
-/// Checks the number of arguments, including the name. The dispatcher accepts any.
-fn check_arity(context: &DataContext<'_>, accepted: RangeInclusive<usize>) -> Result<(), CommandError> {
-    if accepted.contains(&context.args.len()) { Ok(()) } else { Err(wrong_arity(context)) }
-}
-
-fn wrong_arity(context: &DataContext<'_>) -> CommandError {
-    CommandError::Arity { command: String::from_utf8_lossy(context.arg(0)).to_ascii_lowercase() }
-}
-
-/// The position of a word among the arguments, in any case.
-fn position(args: Args<'_>, word: &str) -> Option<usize> {
-    args.iter().position(|arg| arg.eq_ignore_ascii_case(word.as_bytes()))
-}
+const ARITY: ArityCheck = ArityCheck::LowerCaseName;
 
 /// Whether the command's key has a value of this type. Another type is an error.
 fn is_there(context: &mut DataContext<'_>, kind: ModuleType) -> Result<bool, CommandError> {

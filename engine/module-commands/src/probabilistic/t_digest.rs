@@ -8,7 +8,7 @@ use squall_resp::{Args, Reply};
 use squall_store::probabilistic::{Quantiles, TDigest, TooLarge};
 use squall_store::{Collection, ModuleType, parse_i64};
 
-use super::{check_arity, is_there, wrong_arity};
+use super::{ARITY, is_there};
 
 const NO_KEY: CommandError = CommandError::Line(Cow::Borrowed("ERR T-Digest: key does not exist"));
 const WRONG_KEYWORD: CommandError = CommandError::Line(Cow::Borrowed("ERR T-Digest: wrong keyword"));
@@ -17,7 +17,7 @@ const COMPRESSION: u64 = 100;
 /// TDIGEST.CREATE key [COMPRESSION n].
 pub(super) fn create(context: &mut DataContext<'_>) -> CommandResult {
     if !matches!(context.args.len(), 2 | 4) {
-        return Err(wrong_arity(context));
+        return Err(ARITY.error(context.args));
     }
     if is_there(context, ModuleType::TDigest)? {
         return Err(CommandError::line("ERR T-Digest: key already exists"));
@@ -60,7 +60,7 @@ fn check_key(context: &mut DataContext<'_>) -> CommandResult {
 }
 
 pub(super) fn add(context: &mut DataContext<'_>) -> CommandResult {
-    check_arity(context, 3..=usize::MAX)?;
+    ARITY.check(context.args, 3..)?;
     check_key(context)?;
     let (db, key) = (context.db, context.arg(1));
     let number = |text| match parse_float(text) {
@@ -77,7 +77,7 @@ pub(super) fn add(context: &mut DataContext<'_>) -> CommandResult {
 }
 
 pub(super) fn reset(context: &mut DataContext<'_>) -> CommandResult {
-    check_arity(context, 2..=2)?;
+    ARITY.check(context.args, 2..=2)?;
     let (db, key) = (context.db, context.arg(1));
     let reset = |digest: &mut TDigest, _: &_| {
         *digest = TDigest::new(digest.compression()).expect("it has had this compression");
@@ -90,28 +90,25 @@ pub(super) fn reset(context: &mut DataContext<'_>) -> CommandResult {
 
 /// TDIGEST.MERGE destination numkeys source … [COMPRESSION n] [OVERRIDE]
 pub(super) fn merge(context: &mut DataContext<'_>) -> CommandResult {
-    check_arity(context, 4..=usize::MAX)?;
+    ARITY.check(context.args, 4..)?;
     let (db, key) = (context.db, context.arg(1));
     let count = parse_i64(context.arg(2)).ok_or(CommandError::line("ERR T-Digest: error parsing numkeys"))?;
     let count = usize::try_from(count).ok().filter(|count| *count > 0);
     let count = count.ok_or(CommandError::line("ERR T-Digest: numkeys needs to be a positive integer"))?;
-    let words = context.args.skip(3);
-    if words.len() < count {
-        return Err(wrong_arity(context));
-    }
+    let mut args = context.args.reader_at(3);
+    let keys = args.values(count).map_err(|_| ARITY.error(context.args))?;
     let mut sources = Vec::with_capacity(count + 1);
-    for source in words.first(count).iter() {
+    for source in keys {
         sources.push(digest(context, source)?.ok_or(NO_KEY)?);
     }
     let (mut wanted, mut overrides) = (None, false);
-    let mut options = words.skip(count).iter();
-    while let Some(option) = options.next() {
-        match option {
-            option if option.eq_ignore_ascii_case(b"OVERRIDE") => overrides = true,
-            option if option.eq_ignore_ascii_case(b"COMPRESSION") => {
-                wanted = Some(compression(options.next().ok_or_else(|| wrong_arity(context))?)?);
-            }
-            _ => return Err(WRONG_KEYWORD),
+    while !args.is_empty() {
+        if args.take("OVERRIDE") {
+            overrides = true;
+        } else if args.take("COMPRESSION") {
+            wanted = Some(compression(args.value().map_err(|_| ARITY.error(context.args))?)?);
+        } else {
+            return Err(WRONG_KEYWORD);
         }
     }
     let before = digest(context, key)?.filter(|_| !overrides);
@@ -146,7 +143,7 @@ pub(super) fn max(context: &mut DataContext<'_>) -> CommandResult {
 }
 
 fn extreme(context: &mut DataContext<'_>, choose: fn((f64, f64)) -> f64) -> CommandResult {
-    check_arity(context, 2..=2)?;
+    ARITY.check(context.args, 2..=2)?;
     let digest = context.data.read::<TDigest>(context.db, context.args.at(1))?.ok_or(NO_KEY)?;
     let extreme = digest.extremes().map_or(f64::NAN, choose);
     context.reply.double(extreme);
@@ -160,7 +157,7 @@ fn answer<T: Copy>(
     parse_error: &'static str,
     answer: impl Fn(&mut Reply<'_>, Option<&Quantiles>, T),
 ) -> CommandResult {
-    check_arity(context, 3..=usize::MAX)?;
+    ARITY.check(context.args, 3..)?;
     check_key(context)?;
     let words = parsed(context.args.skip(2), parse, parse_error)?;
     let digest = context.data.read::<TDigest>(context.db, context.args.at(1))?.ok_or(NO_KEY)?;
@@ -183,7 +180,7 @@ fn answer_number<T: Copy>(
 }
 
 pub(super) fn quantile(context: &mut DataContext<'_>) -> CommandResult {
-    check_arity(context, 3..=usize::MAX)?;
+    ARITY.check(context.args, 3..)?;
     check_key(context)?;
     let shares = parsed(context.args.skip(2), parse_float, "ERR T-Digest: error parsing quantile")?;
     if !shares.iter().all(|share| (0.0..=1.0).contains(share)) {
@@ -221,7 +218,7 @@ pub(super) fn byrevrank(context: &mut DataContext<'_>) -> CommandResult {
 
 fn answer_by_rank(context: &mut DataContext<'_>, find: fn(&Quantiles, u64) -> f64) -> CommandResult {
     const NO_RANK: &str = "ERR T-Digest: error parsing rank";
-    check_arity(context, 3..=usize::MAX)?;
+    ARITY.check(context.args, 3..)?;
     check_key(context)?;
     if parsed(context.args.skip(2), parse_i64, NO_RANK)?.iter().any(|rank| *rank < 0) {
         return Err(CommandError::line("ERR T-Digest: rank needs to be non negative"));
@@ -231,7 +228,7 @@ fn answer_by_rank(context: &mut DataContext<'_>, find: fn(&Quantiles, u64) -> f6
 
 /// TDIGEST.TRIMMED_MEAN key low high.
 pub(super) fn trimmed_mean(context: &mut DataContext<'_>) -> CommandResult {
-    check_arity(context, 4..=4)?;
+    ARITY.check(context.args, 4..=4)?;
     check_key(context)?;
     let low = parse_float(context.arg(2))
         .ok_or(CommandError::line("ERR T-Digest: error parsing low_cut_percentile"))?;
@@ -255,7 +252,7 @@ pub(super) fn trimmed_mean(context: &mut DataContext<'_>) -> CommandResult {
 
 /// TDIGEST.INFO. The memory is the one that RedisBloom reserves.
 pub(super) fn info(context: &mut DataContext<'_>) -> CommandResult {
-    check_arity(context, 2..=2)?;
+    ARITY.check(context.args, 2..=2)?;
     let digest = context.data.read::<TDigest>(context.db, context.args.at(1))?.ok_or(NO_KEY)?;
     let [(merged, merged_weight), (unmerged, unmerged_weight)] = digest.sizes();
     let fields = [

@@ -8,7 +8,7 @@ use squall_dataset::{CommandError, CommandResult, DataContext};
 use squall_store::probabilistic::{TooLarge, TopK};
 use squall_store::{Collection, ModuleType, parse_i64};
 
-use super::{check_arity, is_there, wrong_arity};
+use super::{ARITY, is_there};
 
 const NO_KEY: CommandError = CommandError::Line(Cow::Borrowed("TopK: key does not exist"));
 const INCREMENT_MAX: u32 = 100_000;
@@ -20,7 +20,7 @@ const BAD_INCREMENT: &str = concat!(
 /// TOPK.RESERVE key k [width depth decay].
 pub(super) fn reserve(context: &mut DataContext<'_>) -> CommandResult {
     if !matches!(context.args.len(), 3 | 6) {
-        return Err(wrong_arity(context));
+        return Err(ARITY.error(context.args));
     }
     if !matches!(is_there(context, ModuleType::TopK), Ok(false)) {
         return Err(CommandError::line("TopK: key already exists"));
@@ -43,17 +43,17 @@ pub(super) fn reserve(context: &mut DataContext<'_>) -> CommandResult {
 }
 
 pub(super) fn add(context: &mut DataContext<'_>) -> CommandResult {
-    check_arity(context, 3..=usize::MAX)?;
+    ARITY.check(context.args, 3..)?;
     let items = context.args.skip(2).iter().map(|item| (item, Some(1))).collect();
     count_items(context, items)
 }
 
 /// TOPK.INCRBY key item increment …
 pub(super) fn incrby(context: &mut DataContext<'_>) -> CommandResult {
-    check_arity(context, 4..=usize::MAX)?;
+    ARITY.check(context.args, 4..)?;
     let pairs = context.args.skip(2);
     if !pairs.len().is_multiple_of(2) {
-        return Err(wrong_arity(context));
+        return Err(ARITY.error(context.args));
     }
     let increment = |text| parse_i64(text).and_then(|by| u32::try_from(by).ok());
     let increment = |text| increment(text).filter(|by| *by <= INCREMENT_MAX);
@@ -86,7 +86,7 @@ fn top<'d>(context: &'d mut DataContext<'_>) -> Result<&'d TopK, CommandError> {
 }
 
 pub(super) fn query(context: &mut DataContext<'_>) -> CommandResult {
-    check_arity(context, 3..=usize::MAX)?;
+    ARITY.check(context.args, 3..)?;
     let items = context.args.skip(2);
     let top = context.data.read::<TopK>(context.db, context.args.at(1))?.ok_or(NO_KEY)?;
     context.reply.array(items.len());
@@ -95,7 +95,7 @@ pub(super) fn query(context: &mut DataContext<'_>) -> CommandResult {
 }
 
 pub(super) fn count(context: &mut DataContext<'_>) -> CommandResult {
-    check_arity(context, 3..=usize::MAX)?;
+    ARITY.check(context.args, 3..)?;
     let items = context.args.skip(2);
     let top = context.data.read::<TopK>(context.db, context.args.at(1))?.ok_or(NO_KEY)?;
     context.reply.array(items.len());
@@ -105,7 +105,7 @@ pub(super) fn count(context: &mut DataContext<'_>) -> CommandResult {
 
 /// TOPK.LIST key [WITHCOUNT].
 pub(super) fn list(context: &mut DataContext<'_>) -> CommandResult {
-    check_arity(context, 2..=3)?;
+    ARITY.check(context.args, 2..=3)?;
     let with_count = match context.args.get(2) {
         None => false,
         Some(word) if word.eq_ignore_ascii_case(b"WITHCOUNT") => true,
@@ -124,7 +124,7 @@ pub(super) fn list(context: &mut DataContext<'_>) -> CommandResult {
 }
 
 pub(super) fn info(context: &mut DataContext<'_>) -> CommandResult {
-    check_arity(context, 2..=2)?;
+    ARITY.check(context.args, 2..=2)?;
     let top = top(context)?;
     let (fields, decay) =
         ([("k", top.k() as i64), ("width", top.width().into()), ("depth", top.depth().into())], top.decay());

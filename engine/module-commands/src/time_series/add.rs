@@ -5,9 +5,7 @@ use squall_dataset::{CommandError, CommandResult, DataContext};
 use squall_store::time_series::{Added, DuplicatePolicy, Refused, Sample, TimeSeries};
 
 use super::options::parse_policy;
-use super::{
-    BAD_TIME, check_arity, compaction, creation, parse_time, parse_value, position, wrong_arity, wrong_type,
-};
+use super::{ARITY, BAD_TIME, compaction, creation, parse_time, parse_value, wrong_type};
 
 const NO_SERIES: &str = "ERR TSDB: the key is not a TSDB key";
 const NO_VALUE: &str = "ERR TSDB: invalid value";
@@ -15,7 +13,7 @@ const NO_VALUE: &str = "ERR TSDB: invalid value";
 /// TS.ADD key time|* value [options]. The options are for a series that does not exist yet. As for RedisTimeSeries, there is an event
 /// for each request, also if it changes nothing.
 pub(super) fn add(context: &mut DataContext<'_>) -> CommandResult {
-    check_arity(context.args, 4..=usize::MAX)?;
+    ARITY.check(context.args, 4..)?;
     let result = add_with_options(context);
     context.data.notify(EventClass::Module, "ts.add", context.db, context.args.at(1));
     result
@@ -53,10 +51,10 @@ fn add_with_options(context: &mut DataContext<'_>) -> CommandResult {
 /// TS.MADD key time|* value …
 pub(super) fn madd(context: &mut DataContext<'_>) -> CommandResult {
     let args = context.args;
-    check_arity(args, 4..=usize::MAX)?;
+    ARITY.check(args, 4..)?;
     let triples = args.skip(1);
     if !triples.len().is_multiple_of(3) {
-        return Err(wrong_arity(args));
+        return Err(ARITY.error(args));
     }
     let changes = context.data.dirty;
     let (mut added, mut results) = (vec![b"TS.MADD".to_vec()], Vec::with_capacity(triples.len() / 3));
@@ -194,13 +192,13 @@ pub(super) fn decrby(context: &mut DataContext<'_>) -> CommandResult {
 /// TS.INCRBY key value [TIMESTAMP time|*] [options]
 fn add_to_last(context: &mut DataContext<'_>, sign: f64, event: &'static str) -> CommandResult {
     let args = context.args;
-    check_arity(args, 3..=usize::MAX)?;
+    ARITY.check(args, 3..)?;
     let key = args.at(1);
     let found = context.data.read::<TimeSeries>(context.db, key).map_err(wrong_type)?;
     let (exists, last) = (found.is_some(), found.and_then(TimeSeries::last));
     let by = squall_dataset::arguments::float::parse_float(args.at(2));
     let by = by.ok_or(CommandError::line("ERR TSDB: invalid increase/decrease value"))?;
-    let time_at = position(args, "TIMESTAMP").map(|at| at + 1);
+    let time_at = args.position("TIMESTAMP").map(|at| at + 1);
     let mut time = match time_at.map(|at| args.get(at).ok_or(BAD_TIME)).transpose()? {
         None | Some(b"*") => {
             context.data.has_replayed_clock_reading |= context.data.is_replaying();

@@ -17,7 +17,7 @@ impl<'a> Groups<'a> {
     /// Parses what follows the filters.
     pub fn parse(words: Args<'a>, whole: Args<'_>) -> Result<Groups<'a>, CommandError> {
         if words.len() != 4 || !words.at(2).eq_ignore_ascii_case(b"REDUCE") {
-            return Err(super::wrong_arity(whole));
+            return Err(super::ARITY.error(whole));
         }
         use Aggregation::{First, Last, Twa};
         let reducer =

@@ -8,12 +8,12 @@ use squall_store::parse_i64;
 use squall_store::time_series::{Aggregation, Buckets, Rule, SeriesOptions, TimeSeries};
 
 use super::options::{parse_labels, parse_options};
-use super::{NO_KEY, check_arity, compaction, creation, parse_time, series, wrong_arity, wrong_type};
+use super::{ARITY, NO_KEY, compaction, creation, parse_time, series, wrong_type};
 
 /// TS.CREATE key [options].
 pub(super) fn create(context: &mut DataContext<'_>) -> CommandResult {
     let args = context.args;
-    check_arity(args, 2..=usize::MAX)?;
+    ARITY.check(args, 2..)?;
     let series = creation::parse_series(&context.data.config, args.skip(2))?;
     if context.data.lookup_no_notify(context.db, args.at(1)).is_some() {
         return Err(CommandError::line("ERR TSDB: key already exists"));
@@ -27,7 +27,7 @@ pub(super) fn create(context: &mut DataContext<'_>) -> CommandResult {
 /// TS.ALTER key [options]. The encoding stays.
 pub(super) fn alter(context: &mut DataContext<'_>) -> CommandResult {
     let args = context.args;
-    check_arity(args, 2..=usize::MAX)?;
+    ARITY.check(args, 2..)?;
     let (db, key) = (context.db, args.at(1));
     parse_options(args.skip(2), &mut SeriesOptions::default())?;
     let labels = parse_labels(args.skip(2))?;
@@ -50,7 +50,7 @@ pub(super) fn alter(context: &mut DataContext<'_>) -> CommandResult {
 /// TS.DEL key from to.
 pub(super) fn del(context: &mut DataContext<'_>) -> CommandResult {
     let args = context.args;
-    check_arity(args, 4..=4)?;
+    ARITY.check(args, 4..=4)?;
     let (db, key) = (context.db, args.at(1));
     let found = series(context.data, db, key)?;
     let from = match args.at(2) {
@@ -81,7 +81,7 @@ pub(super) fn del(context: &mut DataContext<'_>) -> CommandResult {
 pub(super) fn create_rule(context: &mut DataContext<'_>) -> CommandResult {
     let args = context.args;
     if !matches!(args.len(), 6 | 7) || !args.at(3).eq_ignore_ascii_case(b"AGGREGATION") {
-        return Err(wrong_arity(args));
+        return Err(ARITY.error(args));
     }
     let (db, source, target) = (context.db, args.at(1), args.at(2));
     if args.at(4).contains(&b',') {
@@ -125,7 +125,7 @@ fn rules_in_force(data: &Dataset, db: usize, key: &[u8]) -> usize {
 /// TS.DELETERULE source target.
 pub(super) fn delete_rule(context: &mut DataContext<'_>) -> CommandResult {
     let args = context.args;
-    check_arity(args, 3..=3)?;
+    ARITY.check(args, 3..=3)?;
     let (db, source, target) = (context.db, args.at(1), args.at(2));
     series(context.data, db, source)?;
     let data = &mut *context.data;

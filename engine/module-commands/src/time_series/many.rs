@@ -11,7 +11,7 @@ use super::filter::Filters;
 use super::groups::Groups;
 use super::query::{Query, Row, reply_rows};
 use super::range::latest_bucket;
-use super::{check_arity, position, reply_sample, series, wrong_arity};
+use super::{ARITY, reply_sample, series};
 
 /// One of these commands, parsed.
 pub struct Lookup<'a> {
@@ -68,8 +68,8 @@ impl<'a> ShownLabels<'a> {
             "EMPTY",
             "EXCLUDEEMPTY",
         ];
-        let selected = position(options, "SELECTED_LABELS");
-        match (position(options, "WITHLABELS"), selected) {
+        let selected = options.position("SELECTED_LABELS");
+        match (options.position("WITHLABELS"), selected) {
             (Some(_), Some(_)) => {
                 Err(CommandError::line("ERR TSDB: cannot accept WITHLABELS and SELECT_LABELS together"))
             }
@@ -169,7 +169,7 @@ impl<'a> Lookup<'a> {
             b"ts.mrevrange" => Lookup::parse_ranges(args, true),
             b"ts.querylabels" => Lookup::parse_labels(args),
             b"ts.queryindex" => {
-                check_arity(args, 2..=usize::MAX)?;
+                ARITY.check(args, 2..)?;
                 Ok(Lookup {
                     filters: Filters::parse(args.skip(1))?,
                     shown: ShownLabels::None,
@@ -182,28 +182,28 @@ impl<'a> Lookup<'a> {
 
     /// TS.MGET [LATEST] [WITHLABELS | SELECTED_LABELS label …] FILTER filter …
     fn parse_mget(args: Args<'a>) -> Result<Lookup<'a>, CommandError> {
-        check_arity(args, 3..=usize::MAX)?;
-        let at = position(args, "FILTER").ok_or_else(|| wrong_arity(args))?;
+        ARITY.check(args, 3..)?;
+        let at = args.position("FILTER").ok_or_else(|| ARITY.error(args))?;
         let options = args.first(at).skip(1);
         let shown = ShownLabels::parse(options)?;
-        let wanted = Wanted::LastSamples { with_latest: position(options, "LATEST").is_some() };
+        let wanted = Wanted::LastSamples { with_latest: options.position("LATEST").is_some() };
         Ok(Lookup { filters: Filters::parse(args.skip(at + 1))?, shown, wanted })
     }
 
     /// TS.MRANGE from to [options] [EXCLUDEEMPTY] FILTER filter … [GROUPBY label REDUCE reducer]
     fn parse_ranges(args: Args<'a>, is_reverse: bool) -> Result<Lookup<'a>, CommandError> {
-        check_arity(args, 4..=usize::MAX)?;
-        let at = position(args, "FILTER").ok_or(CommandError::line("ERR TSDB: missing FILTER argument"))?;
-        let groups_at = position(args, "GROUPBY").unwrap_or(args.len());
+        ARITY.check(args, 4..)?;
+        let at = args.position("FILTER").ok_or(CommandError::line("ERR TSDB: missing FILTER argument"))?;
+        let groups_at = args.position("GROUPBY").unwrap_or(args.len());
         if groups_at < at {
             return Err(CommandError::line("ERR TSDB: GROUPBY should always come after filter"));
         }
         if at < 3 {
-            return Err(wrong_arity(args));
+            return Err(ARITY.error(args));
         }
         let mut query = Query::parse(args.first(at).skip(1), is_reverse, 1)?;
         let shown = ShownLabels::parse(args.first(at).skip(3))?;
-        let excludes_empty = position(args.first(at), "EXCLUDEEMPTY").is_some();
+        let excludes_empty = args.first(at).position("EXCLUDEEMPTY").is_some();
         if groups_at == at + 1 {
             return Err(CommandError::line("ERR TSDB: missing labels for filter argument"));
         }
@@ -226,11 +226,11 @@ impl<'a> Lookup<'a> {
 
     /// TS.QUERYLABELS LABELS | VALUES label [FILTER filter …]: the names of labels, or the values of one.
     fn parse_labels(args: Args<'a>) -> Result<Lookup<'a>, CommandError> {
-        check_arity(args, 2..=usize::MAX)?;
+        ARITY.check(args, 2..)?;
         let (shown, rest) = match args.at(1).to_ascii_lowercase().as_slice() {
             b"labels" => (ShownLabels::All, args.skip(2)),
             b"values" if args.len() > 2 => (ShownLabels::Some(args.skip(2).first(1)), args.skip(3)),
-            b"values" => return Err(wrong_arity(args)),
+            b"values" => return Err(ARITY.error(args)),
             _ => return Err(CommandError::Syntax),
         };
         let filters = match rest.get(0) {

@@ -28,24 +28,17 @@ pub use manage::follow_rename;
 pub use many::{Found, Lookup};
 
 use std::borrow::Cow;
-use std::ops::RangeInclusive;
 
+use squall_dataset::arguments::arity::ArityCheck;
 use squall_dataset::{CommandError, Dataset};
-use squall_resp::{Args, Reply};
+use squall_resp::Reply;
 use squall_store::parse_i64;
 use squall_store::time_series::{Sample, TimeSeries};
 
 const NO_KEY: CommandError = CommandError::Line(Cow::Borrowed("ERR TSDB: the key does not exist"));
 const BAD_TIME: CommandError = CommandError::Line(Cow::Borrowed("ERR TSDB: invalid timestamp"));
 
-/// Checks the number of arguments, including the name. The dispatcher accepts any.
-pub fn check_arity(args: Args<'_>, accepted: RangeInclusive<usize>) -> Result<(), CommandError> {
-    if accepted.contains(&args.len()) { Ok(()) } else { Err(wrong_arity(args)) }
-}
-
-fn wrong_arity(args: Args<'_>) -> CommandError {
-    CommandError::Arity { command: String::from_utf8_lossy(args.at(0)).to_ascii_lowercase() }
-}
+pub const ARITY: ArityCheck = ArityCheck::LowerCaseName;
 
 /// RedisTimeSeries has a code before this error.
 fn wrong_type(error: CommandError) -> CommandError {
@@ -58,11 +51,6 @@ fn wrong_type(error: CommandError) -> CommandError {
 /// The series under a key.
 fn series<'d>(data: &'d mut Dataset, db: usize, key: &[u8]) -> Result<&'d TimeSeries, CommandError> {
     data.read::<TimeSeries>(db, key).map_err(wrong_type)?.ok_or(NO_KEY)
-}
-
-/// The position of a word among the arguments, in any case.
-fn position(args: Args<'_>, word: &str) -> Option<usize> {
-    args.iter().position(|arg| arg.eq_ignore_ascii_case(word.as_bytes()))
 }
 
 /// A time that is no negative number.

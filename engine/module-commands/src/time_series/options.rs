@@ -4,16 +4,16 @@
 
 use squall_dataset::CommandError;
 use squall_dataset::arguments::float::parse_float;
-use squall_resp::Args;
+use squall_resp::{Args, one_of};
 use squall_store::parse_i64;
 use squall_store::time_series::{CHUNK_BYTES, DuplicatePolicy, Labels, SeriesOptions};
 
-use super::{position, wrong_arity};
+use super::ARITY;
 
 /// Changes those options that are given.
 pub(super) fn parse_options(args: Args<'_>, options: &mut SeriesOptions) -> Result<(), CommandError> {
     let unreadable = |name: &str| CommandError::line(format!("ERR TSDB: Couldn't parse {name}"));
-    let value = |name: &str| position(args, name).map(|at| args.get(at + 1).ok_or_else(|| unreadable(name)));
+    let value = |name: &str| args.position(name).map(|at| args.get(at + 1).ok_or_else(|| unreadable(name)));
     let integer = |name: &str| match value(name) {
         Some(text) => parse_i64(text?).ok_or_else(|| unreadable(name)).map(Some),
         None => Ok(None),
@@ -28,20 +28,18 @@ pub(super) fn parse_options(args: Args<'_>, options: &mut SeriesOptions) -> Resu
             "ERR TSDB: CHUNK_SIZE value must be a multiple of 8 in the range [48 .. 1048576]",
         ))? as u32;
     }
-    if position(args, "UNCOMPRESSED").is_some() {
+    if args.position("UNCOMPRESSED").is_some() {
         options.is_compressed = false;
     }
-    if let Some(at) = position(args, "ENCODING") {
-        options.is_compressed = match args.get(at + 1).ok_or_else(|| wrong_arity(args))? {
-            word if word.eq_ignore_ascii_case(b"COMPRESSED") => true,
-            word if word.eq_ignore_ascii_case(b"UNCOMPRESSED") => false,
-            _ => return Err(CommandError::line("ERR TSDB: unknown ENCODING parameter")),
-        };
+    if let Some(at) = args.position("ENCODING") {
+        let encoding = args.get(at + 1).ok_or_else(|| ARITY.error(args))?;
+        options.is_compressed = one_of(encoding, &[("COMPRESSED", true), ("UNCOMPRESSED", false)])
+            .ok_or(CommandError::line("ERR TSDB: unknown ENCODING parameter"))?;
     }
     if let Some(policy) = parse_policy(args, "DUPLICATE_POLICY")? {
         options.duplicates = Some(policy);
     }
-    if let Some(at) = position(args, "IGNORE") {
+    if let Some(at) = args.position("IGNORE") {
         let distance = args.get(at + 1).and_then(parse_i64).ok_or_else(|| unreadable("IGNORE"))?;
         let change = args.get(at + 2).and_then(parse_float).ok_or_else(|| unreadable("IGNORE"))?;
         if distance < 0 || change < 0.0 {
@@ -54,7 +52,7 @@ pub(super) fn parse_options(args: Args<'_>, options: &mut SeriesOptions) -> Resu
 
 /// The policy behind `word`.
 pub(super) fn parse_policy(args: Args<'_>, word: &str) -> Result<Option<DuplicatePolicy>, CommandError> {
-    let Some(at) = position(args, word) else { return Ok(None) };
+    let Some(at) = args.position(word) else { return Ok(None) };
     let name = args.get(at + 1).ok_or(CommandError::line("ERR TSDB: Couldn't parse DUPLICATE_POLICY"))?;
     let known = DuplicatePolicy::ALL.into_iter().find(|(_, own)| own.as_bytes().eq_ignore_ascii_case(name));
     match known {
@@ -65,7 +63,7 @@ pub(super) fn parse_policy(args: Args<'_>, word: &str) -> Result<Option<Duplicat
 
 /// The labels behind LABELS. A name without a value is passed over.
 pub(super) fn parse_labels(args: Args<'_>) -> Result<Option<Labels>, CommandError> {
-    let Some(at) = position(args, "LABELS") else { return Ok(None) };
+    let Some(at) = args.position("LABELS") else { return Ok(None) };
     let words = args.skip(at + 1);
     let pairs = (0..words.len() / 2).map(|pair| (words.at(2 * pair), words.at(2 * pair + 1)));
     // Filters could not name these values.

@@ -11,7 +11,7 @@ use squall_store::time_series::{
     Aggregated, Aggregation, Buckets, Grouping, Sample, Selection, TimeSeries, TooManyBuckets,
 };
 
-use super::{parse_time, position, reply_value, wrong_arity};
+use super::{ARITY, parse_time, reply_value};
 
 /// How many values of empty buckets one command may return.
 const EMPTY_VALUES_MAX: usize = 1 << 22;
@@ -63,7 +63,7 @@ impl Query {
         let options = args.skip(2);
         let count = parse_count(options, series)?;
         let grouping = parse_grouping(options, series)?;
-        let align = position(options, "ALIGN").map(|at| options.get(at + 1).unwrap_or_default());
+        let align = options.position("ALIGN").map(|at| options.get(at + 1).unwrap_or_default());
         let grouping = match (grouping, align) {
             (None, Some(_)) => {
                 return Err(CommandError::line(
@@ -79,7 +79,7 @@ impl Query {
         Ok(Query {
             from,
             to,
-            with_latest: position(options, "LATEST").is_some(),
+            with_latest: options.position("LATEST").is_some(),
             times: parse_times(options)?,
             values: parse_values(options)?,
             count,
@@ -176,7 +176,7 @@ impl GroupingOptions {
 
 fn parse_count(options: Args<'_>, series: usize) -> Result<usize, CommandError> {
     // COUNT may also be the name of an aggregation.
-    let names = position(options, "AGGREGATION").map_or(0..0, |at| at + 1..at + 1 + series);
+    let names = options.position("AGGREGATION").map_or(0..0, |at| at + 1..at + 1 + series);
     let is_count = |(at, word): &(usize, &[u8])| word.eq_ignore_ascii_case(b"COUNT") && !names.contains(at);
     let Some((at, _)) = options.iter().enumerate().find(is_count) else { return Ok(usize::MAX) };
     let count = options.get(at + 1).ok_or(CommandError::line("ERR TSDB: COUNT argument is missing"))?;
@@ -186,7 +186,7 @@ fn parse_count(options: Args<'_>, series: usize) -> Result<usize, CommandError> 
 }
 
 fn parse_times(options: Args<'_>) -> Result<Option<Vec<u64>>, CommandError> {
-    let Some(at) = position(options, "FILTER_BY_TS") else { return Ok(None) };
+    let Some(at) = options.position("FILTER_BY_TS") else { return Ok(None) };
     let mut times: Vec<u64> = options.skip(at + 1).iter().map_while(parse_time).collect();
     if times.is_empty() {
         return Err(CommandError::line("ERR TSDB: FILTER_BY_TS one or more arguments are missing"));
@@ -196,7 +196,7 @@ fn parse_times(options: Args<'_>) -> Result<Option<Vec<u64>>, CommandError> {
 }
 
 fn parse_values(options: Args<'_>) -> Result<Option<(f64, f64)>, CommandError> {
-    let Some(at) = position(options, "FILTER_BY_VALUE") else { return Ok(None) };
+    let Some(at) = options.position("FILTER_BY_VALUE") else { return Ok(None) };
     let missing = CommandError::line("ERR TSDB: FILTER_BY_VALUE one or more arguments are missing");
     let (Some(min), Some(max)) = (options.get(at + 1), options.get(at + 2)) else { return Err(missing) };
     let min = parse_float(min).ok_or(CommandError::line("ERR TSDB: Couldn't parse MIN"))?;
@@ -225,7 +225,7 @@ fn parse_align(
 
 /// What AGGREGATION and the words behind it say. With several `series` each has a word for its aggregations.
 fn parse_grouping(options: Args<'_>, series: usize) -> Result<Option<GroupingOptions>, CommandError> {
-    let Some(at) = position(options, "AGGREGATION") else { return Ok(None) };
+    let Some(at) = options.position("AGGREGATION") else { return Ok(None) };
     let unreadable = || CommandError::line("ERR TSDB: Couldn't parse AGGREGATION");
     let behind = options.skip((at + 1).min(options.len()));
     let lists = behind.iter().position(|argument| parse_i64(argument).is_some());
@@ -253,7 +253,7 @@ fn parse_grouping(options: Args<'_>, series: usize) -> Result<Option<GroupingOpt
     }
     // What has a place behind AGGREGATION must have that place.
     let rest = behind.skip(series + 1);
-    let with_empty = match (position(options, "EMPTY"), position(rest, "EMPTY")) {
+    let with_empty = match (options.position("EMPTY"), rest.position("EMPTY")) {
         (None, _) => false,
         (Some(_), Some(0 | 2)) => true,
         _ => {
@@ -262,10 +262,10 @@ fn parse_grouping(options: Args<'_>, series: usize) -> Result<Option<GroupingOpt
             ));
         }
     };
-    let time = match (position(options, "BUCKETTIMESTAMP"), position(rest, "BUCKETTIMESTAMP")) {
+    let time = match (options.position("BUCKETTIMESTAMP"), rest.position("BUCKETTIMESTAMP")) {
         (None, _) => BucketTime::Start,
         (Some(_), Some(at @ (0 | 1))) => {
-            match rest.get(at + 1).ok_or_else(|| wrong_arity(options))?.to_ascii_lowercase().as_slice() {
+            match rest.get(at + 1).ok_or_else(|| ARITY.error(options))?.to_ascii_lowercase().as_slice() {
                 b"-" | b"start" => BucketTime::Start,
                 b"+" | b"end" => BucketTime::End,
                 b"~" | b"mid" => BucketTime::Middle,

@@ -7,7 +7,7 @@ use squall_store::parse_i64;
 use squall_store::time_series::{Sample, TimeSeries};
 
 use super::query::{Query, Row, reply_rows};
-use super::{check_arity, compaction, reply_value, series, wrong_arity};
+use super::{ARITY, compaction, reply_value, series};
 
 pub(super) fn range(context: &mut DataContext<'_>) -> CommandResult {
     one_series(context, false)
@@ -20,7 +20,7 @@ pub(super) fn revrange(context: &mut DataContext<'_>) -> CommandResult {
 /// TS.RANGE key from to [options].
 fn one_series(context: &mut DataContext<'_>, is_reverse: bool) -> CommandResult {
     let args = context.args;
-    check_arity(args, 4..=usize::MAX)?;
+    ARITY.check(args, 4..)?;
     series(context.data, context.db, args.at(1))?;
     let query = Query::parse(args.skip(2), is_reverse, 1)?;
     let latest = latest_bucket(context.data, context.db, args.at(1));
@@ -45,11 +45,11 @@ pub(super) fn nrevrange(context: &mut DataContext<'_>) -> CommandResult {
 /// TS.NRANGE numkeys key … from to [options]. With AGGREGATION, each series has its own.
 fn several_series(context: &mut DataContext<'_>, is_reverse: bool) -> CommandResult {
     let args = context.args;
-    check_arity(args, 5..=usize::MAX)?;
+    ARITY.check(args, 5..)?;
     let len = parse_i64(args.at(1)).and_then(|len| usize::try_from(len).ok()).filter(|len| *len > 0);
     let len = len.ok_or(CommandError::line("ERR TSDB: invalid numkeys"))?;
     if len > args.len() - 4 {
-        return Err(wrong_arity(args));
+        return Err(ARITY.error(args));
     }
     let keys = args.skip(2).first(len);
     for key in keys.iter() {

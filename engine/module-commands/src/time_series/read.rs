@@ -9,12 +9,12 @@ use squall_store::{DataType, ModuleType, parse_i64};
 
 use super::many::reply_labels;
 use super::range::latest_bucket;
-use super::{check_arity, compaction, parse_time, reply_sample, series, wrong_type};
+use super::{ARITY, compaction, parse_time, reply_sample, series, wrong_type};
 
 /// TS.GET key [LATEST].
 pub(super) fn get(context: &mut DataContext<'_>) -> CommandResult {
     let args = context.args;
-    check_arity(args, 2..=3)?;
+    ARITY.check(args, 2..=3)?;
     let last = series(context.data, context.db, args.at(1))?.last();
     let latest = match args.get(2) {
         Some(word) if word.eq_ignore_ascii_case(b"LATEST") => {
@@ -33,7 +33,7 @@ pub(super) fn get(context: &mut DataContext<'_>) -> CommandResult {
 /// TS.INFO key [DEBUG].
 pub(super) fn info(context: &mut DataContext<'_>) -> CommandResult {
     let args = context.args;
-    check_arity(args, 2..=3)?;
+    ARITY.check(args, 2..=3)?;
     let (db, key) = (context.db, args.at(1));
     let found = series(context.data, db, key)?.clone();
     let (data, reply) = (&*context.data, &mut context.reply);
@@ -134,7 +134,7 @@ struct ReadOptions {
 /// TS.READ key from [BLOCK ms samples] [MAX_COUNT samples]: the samples from a time on, waiting for them if it has to.
 pub(super) fn read(context: &mut DataContext<'_>) -> CommandResult {
     let args = context.args;
-    check_arity(args, 3..=8)?;
+    ARITY.check(args, 3..=8)?;
     let last = context
         .data
         .read::<TimeSeries>(context.db, args.at(1))
@@ -195,20 +195,19 @@ fn wait(context: &mut DataContext<'_>, from: u64, ms: u64, exists: bool) -> Resu
 }
 
 impl ReadOptions {
-    fn parse(words: Args<'_>) -> Result<ReadOptions, CommandError> {
+    fn parse(args: Args<'_>) -> Result<ReadOptions, CommandError> {
         let mut options = ReadOptions { count: usize::MAX, block: None };
-        let number = |at: usize, name: &str| {
-            let number = words.get(at).and_then(parse_i64).and_then(|number| u64::try_from(number).ok());
+        let number = |text: Option<&[u8]>, name: &str| {
+            let number = text.and_then(parse_i64).and_then(|number| u64::try_from(number).ok());
             number.ok_or_else(|| CommandError::line(format!("ERR TSDB: Couldn't parse {name}")))
         };
-        let mut at = 0;
-        while let Some(word) = words.get(at) {
-            if word.eq_ignore_ascii_case(b"BLOCK") {
-                options.block = Some((number(at + 1, "BLOCK")?, number(at + 2, "BLOCK")? as usize));
-                at += 3;
-            } else if word.eq_ignore_ascii_case(b"MAX_COUNT") {
-                options.count = number(at + 1, "MAX_COUNT")? as usize;
-                at += 2;
+        let mut args = args.reader_at(0);
+        while !args.is_empty() {
+            if args.take("BLOCK") {
+                options.block =
+                    Some((number(args.next_arg(), "BLOCK")?, number(args.next_arg(), "BLOCK")? as usize));
+            } else if args.take("MAX_COUNT") {
+                options.count = number(args.next_arg(), "MAX_COUNT")? as usize;
             } else {
                 return Err(CommandError::Syntax);
             }

@@ -7,8 +7,8 @@ use squall_store::{
     Added, EncodingLimits, Projection, Quantization, UnitVector, VectorSet, VectorSetOptions, parse_i64,
 };
 
+use super::ARITY;
 use super::vector_argument::{INVALID, parse};
-use super::{check_arity, wrong_arity};
 
 /// M, if the client does not choose it.
 const LINKS_DEFAULT: usize = 16;
@@ -28,12 +28,12 @@ struct AddOptions<'a> {
 }
 
 pub(super) fn vadd(context: &mut DataContext<'_>) -> CommandResult {
-    check_arity(context, 5..=usize::MAX)?;
+    ARITY.check(context.args, 5..)?;
     let args = context.args;
     let reduces = args.at(2).eq_ignore_ascii_case(b"REDUCE");
     let reduced = if reduces { Some(positive(args.at(3)).ok_or(INVALID)?) } else { None };
     let (components, at) = parse(args, if reduces { 4 } else { 2 })?;
-    let Some(name) = args.get(at) else { return Err(wrong_arity(context)) };
+    let Some(name) = args.get(at) else { return Err(ARITY.error(context.args)) };
     let options = AddOptions::parse(args.skip(at + 1))?;
     let (db, key) = (context.db, context.arg(1));
     let existing = match context.data.lookup_no_notify(db, key) {
@@ -137,14 +137,11 @@ impl<'a> AddOptions<'a> {
             attributes: None,
             cas_words: Vec::new(),
         };
-        let mut words = args.iter().enumerate();
-        while let Some((at, word)) = words.next() {
-            let mut value = || {
-                words
-                    .next()
-                    .map(|(_, value)| value)
-                    .ok_or(CommandError::line("ERR invalid option after element"))
-            };
+        let invalid = || CommandError::line("ERR invalid option after element");
+        let mut args = args.reader_at(0);
+        while let Some(word) = args.next_arg() {
+            let at = args.position() - 1;
+            let mut value = || args.next_arg().ok_or_else(invalid);
             match word.to_ascii_uppercase().as_slice() {
                 // The graph is searched at once, so there is nothing to compare later.
                 b"CAS" => options.cas_words.push(at),
@@ -154,7 +151,7 @@ impl<'a> AddOptions<'a> {
                 b"EF" => options.candidates = number_in(value()?, CANDIDATES, "ERR invalid EF")?,
                 b"M" => options.links = number_in(value()?, LINKS, "ERR invalid M")?,
                 b"SETATTR" => options.attributes = Some(value()?),
-                _ => return Err(CommandError::line("ERR invalid option after element")),
+                _ => return Err(invalid()),
             }
         }
         Ok(options)

@@ -3,16 +3,16 @@
 use squall_dataset::{CommandResult, DataContext};
 use squall_store::VectorSet;
 
-use super::check_arity;
+use super::ARITY;
 
 pub(super) fn vrem(context: &mut DataContext<'_>) -> CommandResult {
-    check_arity(context, 3..=3)?;
+    ARITY.check(context.args, 3..=3)?;
     let name = context.arg(2);
     change(context, |set| set.remove(name))
 }
 
 pub(super) fn vsetattr(context: &mut DataContext<'_>) -> CommandResult {
-    check_arity(context, 4..=4)?;
+    ARITY.check(context.args, 4..=4)?;
     let (name, attributes) = (context.arg(2), context.arg(3));
     change(context, |set| set.set_attributes(name, attributes))
 }

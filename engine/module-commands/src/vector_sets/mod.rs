@@ -20,17 +20,6 @@ mod vector_argument;
 
 pub use command_table::COMMANDS;
 
-use squall_dataset::{CommandError, DataContext};
+use squall_dataset::arguments::arity::ArityCheck;
 
-/// Checks the number of arguments, including the name. The dispatcher accepts any.
-fn check_arity(
-    context: &DataContext<'_>,
-    accepted: std::ops::RangeInclusive<usize>,
-) -> Result<(), CommandError> {
-    if accepted.contains(&context.args.len()) { Ok(()) } else { Err(wrong_arity(context)) }
-}
-
-/// The error has the name in capitals, however the client writes it.
-fn wrong_arity(context: &DataContext<'_>) -> CommandError {
-    CommandError::Arity { command: String::from_utf8_lossy(context.arg(0)).to_ascii_uppercase() }
-}
+const ARITY: ArityCheck = ArityCheck::UpperCaseName;

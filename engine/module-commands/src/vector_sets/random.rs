@@ -4,10 +4,10 @@ use squall_dataset::arguments::counts::{RandomCount, parse_random_count};
 use squall_dataset::{CommandError, CommandResult, DataContext};
 use squall_store::VectorSet;
 
-use super::check_arity;
+use super::ARITY;
 
 pub(super) fn vrandmember(context: &mut DataContext<'_>) -> CommandResult {
-    check_arity(context, 2..=3)?;
+    ARITY.check(context.args, 2..=3)?;
     let count = match context.args.get(2) {
         None => None,
         Some(text) => Some(parse_random_count(text).map_err(|error| match error {

@@ -3,7 +3,7 @@
 use squall_dataset::{CommandError, CommandResult, DataContext};
 use squall_store::{VectorSet, parse_i64};
 
-use super::check_arity;
+use super::ARITY;
 
 /// A bound of the range.
 #[derive(Clone, Copy)]
@@ -17,7 +17,7 @@ enum Bound<'a> {
 }
 
 pub(super) fn vrange(context: &mut DataContext<'_>) -> CommandResult {
-    check_arity(context, 4..=5)?;
+    ARITY.check(context.args, 4..=5)?;
     let invalid = CommandError::line("ERR invalid range: use '-', '+', '[element' or '(element'");
     let (Some(start), Some(end)) = (Bound::parse(context.arg(2)), Bound::parse(context.arg(3))) else {
         return Err(invalid);

@@ -3,24 +3,24 @@
 use squall_dataset::{CommandError, CommandResult, DataContext};
 use squall_store::{Match, Quantization, VectorSet};
 
-use super::check_arity;
+use super::ARITY;
 
 pub(super) fn vcard(context: &mut DataContext<'_>) -> CommandResult {
-    check_arity(context, 2..=2)?;
+    ARITY.check(context.args, 2..=2)?;
     let len = vector_set(context)?.map_or(0, VectorSet::len);
     context.reply.integer(len as i64);
     Ok(())
 }
 
 pub(super) fn vdim(context: &mut DataContext<'_>) -> CommandResult {
-    check_arity(context, 2..=2)?;
+    ARITY.check(context.args, 2..=2)?;
     let dim = vector_set(context)?.ok_or(CommandError::line("ERR key does not exist"))?.dim();
     context.reply.integer(dim as i64);
     Ok(())
 }
 
 pub(super) fn vismember(context: &mut DataContext<'_>) -> CommandResult {
-    check_arity(context, 3..=3)?;
+    ARITY.check(context.args, 3..=3)?;
     let name = context.arg(2);
     let is_member = vector_set(context)?.is_some_and(|set| set.contains(name));
     context.reply.boolean(is_member);
@@ -28,7 +28,7 @@ pub(super) fn vismember(context: &mut DataContext<'_>) -> CommandResult {
 }
 
 pub(super) fn vgetattr(context: &mut DataContext<'_>) -> CommandResult {
-    check_arity(context, 3..=3)?;
+    ARITY.check(context.args, 3..=3)?;
     let (db, key, name) = (context.db, context.arg(1), context.arg(2));
     match context.data.read::<VectorSet>(db, key)?.and_then(|set| set.attributes(name)) {
         Some(attributes) => context.reply.bulk(attributes),
@@ -39,7 +39,7 @@ pub(super) fn vgetattr(context: &mut DataContext<'_>) -> CommandResult {
 
 /// VEMB. With RAW: the quantisation, the codes, the length, and with eight bits the range of the codes.
 pub(super) fn vemb(context: &mut DataContext<'_>) -> CommandResult {
-    check_arity(context, 3..=usize::MAX)?;
+    ARITY.check(context.args, 3..)?;
     let (db, key, name) = (context.db, context.arg(1), context.arg(2));
     let is_raw = match (context.args.get(3), context.args.len()) {
         (None, _) => false,
@@ -72,7 +72,7 @@ pub(super) fn vemb(context: &mut DataContext<'_>) -> CommandResult {
 }
 
 pub(super) fn vinfo(context: &mut DataContext<'_>) -> CommandResult {
-    check_arity(context, 2..=2)?;
+    ARITY.check(context.args, 2..=2)?;
     let (db, key) = (context.db, context.arg(1));
     let reply = &mut context.reply;
     let Some(set) = context.data.read::<VectorSet>(db, key)? else {
@@ -102,10 +102,10 @@ pub(super) fn vinfo(context: &mut DataContext<'_>) -> CommandResult {
 
 /// VLINKS: the linked elements of each level, the highest first.
 pub(super) fn vlinks(context: &mut DataContext<'_>) -> CommandResult {
-    check_arity(context, 3..=4)?;
+    ARITY.check(context.args, 3..=4)?;
     let with_scores = context.args.get(3).is_some_and(|word| word.eq_ignore_ascii_case(b"WITHSCORES"));
     if context.args.len() == 4 && !with_scores {
-        return Err(super::wrong_arity(context));
+        return Err(super::ARITY.error(context.args));
     }
     let (db, key, name) = (context.db, context.arg(1), context.arg(2));
     let reply = &mut context.reply;

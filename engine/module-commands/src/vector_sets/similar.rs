@@ -6,8 +6,8 @@ use squall_dataset::{CommandError, CommandResult, DataContext};
 use squall_resp::{Args, Reply};
 use squall_store::{Match, Search, Searchable, UnitVector, VectorSet};
 
+use super::ARITY;
 use super::add::{check_input, wrong_dimension};
-use super::check_arity;
 use super::filter::Filter;
 use super::vector_argument::{INVALID, parse};
 
@@ -31,7 +31,7 @@ struct SimilarOptions {
 }
 
 pub(super) fn vsim(context: &mut DataContext<'_>) -> CommandResult {
-    check_arity(context, 4..=usize::MAX)?;
+    ARITY.check(context.args, 4..)?;
     let (db, key, args, slow_from) = (context.db, context.arg(1), context.args, context.slow_from());
     let Some(set) = context.data.read::<VectorSet>(db, key)? else {
         context.reply.array(0);
@@ -123,9 +123,9 @@ impl SimilarOptions {
             may_use_thread: true,
         };
         let syntax = || CommandError::line("ERR syntax error in VSIM command");
-        let mut words = args.iter();
-        while let Some(word) = words.next() {
-            let mut value = || words.next().ok_or(syntax());
+        let mut args = args.reader_at(0);
+        while let Some(word) = args.next_arg() {
+            let mut value = || args.next_arg().ok_or_else(syntax);
             match word.to_ascii_uppercase().as_slice() {
                 b"WITHSCORES" => options.with_scores = true,
                 b"WITHATTRIBS" => options.with_attributes = true,

@@ -53,7 +53,7 @@ impl Collect {
         let mut words = Words::new(arguments);
         let (mut fields, mut takes_all, mut order, mut limit, mut is_distinct) =
             (Vec::new(), false, Vec::new(), None, false);
-        while let Some(word) = words.word() {
+        while let Some(word) = words.next_arg() {
             match word.to_ascii_uppercase().as_slice() {
                 b"FIELDS" if words.take("*") => takes_all = true,
                 b"FIELDS" => {
@@ -157,7 +157,7 @@ impl Collect {
 
 fn read_order(keys: &[&[u8]], pipeline: &mut Pipeline<'_>) -> Result<Vec<(usize, bool)>> {
     let (mut keys, mut order) = (Words::new(keys), Vec::new());
-    while let Some(written) = keys.word() {
+    while let Some(written) = keys.next_arg() {
         if order.len() == SORT_KEYS_MAX {
             return Err(SearchError::new(format!("SORTBY exceeds maximum of {SORT_KEYS_MAX} fields")));
         }

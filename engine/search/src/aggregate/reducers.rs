@@ -103,7 +103,7 @@ impl Reducer {
         if !is_known {
             return Err(SearchError::about("No such reducer: ", name, ""));
         }
-        let column = column_of(words.word().ok_or_else(missing)?)?;
+        let column = column_of(words.next_arg().ok_or_else(missing)?)?;
         let kind = match upper.as_slice() {
             // Counted exactly, too.
             b"COUNT_DISTINCT" | b"COUNT_DISTINCTISH" => Kind::CountDistinct,
@@ -114,10 +114,10 @@ impl Reducer {
             b"STDDEV" => Kind::Deviation,
             b"TOLIST" => Kind::ToList,
             b"QUANTILE" => {
-                let share = parse_float(words.word().ok_or_else(missing)?);
+                let share = parse_float(words.next_arg().ok_or_else(missing)?);
                 let share = share.filter(|share| (0.0..=1.0).contains(share));
                 // A resolution for estimates may follow.
-                words.word();
+                words.next_arg();
                 Kind::Quantile(
                     share.ok_or_else(|| SearchError::new("Percentage must be between 0.0 and 1.0"))?,
                 )
@@ -132,7 +132,7 @@ impl Reducer {
             _ => Kind::FirstValue(match words.take("BY") {
                 false => None,
                 true => {
-                    let by = column_of(words.word().ok_or_else(missing)?)?;
+                    let by = column_of(words.next_arg().ok_or_else(missing)?)?;
                     Some((by, words.is_descending()))
                 }
             }),

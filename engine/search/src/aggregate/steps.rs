@@ -300,12 +300,12 @@ impl<'i> Pipeline<'i> {
         let fields =
             words.list("LOAD").map_err(|_| bad("LOAD", "Expected the number of fields, and the fields"))?;
         let mut fields = Words::new(fields);
-        while let Some(written) = fields.word() {
+        while let Some(written) = fields.next_arg() {
             let field = match self.needs_prefixes {
                 true => prefixed_name(written, "LOAD")?,
                 false => written.strip_prefix(b"@").unwrap_or(written),
             };
-            let name = if fields.take("AS") { fields.word() } else { Some(field) };
+            let name = if fields.take("AS") { fields.next_arg() } else { Some(field) };
             let name =
                 name.ok_or_else(|| SearchError::new("LOAD path AS name - must be accompanied with NAME"))?;
             let loaded = match field {
@@ -326,7 +326,7 @@ impl<'i> Pipeline<'i> {
         let text = words.text("APPLY/FILTER")?;
         let expression = Expression::parse(text)?;
         let name = match words.take("AS") {
-            true => words.word().ok_or_else(|| SearchError::new("AS needs argument"))?,
+            true => words.next_arg().ok_or_else(|| SearchError::new("AS needs argument"))?,
             false => text,
         };
         let columns = self.columns_of(&expression)?;
@@ -379,7 +379,7 @@ impl<'i> Pipeline<'i> {
         }
         let mut by = Vec::new();
         let mut fields = Words::new(words.list("SORTBY")?);
-        while let Some(written) = fields.word() {
+        while let Some(written) = fields.next_arg() {
             let Some(name) = written.strip_prefix(b"@") else {
                 return Err(SearchError::about("MISSING ASC or DESC after sort field (", written, ")"));
             };

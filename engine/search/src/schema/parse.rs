@@ -18,9 +18,9 @@ impl Definition {
     /// Reads all arguments of FT.CREATE, beginning with its name.
     pub fn parse(command: &[&[u8]]) -> Result<Definition> {
         let mut words = Words::new(command);
-        words.word();
+        words.next_arg();
         let mut definition = Definition {
-            name: words.word().unwrap_or_default().to_vec(),
+            name: words.next_arg().unwrap_or_default().to_vec(),
             kind: DocumentKind::Hash,
             prefixes: Vec::new(),
             filter: None,
@@ -39,7 +39,7 @@ impl Definition {
             commands: vec![command.iter().map(|word| word.to_vec()).collect()],
         };
         while !words.take("SCHEMA") {
-            let Some(word) = words.word() else { return Err(SearchError::new("No schema found")) };
+            let Some(word) = words.next_arg() else { return Err(SearchError::new("No schema found")) };
             definition.read_option(word, &mut words)?;
         }
         if definition.prefixes.is_empty() {
@@ -67,8 +67,8 @@ impl Definition {
     /// Reads all arguments of FT.ALTER, and adds its fields.
     pub fn alter(&mut self, command: &[&[u8]]) -> Result<()> {
         let mut words = Words::new(command);
-        words.word();
-        words.word();
+        words.next_arg();
+        words.next_arg();
         words.take("SKIPINITIALSCAN");
         if !words.take("SCHEMA") {
             return Err(SearchError::new("ALTER must be followed by SCHEMA"));
@@ -142,13 +142,13 @@ impl Definition {
     }
 
     fn read_fields(&mut self, words: &mut Words<'_>) -> Result<()> {
-        while let Some(source) = words.word() {
+        while let Some(source) = words.next_arg() {
             let mut name = source;
             if words.take("AS") {
-                name = words.word().ok_or_else(|| SearchError::new("AS requires an argument"))?;
+                name = words.next_arg().ok_or_else(|| SearchError::new("AS requires an argument"))?;
             }
             let source = self.source(source, name)?;
-            let Some(kind) = words.word() else {
+            let Some(kind) = words.next_arg() else {
                 return Err(SearchError::about("Field `", name, "` does not have a type"));
             };
             let kind = self.read_kind(kind, name, words)?;
@@ -226,7 +226,8 @@ impl TextOptions {
         } else if words.take("WEIGHT") {
             self.weight = words.float("weight").map_err(|_| crate::words::wrong_kind("weight"))?;
         } else if words.take("PHONETIC") {
-            let matcher = words.word().ok_or_else(|| SearchError::new("PHONETIC requires an argument"))?;
+            let matcher =
+                words.next_arg().ok_or_else(|| SearchError::new("PHONETIC requires an argument"))?;
             if ![&b"dm:en"[..], b"dm:fr", b"dm:pt", b"dm:es"].contains(&matcher) {
                 return Err(SearchError::new(PHONETIC_FORMAT));
             }
@@ -244,7 +245,7 @@ impl TagOptions {
     /// Reads one option. False if none follows.
     fn read(&mut self, words: &mut Words<'_>) -> Result<bool> {
         if words.take("SEPARATOR") {
-            self.separator = match words.word() {
+            self.separator = match words.next_arg() {
                 Some(&[separator]) => Some(separator),
                 Some(word) => {
                     return Err(SearchError::about(

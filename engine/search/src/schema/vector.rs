@@ -135,7 +135,7 @@ impl VectorOptions {
         let mut given = Given::default();
         for read in (0..count).step_by(2) {
             let name = words
-                .word()
+                .next_arg()
                 .ok_or_else(|| SearchError::new(format!("Expected {count} parameters but got {read}")))?;
             options.read(name, words, &mut given)?;
         }

@@ -77,7 +77,7 @@ fn rows(view: &IndexView<'_>, query: &str, steps: &str) -> Vec<Vec<(Vec<u8>, Val
     let words: Vec<&[u8]> = steps.split(' ').map(str::as_bytes).collect();
     let bounds = Bounds { rows_max: usize::MAX, groups_max: usize::MAX };
     let (mut words, mut pipeline) = (Words::new(&words), Pipeline::new(view.index, Vec::new(), bounds));
-    while let Some(word) = words.word() {
+    while let Some(word) = words.next_arg() {
         assert_eq!(pipeline.read(word, &mut words), Ok(true));
     }
     let (query, request) = read(view, query);
