@@ -1,8 +1,5 @@
-//! Commands and categories that Redis and its modules have and this server lacks. Rules about them are accepted and
+//! Commands that Redis and its modules have and this server lacks. Rules about them are accepted and
 //! kept, so that users move in with all their rules, and out again. They allow nothing.
-
-const CATEGORIES: &[&str] =
-    &["array", "bloom", "cms", "cuckoo", "json", "search", "tdigest", "timeseries", "topk"];
 
 /// Names without their subcommands. Where the table of commands has one, it is found there first.
 const COMMANDS: &[&str] = &["bitrangeintarray"];
@@ -10,10 +7,6 @@ const COMMANDS: &[&str] = &["bitrangeintarray"];
 /// What the commands of modules begin with.
 const MODULES: &[&str] =
     &["bf.", "cf.", "cms.", "ft.", "json.", "search.", "tdigest.", "timeseries.", "topk.", "ts."];
-
-pub(super) fn is_category(name: &[u8]) -> bool {
-    CATEGORIES.iter().any(|known| known.as_bytes() == name)
-}
 
 /// Whether it is such a command, or a subcommand of one. `name` is in lower case.
 pub(super) fn is_command(name: &str) -> bool {

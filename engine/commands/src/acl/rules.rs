@@ -180,10 +180,6 @@ impl Selector {
 
     fn apply_category(&mut self, rule: &[u8]) -> Result<(), RuleError> {
         let (allowed, name) = (rule[0] == b'+', &rule[2..]);
-        if absent::is_category(name) && Category::by_name(name).is_none() {
-            self.record_rule(&format!("@{}", String::from_utf8_lossy(name)), allowed);
-            return Ok(());
-        }
         let category = Category::by_name(name).ok_or(UNKNOWN)?;
         for row in CommandTable::shared().rows() {
             if row.command.all_categories().has(category) {

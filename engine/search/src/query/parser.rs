@@ -174,14 +174,17 @@ impl Parser<'_> {
     fn any(&mut self) -> Result<Tree> {
         self.deeper(|parser| match parser.dialect {
             1 => parser.all_in_dialect_1(&[]),
-            _ => {
-                let mut parts = vec![parser.all()?];
-                while parser.take(b'|') {
-                    parts.push(parser.all()?);
-                }
-                Ok(Tree::any_of(parts))
-            }
+            _ => parser.alternatives(Self::all, None),
         })
+    }
+
+    /// Reads operands that `|` separates. They end before one that begins with the token `end`.
+    fn alternatives(&mut self, operand: fn(&mut Self) -> Result<Tree>, end: Option<Kind>) -> Result<Tree> {
+        let mut either = vec![operand(self)?];
+        while Some(self.kind_after(1)) != end && self.take(b'|') {
+            either.push(operand(self)?);
+        }
+        Ok(Tree::any_of(either))
     }
 
     fn all(&mut self) -> Result<Tree> {
@@ -234,11 +237,7 @@ impl Parser<'_> {
     fn all_in_dialect_1(&mut self, ends: &[Kind]) -> Result<Tree> {
         let mut parts = Vec::new();
         loop {
-            let mut either = vec![self.run_or_part()?];
-            while self.take(b'|') {
-                either.push(self.run_or_part()?);
-            }
-            parts.push(Tree::any_of(either));
+            parts.push(self.alternatives(Self::run_or_part, None)?);
             if !self.begins_part() || ends.contains(&self.kind()) {
                 return Ok(Tree::all_of(parts));
             }
@@ -247,11 +246,7 @@ impl Parser<'_> {
 
     /// They end before another field.
     fn alternatives_in_field(&mut self) -> Result<Tree> {
-        let mut either = vec![self.run_or_part()?];
-        while self.kind_after(1) != Kind::Field && self.take(b'|') {
-            either.push(self.run_or_part()?);
-        }
-        Ok(Tree::any_of(either))
+        self.alternatives(Self::run_or_part, Some(Kind::Field))
     }
 
     fn run_or_part(&mut self) -> Result<Tree> {
