@@ -113,6 +113,6 @@ fn scan(context: &mut DataContext<'_>) -> CommandResult {
     Ok(())
 }
 
-fn check_protection(word: &[u8]) -> CommandResult {
-    if word.eq_ignore_ascii_case(NO_EVICT.as_bytes()) { Ok(()) } else { Err(CommandError::Syntax) }
+fn check_protection(arg: &[u8]) -> CommandResult {
+    if arg.eq_ignore_ascii_case(NO_EVICT.as_bytes()) { Ok(()) } else { Err(CommandError::Syntax) }
 }

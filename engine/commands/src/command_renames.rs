@@ -72,8 +72,8 @@ impl CommandRenames {
 }
 
 fn replace_name(original: &[u8], args: Args<'_>) -> OwnedArgs {
-    let words: Vec<&[u8]> = std::iter::once(original).chain(args.iter().skip(1)).collect();
-    OwnedArgs::from_slices(&words)
+    let arguments: Vec<&[u8]> = std::iter::once(original).chain(args.iter().skip(1)).collect();
+    OwnedArgs::from_slices(&arguments)
 }
 
 impl Engine {

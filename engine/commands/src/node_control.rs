@@ -83,7 +83,7 @@ pub trait ReplicationControl {
         primary: Option<(String, u16)>,
         reply: &mut Reply<'_>,
     ) -> CommandResult;
-    /// `FAILOVER`: hand over the primary's role to a replica, or abort the failover that is in progress.
+    /// `FAILOVER`: a planned failover to a replica, or abort the failover that is in progress.
     fn failover(
         &mut self,
         engine: &mut Engine,

@@ -59,7 +59,7 @@ impl SlowReads {
 }
 
 impl Engine {
-    /// Whether [`Engine::take_slow_read`] has something. As many reads run at once as `io-threads` says.
+    /// Whether [`Engine::take_slow_read`] has something. As many reads run concurrently as `io-threads` says.
     #[inline]
     pub fn may_start_slow_read(&self) -> bool {
         !self.slow_reads.waiting.is_empty() && self.slow_reads.running < self.config.io_threads

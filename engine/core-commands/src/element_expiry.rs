@@ -59,9 +59,9 @@ enum Condition {
 }
 
 impl Condition {
-    fn named(word: &[u8]) -> Option<Condition> {
+    fn named(arg: &[u8]) -> Option<Condition> {
         one_of(
-            word,
+            arg,
             &[("NX", Condition::Nx), ("XX", Condition::Xx), ("GT", Condition::Gt), ("LT", Condition::Lt)],
         )
     }
@@ -151,10 +151,10 @@ fn parse_condition_and_elements<'a>(
 ) -> Result<(Condition, Args<'a>), CommandError> {
     let (mut condition, mut has_several, mut elements) = (None, false, None);
     let mut args = args.reader_at(3);
-    while let Some(word) = args.next_arg() {
-        if let Some(named) = Condition::named(word) {
+    while let Some(arg) = args.next_arg() {
+        if let Some(named) = Condition::named(arg) {
             has_several |= condition.replace(named).is_some_and(|before| before != named);
-        } else if names.is_keyword(word) {
+        } else if names.is_keyword(arg) {
             if elements.is_none() && args.len() < 2 {
                 return Err(names.list_is_empty());
             }
@@ -163,7 +163,7 @@ fn parse_condition_and_elements<'a>(
                 return Err(names.list_is_repeated());
             }
         } else {
-            return Err(unknown_argument(word));
+            return Err(unknown_argument(arg));
         }
     }
     let elements = elements.ok_or_else(|| names.list_is_missing())?;
@@ -178,15 +178,15 @@ fn check_type<T: Elements>(context: &mut DataContext<'_>) -> CommandResult {
     T::look_up(context.data, context.db, context.args.at(1), context.args.first(0)).map(drop)
 }
 
-/// Propagates `words`, followed by the list of the elements, instead of the current command.
+/// Propagates `args`, followed by the list of the elements, instead of the current command.
 pub(crate) fn propagate_elements<T: Elements>(
     context: &mut DataContext<'_>,
-    words: &[&[u8]],
+    args: &[&[u8]],
     elements: &[&[u8]],
 ) {
     let mut digits = itoa::Buffer::new();
     let head = [T::NAMES.keyword.as_bytes(), digits.format(elements.len()).as_bytes()];
-    context.data.propagation.replace(&[words, &head, elements].concat());
+    context.data.propagation.replace(&[args, &head, elements].concat());
 }
 
 /// Counts a change, publishes the event and propagates the removal of elements.

@@ -81,10 +81,10 @@ impl<'a> ScanOptions<'a> {
 }
 
 /// Options without a value, with the command that accepts them.
-fn flag_option(word: &[u8]) -> Option<(&'static str, &'static str, ScanTarget)> {
+fn flag_option(arg: &[u8]) -> Option<(&'static str, &'static str, ScanTarget)> {
     let options =
         [("NOVALUES", "HSCAN", ScanTarget::HashFields), ("NOSCORES", "ZSCAN", ScanTarget::SortedSetMembers)];
-    options.into_iter().find(|(option, ..)| word.eq_ignore_ascii_case(option.as_bytes()))
+    options.into_iter().find(|(option, ..)| arg.eq_ignore_ascii_case(option.as_bytes()))
 }
 
 /// Parses a cursor. Like Redis, accepts leading blanks and a plus sign.

@@ -9,11 +9,11 @@ use squall_store::Entry;
 use squall_store::access_clock::{self, AccessClock};
 
 /// LFU counter of a new key. It is above zero so that a new key is not the first one evicted.
-pub const LFU_COUNTER_START: u8 = 5;
+pub(crate) const LFU_COUNTER_START: u8 = 5;
 
 /// Records that the entry was read. Under an LRM policy only changes count as uses.
 #[inline]
-pub fn touch_read(entry: &Entry, config: &Config, now: Now, rng: &mut impl Rng) {
+pub(crate) fn touch_read(entry: &Entry, config: &Config, now: Now, rng: &mut impl Rng) {
     if !matches!(config.maxmemory_policy, EvictionPolicy::AllKeysLrm | EvictionPolicy::VolatileLrm) {
         touch(entry, config, now, rng);
     }
@@ -41,7 +41,7 @@ pub fn lfu_access(counter: u8, now: Now) -> u32 {
 }
 
 /// The access word of an entry created at `now`.
-pub fn initial_access(config: &Config, now: Now) -> u32 {
+pub(crate) fn initial_access(config: &Config, now: Now) -> u32 {
     match config.maxmemory_policy {
         EvictionPolicy::AllKeysLfu | EvictionPolicy::VolatileLfu => lfu_access(LFU_COUNTER_START, now),
         _ => lru_clock(now),

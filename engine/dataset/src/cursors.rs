@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use squall_clock::Mono;
 use squall_search::aggregate::Rows;
-use squall_search::{Result, Words};
+use squall_search::{Result, SearchArgs};
 
 const ROWS_DEFAULT: usize = 1000;
 
@@ -28,13 +28,13 @@ pub struct CursorOptions {
 
 impl CursorOptions {
     /// Reads what may follow `WITHCURSOR`.
-    pub fn parse(words: &mut Words<'_>, idle_max_ms: u64) -> Result<CursorOptions> {
+    pub fn parse(args: &mut SearchArgs<'_>, idle_max_ms: u64) -> Result<CursorOptions> {
         let mut options = CursorOptions { count: ROWS_DEFAULT, idle_max_ms };
         loop {
-            if words.take("COUNT") {
-                options.count = words.positive("COUNT")?;
-            } else if words.take("MAXIDLE") {
-                options.idle_max_ms = (words.positive("MAXIDLE")? as u64).min(idle_max_ms);
+            if args.take("COUNT") {
+                options.count = args.positive("COUNT")?;
+            } else if args.take("MAXIDLE") {
+                options.idle_max_ms = (args.positive("MAXIDLE")? as u64).min(idle_max_ms);
             } else {
                 return Ok(options);
             }

@@ -41,8 +41,8 @@ impl Dataset {
     pub fn adopt_indexes(&mut self, commands: &[Vec<Vec<u8>>]) -> Result<(), String> {
         self.indexes.clear();
         for command in commands {
-            let words: Vec<&[u8]> = command.iter().map(Vec::as_slice).collect();
-            self.indexes.apply(&words).map_err(|fault| format!("a definition of an index: {fault}"))?;
+            let args: Vec<&[u8]> = command.iter().map(Vec::as_slice).collect();
+            self.indexes.apply(&args).map_err(|error| format!("a definition of an index: {error}"))?;
         }
         self.rebuild_indexes();
         Ok(())

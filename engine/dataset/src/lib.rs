@@ -101,7 +101,7 @@ pub struct Dataset {
     pub stats: DataStats,
     /// Why nothing may be written now.
     pub write_holds: WriteHolds,
-    /// Slots being imported as a whole. Their keys are not visible before the import is complete.
+    /// Slots that an atomic slot migration is importing. Their keys are not visible before the import is complete.
     pub hidden_slots: BTreeSet<Slot>,
     /// What finds documents by their contents.
     pub indexes: Indexes,
@@ -218,7 +218,7 @@ impl Dataset {
         matches!(self.config.maxmemory_policy, EvictionPolicy::AllKeysLfu | EvictionPolicy::VolatileLfu)
     }
 
-    /// Whether the key belongs to a slot that is being imported as a whole.
+    /// Whether the key belongs to a slot that an atomic slot migration is importing.
     pub fn is_in_hidden_slot(&self, key: &[u8]) -> bool {
         !self.hidden_slots.is_empty() && self.hidden_slots.contains(&squall_store::slot_of(key))
     }

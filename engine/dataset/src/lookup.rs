@@ -84,7 +84,7 @@ impl Dataset {
     }
 
     /// Removes a key and returns its value. Does not count a change.
-    pub fn remove_live(&mut self, db: usize, key: &[u8]) -> Option<Removed> {
+    pub(crate) fn remove_live(&mut self, db: usize, key: &[u8]) -> Option<Removed> {
         if self.expire_if_needed(db, key) { None } else { self.keyspace.db_mut(db).remove(key) }
     }
 

@@ -126,9 +126,9 @@ impl Propagation {
     }
 
     /// Appends a record of a site to the stream. It names its databases itself.
-    pub(crate) fn append_record(&mut self, words: &[&[u8]]) {
+    pub(crate) fn append_record(&mut self, args: &[&[u8]]) {
         self.write_select(self.last_db);
-        encode_command(&mut self.stream, words.iter().copied());
+        encode_command(&mut self.stream, args.iter().copied());
         self.stream_commands += 1;
     }
 

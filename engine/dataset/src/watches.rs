@@ -65,7 +65,7 @@ impl Watches {
     }
 
     /// Marks the watches of a key as failed. `exists` returns whether the key exists after the change.
-    pub fn mark_changed(&mut self, db: usize, key: &[u8], exists: impl FnOnce() -> bool) {
+    pub(crate) fn mark_changed(&mut self, db: usize, key: &[u8], exists: impl FnOnce() -> bool) {
         let Some(watchers) = self.by_key[db].get(key) else { return };
         let exists = exists();
         break_where(&mut self.by_client, watchers, |was_absent| exists || !was_absent);
@@ -73,7 +73,7 @@ impl Watches {
 
     /// Marks the watches of changed keys in `db` as failed. `changes` gets a key and whether it was absent
     /// when its client called WATCH.
-    pub fn mark_changed_where(&mut self, db: usize, changes: impl Fn(&[u8], bool) -> bool) {
+    pub(crate) fn mark_changed_where(&mut self, db: usize, changes: impl Fn(&[u8], bool) -> bool) {
         for (key, watchers) in &self.by_key[db] {
             break_where(&mut self.by_client, watchers, |was_absent| changes(key, was_absent));
         }

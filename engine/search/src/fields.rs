@@ -4,12 +4,12 @@ use squall_clock::UnixMs;
 use squall_store::Db;
 use squall_store::document::{JsonValue, Number, View, print};
 
+use crate::arguments::parse_float;
 use crate::index::{Column, DocumentView, FieldValues, bytes_of, number_of};
 use crate::query::Dialect;
 use crate::schema::{Definition, DocumentKind, FieldKind, Source};
 use crate::value::{JsonMatches, Value};
 use crate::view::IndexView;
-use crate::words::parse_float;
 
 /// Names and values, as a reply has them.
 pub type Fields = Vec<(Vec<u8>, Value)>;

@@ -3,7 +3,7 @@
 
 use std::ops::RangeInclusive;
 
-use crate::words::parse_float;
+use crate::arguments::parse_float;
 
 const LATITUDE_MAX: f64 = 85.051_128_78;
 const LONGITUDE_MAX: f64 = 180.0;

@@ -355,7 +355,7 @@ impl Indexes {
     }
 
     /// For tests: the first line in which an index, as the next query would see it, differs from one that is built afresh. It
-    /// changes nothing. Indexes that may lack documents are passed over.
+    /// changes nothing. Indexes that may lack documents are ignored.
     pub fn difference_from_fresh(&self, snapshot: &Snapshot<'_>) -> Option<String> {
         let skips =
             |words: &Vec<Vec<u8>>| words.iter().any(|word| word.eq_ignore_ascii_case(b"SKIPINITIALSCAN"));

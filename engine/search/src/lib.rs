@@ -13,6 +13,7 @@
 #![allow(clippy::len_without_is_empty, reason = "an index without documents is no special case")]
 
 pub mod aggregate;
+mod arguments;
 mod error;
 pub mod execute;
 mod fields;
@@ -33,8 +34,8 @@ pub mod text;
 mod value;
 mod vectors;
 mod view;
-mod words;
 
+pub use arguments::{SearchArgs, bad, parse_float};
 pub use error::{Result, SearchError};
 pub use fields::{Fields, JsonForm, Property, Snapshot};
 pub use highlight::{Marks, SoughtWords, Summary};
@@ -45,4 +46,3 @@ pub use spelling::{NearWords, WordLists};
 pub use value::{JsonMatches, Value, format_number};
 pub use vectors::Neighbour;
 pub use view::{IndexView, KeyFilter};
-pub use words::{Words, bad, parse_float};

@@ -4,8 +4,8 @@ use std::cmp::Ordering;
 
 use serde::{Deserialize, Deserializer, Serialize};
 
+use crate::arguments::parse_float;
 use crate::postings::put_varint;
-use crate::words::parse_float;
 
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 pub enum Value {

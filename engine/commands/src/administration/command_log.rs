@@ -20,7 +20,7 @@ pub struct LoggedCommand {
     /// Microseconds for slow commands, bytes for large ones.
     pub amount: u64,
     pub arguments: Vec<Vec<u8>>,
-    /// How many words the command had. The entry may have fewer.
+    /// How many arguments the command had. The entry may have fewer.
     pub words: usize,
     pub peer: String,
     pub client_name: Vec<u8>,
@@ -162,9 +162,9 @@ impl Log {
 }
 
 fn truncated_arguments(row: &Row, args: Args<'_>, config: &Config) -> Vec<Vec<u8>> {
-    let words_max = config.slowlog_entry_words_max as usize;
+    let args_max = config.slowlog_entry_words_max as usize;
     let bytes_max = usize::try_from(config.slowlog_entry_word_bytes_max).unwrap_or(usize::MAX);
-    let kept = if args.len() > words_max { words_max - 1 } else { args.len() };
+    let kept = if args.len() > args_max { args_max - 1 } else { args.len() };
     let word = |index: usize| {
         let arg = args.at(index);
         if is_secret(row, args, index) {
@@ -298,13 +298,13 @@ fn count(word: &[u8]) -> Result<usize, CommandError> {
     }
 }
 
-/// `has_words`: whether entries end with the number of words, as in Redis. Valkey's COMMANDLOG has none.
-fn show(context: &mut Context<'_>, name: &[u8], count: usize, has_words: bool) -> CommandResult {
+/// `has_argument_count`: whether entries end with the number of arguments, as in Redis. Valkey's COMMANDLOG has none.
+fn show(context: &mut Context<'_>, name: &[u8], count: usize, has_argument_count: bool) -> CommandResult {
     let log = context.engine.command_log.by_type(name)?;
     let reply = &mut context.reply;
     reply.array(log.len().min(count));
     for entry in log.iter().take(count) {
-        reply.array(if has_words { 7 } else { 6 });
+        reply.array(if has_argument_count { 7 } else { 6 });
         reply.integer(entry.id as i64);
         reply.integer(entry.unix_seconds as i64);
         reply.integer(entry.amount as i64);
@@ -314,7 +314,7 @@ fn show(context: &mut Context<'_>, name: &[u8], count: usize, has_words: bool) -
         }
         reply.bulk_str(&entry.peer);
         reply.bulk(&entry.client_name);
-        if has_words {
+        if has_argument_count {
             reply.integer(entry.words as i64);
         }
     }

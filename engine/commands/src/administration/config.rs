@@ -61,12 +61,12 @@ fn get(context: &mut Context<'_>) -> CommandResult {
 }
 
 fn set(context: &mut Context<'_>) -> CommandResult {
-    let words = context.args.skip(2);
-    if !words.len().is_multiple_of(2) {
+    let args = context.args.skip(2);
+    if !args.len().is_multiple_of(2) {
         return Err(CommandError::Arity { command: "config|set".into() });
     }
     let pairs: Vec<(&[u8], &[u8])> =
-        (0..words.len()).step_by(2).map(|i| (words.at(i), words.at(i + 1))).collect();
+        (0..args.len()).step_by(2).map(|i| (args.at(i), args.at(i + 1))).collect();
     let Context { engine, session, node, .. } = context;
     if let Some(limit) = exceeded_file_limit(engine, &pairs) {
         let reason = format!("the limit on open files leaves room for {limit} clients");

@@ -85,8 +85,8 @@ fn debug(context: &mut Context<'_>) -> CommandResult {
     if !Config::is_permitted(context.engine.config.enable_debug_command, context.session.is_local()) {
         return Err(CommandError::line(NOT_ALLOWED));
     }
-    let words = context.args.len();
-    match (context.arg(1).to_ascii_lowercase().as_slice(), words) {
+    let args = context.args.len();
+    match (context.arg(1).to_ascii_lowercase().as_slice(), args) {
         (b"help", 2) => help(context),
         (b"digest", 2) => digest(context),
         (b"digest-value", _) => digest_value(context),
@@ -167,9 +167,9 @@ fn hex(bytes: &[u8]) -> String {
 
 /// `DEBUG RELOAD [MERGE] [NOFLUSH] [NOSAVE]`. What is loaded is what was there, so the options only decide about errors.
 fn reload(context: &mut Context<'_>) -> CommandResult {
-    let has = |wanted: &[u8]| context.args.iter().skip(2).any(|word| word.eq_ignore_ascii_case(wanted));
+    let has = |wanted: &[u8]| context.args.iter().skip(2).any(|arg| arg.eq_ignore_ascii_case(wanted));
     let known: [&[u8]; 3] = [b"merge", b"noflush", b"nosave"];
-    if context.args.iter().skip(2).any(|word| !known.iter().any(|known| word.eq_ignore_ascii_case(known))) {
+    if context.args.iter().skip(2).any(|arg| !known.iter().any(|known| arg.eq_ignore_ascii_case(known))) {
         return Err(CommandError::line(
             "ERR DEBUG RELOAD only supports the MERGE, NOFLUSH and NOSAVE options.",
         ));
@@ -297,8 +297,8 @@ fn populate(context: &mut Context<'_>) -> CommandResult {
 }
 
 fn replicate(context: &mut Context<'_>) -> CommandResult {
-    let words: Vec<&[u8]> = context.args.skip(2).iter().collect();
-    context.engine.data.propagation.replace_for_replicas(&words);
+    let args: Vec<&[u8]> = context.args.skip(2).iter().collect();
+    context.engine.data.propagation.replace_for_replicas(&args);
     context.reply.ok();
     Ok(())
 }

@@ -182,12 +182,12 @@ fn start(context: &mut Context<'_>) -> CommandResult {
     };
     let mut args = context.args.reader_at(2);
     read_metrics(&mut args, &mut hot)?;
-    while let Some(word) = args.next_arg() {
+    while let Some(arg) = args.next_arg() {
         let text = args.value()?;
         let number = |range: std::ops::RangeInclusive<i64>, error: &'static str| {
             parse_i64(text).filter(|number| range.contains(number)).ok_or(CommandError::line(error))
         };
-        match word.to_ascii_uppercase().as_slice() {
+        match arg.to_ascii_uppercase().as_slice() {
             b"COUNT" => {
                 hot.shown = number(1..=SHOWN_KEYS_MAX, "ERR COUNT must be between 1 and 64")? as usize
             }

@@ -97,7 +97,7 @@ pub fn all_sections(engine: &Engine, node: &dyn NodeControl) -> String {
 
 fn info(context: &mut Context<'_>) -> CommandResult {
     let wanted: Vec<Vec<u8>> = context.args.iter().skip(1).map(<[u8]>::to_ascii_lowercase).collect();
-    let named = |name: &str| wanted.iter().any(|word| word == name.as_bytes());
+    let named = |name: &str| wanted.iter().any(|arg| arg == name.as_bytes());
     let every = named("all") || named("everything");
     let defaults = wanted.is_empty() || named("default");
     let source = InfoSource { engine: context.engine, node: context.node, caller: Some(context.session) };

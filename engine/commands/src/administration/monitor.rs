@@ -61,9 +61,9 @@ pub(crate) fn is_secret(row: &Row, args: Args<'_>, index: usize) -> bool {
 }
 
 /// Appends an argument in double quotes, escaped as in `redis-cli`.
-pub(crate) fn push_quoted(line: &mut String, word: &[u8]) {
+pub(crate) fn push_quoted(line: &mut String, arg: &[u8]) {
     line.push('"');
-    for &byte in word {
+    for &byte in arg {
         match byte {
             b'\\' | b'"' => line.extend(['\\', char::from(byte)]),
             b'\n' => line.push_str("\\n"),

@@ -140,8 +140,8 @@ fn lastsave(context: &mut Context<'_>) -> CommandResult {
 
 fn shutdown(context: &mut Context<'_>) -> CommandResult {
     let mut options = ShutdownOptions::default();
-    for word in context.args.iter().skip(1) {
-        match word.to_ascii_lowercase().as_slice() {
+    for arg in context.args.iter().skip(1) {
+        match arg.to_ascii_lowercase().as_slice() {
             b"save" if options.save != Some(false) => options.save = Some(true),
             b"nosave" if options.save != Some(true) => options.save = Some(false),
             b"now" => options.now = true,

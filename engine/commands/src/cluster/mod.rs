@@ -282,9 +282,9 @@ impl Engine {
     }
 
     /// Propagates a command that no client has sent.
-    pub fn propagate_own_command(&mut self, words: &[&[u8]]) {
+    pub fn propagate_own_command(&mut self, args: &[&[u8]]) {
         self.data.propagation.set_muted(false);
-        self.data.propagation.add(0, words);
+        self.data.propagation.add(0, args);
         self.data.propagation.finish_request();
     }
 

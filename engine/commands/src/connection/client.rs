@@ -291,7 +291,7 @@ fn reply(context: &mut Context<'_>) -> CommandResult {
 
 /// Replicas do not redirect clients, so `redirect` has no effect here.
 fn capa(context: &mut Context<'_>) -> CommandResult {
-    if context.args.iter().skip(2).any(|word| word.eq_ignore_ascii_case(b"redirect")) {
+    if context.args.iter().skip(2).any(|arg| arg.eq_ignore_ascii_case(b"redirect")) {
         context.session.supports_redirect = true;
     }
     context.reply.ok();

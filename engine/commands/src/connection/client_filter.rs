@@ -77,9 +77,9 @@ impl Filter {
         wrong_id: &'static str,
     ) -> Result<Filter, CommandError> {
         let kills = filter.skip_caller;
-        let ends_ids = |word: &[u8]| match kills {
-            true => squall_store::parse_i64(word).is_none(),
-            false => is_condition(word),
+        let ends_ids = |arg: &[u8]| match kills {
+            true => squall_store::parse_i64(arg).is_none(),
+            false => is_condition(arg),
         };
         let mut args = args.reader_at(2);
         while let Some(name) = args.next_arg() {
@@ -93,7 +93,7 @@ impl Filter {
             let wanted = if positive_name == b"id" {
                 let mut ids = BTreeSet::from([id(value, wrong_id)?]);
                 // An option may have several values. They end at the next option.
-                while args.peek().is_some_and(|word| !ends_ids(word)) {
+                while args.peek().is_some_and(|arg| !ends_ids(arg)) {
                     ids.insert(id(args.value()?, wrong_id)?);
                 }
                 Criterion::Ids(ids)
@@ -158,9 +158,9 @@ const CONDITIONS: [&[u8]; 15] = [
 /// The letters that CLIENT LIST can show as flags.
 const FLAGS: &[u8] = b"SMOPtRBbxdcruUAeTIiN";
 
-fn is_condition(word: &[u8]) -> bool {
-    let word = word.to_ascii_lowercase();
-    CONDITIONS.contains(&word.strip_prefix(b"not-").unwrap_or(&word))
+fn is_condition(arg: &[u8]) -> bool {
+    let arg = arg.to_ascii_lowercase();
+    CONDITIONS.contains(&arg.strip_prefix(b"not-").unwrap_or(&arg))
 }
 
 impl Criterion {
@@ -225,8 +225,8 @@ impl Criterion {
     }
 }
 
-fn id(word: &[u8], wrong: &'static str) -> Result<ClientId, CommandError> {
-    positive(word).map(ClientId).ok_or(CommandError::line(wrong))
+fn id(arg: &[u8], wrong: &'static str) -> Result<ClientId, CommandError> {
+    positive(arg).map(ClientId).ok_or(CommandError::line(wrong))
 }
 
 fn unknown_in_filter(option: &str, value: &[u8]) -> CommandError {
@@ -234,13 +234,13 @@ fn unknown_in_filter(option: &str, value: &[u8]) -> CommandError {
     CommandError::line(format!("ERR Unknown {option} found in the provided filter: {value}"))
 }
 
-fn yes_or_no(word: &[u8]) -> Result<bool, CommandError> {
-    one_of(word, &[("YES", true), ("NO", false)]).ok_or(CommandError::Syntax)
+fn yes_or_no(arg: &[u8]) -> Result<bool, CommandError> {
+    one_of(arg, &[("YES", true), ("NO", false)]).ok_or(CommandError::Syntax)
 }
 
-fn seconds(word: &[u8], name: &str) -> Result<u64, CommandError> {
+fn seconds(arg: &[u8], name: &str) -> Result<u64, CommandError> {
     let wrong = || CommandError::line(format!("ERR {name} is not an integer or out of range"));
-    let seconds = squall_store::parse_i64(word).ok_or_else(wrong)?;
+    let seconds = squall_store::parse_i64(arg).ok_or_else(wrong)?;
     let seconds = u64::try_from(seconds).ok().filter(|&seconds| seconds > 0);
     seconds.ok_or_else(|| CommandError::line(format!("ERR {name} should be greater than 0")))
 }
@@ -264,6 +264,6 @@ fn client_type(name: &[u8]) -> Result<ClientType, CommandError> {
     }
 }
 
-fn positive(word: &[u8]) -> Option<u64> {
-    squall_store::parse_i64(word).and_then(|number| u64::try_from(number).ok()).filter(|&number| number > 0)
+fn positive(arg: &[u8]) -> Option<u64> {
+    squall_store::parse_i64(arg).and_then(|number| u64::try_from(number).ok()).filter(|&number| number > 0)
 }

@@ -7,14 +7,14 @@ use crate::{CommandError, CommandResult, Context};
 pub(super) fn list(context: &mut Context<'_>) -> CommandResult {
     let (mut with_code, mut pattern) = (false, None);
     let mut args = context.args.reader_at(2);
-    while let Some(word) = args.peek() {
+    while let Some(arg) = args.peek() {
         if !with_code && args.take("WITHCODE") {
             with_code = true;
         } else if pattern.is_none() && args.take("LIBRARYNAME") {
             pattern =
                 Some(args.next_arg().ok_or(CommandError::line("ERR library name argument was not given"))?);
         } else {
-            return Err(CommandError::Bytes([b"ERR Unknown argument ", word].concat()));
+            return Err(CommandError::Bytes([b"ERR Unknown argument ", arg].concat()));
         }
     }
     let libraries = &context.engine.scripts.libraries.by_name;
@@ -76,8 +76,8 @@ pub(super) fn stats(context: &mut Context<'_>) -> CommandResult {
             reply.bulk_str("command");
             let command = run.command.as_args();
             reply.array(command.len());
-            for word in command {
-                reply.bulk(word);
+            for arg in command {
+                reply.bulk(arg);
             }
             reply.bulk_str("duration_ms");
             reply.integer(engine.data.now.mono.since(run.started.mono).as_millis() as i64);

@@ -66,8 +66,8 @@ fn flush(data: &mut Dataset, databases: Range<usize>, args: Args<'_>) {
     data.invalidate_everything();
     // Propagated even if the database was empty, because a replica may have keys that its primary does not
     // have.
-    let words: Vec<&[u8]> = args.iter().collect();
-    data.propagation.replace(&words);
+    let arguments: Vec<&[u8]> = args.iter().collect();
+    data.propagation.replace(&arguments);
 }
 
 /// Accepts `ASYNC` and `SYNC`. Both free memory in slices over later turns.
@@ -79,9 +79,9 @@ fn check_flush_options(args: Args<'_>) -> CommandResult {
 }
 
 /// Whether the arguments are a valid flush mode: none, `ASYNC` or `SYNC`.
-pub(crate) fn is_flush_mode(words: Args<'_>) -> bool {
-    let known = |word: &[u8]| word.eq_ignore_ascii_case(b"ASYNC") || word.eq_ignore_ascii_case(b"SYNC");
-    words.len() <= 1 && words.iter().all(known)
+pub(crate) fn is_flush_mode(args: Args<'_>) -> bool {
+    let known = |arg: &[u8]| arg.eq_ignore_ascii_case(b"ASYNC") || arg.eq_ignore_ascii_case(b"SYNC");
+    args.len() <= 1 && args.iter().all(known)
 }
 
 /// Parses a database number, which need not be in range.

@@ -85,10 +85,10 @@ fn restore_access_word(context: &mut DataContext<'_>, options: RestoreOptions) {
 fn propagate(context: &mut DataContext<'_>, expire_at: Option<UnixMs>, options: RestoreOptions) {
     let Some(at) = expire_at.filter(|_| !options.absolute_ttl) else { return };
     let mut digits = itoa::Buffer::new();
-    let mut words: Vec<&[u8]> = context.args.iter().collect();
-    words[2] = digits.format(at.0).as_bytes();
-    words.push(b"ABSTTL");
-    context.data.propagation.replace(&words);
+    let mut args: Vec<&[u8]> = context.args.iter().collect();
+    args[2] = digits.format(at.0).as_bytes();
+    args.push(b"ABSTTL");
+    context.data.propagation.replace(&args);
 }
 
 impl RestoreOptions {

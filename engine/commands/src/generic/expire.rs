@@ -109,13 +109,13 @@ fn reply_expiry(context: &mut DataContext<'_>, show: fn(UnixMs, UnixMs) -> u64) 
 impl ExpireCondition {
     fn parse(args: Args<'_>) -> Result<ExpireCondition, CommandError> {
         let mut replaces = ExpireCondition::default();
-        for word in args.skip(3) {
-            let flag = match word.to_ascii_uppercase().as_slice() {
+        for arg in args.skip(3) {
+            let flag = match arg.to_ascii_uppercase().as_slice() {
                 b"NX" => &mut replaces.nx,
                 b"XX" => &mut replaces.xx,
                 b"GT" => &mut replaces.gt,
                 b"LT" => &mut replaces.lt,
-                _ => return Err(CommandError::Bytes([b"ERR Unsupported option ", word].concat())),
+                _ => return Err(CommandError::Bytes([b"ERR Unsupported option ", arg].concat())),
             };
             *flag = true;
         }

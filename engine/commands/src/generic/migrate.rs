@@ -63,7 +63,7 @@ pub(super) const MIGRATE: Command = Command::new("migrate", -6, migrate)
 fn find_keys(args: Args<'_>) -> Option<Vec<crate::table::FoundKey>> {
     let flags = crate::table::KeyFlags::of(&[KeyFlag::Rw, KeyFlag::Access, KeyFlag::Delete]);
     let key = |index| crate::table::FoundKey { index, flags };
-    let is = |index: usize, word: &[u8]| args.at(index).eq_ignore_ascii_case(word);
+    let is = |index: usize, arg: &[u8]| args.at(index).eq_ignore_ascii_case(arg);
     let mut at = 6;
     while at < args.len() && !is(at, b"keys") {
         // A password may look like an option.
@@ -98,11 +98,11 @@ fn migrate(context: &mut Context<'_>) -> CommandResult {
     }
     let mut request = BytesMut::new();
     let mut preliminaries = 0;
-    let mut say = |words: &[&[u8]]| encode_command(&mut request, words.iter().copied());
+    let mut say = |args: &[&[u8]]| encode_command(&mut request, args.iter().copied());
     if !options.credentials.is_empty() {
-        let words: Vec<&[u8]> =
+        let args: Vec<&[u8]> =
             std::iter::once(&b"AUTH"[..]).chain(options.credentials.iter().map(Vec::as_slice)).collect();
-        say(&words);
+        say(&args);
         preliminaries += 1;
     }
     if target_db != 0 {
@@ -117,11 +117,11 @@ fn migrate(context: &mut Context<'_>) -> CommandResult {
         // Zero would mean no expiry, so a time to live is at least one millisecond.
         let ttl = entry.expire_at().map_or(0, |at| at.0.saturating_sub(now.0).max(1)).to_string();
         let payload = rdb::dump(entry);
-        let mut words = vec![verb, &key, ttl.as_bytes(), &payload];
+        let mut args = vec![verb, &key, ttl.as_bytes(), &payload];
         if options.replace {
-            words.push(b"REPLACE");
+            args.push(b"REPLACE");
         }
-        say(&words);
+        say(&args);
         keys.push(key);
     }
     if keys.is_empty() {
@@ -196,7 +196,7 @@ impl Engine {
 
 /// The arguments after the option AUTH or AUTH2.
 fn is_secret(args: Args<'_>, index: usize) -> bool {
-    let is = |at: usize, word: &[u8]| args.at(at).eq_ignore_ascii_case(word);
+    let is = |at: usize, arg: &[u8]| args.at(at).eq_ignore_ascii_case(arg);
     // Whatever follows KEYS is a key.
     match (6..args.len()).find(|&at| is(at, b"auth") || is(at, b"auth2") || is(at, b"keys")) {
         Some(at) if is(at, b"auth") => index == at + 1,

@@ -42,8 +42,8 @@ pub(super) fn sort_ro(context: &mut Context<'_>) -> CommandResult {
 pub(super) fn find_sort_keys(args: Args<'_>) -> Option<Vec<FoundKey>> {
     let mut keys = vec![FoundKey { index: 1, flags: KeyFlags::of(&[KeyFlag::Ro, KeyFlag::Access]) }];
     let (mut at, mut destination) = (2, None);
-    while let Some(word) = args.get(at) {
-        let is = |name: &[u8]| word.eq_ignore_ascii_case(name);
+    while let Some(arg) = args.get(at) {
+        let is = |name: &[u8]| arg.eq_ignore_ascii_case(name);
         if is(b"STORE") && at + 1 < args.len() {
             destination = Some(at + 1);
         }

@@ -3,7 +3,7 @@
 //! - `subscriptions.rs`: which clients are subscribed to which channels; `subscribe.rs`: the commands that
 //!   change this;
 //! - `publish.rs`: PUBLISH, SPUBLISH and PUBSUB; `message.rs`: encodes messages;
-//!   Keyspace events come from `dataset/notifications.rs`.
+//!   Keyspace events come from `squall_dataset::notifications`.
 
 mod message;
 mod publish;

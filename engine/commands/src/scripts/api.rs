@@ -123,14 +123,14 @@ fn read_request(stack: &Stack<'_>, request: &mut OwnedArgs) -> Result<(), &'stat
     }
     request.clear();
     for place in 1..=stack.top() {
-        let fault: &[u8] = match stack.get(place) {
+        let error: &[u8] = match stack.get(place) {
             Item::String(text) if request.push(text) => continue,
             Item::Number(number) if with_argument(number, |text| request.push(text.as_bytes())) => continue,
             Item::String(_) | Item::Number(_) => b"ERR Lua redis lib command arguments are too long",
             _ => b"ERR Lua redis lib command arguments must be strings or integers",
         };
         *request = OwnedArgs::default();
-        return Err(fault);
+        return Err(error);
     }
     Ok(())
 }

@@ -287,7 +287,7 @@ impl Engine {
     ) {
         let ScriptCall { request, reply: output, .. } = call;
         if !self.command_renames.is_empty() {
-            // A disabled command leaves no words, and is unknown.
+            // A disabled command leaves no arguments, and is unknown.
             *request = self.command_renames.with_original_name(std::mem::take(request)).unwrap_or_default();
         }
         let args = request.as_args();

@@ -2,10 +2,10 @@
 
 use squall_dataset::cursors::CursorOptions;
 use squall_resp::Reply;
-use squall_search::aggregate::{Part, Pipeline, Rows, Steps};
+use squall_search::aggregate::{Pipeline, Rows, ShardRows, Steps};
 use squall_search::execute::Scorer;
 use squall_search::query::Query;
-use squall_search::{Index, Meter, Result, SearchError, SoughtWords, Words};
+use squall_search::{Index, Meter, Result, SearchArgs, SearchError, SoughtWords};
 
 use super::options::{QueryOptions, bounds, fail_if_partial, limit};
 use super::query::{Replier, Shard, ShardedQuery, ask};
@@ -37,11 +37,11 @@ pub(super) fn aggregate(context: &mut Context<'_>) -> CommandResult {
 }
 
 impl ShardedQuery for Aggregation {
-    type Part = Part;
+    type ShardResult = ShardRows;
     const NAME: &'static [u8] = b"AGGREGATE";
 
-    fn read(index: &Index, words: &[&[u8]], config: &Config) -> Result<Aggregation> {
-        let Some((text, steps)) = words.split_first() else {
+    fn read(index: &Index, args: &[&[u8]], config: &Config) -> Result<Aggregation> {
+        let Some((text, steps)) = args.split_first() else {
             return Err(SearchError::new("No query string provided"));
         };
         // The steps may name what the query defines, and the query needs parameters that stand behind them.
@@ -65,7 +65,7 @@ impl ShardedQuery for Aggregation {
         Some(&self.options.common)
     }
 
-    fn part(&self, Shard { view, .. }: &Shard<'_>) -> Result<Part> {
+    fn run_on_shard(&self, Shard { view, .. }: &Shard<'_>) -> Result<ShardRows> {
         let request = &self.options.common.request;
         let mut matches = view.matches(&self.query, request)?;
         if request.needs_scores && request.scorer == Scorer::Bm25StdNorm {
@@ -75,7 +75,7 @@ impl ShardedQuery for Aggregation {
         self.steps.part(view, matches, self.query.nearest_count())
     }
 
-    fn reply(&self, parts: Vec<Part>, to: &mut Replier<'_, '_>) -> CommandResult {
+    fn reply(&self, parts: Vec<ShardRows>, to: &mut Replier<'_, '_>) -> CommandResult {
         let mut rows = self.steps.join(parts, self.query.nearest_count(), to.meter)?;
         fail_if_partial(rows.warnings, to.config)?;
         rows.sort_column = self.options.sort_column;
@@ -102,16 +102,16 @@ fn read(
         sort_column: None,
         cursor: None,
     };
-    let (mut words, mut shows_sort_keys) = (Words::new(steps), false);
-    while let Some(word) = words.next_arg() {
+    let (mut args, mut shows_sort_keys) = (SearchArgs::new(steps), false);
+    while let Some(arg) = args.next_arg() {
         // The query has the place before the first step.
-        let place = words.position();
-        if pipeline.read(word, &mut words)? || options.common.read(word, &mut words)? {
+        let place = args.position();
+        if pipeline.read(arg, &mut args)? || options.common.read(arg, &mut args)? {
             continue;
         }
-        match word.to_ascii_uppercase().as_slice() {
+        match arg.to_ascii_uppercase().as_slice() {
             b"LIMIT" => {
-                let (offset, count) = limit(&mut words, bounds(config).rows_max)?;
+                let (offset, count) = limit(&mut args, bounds(config).rows_max)?;
                 pipeline.limit(offset, count);
             }
             b"ADDSCORES" => options.adds_scores = true,
@@ -119,14 +119,14 @@ fn read(
             // A row has no content beside what its steps load.
             b"NOCONTENT" => {}
             b"WITHCURSOR" => {
-                options.cursor = Some(CursorOptions::parse(&mut words, config.search_cursor_idle_max_ms)?)
+                options.cursor = Some(CursorOptions::parse(&mut args, config.search_cursor_idle_max_ms)?)
             }
             option @ (b"RETURN" | b"SUMMARIZE" | b"HIGHLIGHT") => {
                 return Err(SearchError::about("", option, " is not supported on FT.AGGREGATE"));
             }
             _ => {
                 let after = format!("` at position {place} for <main>");
-                return Err(SearchError::about("Unknown argument `", word, &after));
+                return Err(SearchError::about("Unknown argument `", arg, &after));
             }
         }
     }

@@ -91,7 +91,7 @@ pub(super) fn cursor(context: &mut Context<'_>) -> CommandResult {
             let rest: Vec<&[u8]> = context.args.skip(4).iter().collect();
             let count = match rest[..] {
                 [] => None,
-                [word, count] if word.eq_ignore_ascii_case(b"COUNT") => {
+                [arg, count] if arg.eq_ignore_ascii_case(b"COUNT") => {
                     let count = squall_dataset::arguments::counts::positive(count);
                     Some(count.ok_or(CommandError::line("Bad value for COUNT"))?)
                 }

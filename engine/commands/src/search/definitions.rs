@@ -5,7 +5,7 @@ use squall_search::SearchError;
 use squall_search::schema::Definition;
 
 use super::results::reply_name;
-use super::{ARITY, check_named_index, check_permission, check_prefixes, words};
+use super::{ARITY, all_arguments, check_named_index, check_permission, check_prefixes};
 use crate::{CommandError, CommandResult, Context};
 
 pub(super) fn create(context: &mut Context<'_>) -> CommandResult {
@@ -13,7 +13,7 @@ pub(super) fn create(context: &mut Context<'_>) -> CommandResult {
     if context.session.db != INDEXED_DB {
         return Err(CommandError::line("Cannot create index on db != 0"));
     }
-    if let Ok(definition) = Definition::parse(&words_of(context.args)) {
+    if let Ok(definition) = Definition::parse(&arguments_of(context.args)) {
         if is_from_client(context) {
             definition.check_new()?;
         }
@@ -28,7 +28,7 @@ pub(super) fn create(context: &mut Context<'_>) -> CommandResult {
         check_named_index(context, &definition.name)?;
     }
     let data = &mut context.engine.data;
-    data.indexes.create(&words_of(context.args))?;
+    data.indexes.create(&arguments_of(context.args))?;
     data.begin_index_walk();
     data.dirty += 1;
     context.reply.ok();
@@ -40,7 +40,7 @@ fn is_from_client(context: &Context<'_>) -> bool {
     !context.session.is_primary_link() && !context.engine.tasks.is_forwarded
 }
 
-fn words_of(args: squall_resp::Args<'_>) -> Vec<&[u8]> {
+fn arguments_of(args: squall_resp::Args<'_>) -> Vec<&[u8]> {
     args.iter().collect()
 }
 
@@ -74,7 +74,7 @@ pub(super) fn alter(context: &mut Context<'_>) -> CommandResult {
         return Err(CommandError::line("No fields provided"));
     }
     let data = &mut context.engine.data;
-    data.indexes.alter(&words_of(context.args))?;
+    data.indexes.alter(&arguments_of(context.args))?;
     data.begin_index_walk();
     data.dirty += 1;
     context.reply.ok();
@@ -101,10 +101,10 @@ const KEEPS_DOCUMENTS: &[u8] = b"_FORCEKEEPDOCS";
 /// Whether the argument behind the index is this option. Clients send an empty one for none.
 fn has_option(context: &Context<'_>, option: &str) -> Result<bool, CommandError> {
     match context.args.get(2) {
-        Some(word) if word.eq_ignore_ascii_case(option.as_bytes()) => Ok(true),
+        Some(arg) if arg.eq_ignore_ascii_case(option.as_bytes()) => Ok(true),
         None | Some(b"" | KEEPS_DOCUMENTS) => Ok(false),
-        Some(word) if is_from_client(context) => {
-            Err(SearchError::about("Unknown argument `", word, "`").into())
+        Some(arg) if is_from_client(context) => {
+            Err(SearchError::about("Unknown argument `", arg, "`").into())
         }
         Some(_) => Ok(false),
     }
@@ -193,10 +193,10 @@ pub(super) fn alias_add_unless_there(context: &mut Context<'_>) -> CommandResult
 
 fn set_alias(context: &mut Context<'_>, replaces: bool) -> CommandResult {
     ARITY.check(context.args, 3..=3)?;
-    let words = words(context);
+    let args = all_arguments(context);
     check_alias(context)?;
-    check_named_index(context, words[2])?;
-    context.engine.data.indexes.add_alias(words[1], words[2], replaces)?;
+    check_named_index(context, args[2])?;
+    context.engine.data.indexes.add_alias(args[1], args[2], replaces)?;
     context.engine.data.dirty += 1;
     context.reply.ok();
     Ok(())

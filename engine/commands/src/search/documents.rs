@@ -6,10 +6,10 @@ use squall_resp::{Output, OwnedArgs};
 use squall_search::aggregate::Expression;
 use squall_search::schema::DocumentKind;
 use squall_search::text::Language;
-use squall_search::{Index, JsonForm, SearchError, Words, parse_float};
+use squall_search::{Index, JsonForm, SearchArgs, SearchError, parse_float};
 
 use super::results::reply_value;
-use super::{ARITY, check_permission, index, unknown_index, words};
+use super::{ARITY, all_arguments, check_permission, index, unknown_index};
 use crate::config::EventClass;
 use crate::table::CommandLookup;
 use crate::{CommandError, CommandResult, Context};
@@ -29,33 +29,33 @@ impl<'a> Addition<'a> {
     /// Reads the arguments behind the key.
     fn parse(index: &'a Index, arguments: &'a [&'a [u8]]) -> Result<Addition<'a>, SearchError> {
         let (definition, mut addition) = (&index.definition, Addition::default());
-        let mut words = Words::new(&arguments[1..]);
+        let mut args = SearchArgs::new(&arguments[1..]);
         let score =
             parse_float(arguments[0]).ok_or_else(|| SearchError::new("Could not parse document score"))?;
         if !(0.0..=1.0).contains(&score) {
             return Err(SearchError::new("Score must be between 0 and 1"));
         }
         let mut metadata = Vec::new();
-        while !words.take("FIELDS") {
-            let word = words.next_arg().ok_or_else(|| SearchError::new("No field list found"))?;
-            match word.to_ascii_uppercase().as_slice() {
+        while !args.take("FIELDS") {
+            let arg = args.next_arg().ok_or_else(|| SearchError::new("No field list found"))?;
+            match arg.to_ascii_uppercase().as_slice() {
                 b"REPLACE" => addition.replaces = true,
                 b"PARTIAL" => addition.is_partial = true,
                 b"NOCREATE" => addition.must_exist = true,
-                b"IF" => addition.condition = Some(Expression::parse(words.text("IF")?)?),
-                b"PAYLOAD" => metadata.push((definition.payload_name(), words.text("PAYLOAD")?)),
+                b"IF" => addition.condition = Some(Expression::parse(args.text("IF")?)?),
+                b"PAYLOAD" => metadata.push((definition.payload_name(), args.text("PAYLOAD")?)),
                 b"LANGUAGE" => {
-                    let name = words.text("LANGUAGE")?;
+                    let name = args.text("LANGUAGE")?;
                     Language::by_name(name).ok_or_else(|| SearchError::new("Unsupported language"))?;
                     metadata.push((definition.language_name(), name));
                 }
-                _ => return Err(SearchError::about("Unknown keyword `", word, "` provided")),
+                _ => return Err(SearchError::about("Unknown keyword `", arg, "` provided")),
             }
         }
-        if words.len() % 2 == 1 {
+        if args.len() % 2 == 1 {
             return Err(SearchError::new("Fields must be specified in FIELD VALUE pairs"));
         }
-        addition.pairs.extend(std::iter::from_fn(|| words.next_arg()));
+        addition.pairs.extend(std::iter::from_fn(|| args.next_arg()));
         if score != definition.score || addition.is_partial || addition.pairs.is_empty() {
             metadata.push((definition.score_name(), arguments[0]));
         }
@@ -69,7 +69,7 @@ impl<'a> Addition<'a> {
 /// `FT.ADD index key score [REPLACE [PARTIAL] [NOCREATE]] [LANGUAGE language] [PAYLOAD payload] [IF condition] FIELDS field value …`.
 pub(super) fn add(context: &mut Context<'_>) -> CommandResult {
     ARITY.check(context.args, 4..)?;
-    let arguments = words(context);
+    let arguments = all_arguments(context);
     let (index, key) = (index(context, arguments[1], unknown_index())?, arguments[2]);
     if index.definition.kind != DocumentKind::Hash || context.session.db != INDEXED_DB {
         return Err(CommandError::line("FT.ADD writes only hashes of database 0"));
@@ -134,7 +134,7 @@ fn reply_document(context: &mut Context<'_>, name: &[u8], key: &[u8]) {
 
 pub(super) fn get(context: &mut Context<'_>) -> CommandResult {
     ARITY.check(context.args, 3..=3)?;
-    let arguments = words(context);
+    let arguments = all_arguments(context);
     index(context, arguments[1], SearchError::new("Unknown Index name"))?;
     reply_document(context, arguments[1], arguments[2]);
     Ok(())
@@ -142,17 +142,17 @@ pub(super) fn get(context: &mut Context<'_>) -> CommandResult {
 
 pub(super) fn get_many(context: &mut Context<'_>) -> CommandResult {
     ARITY.check(context.args, 3..)?;
-    let arguments = words(context);
+    let arguments = all_arguments(context);
     index(context, arguments[1], SearchError::new("Unknown Index name"))?;
     context.reply.array(arguments.len() - 2);
     arguments[2..].iter().for_each(|key| reply_document(context, arguments[1], key));
     Ok(())
 }
 
-/// `FT.DEL index key [DD]`. The document is deleted with or without the last word.
+/// `FT.DEL index key [DD]`. The document is deleted with or without the last argument.
 pub(super) fn delete(context: &mut Context<'_>) -> CommandResult {
     ARITY.check(context.args, 3..=4)?;
-    let arguments = words(context);
+    let arguments = all_arguments(context);
     let index = index(context, arguments[1], unknown_index())?;
     check_permission(context, &index, true)?;
     let is_there = index.documents.find(arguments[2]).is_some();

@@ -2,24 +2,24 @@
 
 use serde::{Deserialize, Serialize};
 use squall_resp::Reply;
-use squall_search::aggregate::Part;
+use squall_search::aggregate::ShardRows;
 use squall_search::execute::{Measured, Request};
 use squall_search::query::{Node, Pattern, Query, Tree};
-use squall_search::{Index, STEPS_PER_MS, SearchError, Words};
+use squall_search::{Index, STEPS_PER_MS, SearchArgs, SearchError};
 
 use super::aggregate::Aggregation;
 use super::find::{Best, Search};
 use super::options::{QueryOptions, SearchOptions};
 use super::query::{Replier, Shard, ShardedQuery, ask};
 use super::results::reply_name;
-use super::{ARITY, index, no_such_index, words};
+use super::{ARITY, all_arguments, index, no_such_index};
 use crate::config::Config;
 use crate::{CommandError, CommandResult, Context};
 
 /// The tree of a query, a line for each node.
 fn explained(context: &mut Context<'_>) -> Result<String, CommandError> {
     ARITY.check(context.args, 3..)?;
-    let arguments = words(context);
+    let arguments = all_arguments(context);
     let index = index(context, arguments[1], no_such_index(arguments[1]))?;
     let options = SearchOptions::parse(&index, &arguments[2..], &context.engine.config)?;
     Ok(options.query(&index)?.explain(&index, options.common.request.language))
@@ -74,21 +74,21 @@ impl Profile {
 
 impl ShardedQuery for Profile {
     /// The half that belongs to the other kind of query is empty.
-    type Part = (ShardProfile, (Best, Part));
-    /// Older nodes call it `PROFILE`, and their parts have no measures.
+    type ShardResult = (ShardProfile, (Best, ShardRows));
+    /// Older nodes call it `PROFILE`, and their results have no measures.
     const NAME: &'static [u8] = b"MEASURED-PROFILE";
 
     fn read(index: &Index, arguments: &[&[u8]], config: &Config) -> Result<Profile, SearchError> {
-        let mut words = Words::new(arguments);
-        let is_search = words.take("SEARCH");
-        if !is_search && !words.take("AGGREGATE") {
+        let mut args = SearchArgs::new(arguments);
+        let is_search = args.take("SEARCH");
+        if !is_search && !args.take("AGGREGATE") {
             return Err(SearchError::new("No `SEARCH` or `AGGREGATE` provided"));
         }
-        words.take("LIMITED");
-        if !words.take("QUERY") {
+        args.take("LIMITED");
+        if !args.take("QUERY") {
             return Err(SearchError::new("The QUERY keyword is expected"));
         }
-        let rest = &arguments[words.position()..];
+        let rest = &arguments[args.position()..];
         Ok(match is_search {
             true => Profile::Search(Box::new(Search::read(index, rest, config)?)),
             false => match Aggregation::read(index, rest, config)? {
@@ -107,7 +107,7 @@ impl ShardedQuery for Profile {
         }
     }
 
-    fn part(&self, shard: &Shard<'_>) -> Result<Self::Part, SearchError> {
+    fn run_on_shard(&self, shard: &Shard<'_>) -> Result<Self::ShardResult, SearchError> {
         let (view, (query, request)) = (&shard.view, self.query());
         let so_far = |count| Measured { count, steps: view.meter.spent() };
         let mut stages = Vec::new();
@@ -120,10 +120,10 @@ impl ShardedQuery for Profile {
                 stages.extend(
                     (!search.options.shown.no_content).then(|| ("Loader", so_far(best.documents.len()))),
                 );
-                (best, Part::default())
+                (best, ShardRows::default())
             }
             Profile::Aggregation(aggregation) => {
-                let part = aggregation.part(shard)?;
+                let part = aggregation.run_on_shard(shard)?;
                 stages.push(("Pipeline", so_far(part.len())));
                 (Best::default(), part)
             }
@@ -145,8 +145,9 @@ impl ShardedQuery for Profile {
         Ok((ShardProfile { steps, parts, stages, has_timed_out: view.meter.has_timed_out() }, (best, part)))
     }
 
-    fn reply(&self, parts: Vec<Self::Part>, to: &mut Replier<'_, '_>) -> CommandResult {
-        let (shards, (best, parts)): (Vec<ShardProfile>, (Vec<Best>, Vec<Part>)) = parts.into_iter().unzip();
+    fn reply(&self, parts: Vec<Self::ShardResult>, to: &mut Replier<'_, '_>) -> CommandResult {
+        let (shards, (best, parts)): (Vec<ShardProfile>, (Vec<Best>, Vec<ShardRows>)) =
+            parts.into_iter().unzip();
         reply_results(to.reply);
         match self {
             Profile::Search(search) => search.reply(best, to)?,

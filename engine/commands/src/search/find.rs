@@ -67,11 +67,11 @@ impl Search {
 }
 
 impl ShardedQuery for Search {
-    type Part = Best;
+    type ShardResult = Best;
     const NAME: &'static [u8] = b"SEARCH";
 
-    fn read(index: &Index, words: &[&[u8]], config: &Config) -> Result<Search> {
-        let options = SearchOptions::parse(index, words, config)?;
+    fn read(index: &Index, args: &[&[u8]], config: &Config) -> Result<Search> {
+        let options = SearchOptions::parse(index, args, config)?;
         if options.shown.marks_words()
             && index.definition.options.iter().any(|option| ["NOOFFSETS", "NOHL"].contains(option))
         {
@@ -97,7 +97,7 @@ impl ShardedQuery for Search {
         Some(&self.options.common)
     }
 
-    fn part(&self, shard: &Shard<'_>) -> Result<Best> {
+    fn run_on_shard(&self, shard: &Shard<'_>) -> Result<Best> {
         self.shown(shard, self.found(shard)?)
     }
 

@@ -8,7 +8,7 @@
 //!     [WITHCURSOR [COUNT count] [MAXIDLE ms]]
 //! ```
 //!
-//! With WITHCURSOR nothing is combined: the reply names a cursor for each of the two ways.
+//! With WITHCURSOR nothing is combined: the reply names a cursor for each of the two branches.
 
 use std::collections::BTreeMap;
 
@@ -19,7 +19,7 @@ use squall_search::execute::{Order, Scorer, Warnings};
 use squall_search::index::FieldValues;
 use squall_search::query::Query;
 use squall_search::schema::Metric;
-use squall_search::{Index, Meter, Result, STEPS_PER_MS, SearchError, SoughtWords, Value, Words};
+use squall_search::{Index, Meter, Result, STEPS_PER_MS, SearchArgs, SearchError, SoughtWords, Value};
 
 use super::options::{QueryOptions, bounds, fail_if_partial, limit, scorer};
 use super::query::{Replier, Shard, ShardedQuery, ask};
@@ -54,7 +54,7 @@ struct HybridOptions {
     cursor: Option<CursorOptions>,
 }
 
-/// A document that is among a shard's best in one of the two ways.
+/// A document that is among a shard's best in one of the two branches.
 #[derive(Default, Serialize, Deserialize)]
 pub(super) struct Candidate {
     /// By its words, and by its vector.
@@ -103,15 +103,15 @@ enum Combination {
 
 impl Clauses {
     /// Reads the two searches.
-    fn parse(words: &mut Words<'_>) -> Result<Clauses> {
-        if words.peek().and_then(squall_store::parse_i64).is_some() && !words.take("2") {
+    fn parse(args: &mut SearchArgs<'_>) -> Result<Clauses> {
+        if args.peek().and_then(squall_store::parse_i64).is_some() && !args.take("2") {
             return Err(SearchError::new("FT.HYBRID currently supports only two subqueries"));
         }
-        if !words.take("SEARCH") {
+        if !args.take("SEARCH") {
             return Err(SearchError::new("SEARCH argument is required"));
         }
         let mut hybrid = Clauses {
-            text: words.text("SEARCH")?.to_vec(),
+            text: args.text("SEARCH")?.to_vec(),
             scorer: None,
             attributes: Vec::new(),
             text_score: None,
@@ -124,23 +124,23 @@ impl Clauses {
             window: 20,
             combined_score: None,
         };
-        while !words.take("VSIM") {
-            if words.take("SCORER") {
-                hybrid.scorer = Some(scorer(words)?);
-            } else if words.take("DIALECT") {
+        while !args.take("VSIM") {
+            if args.take("SCORER") {
+                hybrid.scorer = Some(scorer(args)?);
+            } else if args.take("DIALECT") {
                 return Err(SearchError::new(NO_DIALECT));
-            } else if words.take("YIELD_SCORE_AS") {
-                hybrid.text_score = Some(words.text("YIELD_SCORE_AS")?.to_vec());
+            } else if args.take("YIELD_SCORE_AS") {
+                hybrid.text_score = Some(args.text("YIELD_SCORE_AS")?.to_vec());
             } else {
                 return Err(SearchError::new("VSIM argument is required"));
             }
         }
-        hybrid.field = words.text("VSIM")?.to_vec();
-        let vector = words.text("VSIM")?;
+        hybrid.field = args.text("VSIM")?.to_vec();
+        let vector = args.text("VSIM")?;
         let name =
             vector.strip_prefix(b"$").ok_or_else(|| SearchError::new("VSIM expects a parameter: $name"))?;
         hybrid.vector = name.to_vec();
-        hybrid.read_vector_options(words)?;
+        hybrid.read_vector_options(args)?;
 
         Ok(hybrid)
     }
@@ -150,12 +150,12 @@ impl Clauses {
     }
 
     /// `query`, or `count query [POLICY ADHOC | BATCHES] [BATCH_SIZE size]`.
-    fn read_filter(&mut self, words: &mut Words<'_>) -> Result<()> {
-        if words.peek().and_then(squall_store::parse_i64).is_none() {
-            self.filter = Some(words.text("FILTER")?.to_vec());
+    fn read_filter(&mut self, args: &mut SearchArgs<'_>) -> Result<()> {
+        if args.peek().and_then(squall_store::parse_i64).is_none() {
+            self.filter = Some(args.text("FILTER")?.to_vec());
             return Ok(());
         }
-        let mut options = Words::new(words.list("FILTER")?);
+        let mut options = SearchArgs::new(args.list("FILTER")?);
         self.filter = Some(options.text("FILTER")?.to_vec());
         while let Some(option) = options.next_arg() {
             match option.to_ascii_uppercase().as_slice() {
@@ -169,10 +169,10 @@ impl Clauses {
         Ok(())
     }
 
-    fn read_vector_options(&mut self, words: &mut Words<'_>) -> Result<()> {
+    fn read_vector_options(&mut self, args: &mut SearchArgs<'_>) -> Result<()> {
         loop {
-            if words.take("KNN") {
-                let mut options = Words::new(words.list("KNN")?);
+            if args.take("KNN") {
+                let mut options = SearchArgs::new(args.list("KNN")?);
                 let mut count = 10;
                 while let Some(option) = options.next_arg() {
                     match option.to_ascii_uppercase().as_slice() {
@@ -186,8 +186,8 @@ impl Clauses {
                     }
                 }
                 self.wanted = VectorsWanted::Nearest(count);
-            } else if words.take("RANGE") {
-                let mut options = Words::new(words.list("RANGE")?);
+            } else if args.take("RANGE") {
+                let mut options = SearchArgs::new(args.list("RANGE")?);
                 let mut radius = None;
                 while let Some(option) = options.next_arg() {
                     match option.to_ascii_uppercase().as_slice() {
@@ -201,23 +201,23 @@ impl Clauses {
                 }
                 let radius = radius.ok_or_else(|| SearchError::new("Missing required argument RADIUS"))?;
                 self.wanted = VectorsWanted::Within(radius);
-            } else if self.filter.is_none() && words.take("FILTER") {
-                self.read_filter(words)?;
-            } else if words.take("YIELD_SCORE_AS") {
-                self.vector_score = Some(words.text("YIELD_SCORE_AS")?.to_vec());
+            } else if self.filter.is_none() && args.take("FILTER") {
+                self.read_filter(args)?;
+            } else if args.take("YIELD_SCORE_AS") {
+                self.vector_score = Some(args.text("YIELD_SCORE_AS")?.to_vec());
             } else {
                 return Ok(());
             }
         }
     }
 
-    fn read_combination(&mut self, words: &mut Words<'_>) -> Result<()> {
-        let method = words.text("COMBINE")?;
+    fn read_combination(&mut self, args: &mut SearchArgs<'_>) -> Result<()> {
+        let method = args.text("COMBINE")?;
         let is_linear = method.eq_ignore_ascii_case(b"LINEAR");
         if !is_linear && !method.eq_ignore_ascii_case(b"RRF") {
             return Err(SearchError::new("COMBINE: Invalid value for argument"));
         }
-        let mut options = Words::new(words.list("COMBINE")?);
+        let mut options = SearchArgs::new(args.list("COMBINE")?);
         let (mut constant, mut alpha, mut beta) = (60.0, None, None);
         while let Some(option) = options.next_arg() {
             match option.to_ascii_uppercase().as_slice() {
@@ -229,8 +229,8 @@ impl Clauses {
                 _ => return Err(SearchError::about("Unknown argument `", option, "` in COMBINE")),
             }
         }
-        if self.combined_score.is_none() && words.take("YIELD_SCORE_AS") {
-            let name = words
+        if self.combined_score.is_none() && args.take("YIELD_SCORE_AS") {
+            let name = args
                 .next_arg()
                 .ok_or_else(|| SearchError::new("Missing argument value for YIELD_SCORE_AS"))?;
             self.combined_score = Some(name.to_vec());
@@ -270,15 +270,15 @@ impl Clauses {
         let mut rated: Vec<(f64, Candidate)> =
             candidates.into_iter().map(|candidate| (0.0, candidate)).collect();
         let nearest = if let VectorsWanted::Nearest(count) = self.wanted { count } else { usize::MAX };
-        for (way, window) in [self.window, self.window.min(nearest)].into_iter().enumerate() {
+        for (branch, window) in [self.window, self.window.min(nearest)].into_iter().enumerate() {
             let mut ranked: Vec<_> =
-                rated.iter_mut().filter_map(|one| Some((one.1.scores[way].take()?, one))).collect();
+                rated.iter_mut().filter_map(|one| Some((one.1.scores[branch].take()?, one))).collect();
             meter.sort(&mut ranked, &|one, other| other.0.total_cmp(&one.0));
             for (rank, (score, (sum, candidate))) in ranked.into_iter().take(window).enumerate() {
-                candidate.scores[way] = Some(score);
+                candidate.scores[branch] = Some(score);
                 *sum += match self.combination {
                     Combination::Ranks(constant) => 1.0 / (constant + rank as f64 + 1.0),
-                    Combination::Weights(alpha, beta) => [alpha, beta][way] * score,
+                    Combination::Weights(alpha, beta) => [alpha, beta][branch] * score,
                 };
             }
         }
@@ -318,13 +318,13 @@ pub(super) fn hybrid(context: &mut Context<'_>) -> CommandResult {
 }
 
 impl ShardedQuery for Hybrid {
-    type Part = Candidates;
+    type ShardResult = Candidates;
     const NAME: &'static [u8] = b"HYBRID";
 
     fn read(index: &Index, arguments: &[&[u8]], config: &Config) -> Result<Hybrid> {
-        let mut words = Words::new(arguments);
-        let mut clauses = Clauses::parse(&mut words)?;
-        let rest = &arguments[words.position()..];
+        let mut args = SearchArgs::new(arguments);
+        let mut clauses = Clauses::parse(&mut args)?;
+        let rest = &arguments[args.position()..];
         // COMBINE may name a score behind a step that uses it.
         let preview = read(index, &mut clauses, &mut Pipeline::preview(index, bounds(config)), rest, config)?;
         let mut pipeline = Pipeline::new(index, Vec::new(), bounds(config));
@@ -362,7 +362,7 @@ impl ShardedQuery for Hybrid {
         Some(&self.options.common)
     }
 
-    fn part(&self, shard: &Shard<'_>) -> Result<Self::Part> {
+    fn run_on_shard(&self, shard: &Shard<'_>) -> Result<Self::ShardResult> {
         let (view, request, window) = (&shard.view, &self.options.common.request, &self.clauses.window);
         let by_text = view.best(view.matches(&self.by_text, request)?, &Order::Score, *window);
         let name = self.by_vector.distance_names().first().copied().unwrap_or_default().to_vec();
@@ -386,11 +386,11 @@ impl ShardedQuery for Hybrid {
         Ok(Candidates { all, warnings: [by_text.warnings, by_vector.warnings], steps: view.meter.spent() })
     }
 
-    fn reply(&self, parts: Vec<Self::Part>, to: &mut Replier<'_, '_>) -> CommandResult {
+    fn reply(&self, parts: Vec<Self::ShardResult>, to: &mut Replier<'_, '_>) -> CommandResult {
         let steps = parts.iter().map(|part| part.steps).max().unwrap_or(0);
         let mut warnings = [Warnings::default(); 2];
-        for (way, joined) in warnings.iter_mut().enumerate() {
-            parts.iter().for_each(|part| joined.add(part.warnings[way]));
+        for (branch, joined) in warnings.iter_mut().enumerate() {
+            parts.iter().for_each(|part| joined.add(part.warnings[branch]));
             fail_if_partial(*joined, to.config)?;
         }
         let candidates = parts.into_iter().flat_map(|part| part.all).collect();
@@ -400,19 +400,19 @@ impl ShardedQuery for Hybrid {
             reply_rows(to, self.steps.run_on(rows, to.meter)?, warnings, steps);
             return Ok(());
         };
-        let results = [0, 1].into_iter().map(|way| {
+        let results = [0, 1].into_iter().map(|branch| {
             let mut found: Vec<_> =
-                rated.iter().filter_map(|(_, one)| Some((one.scores[way]?, one))).collect();
+                rated.iter().filter_map(|(_, one)| Some((one.scores[branch]?, one))).collect();
             to.meter.sort(&mut found, &|one, other| other.0.total_cmp(&one.0));
             let rows = found.into_iter().map(|(score, candidate)| self.rated_row(candidate, score)).collect();
-            Ok(Rows { warnings: warnings[way], ..self.steps.run_on(rows, to.meter)? })
+            Ok(Rows { warnings: warnings[branch], ..self.steps.run_on(rows, to.meter)? })
         });
         let (results, index) = (results.collect::<Result<_>>()?, self.index.clone());
         to.task.reply_with_engine(to.reply, move |engine, reply| {
             let ids = open_cursors(&mut engine.data, &index, results, cursor)?;
             reply.map(ids.len());
-            for (way, id) in CLAUSES.into_iter().zip(ids) {
-                reply.bulk_str(way);
+            for (branch, id) in CLAUSES.into_iter().zip(ids) {
+                reply.bulk_str(branch);
                 reply.integer(id as i64);
             }
             Ok(())
@@ -423,8 +423,8 @@ impl ShardedQuery for Hybrid {
 impl Hybrid {
     fn rated_row(&self, candidate: &Candidate, score: f64) -> Row {
         let (mut row, [text, vector]) = (candidate.row.clone(), candidate.scores);
-        let way = |name: &[u8]| self.clauses.score_names().iter().position(|known| *known == Some(name));
-        self.steps.rate(&mut row, score, |name| [text, vector, Some(score)][way(name)?]);
+        let branch = |name: &[u8]| self.clauses.score_names().iter().position(|known| *known == Some(name));
+        self.steps.rate(&mut row, score, |name| [text, vector, Some(score)][branch(name)?]);
         row
     }
 }
@@ -441,24 +441,24 @@ fn read(
         HybridOptions { common: QueryOptions::new(index, config), names_columns: false, cursor: None };
     options.common.dialect = options.common.dialect.max(DIALECT_MIN);
     options.common.request.scorer = clauses.scorer.unwrap_or(options.common.request.scorer);
-    let (mut words, mut seen) = (Words::new(steps), std::collections::BTreeSet::new());
-    while let Some(word) = words.next_arg() {
-        let keyword = word.to_ascii_uppercase();
+    let (mut args, mut seen) = (SearchArgs::new(steps), std::collections::BTreeSet::new());
+    while let Some(arg) = args.next_arg() {
+        let keyword = arg.to_ascii_uppercase();
         match keyword.as_slice() {
-            b"COMBINE" if !seen.contains(&keyword) => clauses.read_combination(&mut words)?,
+            b"COMBINE" if !seen.contains(&keyword) => clauses.read_combination(&mut args)?,
             b"LIMIT" => {
-                let (offset, count) = limit(&mut words, config.search_results_max as usize)?;
+                let (offset, count) = limit(&mut args, config.search_results_max as usize)?;
                 pipeline.limit(offset, count);
             }
-            b"PARAMS" | b"TIMEOUT" | b"FORMAT" => drop(options.common.read(word, &mut words)?),
+            b"PARAMS" | b"TIMEOUT" | b"FORMAT" => drop(options.common.read(arg, &mut args)?),
             b"WITHCURSOR" => {
-                options.cursor = Some(CursorOptions::parse(&mut words, config.search_cursor_idle_max_ms)?)
+                options.cursor = Some(CursorOptions::parse(&mut args, config.search_cursor_idle_max_ms)?)
             }
             // It allows any order.
             b"NOSORT" => {}
             b"DIALECT" => return Err(SearchError::new(NO_DIALECT)),
-            _ if pipeline.read(word, &mut words)? => {}
-            _ => return Err(SearchError::about("", word, ": Unknown argument")),
+            _ if pipeline.read(arg, &mut args)? => {}
+            _ => return Err(SearchError::about("", arg, ": Unknown argument")),
         }
         seen.insert(keyword);
     }

@@ -75,7 +75,7 @@ pub(super) struct Counts {
 }
 
 impl ShardedQuery for Info {
-    type Part = Counts;
+    type ShardResult = Counts;
     const NAME: &'static [u8] = b"INFO";
     const AWAITS_INDEX: bool = false;
 
@@ -83,7 +83,7 @@ impl ShardedQuery for Info {
         Ok(Info { index: index.definition.name.clone() })
     }
 
-    fn part(&self, Shard { view, progress, .. }: &Shard<'_>) -> Result<Counts, SearchError> {
+    fn run_on_shard(&self, Shard { view, progress, .. }: &Shard<'_>) -> Result<Counts, SearchError> {
         Ok(Counts {
             documents: view.documents_len(),
             failures: view.index.failures.count as usize,

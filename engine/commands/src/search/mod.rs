@@ -43,7 +43,7 @@ use crate::{CommandError, Context};
 
 const ARITY: ArityCheck = ArityCheck::NameAsSent;
 
-fn words<'a>(context: &Context<'a>) -> Vec<&'a [u8]> {
+fn all_arguments<'a>(context: &Context<'a>) -> Vec<&'a [u8]> {
     context.args.iter().collect()
 }
 
@@ -51,7 +51,7 @@ fn no_such_index(name: &[u8]) -> SearchError {
     SearchError::about("", name, ": no such index")
 }
 
-/// The same in the words of some other commands.
+/// The same in the wording of some other commands.
 fn unknown_index() -> SearchError {
     SearchError::new("Unknown index name")
 }

@@ -10,7 +10,7 @@ use squall_search::query::{
 };
 use squall_search::schema::DocumentKind;
 use squall_search::text::Language;
-use squall_search::{Index, JsonForm, Marks, Result, SearchError, Summary, Words, parse_float};
+use squall_search::{Index, JsonForm, Marks, Result, SearchArgs, SearchError, Summary, parse_float};
 
 use crate::config::{Choice as _, Config, SearchOnTimeout};
 
@@ -49,39 +49,39 @@ impl QueryOptions {
         }
     }
 
-    /// Reads an option. False if `word` begins none of these.
-    pub fn read(&mut self, word: &[u8], words: &mut Words<'_>) -> Result<bool> {
-        match word.to_ascii_uppercase().as_slice() {
+    /// Reads an option. False if `arg` begins none of these.
+    pub fn read(&mut self, arg: &[u8], args: &mut SearchArgs<'_>) -> Result<bool> {
+        match arg.to_ascii_uppercase().as_slice() {
             b"VERBATIM" => self.reading.is_verbatim = true,
             b"NOSTOPWORDS" => self.reading.keeps_stop_words = true,
             b"INORDER" => self.request.in_order = true,
             b"WITHCOUNT" => self.counts_exactly = true,
             b"WITHOUTCOUNT" => self.counts_exactly = false,
             b"PARAMS" => {
-                if self.parameters.replace(parameters(words)?).is_some() {
+                if self.parameters.replace(parameters(args)?).is_some() {
                     return Err(SearchError::new(
                         "Multiple PARAMS are not allowed. Parameters can be defined only once",
                     ));
                 }
             }
-            b"DIALECT" => (self.dialect, self.names_dialect) = (dialect(words)?, true),
+            b"DIALECT" => (self.dialect, self.names_dialect) = (dialect(args)?, true),
             b"LANGUAGE" => {
-                let language = Language::by_name(words.text("LANGUAGE")?);
+                let language = Language::by_name(args.text("LANGUAGE")?);
                 self.request.language = language.ok_or_else(|| SearchError::new("No such language"))?;
                 self.reading.language = language;
             }
-            b"SCORER" => self.request.scorer = scorer(words)?,
+            b"SCORER" => self.request.scorer = scorer(args)?,
             b"BM25STD_TANH_FACTOR" => {
                 let factor =
-                    words.count("BM25STD_TANH_FACTOR").ok().filter(|factor| (1..=10_000).contains(factor));
-                let fault = || SearchError::new("BM25STD_TANH_FACTOR must be between 1 and 10000 inclusive");
-                self.request.tanh_factor = factor.ok_or_else(fault)? as f64;
+                    args.count("BM25STD_TANH_FACTOR").ok().filter(|factor| (1..=10_000).contains(factor));
+                let error = || SearchError::new("BM25STD_TANH_FACTOR must be between 1 and 10000 inclusive");
+                self.request.tanh_factor = factor.ok_or_else(error)? as f64;
             }
-            b"SLOP" => self.request.slop = usize::try_from(words.integer("SLOP")?).ok(),
-            b"TIMEOUT" => self.timeout_ms = timeout_ms(words)?,
+            b"SLOP" => self.request.slop = usize::try_from(args.integer("SLOP")?).ok(),
+            b"TIMEOUT" => self.timeout_ms = timeout_ms(args)?,
             b"FORMAT" => {
                 let format =
-                    words.next_arg().ok_or_else(|| SearchError::new("Need an argument for FORMAT"))?;
+                    args.next_arg().ok_or_else(|| SearchError::new("Need an argument for FORMAT"))?;
                 self.expands = format.eq_ignore_ascii_case(b"EXPAND");
                 if !self.expands && !format.eq_ignore_ascii_case(b"STRING") {
                     return Err(SearchError::about("FORMAT ", format, " is not supported"));
@@ -158,8 +158,8 @@ impl Shown {
 impl SearchOptions {
     /// Reads the arguments after the name of the index.
     pub fn parse(index: &Index, arguments: &[&[u8]], config: &Config) -> Result<SearchOptions> {
-        let mut words = Words::new(arguments);
-        let Some(query) = words.next_arg() else { return Err(SearchError::new("No query string provided")) };
+        let mut args = SearchArgs::new(arguments);
+        let Some(query) = args.next_arg() else { return Err(SearchError::new("No query string provided")) };
         let mut options = SearchOptions {
             query: query.to_vec(),
             common: QueryOptions::new(index, config),
@@ -169,15 +169,15 @@ impl SearchOptions {
             count: config.search_results_max.min(10) as usize,
             shown: Shown::default(),
         };
-        while let Some(word) = words.next_arg() {
-            let place = words.position() - 1;
-            if !options.read_flag(word)
-                && !options.read(word, &mut words, config)?
-                && !options.common.read(word, &mut words)?
-                && !options.narrow(word, &mut words)?
+        while let Some(arg) = args.next_arg() {
+            let place = args.position() - 1;
+            if !options.read_flag(arg)
+                && !options.read(arg, &mut args, config)?
+                && !options.common.read(arg, &mut args)?
+                && !options.narrow(arg, &mut args)?
             {
                 let after = format!("` at position {place} for <main>");
-                return Err(SearchError::about("Unknown argument `", word, &after));
+                return Err(SearchError::about("Unknown argument `", arg, &after));
             }
         }
         if options.shown.explanations && !options.shown.scores {
@@ -190,8 +190,8 @@ impl SearchOptions {
         Ok(options)
     }
 
-    fn read_flag(&mut self, word: &[u8]) -> bool {
-        match word.to_ascii_uppercase().as_slice() {
+    fn read_flag(&mut self, arg: &[u8]) -> bool {
+        match arg.to_ascii_uppercase().as_slice() {
             b"NOCONTENT" => self.shown.no_content = true,
             b"WITHSCORES" => self.shown.scores = true,
             b"EXPLAINSCORE" => self.shown.explanations = true,
@@ -202,34 +202,34 @@ impl SearchOptions {
         true
     }
 
-    fn read(&mut self, word: &[u8], words: &mut Words<'_>, config: &Config) -> Result<bool> {
-        match word.to_ascii_uppercase().as_slice() {
+    fn read(&mut self, arg: &[u8], args: &mut SearchArgs<'_>, config: &Config) -> Result<bool> {
+        match arg.to_ascii_uppercase().as_slice() {
             b"RETURN" => {
-                let fields = words.list("RETURN")?;
+                let fields = args.list("RETURN")?;
                 self.shown.no_content |= fields.is_empty();
                 self.shown.fields = Some(returned(fields)?);
             }
             b"SORTBY" => {
-                let Some(field) = words.next_arg() else {
+                let Some(field) = args.next_arg() else {
                     return Err(SearchError::new("Bad SORTBY arguments"));
                 };
                 if self.sort_by.is_some() {
                     return Err(SearchError::new("Multiple SORTBY steps are not allowed"));
                 }
-                self.sort_by = Some((field.to_vec(), words.is_descending()));
-                if words.take("MAX") {
+                self.sort_by = Some((field.to_vec(), args.is_descending()));
+                if args.take("MAX") {
                     return Err(SearchError::new("SORTBY MAX is not supported by FT.SEARCH"));
                 }
             }
             b"HIGHLIGHT" => {
-                self.shown.highlight = Some(highlight(words).ok_or_else(|| bad_arguments("HIGHLIGHT"))?)
+                self.shown.highlight = Some(highlight(args).ok_or_else(|| bad_arguments("HIGHLIGHT"))?)
             }
             b"SUMMARIZE" => {
-                self.shown.summary = Some(summary(words).ok_or_else(|| bad_arguments("SUMMARIZE"))?)
+                self.shown.summary = Some(summary(args).ok_or_else(|| bad_arguments("SUMMARIZE"))?)
             }
-            b"LIMIT" => (self.offset, self.count) = limit(words, config.search_results_max as usize)?,
+            b"LIMIT" => (self.offset, self.count) = limit(args, config.search_results_max as usize)?,
             b"EXPANDER" => {
-                let name = words.text("EXPANDER")?;
+                let name = args.text("EXPANDER")?;
                 self.common.reading.expander = match name.to_ascii_uppercase().as_slice() {
                     b"DEFAULT" => Expander::All,
                     b"SBSTEM" => Expander::Stems,
@@ -238,23 +238,22 @@ impl SearchOptions {
                     _ => return Err(SearchError::about("No such expander ", name, "")),
                 };
             }
-            b"PAYLOAD" => self.common.request.payload = words.text("PAYLOAD")?.to_vec(),
+            b"PAYLOAD" => self.common.request.payload = args.text("PAYLOAD")?.to_vec(),
             _ => return Ok(false),
         }
         Ok(true)
     }
 
     /// Options that say which documents count.
-    fn narrow(&mut self, word: &[u8], words: &mut Words<'_>) -> Result<bool> {
-        match word.to_ascii_uppercase().as_slice() {
-            b"INKEYS" => self.common.request.in_keys = Some(owned(words.list("INKEYS")?)),
+    fn narrow(&mut self, arg: &[u8], args: &mut SearchArgs<'_>) -> Result<bool> {
+        match arg.to_ascii_uppercase().as_slice() {
+            b"INKEYS" => self.common.request.in_keys = Some(owned(args.list("INKEYS")?)),
             b"INFIELDS" => {
                 self.common.request.in_fields =
-                    Some(owned(words.list("INFIELDS")?)).filter(|fields| !fields.is_empty())
+                    Some(owned(args.list("INFIELDS")?)).filter(|fields| !fields.is_empty())
             }
             b"FILTER" => {
-                let [Some(field), Some(from), Some(to)] =
-                    [words.next_arg(), words.next_arg(), words.next_arg()]
+                let [Some(field), Some(from), Some(to)] = [args.next_arg(), args.next_arg(), args.next_arg()]
                 else {
                     return Err(SearchError::new("FILTER requires 3 arguments"));
                 };
@@ -263,12 +262,12 @@ impl SearchOptions {
                 self.filters.push(Tree::new(Node::Numbers { field: field.to_vec(), range }));
             }
             b"GEOFILTER" => {
-                if words.len() < 5 {
+                if args.len() < 5 {
                     return Err(SearchError::new("GEOFILTER requires 5 arguments"));
                 }
-                let field = words.text("GEOFILTER")?;
-                let (longitude, latitude) = (words.float("<lon>")?, words.float("<lat>")?);
-                let (radius, unit) = (words.float("<radius>")?, words.text("<unit>")?);
+                let field = args.text("GEOFILTER")?;
+                let (longitude, latitude) = (args.float("<lon>")?, args.float("<lat>")?);
+                let (radius, unit) = (args.float("<radius>")?, args.text("<unit>")?);
                 self.filters.push(Tree::near(field, (longitude, latitude), radius, unit)?);
             }
             _ => return Ok(false),
@@ -293,29 +292,29 @@ fn bad_arguments(of: &str) -> SearchError {
 }
 
 /// `[FIELDS count field …] [TAGS open close]`.
-fn highlight(words: &mut Words<'_>) -> Option<(Vec<Vec<u8>>, Marks)> {
+fn highlight(args: &mut SearchArgs<'_>) -> Option<(Vec<Vec<u8>>, Marks)> {
     let (mut fields, mut marks) = (Vec::new(), (b"<b>".to_vec(), b"</b>".to_vec()));
-    if words.take("FIELDS") {
-        fields = owned(words.list("FIELDS").ok()?);
+    if args.take("FIELDS") {
+        fields = owned(args.list("FIELDS").ok()?);
     }
-    if words.take("TAGS") {
-        marks = (mark(words)?, mark(words)?);
+    if args.take("TAGS") {
+        marks = (mark(args)?, mark(args)?);
     }
     Some((fields, marks))
 }
 
 /// `[FIELDS count field …] [FRAGS count] [LEN words] [SEPARATOR text]`.
-fn summary(words: &mut Words<'_>) -> Option<(Vec<Vec<u8>>, Summary)> {
+fn summary(args: &mut SearchArgs<'_>) -> Option<(Vec<Vec<u8>>, Summary)> {
     let (mut fields, mut summary) = (Vec::new(), Summary::default());
     loop {
-        if words.take("FIELDS") {
-            fields = owned(words.list("FIELDS").ok()?);
-        } else if words.take("FRAGS") {
-            summary.fragments_max = words.count("FRAGS").ok()?;
-        } else if words.take("LEN") {
-            summary.len = words.count("LEN").ok()?;
-        } else if words.take("SEPARATOR") {
-            summary.separator = mark(words)?;
+        if args.take("FIELDS") {
+            fields = owned(args.list("FIELDS").ok()?);
+        } else if args.take("FRAGS") {
+            summary.fragments_max = args.count("FRAGS").ok()?;
+        } else if args.take("LEN") {
+            summary.len = args.count("LEN").ok()?;
+        } else if args.take("SEPARATOR") {
+            summary.separator = mark(args)?;
         } else {
             return Some((fields, summary));
         }
@@ -323,22 +322,21 @@ fn summary(words: &mut Words<'_>) -> Option<(Vec<Vec<u8>>, Summary)> {
 }
 
 /// A text that may stand at every word of a document.
-fn mark(words: &mut Words<'_>) -> Option<Vec<u8>> {
+fn mark(args: &mut SearchArgs<'_>) -> Option<Vec<u8>> {
     const BYTES_MAX: usize = 1024;
-    words.next_arg().filter(|text| text.len() <= BYTES_MAX).map(<[u8]>::to_vec)
+    args.next_arg().filter(|text| text.len() <= BYTES_MAX).map(<[u8]>::to_vec)
 }
 
-fn owned(words: &[&[u8]]) -> Vec<Vec<u8>> {
-    words.iter().map(|word| word.to_vec()).collect()
+fn owned(args: &[&[u8]]) -> Vec<Vec<u8>> {
+    args.iter().map(|arg| arg.to_vec()).collect()
 }
 
 /// `title AS t price`. A field that is named twice comes once.
-fn returned(words: &[&[u8]]) -> Result<Vec<(Vec<u8>, Vec<u8>)>> {
-    let (mut fields, mut names, mut words) = (Vec::new(), BTreeSet::new(), Words::new(words));
-    while let Some(field) = words.next_arg() {
-        let name = if words.take("AS") {
-            words
-                .next_arg()
+fn returned(args: &[&[u8]]) -> Result<Vec<(Vec<u8>, Vec<u8>)>> {
+    let (mut fields, mut names, mut args) = (Vec::new(), BTreeSet::new(), SearchArgs::new(args));
+    while let Some(field) = args.next_arg() {
+        let name = if args.take("AS") {
+            args.next_arg()
                 .ok_or_else(|| SearchError::new("RETURN path AS name - must be accompanied with NAME"))?
         } else {
             field
@@ -353,11 +351,11 @@ fn returned(words: &[&[u8]]) -> Result<Vec<(Vec<u8>, Vec<u8>)>> {
     Ok(fields)
 }
 
-pub(super) fn limit(words: &mut Words<'_>, results_max: usize) -> Result<(usize, usize)> {
-    if words.len() < 2 {
+pub(super) fn limit(args: &mut SearchArgs<'_>, results_max: usize) -> Result<(usize, usize)> {
+    if args.len() < 2 {
         return Err(SearchError::new("LIMIT requires two arguments"));
     }
-    let [offset, count] = [words.count("LIMIT"), words.count("LIMIT")];
+    let [offset, count] = [args.count("LIMIT"), args.count("LIMIT")];
     let (Ok(offset), Ok(count)) = (offset, count) else {
         return Err(SearchError::new("LIMIT needs two numeric arguments"));
     };
@@ -370,8 +368,8 @@ pub(super) fn limit(words: &mut Words<'_>, results_max: usize) -> Result<(usize,
     Ok((offset, count))
 }
 
-fn parameters(words: &mut Words<'_>) -> Result<Parameters> {
-    let pairs = words.list("PARAMS")?;
+fn parameters(args: &mut SearchArgs<'_>) -> Result<Parameters> {
+    let pairs = args.list("PARAMS")?;
     if pairs.len() % 2 == 1 {
         return Err(SearchError::new("Parameters must be specified in PARAM VALUE pairs"));
     }
@@ -384,11 +382,11 @@ fn parameters(words: &mut Words<'_>) -> Result<Parameters> {
     Ok(parameters)
 }
 
-fn dialect(words: &mut Words<'_>) -> Result<Dialect> {
-    if words.is_empty() {
+fn dialect(args: &mut SearchArgs<'_>) -> Result<Dialect> {
+    if args.is_empty() {
         return Err(SearchError::new("Need an argument for DIALECT"));
     }
-    let dialect = words.count("DIALECT").ok().and_then(|dialect| Dialect::try_from(dialect).ok());
+    let dialect = args.count("DIALECT").ok().and_then(|dialect| Dialect::try_from(dialect).ok());
     dialect.filter(|dialect| (1..=DIALECT_MAX).contains(dialect)).ok_or_else(|| {
         SearchError::new(format!("DIALECT requires a non negative integer >=1 and <= {DIALECT_MAX}"))
     })
@@ -406,16 +404,16 @@ fn bound(text: &[u8], which: &str) -> Result<(f64, bool)> {
     }
 }
 
-pub(super) fn scorer(words: &mut Words<'_>) -> Result<Scorer> {
-    let name = words.text("SCORER")?;
+pub(super) fn scorer(args: &mut SearchArgs<'_>) -> Result<Scorer> {
+    let name = args.text("SCORER")?;
     Scorer::by_name(name).ok_or_else(|| SearchError::about("No such scorer ", name, ""))
 }
 
-fn timeout_ms(words: &mut Words<'_>) -> Result<u64> {
-    if words.is_empty() {
+fn timeout_ms(args: &mut SearchArgs<'_>) -> Result<u64> {
+    if args.is_empty() {
         return Err(SearchError::new("Need argument for TIMEOUT"));
     }
-    let timeout = words.count("TIMEOUT").map(|timeout| timeout as u64);
+    let timeout = args.count("TIMEOUT").map(|timeout| timeout as u64);
     timeout.map_err(|_| SearchError::new("TIMEOUT requires a non negative integer"))
 }
 

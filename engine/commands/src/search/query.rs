@@ -1,5 +1,5 @@
-//! What all queries have in common: each shard answers with a part, from a view of its index at one moment, and the node that was
-//! asked joins the parts. A server without a cluster is the only shard.
+//! What all queries have in common: each shard answers with a shard result, from a view of its index at one moment, and the node that was
+//! asked joins the results. A server without a cluster is the only shard.
 
 use std::sync::Arc;
 
@@ -24,7 +24,7 @@ const RETRY: Nanos = Nanos::from_millis(5);
 
 pub(super) trait ShardedQuery: Sized + 'static {
     /// What one shard contributes.
-    type Part: Serialize + DeserializeOwned;
+    type ShardResult: Serialize + DeserializeOwned;
     /// What FT._SHARD calls it.
     const NAME: &'static [u8];
     /// Whether it waits while an index is built again, as after a restart.
@@ -42,9 +42,9 @@ pub(super) trait ShardedQuery: Sized + 'static {
         self.options().map_or(0, |options| options.timeout_ms)
     }
 
-    fn part(&self, shard: &Shard<'_>) -> Result<Self::Part, SearchError>;
+    fn run_on_shard(&self, shard: &Shard<'_>) -> Result<Self::ShardResult, SearchError>;
 
-    fn reply(&self, parts: Vec<Self::Part>, to: &mut Replier<'_, '_>) -> CommandResult;
+    fn reply(&self, parts: Vec<Self::ShardResult>, to: &mut Replier<'_, '_>) -> CommandResult;
 }
 
 pub(super) struct Shard<'s> {
@@ -75,7 +75,7 @@ impl OtherThread<'_> {
     }
 }
 
-/// What a question needs for its reply.
+/// What a query needs for its reply.
 pub(super) struct Replier<'r, 'o> {
     pub task: &'r Task<'r>,
     pub meter: &'r Meter<'r>,
@@ -87,14 +87,14 @@ pub(super) struct Replier<'r, 'o> {
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct IndexId {
     pub name: Vec<u8>,
-    /// A hash of the words of FT.CREATE.
+    /// A hash of the arguments of FT.CREATE.
     created_by: u64,
 }
 
 impl IndexId {
     pub fn of(index: &Index) -> IndexId {
-        let words = index.definition.commands.iter().take(1).flat_map(|words| words.iter().skip(1));
-        let created_by = words.fold(0, |hash, word| xxhash_rust::xxh3::xxh3_64_with_seed(word, hash));
+        let args = index.definition.commands.iter().take(1).flat_map(|args| args.iter().skip(1));
+        let created_by = args.fold(0, |hash, arg| xxhash_rust::xxh3::xxh3_64_with_seed(arg, hash));
         IndexId { name: index.definition.name.clone(), created_by }
     }
 }
@@ -102,33 +102,33 @@ impl IndexId {
 /// Answers a command whose first argument names an index. `missing`: the error if there is none.
 pub(super) fn ask<Q: ShardedQuery>(context: &mut Context<'_>, missing: SearchError) -> CommandResult {
     let index = index(context, context.arg(1), missing)?;
-    let (words, config) = (context.args.skip(2), Arc::clone(&context.engine.config));
-    let question = Q::read(&index, &words.iter().collect::<Vec<_>>(), &config)?;
-    if let Some(options) = question.options() {
+    let (args, config) = (context.args.skip(2), Arc::clone(&context.engine.config));
+    let query = Q::read(&index, &args.iter().collect::<Vec<_>>(), &config)?;
+    if let Some(options) = query.options() {
         options.check_format(&index, context.reply.protocol())?;
         context.engine.data.indexes.note_dialect(&index.definition.name, options.dialect);
     }
     let (id, shards) = (IndexId::of(&index), crate::tasks::scatter::owners(context)?);
-    let in_cluster = shards.map(|shards| (shards, OwnedArgs::from_args(words)));
+    let in_cluster = shards.map(|shards| (shards, OwnedArgs::from_args(args)));
     // A change would copy the index while this clone exists.
     drop(index);
     tasks::start(context, move |task, reply| {
         let parts = match in_cluster {
-            Some((shards, words)) => shards::gather(task, &question, &id, words.as_args(), shards, &config)?,
-            None => vec![own_part(task, &question, &id, None)?.0],
+            Some((shards, args)) => shards::gather(task, &query, &id, args.as_args(), shards, &config)?,
+            None => vec![own_result(task, &query, &id, None)?.0],
         };
         let pause = || task.pause();
-        question.reply(parts, &mut Replier { task, meter: &Meter::new(0, &pause), config: &config, reply })
+        query.reply(parts, &mut Replier { task, meter: &Meter::new(0, &pause), config: &config, reply })
     })
 }
 
-/// This node's part, and who has the slots that it was asked for and does not have.
-pub(super) fn own_part<Q: ShardedQuery>(
+/// This node's result, and who has the slots that it was asked for and does not have.
+pub(super) fn own_result<Q: ShardedQuery>(
     task: &Task<'_>,
-    question: &Q,
+    query: &Q,
     id: &IndexId,
     coverage: Option<&Coverage>,
-) -> Result<(Q::Part, Vec<Redirection>), CommandError> {
+) -> Result<(Q::ShardResult, Vec<Redirection>), CommandError> {
     let (reader, may_wait) = (task.id, task.may_wait);
     let Moment { index, now, progress, division, is_slow } = loop {
         let (id, coverage) = (id.clone(), coverage.cloned());
@@ -142,7 +142,7 @@ pub(super) fn own_part<Q: ShardedQuery>(
         task.with_engine(move |engine| engine.data.keyspace.db(INDEXED_DB).document_for(reader, &key))
     };
     let pause = || task.pause();
-    let timeout_ms = question.timeout_ms();
+    let timeout_ms = query.timeout_ms();
     let meter = Meter::new(timeout_ms, &pause);
     let accepts = division.filter.as_ref().map(|coverage| |key: &[u8]| coverage.contains(key));
     let filter = accepts.as_ref().map(|accepts| accepts as _);
@@ -153,7 +153,7 @@ pub(super) fn own_part<Q: ShardedQuery>(
         now,
         timeout_ms,
     });
-    let part = question.part(&Shard { view, is_only: coverage.is_none(), progress, other_thread });
+    let part = query.run_on_shard(&Shard { view, is_only: coverage.is_none(), progress, other_thread });
     match task.with_engine(move |engine| engine.data.end_reading(reader)) {
         true => Ok((part?, division.redirections)),
         false => Err(CommandError::line("The database was flushed or replaced while the query ran")),

@@ -1,10 +1,10 @@
 //! A query over a cluster: the node that is asked sends it to the primaries of all shards.
 //!
 //! ```text
-//! FT._SHARD <format> <request> <question> <words behind the index> …   ->   a part, and redirections
+//! FT._SHARD <format> <request> <query> <arguments after the index> …   ->   a shard result, and redirections
 //! ```
 //!
-//! The request and the reply are in the format of the crate `postcard`. `coverage.rs` says which node answers for which slots.
+//! The request and the reply are in the format of the crate `postcard`. `tasks/coverage.rs` says which node answers for which slots.
 
 use std::sync::Arc;
 
@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use squall_resp::Args;
 use squall_search::SearchError;
 
-use super::query::{IndexId, ShardedQuery, own_part};
+use super::query::{IndexId, ShardedQuery, own_result};
 use super::{ARITY, index};
 use crate::cluster::NodeAddress;
 use crate::config::Config;
@@ -21,7 +21,7 @@ use crate::tasks::scatter::{self, Owners, encode};
 use crate::tasks::{self, Task};
 use crate::{CommandError, CommandResult, Context};
 
-/// Changes with every type that travels in a request or a part.
+/// Changes with every type that travels in a request or a shard result.
 const FORMAT: &[u8] = b"2";
 
 #[derive(Serialize, Deserialize)]
@@ -31,21 +31,21 @@ struct Request {
     coverage: Coverage,
 }
 
-/// The parts of all shards, in the order of their slots.
+/// The results of all shards, in the order of their slots.
 pub(super) fn gather<Q: ShardedQuery>(
     task: &Task<'_>,
-    question: &Q,
+    query: &Q,
     index: &IndexId,
-    words: Args<'_>,
+    args: Args<'_>,
     owners: Owners,
     config: &Config,
-) -> Result<Vec<Q::Part>, CommandError> {
+) -> Result<Vec<Q::ShardResult>, CommandError> {
     let call = |node: &NodeAddress, coverage| {
         let request =
             Request { index: index.clone(), default_dialect: config.search_default_dialect, coverage };
-        task.call(node, [b"FT._SHARD", FORMAT, &encode(&request), Q::NAME].into_iter().chain(words.iter()));
+        task.call(node, [b"FT._SHARD", FORMAT, &encode(&request), Q::NAME].into_iter().chain(args.iter()));
     };
-    scatter::gather(task, owners, call, |coverage| own_part(task, question, index, Some(coverage)))
+    scatter::gather(task, owners, call, |coverage| own_result(task, query, index, Some(coverage)))
 }
 
 /// FT._SHARD.
@@ -89,10 +89,10 @@ fn answer_with<Q: ShardedQuery>(context: &mut Context<'_>, request: Request) -> 
     if config.search_default_dialect != request.default_dialect {
         Arc::make_mut(&mut config).search_default_dialect = request.default_dialect;
     }
-    let question = Q::read(&index, &context.args.skip(4).iter().collect::<Vec<_>>(), &config)?;
+    let query = Q::read(&index, &context.args.skip(4).iter().collect::<Vec<_>>(), &config)?;
     drop(index);
     tasks::start(context, move |task, reply| {
-        reply.bulk_bytes(encode(&own_part(task, &question, &request.index, Some(&request.coverage))?).into());
+        reply.bulk_bytes(encode(&own_result(task, &query, &request.index, Some(&request.coverage))?).into());
         Ok(())
     })
 }

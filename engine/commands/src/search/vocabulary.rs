@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 
 use squall_resp::Reply;
 use squall_search::index::FieldValues;
-use squall_search::{Index, NearWords, SearchError, WordLists, Words};
+use squall_search::{Index, NearWords, SearchArgs, SearchError, WordLists};
 
 use super::options::QueryOptions;
 use super::query::{Replier, Shard, ShardedQuery, ask};
-use super::{ARITY, check_named_index, index, unknown_index, words};
+use super::{ARITY, all_arguments, check_named_index, index, unknown_index};
 use crate::config::Config;
 use crate::{CommandError, CommandResult, Context};
 
@@ -23,14 +23,14 @@ pub(super) struct TagValues {
 }
 
 impl ShardedQuery for TagValues {
-    type Part = Vec<Vec<u8>>;
+    type ShardResult = Vec<Vec<u8>>;
     const NAME: &'static [u8] = b"TAGVALS";
 
     fn read(_: &Index, words: &[&[u8]], _: &Config) -> Result<TagValues, SearchError> {
         Ok(TagValues { field: words.concat() })
     }
 
-    fn part(&self, Shard { view, .. }: &Shard<'_>) -> Result<Self::Part, SearchError> {
+    fn run_on_shard(&self, Shard { view, .. }: &Shard<'_>) -> Result<Self::ShardResult, SearchError> {
         let field =
             view.index.definition.field(&self.field).ok_or_else(|| SearchError::new("No such field"))?;
         let FieldValues::Tag(tags) = &view.index.fields[field].values else {
@@ -39,7 +39,7 @@ impl ShardedQuery for TagValues {
         Ok(view.meter.each(20, tags.iter()).map(|tag| tag.text.to_vec()).collect())
     }
 
-    fn reply(&self, parts: Vec<Self::Part>, to: &mut Replier<'_, '_>) -> CommandResult {
+    fn reply(&self, parts: Vec<Self::ShardResult>, to: &mut Replier<'_, '_>) -> CommandResult {
         let mut tags = BTreeSet::new();
         tags.extend(to.meter.each(20, parts.into_iter().flatten()));
         to.reply.set(tags.len());
@@ -51,7 +51,7 @@ impl ShardedQuery for TagValues {
 /// `FT.SYNUPDATE index group [SKIPINITIALSCAN] word …`.
 pub(super) fn add_synonyms(context: &mut Context<'_>) -> CommandResult {
     ARITY.check(context.args, 4..)?;
-    let arguments = words(context);
+    let arguments = all_arguments(context);
     check_named_index(context, arguments[1])?;
     let skips = usize::from(arguments[3].eq_ignore_ascii_case(b"SKIPINITIALSCAN"));
     let data = &mut context.engine.data;
@@ -64,7 +64,7 @@ pub(super) fn add_synonyms(context: &mut Context<'_>) -> CommandResult {
 
 pub(super) fn dump_synonyms(context: &mut Context<'_>) -> CommandResult {
     ARITY.check(context.args, 2..=2)?;
-    let arguments = words(context);
+    let arguments = all_arguments(context);
     let index = index(context, arguments[1], unknown_index())?;
     let words = index.synonyms.by_word();
     context.reply.map(words.len());
@@ -130,12 +130,12 @@ pub(super) struct SpellCheck {
 
 impl ShardedQuery for SpellCheck {
     /// The number of documents, and what is near to each word.
-    type Part = (usize, Vec<NearWords>);
+    type ShardResult = (usize, Vec<NearWords>);
     const NAME: &'static [u8] = b"SPELLCHECK";
 
     fn read(index: &Index, arguments: &[&[u8]], config: &Config) -> Result<SpellCheck, SearchError> {
         let (mut distance, mut dictionaries, mut shows_counts) = (1, Vec::new(), false);
-        let (mut options, mut common) = (Words::new(arguments), QueryOptions::new(index, config));
+        let (mut options, mut common) = (SearchArgs::new(arguments), QueryOptions::new(index, config));
         let query = options.text("query")?;
         while let Some(option) = options.next_arg() {
             match option.to_ascii_uppercase().as_slice() {
@@ -175,14 +175,14 @@ impl ShardedQuery for SpellCheck {
         Some(&self.options)
     }
 
-    fn part(&self, Shard { view, .. }: &Shard<'_>) -> Result<Self::Part, SearchError> {
+    fn run_on_shard(&self, Shard { view, .. }: &Shard<'_>) -> Result<Self::ShardResult, SearchError> {
         Ok((
             view.index.documents.len(),
             self.words.iter().map(|(word, fields)| view.near_words(word, *fields, self.distance)).collect(),
         ))
     }
 
-    fn reply(&self, parts: Vec<Self::Part>, to: &mut Replier<'_, '_>) -> CommandResult {
+    fn reply(&self, parts: Vec<Self::ShardResult>, to: &mut Replier<'_, '_>) -> CommandResult {
         let (words, dictionaries) = (self.words.clone(), self.dictionaries.clone());
         let (distance, shows_counts) = (self.distance, self.shows_counts);
         let (mut documents, mut near) = (0, vec![NearWords::new(); words.len()]);

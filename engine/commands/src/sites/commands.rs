@@ -1,7 +1,7 @@
 //! SITES and its subcommands. The node answers those that concern other sites.
 
 use squall_clock::Nanos;
-use squall_site::{Key, Record, Store};
+use squall_site::{Key, Record};
 
 use super::execution::find_local_command;
 use crate::context::ServerHandler;

@@ -122,10 +122,10 @@ impl Task<'_> {
     }
 
     /// The request leaves at the end of the slice.
-    pub fn call<'w>(&self, to: &NodeAddress, words: impl Iterator<Item = &'w [u8]>) {
+    pub fn call<'w>(&self, to: &NodeAddress, args: impl Iterator<Item = &'w [u8]>) {
         assert!(self.may_wait, "a transaction asks no other node");
         let mut request = bytes::BytesMut::new();
-        squall_resp::encode_command(&mut request, words.collect::<Vec<_>>().into_iter());
+        squall_resp::encode_command(&mut request, args.collect::<Vec<_>>().into_iter());
         self.yielder.suspend(Suspension::Call(to.clone(), request.freeze()));
     }
 

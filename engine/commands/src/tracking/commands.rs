@@ -59,8 +59,8 @@ fn parse(context: &Context<'_>, followed: bool) -> Result<TrackingOptions, Comma
     let mut args = context.args.reader_at(3);
     let (mut options, mut prefixes, mut broadcasts) = (TrackingOptions::default(), Vec::new(), false);
     let (mut opts_in, mut opts_out) = (false, false);
-    while let Some(word) = args.next_arg() {
-        match word.to_ascii_uppercase().as_slice() {
+    while let Some(arg) = args.next_arg() {
+        match arg.to_ascii_uppercase().as_slice() {
             b"REDIRECT" => {
                 let target = args.value()?;
                 if options.redirect.is_some() {

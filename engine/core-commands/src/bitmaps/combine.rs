@@ -33,8 +33,8 @@ pub const OPERATIONS: [(&str, Operation); 8] = [
 ];
 
 pub(super) fn bitop(context: &mut DataContext<'_>) -> CommandResult {
-    let word = context.arg(1);
-    let named = OPERATIONS.iter().find(|(name, _)| name.as_bytes().eq_ignore_ascii_case(word));
+    let arg = context.arg(1);
+    let named = OPERATIONS.iter().find(|(name, _)| name.as_bytes().eq_ignore_ascii_case(arg));
     let &(name, operation) = named.ok_or(CommandError::Syntax)?;
     let sources = context.args.skip(3);
     if operation == Operation::Not && sources.len() != 1 {

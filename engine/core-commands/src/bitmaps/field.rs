@@ -166,8 +166,8 @@ impl Operation {
 }
 
 impl Overflow {
-    fn parse(word: &[u8]) -> Result<Overflow, CommandError> {
-        match word.to_ascii_uppercase().as_slice() {
+    fn parse(arg: &[u8]) -> Result<Overflow, CommandError> {
+        match arg.to_ascii_uppercase().as_slice() {
             b"WRAP" => Ok(Overflow::Wrap),
             b"SAT" => Ok(Overflow::Saturate),
             b"FAIL" => Ok(Overflow::Fail),
@@ -177,8 +177,8 @@ impl Overflow {
 }
 
 impl FieldType {
-    fn parse(word: &[u8]) -> Result<FieldType, CommandError> {
-        let (signed, width_max, digits) = match word {
+    fn parse(arg: &[u8]) -> Result<FieldType, CommandError> {
+        let (signed, width_max, digits) = match arg {
             [b'i', digits @ ..] => (true, 64, digits),
             [b'u', digits @ ..] => (false, 63, digits),
             _ => return Err(FieldType::refused()),

@@ -18,9 +18,9 @@ use squall_dataset::{CommandError, DataContext, string_of};
 use squall_store::parse_i64;
 
 /// Parses a bit position. With a `width`, `#n` is the position of the `n`th field of that width.
-fn bit_offset(context: &DataContext<'_>, word: &[u8], width: Option<u64>) -> Result<u64, CommandError> {
+fn bit_offset(context: &DataContext<'_>, arg: &[u8], width: Option<u64>) -> Result<u64, CommandError> {
     let refused = || CommandError::line("ERR bit offset is not an integer or out of range");
-    let (digits, scale) = match (word, width) {
+    let (digits, scale) = match (arg, width) {
         ([b'#', digits @ ..], Some(width)) => (digits, width),
         (digits, _) => (digits, 1),
     };

@@ -89,8 +89,8 @@ fn move_or_block(
     let args = context.args;
     if move_element(context, from, to)? {
         let rest = args.first(args.len() - 1).iter().skip(1);
-        let words: Vec<&[u8]> = std::iter::once(name).chain(rest).collect();
-        context.data.propagation.replace(&words);
+        let arguments: Vec<&[u8]> = std::iter::once(name).chain(rest).collect();
+        context.data.propagation.replace(&arguments);
         return Ok(());
     }
     let wait = KeyWait { kind: DataType::List, unblocks_on_key_loss: false, deadline };

@@ -28,8 +28,8 @@ use coordinates::Coordinates;
 struct Unit(f64);
 
 impl Unit {
-    fn parse(word: &[u8]) -> Result<Unit, CommandError> {
-        match word.to_ascii_lowercase().as_slice() {
+    fn parse(arg: &[u8]) -> Result<Unit, CommandError> {
+        match arg.to_ascii_lowercase().as_slice() {
             b"m" => Ok(Unit(1.0)),
             b"km" => Ok(Unit(1_000.0)),
             b"ft" => Ok(Unit(0.3048)),

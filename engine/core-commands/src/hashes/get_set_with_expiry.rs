@@ -41,21 +41,21 @@ struct Options<'a> {
 }
 
 impl<'a> Options<'a> {
-    /// Parses the options after the key, in any order. Each field has `words_each` arguments.
+    /// Parses the options after the key, in any order. Each field has `args_each` arguments.
     fn parse(
         context: &DataContext<'a>,
         command: &'static str,
-        words_each: usize,
+        args_each: usize,
     ) -> Result<Options<'a>, CommandError> {
-        let (now, sets) = (context.data.now.unix_ms(), words_each == 2);
+        let (now, sets) = (context.data.now.unix_ms(), args_each == 2);
         let (mut expiry, mut condition, mut key_exists, mut fields) = (None, None, None, None);
         let mut args = context.args.reader_at(2);
-        while let Some(word) = args.peek() {
+        while let Some(arg) = args.peek() {
             if args.take("FIELDS") {
-                if fields.is_none() && args.len() <= words_each {
+                if fields.is_none() && args.len() <= args_each {
                     return Err(CommandError::Arity { command: command.to_owned() });
                 }
-                let listed = parse_list(&mut args, words_each, || "ERR invalid number of fields".to_owned())?;
+                let listed = parse_list(&mut args, args_each, || "ERR invalid number of fields".to_owned())?;
                 if fields.replace(listed).is_some() {
                     return Err(Hash::NAMES.list_is_repeated());
                 }
@@ -77,7 +77,7 @@ impl<'a> Options<'a> {
                     return Err(CommandError::Syntax);
                 }
             } else {
-                return Err(refusal(word, sets, expiry.is_some()));
+                return Err(refusal(arg, sets, expiry.is_some()));
             }
         }
         let (expiry, condition) =
@@ -88,8 +88,8 @@ impl<'a> Options<'a> {
 }
 
 /// The error for an option that is repeated, incomplete or unknown.
-fn refusal(word: &[u8], sets: bool, has_expiry: bool) -> CommandError {
-    let is_expiry = match word.to_ascii_uppercase().as_slice() {
+fn refusal(arg: &[u8], sets: bool, has_expiry: bool) -> CommandError {
+    let is_expiry = match arg.to_ascii_uppercase().as_slice() {
         b"EX" | b"PX" | b"EXAT" | b"PXAT" => true,
         b"KEEPTTL" => sets,
         b"PERSIST" => !sets,
@@ -100,7 +100,7 @@ fn refusal(word: &[u8], sets: bool, has_expiry: bool) -> CommandError {
     };
     let last = if sets { "KEEPTTL" } else { "PERSIST" };
     match (is_expiry, has_expiry) {
-        (false, _) => unknown_argument(word),
+        (false, _) => unknown_argument(arg),
         (true, true) => CommandError::line(format!(
             "ERR Only one of EX, PX, EXAT, PXAT or {last} arguments can be specified"
         )),
@@ -254,6 +254,6 @@ fn propagate_setting(context: &mut DataContext<'_>, key: &[u8], expiry: Expiry, 
         Expiry::Keep => [&[b"HSETEX".as_slice(), key, b"KEEPTTL"], &count[..]].concat(),
         Expiry::Unspecified | Expiry::Persist => vec![b"HSET", key],
     };
-    let words: Vec<&[u8]> = head.into_iter().chain(pairs.iter()).collect();
-    context.data.propagation.replace(&words);
+    let args: Vec<&[u8]> = head.into_iter().chain(pairs.iter()).collect();
+    context.data.propagation.replace(&args);
 }

@@ -53,8 +53,8 @@ pub(super) fn hincrbyfloat(context: &mut DataContext<'_>) -> CommandResult {
     // the field's expiry.
     match expires {
         true => {
-            let words: [&[u8]; 7] = [b"HSETEX", key, b"KEEPTTL", b"FIELDS", b"1", field, text.as_bytes()];
-            context.data.propagation.replace(&words);
+            let args: [&[u8]; 7] = [b"HSETEX", key, b"KEEPTTL", b"FIELDS", b"1", field, text.as_bytes()];
+            context.data.propagation.replace(&args);
         }
         false => context.data.propagation.replace(&[b"HSET", key, field, text.as_bytes()]),
     }

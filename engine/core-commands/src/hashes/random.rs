@@ -14,7 +14,7 @@ pub(super) fn hrandfield(context: &mut DataContext<'_>) -> CommandResult {
     let count = args.get(2).map(parse_random_count).transpose()?;
     let with_values = match args.get(3) {
         None => false,
-        Some(word) if word.eq_ignore_ascii_case(b"WITHVALUES") && args.len() == 4 => true,
+        Some(arg) if arg.eq_ignore_ascii_case(b"WITHVALUES") && args.len() == 4 => true,
         Some(_) => return Err(CommandError::Syntax),
     };
     if with_values && matches!(count, Some(RandomCount::Distinct(count)) if count > usize::MAX / 4) {

@@ -22,8 +22,8 @@ use squall_store::{End, List};
 use squall_dataset::collections::reply_item;
 
 /// Parses `LEFT` or `RIGHT`.
-pub(crate) fn parse_end(word: &[u8]) -> Result<End, CommandError> {
-    one_of(word, &[("LEFT", End::Head), ("RIGHT", End::Tail)]).ok_or(CommandError::Syntax)
+pub(crate) fn parse_end(arg: &[u8]) -> Result<End, CommandError> {
+    one_of(arg, &[("LEFT", End::Head), ("RIGHT", End::Tail)]).ok_or(CommandError::Syntax)
 }
 
 pub(crate) fn push_event(end: End) -> &'static str {

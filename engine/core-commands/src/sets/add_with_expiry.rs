@@ -26,7 +26,7 @@ impl Options<'_> {
         const TWO_TIMES: &str = "ERR Only one of EX, PX, EXAT, PXAT or KEEPTTL arguments can be specified";
         let (mut exist, mut expire_at, mut keeps_expiry, mut members) = (None, None, false, None);
         let mut args = args.reader_at(2);
-        while let Some(word) = args.peek() {
+        while let Some(arg) = args.peek() {
             let time = ExpireOption::take(&mut args);
             if time.is_some() || args.take("KEEPTTL") {
                 if expire_at.is_some() || keeps_expiry {
@@ -47,7 +47,7 @@ impl Options<'_> {
                     return Err(Set::NAMES.list_is_repeated());
                 }
             } else {
-                return Err(unknown_argument(word));
+                return Err(unknown_argument(arg));
             }
         }
         Ok(Options {

@@ -77,8 +77,8 @@ pub(crate) fn propagate_deletion(context: &mut DataContext<'_>, key: &[u8]) {
 fn propagate_members(context: &mut DataContext<'_>, verb: &[u8], key: &[u8], members: &Set) {
     let texts: Vec<Vec<u8>> = members.iter().map(|member| member.to_vec()).collect();
     for part in texts.chunks(PROPAGATED_MEMBERS_MAX) {
-        let words: Vec<&[u8]> = [verb, key].into_iter().chain(part.iter().map(Vec::as_slice)).collect();
-        context.data.propagation.replace(&words);
+        let args: Vec<&[u8]> = [verb, key].into_iter().chain(part.iter().map(Vec::as_slice)).collect();
+        context.data.propagation.replace(&args);
     }
 }
 

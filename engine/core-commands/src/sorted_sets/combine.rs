@@ -150,11 +150,11 @@ fn read_sources(
         let line = format!("ERR at least 1 input key is needed for '{name}' command");
         return Err(CommandError::line(line));
     }
-    let words = context.args.skip(first + 1);
+    let args = context.args.skip(first + 1);
     let count =
-        usize::try_from(count).ok().filter(|count| *count <= words.len()).ok_or(CommandError::Syntax)?;
+        usize::try_from(count).ok().filter(|count| *count <= args.len()).ok_or(CommandError::Syntax)?;
     let mut sources = Vec::with_capacity(count);
-    for key in words.first(count) {
+    for key in args.first(count) {
         let now = context.data.expire_elements_for_read(context.db, key);
         let members = match context.data.lookup_read(context.db, key) {
             None => None,
@@ -166,7 +166,7 @@ fn read_sources(
         };
         sources.push(Source { members, weight: 1.0 });
     }
-    let options = Options::parse(words.skip(count), operation, purpose, &mut sources)?;
+    let options = Options::parse(args.skip(count), operation, purpose, &mut sources)?;
     Ok((sources, options))
 }
 
@@ -258,8 +258,8 @@ impl Operation {
 }
 
 impl Aggregate {
-    fn parse(word: &[u8]) -> Result<Aggregate, CommandError> {
-        match word.to_ascii_uppercase().as_slice() {
+    fn parse(arg: &[u8]) -> Result<Aggregate, CommandError> {
+        match arg.to_ascii_uppercase().as_slice() {
             b"SUM" => Ok(Aggregate::Sum),
             b"MIN" => Ok(Aggregate::Min),
             b"MAX" => Ok(Aggregate::Max),

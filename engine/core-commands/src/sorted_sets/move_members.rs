@@ -143,8 +143,8 @@ fn add_removed(context: &mut DataContext<'_>, moved: &Popped) -> Result<bool, Co
     context.data.notify_edited(db, source, EventClass::ZSet, "zrem");
     // Older replicas do not know the commands, but what they consist of.
     for part in moved.chunks(PROPAGATED_MEMBERS_MAX) {
-        let words = [b"ZREM", source].into_iter().chain(part.iter().map(|(member, _)| member.as_slice()));
-        context.data.propagation.replace(&words.collect::<Vec<_>>());
+        let args = [b"ZREM", source].into_iter().chain(part.iter().map(|(member, _)| member.as_slice()));
+        context.data.propagation.replace(&args.collect::<Vec<_>>());
     }
     propagate_zadd(context, destination, moved);
     context.reply.array(moved.len());
@@ -160,10 +160,10 @@ fn add_removed(context: &mut DataContext<'_>, moved: &Popped) -> Result<bool, Co
 pub(super) fn propagate_zadd(context: &mut DataContext<'_>, key: &[u8], members: &Popped) {
     for part in members.chunks(PROPAGATED_MEMBERS_MAX) {
         let scores: Vec<DoubleText> = part.iter().map(|(_, score)| DoubleText::of(*score)).collect();
-        let mut words: Vec<&[u8]> = vec![b"ZADD", key];
+        let mut args: Vec<&[u8]> = vec![b"ZADD", key];
         for ((member, _), score) in part.iter().zip(&scores) {
-            words.extend([score.as_bytes(), member]);
+            args.extend([score.as_bytes(), member]);
         }
-        context.data.propagation.replace(&words);
+        context.data.propagation.replace(&args);
     }
 }

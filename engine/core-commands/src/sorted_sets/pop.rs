@@ -23,8 +23,8 @@ pub(crate) enum ScoreEnd {
 
 impl ScoreEnd {
     /// Parses `MIN` or `MAX`.
-    pub(crate) fn parse(word: &[u8]) -> Result<ScoreEnd, CommandError> {
-        match word.to_ascii_uppercase().as_slice() {
+    pub(crate) fn parse(arg: &[u8]) -> Result<ScoreEnd, CommandError> {
+        match arg.to_ascii_uppercase().as_slice() {
             b"MIN" => Ok(ScoreEnd::Min),
             b"MAX" => Ok(ScoreEnd::Max),
             _ => Err(CommandError::Syntax),
@@ -111,8 +111,8 @@ pub(crate) fn pop_members_from_first(
     for key in keys {
         if let Some(popped) = pop_members(context.data, context.db, key, end, count)? {
             let mut digits = itoa::Buffer::new();
-            let words = [end.pop_name(), key, digits.format(popped.len()).as_bytes()];
-            context.data.propagation.replace(&words);
+            let args = [end.pop_name(), key, digits.format(popped.len()).as_bytes()];
+            context.data.propagation.replace(&args);
             reply_popped_from(context, key, &popped);
             return Ok(true);
         }

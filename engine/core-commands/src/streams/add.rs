@@ -22,8 +22,8 @@ pub(super) fn xadd(context: &mut DataContext<'_>) -> CommandResult {
     let mut options = args.reader_at(2);
     let wanted = loop {
         // A wrong trimming option is reported before a missing ID.
-        let Some(word) = options.peek() else { break None };
-        if word == b"*" {
+        let Some(arg) = options.peek() else { break None };
+        if arg == b"*" {
             break Some(RequestedId::Auto);
         } else if options.take("NOMKSTREAM") {
             creates = false;
@@ -32,7 +32,7 @@ pub(super) fn xadd(context: &mut DataContext<'_>) -> CommandResult {
                 return Err(CommandError::line("ERR syntax error, IDMP/IDMPAUTO specified multiple times"));
             }
         } else if !trimming.take(&mut options)? {
-            break Some(ids::parse_requested(word, 0)?);
+            break Some(ids::parse_requested(arg, 0)?);
         }
     };
     let index = options.position();
@@ -71,7 +71,7 @@ pub(super) fn xadd(context: &mut DataContext<'_>) -> CommandResult {
     let limits_of_new = new_limits(context, key);
     let mark = context.data.site_mark().filter(|_| !matches!(wanted, RequestedId::Explicit(_)));
     let is_propagated = context.data.propagation.has_consumers();
-    let mut words: Vec<Vec<u8>> = Vec::new();
+    let mut arguments: Vec<Vec<u8>> = Vec::new();
     let added = context.data.edit_or_create(db, key, |stream: &mut Stream, limits| {
         let id = marked(choose_id(stream.last_id, wanted, now_ms)?, mark);
         let fields = (0..pairs.len() / 2).map(|pair| (pairs.at(2 * pair), pairs.at(2 * pair + 1)));
@@ -85,11 +85,11 @@ pub(super) fn xadd(context: &mut DataContext<'_>) -> CommandResult {
         let trimmed = trim.map_or(0, |trim| stream.trim(trim, trimming.references));
         let is_chosen = !matches!(wanted, RequestedId::Explicit(_));
         if is_propagated && (is_chosen || trimming.is_approximate()) {
-            words = args.iter().map(<[u8]>::to_vec).collect();
+            arguments = args.iter().map(<[u8]>::to_vec).collect();
             if is_chosen {
-                words[index] = id.to_string().into_bytes();
+                arguments[index] = id.to_string().into_bytes();
             }
-            trimming.make_exact(&mut words, stream);
+            trimming.make_exact(&mut arguments, stream);
         }
         Ok::<_, CommandError>((id, trimmed))
     });
@@ -99,7 +99,7 @@ pub(super) fn xadd(context: &mut DataContext<'_>) -> CommandResult {
     if trimmed > 0 {
         context.data.notify(EventClass::Stream, "xtrim", db, key);
     }
-    propagate(context, &words);
+    propagate(context, &arguments);
     reply_id(&mut context.reply, id);
     Ok(())
 }
@@ -115,18 +115,18 @@ pub(super) fn xtrim(context: &mut DataContext<'_>) -> CommandResult {
     let trim =
         trim.ok_or(CommandError::line("ERR syntax error, XTRIM must be called with a trimming strategy"))?;
     let (db, key) = (context.db, context.arg(1));
-    let mut words: Vec<Vec<u8>> = Vec::new();
+    let mut arguments: Vec<Vec<u8>> = Vec::new();
     let trimmed = context.data.edit(db, key, |stream: &mut Stream, _| {
         let trimmed = stream.trim(trim, trimming.references);
         if trimming.is_approximate() && trimmed > 0 {
-            words = args.iter().map(<[u8]>::to_vec).collect();
-            trimming.make_exact(&mut words, stream);
+            arguments = args.iter().map(<[u8]>::to_vec).collect();
+            trimming.make_exact(&mut arguments, stream);
         }
         trimmed
     })?;
     let trimmed = trimmed.unwrap_or(0);
     context.data.record_write(db, key, trimmed, EventClass::Stream, "xtrim");
-    propagate(context, &words);
+    propagate(context, &arguments);
     context.reply.integer(trimmed as i64);
     Ok(())
 }
@@ -197,10 +197,10 @@ fn marked(id: StreamId, mark: Option<u16>) -> StreamId {
 }
 
 /// Propagates the command with the generated id and with the exact result of an approximate trim.
-fn propagate(context: &mut DataContext<'_>, words: &[Vec<u8>]) {
-    if !words.is_empty() {
-        let words: Vec<&[u8]> = words.iter().map(Vec::as_slice).collect();
-        context.data.propagation.replace(&words);
+fn propagate(context: &mut DataContext<'_>, args: &[Vec<u8>]) {
+    if !args.is_empty() {
+        let args: Vec<&[u8]> = args.iter().map(Vec::as_slice).collect();
+        context.data.propagation.replace(&args);
     }
 }
 

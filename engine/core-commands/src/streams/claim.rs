@@ -38,10 +38,10 @@ pub(super) fn xclaim(context: &mut DataContext<'_>) -> CommandResult {
     let (db, key, name) = (context.db, context.arg(1), context.arg(2));
     find_group(context.data, db, key, name)?;
     let idle_ms_min = idle_ms(context.arg(4), "XCLAIM")?;
-    let words = context.args.skip(5);
-    let wanted: Vec<StreamId> = words.iter().map_while(|word| ids::parse(word, 0).ok()).collect();
+    let args = context.args.skip(5);
+    let wanted: Vec<StreamId> = args.iter().map_while(|arg| ids::parse(arg, 0).ok()).collect();
     let now_ms = now_ms(context);
-    let options = ClaimOptions::parse(words.skip(wanted.len()), now_ms)?;
+    let options = ClaimOptions::parse(args.skip(wanted.len()), now_ms)?;
     let delivered_ms = options
         .delivered_ms
         .and_then(|at| u64::try_from(at).ok())
@@ -210,9 +210,9 @@ fn propagate(
         data.propagation.replace(&[b"XGROUP", b"CREATECONSUMER", key, name, consumer]);
     }
     if advanced_alone {
-        let words: [&[u8]; 7] =
+        let args: [&[u8]; 7] =
             [b"XGROUP", b"SETID", key, name, last_id.as_bytes(), b"ENTRIESREAD", read.as_bytes()];
-        data.propagation.replace(&words);
+        data.propagation.replace(&args);
     }
     for claim in claims {
         let (id, pending, consumer) = match claim {
@@ -290,7 +290,7 @@ impl ClaimOptions {
                 .ok_or_else(|| CommandError::line(format!("ERR Invalid {name} option argument for XCLAIM")))
         };
         let mut args = args.reader_at(0);
-        while let Some(word) = args.peek() {
+        while let Some(arg) = args.peek() {
             if args.take("FORCE") {
                 options.force = true;
             } else if args.take("JUSTID") {
@@ -304,7 +304,7 @@ impl ClaimOptions {
             } else if let Some(id) = args.take_value("LASTID") {
                 options.last_id = Some(ids::parse(id, 0)?);
             } else {
-                return Err(CommandError::Bytes([b"ERR Unrecognized XCLAIM option '", word, b"'"].concat()));
+                return Err(CommandError::Bytes([b"ERR Unrecognized XCLAIM option '", arg, b"'"].concat()));
             }
         }
         Ok(options)

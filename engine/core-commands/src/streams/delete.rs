@@ -34,11 +34,11 @@ pub(super) fn xdelex(context: &mut DataContext<'_>) -> CommandResult {
     let (db, key) = (context.db, context.arg(1));
     // The type of the key is checked before the arguments.
     context.data.read::<Stream>(db, key)?;
-    let (references, words) = parse_choice(context.args, 2)?;
+    let (references, args) = parse_choice(context.args, 2)?;
     // Redis does not validate the ids if the key is missing.
     let ids = match context.data.read::<Stream>(db, key)? {
-        Some(_) => parse_ids(words)?,
-        None => return reply_all_missing(context, words.len()),
+        Some(_) => parse_ids(args)?,
+        None => return reply_all_missing(context, args.len()),
     };
     let outcomes = context.data.edit(db, key, |stream: &mut Stream, _| {
         ids.iter().map(|id| outcome(stream.delete(*id, references))).collect::<Vec<_>>()
@@ -50,10 +50,10 @@ pub(super) fn xdelex(context: &mut DataContext<'_>) -> CommandResult {
 pub(super) fn xackdel(context: &mut DataContext<'_>) -> CommandResult {
     let (db, key, group) = (context.db, context.arg(1), context.arg(2));
     context.data.read::<Stream>(db, key)?;
-    let (references, words) = parse_choice(context.args, 3)?;
+    let (references, args) = parse_choice(context.args, 3)?;
     let ids = match context.data.read::<Stream>(db, key)?.and_then(|stream| stream.group(group)) {
-        Some(_) => parse_ids(words)?,
-        None => return reply_all_missing(context, words.len()),
+        Some(_) => parse_ids(args)?,
+        None => return reply_all_missing(context, args.len()),
     };
     let outcomes = context.data.edit(db, key, |stream: &mut Stream, _| {
         let acknowledge_and_delete = |id: &StreamId| {
@@ -118,6 +118,6 @@ fn parse_choice(args: Args<'_>, index: usize) -> Result<(References, Args<'_>), 
     Ok((references.unwrap_or(References::Keep), ids.ok_or(CommandError::Syntax)?))
 }
 
-pub(super) fn parse_ids(words: Args<'_>) -> Result<Vec<StreamId>, CommandError> {
-    words.iter().map(|word| ids::parse(word, 0)).collect()
+pub(super) fn parse_ids(args: Args<'_>) -> Result<Vec<StreamId>, CommandError> {
+    args.iter().map(|arg| ids::parse(arg, 0)).collect()
 }

@@ -71,7 +71,7 @@ impl GiveBackOptions {
     fn parse(args: Args<'_>) -> Result<GiveBackOptions, CommandError> {
         let (mut ids, mut deliveries, mut force) = (None, None, false);
         let mut args = args.reader_at(0);
-        while let Some(word) = args.peek() {
+        while let Some(arg) = args.peek() {
             if let Some(count) = args.take_value("IDS") {
                 let count =
                     positive(count).ok_or(CommandError::line("ERR numids must be a positive integer"))?;
@@ -84,7 +84,7 @@ impl GiveBackOptions {
             } else if args.take("FORCE") {
                 force = true;
             } else {
-                return Err(CommandError::Bytes([b"ERR Unrecognized XNACK option '", word, b"'"].concat()));
+                return Err(CommandError::Bytes([b"ERR Unrecognized XNACK option '", arg, b"'"].concat()));
             }
         }
         let ids = ids.ok_or(CommandError::line("ERR syntax error, expected IDS keyword"))?;

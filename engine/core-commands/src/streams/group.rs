@@ -121,8 +121,8 @@ fn existing_group(context: &mut DataContext<'_>) -> Result<StreamId, CommandErro
 }
 
 /// Like Redis, accepts repeated options only up to the number of arguments that all options need once.
-fn refuse_more_than(context: &DataContext<'_>, words: usize) -> CommandResult {
-    match context.args.len() > words {
+fn refuse_more_than(context: &DataContext<'_>, args: usize) -> CommandResult {
+    match context.args.len() > args {
         true => Err(CommandError::unknown_subcommand("XGROUP", context.arg(1))),
         false => Ok(()),
     }

@@ -144,8 +144,9 @@ fn resolve(context: &mut DataContext<'_>, key: &[u8], id: &[u8]) -> Result<Strea
 /// The request with its ids replaced by explicit ones.
 fn with_ids(args: Args<'_>, ids_at: usize, after: &[StreamId]) -> OwnedArgs {
     let spelled: Vec<String> = after.iter().map(StreamId::to_string).collect();
-    let words: Vec<&[u8]> = args.first(ids_at).iter().chain(spelled.iter().map(String::as_bytes)).collect();
-    OwnedArgs::from_slices(&words)
+    let arguments: Vec<&[u8]> =
+        args.first(ids_at).iter().chain(spelled.iter().map(String::as_bytes)).collect();
+    OwnedArgs::from_slices(&arguments)
 }
 
 impl Room {

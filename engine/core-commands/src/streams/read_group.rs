@@ -54,8 +54,8 @@ pub(super) fn xreadgroup(context: &mut DataContext<'_>) -> CommandResult {
         // Replicas create the consumer when they execute the propagated XCLAIM.
         let is_implied = delivered && matches!(position, Position::New) && !reader.no_ack;
         if created && !is_implied {
-            let words: [&[u8]; 5] = [b"XGROUP", b"CREATECONSUMER", key, reader.name, reader.consumer];
-            context.data.propagation.add(context.db, &words);
+            let args: [&[u8]; 5] = [b"XGROUP", b"CREATECONSUMER", key, reader.name, reader.consumer];
+            context.data.propagation.add(context.db, &args);
         }
     }
     context.data.propagation.suppress();
@@ -222,9 +222,9 @@ fn record_deliveries(
         }
     }
     let read = entries_read.map_or(-1, |read| read as i64).to_string();
-    let words: [&[u8]; 7] =
+    let args: [&[u8]; 7] =
         [b"XGROUP", b"SETID", key, reader.name, last_id.as_bytes(), b"ENTRIESREAD", read.as_bytes()];
-    data.propagation.add(db, &words);
+    data.propagation.add(db, &args);
 }
 
 /// Delivers the pending entries of the consumer again. Deleted entries are null.

@@ -83,11 +83,11 @@ impl Trimming {
     }
 
     /// Replaces an approximate trim by an exact one with the same result, because replicas may have other
-    /// block boundaries. Changes `words` in place.
-    pub fn make_exact(&self, words: &mut [Vec<u8>], stream: &Stream) {
+    /// block boundaries. Changes `args` in place.
+    pub fn make_exact(&self, args: &mut [Vec<u8>], stream: &Stream) {
         if self.approximate {
-            words[self.threshold_at - 1] = b"=".to_vec();
-            words[self.threshold_at] = match self.bound {
+            args[self.threshold_at - 1] = b"=".to_vec();
+            args[self.threshold_at] = match self.bound {
                 // If no entry is left, a threshold above all ids removes all entries.
                 Some(Bound::Id(_)) => {
                     stream.first().map_or(StreamId::MAX, |entry| entry.id).to_string().into_bytes()

@@ -129,8 +129,8 @@ fn digest_of(value: StringRef<'_>) -> String {
 
 /// DELEX only looks at the value if it has a condition.
 pub(super) fn keys_of_delex(args: Args<'_>) -> Option<Vec<FoundKey>> {
-    let compares = |word: &[u8]| {
-        ["ifeq", "ifne", "ifdeq", "ifdne"].iter().any(|name| word.eq_ignore_ascii_case(name.as_bytes()))
+    let compares = |arg: &[u8]| {
+        ["ifeq", "ifne", "ifdeq", "ifdne"].iter().any(|name| arg.eq_ignore_ascii_case(name.as_bytes()))
     };
     let access = if args.iter().skip(2).any(compares) { KeyFlag::Rw } else { KeyFlag::Rm };
     Some(vec![FoundKey { index: 1, flags: KeyFlags::of(&[access, KeyFlag::Delete]) }])

@@ -25,7 +25,7 @@ struct SetOptions<'a> {
 
 /// SET only reads the old value if GET is given.
 pub(super) fn keys_of_set(args: Args<'_>) -> Option<Vec<FoundKey>> {
-    let reads = args.iter().skip(3).any(|word| word.eq_ignore_ascii_case(b"get"));
+    let reads = args.iter().skip(3).any(|arg| arg.eq_ignore_ascii_case(b"get"));
     let flags: &[KeyFlag] = if reads {
         &[KeyFlag::Rw, KeyFlag::Access, KeyFlag::Update]
     } else {

@@ -7,8 +7,8 @@ use crate::arguments::counts::positive;
 use crate::element_expiry::Names;
 
 impl Names {
-    pub fn is_keyword(&self, word: &[u8]) -> bool {
-        word.eq_ignore_ascii_case(self.keyword.as_bytes())
+    pub fn is_keyword(&self, arg: &[u8]) -> bool {
+        arg.eq_ignore_ascii_case(self.keyword.as_bytes())
     }
 
     /// Parses the list that follows the key and ends the command.
@@ -43,18 +43,18 @@ impl Names {
     }
 }
 
-/// Reads the count and the elements after a list's keyword. Each element has `words_each` arguments. `none` is the error if
+/// Reads the count and the elements after a list's keyword. Each element has `args_each` arguments. `none` is the error if
 /// the count is not positive.
 pub fn parse_list<'a>(
     args: &mut ArgReader<'a>,
-    words_each: usize,
+    args_each: usize,
     none: impl FnOnce() -> String,
 ) -> Result<Args<'a>, CommandError> {
     let count = args.take_parsed(positive).ok_or_else(|| CommandError::line(none()))?;
-    args.values(count.saturating_mul(words_each))
+    args.values(count.saturating_mul(args_each))
         .map_err(|_| CommandError::line("ERR wrong number of arguments"))
 }
 
-pub fn unknown_argument(word: &[u8]) -> CommandError {
-    CommandError::Bytes([b"ERR unknown argument: ", word].concat())
+pub fn unknown_argument(arg: &[u8]) -> CommandError {
+    CommandError::Bytes([b"ERR unknown argument: ", arg].concat())
 }

@@ -32,10 +32,10 @@ pub trait Elements: ExpiringCollection {
 }
 
 pub struct Names {
-    /// The word before a list of elements.
+    /// The keyword before a list of elements.
     pub keyword: &'static str,
     /// What errors call the elements, and their number.
-    pub plural: &'static str,
+    pub(crate) plural: &'static str,
     pub count: &'static str,
     /// The commands that are propagated.
     pub remove: &'static str,
@@ -43,7 +43,7 @@ pub struct Names {
     pub class: EventClass,
     pub removed_event: &'static str,
     pub expire_event: &'static str,
-    pub expired_event: &'static str,
+    pub(crate) expired_event: &'static str,
     pub persist_event: &'static str,
 }
 
@@ -117,9 +117,9 @@ impl Dataset {
             self.remove(db, key, Removal::Emptied);
         }
         for part in expired.chunks(PROPAGATED_ELEMENTS_MAX) {
-            let words: Vec<&[u8]> =
+            let args: Vec<&[u8]> =
                 [T::NAMES.remove.as_bytes(), key].into_iter().chain(part.iter().map(Vec::as_slice)).collect();
-            self.propagation.add(db, &words);
+            self.propagation.add(db, &args);
         }
         self.stats.expired_fields += expired.len() as u64;
         self.signal_modified(db, key);

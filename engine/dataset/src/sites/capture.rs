@@ -208,7 +208,7 @@ impl<'a> Call<'a> {
         Call { name, args, part: if is_increment { Part::Number(Some(args.len() - 1)) } else { part } }
     }
 
-    /// The words that may name an element which the command changes.
+    /// The arguments that may name an element which the command changes.
     fn names(self) -> Vec<&'a [u8]> {
         let mut names = match self.part {
             Part::Number(at) => vec![at.map_or(&[][..], |at| self.args.at(at))],

@@ -7,7 +7,7 @@
 //! | set | the member | none |
 //! | sorted set | the member | a whole score as text, any other as `f` and its bits |
 //! | list | an id | the element |
-//! | stream | none; `e` and an id; `g` and a name | its last id; the entry's words; where the group begins |
+//! | stream | none; `e` and an id; `g` and a name | its last id; the entry's fields and values; where the group begins |
 //! | any other | none | what DUMP returns |
 
 use squall_site::codec::Put;

@@ -20,7 +20,7 @@ pub(super) struct Keys<'a> {
     pub data: &'a mut Dataset,
     pub beside: &'a mut BesideKeys,
     /// The event of the last change of a list.
-    pub list_event: &'static str,
+    pub(crate) list_event: &'static str,
 }
 
 impl Keys<'_> {

@@ -40,7 +40,7 @@ fn ends(name: &str, args: Args<'_>) -> Option<(End, End)> {
 
 impl Author<'_> {
     /// `None` if the list has to be sent as a whole.
-    pub fn list_changed(
+    pub(crate) fn list_changed(
         &mut self,
         key: Key<'_>,
         name: &str,

@@ -24,7 +24,7 @@ pub struct Site {
     pub refusal: Option<String>,
     /// Channels and messages that the node has not sent to the other sites yet.
     pub published: Vec<(Vec<u8>, Vec<u8>)>,
-    /// How much was sent of values that travel as a whole when a part of them changes.
+    /// How much was sent of values that are replicated whole (last writer wins) when a part of them changes.
     pub whole_bytes: u64,
     /// How often the dataset of another site has replaced one that this site had.
     pub copies: u64,

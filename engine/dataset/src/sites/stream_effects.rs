@@ -21,7 +21,14 @@ fn group_name(name: &[u8]) -> Vec<u8> {
 
 impl Author<'_> {
     /// `old` is the stream before the command.
-    pub fn stream_changed(&mut self, key: Key<'_>, old: &Stream, new: &Stream, name: &str, args: Args<'_>) {
+    pub(crate) fn stream_changed(
+        &mut self,
+        key: Key<'_>,
+        old: &Stream,
+        new: &Stream,
+        name: &str,
+        args: Args<'_>,
+    ) {
         let added = self.stream_grew(key, old, new, name == "xsetid");
         let is_gone = |id: &StreamId| new.find(*id).is_none() && old.find(*id).is_some();
         let concerned: Vec<StreamId> = match name {
@@ -48,7 +55,7 @@ impl Author<'_> {
         }
     }
 
-    pub fn stream_created(&mut self, key: Key<'_>, stream: &Stream) {
+    pub(crate) fn stream_created(&mut self, key: Key<'_>, stream: &Stream) {
         self.stream_grew(key, &Stream::default(), stream, true);
         for (name, group) in stream.groups() {
             for (id, pending) in group.pending_from(StreamId::MIN) {

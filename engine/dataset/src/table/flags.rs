@@ -281,7 +281,7 @@ impl Categories {
     }
 
     /// Adds the categories that follow from a command's flags.
-    pub const fn with_implied_by(self, flags: Flags) -> Categories {
+    pub(crate) const fn with_implied_by(self, flags: Flags) -> Categories {
         let mut bits = self.0;
         if flags.has(Flag::Write) {
             bits |= 1 << Category::Write as u8;

@@ -174,7 +174,7 @@ impl KeySpec {
 
     /// The range (first, last, step) that COMMAND shows. `None` unless the spec is a range from a fixed
     /// argument.
-    pub fn legacy_range(&self) -> Option<(i64, i64, i64)> {
+    pub(crate) fn legacy_range(&self) -> Option<(i64, i64, i64)> {
         match (self.begin, self.find) {
             (BeginSearch::Index(first), FindKeys::Range { last, step, .. }) => {
                 let last = if last >= 0 { first as i64 + last as i64 } else { last as i64 };

@@ -78,7 +78,7 @@ pub(super) fn arlastitems(context: &mut DataContext<'_>) -> CommandResult {
         return Ok(());
     }
     let newest_first = option.is_some();
-    if option.is_some_and(|word| !word.eq_ignore_ascii_case(b"REV")) {
+    if option.is_some_and(|arg| !arg.eq_ignore_ascii_case(b"REV")) {
         return Err(CommandError::Syntax);
     }
     let array = context.data.read::<Array>(context.db, context.args.at(1))?;

@@ -30,7 +30,7 @@ pub(super) fn arop(context: &mut DataContext<'_>) -> CommandResult {
     let values = array.into_iter().flat_map(|array| array.range(start.min(end), start.max(end)));
     let values = values.map(|(_, value)| value);
     let mut digits = itoa::Buffer::new();
-    // Text that is no number is passed over.
+    // Text that is no number is ignored.
     let mut numbers = values.clone().filter_map(|value| Float80::parse(value.as_bytes(&mut digits)));
     let result = match operation {
         Operation::Used => {
@@ -70,8 +70,8 @@ pub(super) fn arop(context: &mut DataContext<'_>) -> CommandResult {
 }
 
 impl<'a> Operation<'a> {
-    fn parse(word: &[u8], operand: Option<&'a [u8]>) -> Result<Operation<'a>, CommandError> {
-        Ok(match word.to_ascii_uppercase().as_slice() {
+    fn parse(arg: &[u8], operand: Option<&'a [u8]>) -> Result<Operation<'a>, CommandError> {
+        Ok(match arg.to_ascii_uppercase().as_slice() {
             b"SUM" => Operation::Sum,
             b"MIN" => Operation::Min,
             b"MAX" => Operation::Max,

@@ -21,7 +21,7 @@ fn array_len(document: &Document, location: &[u32]) -> Option<usize> {
     }
 }
 
-/// Replies with a number for each match, or the last one for an older path.
+/// Replies with a number for each match, or the last one for an legacy path.
 pub(super) fn reply_numbers(context: &mut DataContext<'_>, path: &PathArgument<'_>, results: &[Option<i64>]) {
     let reply = &mut context.reply;
     if path.path.is_legacy {
@@ -104,7 +104,7 @@ pub(super) fn arrinsert(context: &mut DataContext<'_>) -> CommandResult {
 pub(super) fn arrpop(context: &mut DataContext<'_>) -> CommandResult {
     ARITY.check(context.args, 2..)?;
     // FORMAT may also be a legacy path, which only an index follows.
-    let has_format = context.args.get(2).is_some_and(|word| word.eq_ignore_ascii_case(b"FORMAT"));
+    let has_format = context.args.get(2).is_some_and(|arg| arg.eq_ignore_ascii_case(b"FORMAT"));
     let name = context.args.get(3).filter(|name| has_format && parse_i64(name).is_none());
     let format = match name {
         // Who only applies the command does not read its reply.

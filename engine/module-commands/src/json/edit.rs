@@ -13,7 +13,7 @@ use super::{NO_KEY, PathArgument, wrong_type};
 pub(super) struct Refusal {
     /// How much deeper than a match the document gets.
     pub depth: usize,
-    /// What an error says of an older path without a match of the right type.
+    /// What an error says of an legacy path without a match of the right type.
     pub what: Option<&'static str>,
     /// Whether the error names the path as it was written.
     pub is_plain: bool,
@@ -35,7 +35,7 @@ pub(super) fn edit<R>(
     Ok(Some(result))
 }
 
-/// Changes every match, and returns a result for each: `None` for a value of another type. An older path has to have a
+/// Changes every match, and returns a result for each: `None` for a value of another type. An legacy path has to have a
 /// match of the right type.
 pub(super) fn edit_matches<R>(
     context: &mut DataContext<'_>,

@@ -179,7 +179,7 @@ impl<'a> GetOptions<'a> {
     }
 }
 
-/// JSON.MGET: null for a key without a document, and where an older path finds nothing.
+/// JSON.MGET: null for a key without a document, and where an legacy path finds nothing.
 pub(super) fn mget(context: &mut DataContext<'_>) -> CommandResult {
     ARITY.check(context.args, 3..)?;
     let path_at = context.args.len() - 1;

@@ -51,9 +51,9 @@ fn reply_each(
 struct Inspection {
     /// For a path with `$` and a missing key. Older paths answer with null then.
     no_key: fn(&PathArgument<'_>) -> CommandError,
-    /// For an older path without a match; null if there is none.
+    /// For an legacy path without a match; null if there is none.
     no_match: Option<fn(&PathArgument<'_>) -> CommandError>,
-    /// For an older path whose match has another type.
+    /// For an legacy path whose match has another type.
     other_type: fn(&PathArgument<'_>, JsonValue<'_>) -> CommandError,
 }
 

@@ -6,7 +6,7 @@
 //!   kind of value. `edit.rs` has what all changes share;
 //! - `command_table.rs`: the commands as data.
 //!
-//! A path with `$` answers with a result for each match. An older path answers with one result, or an error.
+//! A path with `$` answers with a result for each match. A legacy path answers with one result, or an error.
 //! As in RedisJSON, the commands check the number of their arguments themselves.
 
 mod arrays;
@@ -74,7 +74,7 @@ struct PathArgument<'a> {
 }
 
 impl<'a> PathArgument<'a> {
-    /// The path at this index, which follows a key. Without one it is the root, as an older path. That the key has no
+    /// The path at this index, which follows a key. Without one it is the root, as an legacy path. That the key has no
     /// document is said before that the path is wrong: the root stands in for such a path.
     fn parse(context: &mut DataContext<'a>, index: usize) -> Result<PathArgument<'a>, CommandError> {
         let added_bytes = context.args.iter().skip(index + 1).map(<[u8]>::len).sum();

@@ -113,7 +113,7 @@ fn calculate(context: &mut DataContext<'_>, operation: &Operation) -> CommandRes
     if !is_replaying {
         large.into_iter().try_for_each(|number| operation.check(number, operand, in_arrays))?;
     }
-    // RESP3 has an array for older paths, too, and so no error.
+    // RESP3 has an array for legacy paths, too, and so no error.
     let what = NO_NUMBER.what.filter(|_| !context.reply.is_resp3());
     let refusal = Refusal { what, ..NO_NUMBER };
     let results = edit_matches(context, &path, operation.event, &refusal, |document, location| {
@@ -125,7 +125,7 @@ fn calculate(context: &mut DataContext<'_>, operation: &Operation) -> CommandRes
     reply_results(context, &path, results)
 }
 
-/// RESP2 has the results as the text of an array, and an older path's as the text of a number. RESP3 has an array of
+/// RESP2 has the results as the text of an array, and an legacy path's as the text of a number. RESP3 has an array of
 /// numbers for both.
 fn reply_results(
     context: &mut DataContext<'_>,

@@ -35,7 +35,7 @@ pub(super) fn strappend(context: &mut DataContext<'_>) -> CommandResult {
     Ok(())
 }
 
-/// JSON.TOGGLE. An older path answers with a word, one with `$` with numbers.
+/// JSON.TOGGLE. A legacy path answers with a word, one with `$` with numbers.
 pub(super) fn toggle(context: &mut DataContext<'_>) -> CommandResult {
     ARITY.check(context.args, 3..)?;
     let path = PathArgument::parse(context, 2)?;

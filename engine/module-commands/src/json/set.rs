@@ -55,8 +55,8 @@ pub(super) fn set(context: &mut DataContext<'_>) -> CommandResult {
     match is_set {
         true => {
             if condition != Condition::Always && precision.is_none() {
-                let words: Vec<&[u8]> = context.args.iter().take(4).collect();
-                context.data.propagation.replace(&words);
+                let args: Vec<&[u8]> = context.args.iter().take(4).collect();
+                context.data.propagation.replace(&args);
             }
             context.reply.ok();
         }

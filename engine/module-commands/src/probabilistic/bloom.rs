@@ -42,7 +42,7 @@ impl Promise {
     }
 }
 
-/// BF.RESERVE key error capacity [EXPANSION factor] [NONSCALING]. Other words are passed over.
+/// BF.RESERVE key error capacity [EXPANSION factor] [NONSCALING]. Other arguments are ignored.
 pub(super) fn reserve(context: &mut DataContext<'_>) -> CommandResult {
     ARITY.check(context.args, 4..=7)?;
     let error = parse_float(context.arg(2)).ok_or(CommandError::line("ERR bad error rate"))?;
@@ -238,7 +238,7 @@ pub(super) fn info(context: &mut DataContext<'_>) -> CommandResult {
         }
         return Ok(());
     };
-    let found = fields.into_iter().find(|(word, ..)| word.as_bytes().eq_ignore_ascii_case(wanted));
+    let found = fields.into_iter().find(|(arg, ..)| arg.as_bytes().eq_ignore_ascii_case(wanted));
     let (_, name, value) = found.ok_or(CommandError::line("Invalid information value"))?;
     match reply.is_resp3() {
         true => {

@@ -118,15 +118,15 @@ pub(super) fn merge(context: &mut DataContext<'_>) -> CommandResult {
     if count == 0 {
         return Err(CommandError::line("CMS: Number of keys must be positive"));
     }
-    let words = context.args.skip(3);
-    let weights = match words.position("WEIGHTS") {
-        None if words.len() == count => None,
+    let args = context.args.skip(3);
+    let weights = match args.position("WEIGHTS") {
+        None if args.len() == count => None,
         None => return Err(WRONG_NUMBER),
-        Some(at) if at == count && words.len() - at - 1 == count => Some(words.skip(at + 1)),
+        Some(at) if at == count && args.len() - at - 1 == count => Some(args.skip(at + 1)),
         Some(_) => return Err(CommandError::line("CMS: wrong number of keys/weights")),
     };
     let mut sources = Vec::with_capacity(count);
-    for source in words.first(count).iter() {
+    for source in args.first(count).iter() {
         let source = sketch(context, source)?;
         if (source.width(), source.depth()) != (target.width(), target.depth()) {
             return Err(CommandError::line("CMS: width/depth is not equal"));
@@ -143,9 +143,9 @@ pub(super) fn merge(context: &mut DataContext<'_>) -> CommandResult {
     Ok(())
 }
 
-fn parse_weights(words: Args<'_>) -> Result<Vec<i64>, CommandError> {
-    let weight = |word| parse_i64(word).ok_or(CommandError::line("CMS: invalid weight value"));
-    words.iter().map(weight).collect()
+fn parse_weights(args: Args<'_>) -> Result<Vec<i64>, CommandError> {
+    let weight = |arg| parse_i64(arg).ok_or(CommandError::line("CMS: invalid weight value"));
+    args.iter().map(weight).collect()
 }
 
 /// A clone, which shares all counters.

@@ -47,17 +47,17 @@ fn new_filter(mut options: CuckooOptions) -> Result<Reserved<CuckooFilter>, Comm
     })
 }
 
-/// CF.RESERVE key capacity [BUCKETSIZE n] [MAXITERATIONS n] [EXPANSION n]. Other pairs of words are passed over.
+/// CF.RESERVE key capacity [BUCKETSIZE n] [MAXITERATIONS n] [EXPANSION n]. Other pairs of arguments are ignored.
 pub(super) fn reserve(context: &mut DataContext<'_>) -> CommandResult {
     ARITY.check(context.args, 3..=11)?;
     if context.args.len().is_multiple_of(2) {
         return Err(ARITY.error(context.args));
     }
     let capacity = capacity(context.arg(2))?;
-    let (words, defaults) = (context.args.skip(3), configured(&context.data.config));
-    let bucket_size = option(words, "BUCKETSIZE", 1..=255, defaults.bucket_size.into())? as u8;
-    let iterations_max = option(words, "MAXITERATIONS", 1..=65535, defaults.iterations_max.into())? as u16;
-    let expansion = option(words, "EXPANSION", 0..=32768, defaults.expansion.into())? as u16;
+    let (args, defaults) = (context.args.skip(3), configured(&context.data.config));
+    let bucket_size = option(args, "BUCKETSIZE", 1..=255, defaults.bucket_size.into())? as u8;
+    let iterations_max = option(args, "MAXITERATIONS", 1..=65535, defaults.iterations_max.into())? as u16;
+    let expansion = option(args, "EXPANSION", 0..=32768, defaults.expansion.into())? as u16;
     let options = CuckooOptions { capacity, bucket_size, iterations_max, expansion };
     check_capacity(capacity, bucket_size)?;
     if filter_exists(context)? {
@@ -76,13 +76,8 @@ fn capacity(text: &[u8]) -> Result<u64, CommandError> {
     Ok(u64::try_from(capacity).unwrap_or(0))
 }
 
-fn option(
-    words: Args<'_>,
-    name: &str,
-    range: RangeInclusive<i64>,
-    default: i64,
-) -> Result<i64, CommandError> {
-    let Some(value) = words.position(name).and_then(|at| words.get(at + 1)) else { return Ok(default) };
+fn option(args: Args<'_>, name: &str, range: RangeInclusive<i64>, default: i64) -> Result<i64, CommandError> {
+    let Some(value) = args.position(name).and_then(|at| args.get(at + 1)) else { return Ok(default) };
     let value = parse_i64(value).ok_or_else(|| CommandError::line(format!("Couldn't parse {name}")))?;
     if range.contains(&value) {
         return Ok(value);

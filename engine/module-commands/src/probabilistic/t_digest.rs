@@ -24,7 +24,7 @@ pub(super) fn create(context: &mut DataContext<'_>) -> CommandResult {
     }
     let compression = match context.args.get(2) {
         None => COMPRESSION,
-        Some(word) if word.eq_ignore_ascii_case(b"COMPRESSION") => compression(context.arg(3))?,
+        Some(arg) if arg.eq_ignore_ascii_case(b"COMPRESSION") => compression(context.arg(3))?,
         Some(_) => return Err(WRONG_KEYWORD),
     };
     let digest = new_digest(compression)?;
@@ -46,13 +46,13 @@ fn new_digest(compression: u64) -> Result<TDigest, CommandError> {
     TDigest::new(compression).map_err(|TooLarge| CommandError::line("ERR T-Digest: allocation failed"))
 }
 
-/// Parses all words before anything is done with one.
+/// Parses all arguments before anything is done with one.
 fn parsed<T>(
-    words: Args<'_>,
+    args: Args<'_>,
     parse: impl Fn(&[u8]) -> Option<T>,
     error: &'static str,
 ) -> Result<Vec<T>, CommandError> {
-    words.iter().map(|word| parse(word).ok_or(CommandError::line(error))).collect()
+    args.iter().map(|arg| parse(arg).ok_or(CommandError::line(error))).collect()
 }
 
 fn check_key(context: &mut DataContext<'_>) -> CommandResult {
@@ -150,7 +150,7 @@ fn extreme(context: &mut DataContext<'_>, choose: fn((f64, f64)) -> f64) -> Comm
     Ok(())
 }
 
-/// Replies with an answer for each word.
+/// Replies with an answer for each argument.
 fn answer<T: Copy>(
     context: &mut DataContext<'_>,
     parse: fn(&[u8]) -> Option<T>,
@@ -159,23 +159,23 @@ fn answer<T: Copy>(
 ) -> CommandResult {
     ARITY.check(context.args, 3..)?;
     check_key(context)?;
-    let words = parsed(context.args.skip(2), parse, parse_error)?;
+    let args = parsed(context.args.skip(2), parse, parse_error)?;
     let digest = context.data.read::<TDigest>(context.db, context.args.at(1))?.ok_or(NO_KEY)?;
     let quantiles = digest.quantiles();
-    context.reply.array(words.len());
-    words.iter().for_each(|word| answer(&mut context.reply, quantiles.as_ref(), *word));
+    context.reply.array(args.len());
+    args.iter().for_each(|arg| answer(&mut context.reply, quantiles.as_ref(), *arg));
     Ok(())
 }
 
-/// The same with a number for each word; none without numbers in the digest.
+/// The same with a number for each argument; none without numbers in the digest.
 fn answer_number<T: Copy>(
     context: &mut DataContext<'_>,
     parse: fn(&[u8]) -> Option<T>,
     parse_error: &'static str,
     find: fn(&Quantiles, T) -> f64,
 ) -> CommandResult {
-    answer(context, parse, parse_error, |reply, quantiles, word| {
-        reply.double(quantiles.map_or(f64::NAN, |quantiles| find(quantiles, word)));
+    answer(context, parse, parse_error, |reply, quantiles, arg| {
+        reply.double(quantiles.map_or(f64::NAN, |quantiles| find(quantiles, arg)));
     })
 }
 
@@ -223,7 +223,7 @@ fn answer_by_rank(context: &mut DataContext<'_>, find: fn(&Quantiles, u64) -> f6
     if parsed(context.args.skip(2), parse_i64, NO_RANK)?.iter().any(|rank| *rank < 0) {
         return Err(CommandError::line("ERR T-Digest: rank needs to be non negative"));
     }
-    answer_number(context, |word| parse_i64(word).map(i64::unsigned_abs), NO_RANK, find)
+    answer_number(context, |arg| parse_i64(arg).map(i64::unsigned_abs), NO_RANK, find)
 }
 
 /// TDIGEST.TRIMMED_MEAN key low high.

@@ -108,7 +108,7 @@ pub(super) fn list(context: &mut DataContext<'_>) -> CommandResult {
     ARITY.check(context.args, 2..=3)?;
     let with_count = match context.args.get(2) {
         None => false,
-        Some(word) if word.eq_ignore_ascii_case(b"WITHCOUNT") => true,
+        Some(arg) if arg.eq_ignore_ascii_case(b"WITHCOUNT") => true,
         Some(_) => return Err(CommandError::line("WITHCOUNT keyword expected")),
     };
     let top = context.data.read::<TopK>(context.db, context.args.at(1))?.ok_or(NO_KEY)?;

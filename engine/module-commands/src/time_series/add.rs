@@ -72,8 +72,8 @@ pub(super) fn madd(context: &mut DataContext<'_>) -> CommandResult {
     if added.len() > 1 {
         // All samples are one change.
         context.data.dirty = context.data.dirty.min(changes + 1);
-        let words: Vec<&[u8]> = added.iter().map(Vec::as_slice).collect();
-        context.data.propagation.replace(&words);
+        let arguments: Vec<&[u8]> = added.iter().map(Vec::as_slice).collect();
+        context.data.propagation.replace(&arguments);
     }
     context.reply.array(results.len());
     for result in results {
@@ -115,9 +115,9 @@ fn time(context: &DataContext<'_>, text: &[u8]) -> Result<u64, CommandError> {
 /// Replicas get the time that this server has chosen.
 fn replicate_with_time(context: &mut DataContext<'_>, at: usize, time: u64) {
     let time = time.to_string();
-    let word = |(index, word)| if index == at { time.as_bytes() } else { word };
-    let words: Vec<&[u8]> = context.args.iter().enumerate().map(word).collect();
-    context.data.propagation.replace(&words);
+    let arg = |(index, arg)| if index == at { time.as_bytes() } else { arg };
+    let args: Vec<&[u8]> = context.args.iter().enumerate().map(arg).collect();
+    context.data.propagation.replace(&args);
 }
 
 /// Adds a sample, also to the targets of rules. Returns the time to report, or `None` if there is no series. A wrong `policy` matters
@@ -231,9 +231,9 @@ fn add_to_last(context: &mut DataContext<'_>, sign: f64, event: &'static str) ->
         Some(_) => {}
         None => {
             let time = time.to_string();
-            let mut words: Vec<&[u8]> = args.iter().collect();
-            words.splice(3..3, [&b"TIMESTAMP"[..], time.as_bytes()]);
-            context.data.propagation.replace(&words);
+            let mut rest: Vec<&[u8]> = args.iter().collect();
+            rest.splice(3..3, [&b"TIMESTAMP"[..], time.as_bytes()]);
+            context.data.propagation.replace(&rest);
         }
     }
     context.reply.integer(reported as i64);

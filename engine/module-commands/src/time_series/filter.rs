@@ -17,8 +17,8 @@ struct Filter<'a> {
 }
 
 impl<'a> Filters<'a> {
-    pub fn parse(words: Args<'a>) -> Result<Filters<'a>, CommandError> {
-        let filters: Option<Vec<Filter<'_>>> = words.iter().map(Filter::parse).collect();
+    pub fn parse(args: Args<'a>) -> Result<Filters<'a>, CommandError> {
+        let filters: Option<Vec<Filter<'_>>> = args.iter().map(Filter::parse).collect();
         let filters = Filters(filters.ok_or(CommandError::line("ERR TSDB: failed parsing labels"))?);
         if filters.matchers().next().is_none() {
             return Err(CommandError::line("ERR TSDB: please provide at least one matcher"));

@@ -15,15 +15,15 @@ pub(super) struct Groups<'a> {
 
 impl<'a> Groups<'a> {
     /// Parses what follows the filters.
-    pub fn parse(words: Args<'a>, whole: Args<'_>) -> Result<Groups<'a>, CommandError> {
-        if words.len() != 4 || !words.at(2).eq_ignore_ascii_case(b"REDUCE") {
+    pub fn parse(args: Args<'a>, whole: Args<'_>) -> Result<Groups<'a>, CommandError> {
+        if args.len() != 4 || !args.at(2).eq_ignore_ascii_case(b"REDUCE") {
             return Err(super::ARITY.error(whole));
         }
         use Aggregation::{First, Last, Twa};
         let reducer =
-            Aggregation::by_name(words.at(3)).filter(|reducer| !matches!(reducer, First | Last | Twa));
+            Aggregation::by_name(args.at(3)).filter(|reducer| !matches!(reducer, First | Last | Twa));
         let reducer = reducer.ok_or(CommandError::line("ERR TSDB: Invalid reducer type"))?;
-        Ok(Groups { label: words.at(1), reducer })
+        Ok(Groups { label: args.at(1), reducer })
     }
 
     /// One series of several ones, in order of time.

@@ -55,7 +55,7 @@ enum ShownLabels<'a> {
 }
 
 impl<'a> ShownLabels<'a> {
-    /// Parses the words before FILTER.
+    /// Parses the arguments before FILTER.
     fn parse(options: Args<'a>) -> Result<ShownLabels<'a>, CommandError> {
         const NEXT_OPTIONS: [&str; 9] = [
             "LATEST",
@@ -75,14 +75,14 @@ impl<'a> ShownLabels<'a> {
             }
             (Some(_), None) => Ok(ShownLabels::All),
             (None, Some(at)) => {
-                let words = options.skip(at + 1);
-                let is_option = |word: &[u8]| {
-                    NEXT_OPTIONS.iter().any(|option| word.eq_ignore_ascii_case(option.as_bytes()))
+                let args = options.skip(at + 1);
+                let is_option = |arg: &[u8]| {
+                    NEXT_OPTIONS.iter().any(|option| arg.eq_ignore_ascii_case(option.as_bytes()))
                 };
-                let len = words.iter().position(is_option).unwrap_or(words.len());
+                let len = args.iter().position(is_option).unwrap_or(args.len());
                 match len {
                     0 => Err(CommandError::line("ERR TSDB: SELECT_LABELS should have at least 1 parameter")),
-                    len => Ok(ShownLabels::Some(words.first(len))),
+                    len => Ok(ShownLabels::Some(args.first(len))),
                 }
             }
             (None, None) => Ok(ShownLabels::None),
@@ -235,7 +235,7 @@ impl<'a> Lookup<'a> {
         };
         let filters = match rest.get(0) {
             None => Filters::default(),
-            Some(word) if !word.eq_ignore_ascii_case(b"FILTER") => return Err(CommandError::Syntax),
+            Some(arg) if !arg.eq_ignore_ascii_case(b"FILTER") => return Err(CommandError::Syntax),
             Some(_) if rest.len() == 1 => {
                 return Err(CommandError::line("ERR TSDB: missing labels for filter argument"));
             }

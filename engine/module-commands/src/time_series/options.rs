@@ -1,5 +1,5 @@
 //! What a series is created with: `[RETENTION ms] [ENCODING COMPRESSED|UNCOMPRESSED] [CHUNK_SIZE bytes]
-//! [DUPLICATE_POLICY policy] [IGNORE ms difference] [LABELS name value …]`, in any order. Other words are passed over, and
+//! [DUPLICATE_POLICY policy] [IGNORE ms difference] [LABELS name value …]`, in any order. Other arguments are ignored, and
 //! everything behind LABELS is one.
 
 use squall_dataset::CommandError;
@@ -50,9 +50,9 @@ pub(super) fn parse_options(args: Args<'_>, options: &mut SeriesOptions) -> Resu
     Ok(())
 }
 
-/// The policy behind `word`.
-pub(super) fn parse_policy(args: Args<'_>, word: &str) -> Result<Option<DuplicatePolicy>, CommandError> {
-    let Some(at) = args.position(word) else { return Ok(None) };
+/// The policy behind `arg`.
+pub(super) fn parse_policy(args: Args<'_>, arg: &str) -> Result<Option<DuplicatePolicy>, CommandError> {
+    let Some(at) = args.position(arg) else { return Ok(None) };
     let name = args.get(at + 1).ok_or(CommandError::line("ERR TSDB: Couldn't parse DUPLICATE_POLICY"))?;
     let known = DuplicatePolicy::ALL.into_iter().find(|(_, own)| own.as_bytes().eq_ignore_ascii_case(name));
     match known {
@@ -61,11 +61,11 @@ pub(super) fn parse_policy(args: Args<'_>, word: &str) -> Result<Option<Duplicat
     }
 }
 
-/// The labels behind LABELS. A name without a value is passed over.
+/// The labels behind LABELS. A name without a value is ignored.
 pub(super) fn parse_labels(args: Args<'_>) -> Result<Option<Labels>, CommandError> {
     let Some(at) = args.position("LABELS") else { return Ok(None) };
-    let words = args.skip(at + 1);
-    let pairs = (0..words.len() / 2).map(|pair| (words.at(2 * pair), words.at(2 * pair + 1)));
+    let arguments = args.skip(at + 1);
+    let pairs = (0..arguments.len() / 2).map(|pair| (arguments.at(2 * pair), arguments.at(2 * pair + 1)));
     // Filters could not name these values.
     let is_valid = |value: &[u8]| !value.is_empty() && !value.iter().any(|byte| b"(),".contains(byte));
     if !pairs.clone().all(|(name, value)| !name.is_empty() && is_valid(value)) {

@@ -177,7 +177,7 @@ impl GroupingOptions {
 fn parse_count(options: Args<'_>, series: usize) -> Result<usize, CommandError> {
     // COUNT may also be the name of an aggregation.
     let names = options.position("AGGREGATION").map_or(0..0, |at| at + 1..at + 1 + series);
-    let is_count = |(at, word): &(usize, &[u8])| word.eq_ignore_ascii_case(b"COUNT") && !names.contains(at);
+    let is_count = |(at, arg): &(usize, &[u8])| arg.eq_ignore_ascii_case(b"COUNT") && !names.contains(at);
     let Some((at, _)) = options.iter().enumerate().find(is_count) else { return Ok(usize::MAX) };
     let count = options.get(at + 1).ok_or(CommandError::line("ERR TSDB: COUNT argument is missing"))?;
     let count = parse_i64(count).ok_or(CommandError::line("ERR TSDB: Couldn't parse COUNT"))?;
@@ -223,7 +223,7 @@ fn parse_align(
     }
 }
 
-/// What AGGREGATION and the words behind it say. With several `series` each has a word for its aggregations.
+/// What AGGREGATION and the arguments after it say. With several `series` each has an argument for its aggregations.
 fn parse_grouping(options: Args<'_>, series: usize) -> Result<Option<GroupingOptions>, CommandError> {
     let Some(at) = options.position("AGGREGATION") else { return Ok(None) };
     let unreadable = || CommandError::line("ERR TSDB: Couldn't parse AGGREGATION");
@@ -238,7 +238,7 @@ fn parse_grouping(options: Args<'_>, series: usize) -> Result<Option<GroupingOpt
         return Err(unreadable());
     }
     let duration = parse_i64(behind.at(series)).ok_or_else(unreadable)?;
-    let names = |words: &[u8]| words.split(|byte| *byte == b',').map(Aggregation::by_name).collect();
+    let names = |args: &[u8]| args.split(|byte| *byte == b',').map(Aggregation::by_name).collect();
     if behind
         .first(series)
         .iter()

@@ -17,7 +17,7 @@ pub(super) fn get(context: &mut DataContext<'_>) -> CommandResult {
     ARITY.check(args, 2..=3)?;
     let last = series(context.data, context.db, args.at(1))?.last();
     let latest = match args.get(2) {
-        Some(word) if word.eq_ignore_ascii_case(b"LATEST") => {
+        Some(arg) if arg.eq_ignore_ascii_case(b"LATEST") => {
             latest_bucket(context.data, context.db, args.at(1))
         }
         Some(_) => return Err(CommandError::line("ERR TSDB: wrong 3rd argument")),
@@ -37,7 +37,7 @@ pub(super) fn info(context: &mut DataContext<'_>) -> CommandResult {
     let (db, key) = (context.db, args.at(1));
     let found = series(context.data, db, key)?.clone();
     let (data, reply) = (&*context.data, &mut context.reply);
-    let with_chunks = args.get(2).is_some_and(|word| word.eq_ignore_ascii_case(b"DEBUG"));
+    let with_chunks = args.get(2).is_some_and(|arg| arg.eq_ignore_ascii_case(b"DEBUG"));
     let bytes = data.keyspace.db(db).lookup(key).map_or(0, |entry| entry.memory_bytes());
     let options = found.options;
     reply.map(if with_chunks { 16 } else { 14 });
@@ -171,11 +171,11 @@ fn wait(context: &mut DataContext<'_>, from: u64, ms: u64, exists: bool) -> Resu
     if is_due && ms > 0 || !is_new && !exists {
         return Ok(false);
     }
-    // The words for times mean those at the first execution.
+    // The keywords for times mean those at the first execution.
     let from = from.to_string();
-    let mut words: Vec<&[u8]> = context.args.iter().collect();
-    words[2] = from.as_bytes();
-    let request = OwnedArgs::from_slices(&words);
+    let mut args: Vec<&[u8]> = context.args.iter().collect();
+    args[2] = from.as_bytes();
+    let request = OwnedArgs::from_slices(&args);
     let wait = KeyWait {
         kind: DataType::Module(ModuleType::TimeSeries),
         unblocks_on_key_loss: true,

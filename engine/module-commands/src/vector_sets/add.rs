@@ -24,7 +24,7 @@ struct AddOptions<'a> {
     candidates: usize,
     attributes: Option<&'a [u8]>,
     /// Where CAS stands among these arguments.
-    cas_words: Vec<usize>,
+    cas_positions: Vec<usize>,
 }
 
 pub(super) fn vadd(context: &mut DataContext<'_>) -> CommandResult {
@@ -74,8 +74,8 @@ pub(super) fn vadd(context: &mut DataContext<'_>) -> CommandResult {
     // Redis neither replicates nor logs a change of an element that exists, and so loses it.
     if added != Added::Same {
         context.data.record_change(db, key);
-        if !options.cas_words.is_empty() {
-            propagate_without_cas(context, at + 1, &options.cas_words);
+        if !options.cas_positions.is_empty() {
+            propagate_without_cas(context, at + 1, &options.cas_positions);
         }
     }
     context.reply.boolean(added == Added::New);
@@ -83,11 +83,11 @@ pub(super) fn vadd(context: &mut DataContext<'_>) -> CommandResult {
 }
 
 /// CAS is about threads, so replicas and the log do without. Redis 8.2 crashes when it loads a log that has it.
-fn propagate_without_cas(context: &mut DataContext<'_>, options_at: usize, cas_words: &[usize]) {
-    let is_cas = |at: usize| at.checked_sub(options_at).is_some_and(|at| cas_words.contains(&at));
-    let words = context.args.iter().enumerate().filter(|(at, _)| !is_cas(*at));
-    let words: Vec<&[u8]> = words.map(|(_, word)| word).collect();
-    context.data.propagation.replace(&words);
+fn propagate_without_cas(context: &mut DataContext<'_>, options_at: usize, cas_positions: &[usize]) {
+    let is_cas = |at: usize| at.checked_sub(options_at).is_some_and(|at| cas_positions.contains(&at));
+    let args = context.args.iter().enumerate().filter(|(at, _)| !is_cas(*at));
+    let args: Vec<&[u8]> = args.map(|(_, arg)| arg).collect();
+    context.data.propagation.replace(&args);
 }
 
 /// Checks that an element fits into an existing set.
@@ -135,16 +135,16 @@ impl<'a> AddOptions<'a> {
             links: LINKS_DEFAULT,
             candidates: CANDIDATES_DEFAULT,
             attributes: None,
-            cas_words: Vec::new(),
+            cas_positions: Vec::new(),
         };
         let invalid = || CommandError::line("ERR invalid option after element");
         let mut args = args.reader_at(0);
-        while let Some(word) = args.next_arg() {
+        while let Some(arg) = args.next_arg() {
             let at = args.position() - 1;
             let mut value = || args.next_arg().ok_or_else(invalid);
-            match word.to_ascii_uppercase().as_slice() {
+            match arg.to_ascii_uppercase().as_slice() {
                 // The graph is searched at once, so there is nothing to compare later.
-                b"CAS" => options.cas_words.push(at),
+                b"CAS" => options.cas_positions.push(at),
                 b"NOQUANT" => options.quantization = Quantization::None,
                 b"Q8" => options.quantization = Quantization::Int8,
                 b"BIN" => options.quantization = Quantization::Binary,

@@ -43,7 +43,7 @@ pub(super) fn vemb(context: &mut DataContext<'_>) -> CommandResult {
     let (db, key, name) = (context.db, context.arg(1), context.arg(2));
     let is_raw = match (context.args.get(3), context.args.len()) {
         (None, _) => false,
-        (Some(word), 4) if word.eq_ignore_ascii_case(b"RAW") => true,
+        (Some(arg), 4) if arg.eq_ignore_ascii_case(b"RAW") => true,
         _ => return Err(CommandError::line("ERR invalid option")),
     };
     let reply = &mut context.reply;
@@ -103,7 +103,7 @@ pub(super) fn vinfo(context: &mut DataContext<'_>) -> CommandResult {
 /// VLINKS: the linked elements of each level, the highest first.
 pub(super) fn vlinks(context: &mut DataContext<'_>) -> CommandResult {
     ARITY.check(context.args, 3..=4)?;
-    let with_scores = context.args.get(3).is_some_and(|word| word.eq_ignore_ascii_case(b"WITHSCORES"));
+    let with_scores = context.args.get(3).is_some_and(|arg| arg.eq_ignore_ascii_case(b"WITHSCORES"));
     if context.args.len() == 4 && !with_scores {
         return Err(super::ARITY.error(context.args));
     }

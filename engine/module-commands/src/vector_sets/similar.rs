@@ -124,9 +124,9 @@ impl SimilarOptions {
         };
         let syntax = || CommandError::line("ERR syntax error in VSIM command");
         let mut args = args.reader_at(0);
-        while let Some(word) = args.next_arg() {
+        while let Some(arg) = args.next_arg() {
             let mut value = || args.next_arg().ok_or_else(syntax);
-            match word.to_ascii_uppercase().as_slice() {
+            match arg.to_ascii_uppercase().as_slice() {
                 b"WITHSCORES" => options.with_scores = true,
                 b"WITHATTRIBS" => options.with_attributes = true,
                 b"TRUTH" => options.exhaustive = true,

@@ -5,11 +5,11 @@ use serde::{Deserialize, Serialize};
 
 use super::rows::Row;
 use super::steps::{Pipeline, SORTED_DEFAULT};
+use crate::arguments::{SearchArgs, bad};
 use crate::error::{Result, SearchError};
 use crate::fields::Fields;
 use crate::meter::Meter;
 use crate::value::Value;
-use crate::words::{Words, bad};
 
 const FIELDS_MAX: usize = 1024;
 const SORT_KEYS_MAX: usize = 8;
@@ -50,30 +50,30 @@ impl Collected {
 
 impl Collect {
     pub fn parse(arguments: &[&[u8]], pipeline: &mut Pipeline<'_>) -> Result<Collect> {
-        let mut words = Words::new(arguments);
+        let mut args = SearchArgs::new(arguments);
         let (mut fields, mut takes_all, mut order, mut limit, mut is_distinct) =
             (Vec::new(), false, Vec::new(), None, false);
-        while let Some(word) = words.next_arg() {
-            match word.to_ascii_uppercase().as_slice() {
-                b"FIELDS" if words.take("*") => takes_all = true,
+        while let Some(arg) = args.next_arg() {
+            match arg.to_ascii_uppercase().as_slice() {
+                b"FIELDS" if args.take("*") => takes_all = true,
                 b"FIELDS" => {
-                    if !words.clone().count("FIELDS").is_ok_and(|count| (1..=FIELDS_MAX).contains(&count)) {
+                    if !args.clone().count("FIELDS").is_ok_and(|count| (1..=FIELDS_MAX).contains(&count)) {
                         return Err(SearchError::new(format!("FIELDS count must be in [1, {FIELDS_MAX}]")));
                     }
-                    for written in words.list("FIELDS")? {
+                    for written in args.list("FIELDS")? {
                         let name = prefixed_name(written, "FIELDS")?;
                         if fields.iter().all(|(known, _)| known != name) {
                             fields.push((name.to_vec(), pipeline.reduced_column(name)?));
                         }
                     }
                 }
-                b"SORTBY" => order = read_order(words.list("SORTBY")?, pipeline)?,
-                b"LIMIT" => limit = Some((words.count("LIMIT")?, words.count("LIMIT")?)),
+                b"SORTBY" => order = read_order(args.list("SORTBY")?, pipeline)?,
+                b"LIMIT" => limit = Some((args.count("LIMIT")?, args.count("LIMIT")?)),
                 b"DISTINCT" => is_distinct = true,
                 _ => {
                     return Err(SearchError::about(
                         "Bad arguments for COLLECT: Unknown argument `",
-                        word,
+                        arg,
                         "`",
                     ));
                 }
@@ -156,7 +156,7 @@ impl Collect {
 }
 
 fn read_order(keys: &[&[u8]], pipeline: &mut Pipeline<'_>) -> Result<Vec<(usize, bool)>> {
-    let (mut keys, mut order) = (Words::new(keys), Vec::new());
+    let (mut keys, mut order) = (SearchArgs::new(keys), Vec::new());
     while let Some(written) = keys.next_arg() {
         if order.len() == SORT_KEYS_MAX {
             return Err(SearchError::new(format!("SORTBY exceeds maximum of {SORT_KEYS_MAX} fields")));

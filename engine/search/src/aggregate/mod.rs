@@ -14,5 +14,5 @@ mod steps;
 
 pub use expression::Expression;
 pub use rows::{Row, Rows};
-pub use run::Part;
+pub use run::ShardRows;
 pub use steps::{Bounds, Pipeline, Steps};

@@ -7,10 +7,10 @@ use serde::{Deserialize, Serialize};
 use super::collect::{Collect, CollectedRows};
 use super::rows::Row;
 use super::steps::Pipeline;
+use crate::arguments::{SearchArgs, parse_float};
 use crate::error::{Result, SearchError};
 use crate::meter::Meter;
 use crate::value::Value;
-use crate::words::{Words, parse_float};
 
 const SAMPLE_MAX: usize = 1000;
 
@@ -70,8 +70,7 @@ impl Reducer {
         pipeline: &mut Pipeline<'_>,
     ) -> Result<(Reducer, Vec<u8>)> {
         let upper = name.to_ascii_uppercase();
-        let plain: Vec<&[u8]> =
-            arguments.iter().map(|word| word.strip_prefix(b"@").unwrap_or(word)).collect();
+        let plain: Vec<&[u8]> = arguments.iter().map(|arg| arg.strip_prefix(b"@").unwrap_or(arg)).collect();
         let alias = [b"__generated_alias", name.to_ascii_lowercase().as_slice(), &plain.join(&b',')].concat();
         if upper == b"COUNT" {
             return match arguments.is_empty() {
@@ -84,7 +83,7 @@ impl Reducer {
             return Ok((Reducer { kind, column: usize::MAX }, alias));
         }
         let mut column_of = |name: &[u8]| pipeline.reduced_column(name.strip_prefix(b"@").unwrap_or(name));
-        let mut words = Words::new(arguments);
+        let mut args = SearchArgs::new(arguments);
         let missing = || SearchError::about("Missing arguments for ", &upper, "");
         let is_known = [
             &b"COUNT_DISTINCT"[..],
@@ -103,7 +102,7 @@ impl Reducer {
         if !is_known {
             return Err(SearchError::about("No such reducer: ", name, ""));
         }
-        let column = column_of(words.next_arg().ok_or_else(missing)?)?;
+        let column = column_of(args.next_arg().ok_or_else(missing)?)?;
         let kind = match upper.as_slice() {
             // Counted exactly, too.
             b"COUNT_DISTINCT" | b"COUNT_DISTINCTISH" => Kind::CountDistinct,
@@ -114,30 +113,30 @@ impl Reducer {
             b"STDDEV" => Kind::Deviation,
             b"TOLIST" => Kind::ToList,
             b"QUANTILE" => {
-                let share = parse_float(words.next_arg().ok_or_else(missing)?);
+                let share = parse_float(args.next_arg().ok_or_else(missing)?);
                 let share = share.filter(|share| (0.0..=1.0).contains(share));
                 // A resolution for estimates may follow.
-                words.next_arg();
+                args.next_arg();
                 Kind::Quantile(
                     share.ok_or_else(|| SearchError::new("Percentage must be between 0.0 and 1.0"))?,
                 )
             }
             b"RANDOM_SAMPLE" => {
-                let size = words.count("<sample size>")?;
+                let size = args.count("<sample size>")?;
                 if size > SAMPLE_MAX {
                     return Err(SearchError::new("Sample size too large"));
                 }
                 Kind::RandomSample(size)
             }
-            _ => Kind::FirstValue(match words.take("BY") {
+            _ => Kind::FirstValue(match args.take("BY") {
                 false => None,
                 true => {
-                    let by = column_of(words.next_arg().ok_or_else(missing)?)?;
-                    Some((by, words.is_descending()))
+                    let by = column_of(args.next_arg().ok_or_else(missing)?)?;
+                    Some((by, args.is_descending()))
                 }
             }),
         };
-        match words.is_empty() {
+        match args.is_empty() {
             true => Ok((Reducer { kind, column }, alias)),
             false => Err(SearchError::about("Bad arguments for ", &upper, ": Unknown argument")),
         }

@@ -1,7 +1,7 @@
 //! Passing rows through the steps.
 //!
-//! Each shard makes a [`Part`]: it executes the steps that need one row at a time, and its share of the first step that needs all
-//! rows. The node that was asked joins the parts and executes the rest. A single server is one shard.
+//! Each shard makes a [`ShardRows`]: it executes the steps that need one row at a time, and its share of the first step that needs all
+//! rows. The node that was asked joins the results and executes the rest. A single server is one shard.
 
 use std::cell::OnceCell;
 use std::cmp::Ordering;
@@ -24,7 +24,7 @@ const ROW_STEPS: usize = 20;
 
 /// What one shard contributes.
 #[derive(Default, Serialize, Deserialize)]
-pub struct Part {
+pub struct ShardRows {
     /// How many documents the query has found.
     pub found: usize,
     /// Rows that a sort has dropped already.
@@ -35,7 +35,7 @@ pub struct Part {
     groups: Vec<Group>,
 }
 
-impl Part {
+impl ShardRows {
     /// How many rows or groups it has.
     pub fn len(&self) -> usize {
         self.rows.len() + self.groups.len()
@@ -57,9 +57,9 @@ impl Steps {
         view: &IndexView<'_>,
         mut matches: Matches<'_>,
         nearest: Option<usize>,
-    ) -> Result<Part> {
+    ) -> Result<ShardRows> {
         let (early, late) = self.divided(nearest);
-        let (mut part, mut kept) = (Part::default(), Vec::new());
+        let (mut part, mut kept) = (ShardRows::default(), Vec::new());
         match late.first().filter(|_| nearest.is_none()) {
             Some(Step::Group { by, reducers }) => {
                 let mut groups = Groups::new(by, reducers, self.bounds.groups_max, view.meter);
@@ -103,7 +103,7 @@ impl Steps {
             before_groups(late).for_each(|step| loader.load(step, &mut row));
             part.rows.push((found.distance, row));
         }
-        Ok(Part { warnings: matches.warnings, ..part })
+        Ok(ShardRows { warnings: matches.warnings, ..part })
     }
 
     /// Gives `take` the first `wanted` rows that pass the steps. Returns how many documents there are.
@@ -152,9 +152,9 @@ impl Steps {
         }
     }
 
-    /// Joins the parts of all shards, and executes the steps that are left.
-    pub fn join(&self, parts: Vec<Part>, nearest: Option<usize>, meter: &Meter<'_>) -> Result<Rows> {
-        let mut all = Part::default();
+    /// Joins the results of all shards, and executes the steps that are left.
+    pub fn join(&self, parts: Vec<ShardRows>, nearest: Option<usize>, meter: &Meter<'_>) -> Result<Rows> {
+        let mut all = ShardRows::default();
         for part in parts {
             all.found = all.found.saturating_add(part.found);
             all.dropped = all.dropped.saturating_add(part.dropped);
@@ -193,10 +193,10 @@ impl Steps {
     /// Executes all steps for such rows.
     pub fn run_on(&self, rows: Vec<Row>, meter: &Meter<'_>) -> Result<Rows> {
         let (found, rows) = (rows.len(), rows.into_iter().map(|row| (0.0, row)).collect());
-        self.run(&self.steps, Part { found, rows, ..Part::default() }, meter)
+        self.run(&self.steps, ShardRows { found, rows, ..ShardRows::default() }, meter)
     }
 
-    fn run(&self, steps: &[Step], mut all: Part, meter: &Meter<'_>) -> Result<Rows> {
+    fn run(&self, steps: &[Step], mut all: ShardRows, meter: &Meter<'_>) -> Result<Rows> {
         let mut rows: Vec<Row> = meter.each(1, all.rows).map(|(_, row)| row).collect();
         let mut total = all.found;
         for step in steps {

@@ -1,14 +1,14 @@
-//! The steps of an aggregation in the order of its words: LOAD, APPLY, FILTER, GROUPBY, SORTBY and LIMIT.
+//! The steps of an aggregation in the order of its arguments: LOAD, APPLY, FILTER, GROUPBY, SORTBY and LIMIT.
 
 use super::Expression;
 use super::collect::prefixed_name;
 use super::expression::MATCHED_TERMS;
 use super::reducers::Reducer;
+use crate::arguments::{SearchArgs, bad};
 use crate::error::{Result, SearchError};
 use crate::fields::{JsonForm, Property};
 use crate::highlight::SoughtWords;
 use crate::index::Index;
-use crate::words::{Words, bad};
 
 /// Without MAX or LIMIT, sorting keeps so many rows.
 pub(super) const SORTED_DEFAULT: usize = 10;
@@ -155,18 +155,18 @@ impl<'i> Pipeline<'i> {
         self.steps.iter().any(|step| matches!(step, Step::Load { loaded: Loaded::Score, .. }))
     }
 
-    /// Reads a step. Returns false if `word` begins none.
-    pub fn read(&mut self, word: &[u8], words: &mut Words<'_>) -> Result<bool> {
-        match word.to_ascii_uppercase().as_slice() {
-            b"LOAD" => self.read_load(words)?,
-            b"APPLY" => self.read_apply(words)?,
+    /// Reads a step. Returns false if `arg` begins none.
+    pub fn read(&mut self, arg: &[u8], args: &mut SearchArgs<'_>) -> Result<bool> {
+        match arg.to_ascii_uppercase().as_slice() {
+            b"LOAD" => self.read_load(args)?,
+            b"APPLY" => self.read_apply(args)?,
             b"FILTER" => {
-                let expression = Expression::parse(words.text("APPLY/FILTER")?)?;
+                let expression = Expression::parse(args.text("APPLY/FILTER")?)?;
                 let columns = self.columns_of(&expression)?;
                 self.steps.push(Step::Filter { expression, columns });
             }
-            b"GROUPBY" => self.read_group(words)?,
-            b"SORTBY" => self.read_sort(words)?,
+            b"GROUPBY" => self.read_group(args)?,
+            b"SORTBY" => self.read_sort(args)?,
             _ => return Ok(false),
         }
         self.check_size().map(|()| true)
@@ -288,18 +288,18 @@ impl<'i> Pipeline<'i> {
         Loaded::Field(self.index.definition.property(name))
     }
 
-    fn read_load(&mut self, words: &mut Words<'_>) -> Result<()> {
+    fn read_load(&mut self, args: &mut SearchArgs<'_>) -> Result<()> {
         if !self.has_documents {
             return Err(SearchError::new("LOAD cannot be applied after projectors or reducers"));
         }
-        if words.take("*") {
+        if args.take("*") {
             self.steps.push(Step::LoadAll);
             self.has_all_fields = true;
             return Ok(());
         }
         let fields =
-            words.list("LOAD").map_err(|_| bad("LOAD", "Expected the number of fields, and the fields"))?;
-        let mut fields = Words::new(fields);
+            args.list("LOAD").map_err(|_| bad("LOAD", "Expected the number of fields, and the fields"))?;
+        let mut fields = SearchArgs::new(fields);
         while let Some(written) = fields.next_arg() {
             let field = match self.needs_prefixes {
                 true => prefixed_name(written, "LOAD")?,
@@ -322,11 +322,11 @@ impl<'i> Pipeline<'i> {
         Ok(())
     }
 
-    fn read_apply(&mut self, words: &mut Words<'_>) -> Result<()> {
-        let text = words.text("APPLY/FILTER")?;
+    fn read_apply(&mut self, args: &mut SearchArgs<'_>) -> Result<()> {
+        let text = args.text("APPLY/FILTER")?;
         let expression = Expression::parse(text)?;
-        let name = match words.take("AS") {
-            true => words.next_arg().ok_or_else(|| SearchError::new("AS needs argument"))?,
+        let name = match args.take("AS") {
+            true => args.next_arg().ok_or_else(|| SearchError::new("AS needs argument"))?,
             false => text,
         };
         let columns = self.columns_of(&expression)?;
@@ -335,10 +335,10 @@ impl<'i> Pipeline<'i> {
         Ok(())
     }
 
-    fn read_group(&mut self, words: &mut Words<'_>) -> Result<()> {
+    fn read_group(&mut self, args: &mut SearchArgs<'_>) -> Result<()> {
         let mut by = Vec::new();
         let mut names = Vec::new();
-        for written in words.list("GROUPBY")? {
+        for written in args.list("GROUPBY")? {
             let Some(name) = written.strip_prefix(b"@") else {
                 let parts: [&[u8]; 5] =
                     [b"Unknown property `", written, b"`. Did you mean `@", written, b"`?"];
@@ -350,11 +350,11 @@ impl<'i> Pipeline<'i> {
             self.check_size()?;
         }
         let mut reducers = Vec::new();
-        while words.take("REDUCE") {
-            let name = words.text("REDUCE")?;
-            let arguments = words.list(&String::from_utf8_lossy(name))?;
+        while args.take("REDUCE") {
+            let name = args.text("REDUCE")?;
+            let arguments = args.list(&String::from_utf8_lossy(name))?;
             let (kind, alias) = Reducer::parse(name, arguments, self)?;
-            let name = if words.take("AS") { words.text("AS")?.to_vec() } else { alias };
+            let name = if args.take("AS") { args.text("AS")?.to_vec() } else { alias };
             if names.contains(&name) {
                 return Err(SearchError::about("Property `", &name, "` specified more than once"));
             }
@@ -371,14 +371,14 @@ impl<'i> Pipeline<'i> {
         Ok(())
     }
 
-    fn read_sort(&mut self, words: &mut Words<'_>) -> Result<()> {
+    fn read_sort(&mut self, args: &mut SearchArgs<'_>) -> Result<()> {
         if matches!(self.steps.last(), Some(Step::Sort { .. })) {
             return Err(SearchError::new(
                 "Multiple SORTBY steps are not allowed. Sort multiple fields in a single step",
             ));
         }
         let mut by = Vec::new();
-        let mut fields = Words::new(words.list("SORTBY")?);
+        let mut fields = SearchArgs::new(args.list("SORTBY")?);
         while let Some(written) = fields.next_arg() {
             let Some(name) = written.strip_prefix(b"@") else {
                 return Err(SearchError::about("MISSING ASC or DESC after sort field (", written, ")"));
@@ -389,7 +389,7 @@ impl<'i> Pipeline<'i> {
             by.push((column, fields.is_descending()));
             self.check_size()?;
         }
-        let max = words.take("MAX").then(|| words.count("MAX")).transpose()?;
+        let max = args.take("MAX").then(|| args.count("MAX")).transpose()?;
         let max = max.map(|max| if max == 0 { SORTED_DEFAULT } else { max });
         let earlier =
             if let (None, Some(limit)) = self.arrangement() { Some(self.steps.remove(limit)) } else { None };

@@ -74,7 +74,7 @@ impl<'i> Matcher<'i> {
         Matcher::Optional { index, part: Box::new(part), document: next_live(index, 0) }
     }
 
-    /// The first document that fits and was not passed over.
+    /// The first document that fits and was not skipped.
     #[inline]
     pub fn document(&self) -> u32 {
         match self {

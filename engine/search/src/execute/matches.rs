@@ -271,7 +271,7 @@ impl Iterator for Matches<'_> {
 }
 
 impl Matches<'_> {
-    /// How many documents are left. They are passed over.
+    /// How many documents are left. They are skipped.
     pub fn count_rest(&mut self) -> usize {
         self.needs_scores = false;
         self.batch.len - self.taken

@@ -124,7 +124,7 @@ impl<'i> WordMatcher<'i> {
         }
     }
 
-    /// Passes over the first `count` documents of [`WordMatcher::ahead`].
+    /// Skips the first `count` documents of [`WordMatcher::ahead`].
     #[inline]
     pub fn pass(&mut self, count: usize) {
         let Some(merged) = &mut self.merged else {

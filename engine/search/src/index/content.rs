@@ -9,12 +9,12 @@ use squall_store::document::{Document, JsonValue, View};
 use squall_store::{Entry, HashView};
 
 use super::numbers::key_of;
+use crate::arguments::parse_float;
 use crate::geo;
 use crate::schema::{Definition, DocumentKind, Field, FieldKind, VectorOptions};
 use crate::shapes::Shape;
 use crate::text::Language;
 use crate::vectors::elements_of;
-use crate::words::parse_float;
 
 pub struct Content<'e> {
     /// By field number.
@@ -39,7 +39,7 @@ pub enum Values<'e> {
 
 /// Why a document is not indexed.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Fault {
+pub struct FieldError {
     pub field: usize,
     pub text: String,
 }
@@ -86,7 +86,7 @@ pub fn bytes_of(item: squall_store::listpack::Item<'_>) -> Cow<'_, [u8]> {
 }
 
 impl<'e> Content<'e> {
-    pub fn read(document: DocumentView<'e>, definition: &Definition) -> Result<Content<'e>, Fault> {
+    pub fn read(document: DocumentView<'e>, definition: &Definition) -> Result<Content<'e>, FieldError> {
         let (mut values, mut lists) = (Vec::with_capacity(definition.fields.len()), Vec::new());
         for (number, field) in definition.fields.iter().enumerate() {
             let read = match document {
@@ -101,7 +101,7 @@ impl<'e> Content<'e> {
                     of_json(matches, field)
                 }),
             };
-            values.push(read.map_err(|text| Fault { field: number, text })?);
+            values.push(read.map_err(|text| FieldError { field: number, text })?);
         }
         let plain = |name: Option<&[u8]>| document.plain(name?);
         let language = plain(definition.language_name()).and_then(|name| Language::by_name(&name));
@@ -135,7 +135,7 @@ fn of_hash<'e>(value: Cow<'e, [u8]>, field: &Field) -> Result<Values<'e>, String
 }
 
 fn shape_of(text: Cow<'_, [u8]>) -> Result<Values<'_>, String> {
-    let shape = Shape::parse_valid(&text).map_err(|fault| format!("Error indexing geoshape: {fault}"))?;
+    let shape = Shape::parse_valid(&text).map_err(|error| format!("Error indexing geoshape: {error}"))?;
     Ok(Values::Shape(Box::new(shape), text))
 }
 

@@ -22,7 +22,7 @@ use squall_clock::UnixMs;
 use squall_store::Entry;
 
 pub use column::{Cell, Column, TextColumn};
-pub use content::{Content, DocumentView, Fault, Values, bytes_of};
+pub use content::{Content, DocumentView, FieldError, Values, bytes_of};
 pub use dictionary::Dictionary;
 pub use documents::{Documents, Weights};
 pub use numbers::{Numbers, key_of, number_of};
@@ -204,9 +204,9 @@ impl Index {
                 let number = self.documents.number_or_added(key);
                 self.set(number, &content);
             }
-            Err(fault) => {
-                self.failures.add(&fault.text, key);
-                self.fields[fault.field].failures.add(&fault.text, key);
+            Err(error) => {
+                self.failures.add(&error.text, key);
+                self.fields[error.field].failures.add(&error.text, key);
                 self.remove(key);
             }
         }

@@ -79,7 +79,7 @@ impl<'p> Cursor<'p> {
         self.pass(1);
     }
 
-    /// Passes over the first `count` documents of [`Cursor::ahead`].
+    /// Skips the first `count` documents of [`Cursor::ahead`].
     #[inline]
     pub fn pass(&mut self, count: usize) {
         self.at += count;

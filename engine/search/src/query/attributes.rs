@@ -3,8 +3,8 @@
 use super::lexer::Kind;
 use super::parser::Parser;
 use super::{Node, Tree};
+use crate::arguments::parse_float;
 use crate::error::{Result, SearchError};
-use crate::words::parse_float;
 
 impl Parser<'_> {
     /// The pairs between braces, with their names in small letters.
@@ -13,7 +13,7 @@ impl Parser<'_> {
         let mut pairs = Vec::new();
         while !self.take(b'}') {
             if self.kind() != Kind::Parameter {
-                return Err(self.fault());
+                return Err(self.syntax_error());
             }
             let name = self.next().text.to_ascii_lowercase();
             self.expect(b':')?;
@@ -24,7 +24,7 @@ impl Parser<'_> {
                 }
                 Kind::Word | Kind::Number => self.next().text,
                 Kind::Quoted => crate::text::unescape(&self.next().text),
-                _ => return Err(self.fault()),
+                _ => return Err(self.syntax_error()),
             };
             pairs.push((name, value));
             while self.take(b';') {}

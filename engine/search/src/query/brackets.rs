@@ -4,12 +4,12 @@ use super::lexer::Kind;
 use super::nearest::checked_radius;
 use super::parser::Parser;
 use super::{Node, Pattern, Range, Tree};
+use crate::arguments::parse_float;
 use crate::error::{Result, SearchError};
 use crate::geo::{Place, unit_m};
 use crate::schema::FieldKind;
 use crate::shapes::{Relation, Shape};
 use crate::text::{lowercase, unescape_punctuation};
-use crate::words::parse_float;
 
 /// A number between brackets, with whether it is excluded.
 struct Bound {
@@ -24,7 +24,7 @@ impl Parser<'_> {
     pub fn comparison(&mut self, field: Vec<u8>) -> Result<Tree> {
         let operator = self.next().text;
         if self.kind() == Kind::Symbol(b'(') {
-            return Err(self.fault());
+            return Err(self.syntax_error());
         }
         let number = self.bound()?.number()?;
         let (from, to) = match operator[0] {
@@ -70,7 +70,7 @@ impl Parser<'_> {
             let has_sign = self.kind() == Kind::Number && matches!(self.peek().text[0], b'-' | b'+');
             if !words.is_empty() && (self.kind() == Kind::Quoted || has_sign && self.is_attached(self.peek()))
             {
-                return Err(self.fault());
+                return Err(self.syntax_error());
             }
             let token = self.next();
             let written =
@@ -81,7 +81,7 @@ impl Parser<'_> {
             }
         }
         if words.is_empty() {
-            return Err(self.fault());
+            return Err(self.syntax_error());
         }
         let text = words.join(&b' ');
         let has_star_after = self.take(b'*');
@@ -131,13 +131,13 @@ impl Parser<'_> {
     /// `[WITHIN $shape]`.
     fn shape(&mut self, field: Vec<u8>, relation: Relation) -> Result<Tree> {
         if self.kind() != Kind::Parameter {
-            return Err(self.fault());
+            return Err(self.syntax_error());
         }
         let name = self.next().text;
         let text = self.parameter(&name)?;
         self.expect(b']')?;
         let shape = Shape::parse_valid(&text)
-            .map_err(|fault| SearchError::new(format!("Error querying geoshape index: {fault}")))?;
+            .map_err(|error| SearchError::new(format!("Error querying geoshape index: {error}")))?;
         Ok(Tree::new(Node::Shape { field, relation, shape: Box::new(shape), text }))
     }
 
@@ -149,7 +149,7 @@ impl Parser<'_> {
                 self.parameter(&name)?
             }
             Kind::Word | Kind::Number => self.next().text,
-            _ => return Err(self.fault()),
+            _ => return Err(self.syntax_error()),
         };
         self.expect(b']')?;
         if unit_m(&unit).is_none() {
@@ -173,7 +173,7 @@ impl Parser<'_> {
             return Ok(Bound { text: self.next().text, is_excluded, parameter: None });
         }
         if self.kind() != Kind::Parameter {
-            return Err(self.fault());
+            return Err(self.syntax_error());
         }
         let name = self.next().text;
         let mut text = self.parameter(&name)?;

@@ -25,7 +25,7 @@ pub use parser::ReadOptions;
 /// Values for names in a query, such as `$price`.
 pub type Parameters = BTreeMap<Vec<u8>, Vec<u8>>;
 
-/// Which way of reading a query: 1 lets a field, `-` and `~` reach over all words that follow.
+/// The dialect of a query: 1 lets a field, `-` and `~` reach over all words that follow.
 pub type Dialect = u8;
 
 pub const DIALECT_MAX: Dialect = 4;

@@ -4,10 +4,10 @@ use super::brackets::invalid_number;
 use super::lexer::Kind;
 use super::parser::Parser;
 use super::{Node, Query};
+use crate::arguments::parse_float;
 use crate::error::{Result, SearchError};
 use crate::index::Index;
 use crate::schema::{Algorithm, FieldKind};
-use crate::words::parse_float;
 
 const FAULT: &str = "Error parsing vector similarity parameters: ";
 const RANGE_FAULT: &str = "Error parsing vector similarity query: ";
@@ -38,7 +38,7 @@ pub enum Wanted {
     Radius(f64),
 }
 
-fn fault(why: &str) -> SearchError {
+fn parameter_error(why: &str) -> SearchError {
     SearchError::new(format!("{FAULT}{why}"))
 }
 
@@ -67,13 +67,13 @@ impl Query {
 impl Nearest {
     /// Sets an option. Returns false if there is none with this name.
     pub fn set_attribute(&mut self, name: &[u8], value: &[u8]) -> Result<bool> {
-        let invalid = || fault("Invalid value was given");
+        let invalid = || parameter_error("Invalid value was given");
         let positive = || {
             squall_store::parse_i64(value)
                 .and_then(|number| usize::try_from(number).ok().filter(|number| *number > 0))
         };
         if self.has_option(name) {
-            return Err(fault("Parameter was specified twice"));
+            return Err(parameter_error("Parameter was specified twice"));
         }
         match name.to_ascii_lowercase().as_slice() {
             b"yield_distance_as" => return self.name_distance(value).map(|()| true),
@@ -86,7 +86,7 @@ impl Nearest {
             b"hybrid_policy" => {
                 let is_exact = value.eq_ignore_ascii_case(b"ADHOC_BF");
                 if !is_exact && !value.eq_ignore_ascii_case(b"BATCHES") {
-                    return Err(fault("invalid hybrid policy was given"));
+                    return Err(parameter_error("invalid hybrid policy was given"));
                 }
                 self.is_exact = Some(is_exact);
             }
@@ -122,7 +122,7 @@ impl Nearest {
         let (is_range, has_batches) =
             (matches!(self.wanted, Wanted::Radius(_)), self.has_option(b"batch_size"));
         let is_flat = algorithm == Algorithm::Flat;
-        Err(fault(match self.is_exact {
+        Err(parameter_error(match self.is_exact {
             _ if self.kept.is_some() && (is_flat || is_range) || self.epsilon.is_some() && is_flat => {
                 "Invalid option"
             }
@@ -150,7 +150,7 @@ impl Parser<'_> {
         self.next();
         self.expect(b'[')?;
         if !self.peek().text.eq_ignore_ascii_case(b"KNN") {
-            return Err(self.fault());
+            return Err(self.syntax_error());
         }
         self.next();
         let count = match self.kind() {
@@ -166,7 +166,7 @@ impl Parser<'_> {
             _ => {
                 let count = std::str::from_utf8(&self.peek().text).ok().and_then(|count| count.parse().ok());
                 let Some(count) = count.filter(|_| self.kind() == Kind::Number) else {
-                    return Err(self.fault());
+                    return Err(self.syntax_error());
                 };
                 self.next();
                 count
@@ -180,7 +180,7 @@ impl Parser<'_> {
     fn nearest_options(&mut self, mut nearest: Nearest) -> Result<Nearest> {
         while !self.take(b']') {
             if self.kind() != Kind::Word {
-                return Err(self.fault());
+                return Err(self.syntax_error());
             }
             let name = self.next().text;
             let value = match self.kind() {
@@ -189,12 +189,12 @@ impl Parser<'_> {
                     self.parameter(&name)?
                 }
                 Kind::Word | Kind::Number => self.next().text,
-                _ => return Err(self.fault()),
+                _ => return Err(self.syntax_error()),
             };
             if name.eq_ignore_ascii_case(b"AS") {
                 nearest.name_distance(&value)?;
             } else if !nearest.set_attribute(&name, &value)? {
-                return Err(fault("Invalid option"));
+                return Err(parameter_error("Invalid option"));
             }
         }
         if self.kind() == Kind::Arrow {
@@ -215,7 +215,7 @@ impl Parser<'_> {
     /// Reads `@field $vector`.
     fn vector_of(&mut self, wanted: Wanted) -> Result<Nearest> {
         if self.kind() != Kind::Field {
-            return Err(self.fault());
+            return Err(self.syntax_error());
         }
         let field = self.next().text;
         self.vector_in(field, wanted)
@@ -223,7 +223,7 @@ impl Parser<'_> {
 
     pub fn vector_in(&mut self, field: Vec<u8>, wanted: Wanted) -> Result<Nearest> {
         if self.kind() != Kind::Parameter {
-            return Err(self.fault());
+            return Err(self.syntax_error());
         }
         let parameter = self.next().text;
         let vector = self.parameter(&parameter)?;

@@ -82,7 +82,7 @@ impl Query {
         }
         let nearest = if parser.kind() == Kind::Arrow { Some(parser.nearest()?) } else { None };
         if parser.kind() != Kind::End {
-            return Err(parser.fault());
+            return Err(parser.syntax_error());
         }
         let mut root = if nearest.is_some() { root.unexpanded() } else { root };
         root.resolve_words(index, u128::MAX, None)?;
@@ -133,11 +133,11 @@ impl Parser<'_> {
     }
 
     pub fn expect(&mut self, symbol: u8) -> Result<()> {
-        if self.take(symbol) { Ok(()) } else { Err(self.fault()) }
+        if self.take(symbol) { Ok(()) } else { Err(self.syntax_error()) }
     }
 
     /// The next token is wrong.
-    pub fn fault(&self) -> SearchError {
+    pub fn syntax_error(&self) -> SearchError {
         let token = self.peek();
         let near = if token.kind.has_text() { &token.text } else { &self.last_text };
         SearchError::about(&format!("Syntax error at offset {} near ", token.at), near, "")
@@ -147,7 +147,7 @@ impl Parser<'_> {
         if self.dialect == 1 {
             // This dialect has `$` only before the names of attributes.
             self.at -= 1;
-            return Err(self.fault());
+            return Err(self.syntax_error());
         }
         let value =
             self.parameters.get(name).ok_or_else(|| SearchError::about("No such parameter `", name, "`"))?;
@@ -294,9 +294,9 @@ impl Parser<'_> {
             // A quote without an end takes the rest of the query.
             Kind::Symbol(b'"') => {
                 while self.next().kind != Kind::End {}
-                Err(self.fault())
+                Err(self.syntax_error())
             }
-            Kind::Field if self.is_in_field && self.dialect >= 2 => Err(self.fault()),
+            Kind::Field if self.is_in_field && self.dialect >= 2 => Err(self.syntax_error()),
             Kind::Field => self.in_field(),
             Kind::Word
                 if self.dialect >= 2
@@ -318,7 +318,7 @@ impl Parser<'_> {
         }
         while self.take(b'|') {
             if !matches!(self.kind(), Kind::Word | Kind::Field) {
-                return Err(self.fault());
+                return Err(self.syntax_error());
             }
             fields.push(unescape(&self.next().text));
         }
@@ -347,7 +347,7 @@ impl Parser<'_> {
         self.next();
         self.expect(b'(')?;
         if self.kind() != Kind::Field {
-            return Err(self.fault());
+            return Err(self.syntax_error());
         }
         let name = self.next().text;
         self.expect(b')')?;

@@ -21,7 +21,7 @@ impl Parser<'_> {
         {
             // It stands alone: in dialect 1 in the query, in the others in its parentheses.
             let is_alone = self.dialect >= 2 && !self.is_in_field && !self.follows(b'-') || self.at == 1;
-            return if is_alone { Ok(Tree::new(Node::All)) } else { Err(self.fault()) };
+            return if is_alone { Ok(Tree::new(Node::All)) } else { Err(self.syntax_error()) };
         }
         let token = self.peek().clone();
         let text = self.text()?;
@@ -47,7 +47,7 @@ impl Parser<'_> {
     /// Reads one token as a word of the index.
     fn text(&mut self) -> Result<Vec<u8>> {
         if !self.begins_text() {
-            return Err(self.fault());
+            return Err(self.syntax_error());
         }
         let token = self.next();
         Ok(match token.kind {
@@ -109,16 +109,16 @@ impl Parser<'_> {
     }
 
     fn phrase(&self, quoted: &Token) -> Result<Tree> {
-        let fault = |offset: usize, near: &[u8]| {
+        let error = |offset: usize, near: &[u8]| {
             SearchError::about(&format!("Syntax error at offset {} near ", quoted.at + 1 + offset), near, "")
         };
         if self.dialect == 1 && (quoted.text.is_empty() || quoted.text.starts_with(b"$")) {
-            return Err(fault(0, quoted.text.get(1..).unwrap_or_default()));
+            return Err(error(0, quoted.text.get(1..).unwrap_or_default()));
         }
         let mut words = Vec::new();
         for token in tokens(&quoted.text, self.language) {
             match self.index.is_stop_word(&token.word) {
-                true if self.dialect == 1 => return Err(fault(token.place.start, &quoted.text[token.place])),
+                true if self.dialect == 1 => return Err(error(token.place.start, &quoted.text[token.place])),
                 // They take no place in documents either.
                 true => {}
                 false => words.push(token.word.into_owned()),

@@ -7,9 +7,9 @@ use super::{
     VectorOptions,
 };
 use crate::aggregate::Expression;
+use crate::arguments::SearchArgs;
 use crate::error::{Result, SearchError};
 use crate::text::{Language, lowercase};
-use crate::words::Words;
 
 const PHONETIC_FORMAT: &str = "Matcher Format: <2 chars algorithm>:<2 chars language>. Support algorithms: double metaphone \
      (dm). Supported languages: English (en), French (fr), Portuguese (pt) and Spanish (es)";
@@ -17,10 +17,10 @@ const PHONETIC_FORMAT: &str = "Matcher Format: <2 chars algorithm>:<2 chars lang
 impl Definition {
     /// Reads all arguments of FT.CREATE, beginning with its name.
     pub fn parse(command: &[&[u8]]) -> Result<Definition> {
-        let mut words = Words::new(command);
-        words.next_arg();
+        let mut args = SearchArgs::new(command);
+        args.next_arg();
         let mut definition = Definition {
-            name: words.next_arg().unwrap_or_default().to_vec(),
+            name: args.next_arg().unwrap_or_default().to_vec(),
             kind: DocumentKind::Hash,
             prefixes: Vec::new(),
             filter: None,
@@ -36,16 +36,16 @@ impl Definition {
             skips_initial_scan: false,
             indexes_all: None,
             fields: Vec::new(),
-            commands: vec![command.iter().map(|word| word.to_vec()).collect()],
+            commands: vec![command.iter().map(|arg| arg.to_vec()).collect()],
         };
-        while !words.take("SCHEMA") {
-            let Some(word) = words.next_arg() else { return Err(SearchError::new("No schema found")) };
-            definition.read_option(word, &mut words)?;
+        while !args.take("SCHEMA") {
+            let Some(arg) = args.next_arg() else { return Err(SearchError::new("No schema found")) };
+            definition.read_option(arg, &mut args)?;
         }
         if definition.prefixes.is_empty() {
             definition.prefixes.push(Vec::new());
         }
-        definition.read_fields(&mut words)?;
+        definition.read_fields(&mut args)?;
         Ok(definition)
     }
 
@@ -66,64 +66,64 @@ impl Definition {
 
     /// Reads all arguments of FT.ALTER, and adds its fields.
     pub fn alter(&mut self, command: &[&[u8]]) -> Result<()> {
-        let mut words = Words::new(command);
-        words.next_arg();
-        words.next_arg();
-        words.take("SKIPINITIALSCAN");
-        if !words.take("SCHEMA") {
+        let mut args = SearchArgs::new(command);
+        args.next_arg();
+        args.next_arg();
+        args.take("SKIPINITIALSCAN");
+        if !args.take("SCHEMA") {
             return Err(SearchError::new("ALTER must be followed by SCHEMA"));
         }
-        if !words.take("ADD") {
+        if !args.take("ADD") {
             return Err(SearchError::new("Unknown action passed to ALTER SCHEMA"));
         }
 
-        self.read_fields(&mut words)?;
-        let arguments = command.iter().skip(1).map(|word| word.to_vec());
+        self.read_fields(&mut args)?;
+        let arguments = command.iter().skip(1).map(|arg| arg.to_vec());
         self.commands.push(std::iter::once(b"FT.ALTER".to_vec()).chain(arguments).collect());
         Ok(())
     }
 
-    fn read_option(&mut self, word: &[u8], words: &mut Words<'_>) -> Result<()> {
-        let mut field = |of| words.text(of).map(|name| Some(name.to_vec()));
-        match word.to_ascii_uppercase().as_slice() {
+    fn read_option(&mut self, arg: &[u8], args: &mut SearchArgs<'_>) -> Result<()> {
+        let mut field = |of| args.text(of).map(|name| Some(name.to_vec()));
+        match arg.to_ascii_uppercase().as_slice() {
             b"ON" => {
-                let kind = words.text("ON")?;
+                let kind = args.text("ON")?;
                 self.kind = match kind.to_ascii_uppercase().as_slice() {
                     b"HASH" => DocumentKind::Hash,
                     b"JSON" => DocumentKind::Json,
                     _ => return Err(SearchError::about("Invalid rule type: ", kind, "")),
                 };
             }
-            b"PREFIX" => self.prefixes = words.list("PREFIX")?.iter().map(|prefix| prefix.to_vec()).collect(),
+            b"PREFIX" => self.prefixes = args.list("PREFIX")?.iter().map(|prefix| prefix.to_vec()).collect(),
             b"FILTER" => {
-                let text = words.text("FILTER")?;
+                let text = args.text("FILTER")?;
                 self.filter = Some((text.to_vec(), Expression::parse(text)?));
             }
             b"LANGUAGE" => {
-                let language = Language::by_name(words.text("LANGUAGE")?);
+                let language = Language::by_name(args.text("LANGUAGE")?);
                 self.language = language.ok_or_else(|| SearchError::new("Invalid language"))?;
                 self.names_language = true;
             }
             b"LANGUAGE_FIELD" => self.language_field = field("LANGUAGE_FIELD")?,
             b"SCORE" => {
-                let score = words.float("SCORE").ok().filter(|score| (0.0..=1.0).contains(score));
+                let score = args.float("SCORE").ok().filter(|score| (0.0..=1.0).contains(score));
                 self.score = score.ok_or_else(|| SearchError::new("Invalid score"))?;
             }
             b"SCORE_FIELD" => self.score_field = field("SCORE_FIELD")?,
             b"PAYLOAD_FIELD" => self.payload_field = field("PAYLOAD_FIELD")?,
             b"STOPWORDS" => {
-                let stop_words = words.list("STOPWORDS")?.iter();
+                let stop_words = args.list("STOPWORDS")?.iter();
                 self.stop_words = Some(stop_words.map(|word| lowercase(word)).collect());
             }
             // RediSearch's word for an index that stays.
-            b"TEMPORARY" if words.take("-1") => self.temporary_s = None,
-            b"TEMPORARY" => self.temporary_s = Some(words.count("TEMPORARY")? as u64),
+            b"TEMPORARY" if args.take("-1") => self.temporary_s = None,
+            b"TEMPORARY" => self.temporary_s = Some(args.count("TEMPORARY")? as u64),
             b"SKIPINITIALSCAN" => self.skips_initial_scan = true,
             // It allows an index to lag behind the writes. None does.
             b"ASYNC" => {}
             b"INDEXALL" => {
-                let is_enabled = words.take("ENABLE");
-                if !is_enabled && !words.take("DISABLE") {
+                let is_enabled = args.take("ENABLE");
+                if !is_enabled && !args.take("DISABLE") {
                     return Err(SearchError::new("Invalid argument for `INDEXALL`, use ENABLE/DISABLE"));
                 }
                 self.indexes_all = Some(is_enabled);
@@ -131,7 +131,7 @@ impl Definition {
             other => {
                 let known = ["NOOFFSETS", "NOHL", "NOFIELDS", "NOFREQS", "MAXTEXTFIELDS"];
                 let Some(option) = known.into_iter().find(|option| option.as_bytes() == other) else {
-                    return Err(SearchError::about("Unknown argument `", word, "`"));
+                    return Err(SearchError::about("Unknown argument `", arg, "`"));
                 };
                 let implied = (option == "NOOFFSETS").then_some("NOHL");
                 self.options.retain(|known| *known != option && Some(*known) != implied);
@@ -141,21 +141,21 @@ impl Definition {
         Ok(())
     }
 
-    fn read_fields(&mut self, words: &mut Words<'_>) -> Result<()> {
-        while let Some(source) = words.next_arg() {
+    fn read_fields(&mut self, args: &mut SearchArgs<'_>) -> Result<()> {
+        while let Some(source) = args.next_arg() {
             let mut name = source;
-            if words.take("AS") {
-                name = words.next_arg().ok_or_else(|| SearchError::new("AS requires an argument"))?;
+            if args.take("AS") {
+                name = args.next_arg().ok_or_else(|| SearchError::new("AS requires an argument"))?;
             }
             let source = self.source(source, name)?;
-            let Some(kind) = words.next_arg() else {
+            let Some(kind) = args.next_arg() else {
                 return Err(SearchError::about("Field `", name, "` does not have a type"));
             };
-            let kind = self.read_kind(kind, name, words)?;
+            let kind = self.read_kind(kind, name, args)?;
             if self.field(name).is_some() {
                 return Err(SearchError::about("Duplicate field in schema - ", name, ""));
             }
-            self.fields.push(Field::read(source, name, kind, self.kind, words)?);
+            self.fields.push(Field::read(source, name, kind, self.kind, args)?);
             if self.fields.len() > FIELDS_MAX {
                 return Err(SearchError::new(format!("Schema is limited to {FIELDS_MAX} fields")));
             }
@@ -171,7 +171,7 @@ impl Definition {
             DocumentKind::Hash => None,
             DocumentKind::Json => {
                 let path = Source::parse_path(text);
-                let fault = || {
+                let error = || {
                     let parts = [
                         b"Invalid JSONPath '",
                         text,
@@ -183,13 +183,13 @@ impl Definition {
                     ];
                     SearchError(parts.concat())
                 };
-                Some(Arc::new(path.ok_or_else(fault)?))
+                Some(Arc::new(path.ok_or_else(error)?))
             }
         };
         Ok(Source { text: text.to_vec(), path })
     }
 
-    fn read_kind(&self, kind: &[u8], name: &[u8], words: &mut Words<'_>) -> Result<FieldKind> {
+    fn read_kind(&self, kind: &[u8], name: &[u8], args: &mut SearchArgs<'_>) -> Result<FieldKind> {
         Ok(match kind.to_ascii_uppercase().as_slice() {
             b"TEXT" => {
                 let number = self.text_fields().count() as u8;
@@ -208,11 +208,11 @@ impl Definition {
             b"NUMERIC" => FieldKind::Numeric,
             b"GEO" => FieldKind::Geo,
             b"GEOSHAPE" => {
-                let is_flat = words.take("FLAT");
-                let _ = !is_flat && words.take("SPHERICAL");
+                let is_flat = args.take("FLAT");
+                let _ = !is_flat && args.take("SPHERICAL");
                 FieldKind::Shape { is_flat }
             }
-            b"VECTOR" => FieldKind::Vector(VectorOptions::parse(words)?),
+            b"VECTOR" => FieldKind::Vector(VectorOptions::parse(args)?),
             _ => return Err(SearchError::about("Invalid field type for field `", name, "`")),
         })
     }
@@ -220,19 +220,18 @@ impl Definition {
 
 impl TextOptions {
     /// Reads one option. False if none follows.
-    fn read(&mut self, words: &mut Words<'_>) -> Result<bool> {
-        if words.take("NOSTEM") {
+    fn read(&mut self, args: &mut SearchArgs<'_>) -> Result<bool> {
+        if args.take("NOSTEM") {
             self.is_stemmed = false;
-        } else if words.take("WEIGHT") {
-            self.weight = words.float("weight").map_err(|_| crate::words::wrong_kind("weight"))?;
-        } else if words.take("PHONETIC") {
-            let matcher =
-                words.next_arg().ok_or_else(|| SearchError::new("PHONETIC requires an argument"))?;
+        } else if args.take("WEIGHT") {
+            self.weight = args.float("weight").map_err(|_| crate::arguments::wrong_kind("weight"))?;
+        } else if args.take("PHONETIC") {
+            let matcher = args.next_arg().ok_or_else(|| SearchError::new("PHONETIC requires an argument"))?;
             if ![&b"dm:en"[..], b"dm:fr", b"dm:pt", b"dm:es"].contains(&matcher) {
                 return Err(SearchError::new(PHONETIC_FORMAT));
             }
             self.phonetic = Some(matcher.to_vec());
-        } else if words.take("WITHSUFFIXTRIE") {
+        } else if args.take("WITHSUFFIXTRIE") {
             self.has_suffixes = true;
         } else {
             return Ok(false);
@@ -243,22 +242,22 @@ impl TextOptions {
 
 impl TagOptions {
     /// Reads one option. False if none follows.
-    fn read(&mut self, words: &mut Words<'_>) -> Result<bool> {
-        if words.take("SEPARATOR") {
-            self.separator = match words.next_arg() {
+    fn read(&mut self, args: &mut SearchArgs<'_>) -> Result<bool> {
+        if args.take("SEPARATOR") {
+            self.separator = match args.next_arg() {
                 Some(&[separator]) => Some(separator),
-                Some(word) => {
+                Some(arg) => {
                     return Err(SearchError::about(
                         "Tag separator must be a single character. Got `",
-                        word,
+                        arg,
                         "`",
                     ));
                 }
                 None => return Err(SearchError::new("SEPARATOR requires an argument")),
             };
-        } else if words.take("CASESENSITIVE") {
+        } else if args.take("CASESENSITIVE") {
             self.is_case_sensitive = true;
-        } else if words.take("WITHSUFFIXTRIE") {
+        } else if args.take("WITHSUFFIXTRIE") {
             self.has_suffixes = true;
         } else {
             return Ok(false);
@@ -268,9 +267,9 @@ impl TagOptions {
 }
 
 /// Whether a field follows that has the name of an option, as in `title TEXT INDEXEMPTY weight NUMERIC`.
-fn begins_field(mut words: Words<'_>) -> bool {
-    ["WEIGHT", "PHONETIC", "SEPARATOR"].iter().any(|option| words.take(option))
-        && ["AS", "TEXT", "TAG", "NUMERIC", "GEO", "GEOSHAPE", "VECTOR"].iter().any(|next| words.take(next))
+fn begins_field(mut args: SearchArgs<'_>) -> bool {
+    ["WEIGHT", "PHONETIC", "SEPARATOR"].iter().any(|option| args.take(option))
+        && ["AS", "TEXT", "TAG", "NUMERIC", "GEO", "GEOSHAPE", "VECTOR"].iter().any(|next| args.take(next))
 }
 
 impl Field {
@@ -280,7 +279,7 @@ impl Field {
         name: &[u8],
         kind: FieldKind,
         on: DocumentKind,
-        words: &mut Words<'_>,
+        args: &mut SearchArgs<'_>,
     ) -> Result<Field> {
         let mut field = Field {
             source,
@@ -295,23 +294,23 @@ impl Field {
         let may_be_empty = matches!(field.kind, FieldKind::Text(_) | FieldKind::Tag(_));
         let may_be_sorted = !matches!(field.kind, FieldKind::Vector(_));
         loop {
-            if may_be_sorted && words.take("SORTABLE") {
+            if may_be_sorted && args.take("SORTABLE") {
                 field.is_sortable = true;
                 field.is_unnormalized |= !may_be_empty || on == DocumentKind::Json;
-            } else if field.is_sortable && words.take("UNF") {
+            } else if field.is_sortable && args.take("UNF") {
                 field.is_unnormalized = true;
-            } else if may_be_sorted && words.take("NOINDEX") {
+            } else if may_be_sorted && args.take("NOINDEX") {
                 field.is_unindexed = true;
-            } else if words.take("INDEXMISSING") {
+            } else if args.take("INDEXMISSING") {
                 field.indexes_missing = true;
-            } else if may_be_empty && words.take("INDEXEMPTY") {
+            } else if may_be_empty && args.take("INDEXEMPTY") {
                 field.indexes_empty = true;
             } else {
                 let has_option = match &mut field.kind {
                     // They stand before these two.
-                    _ if field.is_sortable || field.is_unindexed || begins_field(words.clone()) => false,
-                    FieldKind::Text(options) => options.read(words)?,
-                    FieldKind::Tag(options) => options.read(words)?,
+                    _ if field.is_sortable || field.is_unindexed || begins_field(args.clone()) => false,
+                    FieldKind::Text(options) => options.read(args)?,
+                    FieldKind::Tag(options) => options.read(args)?,
                     _ => false,
                 };
                 if !has_option {

@@ -1,7 +1,7 @@
 //! How vectors are compared and found: `VECTOR HNSW 6 TYPE FLOAT32 DIM 768 DISTANCE_METRIC COSINE`.
 
+use crate::arguments::{SearchArgs, unknown};
 use crate::error::{Result, SearchError};
-use crate::words::{Words, unknown};
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Algorithm {
@@ -106,14 +106,14 @@ impl Metric {
 
 impl VectorOptions {
     /// Reads what follows `VECTOR`.
-    pub(super) fn parse(words: &mut Words<'_>) -> Result<VectorOptions> {
+    pub(super) fn parse(args: &mut SearchArgs<'_>) -> Result<VectorOptions> {
         const ALGORITHM: &str = "vector similarity algorithm";
-        let name = words.text(ALGORITHM)?;
+        let name = args.text(ALGORITHM)?;
         let algorithm = [Algorithm::Flat, Algorithm::Hnsw, Algorithm::Vamana]
             .into_iter()
             .find(|algorithm| name.eq_ignore_ascii_case(algorithm.name().as_bytes()))
             .ok_or_else(|| unknown(ALGORITHM))?;
-        let count = words.count("vector similarity number of parameters")?;
+        let count = args.count("vector similarity number of parameters")?;
         if count % 2 == 1 {
             return Err(SearchError::new(format!(
                 "Bad number of arguments for vector similarity index: got {count} but expected even number as \
@@ -134,10 +134,10 @@ impl VectorOptions {
         };
         let mut given = Given::default();
         for read in (0..count).step_by(2) {
-            let name = words
+            let name = args
                 .next_arg()
                 .ok_or_else(|| SearchError::new(format!("Expected {count} parameters but got {read}")))?;
-            options.read(name, words, &mut given)?;
+            options.read(name, args, &mut given)?;
         }
         for (is_given, name) in
             [(given.element, "TYPE"), (given.dimension, "DIM"), (given.metric, "DISTANCE_METRIC")]
@@ -155,7 +155,7 @@ impl VectorOptions {
     pub(super) fn check_new(&self) -> Result<()> {
         if self.epsilon < 0.0 {
             let label = format!("vector similarity {} index epsilon", self.algorithm.name());
-            return Err(crate::words::out_of_bounds(&label));
+            return Err(crate::arguments::out_of_bounds(&label));
         }
         match self.names_training_threshold && !self.names_compression {
             true => {
@@ -165,55 +165,55 @@ impl VectorOptions {
         }
     }
 
-    fn read(&mut self, name: &[u8], words: &mut Words<'_>, given: &mut Given) -> Result<()> {
+    fn read(&mut self, name: &[u8], args: &mut SearchArgs<'_>, given: &mut Given) -> Result<()> {
         let algorithm = self.algorithm;
         let label = |what: &str| format!("vector similarity {} index {what}", algorithm.name());
-        let limited = |words: &mut Words<'_>, what: &str, most: usize| {
-            let number = words.positive(&label(what))?;
-            if number <= most { Ok(number) } else { Err(crate::words::out_of_bounds(&label(what))) }
+        let limited = |args: &mut SearchArgs<'_>, what: &str, most: usize| {
+            let number = args.positive(&label(what))?;
+            if number <= most { Ok(number) } else { Err(crate::arguments::out_of_bounds(&label(what))) }
         };
         match (name.to_ascii_uppercase().as_slice(), algorithm) {
             (b"TYPE", _) => {
-                let name = words.text(&label("type"))?;
+                let name = args.text(&label("type"))?;
                 let found =
                     ElementType::ALL.into_iter().find(|one| name.eq_ignore_ascii_case(one.name().as_bytes()));
                 self.element = found.ok_or_else(|| unknown(&label("type")))?;
                 given.element = true;
             }
             (b"DIM", _) => {
-                self.dimension = limited(words, "dim", DIMENSION_MAX)?;
+                self.dimension = limited(args, "dim", DIMENSION_MAX)?;
                 given.dimension = true;
             }
             (b"DISTANCE_METRIC", _) => {
-                let name = words.text(&label("metric"))?;
+                let name = args.text(&label("metric"))?;
                 let found =
                     Metric::ALL.into_iter().find(|one| name.eq_ignore_ascii_case(one.name().as_bytes()));
                 self.metric = found.ok_or_else(|| unknown(&label("metric")))?;
                 given.metric = true;
             }
             (b"INITIAL_CAP", Algorithm::Flat | Algorithm::Hnsw) => {
-                words.count(&label("initial cap"))?;
+                args.count(&label("initial cap"))?;
             }
             (b"BLOCK_SIZE", Algorithm::Flat) => {
-                words.positive(&label("blocksize"))?;
+                args.positive(&label("blocksize"))?;
             }
-            (b"M", Algorithm::Hnsw) => self.links = limited(words, "m", LINKS_MAX)?,
+            (b"M", Algorithm::Hnsw) => self.links = limited(args, "m", LINKS_MAX)?,
             (b"GRAPH_MAX_DEGREE", Algorithm::Vamana) => {
                 // A node of the lowest level has twice as many links.
-                self.links = limited(words, "graph max degree", 2 * LINKS_MAX)?.div_ceil(2);
+                self.links = limited(args, "graph max degree", 2 * LINKS_MAX)?.div_ceil(2);
             }
             (b"EF_CONSTRUCTION", Algorithm::Hnsw) => {
-                self.candidates = limited(words, "efConstruction", CANDIDATES_MAX)?;
+                self.candidates = limited(args, "efConstruction", CANDIDATES_MAX)?;
             }
             (b"CONSTRUCTION_WINDOW_SIZE", Algorithm::Vamana) => {
-                self.candidates = limited(words, "construction window size", CANDIDATES_MAX)?;
+                self.candidates = limited(args, "construction window size", CANDIDATES_MAX)?;
             }
-            (b"EF_RUNTIME", Algorithm::Hnsw) => self.kept = limited(words, "efRuntime", CANDIDATES_MAX)?,
+            (b"EF_RUNTIME", Algorithm::Hnsw) => self.kept = limited(args, "efRuntime", CANDIDATES_MAX)?,
             (b"SEARCH_WINDOW_SIZE", Algorithm::Vamana) => {
-                self.kept = limited(words, "search window size", CANDIDATES_MAX)?;
+                self.kept = limited(args, "search window size", CANDIDATES_MAX)?;
             }
             (b"EPSILON", Algorithm::Hnsw | Algorithm::Vamana) => {
-                self.epsilon = words.float(&label("epsilon"))?;
+                self.epsilon = args.float(&label("epsilon"))?;
             }
             (b"RERANK", Algorithm::Hnsw) => {
                 return Err(SearchError::new("RERANK is only supported for disk-based vector indexes"));
@@ -222,7 +222,7 @@ impl VectorOptions {
             (option @ (b"COMPRESSION" | b"TRAINING_THRESHOLD" | b"REDUCE"), Algorithm::Vamana) => {
                 self.names_compression |= option == b"COMPRESSION";
                 self.names_training_threshold |= option == b"TRAINING_THRESHOLD";
-                words.text(&label("compression"))?;
+                args.text(&label("compression"))?;
             }
             _ => {
                 let before = format!("Bad arguments for algorithm {}: ", algorithm.name());

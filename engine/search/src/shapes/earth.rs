@@ -1,4 +1,4 @@
-//! Shapes on the earth, whose edges are the shortest ways between their ends.
+//! Shapes on the earth, whose edges are the shortest arcs between their ends.
 //!
 //! Seen from the middle of the earth, such an edge is straight on any plane (the gnomonic projection). So two shapes are drawn on
 //! the plane that touches the earth at one of them, and compared there.

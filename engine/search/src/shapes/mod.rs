@@ -10,9 +10,9 @@ use std::sync::Arc;
 use earth::OnEarth;
 pub use relation::Relation;
 
+use crate::arguments::parse_float;
 use crate::meter::Meter;
 use crate::shared::Cells;
-use crate::words::parse_float;
 
 /// With more points, comparing two shapes would take long.
 const POINTS_MAX: usize = 4096;
@@ -47,12 +47,12 @@ impl Shape {
                 }
             }
         } else {
-            return Err(reader.fault("POINT' or 'POLYGON"));
+            return Err(reader.syntax_error("POINT' or 'POLYGON"));
         }
         reader.expect(b")")?;
         reader.skip_blanks();
         if reader.at < text.len() {
-            return Err(reader.fault("end"));
+            return Err(reader.syntax_error("end"));
         }
         if rings.iter().flatten().count() > POINTS_MAX {
             return Err(format!("A shape has at most {POINTS_MAX} points"));
@@ -112,10 +112,10 @@ impl Reader<'_> {
     }
 
     fn expect(&mut self, wanted: &[u8]) -> Result<(), String> {
-        if self.take(wanted) { Ok(()) } else { Err(self.fault(&String::from_utf8_lossy(wanted))) }
+        if self.take(wanted) { Ok(()) } else { Err(self.syntax_error(&String::from_utf8_lossy(wanted))) }
     }
 
-    fn fault(&self, wanted: &str) -> String {
+    fn syntax_error(&self, wanted: &str) -> String {
         format!("Expected '{wanted}' in '{}'", String::from_utf8_lossy(self.text))
     }
 
@@ -126,10 +126,10 @@ impl Reader<'_> {
         let len = rest.iter().position(ends).unwrap_or(rest.len());
         self.at += len;
         if rest.is_empty() {
-            return Err(self.fault(")"));
+            return Err(self.syntax_error(")"));
         }
         let number = parse_float(&rest[..len]).filter(|number| number.is_finite());
-        number.ok_or_else(|| self.fault("number"))
+        number.ok_or_else(|| self.syntax_error("number"))
     }
 
     fn point(&mut self) -> Result<Point, String> {

@@ -127,8 +127,8 @@ fn dot(one: Point, other: Point) -> f64 {
 }
 
 fn at((from, to): Edge, part: f64) -> Point {
-    let way = minus(to, from);
-    [from[0] + part * way[0], from[1] + part * way[1]]
+    let direction = minus(to, from);
+    [from[0] + part * direction[0], from[1] + part * direction[1]]
 }
 
 fn middle(edge: Edge) -> Point {
@@ -137,29 +137,30 @@ fn middle(edge: Edge) -> Point {
 
 /// A point on either side of an edge.
 fn beside(edge: Edge) -> [Point; 2] {
-    let (middle, way) = (middle(edge), minus(edge.1, edge.0));
-    let aside = [-way[1] * BESIDE, way[0] * BESIDE];
+    let (middle, direction) = (middle(edge), minus(edge.1, edge.0));
+    let aside = [-direction[1] * BESIDE, direction[0] * BESIDE];
     [[middle[0] + aside[0], middle[1] + aside[1]], minus(middle, aside)]
 }
 
 fn is_on((from, to): Edge, point: Point) -> bool {
-    let (way, there) = (minus(to, from), minus(point, from));
-    let (length, largest) = (dot(way, way).sqrt(), point[0].abs().max(point[1].abs()).max(1.0));
+    let (direction, there) = (minus(to, from), minus(point, from));
+    let (length, largest) = (dot(direction, direction).sqrt(), point[0].abs().max(point[1].abs()).max(1.0));
     let near = ROUNDING * largest;
-    let along = dot(way, there);
-    cross(way, there).abs() <= near * length && (-near * length..=(length + near) * length).contains(&along)
+    let along = dot(direction, there);
+    cross(direction, there).abs() <= near * length
+        && (-near * length..=(length + near) * length).contains(&along)
         || dot(there, there).sqrt() <= near
 }
 
-/// Where another edge meets an edge, as parts of its way.
+/// Where another edge meets an edge, as fractions of its length.
 fn cuts(edge: Edge, other: Edge) -> Vec<f64> {
-    let (way, other_way) = (minus(edge.1, edge.0), minus(other.1, other.0));
+    let (direction, other_direction) = (minus(edge.1, edge.0), minus(other.1, other.0));
     let mut parts = Vec::new();
-    let length = dot(way, way);
+    let length = dot(direction, direction);
     if length > 0.0 {
         for end in [other.0, other.1] {
             if is_on(edge, end) {
-                parts.push((dot(minus(end, edge.0), way) / length).clamp(0.0, 1.0));
+                parts.push((dot(minus(end, edge.0), direction) / length).clamp(0.0, 1.0));
             }
         }
     }
@@ -168,10 +169,10 @@ fn cuts(edge: Edge, other: Edge) -> Vec<f64> {
             parts.push(part);
         }
     }
-    let turn = cross(way, other_way);
+    let turn = cross(direction, other_direction);
     if parts.is_empty() && turn != 0.0 {
         let between = minus(other.0, edge.0);
-        let (part, other_part) = (cross(between, other_way) / turn, cross(between, way) / turn);
+        let (part, other_part) = (cross(between, other_direction) / turn, cross(between, direction) / turn);
         if (0.0..=1.0).contains(&part) && (0.0..=1.0).contains(&other_part) {
             parts.push(part);
         }

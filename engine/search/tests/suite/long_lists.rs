@@ -1,6 +1,6 @@
 //! Queries take documents in batches, and GROUPBY reads columns. Both give what the slow way gives.
 
-use squall_search::Words;
+use squall_search::SearchArgs;
 use squall_search::aggregate::{Bounds, Pipeline};
 use squall_search::execute::{Limits, Order, Request, Scorer};
 use squall_search::query::{Parameters, Query, ReadOptions};
@@ -74,11 +74,11 @@ fn the_best_few_are_the_first_of_all() {
 }
 
 fn rows(view: &IndexView<'_>, query: &str, steps: &str) -> Vec<Vec<(Vec<u8>, Value)>> {
-    let words: Vec<&[u8]> = steps.split(' ').map(str::as_bytes).collect();
+    let args: Vec<&[u8]> = steps.split(' ').map(str::as_bytes).collect();
     let bounds = Bounds { rows_max: usize::MAX, groups_max: usize::MAX };
-    let (mut words, mut pipeline) = (Words::new(&words), Pipeline::new(view.index, Vec::new(), bounds));
-    while let Some(word) = words.next_arg() {
-        assert_eq!(pipeline.read(word, &mut words), Ok(true));
+    let (mut args, mut pipeline) = (SearchArgs::new(&args), Pipeline::new(view.index, Vec::new(), bounds));
+    while let Some(arg) = args.next_arg() {
+        assert_eq!(pipeline.read(arg, &mut args), Ok(true));
     }
     let (query, request) = read(view, query);
     let steps = pipeline

@@ -249,7 +249,7 @@ impl Lexer<'_> {
             (Token::Open, 1)
         } else if rest.starts_with(b")") {
             (Token::Close, 1)
-        } else if let Some((spelling, operator)) = OPERATORS.iter().find(|(word, _)| rest.starts_with(word)) {
+        } else if let Some((spelling, operator)) = OPERATORS.iter().find(|(arg, _)| rest.starts_with(arg)) {
             (Token::Operator(*operator), spelling.len())
         } else {
             self.take_while(belongs);

@@ -124,7 +124,7 @@ impl Operator {
         let order = || match (one.plain(), other.plain()) {
             (Value::Number(one), Value::Number(other)) => Ok(one.partial_cmp(other)),
             (Value::Number(_), Value::Text(text)) | (Value::Text(text), Value::Number(_))
-                if crate::words::parse_float(text).is_none() =>
+                if crate::arguments::parse_float(text).is_none() =>
             {
                 Err(SearchError::about("Error converting string '", text, "' to number"))
             }
@@ -139,8 +139,8 @@ impl Operator {
             Operator::Greater => Value::boolean(order()?.is_some_and(Ordering::is_gt)),
             Operator::GreaterOrEqual => Value::boolean(order()?.is_some_and(Ordering::is_ge)),
             _ => {
-                let fault = || SearchError::new("Could not convert value to a number");
-                let (one, other) = (one.number().ok_or_else(fault)?, other.number().ok_or_else(fault)?);
+                let error = || SearchError::new("Could not convert value to a number");
+                let (one, other) = (one.number().ok_or_else(error)?, other.number().ok_or_else(error)?);
                 Value::Number(self.calculate(one, other))
             }
         })

@@ -2,8 +2,8 @@
 
 use super::functions::Function;
 use super::{Expression, Operator, Term, Value};
+use crate::arguments::parse_float;
 use crate::error::{Result, SearchError};
-use crate::words::parse_float;
 
 /// Deeper expressions are refused, since they are evaluated by a function that calls itself.
 const DEPTH_MAX: usize = 100;
@@ -47,7 +47,7 @@ impl Expression {
         parser.skip_blanks();
         if parser.at < text.len() {
             parser.word();
-            return Err(parser.fault());
+            return Err(parser.syntax_error());
         }
         Ok(Expression { root, properties: parser.properties })
     }
@@ -68,14 +68,14 @@ impl Parser<'_> {
         found
     }
 
-    fn fault(&self) -> SearchError {
+    fn syntax_error(&self) -> SearchError {
         let (start, end) = self.last;
         let before = format!("Syntax error at offset {} near '", self.token);
         SearchError::about(&before, &self.text[start..end], "'")
     }
 
     fn expect(&mut self, symbol: u8) -> Result<()> {
-        if self.take(symbol) { Ok(()) } else { Err(self.fault()) }
+        if self.take(symbol) { Ok(()) } else { Err(self.syntax_error()) }
     }
 
     /// The letters, digits and signs that follow.
@@ -149,7 +149,7 @@ impl Parser<'_> {
                 self.at += 1;
                 let name = self.word().to_vec();
                 if name.is_empty() {
-                    return Err(self.fault());
+                    return Err(self.syntax_error());
                 }
                 Ok(self.property(name))
             }
@@ -176,7 +176,7 @@ impl Parser<'_> {
             self.word();
         }
         self.last = (start, self.at);
-        let number = parse_float(&self.text[start..self.at]).ok_or_else(|| self.fault())?;
+        let number = parse_float(&self.text[start..self.at]).ok_or_else(|| self.syntax_error())?;
         Ok(Term::Literal(Value::Number(number)))
     }
 
@@ -188,7 +188,7 @@ impl Parser<'_> {
             match self.text.get(self.at) {
                 None => {
                     self.last = (start, self.text.len());
-                    return Err(self.fault());
+                    return Err(self.syntax_error());
                 }
                 Some(byte) if *byte == quote => break,
                 Some(b'\\') => {
@@ -209,7 +209,7 @@ impl Parser<'_> {
     fn named(&mut self) -> Result<Term> {
         let name = self.word().to_ascii_lowercase();
         if name.is_empty() {
-            return Err(self.fault());
+            return Err(self.syntax_error());
         }
         if !self.take(b'(') {
             if name == b"null" {
@@ -217,7 +217,7 @@ impl Parser<'_> {
             }
             let written = &self.text[self.last.0..self.last.1];
             let unknown = SearchError::about("Unknown symbol '", written, "'");
-            return Err(if self.word().is_empty() { unknown } else { self.fault() });
+            return Err(if self.word().is_empty() { unknown } else { self.syntax_error() });
         }
         let named = self.last;
         let mut arguments = Vec::new();

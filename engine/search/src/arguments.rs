@@ -12,24 +12,24 @@ const MISSING: &str = "Expected an argument, but none provided";
 
 /// An [`ArgReader`] with the errors of search. `of` is the option that an error names.
 #[derive(Clone, Debug)]
-pub struct Words<'a>(ArgReader<'a, &'a [&'a [u8]]>);
+pub struct SearchArgs<'a>(ArgReader<'a, &'a [&'a [u8]]>);
 
-impl<'a> Deref for Words<'a> {
+impl<'a> Deref for SearchArgs<'a> {
     type Target = ArgReader<'a, &'a [&'a [u8]]>;
     fn deref(&self) -> &Self::Target {
         &self.0
     }
 }
 
-impl DerefMut for Words<'_> {
+impl DerefMut for SearchArgs<'_> {
     fn deref_mut(&mut self) -> &mut Self::Target {
         &mut self.0
     }
 }
 
-impl<'a> Words<'a> {
-    pub fn new(all: &'a [&'a [u8]]) -> Words<'a> {
-        Words(ArgReader::new(all, 0))
+impl<'a> SearchArgs<'a> {
+    pub fn new(all: &'a [&'a [u8]]) -> SearchArgs<'a> {
+        SearchArgs(ArgReader::new(all, 0))
     }
 
     /// Reads `ASC` or `DESC`, if one comes next.
