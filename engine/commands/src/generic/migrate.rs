@@ -63,7 +63,7 @@ pub(super) const MIGRATE: Command = Command::new("migrate", -6, migrate)
 fn find_keys(args: Args<'_>) -> Option<Vec<crate::table::FoundKey>> {
     let flags = crate::table::KeyFlags::of(&[KeyFlag::Rw, KeyFlag::Access, KeyFlag::Delete]);
     let key = |index| crate::table::FoundKey { index, flags };
-    let is = |index: usize, word: &[u8]| args.at(index).eq_ignore_ascii_case(word);
+    let is = |index: usize, arg: &[u8]| args.at(index).eq_ignore_ascii_case(arg);
     let mut at = 6;
     while at < args.len() && !is(at, b"keys") {
         // A password may look like an option.
@@ -98,11 +98,11 @@ fn migrate(context: &mut Context<'_>) -> CommandResult {
     }
     let mut request = BytesMut::new();
     let mut preliminaries = 0;
-    let mut say = |words: &[&[u8]]| encode_command(&mut request, words.iter().copied());
+    let mut say = |args: &[&[u8]]| encode_command(&mut request, args.iter().copied());
     if !options.credentials.is_empty() {
-        let words: Vec<&[u8]> =
+        let args: Vec<&[u8]> =
             std::iter::once(&b"AUTH"[..]).chain(options.credentials.iter().map(Vec::as_slice)).collect();
-        say(&words);
+        say(&args);
         preliminaries += 1;
     }
     if target_db != 0 {
@@ -117,11 +117,11 @@ fn migrate(context: &mut Context<'_>) -> CommandResult {
         // Zero would mean no expiry, so a time to live is at least one millisecond.
         let ttl = entry.expire_at().map_or(0, |at| at.0.saturating_sub(now.0).max(1)).to_string();
         let payload = rdb::dump(entry);
-        let mut words = vec![verb, &key, ttl.as_bytes(), &payload];
+        let mut args = vec![verb, &key, ttl.as_bytes(), &payload];
         if options.replace {
-            words.push(b"REPLACE");
+            args.push(b"REPLACE");
         }
-        say(&words);
+        say(&args);
         keys.push(key);
     }
     if keys.is_empty() {
@@ -145,34 +145,25 @@ fn migrate(context: &mut Context<'_>) -> CommandResult {
 
 fn parse(context: &Context<'_>) -> Result<Options, CommandError> {
     let mut options = Options { keys: vec![context.arg(3).to_vec()], ..Options::default() };
-    let count = context.args.len();
-    let mut at = 6;
-    while at < count {
-        let word = context.arg(at).to_ascii_lowercase();
-        let left = count - at - 1;
-        match word.as_slice() {
-            b"copy" => options.copy = true,
-            b"replace" => options.replace = true,
-            b"auth" if left >= 1 => {
-                options.credentials = vec![context.arg(at + 1).to_vec()];
-                at += 1;
-            }
-            b"auth2" if left >= 2 => {
-                options.credentials = vec![context.arg(at + 1).to_vec(), context.arg(at + 2).to_vec()];
-                at += 2;
-            }
-            b"keys" if !context.arg(3).is_empty() => {
+    let mut args = context.args.reader_at(6);
+    while !args.is_empty() {
+        if args.take("COPY") {
+            options.copy = true;
+        } else if args.take("REPLACE") {
+            options.replace = true;
+        } else if let Some(count) = args.take_one_of(&[("AUTH", 1), ("AUTH2", 2)]) {
+            options.credentials = args.values(count)?.iter().map(<[u8]>::to_vec).collect();
+        } else if args.take("KEYS") {
+            if !context.arg(3).is_empty() {
                 return Err(CommandError::line(
                     "ERR When using MIGRATE KEYS option, the key argument must be set to the empty string",
                 ));
             }
-            b"keys" => {
-                options.keys = context.args.iter().skip(at + 1).map(<[u8]>::to_vec).collect();
-                at = count;
-            }
-            _ => return Err(CommandError::Syntax),
+            options.keys = args.rest().iter().map(<[u8]>::to_vec).collect();
+            break;
+        } else {
+            return Err(CommandError::Syntax);
         }
-        at += 1;
     }
     Ok(options)
 }
@@ -205,7 +196,7 @@ impl Engine {
 
 /// The arguments after the option AUTH or AUTH2.
 fn is_secret(args: Args<'_>, index: usize) -> bool {
-    let is = |at: usize, word: &[u8]| args.at(at).eq_ignore_ascii_case(word);
+    let is = |at: usize, arg: &[u8]| args.at(at).eq_ignore_ascii_case(arg);
     // Whatever follows KEYS is a key.
     match (6..args.len()).find(|&at| is(at, b"auth") || is(at, b"auth2") || is(at, b"keys")) {
         Some(at) if is(at, b"auth") => index == at + 1,

@@ -9,7 +9,7 @@ use squall_search::{Index, SearchError};
 
 use super::query::{Replier, Shard, ShardedQuery, ask};
 use super::results::reply_name;
-use super::{check_arity, unknown_index};
+use super::{ARITY, unknown_index};
 use crate::config::Config;
 use crate::{CommandResult, Context, Dataset};
 
@@ -58,7 +58,7 @@ fn map<'a>(reply: &mut Reply<'a>, write: impl FnOnce(&mut Map<'_, 'a>)) {
 }
 
 pub(super) fn info(context: &mut Context<'_>) -> CommandResult {
-    check_arity(context, 2, usize::MAX)?;
+    ARITY.check(context.args, 2..)?;
     ask::<Info>(context, unknown_index())
 }
 
@@ -75,7 +75,7 @@ pub(super) struct Counts {
 }
 
 impl ShardedQuery for Info {
-    type Part = Counts;
+    type ShardResult = Counts;
     const NAME: &'static [u8] = b"INFO";
     const AWAITS_INDEX: bool = false;
 
@@ -83,7 +83,7 @@ impl ShardedQuery for Info {
         Ok(Info { index: index.definition.name.clone() })
     }
 
-    fn part(&self, Shard { view, progress, .. }: &Shard<'_>) -> Result<Counts, SearchError> {
+    fn run_on_shard(&self, Shard { view, progress, .. }: &Shard<'_>) -> Result<Counts, SearchError> {
         Ok(Counts {
             documents: view.documents_len(),
             failures: view.index.failures.count as usize,

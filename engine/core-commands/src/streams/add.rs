@@ -1,11 +1,11 @@
 //! XADD, XTRIM, XSETID.
 
 use squall_config::EventClass;
+use squall_dataset::arguments::counts::unsigned;
 use squall_dataset::arguments::stream_ids as ids;
 use squall_dataset::arguments::stream_ids::RequestedId;
 use squall_dataset::{CommandError, CommandResult, DataContext};
 use squall_resp::encode_command;
-use squall_store::parse_i64;
 use squall_store::stream::{Stream, StreamId};
 
 use super::producers::{NamedMessage, is_repeated, new_limits, reply_to_repeated};
@@ -18,26 +18,24 @@ const ENTRY_BYTES_MAX: usize = 1 << 30;
 
 pub(super) fn xadd(context: &mut DataContext<'_>) -> CommandResult {
     let args = context.args;
-    let (mut trimming, mut creates, mut index, mut message) = (Trimming::default(), true, 2, None);
+    let (mut trimming, mut creates, mut message) = (Trimming::default(), true, None);
+    let mut options = args.reader_at(2);
     let wanted = loop {
         // A wrong trimming option is reported before a missing ID.
-        let Some(word) = args.get(index) else { break None };
-        if word == b"*" {
+        let Some(arg) = options.peek() else { break None };
+        if arg == b"*" {
             break Some(RequestedId::Auto);
-        } else if let Some(words) = trimming.take(args, index)? {
-            index += words;
-        } else if word.eq_ignore_ascii_case(b"NOMKSTREAM") {
+        } else if options.take("NOMKSTREAM") {
             creates = false;
-            index += 1;
-        } else if let Some((named, words)) = NamedMessage::parse(args, index)? {
+        } else if let Some(named) = NamedMessage::take(&mut options)? {
             if message.replace(named).is_some() {
                 return Err(CommandError::line("ERR syntax error, IDMP/IDMPAUTO specified multiple times"));
             }
-            index += words;
-        } else {
-            break Some(ids::parse_requested(word, 0)?);
+        } else if !trimming.take(&mut options)? {
+            break Some(ids::parse_requested(arg, 0)?);
         }
     };
+    let index = options.position();
     let from_primary = context.data.caller.is_primary_link;
     // The primary's stream and the append-only file name the entry; only there, a message without one was repeated.
     let is_decided = from_primary || context.data.loading;
@@ -73,7 +71,7 @@ pub(super) fn xadd(context: &mut DataContext<'_>) -> CommandResult {
     let limits_of_new = new_limits(context, key);
     let mark = context.data.site_mark().filter(|_| !matches!(wanted, RequestedId::Explicit(_)));
     let is_propagated = context.data.propagation.has_consumers();
-    let mut words: Vec<Vec<u8>> = Vec::new();
+    let mut arguments: Vec<Vec<u8>> = Vec::new();
     let added = context.data.edit_or_create(db, key, |stream: &mut Stream, limits| {
         let id = marked(choose_id(stream.last_id, wanted, now_ms)?, mark);
         let fields = (0..pairs.len() / 2).map(|pair| (pairs.at(2 * pair), pairs.at(2 * pair + 1)));
@@ -87,11 +85,11 @@ pub(super) fn xadd(context: &mut DataContext<'_>) -> CommandResult {
         let trimmed = trim.map_or(0, |trim| stream.trim(trim, trimming.references));
         let is_chosen = !matches!(wanted, RequestedId::Explicit(_));
         if is_propagated && (is_chosen || trimming.is_approximate()) {
-            words = args.iter().map(<[u8]>::to_vec).collect();
+            arguments = args.iter().map(<[u8]>::to_vec).collect();
             if is_chosen {
-                words[index] = id.to_string().into_bytes();
+                arguments[index] = id.to_string().into_bytes();
             }
-            trimming.make_exact(&mut words, stream);
+            trimming.make_exact(&mut arguments, stream);
         }
         Ok::<_, CommandError>((id, trimmed))
     });
@@ -101,51 +99,47 @@ pub(super) fn xadd(context: &mut DataContext<'_>) -> CommandResult {
     if trimmed > 0 {
         context.data.notify(EventClass::Stream, "xtrim", db, key);
     }
-    propagate(context, &words);
+    propagate(context, &arguments);
     reply_id(&mut context.reply, id);
     Ok(())
 }
 
 pub(super) fn xtrim(context: &mut DataContext<'_>) -> CommandResult {
     let args = context.args;
-    let (mut trimming, mut index) = (Trimming::default(), 2);
-    while index < args.len() {
-        index += trimming.take(args, index)?.ok_or(CommandError::Syntax)?;
+    let (mut trimming, mut options) = (Trimming::default(), args.reader_at(2));
+    while trimming.take(&mut options)? {}
+    if !options.is_empty() {
+        return Err(CommandError::Syntax);
     }
     let trim = trimming.resolve(&context.data.config, context.data.caller.is_primary_link)?;
     let trim =
         trim.ok_or(CommandError::line("ERR syntax error, XTRIM must be called with a trimming strategy"))?;
     let (db, key) = (context.db, context.arg(1));
-    let mut words: Vec<Vec<u8>> = Vec::new();
+    let mut arguments: Vec<Vec<u8>> = Vec::new();
     let trimmed = context.data.edit(db, key, |stream: &mut Stream, _| {
         let trimmed = stream.trim(trim, trimming.references);
         if trimming.is_approximate() && trimmed > 0 {
-            words = args.iter().map(<[u8]>::to_vec).collect();
-            trimming.make_exact(&mut words, stream);
+            arguments = args.iter().map(<[u8]>::to_vec).collect();
+            trimming.make_exact(&mut arguments, stream);
         }
         trimmed
     })?;
     let trimmed = trimmed.unwrap_or(0);
     context.data.record_write(db, key, trimmed, EventClass::Stream, "xtrim");
-    propagate(context, &words);
+    propagate(context, &arguments);
     context.reply.integer(trimmed as i64);
     Ok(())
 }
 
 pub(super) fn xsetid(context: &mut DataContext<'_>) -> CommandResult {
     let id = ids::parse(context.arg(2), 0)?;
-    let (mut added, mut max_deleted, mut index) = (None, None, 3);
-    while index < context.args.len() {
-        let (word, Some(value)) = (context.arg(index), context.args.get(index + 1)) else {
-            return Err(CommandError::Syntax);
-        };
-        if word.eq_ignore_ascii_case(b"ENTRIESADDED") {
-            let number = parse_i64(value).ok_or(CommandError::NotAnInteger)?;
-            let number = u64::try_from(number)
-                .map_err(|_| CommandError::line("ERR entries_added must be positive"))?;
-            added = Some(number);
-        } else if word.eq_ignore_ascii_case(b"MAXDELETEDID") {
-            let deleted = ids::parse(value, 0)?;
+    let (mut added, mut max_deleted) = (None, None);
+    let mut args = context.args.reader_at(3);
+    while !args.is_empty() {
+        if let Some(number) = args.take_value("ENTRIESADDED") {
+            added = Some(unsigned(number, "ERR entries_added must be positive")?);
+        } else if let Some(deleted) = args.take_value("MAXDELETEDID") {
+            let deleted = ids::parse(deleted, 0)?;
             if id < deleted {
                 return Err(CommandError::line(
                     "ERR The ID specified in XSETID is smaller than the provided max_deleted_entry_id",
@@ -155,7 +149,6 @@ pub(super) fn xsetid(context: &mut DataContext<'_>) -> CommandResult {
         } else {
             return Err(CommandError::Syntax);
         }
-        index += 2;
     }
     let (db, key) = (context.db, context.arg(1));
     let set = context.data.edit(db, key, |stream: &mut Stream, _| {
@@ -204,10 +197,10 @@ fn marked(id: StreamId, mark: Option<u16>) -> StreamId {
 }
 
 /// Propagates the command with the generated id and with the exact result of an approximate trim.
-fn propagate(context: &mut DataContext<'_>, words: &[Vec<u8>]) {
-    if !words.is_empty() {
-        let words: Vec<&[u8]> = words.iter().map(Vec::as_slice).collect();
-        context.data.propagation.replace(&words);
+fn propagate(context: &mut DataContext<'_>, args: &[Vec<u8>]) {
+    if !args.is_empty() {
+        let args: Vec<&[u8]> = args.iter().map(Vec::as_slice).collect();
+        context.data.propagation.replace(&args);
     }
 }
 

@@ -6,7 +6,7 @@
 //!   kind of value. `edit.rs` has what all changes share;
 //! - `command_table.rs`: the commands as data.
 //!
-//! A path with `$` answers with a result for each match. An older path answers with one result, or an error.
+//! A path with `$` answers with a result for each match. A legacy path answers with one result, or an error.
 //! As in RedisJSON, the commands check the number of their arguments themselves.
 
 mod arrays;
@@ -23,6 +23,7 @@ mod set;
 pub use command_table::COMMANDS;
 pub use expanded::reply_expanded;
 
+use squall_dataset::arguments::arity::ArityCheck;
 use squall_dataset::{CommandError, DataContext, Dataset};
 use squall_store::document::path::{Path, Projection};
 use squall_store::document::{Document, JsonFault, JsonValue, View, print};
@@ -39,14 +40,7 @@ const TOO_COSTLY: CommandError = CommandError::Line(std::borrow::Cow::Borrowed(
     "ERR the path visits or matches too much of this document",
 ));
 
-/// Checks the number of arguments, including the name.
-fn check_arity(context: &DataContext<'_>, least: usize) -> Result<(), CommandError> {
-    if context.args.len() >= least { Ok(()) } else { Err(wrong_arity(context)) }
-}
-
-fn wrong_arity(context: &DataContext<'_>) -> CommandError {
-    CommandError::Arity { command: String::from_utf8_lossy(context.arg(0)).to_ascii_lowercase() }
-}
+const ARITY: ArityCheck = ArityCheck::LowerCaseName;
 
 /// RedisJSON has an error of its own for a key of another type.
 fn wrong_type(error: CommandError) -> CommandError {
@@ -80,7 +74,7 @@ struct PathArgument<'a> {
 }
 
 impl<'a> PathArgument<'a> {
-    /// The path at this index, which follows a key. Without one it is the root, as an older path. That the key has no
+    /// The path at this index, which follows a key. Without one it is the root, as an legacy path. That the key has no
     /// document is said before that the path is wrong: the root stands in for such a path.
     fn parse(context: &mut DataContext<'a>, index: usize) -> Result<PathArgument<'a>, CommandError> {
         let added_bytes = context.args.iter().skip(index + 1).map(<[u8]>::len).sum();

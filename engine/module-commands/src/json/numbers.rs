@@ -5,7 +5,7 @@ use squall_store::document::{Document, JsonValue, Number, View, print_number};
 
 use super::edit::{Refusal, edit_matches, value_at};
 use super::expanded::reply_number;
-use super::{NO_KEY, PathArgument, check_arity, parse_operand, read};
+use super::{ARITY, NO_KEY, PathArgument, parse_operand, read};
 
 const NO_NUMBER: Refusal =
     Refusal { depth: 0, is_plain: false, what: Some("does not exist or does not contains a number") };
@@ -85,7 +85,7 @@ impl Operation {
 }
 
 fn calculate(context: &mut DataContext<'_>, operation: &Operation) -> CommandResult {
-    check_arity(context, 4)?;
+    ARITY.check(context.args, 4..)?;
     let path = PathArgument::parse(context, 2)?;
     // A wrong operand is an error only where there is a number to change.
     let operand = parse_operand(context.arg(3)).and_then(|operand| match operand.value().view() {
@@ -113,7 +113,7 @@ fn calculate(context: &mut DataContext<'_>, operation: &Operation) -> CommandRes
     if !is_replaying {
         large.into_iter().try_for_each(|number| operation.check(number, operand, in_arrays))?;
     }
-    // RESP3 has an array for older paths, too, and so no error.
+    // RESP3 has an array for legacy paths, too, and so no error.
     let what = NO_NUMBER.what.filter(|_| !context.reply.is_resp3());
     let refusal = Refusal { what, ..NO_NUMBER };
     let results = edit_matches(context, &path, operation.event, &refusal, |document, location| {
@@ -125,7 +125,7 @@ fn calculate(context: &mut DataContext<'_>, operation: &Operation) -> CommandRes
     reply_results(context, &path, results)
 }
 
-/// RESP2 has the results as the text of an array, and an older path's as the text of a number. RESP3 has an array of
+/// RESP2 has the results as the text of an array, and an legacy path's as the text of a number. RESP3 has an array of
 /// numbers for both.
 fn reply_results(
     context: &mut DataContext<'_>,

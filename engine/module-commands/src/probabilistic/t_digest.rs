@@ -8,7 +8,7 @@ use squall_resp::{Args, Reply};
 use squall_store::probabilistic::{Quantiles, TDigest, TooLarge};
 use squall_store::{Collection, ModuleType, parse_i64};
 
-use super::{check_arity, is_there, wrong_arity};
+use super::{ARITY, is_there};
 
 const NO_KEY: CommandError = CommandError::Line(Cow::Borrowed("ERR T-Digest: key does not exist"));
 const WRONG_KEYWORD: CommandError = CommandError::Line(Cow::Borrowed("ERR T-Digest: wrong keyword"));
@@ -17,14 +17,14 @@ const COMPRESSION: u64 = 100;
 /// TDIGEST.CREATE key [COMPRESSION n].
 pub(super) fn create(context: &mut DataContext<'_>) -> CommandResult {
     if !matches!(context.args.len(), 2 | 4) {
-        return Err(wrong_arity(context));
+        return Err(ARITY.error(context.args));
     }
     if is_there(context, ModuleType::TDigest)? {
         return Err(CommandError::line("ERR T-Digest: key already exists"));
     }
     let compression = match context.args.get(2) {
         None => COMPRESSION,
-        Some(word) if word.eq_ignore_ascii_case(b"COMPRESSION") => compression(context.arg(3))?,
+        Some(arg) if arg.eq_ignore_ascii_case(b"COMPRESSION") => compression(context.arg(3))?,
         Some(_) => return Err(WRONG_KEYWORD),
     };
     let digest = new_digest(compression)?;
@@ -46,13 +46,13 @@ fn new_digest(compression: u64) -> Result<TDigest, CommandError> {
     TDigest::new(compression).map_err(|TooLarge| CommandError::line("ERR T-Digest: allocation failed"))
 }
 
-/// Parses all words before anything is done with one.
+/// Parses all arguments before anything is done with one.
 fn parsed<T>(
-    words: Args<'_>,
+    args: Args<'_>,
     parse: impl Fn(&[u8]) -> Option<T>,
     error: &'static str,
 ) -> Result<Vec<T>, CommandError> {
-    words.iter().map(|word| parse(word).ok_or(CommandError::line(error))).collect()
+    args.iter().map(|arg| parse(arg).ok_or(CommandError::line(error))).collect()
 }
 
 fn check_key(context: &mut DataContext<'_>) -> CommandResult {
@@ -60,7 +60,7 @@ fn check_key(context: &mut DataContext<'_>) -> CommandResult {
 }
 
 pub(super) fn add(context: &mut DataContext<'_>) -> CommandResult {
-    check_arity(context, 3..=usize::MAX)?;
+    ARITY.check(context.args, 3..)?;
     check_key(context)?;
     let (db, key) = (context.db, context.arg(1));
     let number = |text| match parse_float(text) {
@@ -77,7 +77,7 @@ pub(super) fn add(context: &mut DataContext<'_>) -> CommandResult {
 }
 
 pub(super) fn reset(context: &mut DataContext<'_>) -> CommandResult {
-    check_arity(context, 2..=2)?;
+    ARITY.check(context.args, 2..=2)?;
     let (db, key) = (context.db, context.arg(1));
     let reset = |digest: &mut TDigest, _: &_| {
         *digest = TDigest::new(digest.compression()).expect("it has had this compression");
@@ -90,28 +90,25 @@ pub(super) fn reset(context: &mut DataContext<'_>) -> CommandResult {
 
 /// TDIGEST.MERGE destination numkeys source … [COMPRESSION n] [OVERRIDE]
 pub(super) fn merge(context: &mut DataContext<'_>) -> CommandResult {
-    check_arity(context, 4..=usize::MAX)?;
+    ARITY.check(context.args, 4..)?;
     let (db, key) = (context.db, context.arg(1));
     let count = parse_i64(context.arg(2)).ok_or(CommandError::line("ERR T-Digest: error parsing numkeys"))?;
     let count = usize::try_from(count).ok().filter(|count| *count > 0);
     let count = count.ok_or(CommandError::line("ERR T-Digest: numkeys needs to be a positive integer"))?;
-    let words = context.args.skip(3);
-    if words.len() < count {
-        return Err(wrong_arity(context));
-    }
+    let mut args = context.args.reader_at(3);
+    let keys = args.values(count).map_err(|_| ARITY.error(context.args))?;
     let mut sources = Vec::with_capacity(count + 1);
-    for source in words.first(count).iter() {
+    for source in keys {
         sources.push(digest(context, source)?.ok_or(NO_KEY)?);
     }
     let (mut wanted, mut overrides) = (None, false);
-    let mut options = words.skip(count).iter();
-    while let Some(option) = options.next() {
-        match option {
-            option if option.eq_ignore_ascii_case(b"OVERRIDE") => overrides = true,
-            option if option.eq_ignore_ascii_case(b"COMPRESSION") => {
-                wanted = Some(compression(options.next().ok_or_else(|| wrong_arity(context))?)?);
-            }
-            _ => return Err(WRONG_KEYWORD),
+    while !args.is_empty() {
+        if args.take("OVERRIDE") {
+            overrides = true;
+        } else if args.take("COMPRESSION") {
+            wanted = Some(compression(args.value().map_err(|_| ARITY.error(context.args))?)?);
+        } else {
+            return Err(WRONG_KEYWORD);
         }
     }
     let before = digest(context, key)?.filter(|_| !overrides);
@@ -146,44 +143,44 @@ pub(super) fn max(context: &mut DataContext<'_>) -> CommandResult {
 }
 
 fn extreme(context: &mut DataContext<'_>, choose: fn((f64, f64)) -> f64) -> CommandResult {
-    check_arity(context, 2..=2)?;
+    ARITY.check(context.args, 2..=2)?;
     let digest = context.data.read::<TDigest>(context.db, context.args.at(1))?.ok_or(NO_KEY)?;
     let extreme = digest.extremes().map_or(f64::NAN, choose);
     context.reply.double(extreme);
     Ok(())
 }
 
-/// Replies with an answer for each word.
+/// Replies with an answer for each argument.
 fn answer<T: Copy>(
     context: &mut DataContext<'_>,
     parse: fn(&[u8]) -> Option<T>,
     parse_error: &'static str,
     answer: impl Fn(&mut Reply<'_>, Option<&Quantiles>, T),
 ) -> CommandResult {
-    check_arity(context, 3..=usize::MAX)?;
+    ARITY.check(context.args, 3..)?;
     check_key(context)?;
-    let words = parsed(context.args.skip(2), parse, parse_error)?;
+    let args = parsed(context.args.skip(2), parse, parse_error)?;
     let digest = context.data.read::<TDigest>(context.db, context.args.at(1))?.ok_or(NO_KEY)?;
     let quantiles = digest.quantiles();
-    context.reply.array(words.len());
-    words.iter().for_each(|word| answer(&mut context.reply, quantiles.as_ref(), *word));
+    context.reply.array(args.len());
+    args.iter().for_each(|arg| answer(&mut context.reply, quantiles.as_ref(), *arg));
     Ok(())
 }
 
-/// The same with a number for each word; none without numbers in the digest.
+/// The same with a number for each argument; none without numbers in the digest.
 fn answer_number<T: Copy>(
     context: &mut DataContext<'_>,
     parse: fn(&[u8]) -> Option<T>,
     parse_error: &'static str,
     find: fn(&Quantiles, T) -> f64,
 ) -> CommandResult {
-    answer(context, parse, parse_error, |reply, quantiles, word| {
-        reply.double(quantiles.map_or(f64::NAN, |quantiles| find(quantiles, word)));
+    answer(context, parse, parse_error, |reply, quantiles, arg| {
+        reply.double(quantiles.map_or(f64::NAN, |quantiles| find(quantiles, arg)));
     })
 }
 
 pub(super) fn quantile(context: &mut DataContext<'_>) -> CommandResult {
-    check_arity(context, 3..=usize::MAX)?;
+    ARITY.check(context.args, 3..)?;
     check_key(context)?;
     let shares = parsed(context.args.skip(2), parse_float, "ERR T-Digest: error parsing quantile")?;
     if !shares.iter().all(|share| (0.0..=1.0).contains(share)) {
@@ -221,17 +218,17 @@ pub(super) fn byrevrank(context: &mut DataContext<'_>) -> CommandResult {
 
 fn answer_by_rank(context: &mut DataContext<'_>, find: fn(&Quantiles, u64) -> f64) -> CommandResult {
     const NO_RANK: &str = "ERR T-Digest: error parsing rank";
-    check_arity(context, 3..=usize::MAX)?;
+    ARITY.check(context.args, 3..)?;
     check_key(context)?;
     if parsed(context.args.skip(2), parse_i64, NO_RANK)?.iter().any(|rank| *rank < 0) {
         return Err(CommandError::line("ERR T-Digest: rank needs to be non negative"));
     }
-    answer_number(context, |word| parse_i64(word).map(i64::unsigned_abs), NO_RANK, find)
+    answer_number(context, |arg| parse_i64(arg).map(i64::unsigned_abs), NO_RANK, find)
 }
 
 /// TDIGEST.TRIMMED_MEAN key low high.
 pub(super) fn trimmed_mean(context: &mut DataContext<'_>) -> CommandResult {
-    check_arity(context, 4..=4)?;
+    ARITY.check(context.args, 4..=4)?;
     check_key(context)?;
     let low = parse_float(context.arg(2))
         .ok_or(CommandError::line("ERR T-Digest: error parsing low_cut_percentile"))?;
@@ -255,7 +252,7 @@ pub(super) fn trimmed_mean(context: &mut DataContext<'_>) -> CommandResult {
 
 /// TDIGEST.INFO. The memory is the one that RedisBloom reserves.
 pub(super) fn info(context: &mut DataContext<'_>) -> CommandResult {
-    check_arity(context, 2..=2)?;
+    ARITY.check(context.args, 2..=2)?;
     let digest = context.data.read::<TDigest>(context.db, context.args.at(1))?.ok_or(NO_KEY)?;
     let [(merged, merged_weight), (unmerged, unmerged_weight)] = digest.sizes();
     let fields = [

@@ -7,8 +7,8 @@ use squall_store::{
     Added, EncodingLimits, Projection, Quantization, UnitVector, VectorSet, VectorSetOptions, parse_i64,
 };
 
+use super::ARITY;
 use super::vector_argument::{INVALID, parse};
-use super::{check_arity, wrong_arity};
 
 /// M, if the client does not choose it.
 const LINKS_DEFAULT: usize = 16;
@@ -24,16 +24,16 @@ struct AddOptions<'a> {
     candidates: usize,
     attributes: Option<&'a [u8]>,
     /// Where CAS stands among these arguments.
-    cas_words: Vec<usize>,
+    cas_positions: Vec<usize>,
 }
 
 pub(super) fn vadd(context: &mut DataContext<'_>) -> CommandResult {
-    check_arity(context, 5..=usize::MAX)?;
+    ARITY.check(context.args, 5..)?;
     let args = context.args;
     let reduces = args.at(2).eq_ignore_ascii_case(b"REDUCE");
     let reduced = if reduces { Some(positive(args.at(3)).ok_or(INVALID)?) } else { None };
     let (components, at) = parse(args, if reduces { 4 } else { 2 })?;
-    let Some(name) = args.get(at) else { return Err(wrong_arity(context)) };
+    let Some(name) = args.get(at) else { return Err(ARITY.error(context.args)) };
     let options = AddOptions::parse(args.skip(at + 1))?;
     let (db, key) = (context.db, context.arg(1));
     let existing = match context.data.lookup_no_notify(db, key) {
@@ -74,8 +74,8 @@ pub(super) fn vadd(context: &mut DataContext<'_>) -> CommandResult {
     // Redis neither replicates nor logs a change of an element that exists, and so loses it.
     if added != Added::Same {
         context.data.record_change(db, key);
-        if !options.cas_words.is_empty() {
-            propagate_without_cas(context, at + 1, &options.cas_words);
+        if !options.cas_positions.is_empty() {
+            propagate_without_cas(context, at + 1, &options.cas_positions);
         }
     }
     context.reply.boolean(added == Added::New);
@@ -83,11 +83,11 @@ pub(super) fn vadd(context: &mut DataContext<'_>) -> CommandResult {
 }
 
 /// CAS is about threads, so replicas and the log do without. Redis 8.2 crashes when it loads a log that has it.
-fn propagate_without_cas(context: &mut DataContext<'_>, options_at: usize, cas_words: &[usize]) {
-    let is_cas = |at: usize| at.checked_sub(options_at).is_some_and(|at| cas_words.contains(&at));
-    let words = context.args.iter().enumerate().filter(|(at, _)| !is_cas(*at));
-    let words: Vec<&[u8]> = words.map(|(_, word)| word).collect();
-    context.data.propagation.replace(&words);
+fn propagate_without_cas(context: &mut DataContext<'_>, options_at: usize, cas_positions: &[usize]) {
+    let is_cas = |at: usize| at.checked_sub(options_at).is_some_and(|at| cas_positions.contains(&at));
+    let args = context.args.iter().enumerate().filter(|(at, _)| !is_cas(*at));
+    let args: Vec<&[u8]> = args.map(|(_, arg)| arg).collect();
+    context.data.propagation.replace(&args);
 }
 
 /// Checks that an element fits into an existing set.
@@ -135,26 +135,23 @@ impl<'a> AddOptions<'a> {
             links: LINKS_DEFAULT,
             candidates: CANDIDATES_DEFAULT,
             attributes: None,
-            cas_words: Vec::new(),
+            cas_positions: Vec::new(),
         };
-        let mut words = args.iter().enumerate();
-        while let Some((at, word)) = words.next() {
-            let mut value = || {
-                words
-                    .next()
-                    .map(|(_, value)| value)
-                    .ok_or(CommandError::line("ERR invalid option after element"))
-            };
-            match word.to_ascii_uppercase().as_slice() {
+        let invalid = || CommandError::line("ERR invalid option after element");
+        let mut args = args.reader_at(0);
+        while let Some(arg) = args.next_arg() {
+            let at = args.position() - 1;
+            let mut value = || args.next_arg().ok_or_else(invalid);
+            match arg.to_ascii_uppercase().as_slice() {
                 // The graph is searched at once, so there is nothing to compare later.
-                b"CAS" => options.cas_words.push(at),
+                b"CAS" => options.cas_positions.push(at),
                 b"NOQUANT" => options.quantization = Quantization::None,
                 b"Q8" => options.quantization = Quantization::Int8,
                 b"BIN" => options.quantization = Quantization::Binary,
                 b"EF" => options.candidates = number_in(value()?, CANDIDATES, "ERR invalid EF")?,
                 b"M" => options.links = number_in(value()?, LINKS, "ERR invalid M")?,
                 b"SETATTR" => options.attributes = Some(value()?),
-                _ => return Err(CommandError::line("ERR invalid option after element")),
+                _ => return Err(invalid()),
             }
         }
         Ok(options)

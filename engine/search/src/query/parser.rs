@@ -82,7 +82,7 @@ impl Query {
         }
         let nearest = if parser.kind() == Kind::Arrow { Some(parser.nearest()?) } else { None };
         if parser.kind() != Kind::End {
-            return Err(parser.fault());
+            return Err(parser.syntax_error());
         }
         let mut root = if nearest.is_some() { root.unexpanded() } else { root };
         root.resolve_words(index, u128::MAX, None)?;
@@ -133,11 +133,11 @@ impl Parser<'_> {
     }
 
     pub fn expect(&mut self, symbol: u8) -> Result<()> {
-        if self.take(symbol) { Ok(()) } else { Err(self.fault()) }
+        if self.take(symbol) { Ok(()) } else { Err(self.syntax_error()) }
     }
 
     /// The next token is wrong.
-    pub fn fault(&self) -> SearchError {
+    pub fn syntax_error(&self) -> SearchError {
         let token = self.peek();
         let near = if token.kind.has_text() { &token.text } else { &self.last_text };
         SearchError::about(&format!("Syntax error at offset {} near ", token.at), near, "")
@@ -147,7 +147,7 @@ impl Parser<'_> {
         if self.dialect == 1 {
             // This dialect has `$` only before the names of attributes.
             self.at -= 1;
-            return Err(self.fault());
+            return Err(self.syntax_error());
         }
         let value =
             self.parameters.get(name).ok_or_else(|| SearchError::about("No such parameter `", name, "`"))?;
@@ -174,14 +174,17 @@ impl Parser<'_> {
     fn any(&mut self) -> Result<Tree> {
         self.deeper(|parser| match parser.dialect {
             1 => parser.all_in_dialect_1(&[]),
-            _ => {
-                let mut parts = vec![parser.all()?];
-                while parser.take(b'|') {
-                    parts.push(parser.all()?);
-                }
-                Ok(Tree::any_of(parts))
-            }
+            _ => parser.alternatives(Self::all, None),
         })
+    }
+
+    /// Reads operands that `|` separates. They end before one that begins with the token `end`.
+    fn alternatives(&mut self, operand: fn(&mut Self) -> Result<Tree>, end: Option<Kind>) -> Result<Tree> {
+        let mut either = vec![operand(self)?];
+        while Some(self.kind_after(1)) != end && self.take(b'|') {
+            either.push(operand(self)?);
+        }
+        Ok(Tree::any_of(either))
     }
 
     fn all(&mut self) -> Result<Tree> {
@@ -234,11 +237,7 @@ impl Parser<'_> {
     fn all_in_dialect_1(&mut self, ends: &[Kind]) -> Result<Tree> {
         let mut parts = Vec::new();
         loop {
-            let mut either = vec![self.run_or_part()?];
-            while self.take(b'|') {
-                either.push(self.run_or_part()?);
-            }
-            parts.push(Tree::any_of(either));
+            parts.push(self.alternatives(Self::run_or_part, None)?);
             if !self.begins_part() || ends.contains(&self.kind()) {
                 return Ok(Tree::all_of(parts));
             }
@@ -247,11 +246,7 @@ impl Parser<'_> {
 
     /// They end before another field.
     fn alternatives_in_field(&mut self) -> Result<Tree> {
-        let mut either = vec![self.run_or_part()?];
-        while self.kind_after(1) != Kind::Field && self.take(b'|') {
-            either.push(self.run_or_part()?);
-        }
-        Ok(Tree::any_of(either))
+        self.alternatives(Self::run_or_part, Some(Kind::Field))
     }
 
     fn run_or_part(&mut self) -> Result<Tree> {
@@ -299,9 +294,9 @@ impl Parser<'_> {
             // A quote without an end takes the rest of the query.
             Kind::Symbol(b'"') => {
                 while self.next().kind != Kind::End {}
-                Err(self.fault())
+                Err(self.syntax_error())
             }
-            Kind::Field if self.is_in_field && self.dialect >= 2 => Err(self.fault()),
+            Kind::Field if self.is_in_field && self.dialect >= 2 => Err(self.syntax_error()),
             Kind::Field => self.in_field(),
             Kind::Word
                 if self.dialect >= 2
@@ -323,7 +318,7 @@ impl Parser<'_> {
         }
         while self.take(b'|') {
             if !matches!(self.kind(), Kind::Word | Kind::Field) {
-                return Err(self.fault());
+                return Err(self.syntax_error());
             }
             fields.push(unescape(&self.next().text));
         }
@@ -352,7 +347,7 @@ impl Parser<'_> {
         self.next();
         self.expect(b'(')?;
         if self.kind() != Kind::Field {
-            return Err(self.fault());
+            return Err(self.syntax_error());
         }
         let name = self.next().text;
         self.expect(b')')?;
