@@ -69,7 +69,7 @@ impl Engine {
         if session.is_tracking {
             self.reset_caching_choice(session);
         }
-        self.tell_others(node);
+        self.notify_clients(node);
         self.clients.deliver_pending(session, output);
         dispatched
     }
@@ -77,7 +77,7 @@ impl Engine {
     /// Tells other clients what has changed for them: keys that they are blocked for, and keys that they have cached. To be
     /// called after each command, and after changes that no command has made.
     #[inline]
-    pub fn tell_others(&mut self, node: &mut dyn NodeControl) {
+    pub fn notify_clients(&mut self, node: &mut dyn NodeControl) {
         // What a suspended script has done so far is not for others yet. What a load pushes may have been popped long ago.
         if self.data.blocked_clients.has_ready_keys() && !self.scripts.is_suspended() && !self.data.loading {
             self.serve_blocked_clients(node);

@@ -56,7 +56,7 @@ pub struct Engine {
     /// The records of this server's group, for snapshots.
     pub group_records: Vec<String>,
     /// Whether a request of this turn may have shown or changed data. Only kept for members of a group.
-    pub has_used_data: bool,
+    pub must_await_commit: bool,
     /// In a cluster: the owner of each slot.
     pub routing: Option<Box<Routing>>,
     /// The records about slot migrations in the replication stream, by job name. Only the node interprets
@@ -117,7 +117,7 @@ impl Engine {
             node_status: NodeStatus::default(),
             group_view: GroupView::default(),
             group_records: Vec::new(),
-            has_used_data: false,
+            must_await_commit: false,
             routing: None,
             migrating_keys: BTreeSet::new(),
             snapshot_requested: false,

@@ -7,25 +7,25 @@ use std::sync::Arc;
 use foldhash::fast::FixedState;
 use hashbrown::HashTable;
 
-/// Cells that a write copies together.
+/// CowVec that a write copies together.
 const CHUNK: usize = 512;
 const TABLE_PARTS: usize = 128;
 
-/// Cells by their numbers.
+/// Values by their numbers.
 #[derive(Clone, Debug)]
-pub struct Cells<T> {
+pub struct CowVec<T> {
     /// All chunks are full, except the last one.
     chunks: Vec<Arc<Vec<T>>>,
     len: usize,
 }
 
-impl<T> Default for Cells<T> {
-    fn default() -> Cells<T> {
-        Cells { chunks: Vec::new(), len: 0 }
+impl<T> Default for CowVec<T> {
+    fn default() -> CowVec<T> {
+        CowVec { chunks: Vec::new(), len: 0 }
     }
 }
 
-impl<T: Clone> Cells<T> {
+impl<T: Clone> CowVec<T> {
     pub fn len(&self) -> usize {
         self.len
     }
@@ -86,7 +86,7 @@ impl<T: Clone> Cells<T> {
     }
 }
 
-impl<T> Index<u32> for Cells<T> {
+impl<T> Index<u32> for CowVec<T> {
     type Output = T;
 
     #[inline]
@@ -95,7 +95,7 @@ impl<T> Index<u32> for Cells<T> {
     }
 }
 
-impl<T: Clone> IndexMut<u32> for Cells<T> {
+impl<T: Clone> IndexMut<u32> for CowVec<T> {
     #[inline]
     fn index_mut(&mut self, number: u32) -> &mut T {
         &mut Arc::make_mut(&mut self.chunks[number as usize / CHUNK])[number as usize % CHUNK]
@@ -104,7 +104,7 @@ impl<T: Clone> IndexMut<u32> for Cells<T> {
 
 /// Numbers by the hashes of their texts. The caller keeps the texts, and `text_of` reads them.
 #[derive(Clone, Default)]
-pub struct ByHash {
+pub struct CowHashMap {
     /// Empty before the first insertion.
     parts: Vec<Arc<HashTable<u32>>>,
 }
@@ -118,7 +118,7 @@ fn part_of(hash: u64) -> usize {
     (hash >> 40) as usize % TABLE_PARTS
 }
 
-impl ByHash {
+impl CowHashMap {
     pub fn find<'t>(&self, text: &[u8], text_of: impl Fn(u32) -> &'t [u8]) -> Option<u32> {
         let hash = hash_of(text);
         self.parts.get(part_of(hash))?.find(hash, |number| text_of(*number) == text).copied()
@@ -144,17 +144,17 @@ impl ByHash {
 
 /// Numbers in the order of their texts. The caller keeps the texts, and `text_of` reads them.
 #[derive(Clone, Default, Debug)]
-pub struct InOrder {
+pub struct CowOrderedMap {
     /// No block is empty.
     blocks: Vec<Arc<Vec<u32>>>,
 }
 
-impl InOrder {
+impl CowOrderedMap {
     pub fn iter(&self) -> impl Iterator<Item = u32> + '_ {
         self.iter_from((0, 0))
     }
 
-    /// The numbers from a result of [`InOrder::place_of`] on.
+    /// The numbers from a result of [`CowOrderedMap::place_of`] on.
     pub fn iter_from(&self, (block, at): (usize, usize)) -> impl Iterator<Item = u32> + '_ {
         self.blocks[block..].iter().flat_map(|block| block.iter()).skip(at).copied()
     }

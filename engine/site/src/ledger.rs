@@ -10,7 +10,7 @@ use bytes::Bytes;
 
 use crate::codec::{Put, Reader};
 use crate::effect::{Effect, Effects};
-use crate::version_vector::{Seen, Version, Writer};
+use crate::version_vector::{Version, VersionVector, Writer};
 
 /// What a batch takes in the log besides its bytes.
 const LOGGED_OVERHEAD_BYTES: u64 = 64;
@@ -19,24 +19,25 @@ const ERAS_KEPT: u64 = 8;
 
 /// The effects of one turn of a writer.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
-pub struct Unit {
+pub struct Batch {
     pub version: Version,
     pub(crate) site: String,
-    pub(crate) learned: Seen,
+    pub(crate) learned: VersionVector,
     pub(crate) effects_at: usize,
     pub bytes: Bytes,
 }
 
-impl Unit {
+impl Batch {
     /// `None` unless all of it can be read.
-    pub fn read(bytes: Bytes) -> Option<Unit> {
+    pub fn read(bytes: Bytes) -> Option<Batch> {
         let mut from = Reader(&bytes);
-        let (version, site, learned) = (Version::read(&mut from)?, from.text()?, Seen::read(&mut from)?);
+        let (version, site, learned) =
+            (Version::read(&mut from)?, from.text()?, VersionVector::read(&mut from)?);
         let effects_at = bytes.len() - from.0.len();
         while !from.0.is_empty() {
             Effect::read(&mut from)?;
         }
-        Some(Unit { version, site, learned, effects_at, bytes })
+        Some(Batch { version, site, learned, effects_at, bytes })
     }
 
     pub fn effects(&self) -> Effects<'_> {
@@ -60,10 +61,10 @@ pub enum Fit {
 pub struct Ledger {
     /// The same at all sites that come from one dataset.
     pub origin: u64,
-    pub seen: Seen,
-    pub settled: Seen,
+    pub seen: VersionVector,
+    pub stable: VersionVector,
     /// The batches that have left the log.
-    pub dropped: Seen,
+    pub dropped: VersionVector,
     accounts: BTreeMap<Writer, Account>,
     log_bytes: u64,
 }
@@ -73,7 +74,7 @@ pub struct Ledger {
 struct Account {
     site: String,
     /// What it had seen at its last batch, with that batch.
-    knew: Seen,
+    knew: VersionVector,
     /// Its batches after those that were dropped, each with the size of all up to it.
     log: VecDeque<(Bytes, u64)>,
 }
@@ -91,7 +92,7 @@ impl Ledger {
         Ledger { origin, ..Ledger::default() }
     }
 
-    pub fn fit(&self, batch: &Unit) -> Fit {
+    pub fn fit(&self, batch: &Batch) -> Fit {
         let Version { writer, number, .. } = batch.version;
         let last = self.seen.of(writer);
         if number <= last {
@@ -102,12 +103,12 @@ impl Ledger {
         }
         let knew = self.accounts.get(&writer).map(|account| &account.knew);
         let had = |other| batch.learned.of(other).max(knew.map_or(0, |knew| knew.of(other)));
-        let had_all_stable = self.settled.iter().all(|(other, number)| had(other) >= number);
+        let had_all_stable = self.stable.iter().all(|(other, number)| had(other) >= number);
         if had_all_stable && had(writer) == last { Fit::Next } else { Fit::Late }
     }
 
     /// Enters the next batch of its writer. Returns what its author had seen, with the batch itself.
-    pub(crate) fn enter(&mut self, batch: &Unit) -> &Seen {
+    pub(crate) fn enter(&mut self, batch: &Batch) -> &VersionVector {
         let Version { writer, number, .. } = batch.version;
         self.seen.raise(writer, number);
         let first = || Account { site: batch.site.clone(), ..Account::default() };
@@ -119,22 +120,22 @@ impl Ledger {
     }
 
     /// What has been applied here since the last batch of `writer`.
-    pub(crate) fn news_for(&self, writer: Writer) -> Seen {
+    pub(crate) fn news_for(&self, writer: Writer) -> VersionVector {
         self.accounts
             .get(&writer)
             .map_or_else(|| self.seen.clone(), |account| self.seen.beyond(&account.knew))
     }
 
-    pub(crate) fn settle(&mut self, settled: &Seen, dropped: &Seen) {
-        for (successor, _) in settled.iter().filter(|(writer, _)| self.settled.of(*writer) == 0) {
+    pub(crate) fn mark_stable(&mut self, stable: &VersionVector, dropped: &VersionVector) {
+        for (successor, _) in stable.iter().filter(|(writer, _)| self.stable.of(*writer) == 0) {
             let site = self.accounts.get(&successor).map(|account| account.site.clone());
             for (writer, account) in &mut self.accounts {
                 if Some(&account.site) == site.as_ref() && writer.era() + ERAS_KEPT < successor.era() {
-                    account.knew = Seen::default();
+                    account.knew = VersionVector::default();
                 }
             }
         }
-        self.settled.unite(settled);
+        self.stable.unite(stable);
         for (writer, number) in dropped.beyond(&self.dropped).iter() {
             let Some(account) = self.accounts.get_mut(&writer) else { continue };
             let count = (number - self.dropped.of(writer)) as usize;
@@ -148,7 +149,7 @@ impl Ledger {
 
     /// What has to leave the log so that it takes `bytes_max` at most. The batches of other sites go first, since their
     /// authors keep them.
-    pub(crate) fn overflow(&self, site: &str, bytes_max: u64) -> Seen {
+    pub(crate) fn overflow(&self, site: &str, bytes_max: u64) -> VersionVector {
         let (mut dropped, mut left) = (self.dropped.clone(), self.log_bytes);
         for is_own in [false, true] {
             for (writer, account) in self.accounts.iter().filter(|(_, it)| (it.site == site) == is_own) {
@@ -169,19 +170,19 @@ impl Ledger {
         self.accounts.get(&writer)?.log.get(number.checked_sub(self.dropped.of(writer) + 1)? as usize)
     }
 
-    pub(crate) fn batch(&self, writer: Writer, number: u64) -> Option<Unit> {
-        Unit::read(self.logged(writer, number)?.0.clone())
+    pub(crate) fn batch(&self, writer: Writer, number: u64) -> Option<Batch> {
+        Batch::read(self.logged(writer, number)?.0.clone())
     }
 
     /// The batches that `other` lacks, writer by writer. `None` if the log has not all of them.
-    pub fn units_beyond(&self, other: &Seen) -> Option<impl Iterator<Item = Unit>> {
+    pub fn batches_beyond(&self, other: &VersionVector) -> Option<impl Iterator<Item = Batch>> {
         let of =
             move |(writer, last)| (other.of(writer) + 1..=last).filter_map(move |at| self.batch(writer, at));
         other.covers(&self.dropped).then(|| self.seen.iter().flat_map(of))
     }
 
     /// The batches that `source` lacks, in an order in which it can take them. `None` if it cannot take all.
-    pub fn units_for(&self, source: &Ledger) -> Option<Vec<Unit>> {
+    pub fn batches_for(&self, source: &Ledger) -> Option<Vec<Batch>> {
         let (mut trial, mut batches) = (source.clone(), Vec::new());
         while !trial.seen.covers(&self.seen) {
             let heads =
@@ -194,7 +195,7 @@ impl Ledger {
     }
 
     /// When the oldest batch of `site` was written that is in the log and that `other` lacks.
-    pub(crate) fn oldest_beyond(&self, site: &str, other: &Seen) -> Option<u64> {
+    pub(crate) fn oldest_beyond(&self, site: &str, other: &VersionVector) -> Option<u64> {
         let first = |writer| self.logged(writer, other.of(writer).max(self.dropped.of(writer)) + 1);
         self.writers_of(site)
             .filter_map(|writer| Some(Version::read(&mut Reader(&first(writer)?.0))?.unix_ms))
@@ -215,7 +216,7 @@ impl Ledger {
         self.accounts.get(&writer).map(|account| account.site.as_str())
     }
 
-    pub fn site_of_unit<'a>(&'a self, batch: &'a Unit) -> &'a str {
+    pub fn site_of_batch<'a>(&'a self, batch: &'a Batch) -> &'a str {
         self.site_of(batch.version.writer).unwrap_or(&batch.site)
     }
 
@@ -230,7 +231,7 @@ impl Ledger {
 
     pub(crate) fn write(&self, out: &mut Vec<u8>) {
         out.number(self.origin);
-        self.settled.write(out);
+        self.stable.write(out);
         self.dropped.write(out);
         out.list(&self.accounts, |out, (writer, account)| {
             out.number(writer.0);
@@ -242,10 +243,11 @@ impl Ledger {
 
     pub(crate) fn read(from: &mut Reader<'_>) -> Option<Ledger> {
         let mut ledger = Ledger::new(from.number()?);
-        (ledger.settled, ledger.dropped) = (Seen::read(from)?, Seen::read(from)?);
+        (ledger.stable, ledger.dropped) = (VersionVector::read(from)?, VersionVector::read(from)?);
         for _ in 0..from.number()? {
             let writer = Writer(from.number()?);
-            let mut account = Account { site: from.text()?, knew: Seen::read(from)?, log: VecDeque::new() };
+            let mut account =
+                Account { site: from.text()?, knew: VersionVector::read(from)?, log: VecDeque::new() };
             for _ in 0..from.number()? {
                 ledger.log_bytes += account.push(Bytes::copy_from_slice(from.string()?));
             }
@@ -254,7 +256,7 @@ impl Ledger {
                 return None;
             }
         }
-        (ledger.seen.covers(&ledger.settled) && ledger.seen.covers(&ledger.dropped)).then_some(ledger)
+        (ledger.seen.covers(&ledger.stable) && ledger.seen.covers(&ledger.dropped)).then_some(ledger)
     }
 }
 

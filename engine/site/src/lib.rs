@@ -32,10 +32,10 @@ mod versions;
 
 pub use effect::{Change, Effect, Effects, Kind, Merging, Step};
 pub use exchange::{Action, Connection, Exchange, Options, PeerState, PeerView, Standing};
-pub use ledger::{Fit, Ledger, Unit};
+pub use ledger::{Batch, Fit, Ledger};
 pub use message::{Comparison, FORMAT, Message, Status};
 pub use record::Record;
 pub use state::State;
 pub use store::{Content, Key, Store};
-pub use version_vector::{Seen, Version, Writer};
+pub use version_vector::{Version, VersionVector, Writer};
 pub use versions::{Value, Versions};

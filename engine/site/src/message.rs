@@ -7,7 +7,7 @@
 use bytes::{Buf, Bytes, BytesMut};
 
 use crate::codec::{Put, Reader};
-use crate::version_vector::{Seen, Writer};
+use crate::version_vector::{VersionVector, Writer};
 
 /// Changes with the form or the meaning of messages and batches.
 pub const FORMAT: u8 = 1;
@@ -18,10 +18,10 @@ pub enum Message {
     Status(Box<Status>),
     /// Why the connection is of no use.
     Refused(String),
-    Unit(Bytes),
+    Batch(Bytes),
     FullSyncWanted,
-    CopyPart(Bytes),
-    CopyEnd,
+    FullSyncPart(Bytes),
+    FullSyncEnd,
     Publish {
         channel: Vec<u8>,
         message: Vec<u8>,
@@ -29,7 +29,7 @@ pub enum Message {
     /// The digest of each slot, of a dataset that has `seen`.
     Check {
         number: u64,
-        seen: Seen,
+        seen: VersionVector,
         digests: Vec<u64>,
     },
     Checked {
@@ -49,18 +49,18 @@ pub struct Status {
     pub databases: usize,
     /// `None` while it waits for a dataset.
     pub origin: Option<u64>,
-    pub seen: Seen,
-    pub settled: Seen,
-    pub dropped: Seen,
+    pub seen: VersionVector,
+    pub stable: VersionVector,
+    pub dropped: VersionVector,
     /// Its report: what no failover can take from it.
-    pub safe: Option<Seen>,
+    pub safe: Option<VersionVector>,
     /// The writers that are connected to it. It needs the batches of all others from whoever has them.
     pub hears: Vec<Writer>,
     pub unix_ms: u64,
     /// By how much the receiver's last status was ahead of the sender's clock.
     pub lead_ms: i64,
     /// How much of a full sync it has taken.
-    pub copied_bytes: u64,
+    pub synced_bytes: u64,
     /// It cannot merge a batch that the receiver has sent.
     pub is_stuck: bool,
 }
@@ -87,10 +87,10 @@ impl Message {
                 fields.string(reason.as_bytes());
                 (1, &fields)
             }
-            Message::Unit(bytes) => (2, bytes),
+            Message::Batch(bytes) => (2, bytes),
             Message::FullSyncWanted => (3, b""),
-            Message::CopyPart(bytes) => (4, bytes),
-            Message::CopyEnd => (5, b""),
+            Message::FullSyncPart(bytes) => (4, bytes),
+            Message::FullSyncEnd => (5, b""),
             Message::Publish { channel, message } => {
                 fields.string(channel);
                 fields.string(message);
@@ -144,14 +144,14 @@ impl Message {
         Some(match from.number()? {
             0 => Message::Status(Box::new(Status::read(from)?)),
             1 => Message::Refused(from.text()?),
-            2 => Message::Unit(Bytes::copy_from_slice(from.0)),
+            2 => Message::Batch(Bytes::copy_from_slice(from.0)),
             3 => Message::FullSyncWanted,
-            4 => Message::CopyPart(Bytes::copy_from_slice(from.0)),
-            5 => Message::CopyEnd,
+            4 => Message::FullSyncPart(Bytes::copy_from_slice(from.0)),
+            5 => Message::FullSyncEnd,
             6 => Message::Publish { channel: from.string()?.to_vec(), message: from.string()?.to_vec() },
             7 => Message::Check {
                 number: from.number()?,
-                seen: Seen::read(from)?,
+                seen: VersionVector::read(from)?,
                 digests: from.list(Reader::number)?,
             },
             8 => Message::Checked {
@@ -175,12 +175,12 @@ impl Status {
         out.list(&self.peers, |out, peer| out.string(peer.as_bytes()));
         out.number(self.databases as u64);
         out.list(self.origin, Put::number);
-        [&self.seen, &self.settled, &self.dropped].into_iter().for_each(|seen| seen.write(out));
+        [&self.seen, &self.stable, &self.dropped].into_iter().for_each(|seen| seen.write(out));
         out.list(&self.safe, |out, safe| safe.write(out));
         out.list(&self.hears, |out, writer| out.number(writer.0));
         out.number(self.unix_ms);
         out.signed(self.lead_ms);
-        out.number(self.copied_bytes);
+        out.number(self.synced_bytes);
         out.flag(self.is_stuck);
     }
 
@@ -192,14 +192,14 @@ impl Status {
             peers: from.list(Reader::text)?,
             databases: from.index()?,
             origin: from.option(Reader::number)?,
-            seen: Seen::read(from)?,
-            settled: Seen::read(from)?,
-            dropped: Seen::read(from)?,
-            safe: from.option(Seen::read)?,
+            seen: VersionVector::read(from)?,
+            stable: VersionVector::read(from)?,
+            dropped: VersionVector::read(from)?,
+            safe: from.option(VersionVector::read)?,
             hears: from.list(|from| from.number().map(Writer))?,
             unix_ms: from.number()?,
             lead_ms: from.signed()?,
-            copied_bytes: from.number()?,
+            synced_bytes: from.number()?,
             is_stuck: from.flag()?,
         })
     }

@@ -4,25 +4,25 @@
 use bytes::Bytes;
 
 use crate::codec::{Put, Reader};
-use crate::ledger::Unit;
-use crate::version_vector::Seen;
+use crate::ledger::Batch;
+use crate::version_vector::VersionVector;
 
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub enum Record {
     /// The dataset becomes that of a site, with this origin.
     Found(u64),
-    Unit(Unit),
-    /// Every site has `settled`, and `dropped` leaves the log.
-    Settle {
-        settled: Seen,
-        dropped: Seen,
+    Batch(Batch),
+    /// Every site has `stable`, and `dropped` leaves the log.
+    Stable {
+        stable: VersionVector,
+        dropped: VersionVector,
     },
     /// The next bytes of another site's dataset.
-    CopyPart(Bytes),
+    FullSyncPart(Bytes),
     /// The parts so far are of no use.
-    CopyBroken,
+    FullSyncBroken,
     /// The received dataset replaces this one. With `keeps_own`, the batches that it lacks are applied to it.
-    CopyEnd {
+    FullSyncEnd {
         keeps_own: bool,
     },
     /// The dataset is that of a plain server again.
@@ -34,19 +34,19 @@ impl Record {
     pub fn to_words(&self) -> (&'static [u8], Bytes) {
         let mut out = Vec::new();
         let name: &[u8] = match self {
-            Record::Unit(batch) => return (b"unit", batch.bytes.clone()),
-            Record::CopyPart(bytes) => return (b"copy-part", bytes.clone()),
+            Record::Batch(batch) => return (b"unit", batch.bytes.clone()),
+            Record::FullSyncPart(bytes) => return (b"copy-part", bytes.clone()),
             Record::Found(origin) => {
                 out.number(*origin);
                 b"found"
             }
-            Record::Settle { settled, dropped } => {
-                settled.write(&mut out);
+            Record::Stable { stable, dropped } => {
+                stable.write(&mut out);
                 dropped.write(&mut out);
                 b"settle"
             }
-            Record::CopyBroken => b"copy-broken",
-            Record::CopyEnd { keeps_own } => {
+            Record::FullSyncBroken => b"copy-broken",
+            Record::FullSyncEnd { keeps_own } => {
                 out.flag(*keeps_own);
                 b"copy-end"
             }
@@ -58,12 +58,14 @@ impl Record {
     pub fn from_words(name: &[u8], content: &[u8]) -> Option<Record> {
         let from = &mut Reader(content);
         Some(match name {
-            b"unit" => Record::Unit(Unit::read(Bytes::copy_from_slice(content))?),
-            b"copy-part" => Record::CopyPart(Bytes::copy_from_slice(content)),
+            b"unit" => Record::Batch(Batch::read(Bytes::copy_from_slice(content))?),
+            b"copy-part" => Record::FullSyncPart(Bytes::copy_from_slice(content)),
             b"found" => Record::Found(from.number()?),
-            b"settle" => Record::Settle { settled: Seen::read(from)?, dropped: Seen::read(from)? },
-            b"copy-broken" => Record::CopyBroken,
-            b"copy-end" => Record::CopyEnd { keeps_own: from.flag()? },
+            b"settle" => {
+                Record::Stable { stable: VersionVector::read(from)?, dropped: VersionVector::read(from)? }
+            }
+            b"copy-broken" => Record::FullSyncBroken,
+            b"copy-end" => Record::FullSyncEnd { keeps_own: from.flag()? },
             b"leave" => Record::Leave,
             _ => return None,
         })

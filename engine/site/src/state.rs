@@ -6,9 +6,9 @@ use bytes::Bytes;
 
 use crate::codec::{Put, Reader};
 use crate::effect::Effect;
-use crate::ledger::{Ledger, Unit};
+use crate::ledger::{Batch, Ledger};
 use crate::store::Store;
-use crate::version_vector::{Seen, Version, Writer};
+use crate::version_vector::{Version, VersionVector, Writer};
 use crate::versions::{Author, Versions};
 
 /// With more periods than this, the newest one grows.
@@ -22,9 +22,9 @@ pub struct State {
     pub versions: Versions,
     /// Periods that have ended, each with what had been applied at its end. Versions go period by period, in the order
     /// in which writes were applied here: a value that all have may be concurrent with one whose removal not all have.
-    periods: VecDeque<(u64, Seen)>,
+    periods: VecDeque<(u64, VersionVector)>,
     /// The batch that is being written, without its bytes, and those.
-    open: Option<Unit>,
+    open: Option<Batch>,
     written: Vec<u8>,
 }
 
@@ -48,7 +48,7 @@ impl State {
         self.written.string(site.as_bytes());
         learned.write(&mut self.written);
         self.open =
-            Some(Unit { version, site, learned, effects_at: self.written.len(), bytes: Bytes::new() });
+            Some(Batch { version, site, learned, effects_at: self.written.len(), bytes: Bytes::new() });
     }
 
     /// Adds to the open batch what a command has done to the store.
@@ -64,7 +64,7 @@ impl State {
     }
 
     /// Ends the open batch, if there is one.
-    pub fn seal(&mut self) -> Option<Unit> {
+    pub fn seal(&mut self) -> Option<Batch> {
         let mut batch = self.open.take()?;
         batch.bytes = Bytes::copy_from_slice(&self.written);
         self.written.clear();
@@ -76,7 +76,7 @@ impl State {
     /// Merges a batch that [`Ledger::fit`] calls the next. `merged` is called after each effect.
     pub fn merge<S: Store>(
         &mut self,
-        batch: &Unit,
+        batch: &Batch,
         store: &mut S,
         mut merged: impl FnMut(&mut S, &Effect<'_>),
     ) {
@@ -88,15 +88,15 @@ impl State {
         }
     }
 
-    /// Every site has `settled`, and `dropped` leaves the log. False if this dataset has not all of them.
-    pub fn settle(&mut self, settled: &Seen, dropped: &Seen) -> bool {
-        if !self.ledger.seen.covers(settled) || !self.ledger.seen.covers(dropped) {
+    /// Every site has `stable`, and `dropped` leaves the log. False if this dataset has not all of them.
+    pub fn mark_stable(&mut self, stable: &VersionVector, dropped: &VersionVector) -> bool {
+        if !self.ledger.seen.covers(stable) || !self.ledger.seen.covers(dropped) {
             return false;
         }
-        self.ledger.settle(settled, dropped);
+        self.ledger.mark_stable(stable, dropped);
         self.periods.truncate(PERIODS_MAX);
         self.periods.push_back((self.versions.end_period(), self.ledger.seen.clone()));
-        let over = self.periods.iter().take_while(|(_, seen)| self.ledger.settled.covers(seen)).count();
+        let over = self.periods.iter().take_while(|(_, seen)| self.ledger.stable.covers(seen)).count();
         if let Some((period, _)) = self.periods.drain(..over).next_back() {
             self.versions.drop_until(period);
         }
@@ -114,7 +114,7 @@ impl State {
 
     pub fn read(from: &mut Reader<'_>, seed: u64) -> Option<State> {
         let (ledger, versions) = (Ledger::read(from)?, Versions::read(from, seed)?);
-        let periods = from.list(|from| Some((from.number()?, Seen::read(from)?)))?;
+        let periods = from.list(|from| Some((from.number()?, VersionVector::read(from)?)))?;
         Some(State { ledger, versions, periods, open: None, written: Vec::new() })
     }
 }

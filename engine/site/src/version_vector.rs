@@ -43,9 +43,9 @@ impl Version {
 
 /// A version vector, as a set of batches: for each writer, those up to a number.
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Default)]
-pub struct Seen(Vec<(Writer, u64)>);
+pub struct VersionVector(Vec<(Writer, u64)>);
 
-impl Seen {
+impl VersionVector {
     pub fn of(&self, writer: Writer) -> u64 {
         self.find(writer).map_or(0, |at| self.0[at].1)
     }
@@ -54,7 +54,7 @@ impl Seen {
         self.of(version.writer) >= version.number
     }
 
-    pub fn covers(&self, other: &Seen) -> bool {
+    pub fn covers(&self, other: &VersionVector) -> bool {
         other.iter().all(|(writer, number)| self.of(writer) >= number)
     }
 
@@ -71,22 +71,22 @@ impl Seen {
         }
     }
 
-    pub fn unite(&mut self, other: &Seen) {
+    pub fn unite(&mut self, other: &VersionVector) {
         other.iter().for_each(|(writer, number)| self.raise(writer, number));
     }
 
-    pub fn intersect(&mut self, other: &Seen) {
+    pub fn intersect(&mut self, other: &VersionVector) {
         self.0.iter_mut().for_each(|(writer, number)| *number = other.of(*writer).min(*number));
         self.0.retain(|(_, number)| *number > 0);
     }
 
     /// The writers of whom this has more than `other`.
-    pub(crate) fn beyond(&self, other: &Seen) -> Seen {
-        Seen(self.iter().filter(|(writer, number)| other.of(*writer) < *number).collect())
+    pub(crate) fn beyond(&self, other: &VersionVector) -> VersionVector {
+        VersionVector(self.iter().filter(|(writer, number)| other.of(*writer) < *number).collect())
     }
 
     /// How many of these batches `other` lacks.
-    pub fn count_beyond(&self, other: &Seen) -> u64 {
+    pub fn count_beyond(&self, other: &VersionVector) -> u64 {
         self.iter()
             .map(|(writer, number)| number.saturating_sub(other.of(writer)))
             .fold(0, u64::saturating_add)
@@ -99,8 +99,8 @@ impl Seen {
         });
     }
 
-    pub(crate) fn read(from: &mut Reader<'_>) -> Option<Seen> {
-        let seen = Seen(from.list(|from| Some((Writer(from.number()?), from.number()?)))?);
+    pub(crate) fn read(from: &mut Reader<'_>) -> Option<VersionVector> {
+        let seen = VersionVector(from.list(|from| Some((Writer(from.number()?), from.number()?)))?);
         let is_possible = seen.iter().all(|(_, number)| (1..1 << 62).contains(&number));
         (is_possible && seen.0.is_sorted_by(|one, next| one.0 < next.0)).then_some(seen)
     }

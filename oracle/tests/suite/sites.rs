@@ -12,7 +12,7 @@ use squall_oracle::sequence::{CLIENTS, Sequence};
 use squall_oracle::server::{Server, ServerInfo, ServerLocation};
 use squall_oracle::{rights, show};
 use squall_resp::{Limits, Output, OwnedArgs, Parsed, RequestParser};
-use squall_site::{Fit, Ledger, Record, Seen, Unit, Writer};
+use squall_site::{Batch, Fit, Ledger, Record, VersionVector, Writer};
 use squall_testkit::{Request, parse_command};
 
 use crate::in_process::UnreachableNode;
@@ -44,7 +44,7 @@ struct Site {
 struct Sites {
     sites: Vec<Site>,
     /// Each with what its author had seen.
-    units: Vec<(Unit, Seen)>,
+    units: Vec<(Batch, VersionVector)>,
     data_by_writes: BTreeMap<u64, Data>,
     story: String,
 }
@@ -101,7 +101,7 @@ impl Site {
 
 impl Sites {
     /// Ends a turn of a site: its replica gets the stream, and both are compared with all that had the same units.
-    fn end_turn(&mut self, at: usize, knew: &Seen) {
+    fn end_turn(&mut self, at: usize, knew: &VersionVector) {
         let Site { primary, replica, link, .. } = &mut self.sites[at];
         primary.data.seal_unit();
         let stream = primary.data.propagation.take().unwrap_or_default();
@@ -114,7 +114,7 @@ impl Sites {
             );
             rest = &rest[consumed..];
         }
-        let new = ledger(primary).units_beyond(knew).expect("they are in the log");
+        let new = ledger(primary).batches_beyond(knew).expect("they are in the log");
         self.units.extend(
             new.filter(|unit| unit.version.writer == Writer::new(1, at as u64))
                 .map(|unit| (unit, knew.clone())),
@@ -131,18 +131,18 @@ impl Sites {
 
     fn step(&mut self, at: usize, random: &mut Random, arrivals: usize) {
         let knew = ledger(&self.sites[at].primary).seen.clone();
-        let mut settled = knew.clone();
-        self.sites.iter().for_each(|other| settled.intersect(&ledger(&other.primary).seen));
+        let mut stable = knew.clone();
+        self.sites.iter().for_each(|other| stable.intersect(&ledger(&other.primary).seen));
         self.units
             .iter()
             .filter(|(unit, _)| !knew.has(unit.version))
-            .for_each(|(_, knew)| settled.intersect(knew));
+            .for_each(|(_, knew)| stable.intersect(knew));
         let site = &mut self.sites[at];
         site.primary.data.now.unix_us += random.below(700) as u64;
         match random.below(6 + arrivals) {
             0 => {
                 site.primary
-                    .write_site_record(&Record::Settle { dropped: settled.clone(), settled })
+                    .write_site_record(&Record::Stable { dropped: stable.clone(), stable })
                     .expect("it has them");
                 site.primary.expire_shared(UnixMs(site.primary.data.now.unix_ms().0 - 5), 100);
             }
@@ -162,7 +162,7 @@ impl Sites {
                 }
             }
             _ => {
-                let next: Vec<&Unit> = self
+                let next: Vec<&Batch> = self
                     .units
                     .iter()
                     .map(|it| &it.0)
@@ -174,7 +174,7 @@ impl Sites {
                 let unit = random.pick(&next).clone();
                 self.story +=
                     &format!("\n{at} gets unit {} of {}", unit.version.number, unit.version.writer.0 as u8);
-                site.primary.write_site_record(&Record::Unit(unit)).expect("it fits");
+                site.primary.write_site_record(&Record::Batch(unit)).expect("it fits");
             }
         }
         self.end_turn(at, &knew);
@@ -194,8 +194,9 @@ fn play(family: &Family, seed: u64, info: &ServerInfo) -> usize {
         story: format!("{}, seed {seed}", family.name),
     };
     let arrivals = [1, 6, 30][random.below(3)];
-    let has_all =
-        |site: &Site, units: usize| ledger(&site.primary).seen.count_beyond(&Seen::default()) == units as u64;
+    let has_all = |site: &Site, units: usize| {
+        ledger(&site.primary).seen.count_beyond(&VersionVector::default()) == units as u64
+    };
     while !all.sites.iter().all(|site| site.requests.is_empty() && has_all(site, all.units.len())) {
         let at = random.below(all.sites.len());
         all.step(at, &mut random, if all.sites[at].requests.is_empty() { 100 } else { arrivals });

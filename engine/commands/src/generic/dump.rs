@@ -4,7 +4,7 @@ use squall_clock::UnixMs;
 use squall_dataset::access_clock;
 use squall_dataset::arguments::counts::{integer, unsigned};
 use squall_resp::Args;
-use squall_store::rdb::{self, RdbError, RdbFault};
+use squall_store::rdb::{self, RdbError, RdbErrorKind};
 
 use crate::config::EventClass;
 use crate::{CommandError, CommandResult, DataContext};
@@ -56,10 +56,10 @@ pub(super) fn restore(context: &mut DataContext<'_>) -> CommandResult {
 }
 
 fn refusal(error: RdbError) -> CommandError {
-    CommandError::line(match error.fault {
-        RdbFault::Footer => "ERR DUMP payload version or checksum are wrong",
-        fault @ RdbFault::ModuleVersion { .. } => {
-            return CommandError::line(format!("ERR Bad data format: {fault}"));
+    CommandError::line(match error.kind {
+        RdbErrorKind::Footer => "ERR DUMP payload version or checksum are wrong",
+        kind @ RdbErrorKind::ModuleVersion { .. } => {
+            return CommandError::line(format!("ERR Bad data format: {kind}"));
         }
         _ => "ERR Bad data format",
     })

@@ -47,7 +47,7 @@ impl Engine {
                 );
             }
         }
-        self.has_used_data = true;
+        self.must_await_commit = true;
         Ok(())
     }
 }

@@ -254,7 +254,7 @@ impl Engine {
             Err(error) => reply.error_bytes(&error.text()),
         })?;
         // A group holds the reply back until all that it may show is committed.
-        self.has_used_data = true;
+        self.must_await_commit = true;
         Some(client)
     }
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use squall_site::{Change, Comparison, Seen};
+use squall_site::{Change, Comparison, VersionVector};
 use squall_store::{Entry, SLOT_COUNT, slot_of};
 use xxhash_rust::xxh3::Xxh3;
 
@@ -37,8 +37,8 @@ impl Dataset {
     }
 
     /// Compares with the digests of a dataset that had `seen`. This one has all of that.
-    pub fn compare_slots(&self, seen: &Seen, digests: &[u64]) -> Comparison {
-        let units = self.site.as_ref().and_then(|site| site.ledger()?.units_beyond(seen));
+    pub fn compare_slots(&self, seen: &VersionVector, digests: &[u64]) -> Comparison {
+        let units = self.site.as_ref().and_then(|site| site.ledger()?.batches_beyond(seen));
         let mut is_written = vec![units.is_none(); SLOT_COUNT];
         for unit in units.into_iter().flatten() {
             unit.effects().for_each(|effect| match effect.change {

@@ -3,7 +3,7 @@
 
 use bytes::{Bytes, BytesMut};
 use squall_resp::{Args, Output, Protocol, Reply};
-use squall_site::{Change, Fit, Record, State, Unit};
+use squall_site::{Batch, Change, Fit, Record, State};
 use squall_store::rdb::{LoadOptions, Loader, Loading};
 
 use super::capture::for_each_command;
@@ -37,7 +37,7 @@ impl Dataset {
     pub fn propagate_record(&mut self, record: &Record) {
         let (name, content) = record.to_words();
         let words = [b"SITES", &b"RECORD"[..], name, &content, self.config.site_id.as_bytes()];
-        let names_site = matches!(record, Record::Found(_) | Record::CopyEnd { .. });
+        let names_site = matches!(record, Record::Found(_) | Record::FullSyncEnd { .. });
         self.propagation.append_record(&words[..4 + usize::from(names_site)]);
     }
 
@@ -87,28 +87,28 @@ impl Dataset {
                 let state = State::new(*origin, self.keyspace.hash_seed());
                 site.shared = Some(Shared { state, beside, home: home.to_owned() });
             }
-            Record::Unit(unit) => self.merge(site.shared.as_mut().ok_or(NO_DATASET)?, unit, find)?,
-            Record::Settle { settled, dropped } => {
-                if !site.shared.as_mut().ok_or(NO_DATASET)?.state.settle(settled, dropped) {
+            Record::Batch(unit) => self.merge(site.shared.as_mut().ok_or(NO_DATASET)?, unit, find)?,
+            Record::Stable { stable, dropped } => {
+                if !site.shared.as_mut().ok_or(NO_DATASET)?.state.mark_stable(stable, dropped) {
                     return Err("units are missing that every site should have".to_owned());
                 }
             }
-            Record::CopyPart(part) => {
+            Record::FullSyncPart(part) => {
                 site.copy.parts.push(part.clone());
                 self.decode_copy(&mut site.copy)?;
             }
-            Record::CopyBroken => {
+            Record::FullSyncBroken => {
                 if let Some(mut decoded) = std::mem::take(&mut site.copy).decoded {
                     self.free_later(decoded.keyspace.flush_all());
                 }
             }
-            Record::CopyEnd { keeps_own } => self.install_copy(site, *keeps_own, home, find)?,
+            Record::FullSyncEnd { keeps_own } => self.install_copy(site, *keeps_own, home, find)?,
             Record::Leave => *site = Site::default(),
         }
         Ok(())
     }
 
-    fn merge(&mut self, shared: &mut Shared, unit: &Unit, find: FindLocalCommand) -> Result<(), String> {
+    fn merge(&mut self, shared: &mut Shared, unit: &Batch, find: FindLocalCommand) -> Result<(), String> {
         let Shared { state, beside, home } = shared;
         if state.ledger.fit(unit) != Fit::Next {
             return Err("a unit does not follow those that are here".to_owned());
@@ -120,7 +120,7 @@ impl Dataset {
         if !self.config.site_id.is_empty() {
             home.clone_from(&self.config.site_id);
         }
-        let is_own = state.ledger.site_of_unit(unit) == home;
+        let is_own = state.ledger.site_of_batch(unit) == home;
         let (mut dirty, mut defines) = (self.dirty, false);
         state.merge(unit, &mut Keys { data: self, beside, list_event: "rpush" }, |keys, effect| {
             match effect.change {
@@ -198,7 +198,7 @@ impl Dataset {
             Shared { home: home.to_owned(), ..given.and_then(|site| site.shared).ok_or(UNREADABLE)? };
         let units = match site.ledger().filter(|_| keeps_own) {
             Some(own) => {
-                own.units_for(&shared.state.ledger).ok_or("it lacks writes that cannot be added to it")?
+                own.batches_for(&shared.state.ledger).ok_or("it lacks writes that cannot be added to it")?
             }
             None => Vec::new(),
         };

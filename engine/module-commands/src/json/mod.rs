@@ -26,7 +26,7 @@ pub use expanded::reply_expanded;
 use squall_dataset::arguments::arity::ArityCheck;
 use squall_dataset::{CommandError, DataContext, Dataset};
 use squall_store::document::path::{Path, Projection};
-use squall_store::document::{Document, JsonFault, JsonValue, View, print};
+use squall_store::document::{Document, JsonError, JsonValue, View, print};
 
 const NO_KEY: CommandError = CommandError::Line(std::borrow::Cow::Borrowed(
     "ERR could not perform this operation on a key that doesn't exist",
@@ -188,7 +188,7 @@ impl<'a> Query<'a> {
 
 /// Reads a value of a document from an argument. RedisJSON 2 and earlier releases have ignored what follows the value, and logged it.
 fn parse_value(data: &Dataset, text: &[u8]) -> Result<Parsed, CommandError> {
-    let (text, error) = (utf8(text)?, |fault: JsonFault| CommandError::line(fault.to_string()));
+    let (text, error) = (utf8(text)?, |fault: JsonError| CommandError::line(fault.to_string()));
     let parsed = Document::parse(text).map_err(error)?;
     if !parsed.rest.is_empty() && !data.is_replaying() {
         parsed.check_end(text).map_err(error)?;

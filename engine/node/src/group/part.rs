@@ -59,7 +59,7 @@ impl GroupPart {
     /// What this member may do in the turn that begins.
     pub fn begin_turn(&mut self, engine: &mut Engine) {
         if self.is_configured() {
-            engine.has_used_data = false;
+            engine.must_await_commit = false;
             self.update_service(engine);
         }
     }

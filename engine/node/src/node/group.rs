@@ -283,7 +283,7 @@ impl Subsystems {
 
     /// The offset that has to be committed before the replies of this turn may leave. None if they show no data.
     pub fn awaited_commit(&self, engine: &Engine, has_written: bool) -> Option<u64> {
-        let state = self.group_state.running().filter(|_| has_written || engine.has_used_data)?;
+        let state = self.group_state.running().filter(|_| has_written || engine.must_await_commit)?;
         Some(self.replication.shown_offset()).filter(|offset| state.is_uncommitted(*offset))
     }
 }

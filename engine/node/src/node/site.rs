@@ -74,7 +74,7 @@ impl Subsystems {
             && site.full_sync.is_none()
             && !engine.data.keyspace.snapshot_running()
             && let Some(seen) = ledger(engine).map(|ledger| ledger.seen.clone())
-            && let Some(to) = site.exchange.take_copy_request()
+            && let Some(to) = site.exchange.take_full_sync_request()
         {
             self.effects.notice(format!(
                 "The site {} gets this site's dataset",

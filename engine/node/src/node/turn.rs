@@ -157,7 +157,7 @@ impl Subsystems {
     /// Ends a batch of requests: their writes go to the replicas and the append-only file. `session` is the client that
     /// has sent them.
     pub fn flush_writes(&mut self, engine: &mut Engine, session: Option<&mut Session>) {
-        engine.tell_others(self);
+        engine.notify_clients(self);
         if engine.data.site.is_some() {
             engine.data.seal_unit();
         }

@@ -1,7 +1,7 @@
 //! The source of a full sync: a snapshot with its versions, encoded in slices as fast as the other site takes it.
 
 use squall_commands::{Engine, access_clock};
-use squall_site::{Connection, Exchange, Message, Seen};
+use squall_site::{Connection, Exchange, Message, VersionVector};
 use squall_store::rdb::{Aux, VersionSeries};
 use squall_store::{SnapshotOptions, SnapshotState};
 
@@ -11,14 +11,14 @@ const WINDOW_BYTES: u64 = 16 << 20;
 pub(crate) struct FullSync {
     pub to: Connection,
     /// The version vector of the snapshot.
-    seen: Seen,
+    seen: VersionVector,
     sent_bytes: u64,
     uses_cursor: bool,
 }
 
 impl FullSync {
     /// The snapshot cursor has to be free.
-    pub fn begin(engine: &mut Engine, to: Connection, seen: Seen, aux: &Aux) -> FullSync {
+    pub fn begin(engine: &mut Engine, to: Connection, seen: VersionVector, aux: &Aux) -> FullSync {
         let access_clock = access_clock::snapshot_recency(&engine.config, engine.data.now);
         let options =
             SnapshotOptions { compress: true, checksum: true, access_clock, series: VersionSeries::Redis };
@@ -29,7 +29,7 @@ impl FullSync {
     pub fn wants_slice(&self, exchange: &Exchange) -> bool {
         self.uses_cursor
             && exchange
-                .copied_bytes(self.to)
+                .synced_bytes(self.to)
                 .is_some_and(|taken| self.sent_bytes.saturating_sub(taken) < WINDOW_BYTES)
     }
 
@@ -48,13 +48,13 @@ impl FullSync {
             let (pieces, state) = engine.data.keyspace.take_snapshot_slice(SLICE_BYTES);
             self.sent_bytes += pieces.iter().map(|piece| piece.len() as u64).sum::<u64>();
             self.uses_cursor = state == SnapshotState::Running;
-            messages.extend(pieces.into_iter().map(|piece| (self.to, Message::CopyPart(piece))));
+            messages.extend(pieces.into_iter().map(|piece| (self.to, Message::FullSyncPart(piece))));
         }
         // This site could not get back batches that it loses, if the snapshot has them and no log has.
         if self.uses_cursor || !exchange.is_secured(&self.seen) {
             return Some(self);
         }
-        messages.push((self.to, Message::CopyEnd));
+        messages.push((self.to, Message::FullSyncEnd));
         None
     }
 

@@ -69,7 +69,7 @@ impl SitePrimary {
         let random = engine.data.rng.next_u64();
         let has_data = !engine.data.keyspace.is_empty() || !engine.data.indexes.is_empty();
         if engine.data.site.as_ref().is_some_and(|site| site.has_copy_parts()) {
-            engine.write_site_record(&Record::CopyBroken).expect("parts can always be dropped");
+            engine.write_site_record(&Record::FullSyncBroken).expect("parts can always be dropped");
         }
         if ledger(engine).is_none() && has_data {
             engine.write_site_record(&Record::Found(random)).expect("any dataset can become a site's");
@@ -138,7 +138,7 @@ impl SitePrimary {
     pub fn tick(&mut self, engine: &mut Engine, effects: &mut Effects, may_change: bool) {
         self.next_tick = engine.data.now.mono + TICK;
         let is_syncing = self.full_sync.is_some()
-            || matches!(self.exchange.standing(ledger(engine)), Standing::Copying(_));
+            || matches!(self.exchange.standing(ledger(engine)), Standing::Syncing(_));
         for silent in self.links.tick(engine, effects, is_syncing) {
             self.exchange.closed(silent);
         }
@@ -158,7 +158,7 @@ impl SitePrimary {
         {
             match (engine.write_site_record(&record), record) {
                 (Ok(()), Record::Found(_)) => return true,
-                (Ok(()), Record::CopyEnd { .. }) => {
+                (Ok(()), Record::FullSyncEnd { .. }) => {
                     effects.notice(format!(
                         "The dataset of another site is in place: {} keys",
                         engine.data.keyspace.len()
@@ -166,8 +166,8 @@ impl SitePrimary {
                     return true;
                 }
                 (Ok(()), _) => {}
-                (Err(reason), Record::CopyPart(_) | Record::CopyEnd { .. }) => {
-                    self.exchange.refuse_copy(&reason)
+                (Err(reason), Record::FullSyncPart(_) | Record::FullSyncEnd { .. }) => {
+                    self.exchange.refuse_full_sync(&reason)
                 }
                 (Err(reason), _) => effects.warning(format!("A write of another site is refused: {reason}")),
             }
@@ -179,7 +179,7 @@ impl SitePrimary {
 
     /// Sends all that is ready.
     pub fn send(&mut self, engine: &mut Engine, effects: &mut Effects) {
-        self.exchange.send_units(ledger(engine));
+        self.exchange.send_batches(ledger(engine));
         if self.untold_bytes > UNTOLD_BYTES_MAX {
             self.untold_bytes = 0;
             self.exchange.send_statuses(ledger(engine), engine.data.now);

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use squall_clock::{Mono, Nanos};
 use squall_commands::{ClientId, Engine};
-use squall_site::{Comparison, Connection, Exchange, Message, Seen};
+use squall_site::{Comparison, Connection, Exchange, Message, VersionVector};
 
 const CHECK_TIMEOUT: Nanos = Nanos::from_secs(60);
 const KEYS_SHOWN_MAX: usize = 100;
@@ -19,11 +19,11 @@ pub(crate) struct Requests {
     waits: BTreeMap<ClientId, Wait>,
     checks: BTreeMap<ClientId, Check>,
     /// Checks of other sites, by site and number, until all is here that their senders had.
-    asked: BTreeMap<(String, u64), (Seen, Vec<u64>)>,
+    asked: BTreeMap<(String, u64), (VersionVector, Vec<u64>)>,
 }
 
 struct Wait {
-    seen: Seen,
+    seen: VersionVector,
     sites: usize,
     deadline: Option<Mono>,
 }
@@ -37,11 +37,11 @@ struct Check {
 }
 
 impl Requests {
-    pub fn wait(&mut self, client: ClientId, seen: Seen, sites: usize, deadline: Option<Mono>) {
+    pub fn wait(&mut self, client: ClientId, seen: VersionVector, sites: usize, deadline: Option<Mono>) {
         self.waits.insert(client, Wait { seen, sites, deadline });
     }
 
-    pub fn check(&mut self, engine: &Engine, exchange: &Exchange, client: ClientId, seen: Seen) {
+    pub fn check(&mut self, engine: &Engine, exchange: &Exchange, client: ClientId, seen: VersionVector) {
         let silent =
             |site: &String| (site.clone(), vec![format!("{site} is not compared: it does not answer")]);
         let check = Check {

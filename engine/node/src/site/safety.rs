@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use squall_clock::{Mono, Nanos};
-use squall_site::Seen;
+use squall_site::VersionVector;
 
 /// With more marks than this, the newest one moves.
 const MARKS_MAX: usize = 64;
@@ -20,14 +20,14 @@ pub(crate) struct Reach {
 
 #[derive(Default)]
 pub(crate) struct Safety {
-    marks: VecDeque<(Reach, Seen)>,
+    marks: VecDeque<(Reach, VersionVector)>,
     /// By address: what a replica has acknowledged, and when it was there last.
     replicas: BTreeMap<String, (u64, Mono)>,
 }
 
 impl Safety {
     /// `seen` is safe when everything up to `reach` is. False if that is nothing new.
-    pub fn mark(&mut self, reach: Reach, seen: &Seen) -> bool {
+    pub fn mark(&mut self, reach: Reach, seen: &VersionVector) -> bool {
         let is_new = self.marks.back().is_none_or(|(_, last)| last != seen);
         if is_new {
             self.marks.truncate(MARKS_MAX);
@@ -37,7 +37,7 @@ impl Safety {
     }
 
     /// What has become safe.
-    pub fn reached(&mut self, reach: Reach) -> Option<Seen> {
+    pub fn reached(&mut self, reach: Reach) -> Option<VersionVector> {
         let count = self
             .marks
             .iter()

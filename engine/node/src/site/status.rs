@@ -24,13 +24,13 @@ pub(crate) fn lines(engine: &Engine, exchange: Option<&Exchange>) -> Vec<String>
         None => format!("{own} is this site. Only its primary knows how the others are"),
     }];
     for peer in exchange.iter().flat_map(|exchange| exchange.peers(ledger, engine.data.now)) {
-        let PeerView { site, state, lacks_units, lag_ms, clock_offset_ms, also_counts } = peer;
+        let PeerView { site, state, lacks_batches, lag_ms, clock_offset_ms, also_counts } = peer;
         let mut line = format!("{site} {state}");
-        let _ = match lacks_units {
+        let _ = match lacks_batches {
             0 if state == PeerState::Connected => write!(line, "; it has all writes"),
             0 => Ok(()),
             1 => write!(line, "; it lacks 1 batch of writes, lag {lag_ms} ms"),
-            _ => write!(line, "; it lacks {lacks_units} batches of writes, lag {lag_ms} ms"),
+            _ => write!(line, "; it lacks {lacks_batches} batches of writes, lag {lag_ms} ms"),
         };
         if state == PeerState::Connected {
             let _ = write!(line, "; clock {clock_offset_ms:+} ms");
@@ -69,10 +69,10 @@ pub(crate) fn info(engine: &Engine, exchange: Option<&Exchange>, text: &mut Stri
     let Some(exchange) = exchange else { return };
     let _ = write!(text, "site_takes_writes:{}\r\n", u8::from(exchange.may_write(ledger)));
     for (number, peer) in exchange.peers(ledger, engine.data.now).into_iter().enumerate() {
-        let PeerView { site, state, lacks_units, lag_ms, clock_offset_ms, .. } = peer;
+        let PeerView { site, state, lacks_batches, lag_ms, clock_offset_ms, .. } = peer;
         let _ = write!(
             text,
-            "site_peer{number}:name={site},state={},lacks={lacks_units},lag_ms={lag_ms},clock_offset_ms={clock_offset_ms}\r\n",
+            "site_peer{number}:name={site},state={},lacks={lacks_batches},lag_ms={lag_ms},clock_offset_ms={clock_offset_ms}\r\n",
             state.name()
         );
     }

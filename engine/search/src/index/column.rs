@@ -1,6 +1,6 @@
 //! What queries read of many documents, by document number: close together, and nothing else beside it.
 
-use crate::shared::{ByHash, Cells};
+use crate::shared::{CowHashMap, CowVec};
 
 /// A value with two patterns that never occur: for no value, and for several.
 pub trait Cell: Copy + PartialEq {
@@ -20,15 +20,15 @@ impl Cell for u64 {
 
 #[derive(Clone, Debug)]
 pub struct Column<T> {
-    cells: Cells<T>,
+    cells: CowVec<T>,
     /// The values of documents that have several.
-    many: Cells<Box<[T]>>,
+    many: CowVec<Box<[T]>>,
     many_bytes: usize,
 }
 
 impl<T> Default for Column<T> {
     fn default() -> Column<T> {
-        Column { cells: Cells::default(), many: Cells::default(), many_bytes: 0 }
+        Column { cells: CowVec::default(), many: CowVec::default(), many_bytes: 0 }
     }
 }
 
@@ -93,9 +93,9 @@ impl<T: Cell> Column<T> {
 #[derive(Clone, Default)]
 pub struct TextColumn {
     pub numbers: Column<u32>,
-    texts: Cells<CountedText>,
-    by_text: ByHash,
-    free: Cells<u32>,
+    texts: CowVec<CountedText>,
+    by_text: CowHashMap,
+    free: CowVec<u32>,
     text_bytes: usize,
 }
 

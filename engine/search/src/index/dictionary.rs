@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use crate::postings::Postings;
-use crate::shared::{ByHash, Cells, InOrder};
+use crate::shared::{CowHashMap, CowOrderedMap, CowVec};
 use crate::text::{Language, Sound};
 
 const NO_SOUND: [u8; 8] = [0; 8];
@@ -32,14 +32,14 @@ pub struct Stem {
 
 #[derive(Clone, Default)]
 pub struct Dictionary {
-    by_text: ByHash,
-    by_stem: ByHash,
-    terms: Cells<Arc<Term>>,
-    stems: Cells<Arc<Stem>>,
-    free_terms: Cells<u32>,
-    free_stems: Cells<u32>,
-    ordered: InOrder,
-    by_sound: InOrder,
+    by_text: CowHashMap,
+    by_stem: CowHashMap,
+    terms: CowVec<Arc<Term>>,
+    stems: CowVec<Arc<Stem>>,
+    free_terms: CowVec<u32>,
+    free_stems: CowVec<u32>,
+    ordered: CowOrderedMap,
+    by_sound: CowOrderedMap,
     text_bytes: usize,
 }
 

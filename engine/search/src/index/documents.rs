@@ -1,7 +1,7 @@
 //! The documents of an index. Each has a number, which stays with its key until the key goes.
 
 use crate::postings::{put_varint, take_varint};
-use crate::shared::{ByHash, Cells};
+use crate::shared::{CowHashMap, CowVec};
 use crate::text::Language;
 
 /// What queries read of every document that they find.
@@ -39,10 +39,10 @@ impl Document {
 
 #[derive(Clone, Default)]
 pub struct Documents {
-    by_key: ByHash,
-    all: Cells<Document>,
-    weights: Cells<Weights>,
-    free: Cells<u32>,
+    by_key: CowHashMap,
+    all: CowVec<Document>,
+    weights: CowVec<Weights>,
+    free: CowVec<u32>,
     /// The sum of all lengths.
     pub length_sum: f64,
     bytes: usize,

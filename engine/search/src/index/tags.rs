@@ -4,13 +4,13 @@ use std::sync::Arc;
 
 use super::column::Column;
 use crate::postings::{PLAIN, Postings};
-use crate::shared::{Cells, InOrder};
+use crate::shared::{CowOrderedMap, CowVec};
 
 #[derive(Clone, Default, Debug)]
 pub struct Tags {
-    ordered: InOrder,
-    all: Cells<Arc<Tag>>,
-    free: Cells<u32>,
+    ordered: CowOrderedMap,
+    all: CowVec<Arc<Tag>>,
+    free: CowVec<u32>,
     /// The tags of each document, by number.
     pub values: Column<u32>,
     /// The entries of all lists.

@@ -12,7 +12,7 @@ pub use relation::Relation;
 
 use crate::arguments::parse_float;
 use crate::meter::Meter;
-use crate::shared::Cells;
+use crate::shared::CowVec;
 
 /// With more points, comparing two shapes would take long.
 const POINTS_MAX: usize = 4096;
@@ -154,13 +154,13 @@ impl Reader<'_> {
 #[derive(Clone)]
 pub struct Shapes {
     is_flat: bool,
-    by_document: Cells<Option<Arc<Shape>>>,
+    by_document: CowVec<Option<Arc<Shape>>>,
     bytes: usize,
 }
 
 impl Shapes {
     pub fn new(is_flat: bool) -> Shapes {
-        Shapes { is_flat, by_document: Cells::default(), bytes: 0 }
+        Shapes { is_flat, by_document: CowVec::default(), bytes: 0 }
     }
 
     /// A shape as this field means it.

@@ -14,7 +14,7 @@ use squall_store::hnsw::{Candidate, Graph, Query, Vectors as _};
 use crate::index::Column;
 use crate::meter::Meter;
 use crate::schema::{Algorithm, VectorOptions};
-use crate::shared::Cells;
+use crate::shared::CowVec;
 pub use blob::elements_of;
 use rows::{MeteredRows, Rows};
 
@@ -32,7 +32,7 @@ pub struct Vectors {
     pub options: VectorOptions,
     rows: Rows,
     /// The document of each vector.
-    owners: Cells<u32>,
+    owners: CowVec<u32>,
     /// The vectors of each document.
     by_document: Column<u32>,
     /// Its nodes have the numbers of the vectors.
@@ -56,7 +56,7 @@ impl Vectors {
         Vectors {
             options: options.clone(),
             rows: Rows::new(options),
-            owners: Cells::default(),
+            owners: CowVec::default(),
             by_document: Column::default(),
             graph,
             next_uid: 0,

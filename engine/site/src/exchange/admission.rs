@@ -45,7 +45,7 @@ impl Exchange {
             if peer.answer.is_none() && status.hears.contains(&self.writer) {
                 peer.answer = Some(status.seen.clone());
             }
-            self.stable_elsewhere.unite(&status.settled);
+            self.stable_elsewhere.unite(&status.stable);
             peer.status = Some(status);
         }
         if is_first {

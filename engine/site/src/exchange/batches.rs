@@ -3,16 +3,16 @@
 //! lost.
 
 use super::{Action, Exchange};
-use crate::ledger::{Fit, Ledger, Unit};
+use crate::ledger::{Batch, Fit, Ledger};
 use crate::message::Message;
-use crate::version_vector::Seen;
+use crate::version_vector::VersionVector;
 
 /// How much of one writer may be on its way to a site, or wait there. Each writer has its own window, so that batches
 /// which wait never keep their causes out.
 const WINDOW_BYTES: u64 = 16 << 20;
 
 impl Exchange {
-    pub fn send_units(&mut self, ledger: Option<&Ledger>) {
+    pub fn send_batches(&mut self, ledger: Option<&Ledger>) {
         let Some(ledger) = self.shared(ledger) else { return };
         let leaving = if self.options.sends_only_safe { self.safe.as_ref() } else { Some(&ledger.seen) };
         let Some(leaving) = leaving else { return };
@@ -32,7 +32,7 @@ impl Exchange {
                 for number in first..=last {
                     let batch = ledger.logged(writer, number).filter(|(_, end)| end - begin <= WINDOW_BYTES);
                     let Some((bytes, _)) = batch else { break };
-                    self.actions.push_back(Action::Send(connection, Message::Unit(bytes.clone())));
+                    self.actions.push_back(Action::Send(connection, Message::Batch(bytes.clone())));
                     peer.sent.raise(writer, number);
                 }
             }
@@ -40,7 +40,7 @@ impl Exchange {
     }
 
     /// A batch whose causes are here.
-    pub(super) fn next_batch(&mut self, ledger: &Ledger) -> Option<Unit> {
+    pub(super) fn next_batch(&mut self, ledger: &Ledger) -> Option<Batch> {
         for peer in self.peers.values_mut() {
             for batches in peer.waiting.values_mut() {
                 while let Some(batch) = batches.front() {
@@ -61,7 +61,7 @@ impl Exchange {
     }
 
     /// How many other sites have said that they have these batches.
-    pub fn sites_with(&self, seen: &Seen) -> usize {
+    pub fn sites_with(&self, seen: &VersionVector) -> usize {
         let statuses = self.peers.values().filter_map(|peer| peer.status.as_ref());
         statuses.filter(|status| status.origin.is_some() && status.seen.covers(seen)).count()
     }

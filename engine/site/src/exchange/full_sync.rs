@@ -25,7 +25,7 @@ pub(super) struct IncomingSync {
 impl IncomingSync {
     pub fn take(&mut self, message: Message) {
         match message {
-            Message::CopyPart(bytes) => self.parts.push_back(bytes),
+            Message::FullSyncPart(bytes) => self.parts.push_back(bytes),
             _ => self.is_complete = true,
         }
     }
@@ -99,7 +99,7 @@ impl Exchange {
 
     pub(super) fn next_sync_record(&mut self, ledger: Option<&Ledger>) -> Option<Record> {
         if std::mem::take(&mut self.has_broken_sync) {
-            return Some(Record::CopyBroken);
+            return Some(Record::FullSyncBroken);
         }
         let keeps_own = self.shared(ledger).is_some();
         let Some(sync) = &mut self.sync else {
@@ -108,9 +108,9 @@ impl Exchange {
         match sync.parts.pop_front() {
             Some(part) => {
                 sync.recorded_bytes += part.len() as u64;
-                Some(Record::CopyPart(part))
+                Some(Record::FullSyncPart(part))
             }
-            None => std::mem::take(&mut sync.is_complete).then_some(Record::CopyEnd { keeps_own }),
+            None => std::mem::take(&mut sync.is_complete).then_some(Record::FullSyncEnd { keeps_own }),
         }
     }
 
@@ -122,7 +122,7 @@ impl Exchange {
     }
 
     /// A record of the full sync could not be applied.
-    pub fn refuse_copy(&mut self, reason: &str) {
+    pub fn refuse_full_sync(&mut self, reason: &str) {
         let Some(peer) = self.sync.as_ref().and_then(|sync| self.peers.get_mut(&sync.from)) else { return };
         peer.owed = None;
         if let Some(connection) = peer.accepted {
@@ -132,14 +132,14 @@ impl Exchange {
 
     /// A connection over which the dataset is to be sent now. Its origin has to be safe: a founder that lost it would
     /// choose another one.
-    pub fn take_copy_request(&mut self) -> Option<Connection> {
+    pub fn take_full_sync_request(&mut self) -> Option<Connection> {
         let peer = self.peers.values_mut().find(|peer| peer.wants_full_sync && self.safe.is_some())?;
         peer.wants_full_sync = false;
         peer.dialed
     }
 
     /// How much of a full sync has been taken at the other end. `None` if the connection has ended.
-    pub fn copied_bytes(&self, connection: Connection) -> Option<u64> {
-        Some(self.peers[self.owner(connection)?].status.as_ref()?.copied_bytes)
+    pub fn synced_bytes(&self, connection: Connection) -> Option<u64> {
+        Some(self.peers[self.owner(connection)?].status.as_ref()?.synced_bytes)
     }
 }

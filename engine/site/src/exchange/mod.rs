@@ -6,7 +6,7 @@
 //! - `view`: what an operator is told.
 //!
 //! The calling contract: after any call, apply each [`Exchange::next_record`] while the dataset may change, call
-//! [`Exchange::send_units`], and carry out each [`Exchange::next_action`]. A record that founds or replaces the dataset
+//! [`Exchange::send_batches`], and carry out each [`Exchange::next_action`]. A record that founds or replaces the dataset
 //! ends the exchange: close its connections, and begin another one with a new writer.
 
 mod admission;
@@ -23,10 +23,10 @@ use squall_clock::{Mono, Now};
 use self::full_sync::IncomingSync;
 use self::stability::Report;
 pub use self::view::{PeerState, PeerView, Standing};
-use crate::ledger::{Ledger, Unit};
+use crate::ledger::{Batch, Ledger};
 use crate::message::{Message, Status};
 use crate::record::Record;
-use crate::version_vector::{Seen, Writer};
+use crate::version_vector::{VersionVector, Writer};
 
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub struct Options {
@@ -63,13 +63,13 @@ pub struct Exchange {
     actions: VecDeque<Action>,
     serial: u64,
     /// What no failover can take. `None` while that is not even true of the dataset's origin.
-    safe: Option<Seen>,
+    safe: Option<VersionVector>,
     /// No other site has batches of this site's earlier writers that this one lacks.
     is_whole: bool,
     /// The site whose dataset an operator wants in place of this one.
     joins: Option<String>,
     /// What is stable at other sites. A site that lacks some of it has lost data.
-    stable_elsewhere: Seen,
+    stable_elsewhere: VersionVector,
     sync: Option<IncomingSync>,
     /// Parts of a full sync were recorded whose end will not come.
     has_broken_sync: bool,
@@ -90,18 +90,18 @@ struct Peer {
     heard_at: Option<Mono>,
     lead_ms: i64,
     /// What went over `dialed`.
-    sent: Seen,
+    sent: VersionVector,
     /// Batches that came over `accepted` and wait for their causes.
-    waiting: BTreeMap<Writer, VecDeque<Unit>>,
+    waiting: BTreeMap<Writer, VecDeque<Batch>>,
     /// It has sent a batch that cannot be merged any more.
     has_late_batch: bool,
     /// What it had when it began to hear this writer in place of earlier ones.
-    answer: Option<Seen>,
+    answer: Option<VersionVector>,
     report: Option<Report>,
     /// A report that has overtaken batches.
     early_report: Option<Report>,
     /// What this site had when it found that it needs the other's dataset.
-    owed: Option<Seen>,
+    owed: Option<VersionVector>,
     wants_full_sync: bool,
     /// Why there is no connection.
     trouble: Option<String>,
@@ -130,7 +130,7 @@ impl Exchange {
             safe: None,
             is_whole: false,
             joins,
-            stable_elsewhere: Seen::default(),
+            stable_elsewhere: VersionVector::default(),
             sync: None,
             has_broken_sync: false,
             may_stabilize: false,
@@ -154,11 +154,11 @@ impl Exchange {
     }
 
     /// No failover or restart can take these batches from the site any more.
-    pub fn secured(&mut self, safe: Seen) {
+    pub fn secured(&mut self, safe: VersionVector) {
         self.safe = Some(safe);
     }
 
-    pub fn is_secured(&self, seen: &Seen) -> bool {
+    pub fn is_secured(&self, seen: &VersionVector) -> bool {
         self.safe.as_ref().is_some_and(|safe| safe.covers(seen))
     }
 
@@ -175,7 +175,7 @@ impl Exchange {
         let was_connected = peer.connected().is_some();
         if peer.dialed == Some(connection) {
             (peer.dialed, peer.is_answering, peer.sent, peer.wants_full_sync) =
-                (None, false, Seen::default(), false);
+                (None, false, VersionVector::default(), false);
         } else {
             (peer.accepted, peer.waiting, peer.has_late_batch) = (None, BTreeMap::new(), false);
             self.has_broken_sync |= self.sync.take_if(|sync| sync.from == site).is_some();
@@ -206,11 +206,11 @@ impl Exchange {
             (Message::Refused(reason), _) => self.fail(connection, &reason),
             (Message::FullSyncWanted, Connection::Dialed(_)) => peer.wants_full_sync = peer.is_answering,
             (_, Connection::Dialed(_)) => self.fail(connection, "it sends data over the wrong connection"),
-            (Message::Unit(bytes), _) => match Unit::read(bytes) {
+            (Message::Batch(bytes), _) => match Batch::read(bytes) {
                 Some(batch) => peer.waiting.entry(batch.version.writer).or_default().push_back(batch),
                 None => self.fail(connection, "a unit is not understood"),
             },
-            (part @ (Message::CopyPart(_) | Message::CopyEnd), _) => {
+            (part @ (Message::FullSyncPart(_) | Message::FullSyncEnd), _) => {
                 match self.sync.as_mut().filter(|sync| sync.from == *site) {
                     Some(sync) => sync.take(part),
                     None => self.fail(connection, "it sends a dataset that nobody asked for"),
@@ -248,7 +248,7 @@ impl Exchange {
             return Some(record);
         }
         let ledger = self.shared(ledger)?;
-        self.next_batch(ledger).map(Record::Unit).or_else(|| self.next_stable_record(ledger))
+        self.next_batch(ledger).map(Record::Batch).or_else(|| self.next_stable_record(ledger))
     }
 
     pub fn next_action(&mut self) -> Option<Action> {
@@ -275,7 +275,7 @@ impl Exchange {
     fn send_status(&mut self, to: &str, connection: Connection, ledger: Option<&Ledger>, now: Now) {
         self.serial += 1;
         let ledger = self.shared(ledger);
-        let of_ledger = |part: fn(&Ledger) -> &Seen| ledger.map(part).cloned().unwrap_or_default();
+        let of_ledger = |part: fn(&Ledger) -> &VersionVector| ledger.map(part).cloned().unwrap_or_default();
         let heard = self.peers.values().filter(|peer| peer.accepted.is_some());
         // What has left a writer's own log has to come from the others.
         let reaches = |it: &&Status| {
@@ -289,13 +289,13 @@ impl Exchange {
             databases: self.options.databases,
             origin: ledger.map(|ledger| ledger.origin),
             seen: of_ledger(|ledger| &ledger.seen),
-            settled: of_ledger(|ledger| &ledger.settled),
+            stable: of_ledger(|ledger| &ledger.stable),
             dropped: of_ledger(|ledger| &ledger.dropped),
             safe: self.own_report(ledger).cloned(),
             hears: heard.filter_map(|peer| Some(peer.status.as_deref().filter(reaches)?.writer)).collect(),
             unix_ms: now.unix_ms().0,
             lead_ms: self.peers[to].lead_ms,
-            copied_bytes: self.sync.as_ref().map_or(0, |sync| sync.recorded_bytes),
+            synced_bytes: self.sync.as_ref().map_or(0, |sync| sync.recorded_bytes),
             is_stuck: self.peers[to].has_late_batch,
         };
         self.actions.push_back(Action::Send(connection, Message::Status(Box::new(status))));

@@ -4,13 +4,13 @@ use super::Exchange;
 use crate::ledger::Ledger;
 use crate::message::Status;
 use crate::record::Record;
-use crate::version_vector::Seen;
+use crate::version_vector::VersionVector;
 
 #[derive(Clone, Debug)]
 pub(super) struct Report {
-    safe: Seen,
+    safe: VersionVector,
     /// The report counts when these batches are here. Some of them are concurrent with `safe`.
-    after: Seen,
+    after: VersionVector,
     unix_ms: u64,
     /// The sites from which its sender still took batches.
     peers: Vec<String>,
@@ -25,12 +25,12 @@ impl Report {
 
 impl Exchange {
     /// A new writer reports nothing while a batch of an earlier one may still turn up.
-    pub(super) fn own_report(&self, ledger: Option<&Ledger>) -> Option<&Seen> {
+    pub(super) fn own_report(&self, ledger: Option<&Ledger>) -> Option<&VersionVector> {
         self.safe.as_ref().filter(|_| self.is_whole && self.may_write(ledger))
     }
 
     pub(super) fn take_reports(&mut self, ledger: &Ledger) {
-        let is_here = |seen: &Seen| ledger.seen.covers(seen);
+        let is_here = |seen: &VersionVector| ledger.seen.covers(seen);
         self.is_whole |= self.peers.values().all(|peer| peer.answer.as_ref().is_some_and(is_here));
         for peer in self.peers.values_mut() {
             // Under load the newest report is always early, so an older one has to be kept.
@@ -66,16 +66,16 @@ impl Exchange {
         if std::mem::take(&mut self.may_stabilize)
             && let (Some(own), Some(reports)) = (self.own_report(Some(ledger)), self.reports())
         {
-            let mut settled = own.clone();
-            reports.iter().for_each(|report| settled.intersect(&report.safe));
-            if !ledger.settled.covers(&settled) {
-                let settled = settled.beyond(&ledger.settled);
-                return Some(Record::Settle { dropped: settled.clone(), settled });
+            let mut stable = own.clone();
+            reports.iter().for_each(|report| stable.intersect(&report.safe));
+            if !ledger.stable.covers(&stable) {
+                let stable = stable.beyond(&ledger.stable);
+                return Some(Record::Stable { dropped: stable.clone(), stable });
             }
         }
         let bytes_max = self.options.log_bytes_max;
-        (ledger.log_bytes() > bytes_max).then(|| Record::Settle {
-            settled: Seen::default(),
+        (ledger.log_bytes() > bytes_max).then(|| Record::Stable {
+            stable: VersionVector::default(),
             dropped: ledger.overflow(&self.options.site, bytes_max - bytes_max / 16),
         })
     }

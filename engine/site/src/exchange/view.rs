@@ -18,7 +18,7 @@ pub enum Standing {
     /// It has no dataset, and these sites do not count it yet.
     Joining(Vec<String>),
     /// The dataset of this site is arriving.
-    Copying(String),
+    Syncing(String),
     /// It has less than it once reported.
     Outdated,
 }
@@ -41,7 +41,7 @@ pub enum PeerState {
 pub struct PeerView {
     pub site: String,
     pub state: PeerState,
-    pub lacks_units: u64,
+    pub lacks_batches: u64,
     /// The age of the oldest write of this site that it is not known to have.
     pub lag_ms: u64,
     pub clock_offset_ms: i64,
@@ -54,7 +54,7 @@ impl Standing {
         match self {
             Standing::Serving => "serving",
             Standing::Joining(_) => "joining",
-            Standing::Copying(_) => "copying",
+            Standing::Syncing(_) => "copying",
             Standing::Outdated => "outdated",
         }
     }
@@ -66,7 +66,7 @@ impl fmt::Display for Standing {
             Standing::Serving => f.write_str("takes writes"),
             Standing::Joining(sites) if sites.is_empty() => f.write_str("waits for the dataset of another site"),
             Standing::Joining(sites) => write!(f, "takes no writes before it has met {}", sites.join(", ")),
-            Standing::Copying(site) => write!(f, "receives the dataset of {site}"),
+            Standing::Syncing(site) => write!(f, "receives the dataset of {site}"),
             Standing::Outdated => f.write_str(
                 "has less than it once reported, as after a restored backup, and takes no writes. It takes the \
                  dataset of another site when all are connected. If it has written since, that needs SITES JOIN, \
@@ -112,7 +112,7 @@ impl fmt::Display for PeerState {
 impl Exchange {
     pub fn standing(&self, ledger: Option<&Ledger>) -> Standing {
         match (&self.sync, self.shared(ledger)) {
-            (Some(sync), _) => Standing::Copying(sync.from.clone()),
+            (Some(sync), _) => Standing::Syncing(sync.from.clone()),
             (None, None) => Standing::Joining(self.unaware_sites()),
             (None, Some(_)) if self.may_write(ledger) => Standing::Serving,
             (None, Some(_)) => Standing::Outdated,
@@ -124,12 +124,12 @@ impl Exchange {
         let own = self.shared(ledger).unwrap_or(&none);
         let view = |(site, peer): (&String, &Peer)| {
             let status = peer.status.as_deref();
-            let has = status.map_or(&own.settled, |status| &status.seen);
+            let has = status.map_or(&own.stable, |status| &status.seen);
             let counted = status.into_iter().flat_map(|status| &status.peers);
             PeerView {
                 site: site.clone(),
                 state: self.state_of(peer, own, now),
-                lacks_units: own.seen.count_beyond(has),
+                lacks_batches: own.seen.count_beyond(has),
                 lag_ms: own
                     .oldest_beyond(&self.options.site, has)
                     .map_or(0, |at| now.unix_ms().0.saturating_sub(at)),
@@ -149,7 +149,7 @@ impl Exchange {
         let is_unreached = !status.seen.covers(&ledger.dropped);
         match status.origin {
             None => PeerState::Joining,
-            Some(_) if !status.seen.covers(&ledger.settled) => PeerState::Outdated,
+            Some(_) if !status.seen.covers(&ledger.stable) => PeerState::Outdated,
             Some(_) if (is_unreached || status.is_stuck) && self.needs_full_sync_from(peer, ledger) => {
                 PeerState::Parted
             }
@@ -187,7 +187,7 @@ impl Exchange {
             }
         }
         let Some(ledger) = ledger else { return };
-        let line = if !ledger.settled.covers(&ledger.dropped) {
+        let line = if !ledger.stable.covers(&ledger.dropped) {
             "The log for other sites has reached site-log-max-size: a site that is away will need a whole dataset"
         } else if ledger.log_bytes() > self.options.log_bytes_max / 2 {
             "The log for other sites takes more than half of site-log-max-size"

@@ -24,13 +24,13 @@ use self::name::Name;
 use crate::codec::{Put, Reader};
 use crate::effect::{Change, Effect, Kind, Step};
 use crate::store::{Key, Store};
-use crate::version_vector::{Seen, Version};
+use crate::version_vector::{Version, VersionVector};
 
 /// The batch that is being merged, and what its author had seen.
 #[derive(Clone, Copy)]
 pub(crate) struct Author<'a> {
     pub version: Version,
-    pub knew: &'a Seen,
+    pub knew: &'a VersionVector,
 }
 
 #[derive(Clone, Debug)]

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::rc::Rc;
 
-use squall_site::{Fit, Seen, Unit, Writer};
+use squall_site::{Batch, Fit, VersionVector, Writer};
 
 use crate::meaning::Command::{Delete, Expire, Flush, Increment, Put, Remove};
 use crate::meaning::{Command, STRING, Write, X, Y};
@@ -16,7 +16,7 @@ struct World {
     /// Each with a hash of the order in which it has got its batches.
     sites: Vec<(Rc<Data>, u64)>,
     writes: Rc<Vec<Write>>,
-    batches: Rc<Vec<Unit>>,
+    batches: Rc<Vec<Batch>>,
 }
 
 fn hash(value: impl Hash) -> u64 {
@@ -29,7 +29,7 @@ impl World {
     fn with(mut self, at: usize, mut data: Data) -> World {
         data.check(&self.writes);
         // Each batch has a period of its own, so that versions go as early as they may.
-        data.state.settle(&Seen::default(), &Seen::default());
+        data.state.mark_stable(&VersionVector::default(), &VersionVector::default());
         let ((before, order), seen) = (&self.sites[at], &data.state.ledger.seen);
         let hash = if before.state.ledger.seen == *seen { *order } else { hash((order, seen)) };
         self.sites[at] = (Rc::new(data), hash);
@@ -64,9 +64,9 @@ impl World {
             }
             everywhere.intersect(&write.knew);
         }
-        if !own.state.ledger.settled.covers(&everywhere) {
+        if !own.state.ledger.stable.covers(&everywhere) {
             let mut data = own.clone();
-            assert!(data.state.settle(&everywhere, &everywhere));
+            assert!(data.state.mark_stable(&everywhere, &everywhere));
             let is_at_rest = everywhere == data.state.ledger.seen;
             assert!(!is_at_rest || (data.state.versions.keys_len(), data.state.ledger.log_bytes()) == (0, 0));
             next.push(self.clone().with(at, data));

@@ -2,13 +2,13 @@
 
 use bytes::BytesMut;
 use squall_site::codec::Reader;
-use squall_site::{Comparison, FORMAT, Message, Record, State, Status, Unit, Writer};
+use squall_site::{Batch, Comparison, FORMAT, Message, Record, State, Status, Writer};
 
 use crate::meaning::{Command, STRING, X};
 use crate::one_key::Data;
 
 /// A dataset with values of two kinds, and its last batch.
-fn sample() -> (Data, Unit) {
+fn sample() -> (Data, Batch) {
     let (mut one, mut other, mut writes) = (Data::new(7), Data::new(7), Vec::new());
     one.write(Command::Put(STRING), ("a", Writer(1)), 5, &mut writes);
     let batch = other.write(Command::Increment(X), ("b", Writer(2)), 6, &mut writes).expect("a write");
@@ -37,10 +37,10 @@ fn messages_are_read_as_they_were_written() {
         Comparison { different_slots: vec![3], skipped_slots: 1, keys: vec![(0, b"k".to_vec(), 9)] };
     for message in [
         Message::Status(Box::new(status)),
-        Message::Unit(batch.bytes),
+        Message::Batch(batch.bytes),
         Message::Check { number: 1, seen, digests: vec![u64::MAX; 20] },
         Message::Checked { number: 1, comparison },
-        Message::CopyEnd,
+        Message::FullSyncEnd,
     ] {
         let mut bytes = Vec::new();
         message.write(&mut bytes);

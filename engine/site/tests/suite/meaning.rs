@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use squall_site::{Kind, Seen, Version};
+use squall_site::{Kind, Version, VersionVector};
 
 /// A string, or a field of a hash.
 pub type Element = (Kind, &'static [u8]);
@@ -27,7 +27,7 @@ pub struct Write {
     /// What it puts or adds: another power of two for each write, so that a sum tells its parts.
     pub amount: i64,
     pub version: Version,
-    pub knew: Seen,
+    pub knew: VersionVector,
     /// The write on whose value an increment counts.
     pub on: Option<Version>,
     pub begins_or_ends_key: bool,

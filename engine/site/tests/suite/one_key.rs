@@ -1,6 +1,6 @@
 //! A dataset of one key, and the commands on it.
 
-use squall_site::{Change, Content, Effect, Key, Kind, Merging, State, Step, Store, Unit, Version, Writer};
+use squall_site::{Batch, Change, Content, Effect, Key, Kind, Merging, State, Step, Store, Version, Writer};
 
 use crate::meaning::{self, Command, Element, STRING, Shown, Write, X, Y};
 
@@ -79,7 +79,7 @@ impl Data {
         (site, writer): (&str, Writer),
         unix_ms: u64,
         writes: &mut Vec<Write>,
-    ) -> Option<Unit> {
+    ) -> Option<Batch> {
         let (amount, knew) = (1_i64 << writes.len(), self.state.ledger.seen.clone());
         let (content, before, mut on) = (Content::of(amount.to_string()), self.store.head(KEY), None);
         let change = match command {
@@ -135,7 +135,7 @@ impl Data {
         Some(batch)
     }
 
-    pub fn merge(&mut self, batch: &Unit) {
+    pub fn merge(&mut self, batch: &Batch) {
         self.state.merge(batch, &mut self.store, |_, _| {});
     }
 

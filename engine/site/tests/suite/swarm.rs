@@ -9,7 +9,8 @@ use rand_core::{Rng, SeedableRng};
 use squall_clock::{Mono, Now};
 use squall_site::codec::Reader;
 use squall_site::{
-    Action, Connection, Exchange, Ledger, Message, Options, PeerState, Record, Seen, Standing, State, Writer,
+    Action, Connection, Exchange, Ledger, Message, Options, PeerState, Record, Standing, State,
+    VersionVector, Writer,
 };
 
 use crate::meaning::Command::{Delete, Expire, Flush, Increment, Put, Remove};
@@ -65,7 +66,7 @@ struct World {
     copies: Vec<Data>,
     writes: Vec<Write>,
     /// What has been safe at a site that keeps its data.
-    promised: Seen,
+    promised: VersionVector,
     ms: u64,
 }
 
@@ -152,25 +153,25 @@ impl World {
         let mut data = self.data(at).unwrap_or_else(|| Data::new(0));
         match record {
             Record::Found(origin) => data = Data::new(*origin),
-            Record::Unit(batch) => data.merge(batch),
-            Record::Settle { settled, dropped } => assert!(data.state.settle(settled, dropped)),
-            Record::CopyPart(bytes) => return self.sites[at].copy = usize::from(bytes[0]),
-            Record::CopyBroken | Record::Leave => return,
-            Record::CopyEnd { keeps_own } => {
+            Record::Batch(batch) => data.merge(batch),
+            Record::Stable { stable, dropped } => assert!(data.state.mark_stable(stable, dropped)),
+            Record::FullSyncPart(bytes) => return self.sites[at].copy = usize::from(bytes[0]),
+            Record::FullSyncBroken | Record::Leave => return,
+            Record::FullSyncEnd { keeps_own } => {
                 assert!(
                     !keeps_own || matches!(self.story, Story::Backup | Story::FullLog),
                     "a copy without need"
                 );
                 let own = std::mem::replace(&mut data, self.copies[self.sites[at].copy].clone());
-                match own.state.ledger.units_for(&data.state.ledger) {
+                match own.state.ledger.batches_for(&data.state.ledger) {
                     _ if !keeps_own => {}
                     Some(batches) => batches.iter().for_each(|batch| data.merge(batch)),
-                    None => return self.sites[at].exchange.refuse_copy("it lacks writes"),
+                    None => return self.sites[at].exchange.refuse_full_sync("it lacks writes"),
                 }
             }
         }
         self.changed(at, data);
-        if matches!(record, Record::Found(_) | Record::CopyEnd { .. }) {
+        if matches!(record, Record::Found(_) | Record::FullSyncEnd { .. }) {
             self.begin_writer(at, None);
         }
     }
@@ -183,11 +184,11 @@ impl World {
             self.apply(at, &record);
         }
         let site = &mut self.sites[at];
-        site.exchange.send_units(ledger(&site.past));
+        site.exchange.send_batches(ledger(&site.past));
         let mut actions: Vec<Action> = std::iter::from_fn(|| site.exchange.next_action()).collect();
-        if let Some(to) = site.exchange.take_copy_request() {
-            let part = Message::CopyPart(vec![self.copies.len() as u8].into());
-            actions.extend([part, Message::CopyEnd].map(|message| Action::Send(to, message)));
+        if let Some(to) = site.exchange.take_full_sync_request() {
+            let part = Message::FullSyncPart(vec![self.copies.len() as u8].into());
+            actions.extend([part, Message::FullSyncEnd].map(|message| Action::Send(to, message)));
             self.copies.extend(self.data(at));
             // A node ends a full sync when all of it is safe.
             self.secure(at);
@@ -323,7 +324,7 @@ impl World {
                 let Some((own, first)) = ledger(past).zip(ledger(&self.sites[0].past)) else { return false };
                 exchange.may_write(Some(own))
                     && own.writes_id() == first.writes_id()
-                    && own.settled == own.seen
+                    && own.stable == own.seen
             })
         })
     }

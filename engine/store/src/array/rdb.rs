@@ -12,7 +12,7 @@ use super::{Array, INDEX_MAX};
 use crate::entry::Value;
 use crate::limits::EncodingLimits;
 use crate::listpack::Item;
-use crate::rdb::{ElementReader, RdbFault, ReadError, Reader, ValueRead, put_length, put_string};
+use crate::rdb::{ElementReader, RdbErrorKind, ReadError, Reader, ValueRead, put_length, put_string};
 
 pub(crate) const TYPE: u8 = 28;
 /// The first RDB version with arrays.
@@ -24,7 +24,7 @@ const DOUBLE: u8 = 2;
 const SHORT_TEXT: u8 = 3;
 const SHORT_BYTES_MAX: usize = 7;
 
-const MALFORMED: RdbFault = RdbFault::Malformed("array");
+const MALFORMED: RdbErrorKind = RdbErrorKind::Malformed("array");
 
 /// Writes one piece; returns false after the last one.
 pub fn put_piece(array: &Array, number: usize, out: &mut BytesMut, compressed: bool) -> bool {

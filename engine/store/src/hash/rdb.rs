@@ -22,8 +22,8 @@ use crate::entry::Value;
 use crate::limits::EncodingLimits;
 use crate::listpack::{Item, Listpack};
 use crate::rdb::{
-    ElementReader, RdbFault, ReadError, Reader, ValueRead, VersionSeries, put_length, put_string, ziplist,
-    zipmap,
+    ElementReader, RdbErrorKind, ReadError, Reader, ValueRead, VersionSeries, put_length, put_string,
+    ziplist, zipmap,
 };
 
 const TYPE_PLAIN: u8 = 4;
@@ -36,7 +36,7 @@ const TYPE_TIMED_LISTPACK_EARLY: u8 = 23;
 const TYPE_TIMED: u8 = 24;
 const TYPE_TIMED_LISTPACK: u8 = 25;
 
-const MALFORMED: RdbFault = RdbFault::Malformed("hash");
+const MALFORMED: RdbErrorKind = RdbErrorKind::Malformed("hash");
 
 pub(crate) fn type_byte(hash: HashView<'_>, series: VersionSeries) -> u8 {
     match hash.fields {
@@ -228,7 +228,7 @@ impl ElementReader for FieldsReader {
 fn from_pairs<T: AsRef<[u8]>>(
     mut pairs: impl Iterator<Item = (T, T)>,
     limits: &EncodingLimits,
-) -> Result<Hash, RdbFault> {
+) -> Result<Hash, RdbErrorKind> {
     let mut hash = Hash::default();
     let unique = pairs.all(|(field, value)| hash.set(field.as_ref(), value.as_ref(), limits));
     if unique { Ok(hash) } else { Err(MALFORMED) }
@@ -241,7 +241,7 @@ fn add(
     value: &[u8],
     at: Option<u64>,
     limits: &EncodingLimits,
-) -> Result<(), RdbFault> {
+) -> Result<(), RdbErrorKind> {
     let at = at.map(UnixMs);
     if at.is_some_and(|at| at > FIELD_EXPIRY_MAX) || !hash.set(field, value, limits) {
         return Err(MALFORMED);
@@ -253,7 +253,7 @@ fn add(
 }
 
 /// Makes a hash from a listpack of field, value, time.
-fn from_triples(listpack: &Listpack, limits: &EncodingLimits) -> Result<Hash, RdbFault> {
+fn from_triples(listpack: &Listpack, limits: &EncodingLimits) -> Result<Hash, RdbErrorKind> {
     let items: Vec<Item<'_>> = listpack.iter().collect();
     let (triples, rest) = items.as_chunks::<3>();
     let mut hash = Hash::default();
@@ -266,7 +266,7 @@ fn from_triples(listpack: &Listpack, limits: &EncodingLimits) -> Result<Hash, Rd
 }
 
 /// Makes a hash from a listpack of a file. Checks that each field has a value, and that no field occurs twice.
-fn from_listpack(listpack: Listpack, limits: &EncodingLimits) -> Result<Hash, RdbFault> {
+fn from_listpack(listpack: Listpack, limits: &EncodingLimits) -> Result<Hash, RdbErrorKind> {
     if !listpack.len().is_multiple_of(2) || listpack.has_duplicates(2) {
         return Err(MALFORMED);
     }

@@ -17,14 +17,14 @@ use super::Hash;
 use crate::entry::Value;
 use crate::limits::EncodingLimits;
 use crate::listpack::Listpack;
-use crate::rdb::{ElementReader, RdbFault, ReadError, Reader, ValueRead};
+use crate::rdb::{ElementReader, RdbErrorKind, ReadError, Reader, ValueRead};
 
 const TYPE_LISTPACK: u8 = 29;
 const TYPE_LISTPACK_BY_ID: u8 = 30;
 const TYPE_VALUES: u8 = 31;
 const TYPE_VALUES_BY_ID: u8 = 32;
 
-const MALFORMED: RdbFault = RdbFault::Malformed("hash");
+const MALFORMED: RdbErrorKind = RdbErrorKind::Malformed("hash");
 
 type Names = Arc<Vec<Vec<u8>>>;
 
@@ -43,7 +43,7 @@ impl Templates {
         }
     }
 
-    fn find(&self, id: u64) -> Result<Names, RdbFault> {
+    fn find(&self, id: u64) -> Result<Names, RdbErrorKind> {
         self.0.get(&id).cloned().ok_or(MALFORMED)
     }
 }
@@ -92,7 +92,7 @@ fn read_names(reader: &mut Reader<'_>) -> Result<Names, ReadError> {
     Ok(sorted(names)?)
 }
 
-fn sorted(names: Vec<Vec<u8>>) -> Result<Names, RdbFault> {
+fn sorted(names: Vec<Vec<u8>>) -> Result<Names, RdbErrorKind> {
     let is_sorted = names.is_sorted_by(|one, other| (one.len(), one) < (other.len(), other));
     if is_sorted && !names.is_empty() { Ok(Arc::new(names)) } else { Err(MALFORMED) }
 }

@@ -13,7 +13,9 @@ use super::{End, List, ListForm};
 use crate::entry::Value;
 use crate::limits::EncodingLimits;
 use crate::listpack::{Item, Listpack};
-use crate::rdb::{ElementReader, RdbFault, ReadError, Reader, ValueRead, put_length, put_string, ziplist};
+use crate::rdb::{
+    ElementReader, RdbErrorKind, ReadError, Reader, ValueRead, put_length, put_string, ziplist,
+};
 
 const TYPE_PLAIN: u8 = 1;
 const TYPE_ZIPLIST: u8 = 10;
@@ -23,7 +25,7 @@ const TYPE_QUICKLIST: u8 = 18;
 const CONTAINER_PLAIN: u64 = 1;
 const CONTAINER_PACKED: u64 = 2;
 
-const MALFORMED: RdbFault = RdbFault::Malformed("list");
+const MALFORMED: RdbErrorKind = RdbErrorKind::Malformed("list");
 
 pub(crate) fn type_byte(_: &List) -> u8 {
     TYPE_QUICKLIST
@@ -145,7 +147,7 @@ fn push_block(list: &mut List, listpack: Listpack, limits: &EncodingLimits) {
     }
 }
 
-fn push_ziplist(list: &mut List, bytes: &[u8], limits: &EncodingLimits) -> Result<(), RdbFault> {
+fn push_ziplist(list: &mut List, bytes: &[u8], limits: &EncodingLimits) -> Result<(), RdbErrorKind> {
     let mut digits = itoa::Buffer::new();
     for item in ziplist::decode(bytes).ok_or(MALFORMED)? {
         list.push(End::Tail, item.as_bytes(&mut digits), limits);

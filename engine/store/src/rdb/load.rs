@@ -9,7 +9,7 @@ use squall_clock::UnixMs;
 use super::metadata::Aux;
 use super::prefetch;
 use super::read::{ElementReader, ReadError, Reader, ValueKind, ValueRead};
-use super::{BLESSED_FIELD, CHECKSUM_SINCE, RdbError, RdbFault, VALKEY_VERSION_MIN, crc64, opcode};
+use super::{BLESSED_FIELD, CHECKSUM_SINCE, RdbError, RdbErrorKind, VALKEY_VERSION_MIN, crc64, opcode};
 use crate::access_clock::{AccessClock, AccessInfo};
 use crate::db::Inserted;
 use crate::entry::Value;
@@ -163,8 +163,8 @@ impl Loader {
                 self.unfinished_key = self.key_at(input);
                 Ok(Loading::NeedMore)
             }
-            Some(ReadError::Invalid(fault)) => {
-                Err(RdbError { offset: self.offset, fault, key: self.damaged_key(input) })
+            Some(ReadError::Invalid(kind)) => {
+                Err(RdbError { offset: self.offset, kind, key: self.damaged_key(input) })
             }
         }
     }
@@ -188,7 +188,7 @@ impl Loader {
     pub fn truncated(&self) -> RdbError {
         let key =
             self.partial_pair.as_ref().map(|partial| partial.key.clone()).or(self.unfinished_key.clone());
-        RdbError { offset: self.offset, fault: RdbFault::Truncated, key }
+        RdbError { offset: self.offset, kind: RdbErrorKind::Truncated, key }
     }
 
     /// The key whose value is damaged, if the error lies in a value. `input` begins with the damaged item.
@@ -233,13 +233,13 @@ impl Loader {
         let (digits, valkey) = match &magic {
             [b'R', b'E', b'D', b'I', b'S', digits @ ..] => (&digits[..], false),
             [b'V', b'A', b'L', b'K', b'E', b'Y', digits @ ..] => (&digits[..], true),
-            _ => return Err(RdbFault::Magic.into()),
+            _ => return Err(RdbErrorKind::Magic.into()),
         };
-        let digits = std::str::from_utf8(digits).map_err(|_| RdbFault::Magic)?;
-        self.version = digits.parse().map_err(|_| RdbFault::Magic)?;
+        let digits = std::str::from_utf8(digits).map_err(|_| RdbErrorKind::Magic)?;
+        self.version = digits.parse().map_err(|_| RdbErrorKind::Magic)?;
         // Later versions than those known today only add types and opcodes, so they are read until one is unknown.
         if self.version == 0 || valkey != (self.version >= VALKEY_VERSION_MIN) {
-            return Err(RdbFault::Version(self.version).into());
+            return Err(RdbErrorKind::Version(self.version).into());
         }
         self.state = State::Items;
         Ok(())
@@ -257,7 +257,7 @@ impl Loader {
                 let number = reader.length()?;
                 match usize::try_from(number) {
                     Ok(db) if db < keyspace.databases() => self.db = db,
-                    _ => return Err(RdbFault::Database(number).into()),
+                    _ => return Err(RdbErrorKind::Database(number).into()),
                 }
             }
             opcode::RESIZE => {
@@ -302,9 +302,9 @@ impl Loader {
             },
             opcode::FUNCTION => self.loaded.aux.attachments.functions.push(reader.string()?.into_bytes()),
             opcode::FUNCTION_PRE_RELEASE => {
-                return Err(RdbFault::UnsupportedType("function (pre-release)").into());
+                return Err(RdbErrorKind::UnsupportedType("function (pre-release)").into());
             }
-            other => return Err(RdbFault::UnknownType(other).into()),
+            other => return Err(RdbErrorKind::UnknownType(other).into()),
         }
         Ok(())
     }
@@ -413,14 +413,14 @@ impl Loader {
                 self.loaded.keys += 1;
                 Ok(())
             }
-            Inserted::Replaced(..) => Err(RdbFault::DuplicateKey.into()),
+            Inserted::Replaced(..) => Err(RdbErrorKind::DuplicateKey.into()),
         }
     }
 
     fn checksum(&mut self, reader: &mut Reader<'_>) -> Result<(), ReadError> {
         let stored = u64::from_le_bytes(reader.array()?);
         if self.options.verify_checksum && stored != 0 && stored != self.crc {
-            return Err(RdbFault::Checksum { computed: self.crc, stored }.into());
+            return Err(RdbErrorKind::Checksum { computed: self.crc, stored }.into());
         }
         self.state = State::Done;
         Ok(())

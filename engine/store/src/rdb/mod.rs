@@ -150,14 +150,14 @@ const KEY_BYTES_SHOWN_MAX: usize = 200;
 pub struct RdbError {
     /// Offset of the damaged item in the file or payload.
     pub offset: u64,
-    pub fault: RdbFault,
+    pub kind: RdbErrorKind,
     /// The key whose value is damaged, if the error lies in a value.
     pub key: Option<Vec<u8>>,
 }
 
 /// What can be wrong with RDB data.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum RdbFault {
+pub enum RdbErrorKind {
     /// The data does not start like an RDB file.
     Magic,
     Version(u16),
@@ -198,7 +198,7 @@ pub enum RdbFault {
 
 impl fmt::Display for RdbError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} at byte {}", self.fault, self.offset)?;
+        write!(f, "{} at byte {}", self.kind, self.offset)?;
         let Some(key) = &self.key else { return Ok(()) };
         let shown = &key[..key.len().min(KEY_BYTES_SHOWN_MAX)];
         let rest = if shown.len() < key.len() { "..." } else { "" };
@@ -206,32 +206,32 @@ impl fmt::Display for RdbError {
     }
 }
 
-impl fmt::Display for RdbFault {
+impl fmt::Display for RdbErrorKind {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            RdbFault::Magic => write!(f, "no RDB file"),
-            RdbFault::Version(version) => write!(f, "RDB version {version} is not supported"),
-            RdbFault::UnknownType(byte) => write!(f, "unknown type or opcode {byte}"),
-            RdbFault::UnsupportedType(name) => write!(f, "values of type {name} are not supported"),
-            RdbFault::ModuleValue(module) => {
+            RdbErrorKind::Magic => write!(f, "no RDB file"),
+            RdbErrorKind::Version(version) => write!(f, "RDB version {version} is not supported"),
+            RdbErrorKind::UnknownType(byte) => write!(f, "unknown type or opcode {byte}"),
+            RdbErrorKind::UnsupportedType(name) => write!(f, "values of type {name} are not supported"),
+            RdbErrorKind::ModuleValue(module) => {
                 write!(f, "values of the module {module} are not supported")
             }
-            RdbFault::ModuleVersion { module, version } => {
+            RdbErrorKind::ModuleVersion { module, version } => {
                 write!(f, "encoding version {version} of the module type {module} is not supported")
             }
-            RdbFault::Database(number) => write!(f, "database {number} does not exist"),
-            RdbFault::DuplicateKey => write!(f, "a key occurs twice"),
-            RdbFault::Malformed(name) => write!(f, "malformed {name}"),
-            RdbFault::Length => write!(f, "impossible length"),
-            RdbFault::StringEncoding(byte) => write!(f, "unknown string encoding {byte}"),
-            RdbFault::Compression => write!(f, "invalid compressed data"),
-            RdbFault::ModuleData => write!(f, "invalid module data"),
-            RdbFault::Checksum { computed, stored } => {
+            RdbErrorKind::Database(number) => write!(f, "database {number} does not exist"),
+            RdbErrorKind::DuplicateKey => write!(f, "a key occurs twice"),
+            RdbErrorKind::Malformed(name) => write!(f, "malformed {name}"),
+            RdbErrorKind::Length => write!(f, "impossible length"),
+            RdbErrorKind::StringEncoding(byte) => write!(f, "unknown string encoding {byte}"),
+            RdbErrorKind::Compression => write!(f, "invalid compressed data"),
+            RdbErrorKind::ModuleData => write!(f, "invalid module data"),
+            RdbErrorKind::Checksum { computed, stored } => {
                 write!(f, "wrong checksum: computed {computed:016x}, stored {stored:016x}")
             }
-            RdbFault::Footer => write!(f, "payload version or checksum are wrong"),
-            RdbFault::Truncated => write!(f, "unexpected end"),
-            RdbFault::TrailingBytes => write!(f, "unexpected bytes after the end"),
+            RdbErrorKind::Footer => write!(f, "payload version or checksum are wrong"),
+            RdbErrorKind::Truncated => write!(f, "unexpected end"),
+            RdbErrorKind::TrailingBytes => write!(f, "unexpected bytes after the end"),
         }
     }
 }

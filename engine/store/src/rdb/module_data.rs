@@ -4,7 +4,7 @@ use bytes::{BufMut, Bytes, BytesMut};
 
 use super::read::{RdbString, ReadError, Reader};
 use super::write::{put_length, put_string};
-use super::{RdbFault, opcode, search_indexes};
+use super::{RdbErrorKind, opcode, search_indexes};
 
 const END: u64 = 0;
 const SIGNED: u64 = 1;
@@ -93,7 +93,7 @@ impl<'a> Reader<'a> {
                 FLOAT => ModuleItem::Double(f32::from_le_bytes(ahead.array()?).into()),
                 DOUBLE => ModuleItem::Double(f64::from_le_bytes(ahead.array()?)),
                 STRING => ModuleItem::String(ahead.string()?.into_bytes()),
-                _ => return Err(RdbFault::ModuleData.into()),
+                _ => return Err(RdbErrorKind::ModuleData.into()),
             });
         }
         let commands = search_indexes::commands(&module_name(id), id & MODULE_VERSION_MASK, &items);
@@ -104,31 +104,31 @@ impl<'a> Reader<'a> {
     }
 
     /// An unsigned integer of a module. Other items are refused as `malformed`, here and below.
-    pub(crate) fn module_integer(&mut self, malformed: RdbFault) -> Result<u64, ReadError> {
+    pub(crate) fn module_integer(&mut self, malformed: RdbErrorKind) -> Result<u64, ReadError> {
         self.module_mark(UNSIGNED, malformed)?;
         self.length()
     }
 
-    pub(crate) fn module_double(&mut self, malformed: RdbFault) -> Result<f64, ReadError> {
+    pub(crate) fn module_double(&mut self, malformed: RdbErrorKind) -> Result<f64, ReadError> {
         self.module_mark(DOUBLE, malformed)?;
         Ok(f64::from_le_bytes(self.array()?))
     }
 
-    pub(crate) fn module_string(&mut self, malformed: RdbFault) -> Result<Bytes, ReadError> {
+    pub(crate) fn module_string(&mut self, malformed: RdbErrorKind) -> Result<Bytes, ReadError> {
         Ok(self.module_text(malformed)?.into_bytes())
     }
 
     /// The same without a copy.
-    pub(crate) fn module_text(&mut self, malformed: RdbFault) -> Result<RdbString<'a>, ReadError> {
+    pub(crate) fn module_text(&mut self, malformed: RdbErrorKind) -> Result<RdbString<'a>, ReadError> {
         self.module_mark(STRING, malformed)?;
         self.string()
     }
 
-    pub(crate) fn module_end(&mut self, malformed: RdbFault) -> Result<(), ReadError> {
+    pub(crate) fn module_end(&mut self, malformed: RdbErrorKind) -> Result<(), ReadError> {
         self.module_mark(END, malformed)
     }
 
-    fn module_mark(&mut self, expected: u64, malformed: RdbFault) -> Result<(), ReadError> {
+    fn module_mark(&mut self, expected: u64, malformed: RdbErrorKind) -> Result<(), ReadError> {
         if self.length()? == expected { Ok(()) } else { Err(malformed.into()) }
     }
 
@@ -164,7 +164,7 @@ impl<'a> Reader<'a> {
                 FLOAT => drop(self.array::<4>()?),
                 DOUBLE => drop(self.array::<8>()?),
                 STRING => self.skip_string()?,
-                _ => return Err(RdbFault::ModuleData.into()),
+                _ => return Err(RdbErrorKind::ModuleData.into()),
             }
         }
     }

@@ -6,7 +6,7 @@ use bytes::{BufMut, Bytes, BytesMut};
 use super::read::{ReadError, Reader};
 use super::write::{put_string, put_value, type_byte};
 use super::{
-    CHECKSUM_SINCE, RDB_VERSION, RdbError, RdbFault, VALKEY_VERSION_MIN, VersionSeries, crc64, opcode,
+    CHECKSUM_SINCE, RDB_VERSION, RdbError, RdbErrorKind, VALKEY_VERSION_MIN, VersionSeries, crc64, opcode,
 };
 use crate::entry::{Entry, Value};
 use crate::limits::EncodingLimits;
@@ -45,14 +45,14 @@ pub fn restore_functions(payload: &[u8]) -> Result<Vec<Bytes>, RdbError> {
     while reader.position() < payload.len() - FOOTER_BYTES {
         let code = reader.byte().and_then(|byte| match byte {
             opcode::FUNCTION => reader.string(),
-            other => Err(RdbFault::UnknownType(other).into()),
+            other => Err(RdbErrorKind::UnknownType(other).into()),
         });
         codes.push(code.map_err(|error| error_at(&reader, error))?.into_bytes());
     }
     Ok(codes)
 }
 
-/// The value in a payload for RESTORE. A wrong version or checksum is reported as [`RdbFault::Footer`].
+/// The value in a payload for RESTORE. A wrong version or checksum is reported as [`RdbErrorKind::Footer`].
 pub fn restore(payload: &[u8], limits: &EncodingLimits) -> Result<Value, RdbError> {
     let body = body_of(payload)?;
     let version = u16::from_le_bytes([payload[body.len()], payload[body.len() + 1]]);
@@ -64,10 +64,10 @@ pub fn restore(payload: &[u8], limits: &EncodingLimits) -> Result<Value, RdbErro
         .map_err(|error| error_at(&reader, error))?;
     match reader.position() == body.len() {
         true if value.is_empty_collection() => {
-            Err(RdbError { offset: 0, fault: RdbFault::Malformed(value.data_type().name()), key: None })
+            Err(RdbError { offset: 0, kind: RdbErrorKind::Malformed(value.data_type().name()), key: None })
         }
         true => Ok(value),
-        false => Err(error_at(&reader, RdbFault::TrailingBytes.into())),
+        false => Err(error_at(&reader, RdbErrorKind::TrailingBytes.into())),
     }
 }
 
@@ -80,7 +80,8 @@ fn with_footer(mut out: BytesMut, version: u16) -> Vec<u8> {
 
 /// Checks the footer and returns what precedes it.
 fn body_of(payload: &[u8]) -> Result<&[u8], RdbError> {
-    let footer_error = |offset: usize| RdbError { offset: offset as u64, fault: RdbFault::Footer, key: None };
+    let footer_error =
+        |offset: usize| RdbError { offset: offset as u64, kind: RdbErrorKind::Footer, key: None };
     let body_len = payload.len().checked_sub(FOOTER_BYTES).ok_or(footer_error(0))?;
     let (body, footer) = payload.split_at(body_len);
     let (version, crc) = footer.split_at(2);
@@ -92,9 +93,9 @@ fn body_of(payload: &[u8]) -> Result<&[u8], RdbError> {
 }
 
 fn error_at(reader: &Reader<'_>, error: ReadError) -> RdbError {
-    let fault = match error {
-        ReadError::NeedBytes(_) => RdbFault::Truncated,
-        ReadError::Invalid(fault) => fault,
+    let kind = match error {
+        ReadError::NeedBytes(_) => RdbErrorKind::Truncated,
+        ReadError::Invalid(kind) => kind,
     };
-    RdbError { offset: reader.position() as u64, fault, key: None }
+    RdbError { offset: reader.position() as u64, kind, key: None }
 }

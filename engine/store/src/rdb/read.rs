@@ -4,7 +4,7 @@
 use bytes::Bytes;
 
 use super::lzf::decompress;
-use super::{RdbFault, STRING_BYTES_MAX, TYPE_MODULE, TYPE_NAMES, TYPE_STRING};
+use super::{RdbErrorKind, STRING_BYTES_MAX, TYPE_MODULE, TYPE_NAMES, TYPE_STRING};
 use crate::array;
 use crate::entry::{INLINE_BYTES_MAX, StringValue, Value};
 use crate::hash;
@@ -20,12 +20,12 @@ use crate::zset;
 pub enum ReadError {
     /// The slice is too short; it must have at least this many bytes.
     NeedBytes(usize),
-    Invalid(RdbFault),
+    Invalid(RdbErrorKind),
 }
 
-impl From<RdbFault> for ReadError {
-    fn from(fault: RdbFault) -> ReadError {
-        ReadError::Invalid(fault)
+impl From<RdbErrorKind> for ReadError {
+    fn from(kind: RdbErrorKind) -> ReadError {
+        ReadError::Invalid(kind)
     }
 }
 
@@ -69,7 +69,7 @@ pub(super) enum ValueKind {
 }
 
 impl ValueKind {
-    pub fn of(type_byte: u8) -> Result<ValueKind, RdbFault> {
+    pub fn of(type_byte: u8) -> Result<ValueKind, RdbErrorKind> {
         match (type_byte, TYPE_NAMES.get(usize::from(type_byte))) {
             (TYPE_STRING, _) => Ok(ValueKind::String),
             (3 | 5 | 12 | 17, _) => Ok(ValueKind::ZSet),
@@ -79,8 +79,8 @@ impl ValueKind {
             (15 | 19 | 21 | 26 | 27, _) => Ok(ValueKind::Stream),
             (TYPE_MODULE, _) => Ok(ValueKind::Module),
             (array::rdb::TYPE, _) => Ok(ValueKind::Array),
-            (_, None | Some(&"")) => Err(RdbFault::UnknownType(type_byte)),
-            (_, Some(name)) => Err(RdbFault::UnsupportedType(name)),
+            (_, None | Some(&"")) => Err(RdbErrorKind::UnknownType(type_byte)),
+            (_, Some(name)) => Err(RdbErrorKind::UnsupportedType(name)),
         }
     }
 }
@@ -120,7 +120,7 @@ impl<'a> Reader<'a> {
     }
 
     pub fn take(&mut self, count: usize) -> Result<&'a [u8], ReadError> {
-        let end = self.at.checked_add(count).ok_or(RdbFault::Length)?;
+        let end = self.at.checked_add(count).ok_or(RdbErrorKind::Length)?;
         let taken = self.bytes.get(self.at..end).ok_or(ReadError::NeedBytes(end))?;
         self.at = end;
         Ok(taken)
@@ -138,7 +138,7 @@ impl<'a> Reader<'a> {
     pub fn length(&mut self) -> Result<u64, ReadError> {
         match self.length_or_encoding()? {
             Length::Plain(length) => Ok(length),
-            Length::Encoded(_) => Err(RdbFault::Length.into()),
+            Length::Encoded(_) => Err(RdbErrorKind::Length.into()),
         }
     }
 
@@ -152,9 +152,9 @@ impl<'a> Reader<'a> {
                 let compressed_len = string_len(self.length()?)?;
                 let plain_len = string_len(self.length()?)?;
                 let compressed = self.take(compressed_len)?;
-                RdbString::Expanded(decompress(compressed, plain_len).ok_or(RdbFault::Compression)?)
+                RdbString::Expanded(decompress(compressed, plain_len).ok_or(RdbErrorKind::Compression)?)
             }
-            Length::Encoded(other) => return Err(RdbFault::StringEncoding(other).into()),
+            Length::Encoded(other) => return Err(RdbErrorKind::StringEncoding(other).into()),
         })
     }
 
@@ -179,7 +179,7 @@ impl<'a> Reader<'a> {
                 self.length()?;
                 compressed_len
             }
-            Length::Encoded(other) => return Err(RdbFault::StringEncoding(other).into()),
+            Length::Encoded(other) => return Err(RdbErrorKind::StringEncoding(other).into()),
         };
         self.take(len).map(drop)
     }
@@ -226,7 +226,7 @@ impl<'a> Reader<'a> {
             (1, _) => Length::Plain(u64::from(first & 0x3f) << 8 | u64::from(self.byte()?)),
             (2, 0x80) => Length::Plain(u32::from_be_bytes(self.array()?).into()),
             (2, 0x81) => Length::Plain(u64::from_be_bytes(self.array()?)),
-            (2, _) => return Err(RdbFault::Length.into()),
+            (2, _) => return Err(RdbErrorKind::Length.into()),
             _ => Length::Encoded(first & 0x3f),
         })
     }
@@ -269,7 +269,7 @@ impl RdbString<'_> {
 
 fn string_len(length: u64) -> Result<usize, ReadError> {
     if length > STRING_BYTES_MAX {
-        return Err(RdbFault::Length.into());
+        return Err(RdbErrorKind::Length.into());
     }
-    usize::try_from(length).map_err(|_| RdbFault::Length.into())
+    usize::try_from(length).map_err(|_| RdbErrorKind::Length.into())
 }

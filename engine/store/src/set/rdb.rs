@@ -17,7 +17,7 @@ use crate::hash::FIELD_EXPIRY_MAX;
 use crate::limits::EncodingLimits;
 use crate::listpack::Listpack;
 use crate::rdb::{
-    ElementReader, RdbFault, ReadError, Reader, TYPE_MODULE, ValueRead, module_id, put_length,
+    ElementReader, RdbErrorKind, ReadError, Reader, TYPE_MODULE, ValueRead, module_id, put_length,
     put_module_end, put_module_integer, put_module_string, put_string,
 };
 
@@ -26,7 +26,7 @@ const TYPE_INTSET: u8 = 11;
 const TYPE_LISTPACK: u8 = 20;
 pub(crate) const EXPIRING_ID: u64 = module_id("squallSet");
 
-const MALFORMED: RdbFault = RdbFault::Malformed("set");
+const MALFORMED: RdbErrorKind = RdbErrorKind::Malformed("set");
 
 pub(crate) fn type_byte(set: &Set) -> u8 {
     match set.form {
@@ -162,7 +162,7 @@ fn from_integers(integers: IntSet, limits: &EncodingLimits) -> Set {
 }
 
 /// Makes a set from a listpack; fails if a member occurs twice.
-fn from_listpack(listpack: &Listpack, limits: &EncodingLimits) -> Result<Set, RdbFault> {
+fn from_listpack(listpack: &Listpack, limits: &EncodingLimits) -> Result<Set, RdbErrorKind> {
     // As in Redis, such a set does not get the encoding for integers.
     let mut set = Set { form: SetForm::Listpack(Listpack::empty()) };
     let mut digits = itoa::Buffer::new();

@@ -23,7 +23,7 @@ use super::{Consumer, ConsumerId, Group, Pending, ProducerLimits, Producers, Str
 use crate::entry::Value;
 use crate::limits::EncodingLimits;
 use crate::rdb::{
-    ElementReader, RDB_VERSION, RdbFault, ReadError, Reader, ValueRead, put_length, put_string,
+    ElementReader, RDB_VERSION, RdbErrorKind, ReadError, Reader, ValueRead, put_length, put_string,
 };
 
 const TYPE_FIRST: u8 = 15;
@@ -31,7 +31,7 @@ pub const TYPE_SECOND: u8 = 19;
 const TYPE_FOURTH: u8 = 26;
 const TYPE_FIFTH: u8 = 27;
 
-const MALFORMED: RdbFault = RdbFault::Malformed("stream");
+const MALFORMED: RdbErrorKind = RdbErrorKind::Malformed("stream");
 /// An unknown number of entries.
 const UNKNOWN: u64 = u64::MAX;
 

@@ -8,7 +8,7 @@ use bytes::BytesMut;
 use super::ModuleValue;
 use crate::limits::EncodingLimits;
 use crate::rdb::{
-    MODULE_VERSION_MASK, RdbFault, ReadError, Reader, ValueRead, module_id, module_name, put_length,
+    MODULE_VERSION_MASK, RdbErrorKind, ReadError, Reader, ValueRead, module_id, module_name, put_length,
 };
 
 /// Makes [`ModuleType`] and the table from its rows.
@@ -84,8 +84,8 @@ pub(crate) fn begin(reader: &mut Reader<'_>, limits: &EncodingLimits) -> Result<
     let version = id & MODULE_VERSION_MASK;
     match ROWS.iter().find(|row| row.id == id - version) {
         Some(row) if row.versions.contains(&version) => (row.begin)(version, reader, limits),
-        Some(row) => Err(RdbFault::ModuleVersion { module: row.name, version: version as u16 }.into()),
-        None => Err(RdbFault::ModuleValue(module_name(id)).into()),
+        Some(row) => Err(RdbErrorKind::ModuleVersion { module: row.name, version: version as u16 }.into()),
+        None => Err(RdbErrorKind::ModuleValue(module_name(id)).into()),
     }
 }
 

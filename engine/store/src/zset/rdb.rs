@@ -15,7 +15,9 @@ use super::{ZSet, ZSetForm, listpack_pairs};
 use crate::entry::Value;
 use crate::limits::EncodingLimits;
 use crate::listpack::{Item, Listpack};
-use crate::rdb::{ElementReader, RdbFault, ReadError, Reader, ValueRead, put_length, put_string, ziplist};
+use crate::rdb::{
+    ElementReader, RdbErrorKind, ReadError, Reader, ValueRead, put_length, put_string, ziplist,
+};
 
 const TYPE_TEXT_SCORES: u8 = 3;
 const TYPE_PLAIN: u8 = 5;
@@ -25,7 +27,7 @@ const TYPE_LISTPACK: u8 = 17;
 /// Number of members in a piece of a large set.
 const PIECE_MEMBERS: usize = 1_024;
 
-const MALFORMED: RdbFault = RdbFault::Malformed("sorted set");
+const MALFORMED: RdbErrorKind = RdbErrorKind::Malformed("sorted set");
 
 pub fn type_byte(zset: &ZSet) -> u8 {
     match zset.form {
@@ -128,7 +130,7 @@ fn text_score(reader: &mut Reader<'_>) -> Result<f64, ReadError> {
 
 /// Makes a sorted set from a listpack of a file. Checks that the scores are numbers, and that no member
 /// occurs twice.
-fn from_listpack(listpack: Listpack, limits: &EncodingLimits) -> Result<ZSet, RdbFault> {
+fn from_listpack(listpack: Listpack, limits: &EncodingLimits) -> Result<ZSet, RdbErrorKind> {
     if !listpack.len().is_multiple_of(2) || listpack.has_duplicates(2) {
         return Err(MALFORMED);
     }

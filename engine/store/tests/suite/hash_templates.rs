@@ -1,6 +1,6 @@
 //! Hashes whose fields' names stand in a template, as Redis 8.10 writes them.
 
-use squall_store::rdb::{RdbFault, restore};
+use squall_store::rdb::{RdbErrorKind, restore};
 use squall_store::{EncodingLimits, Hash, Value};
 
 /// A file of Redis 8.10: three templates, hashes in both encodings, and an array.
@@ -63,7 +63,7 @@ fn payloads_name_their_fields() {
         "1f000d0d0000000200816102816102ff01780179",
         "1d000d0d0000000200816102816202ff0b0b00000002000001 0201ff".replace(' ', "").as_str(),
     ] {
-        let fault = restored(wrong).map_err(|error| error.fault);
-        assert_eq!(fault, Err(RdbFault::Malformed("hash")), "{wrong}");
+        let kind = restored(wrong).map_err(|error| error.kind);
+        assert_eq!(kind, Err(RdbErrorKind::Malformed("hash")), "{wrong}");
     }
 }

@@ -7,7 +7,7 @@ use proptest::prelude::*;
 use squall_clock::UnixMs;
 use squall_store::access_clock::AccessClock;
 use squall_store::rdb::{
-    self, Attachments, Aux, LoadOptions, Loaded, Loader, Loading, RDB_VERSION, RdbError, RdbFault, crc64,
+    self, Attachments, Aux, LoadOptions, Loaded, Loader, Loading, RDB_VERSION, RdbError, RdbErrorKind, crc64,
     dump, opcode,
 };
 use squall_store::{
@@ -144,7 +144,7 @@ fn every_truncation_is_detected() {
     let (bytes, _) = sample();
     for len in 0..bytes.len() {
         let error = load(&bytes[..len]).err().expect("cut short");
-        assert_eq!(error.fault, RdbFault::Truncated);
+        assert_eq!(error.kind, RdbErrorKind::Truncated);
     }
 }
 
@@ -168,7 +168,7 @@ fn a_checksum_can_be_absent_or_ignored() {
     bytes[footer..].fill(0);
     assert_eq!(load(&bytes).unwrap().0.digest(), digest);
     bytes[footer] = 1;
-    assert!(matches!(load(&bytes), Err(RdbError { fault: RdbFault::Checksum { stored: 1, .. }, .. })));
+    assert!(matches!(load(&bytes), Err(RdbError { kind: RdbErrorKind::Checksum { stored: 1, .. }, .. })));
     let mut loader = Loader::new(LoadOptions { verify_checksum: false, ..OPTIONS });
     let mut input = BytesMut::from(&bytes[..]);
     assert!(matches!(loader.feed(&mut input, &mut keyspace()), Ok(Loading::Done(_))));
@@ -200,9 +200,9 @@ fn an_announced_length_allocates_nothing() {
     // A few compressed bytes that claim to expand to gigabytes.
     let mut bytes = b"REDIS0010\x00\xc3\x02\x80\xff\xff\xff\xff\x00a".to_vec();
     bytes.extend_from_slice(&[0; 8]);
-    assert_eq!(load(&bytes).err().unwrap().fault, RdbFault::Compression);
+    assert_eq!(load(&bytes).err().unwrap().kind, RdbErrorKind::Compression);
     let bytes = b"REDIS0010\x00\x81\xff\xff\xff\xff\xff\xff\xff\xff";
-    assert_eq!(load(bytes).err().unwrap(), RdbError { offset: 9, fault: RdbFault::Length, key: None });
+    assert_eq!(load(bytes).err().unwrap(), RdbError { offset: 9, kind: RdbErrorKind::Length, key: None });
 }
 
 /// A file with this header and these items.
@@ -301,7 +301,7 @@ proptest! {
             for at in 0..payload.len().min(50) {
                 let mut flipped = payload.clone();
                 flipped[at] ^= 0x10;
-                prop_assert_eq!(restore(&flipped).unwrap_err().fault, RdbFault::Footer);
+                prop_assert_eq!(restore(&flipped).unwrap_err().kind, RdbErrorKind::Footer);
             }
             prop_assert!(restore(&payload[..payload.len() - 1]).is_err());
         }

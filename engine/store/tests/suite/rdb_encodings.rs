@@ -6,7 +6,7 @@ use proptest::prelude::*;
 use squall_clock::UnixMs;
 use squall_store::access_clock::AccessClock;
 use squall_store::listpack::{Item, Listpack};
-use squall_store::rdb::{Aux, RdbError, RdbFault, VersionSeries, crc64, dump, put_string, restore};
+use squall_store::rdb::{Aux, RdbError, RdbErrorKind, VersionSeries, crc64, dump, put_string, restore};
 use squall_store::stream::StreamId;
 use squall_store::{
     EncodingLimits, End, Hash, Keyspace, List, Partitioning, Set, SnapshotOptions, SnapshotState, Stream,
@@ -128,9 +128,9 @@ fn every_encoding_of_sets() {
         (11, text(b"\x02\x00\x00\x00\x02\x00\x00\x00\x0c\x00\x0c\x00")),
         (11, text(b"\x03\x00\x00\x00\x00\x00\x00\x00")),
     ] {
-        assert_eq!(restore_as(11, type_byte, &body).unwrap_err().fault, RdbFault::Malformed("set"));
+        assert_eq!(restore_as(11, type_byte, &body).unwrap_err().kind, RdbErrorKind::Malformed("set"));
     }
-    assert_eq!(restore_as(11, 2, b"\x00").unwrap_err().fault, RdbFault::Malformed("set"));
+    assert_eq!(restore_as(11, 2, b"\x00").unwrap_err().kind, RdbErrorKind::Malformed("set"));
 }
 
 #[test]
@@ -154,7 +154,7 @@ fn every_encoding_of_sorted_sets() {
         (12, text(&ziplist(&[b"\x01a"]))),
         (5, [&b"\x01\x01a"[..], &f64::NAN.to_le_bytes()].concat()),
     ] {
-        assert_eq!(restore_as(10, type_byte, &body).unwrap_err().fault, RdbFault::Malformed("sorted set"));
+        assert_eq!(restore_as(10, type_byte, &body).unwrap_err().kind, RdbErrorKind::Malformed("sorted set"));
     }
 }
 
@@ -166,7 +166,7 @@ fn every_encoding_of_hashes() {
     assert_eq!(restore_as(6, 13, &text(&ziplist(&[b"\x01a", b"\xf2", b"\xf3", b"\x02bc"]))), expected());
     assert_eq!(restore_as(10, 16, &text(&listpack_of(&["a", "1", "2", "bc"]))), expected());
     for body in [listpack_of(&["a"]), listpack_of(&["a", "1", "a", "2"])] {
-        assert_eq!(restore_as(10, 16, &text(&body)).unwrap_err().fault, RdbFault::Malformed("hash"));
+        assert_eq!(restore_as(10, 16, &text(&body)).unwrap_err().kind, RdbErrorKind::Malformed("hash"));
     }
 }
 
@@ -197,7 +197,7 @@ fn every_encoding_of_hashes_with_field_expiry() {
     ];
     assert_eq!(restore_as(80, 22, &valkey_body.concat()), expected());
     let overflowing = [&at.to_le_bytes()[..], b"\x01\x81\xff\xff\xff\xff\xff\xff\xff\xff\x01a\x01b"].concat();
-    assert_eq!(restore_as(12, 24, &overflowing).unwrap_err().fault, RdbFault::Malformed("hash"));
+    assert_eq!(restore_as(12, 24, &overflowing).unwrap_err().kind, RdbErrorKind::Malformed("hash"));
 }
 
 /// The body of a stream with these blocks, this last id, largest deleted id and announced number of entries.
@@ -247,7 +247,7 @@ fn streams_with_deleted_entries() {
     // Live entries out of order are invalid.
     let unordered = ["2", "0", "1", "f", "0", "2", "3", "0", "v", "4", "2", "2", "0", "v", "4"];
     let refused = restore_as(10, 19, &stream_of(&[(1, &unordered)], 9, 0, 2));
-    assert_eq!(refused.unwrap_err().fault, RdbFault::Malformed("stream"));
+    assert_eq!(refused.unwrap_err().kind, RdbErrorKind::Malformed("stream"));
 }
 
 /// Payloads of Redis 8.10: streams in which consumers gave entries back, with producers, and with neither.

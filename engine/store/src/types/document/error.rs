@@ -8,35 +8,35 @@ use crate::json::{code_unit, is_first_of_pair};
 
 /// What is wrong, and where.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct JsonFault {
+pub struct JsonError {
     what: &'static str,
     line: usize,
     column: usize,
 }
 
-impl JsonFault {
+impl JsonError {
     /// For a text that is wrong in a way that this file does not know.
-    pub(super) fn unexplained() -> JsonFault {
-        JsonFault { what: "expected value", line: 1, column: 1 }
+    pub(super) fn unexplained() -> JsonError {
+        JsonError { what: "expected value", line: 1, column: 1 }
     }
 
     /// `read`: how many bytes were read, with the wrong one.
-    pub(super) fn at(text: &[u8], read: usize, what: &'static str) -> JsonFault {
+    pub(super) fn at(text: &[u8], read: usize, what: &'static str) -> JsonError {
         let read = &text[..read.min(text.len())];
         let line_start = read.iter().rposition(|byte| *byte == b'\n').map_or(0, |end| end + 1);
         let line = 1 + read.iter().filter(|byte| **byte == b'\n').count();
-        JsonFault { what, line, column: read.len() - line_start }
+        JsonError { what, line, column: read.len() - line_start }
     }
 }
 
-impl fmt::Display for JsonFault {
+impl fmt::Display for JsonError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} at line {} column {}", self.what, self.line, self.column)
     }
 }
 
 /// The length of the value that a text begins with, or what is wrong with it.
-pub(super) fn value_len(text: &[u8]) -> Result<usize, JsonFault> {
+pub(super) fn value_len(text: &[u8]) -> Result<usize, JsonError> {
     let mut scan = Scan { text, at: 0 };
     let mut open: Vec<u8> = Vec::new();
     loop {
@@ -117,17 +117,17 @@ impl Scan<'_> {
     }
 
     /// The next byte is wrong, or missing.
-    fn wrong<T>(&self, what: &'static str) -> Result<T, JsonFault> {
-        Err(JsonFault::at(self.text, self.at + 1, what))
+    fn wrong<T>(&self, what: &'static str) -> Result<T, JsonError> {
+        Err(JsonError::at(self.text, self.at + 1, what))
     }
 
     /// The latest byte was wrong, or missing.
-    fn was_wrong<T>(&self, what: &'static str) -> Result<T, JsonFault> {
-        Err(JsonFault::at(self.text, self.at, what))
+    fn was_wrong<T>(&self, what: &'static str) -> Result<T, JsonError> {
+        Err(JsonError::at(self.text, self.at, what))
     }
 
     /// A key with its colon.
-    fn key(&mut self) -> Result<(), JsonFault> {
+    fn key(&mut self) -> Result<(), JsonError> {
         if self.peek() != Some(b'"') {
             return self.wrong("key must be a string");
         }
@@ -143,7 +143,7 @@ impl Scan<'_> {
         }
     }
 
-    fn scalar(&mut self) -> Result<(), JsonFault> {
+    fn scalar(&mut self) -> Result<(), JsonError> {
         match self.peek() {
             None => self.wrong("EOF while parsing a value"),
             Some(b'"') => self.string(),
@@ -155,7 +155,7 @@ impl Scan<'_> {
         }
     }
 
-    fn word(&mut self, word: &[u8]) -> Result<(), JsonFault> {
+    fn word(&mut self, word: &[u8]) -> Result<(), JsonError> {
         for expected in word {
             match self.next() {
                 Some(byte) if byte == *expected => {}
@@ -167,7 +167,7 @@ impl Scan<'_> {
     }
 
     /// Skips digits, of which there must be one.
-    fn digits(&mut self) -> Result<(), JsonFault> {
+    fn digits(&mut self) -> Result<(), JsonError> {
         match self.text.get(self.at) {
             Some(b'0'..=b'9') => {}
             Some(_) => return self.wrong("invalid number"),
@@ -179,7 +179,7 @@ impl Scan<'_> {
         Ok(())
     }
 
-    fn number(&mut self) -> Result<(), JsonFault> {
+    fn number(&mut self) -> Result<(), JsonError> {
         let start = self.at;
         self.at += usize::from(self.text[start] == b'-');
         let first = self.at;
@@ -208,7 +208,7 @@ impl Scan<'_> {
             if super::parse::number(&self.text[start..self.at]).is_none()
                 && let Some(len) = (1..=exponent.len()).find(is_too_large)
             {
-                return Err(JsonFault::at(self.text, exponent_at + len, OUT_OF_RANGE));
+                return Err(JsonError::at(self.text, exponent_at + len, OUT_OF_RANGE));
             }
         }
         match super::parse::number(&self.text[start..self.at]) {
@@ -217,7 +217,7 @@ impl Scan<'_> {
         }
     }
 
-    fn string(&mut self) -> Result<(), JsonFault> {
+    fn string(&mut self) -> Result<(), JsonError> {
         const UNENDED: &str = "EOF while parsing a string";
         self.at += 1;
         loop {
@@ -240,7 +240,7 @@ impl Scan<'_> {
     }
 
     /// The digits of `\u`, and the second half of a pair.
-    fn unicode(&mut self) -> Result<(), JsonFault> {
+    fn unicode(&mut self) -> Result<(), JsonError> {
         let first = self.code_unit()?;
         if (0xdc00..0xe000).contains(&first) {
             return self.was_wrong("lone leading surrogate in hex escape");
@@ -261,7 +261,7 @@ impl Scan<'_> {
         }
     }
 
-    fn code_unit(&mut self) -> Result<u32, JsonFault> {
+    fn code_unit(&mut self) -> Result<u32, JsonError> {
         let rest = &self.text[self.at.min(self.text.len())..];
         if rest.len() < 4 {
             self.at = self.text.len();

@@ -29,7 +29,7 @@ use bytes::BytesMut;
 use crate::digest::Mixer;
 use crate::types::{ModuleType, ModuleValue};
 use branch::{Node, Replacement, Single, TextLen};
-pub use error::JsonFault;
+pub use error::JsonError;
 pub use precision::Precision;
 pub use print::{Layout, print, print_number, print_string};
 pub use value::{Children, JsonValue, Number, View};
@@ -55,9 +55,9 @@ pub struct ParsedText<'t> {
 
 impl ParsedText<'_> {
     /// Refuses anything but blanks after the value. `text` is the whole text.
-    pub fn check_end(&self, text: &str) -> Result<(), JsonFault> {
+    pub fn check_end(&self, text: &str) -> Result<(), JsonError> {
         match self.rest.iter().position(|byte| !matches!(byte, b' ' | b'\n' | b'\r' | b'\t')) {
-            Some(at) => Err(JsonFault::at(
+            Some(at) => Err(JsonError::at(
                 text.as_bytes(),
                 text.len() - self.rest.len() + at + 1,
                 "trailing characters",
@@ -69,13 +69,13 @@ impl ParsedText<'_> {
 
 impl Document {
     /// Reads the value that a text begins with. The text has to be UTF-8.
-    pub fn parse(text: &str) -> Result<ParsedText<'_>, JsonFault> {
+    pub fn parse(text: &str) -> Result<ParsedText<'_>, JsonError> {
         let (parsed, rest) = parse::parse(text.as_bytes())?;
         Ok(ParsedText { document: Document { root: parsed.node }, depth: parsed.depth, rest })
     }
 
     /// Reads a text that has nothing behind its value.
-    pub fn parse_whole(text: &str) -> Result<Document, JsonFault> {
+    pub fn parse_whole(text: &str) -> Result<Document, JsonError> {
         let parsed = Document::parse(text)?;
         parsed.check_end(text)?;
         Ok(parsed.document)

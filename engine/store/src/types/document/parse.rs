@@ -3,7 +3,7 @@
 
 use super::branch::Node;
 use super::builder::Builder;
-use super::error::{self, JsonFault};
+use super::error::{self, JsonError};
 use super::value::Number;
 use super::{TEXT_DEPTH_MAX, packed};
 use crate::json::{JsonReader, Token};
@@ -39,7 +39,7 @@ pub(super) struct Parsed {
 }
 
 /// Reads the first value of a text. What follows it is returned, too.
-pub(super) fn parse(text: &[u8]) -> Result<(Parsed, &[u8]), JsonFault> {
+pub(super) fn parse(text: &[u8]) -> Result<(Parsed, &[u8]), JsonError> {
     let whole = |text| {
         let mut reader = JsonReader::of(text);
         let mut parser = Parser::new(text.len(), TEXT_DEPTH_MAX);
@@ -51,7 +51,7 @@ pub(super) fn parse(text: &[u8]) -> Result<(Parsed, &[u8]), JsonFault> {
         let (first, rest) = text.split_at(error::value_len(text)?);
         match whole(first) {
             Ok((parsed, _)) => Ok((parsed, rest)),
-            Err(NotJson) => Err(JsonFault::unexplained()),
+            Err(NotJson) => Err(JsonError::unexplained()),
         }
     })
 }

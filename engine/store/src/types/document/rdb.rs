@@ -17,11 +17,11 @@ use crate::entry::Value;
 use crate::json::JsonReader;
 use crate::limits::EncodingLimits;
 use crate::rdb::{
-    ElementReader, RdbFault, ReadError, Reader, ValueRead, put_module_end, put_module_string,
+    ElementReader, RdbErrorKind, ReadError, Reader, ValueRead, put_module_end, put_module_string,
     put_module_string_start,
 };
 
-const MALFORMED: RdbFault = RdbFault::Malformed("JSON document");
+const MALFORMED: RdbErrorKind = RdbErrorKind::Malformed("JSON document");
 
 /// How many tokens are read at a time.
 const PIECE_TOKENS: usize = 4096;

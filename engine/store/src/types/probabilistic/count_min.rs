@@ -9,10 +9,10 @@ use super::{BYTES_MAX, TooLarge};
 use crate::collection::Collection;
 use crate::digest::Mixer;
 use crate::limits::EncodingLimits;
-use crate::rdb::{RdbFault, ReadError, Reader, ValueRead, put_module_end, put_module_integers};
+use crate::rdb::{RdbErrorKind, ReadError, Reader, ValueRead, put_module_end, put_module_integers};
 use crate::types::{ModuleType, ModuleValue};
 
-const MALFORMED: RdbFault = RdbFault::Malformed("count-min sketch");
+const MALFORMED: RdbErrorKind = RdbErrorKind::Malformed("count-min sketch");
 
 #[derive(Clone, PartialEq)]
 pub struct CountMinSketch {

@@ -8,11 +8,11 @@ use crate::collection::Collection;
 use crate::entry::Value;
 use crate::limits::EncodingLimits;
 use crate::rdb::{
-    ElementReader, RdbFault, ReadError, Reader, ValueRead, put_module_double, put_module_end,
+    ElementReader, RdbErrorKind, ReadError, Reader, ValueRead, put_module_double, put_module_end,
     put_module_integer, put_module_string,
 };
 
-const MALFORMED: RdbFault = RdbFault::Malformed("suggestions");
+const MALFORMED: RdbErrorKind = RdbErrorKind::Malformed("suggestions");
 
 /// Writes one piece, which is a chunk; returns false after the last one.
 pub(super) fn put_piece(all: &Suggestions, number: usize, out: &mut BytesMut, compressed: bool) -> bool {

@@ -28,11 +28,11 @@ use crate::collection::Collection;
 use crate::entry::Value;
 use crate::limits::EncodingLimits;
 use crate::rdb::{
-    ElementReader, RdbFault, ReadError, Reader, ValueRead, put_module_double, put_module_doubles,
+    ElementReader, RdbErrorKind, ReadError, Reader, ValueRead, put_module_double, put_module_doubles,
     put_module_end, put_module_integer, put_module_integers, put_module_string,
 };
 
-const MALFORMED: RdbFault = RdbFault::Malformed("time series");
+const MALFORMED: RdbErrorKind = RdbErrorKind::Malformed("time series");
 const COMPRESSED: u64 = 2;
 const UNCOMPRESSED: u64 = 1;
 const NO_START: u64 = u64::MAX;

@@ -24,11 +24,11 @@ use crate::entry::Value;
 use crate::hnsw::{LEVEL_MAX, UID_BITS, Vectors};
 use crate::limits::EncodingLimits;
 use crate::rdb::{
-    ElementReader, RdbFault, ReadError, Reader, ValueRead, put_module_end, put_module_integer,
+    ElementReader, RdbErrorKind, ReadError, Reader, ValueRead, put_module_end, put_module_integer,
     put_module_string, put_module_string_start,
 };
 
-const MALFORMED: RdbFault = RdbFault::Malformed("vector set");
+const MALFORMED: RdbErrorKind = RdbErrorKind::Malformed("vector set");
 
 const HAS_PROJECTION: u64 = 1;
 const HAS_ATTRIBUTES: u64 = 2;

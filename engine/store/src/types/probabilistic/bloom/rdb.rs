@@ -17,11 +17,11 @@ use crate::probabilistic::chunks::{self, BadChunk};
 use crate::probabilistic::pages::Pages;
 use crate::probabilistic::{BYTES_MAX, TooLarge};
 use crate::rdb::{
-    ElementReader, RdbFault, ReadError, Reader, ValueRead, put_module_double, put_module_end,
+    ElementReader, RdbErrorKind, ReadError, Reader, ValueRead, put_module_double, put_module_end,
     put_module_integer, put_module_integers,
 };
 
-const MALFORMED: RdbFault = RdbFault::Malformed("Bloom filter");
+const MALFORMED: RdbErrorKind = RdbErrorKind::Malformed("Bloom filter");
 
 /// Positions come from 64-bit hashes, and the number of bits is no power of two. Other filters are older than RedisBloom 2.
 const ORDINARY: u32 = 1 | 4;

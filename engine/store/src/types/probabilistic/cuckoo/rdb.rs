@@ -16,11 +16,11 @@ use crate::probabilistic::TooLarge;
 use crate::probabilistic::chunks::{self, BadChunk};
 use crate::probabilistic::pages::Pages;
 use crate::rdb::{
-    ElementReader, RdbFault, ReadError, Reader, ValueRead, put_module_end, put_module_integer,
+    ElementReader, RdbErrorKind, ReadError, Reader, ValueRead, put_module_end, put_module_integer,
     put_module_integers,
 };
 
-const MALFORMED: RdbFault = RdbFault::Malformed("cuckoo filter");
+const MALFORMED: RdbErrorKind = RdbErrorKind::Malformed("cuckoo filter");
 const HEADER_BYTES: usize = 38;
 const EXPANSION_MAX: u16 = 1 << 15;
 

@@ -18,11 +18,11 @@ use crate::entry::Value;
 use crate::limits::EncodingLimits;
 use crate::probabilistic::TooLarge;
 use crate::rdb::{
-    ElementReader, RdbFault, ReadError, Reader, ValueRead, put_module_doubles, put_module_end,
+    ElementReader, RdbErrorKind, ReadError, Reader, ValueRead, put_module_doubles, put_module_end,
     put_module_integers,
 };
 
-const MALFORMED: RdbFault = RdbFault::Malformed("t-digest");
+const MALFORMED: RdbErrorKind = RdbErrorKind::Malformed("t-digest");
 /// How many means and weights a piece has.
 const PIECE_NUMBERS: usize = 16 * 1024;
 

@@ -17,11 +17,11 @@ use crate::entry::Value;
 use crate::limits::EncodingLimits;
 use crate::probabilistic::pages::{Pages, put_string_piece};
 use crate::rdb::{
-    ElementReader, RdbFault, ReadError, Reader, ValueRead, put_module_double, put_module_end,
+    ElementReader, RdbErrorKind, ReadError, Reader, ValueRead, put_module_double, put_module_end,
     put_module_integers, put_module_string,
 };
 
-const MALFORMED: RdbFault = RdbFault::Malformed("top-k");
+const MALFORMED: RdbErrorKind = RdbErrorKind::Malformed("top-k");
 
 /// A place in the stored heap.
 pub(super) const RANKED_BYTES: usize = 24;
