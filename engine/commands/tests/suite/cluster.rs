@@ -1,9 +1,9 @@
 //! A cluster node: which keys it serves, scans and counts, and which keys a script may access.
 
 use squall_clock::Mono;
-use squall_commands::ClientId;
 use squall_commands::cluster::{Routing, SlotOwner};
 use squall_commands::config::Config;
+use squall_commands::{ClientId, Dispatched, Hold};
 use squall_store::{SLOT_COUNT, Slot, slot_of};
 
 use crate::world::World;
@@ -318,4 +318,16 @@ fn lost_slots_are_those_that_were_served_before() {
     let (before, now) = (routing_of(&[(0, 300), (16_383, 16_383)]), routing_of(&[(1, 254), (257, 9_000)]));
     assert_eq!(now.slots_lost_since(&before), [0, 255, 256, 16_383].map(Slot::at));
     assert_eq!(now.slots_lost_since(&now), []);
+}
+
+#[test]
+fn a_request_that_a_pause_holds_back_keeps_its_asking() {
+    let (mut world, client) = serving(Config::default(), |_| false);
+    world.engine.routing.as_mut().expect("a cluster").importing.insert(slot_of(b"k"));
+    world.ask(client, "CLIENT PAUSE 1000 WRITE");
+    world.ask(client, "ASKING");
+    assert_eq!(world.send(client, "SET k v").0, Dispatched::Postponed(Hold::Pause));
+    world.advance_ms(1001);
+    assert_eq!(world.ask(client, "SET k v"), "+OK\r\n");
+    assert!(world.ask(client, "SET k v").starts_with("-MOVED"));
 }

@@ -3,9 +3,9 @@
 
 use proptest::prelude::*;
 use squall_commands::CONFIG_READER;
-use squall_commands::config::directives::{IGNORED, REFUSED};
+use squall_commands::config::directives::REFUSED;
 use squall_commands::config::rewrite::rewrite;
-use squall_commands::config::{Config, Parameter, Property};
+use squall_commands::config::{Config, Parameter};
 
 const FACTS: &str = include_str!("facts/config-redis-8.10.txt");
 /// Parameters that only Squall has.

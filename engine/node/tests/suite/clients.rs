@@ -451,3 +451,24 @@ fn watched_keys_subscriptions_and_prefixes_count_as_memory_of_their_client() {
         assert!((40..52).contains(&accepted.count()), "{command:?}");
     }
 }
+
+/// `Config::from_command_line` does not know the commands.
+#[test]
+fn a_node_with_an_invalid_user_line_exits_before_it_listens() {
+    let world = World::new(&["--user", "ann", "on", "+nosuch"]);
+    assert_eq!((world.exit, &world.ports[..]), (Some(1), &[][..]));
+    assert!(world.logs.iter().any(|line| line.contains("ACL errors")), "{:?}", world.logs);
+}
+
+#[test]
+fn a_waiting_request_goes_on_while_others_wait_for_something_else() {
+    let mut world = World::new(&[]);
+    let [admin, mover, paused, waiting] = [(); 4].map(|()| world.connect());
+    world.call(admin, &["SET", "moving", "v"]);
+    assert_eq!(world.try_call(mover, &["MIGRATE", "silent", "6379", "moving", "0", "60000"]), None);
+    assert_eq!(world.try_call(waiting, &["SET", "moving", "w"]), None);
+    world.call(admin, &["CLIENT", "PAUSE", "60000", "WRITE"]);
+    assert_eq!(world.try_call(paused, &["SET", "other", "v"]), None);
+    world.call(admin, &["CLIENT", "UNPAUSE"]);
+    assert_eq!([world.reply(paused), world.reply(waiting)], [Some(ok()), None]);
+}

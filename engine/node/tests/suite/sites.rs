@@ -302,3 +302,19 @@ fn a_site_is_ready_when_it_takes_writes() {
     heal(&mut mesh);
     assert_says(&mut mesh, A, "READY", "OK");
 }
+
+#[test]
+fn every_change_of_an_index_reaches_the_other_site() {
+    let mesh = &mut sites(2);
+    say(mesh, A, "FT.CREATE i SCHEMA t TEXT");
+    for (change, query, part) in [
+        ("FT.SYNADD i 1 tea chai", "FT.SYNDUMP i", "chai"),
+        ("FT.SYNUPDATE i 2 car auto", "FT.SYNDUMP i", "auto"),
+        ("FT.ALIASADD other i", "FT.ALIASLIST i", "other"),
+        ("FT.DICTADD d word", "FT.DICTDUMP d", "word"),
+    ] {
+        say(mesh, A, change);
+        heal(mesh);
+        assert_says(mesh, B, query, part);
+    }
+}

@@ -17,7 +17,7 @@ pub struct Store {
 impl Store {
     pub fn new() -> Store {
         Store {
-            keys: Keyspace::new(1, 1, Partitioning::CowHashMap),
+            keys: Keyspace::new(1, 1, Partitioning::ByHash),
             indexes: Indexes::default(),
             now: UnixMs(1000),
         }
