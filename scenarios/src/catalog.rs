@@ -115,6 +115,7 @@ pub const BUILTIN_SCENARIOS: &[BuiltinScenario] = entries![
     "cluster-rolling-restart",
     "cluster-rolling-update-without-disks",
     "cluster-slow-votes",
+    "cluster-one-slow-voter",
     "cluster-primary-returns-empty",
     "every-address-changes",
     "reset-replica-returns",

@@ -32,10 +32,19 @@ pub(crate) fn disagreement(scenario: &Scenario, states: &[(String, NodeState)]) 
         None => Some("not all follow one primary".to_owned()),
         Some(_) if scenario.fault_phase.permanent && !scenario.recovery.without.is_empty() => {
             let states: Vec<_> = states.iter().map(|state| without_departed(state, &states)).collect();
-            agree_on_views(&states.iter().collect::<Vec<_>>()).err()
+            let states: Vec<_> = states.iter().collect();
+            agree_on_views(&states).err().or_else(|| departed_owner(&states))
         }
         Some(_) => agree_on_views(&states).err(),
     }
+}
+
+/// The nodes also agree while none of them has noticed that an owner of slots is gone for good.
+fn departed_owner(states: &[&(String, NodeState)]) -> Option<String> {
+    let views = || states.iter().filter_map(|(_, state)| state.view.as_ref());
+    let mut owners = views().flat_map(|view| &view.members).filter(|(_, member)| !member.slots.is_empty());
+    let (_, departed) = owners.find(|(id, _)| views().all(|view| view.myself != **id))?;
+    Some(format!("{} still owns slots", departed.address))
 }
 
 /// The state without the members that have failed, have been replaced, and are none of the running nodes.

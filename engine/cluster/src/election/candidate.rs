@@ -31,7 +31,8 @@ const QUICK_ELECTION_TIMEOUT: Nanos = Nanos::from_secs(1);
 /// The timeout stops growing at about 20 minutes.
 pub(super) const DOUBLINGS_MAX: u32 = 10;
 /// Where some votes came in time, the others were probably given to a rival, and waiting longer would only favour it.
-/// They may be late all the same, so this many such elections count as one without any vote.
+/// So at first this many such elections count as one without any vote. The longer it goes on, the likelier it is that
+/// some voters are slow, and the more each one counts.
 pub(super) const SPLITS_PER_DOUBLING: u32 = 8;
 /// So many elections may expire before the timeout grows: the voters may have restarted, or be bound to a rival.
 const TIMEOUTS_BY_CHANCE: u32 = 2;
@@ -85,7 +86,10 @@ impl Cluster {
             Some(election) if election.has_started() && now < self.next_election_at => return,
             Some(election) if election.has_started() => {
                 let was_too_short = !election.is_overtaken && self.reaches_majority();
-                let weight = if election.votes.is_empty() { SPLITS_PER_DOUBLING } else { 1 };
+                let weight = match election.votes.is_empty() {
+                    true => SPLITS_PER_DOUBLING,
+                    false => (election.timeouts / 2).clamp(1, SPLITS_PER_DOUBLING),
+                };
                 timeouts = election.timeouts + weight * u32::from(was_too_short);
                 self.probe(ClusterProbe::ElectionLost);
                 self.log(LogLevel::Warning, "Failover attempt expired");
