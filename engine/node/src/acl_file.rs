@@ -19,7 +19,8 @@ pub fn check_users(config: &Config, text: &[u8]) -> Result<(), String> {
 
 #[derive(Default)]
 pub(crate) struct AclFile {
-    current: Option<(AclRequester, FileWork)>,
+    /// Without a client, the node waits for the file to go on with its start.
+    current: Option<(Option<Requester>, FileWork)>,
     waiting: VecDeque<(Requester, AclRequest)>,
 }
 
@@ -29,18 +30,10 @@ pub(crate) enum AclRequest {
     Save,
 }
 
-/// What waits for the file.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum AclRequester {
-    /// The node, to go on with its start.
-    Start,
-    Client(Requester),
-}
-
 impl AclFile {
     pub fn load_at_start(&mut self, engine: &Engine, effects: &mut Effects) {
         let read = FileRead::begin(effects, DiskOwner::AclFile, DiskQueue::Meta, &engine.config.aclfile);
-        self.current = Some((AclRequester::Start, FileWork::Reading(read)));
+        self.current = Some((None, FileWork::Reading(read)));
     }
 
     pub fn request(
@@ -67,19 +60,19 @@ impl AclFile {
             }
             AclRequest::Save => {
                 let text = Bytes::from(engine.acl.file_text());
-                let write =
-                    AtomicWrite::begin(effects, DiskOwner::AclFile, DiskQueue::Meta, path.clone(), text);
+                let write = AtomicWrite::begin(effects, DiskOwner::AclFile, path.clone(), text);
                 FileWork::Replacing(write.or_in_place())
             }
         };
-        self.current = Some((AclRequester::Client(client), work));
+        self.current = Some((Some(client), work));
     }
 
     /// True if the users have been loaded for the node's start, which can go on now.
     pub fn disk_done(&mut self, engine: &mut Engine, effects: &mut Effects, done: DiskDone) -> bool {
-        let Some((requester, result)) = self.advance(engine, effects, done) else { return false };
+        let Some(result) = self.advance(engine, effects, done) else { return false };
+        let requester = self.current.take().and_then(|(requester, _)| requester);
         match (requester, &result) {
-            (AclRequester::Client(client), Ok(dismissed)) => {
+            (Some(client), Ok(dismissed)) => {
                 effects.answer(engine, client, |reply| reply.ok());
                 for &id in dismissed {
                     match engine.clients.get_mut(id).filter(|_| id == client.client) {
@@ -88,17 +81,12 @@ impl AclFile {
                     }
                 }
             }
-            (AclRequester::Client(client), Err(reason)) => {
-                effects.answer(engine, client, |reply| reply.error(&format!("ERR {reason}")));
-            }
-            (AclRequester::Start, Ok(_)) => {}
-            (AclRequester::Start, Err(reason)) => {
-                effects.warning(format!("Aborting startup because of ACL errors: {reason}"));
-                effects.push(Effect::Exit { status: 1 });
-            }
+            (Some(client), Err(reason)) => effects.answer_with(engine, client, Err(reason.clone())),
+            (None, Ok(_)) => {}
+            (None, Err(reason)) => effects.fatal(format!("Aborting startup because of ACL errors: {reason}")),
         }
         self.start_next(engine, effects);
-        requester == AclRequester::Start && result.is_ok()
+        requester.is_none() && result.is_ok()
     }
 
     /// The result of a request is the clients that have lost their rights, or the error.
@@ -107,10 +95,10 @@ impl AclFile {
         engine: &mut Engine,
         effects: &mut Effects,
         done: DiskDone,
-    ) -> Option<(AclRequester, Result<Vec<ClientId>, String>)> {
-        let (requester, work) = self.current.as_mut().filter(|(_, work)| work.owns(done.ticket))?;
-        let (requester, path) = (*requester, engine.config.aclfile.clone());
-        let result = match work {
+    ) -> Option<Result<Vec<ClientId>, String>> {
+        let (_, work) = self.current.as_mut().filter(|(_, work)| work.owns(done.ticket))?;
+        let path = engine.config.aclfile.clone();
+        Some(match work {
             FileWork::Reading(read) => match read.advance(effects, done)? {
                 Ok(text) => engine.load_users(&path, &text),
                 Err(error) => Err(format!("Error loading ACLs, opening file '{path}': {}", error.message)),
@@ -124,8 +112,6 @@ impl AclFile {
                         .to_owned())
                 }
             },
-        };
-        self.current = None;
-        Some((requester, result))
+        })
     }
 }

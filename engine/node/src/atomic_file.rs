@@ -79,7 +79,6 @@ impl FileRead {
 /// A file being replaced.
 pub(crate) struct AtomicWrite {
     owner: DiskOwner,
-    queue: DiskQueue,
     path: String,
     temporary: String,
     file: FileId,
@@ -103,20 +102,13 @@ enum Stage {
 }
 
 impl AtomicWrite {
-    pub fn begin(
-        effects: &mut Effects,
-        owner: DiskOwner,
-        queue: DiskQueue,
-        path: String,
-        data: Bytes,
-    ) -> AtomicWrite {
+    pub fn begin(effects: &mut Effects, owner: DiskOwner, path: String, data: Bytes) -> AtomicWrite {
         let file = effects.next_file();
         let temporary = format!("{path}.{}.tmp", file.0);
         let open = DiskOp::Open { file, path: temporary.clone(), mode: OpenFor::Replacing };
-        let ticket = effects.disk(owner, queue, open);
+        let ticket = effects.disk(owner, DiskQueue::Meta, open);
         AtomicWrite {
             owner,
-            queue,
             path,
             temporary,
             file,
@@ -154,7 +146,7 @@ impl AtomicWrite {
             Stage::Opening => (Stage::Writing, DiskOp::Append { file: self.file, data: self.data.clone() }),
             Stage::Writing => (Stage::Syncing, DiskOp::Sync { file: self.file }),
             Stage::Syncing => {
-                effects.disk(self.owner, self.queue, DiskOp::Close { file: self.file });
+                effects.disk(self.owner, DiskQueue::Meta, DiskOp::Close { file: self.file });
                 let from = self.temporary.clone();
                 (Stage::Renaming, DiskOp::Rename { from, to: self.path.clone() })
             }
@@ -167,8 +159,8 @@ impl AtomicWrite {
             }
             Stage::WritingOld => (Stage::SyncingOld, DiskOp::Sync { file: self.file }),
             Stage::SyncingOld => {
-                effects.disk(self.owner, self.queue, DiskOp::Close { file: self.file });
-                effects.disk(self.owner, self.queue, DiskOp::Remove { path: self.temporary.clone() });
+                effects.disk(self.owner, DiskQueue::Meta, DiskOp::Close { file: self.file });
+                effects.disk(self.owner, DiskQueue::Meta, DiskOp::Remove { path: self.temporary.clone() });
                 return Some(Ok(()));
             }
         };
@@ -178,12 +170,12 @@ impl AtomicWrite {
 
     fn go_on(&mut self, effects: &mut Effects, stage: Stage, op: DiskOp) {
         self.stage = stage;
-        self.ticket = effects.disk(self.owner, self.queue, op);
+        self.ticket = effects.disk(self.owner, DiskQueue::Meta, op);
     }
 
     fn fail(&self, effects: &mut Effects, error: DiskError) -> DiskError {
         if self.stage < Stage::Renaming || self.stage > Stage::OpeningOld {
-            effects.disk(self.owner, self.queue, DiskOp::Close { file: self.file });
+            effects.disk(self.owner, DiskQueue::Meta, DiskOp::Close { file: self.file });
         }
         match self.stage {
             Stage::SyncingDirectory => error,
@@ -192,7 +184,7 @@ impl AtomicWrite {
                 DiskError { message, ..error }
             }
             _ => {
-                effects.disk(self.owner, self.queue, DiskOp::Remove { path: self.temporary.clone() });
+                effects.disk(self.owner, DiskQueue::Meta, DiskOp::Remove { path: self.temporary.clone() });
                 error
             }
         }

@@ -35,15 +35,11 @@ impl ConfigRewrite {
         if !self.work.owns(done.ticket) {
             return false;
         }
-        match self.advance(engine, effects, done) {
-            None => return false,
-            Some(Ok(())) => effects.answer(engine, self.requester, |reply| reply.ok()),
-            Some(Err(DiskError { message, .. })) => {
-                effects.warning(format!("CONFIG REWRITE failed: {message}"));
-                let line = format!("ERR Rewriting config file: {message}");
-                effects.answer(engine, self.requester, |reply| reply.error(&line));
-            }
-        }
+        let Some(result) = self.advance(engine, effects, done) else { return false };
+        let result =
+            result.inspect_err(|error| effects.warning(format!("CONFIG REWRITE failed: {}", error.message)));
+        let result = result.map_err(|error| format!("Rewriting config file: {}", error.message));
+        effects.answer_with(engine, self.requester, result);
         true
     }
 
@@ -63,8 +59,7 @@ impl ConfigRewrite {
             },
         };
         let text = Bytes::from(rewrite(&old_text, &engine.config));
-        let replacement =
-            AtomicWrite::begin(effects, DiskOwner::ConfigFile, DiskQueue::Meta, self.path.clone(), text);
+        let replacement = AtomicWrite::begin(effects, DiskOwner::ConfigFile, self.path.clone(), text);
         self.work = FileWork::Replacing(replacement.or_in_place());
         None
     }

@@ -306,6 +306,19 @@ impl Effects {
         self.push(Effect::WakeClient(requester.client));
     }
 
+    /// Answers with OK, or with ERR and the reason.
+    pub fn answer_with(
+        &mut self,
+        engine: &mut Engine,
+        client: impl Into<Requester>,
+        result: Result<(), String>,
+    ) {
+        self.answer(engine, client, |reply| match result {
+            Ok(()) => reply.ok(),
+            Err(reason) => reply.error(&format!("ERR {reason}")),
+        });
+    }
+
     /// The driver offers the input again that it has buffered for clients.
     pub fn wake_all_clients(&mut self, engine: &Engine) {
         for id in engine.clients.ids() {
@@ -329,6 +342,12 @@ impl Effects {
 
     pub fn warning(&mut self, message: impl Into<String>) {
         self.log(LogLevel::Warning, message);
+    }
+
+    /// Logs why the server cannot go on, and ends the process.
+    pub fn fatal(&mut self, message: impl Into<String>) {
+        self.warning(message);
+        self.push(Effect::Exit { status: 1 });
     }
 
     /// Asks for one disk operation. Its ticket comes back in `DiskDone`.

@@ -88,8 +88,7 @@ impl Listeners {
         let Some(pending) = self.pending.front_mut() else { return };
         pending.has_failed = true;
         if matches!(pending.purpose, ChangeReason::Start) {
-            effects.warning("Failed listening, aborting.");
-            effects.push(Effect::Exit { status: 1 });
+            effects.fatal("Failed listening, aborting.");
         }
     }
 

@@ -78,7 +78,6 @@ impl MigrateJobs {
                 }
             }
         }
-        effects.close_link(id);
         self.finish(engine, effects, id);
     }
 
@@ -87,15 +86,15 @@ impl MigrateJobs {
         while let Some((&id, _)) =
             self.running.iter().find(|(_, job)| job.deadline().is_some_and(|at| at <= now))
         {
-            effects.close_link(id);
             self.finish(engine, effects, id);
         }
     }
 
-    /// The link has ended: deletes the keys that have arrived, and answers the client. A key without a confirmation
+    /// Closes the link, deletes the keys that have arrived, and answers the client. A key without a confirmation
     /// stays. A server that has become a replica meanwhile deletes nothing.
     pub fn finish(&mut self, engine: &mut Engine, effects: &mut Effects, id: LinkId) {
         let Some(job) = self.running.remove(&id) else { return };
+        effects.close_link(id);
         let is_complete = job.is_complete();
         let MigrateJob { requester, request, peer, confirmed, refusal } = job;
         let has_arrived = |key| {

@@ -5,18 +5,18 @@ use std::io::ErrorKind;
 
 use bytes::Bytes;
 
-use crate::atomic_file::{AtomicWrite, FileRead};
+use crate::atomic_file::{AtomicWrite, FileRead, FileWork};
 use crate::effect::{DiskDone, DiskOwner, DiskQueue, DiskTicket, Effects};
 
 pub(crate) struct StateFile {
     owner: DiskOwner,
     path: String,
-    reading: Option<FileRead>,
-    writing: Option<(u64, AtomicWrite)>,
+    work: Option<FileWork>,
+    /// Of the last text that was given to `write`.
+    generation: u64,
 }
 
 pub(crate) enum FileOutcome {
-    InProgress,
     /// None if there is no file yet.
     Read(Option<String>),
     Unreadable(String),
@@ -25,53 +25,39 @@ pub(crate) enum FileOutcome {
 }
 
 impl StateFile {
-    pub fn at(owner: DiskOwner, path: String) -> StateFile {
-        StateFile { owner, path, reading: None, writing: None }
+    pub fn read(effects: &mut Effects, owner: DiskOwner, path: String) -> StateFile {
+        let work = Some(FileWork::Reading(FileRead::begin(effects, owner, DiskQueue::Meta, &path)));
+        StateFile { owner, path, work, generation: 0 }
     }
 
     pub fn owns(&self, ticket: DiskTicket) -> bool {
-        self.reading.as_ref().is_some_and(|reading| reading.owns(ticket))
-            || self.writing.as_ref().is_some_and(|(_, writing)| writing.owns(ticket))
-    }
-
-    pub fn start_reading(&mut self, effects: &mut Effects) {
-        self.reading = Some(FileRead::begin(effects, self.owner, DiskQueue::Meta, &self.path));
+        self.work.as_ref().is_some_and(|work| work.owns(ticket))
     }
 
     /// Starts to replace the file. The protocol waits for one write before it asks for the next.
     pub fn write(&mut self, effects: &mut Effects, generation: u64, text: String) {
-        assert!(self.writing.is_none(), "one text is written at a time");
-        let replacement =
-            AtomicWrite::begin(effects, self.owner, DiskQueue::Meta, self.path.clone(), Bytes::from(text));
-        self.writing = Some((generation, replacement));
+        assert!(self.work.is_none(), "one text is written at a time");
+        let replacement = AtomicWrite::begin(effects, self.owner, self.path.clone(), Bytes::from(text));
+        (self.work, self.generation) = (Some(FileWork::Replacing(replacement)), generation);
     }
 
-    pub fn advance(&mut self, effects: &mut Effects, done: DiskDone) -> FileOutcome {
-        if let Some(reading) = &mut self.reading {
-            return match reading.advance(effects, done) {
-                None => FileOutcome::InProgress,
-                Some(result) => {
-                    self.reading = None;
-                    match result.map(|text| String::from_utf8(text.into())) {
-                        Ok(Ok(text)) => FileOutcome::Read(Some(text)),
-                        Ok(Err(_)) => FileOutcome::Unreadable("it is not text".to_owned()),
-                        Err(error) if error.kind == ErrorKind::NotFound => FileOutcome::Read(None),
-                        Err(error) => FileOutcome::Unreadable(error.message),
-                    }
-                }
-            };
-        }
-        let Some((generation, writing)) = &mut self.writing else { return FileOutcome::InProgress };
-        let generation = *generation;
-        match writing.advance(effects, done) {
-            None => FileOutcome::InProgress,
-            Some(result) => {
-                self.writing = None;
-                match result {
-                    Ok(()) => FileOutcome::Written(generation),
-                    Err(error) => FileOutcome::NotWritten(generation, error.message),
+    /// None while the file is still being read or written.
+    pub fn advance(&mut self, effects: &mut Effects, done: DiskDone) -> Option<FileOutcome> {
+        let outcome = match self.work.as_mut()? {
+            FileWork::Reading(file) => {
+                match file.advance(effects, done)?.map(|text| String::from_utf8(text.into())) {
+                    Ok(Ok(text)) => FileOutcome::Read(Some(text)),
+                    Ok(Err(_)) => FileOutcome::Unreadable("it is not text".to_owned()),
+                    Err(error) if error.kind == ErrorKind::NotFound => FileOutcome::Read(None),
+                    Err(error) => FileOutcome::Unreadable(error.message),
                 }
             }
-        }
+            FileWork::Replacing(file) => match file.advance(effects, done)? {
+                Ok(()) => FileOutcome::Written(self.generation),
+                Err(error) => FileOutcome::NotWritten(self.generation, error.message),
+            },
+        };
+        self.work = None;
+        Some(outcome)
     }
 }

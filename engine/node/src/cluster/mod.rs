@@ -75,9 +75,8 @@ impl ClusterPart {
             return;
         }
         engine.routing = Some(Box::new(Routing::default()));
-        let mut file = StateFile::at(DiskOwner::NodesConf, engine.config.cluster_config_file.clone());
-        file.start_reading(effects);
-        *self = ClusterPart::Reading(file);
+        let path = engine.config.cluster_config_file.clone();
+        *self = ClusterPart::Reading(StateFile::read(effects, DiskOwner::NodesConf, path));
     }
 
     /// Whether the cluster has assigned this node a primary.

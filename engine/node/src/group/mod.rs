@@ -50,9 +50,10 @@ pub(crate) struct GroupState {
 
 impl GroupFile {
     pub fn start_reading(effects: &mut Effects) -> GroupFile {
-        let mut file = StateFile::at(DiskOwner::GroupConf, FILE_NAME.to_owned());
-        file.start_reading(effects);
-        GroupFile { file, content: None }
+        GroupFile {
+            file: StateFile::read(effects, DiskOwner::GroupConf, FILE_NAME.to_owned()),
+            content: None,
+        }
     }
 }
 
@@ -70,7 +71,7 @@ impl GroupState {
         }
     }
 
-    /// A write of `group.conf` has advanced. A member that cannot write it does not vote.
+    /// A write of `group.conf` has ended. A member that cannot write it does not vote.
     pub fn conf_written(&mut self, effects: &mut Effects, outcome: FileOutcome, now: Mono) {
         match outcome {
             FileOutcome::Written(_) => {
@@ -87,7 +88,7 @@ impl GroupState {
                 }
                 self.group.store_failed(now);
             }
-            FileOutcome::InProgress | FileOutcome::Read(_) | FileOutcome::Unreadable(_) => {}
+            FileOutcome::Read(_) | FileOutcome::Unreadable(_) => {}
         }
     }
 

@@ -10,7 +10,7 @@ use squall_group::{Address, Envelope, GroupEvent, Service};
 use squall_resp::{Args, Reply};
 
 use super::{GroupFile, GroupPart, GroupState};
-use crate::effect::{Effect, Effects, LinkId};
+use crate::effect::{Effects, LinkId};
 
 impl GroupPart {
     pub fn update_service(&self, engine: &mut Engine) {
@@ -43,9 +43,8 @@ impl GroupPart {
             return;
         }
         if engine.config.replicaof.is_some() {
-            effects
-                .warning("group-members cannot be combined with replicaof: the members elect their primary");
-            return effects.push(Effect::Exit { status: 1 });
+            return effects
+                .fatal("group-members cannot be combined with replicaof: the members elect their primary");
         }
         engine.set_group_service(GroupService::Replica { primary: None });
         *self = GroupPart::Reading(GroupFile::start_reading(effects));

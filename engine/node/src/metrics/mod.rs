@@ -85,12 +85,6 @@ impl Metrics {
         self.readers.remove(&id);
     }
 
-    fn overdue(&self, now: Mono) -> Vec<LinkId> {
-        let overdue =
-            self.readers.iter().filter(|(_, reader)| now.since(reader.since) > reader.stage.limit());
-        overdue.map(|(&id, _)| id).collect()
-    }
-
     fn close(&mut self, effects: &mut Effects, id: LinkId) {
         self.closed(id);
         effects.close_link(id);
@@ -155,8 +149,7 @@ impl Metrics {
     }
 
     pub fn close_overdue_readers(&mut self, effects: &mut Effects, now: Mono) {
-        for id in self.overdue(now) {
-            self.close(effects, id);
-        }
+        let overdue = self.readers.extract_if(.., |_, reader| now.since(reader.since) > reader.stage.limit());
+        overdue.for_each(|(id, _)| effects.close_link(id));
     }
 }

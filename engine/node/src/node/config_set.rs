@@ -87,13 +87,9 @@ impl Subsystems {
         let begins_log = !was_beginning && self.persistence.log.is_beginning();
         if begins_log {
             self.appendonly_clients.push(client);
-            self.begin_log(engine);
+            self.persistence.start_due_rewrite(engine, &mut self.effects);
         }
         Ok(begins_log)
-    }
-
-    fn begin_log(&mut self, engine: &mut Engine) {
-        self.persistence.start_due_rewrite(engine, &mut self.effects);
     }
 
     /// `appendonly yes` is answered when the append-only file exists; its base may take longer. If it cannot be
@@ -108,15 +104,15 @@ impl Subsystems {
             self.persistence.log.set_wanted(false, &mut self.effects);
         } else if self.persistence.log.is_being_prepared() && !self.persistence.is_saving() {
             // The manifest had to be read first.
-            return self.begin_log(engine);
+            return self.persistence.start_due_rewrite(engine, &mut self.effects);
         }
-        let line = "ERR CONFIG SET failed (possibly related to argument 'appendonly') - Unable to turn on AOF. Check \
-                    server logs.";
+        let reason = "CONFIG SET failed (possibly related to argument 'appendonly') - Unable to turn on AOF. Check \
+                      server logs.";
         for client in std::mem::take(&mut self.appendonly_clients) {
-            self.effects.answer(
+            self.effects.answer_with(
                 engine,
                 client,
-                |reply| if has_failed { reply.error(line) } else { reply.ok() },
+                if has_failed { Err(reason.to_owned()) } else { Ok(()) },
             );
         }
     }

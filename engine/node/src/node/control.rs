@@ -1,5 +1,6 @@
 //! What commands ask of the node. Each request goes to the subsystem that it concerns.
 
+use bytes::Bytes;
 use squall_clock::Nanos;
 use squall_commands::administration::config::ConfigChange;
 use squall_commands::config::Config;
@@ -21,7 +22,7 @@ use crate::acl_file::AclRequest;
 use crate::cluster::options;
 use crate::config_rewrite::ConfigRewrite;
 use crate::effect::Effect;
-use crate::persistence::{RewriteAnswer, SaveFor};
+use crate::persistence::SaveFor;
 use crate::{group, persistence, replication, site};
 
 impl ReplicationControl for Subsystems {
@@ -206,15 +207,7 @@ impl PersistenceControl for Subsystems {
     }
 
     fn background_aof_rewrite(&mut self, engine: &mut Engine, reply: &mut Reply<'_>) -> CommandResult {
-        match self.persistence.rewrite_log(engine, &mut self.effects) {
-            RewriteAnswer::Started => reply.simple("Background append only file rewriting started"),
-            RewriteAnswer::Scheduled => reply.simple("Background append only file rewriting scheduled"),
-            RewriteAnswer::AlreadyRunning => {
-                return Err(CommandError::line(
-                    "ERR Background append only file rewriting already in progress",
-                ));
-            }
-        }
+        reply.simple(self.persistence.rewrite_log(engine, &mut self.effects).map_err(CommandError::line)?);
         Ok(())
     }
 
@@ -253,7 +246,8 @@ impl ClusterControl for Subsystems {
     }
 
     fn publish_to_cluster(&mut self, engine: &mut Engine, sharded: bool, channel: &[u8], message: &[u8]) {
-        self.publish_over_bus(engine, sharded, channel, message);
+        let (channel, message) = (Bytes::copy_from_slice(channel), Bytes::copy_from_slice(message));
+        self.tell_cluster(engine, |cluster, now| cluster.publish(sharded, channel, message, now));
     }
 }
 
@@ -273,8 +267,9 @@ impl ConfigControl for Subsystems {
         if config.appendonly != before.appendonly {
             self.persistence.log.set_wanted(config.appendonly, &mut self.effects);
         }
-        if options::options(config) != options::options(before) {
-            self.cluster_config_changed(engine);
+        let wanted = options::options(config);
+        if wanted != options::options(before) {
+            self.tell_cluster(engine, |cluster, now| cluster.set_options(wanted, now));
         }
     }
 

@@ -18,34 +18,24 @@ impl Subsystems {
     pub fn group_conf_disk_done(&mut self, engine: &mut Engine, done: DiskDone) {
         match &mut self.group_state {
             GroupPart::Reading(reading) if reading.file.owns(done.ticket) => {
-                let outcome = reading.file.advance(&mut self.effects, done);
-                self.group_conf_read(engine, outcome);
-            }
-            GroupPart::Running(state) if state.file.owns(done.ticket) => {
-                let outcome = state.file.advance(&mut self.effects, done);
-                state.conf_written(&mut self.effects, outcome, engine.data.now.mono);
-            }
-            GroupPart::Absent | GroupPart::Reading(_) | GroupPart::Running(_) => {}
-        }
-    }
-
-    fn group_conf_read(&mut self, engine: &mut Engine, outcome: FileOutcome) {
-        let content = match outcome {
-            FileOutcome::Read(text) => text.map(|text| text.parse::<Stored>()).transpose(),
-            FileOutcome::Unreadable(reason) => Err(reason),
-            FileOutcome::InProgress | FileOutcome::Written(_) | FileOutcome::NotWritten(..) => return,
-        };
-        match content {
-            Ok(content) => {
-                if let GroupPart::Reading(reading) = &mut self.group_state {
-                    reading.content = Some(content);
+                let content = match reading.file.advance(&mut self.effects, done) {
+                    Some(FileOutcome::Read(text)) => text.map(|text| text.parse::<Stored>()).transpose(),
+                    Some(FileOutcome::Unreadable(reason)) => Err(reason),
+                    _ => return,
+                };
+                match content {
+                    Ok(content) => reading.content = Some(content),
+                    Err(reason) => {
+                        self.effects.fatal(format!("Can't use group.conf: {reason}. It is left as it is."))
+                    }
                 }
                 self.join_group(engine);
             }
-            Err(reason) => {
-                self.effects.warning(format!("Can't use group.conf: {reason}. It is left as it is."));
-                self.effects.push(Effect::Exit { status: 1 });
+            GroupPart::Running(state) if state.file.owns(done.ticket) => {
+                let Some(outcome) = state.file.advance(&mut self.effects, done) else { return };
+                state.conf_written(&mut self.effects, outcome, engine.data.now.mono);
             }
+            GroupPart::Absent | GroupPart::Reading(_) | GroupPart::Running(_) => {}
         }
     }
 

@@ -140,7 +140,7 @@ pub(crate) fn advance(engine: &mut Engine, subsystems: &mut Subsystems) {
             subsystems.effects.notice("A replica is asked to take over.");
             let timeout = Nanos::from_millis(u64::from(engine.config.cluster_manual_failover_timeout_ms));
             set_stage(subsystems, Stage::FailingOver { deadline: now + timeout });
-            subsystems.start_failover(engine);
+            subsystems.tell_cluster(engine, |cluster, now| _ = cluster.start_failover(now));
         }
         Stage::FailingOver { deadline } => {
             match subsystems.cluster_state.protocol().is_some_and(Cluster::has_writes_paused) {
@@ -148,7 +148,9 @@ pub(crate) fn advance(engine: &mut Engine, subsystems: &mut Subsystems) {
                 // A replica may still take over.
                 true => {}
                 // The bus may not have known the replica yet, or may have lost the message.
-                false if now < deadline => subsystems.start_failover(engine),
+                false if now < deadline => {
+                    subsystems.tell_cluster(engine, |cluster, now| _ = cluster.start_failover(now))
+                }
                 false => save(engine, subsystems, options),
             }
         }

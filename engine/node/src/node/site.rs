@@ -8,7 +8,7 @@ use squall_resp::Reply;
 use squall_site::Record;
 
 use super::turn::Subsystems;
-use crate::site::{Answer, FullSync, Reach, SitePrimary, ledger, status};
+use crate::site::{FullSync, Reach, SitePrimary, ledger, reply_lines, status};
 
 impl Subsystems {
     /// A primary is its site's writer. Without `site-id` it makes the dataset a plain one.
@@ -35,11 +35,7 @@ impl Subsystems {
     }
 
     fn end_writer(&mut self, engine: &mut Engine) {
-        for client in self.site.take().map(|site| site.end(engine, &mut self.effects)).unwrap_or_default() {
-            self.effects.answer(engine, client, |reply| {
-                reply.error("UNBLOCKED This server's part in its site has changed")
-            });
-        }
+        self.site.take().into_iter().for_each(|site| site.end(engine, &mut self.effects));
     }
 
     /// Applies what has come from other sites, and sends them what this turn has written.
@@ -84,12 +80,7 @@ impl Subsystems {
             site.full_sync = Some(FullSync::begin(engine, to, seen, &aux));
         }
         site.send(engine, &mut self.effects);
-        for (client, answer) in site.requests.take_answers(&site.exchange, engine.data.now.mono) {
-            self.effects.answer(engine, client, |reply| match answer {
-                Answer::Sites(count) => reply.integer(count as i64),
-                Answer::Lines(lines) => reply_lines(reply, &lines),
-            });
-        }
+        site.requests.answer(engine, &mut self.effects, &site.exchange);
     }
 
     /// Writes of other sites wait whenever those of clients do.
@@ -172,9 +163,4 @@ impl Subsystems {
         }
         Ok(())
     }
-}
-
-fn reply_lines(reply: &mut Reply<'_>, lines: &[String]) {
-    reply.array(lines.len());
-    lines.iter().for_each(|line| reply.simple(line));
 }

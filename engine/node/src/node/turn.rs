@@ -392,7 +392,8 @@ impl Subsystems {
             replication.rewound(engine, persistence, effects, changes, db);
         }
         if self.replication.take_new_dataset() {
-            self.forget_open_slots(engine);
+            // This replica has missed the SETSLOTs of the stream before the dataset.
+            self.tell_cluster(engine, |cluster, now| cluster.clear_open_slots(now));
             self.group_dataset_replaced(engine);
         }
         while self.apply_stream(engine, id, input) {}
@@ -473,10 +474,7 @@ impl Subsystems {
                 purpose: SaveFor::Background | SaveFor::LogBase | SaveFor::BackupBase, ..
             } => {}
             Outcome::Saved { purpose: SaveFor::Client(id), result } => {
-                self.effects.answer(engine, id, |reply| match &result {
-                    Ok(()) => reply.ok(),
-                    Err(reason) => reply.error(&format!("ERR {reason}")),
-                });
+                self.effects.answer_with(engine, id, result)
             }
             Outcome::Saved { purpose: SaveFor::Shutdown, result } => shutdown::saved(engine, self, result),
         }

@@ -40,10 +40,7 @@ impl Persistence {
 
     pub fn answer_for_backup(&mut self, engine: &mut Engine, effects: &mut Effects) {
         for (requester, result) in std::mem::take(&mut self.backup.answers) {
-            effects.answer(engine, requester, |reply| match result {
-                Ok(()) => reply.ok(),
-                Err(reason) => reply.error(&format!("ERR {reason}")),
-            });
+            effects.answer_with(engine, requester, result);
         }
     }
 }

@@ -19,7 +19,7 @@ use squall_commands::Engine;
 use squall_commands::config::AppendFsync;
 use squall_store::rdb::{Aux, Loaded, NO_DATASET_ID};
 
-use crate::effect::{DiskDone, Effect, Effects};
+use crate::effect::{DiskDone, Effects};
 use crate::probes::Probe;
 pub(crate) use aof::{AppendLog, LogPosition, Recorded};
 use aof::{LoadStep, LogLoad, LogLoaded, Replayed};
@@ -41,13 +41,6 @@ pub(crate) enum Outcome {
     LogCommands(Box<LogLoad>),
     /// A snapshot ended.
     Saved { purpose: SaveFor, result: Result<(), String> },
-}
-
-/// The reply to BGREWRITEAOF.
-pub(crate) enum RewriteAnswer {
-    Started,
-    Scheduled,
-    AlreadyRunning,
 }
 
 pub(crate) struct Persistence {
@@ -296,17 +289,21 @@ impl Persistence {
         (self.log.is_recording() && shows_log).then(|| self.log.position())
     }
 
-    /// BGREWRITEAOF.
-    pub fn rewrite_log(&mut self, engine: &Engine, effects: &mut Effects) -> RewriteAnswer {
+    /// BGREWRITEAOF. Returns its reply.
+    pub fn rewrite_log(
+        &mut self,
+        engine: &Engine,
+        effects: &mut Effects,
+    ) -> Result<&'static str, &'static str> {
         if self.log.is_rewriting() {
-            return RewriteAnswer::AlreadyRunning;
+            return Err("ERR Background append only file rewriting already in progress");
         }
         if self.log.is_busy() || self.is_saving() || engine.data.keyspace.snapshot_running() {
             self.log.scheduled = true;
-            return RewriteAnswer::Scheduled;
+            return Ok("Background append only file rewriting scheduled");
         }
         self.log.begin_rewrite(&engine.config, effects, engine.data.now.mono);
-        RewriteAnswer::Started
+        Ok("Background append only file rewriting started")
     }
 
     /// Starts a rewrite that was scheduled, or that is due because of the file's size or an error.
@@ -403,8 +400,7 @@ impl Persistence {
                 }
             }
             if let Err(reason) = self.log.disk_done(&engine.config, saving, effects, done, now) {
-                effects.warning(reason);
-                effects.push(Effect::Exit { status: 1 });
+                effects.fatal(reason);
             }
             return None;
         }

@@ -127,9 +127,8 @@ impl Replication {
 
     fn promote_successor(&mut self, engine: &mut Engine, effects: &mut Effects, successor: Address) {
         effects.notice(format!("FAILOVER to {successor}: asking it to take over."));
-        let Address { host, port } = successor;
         self.failover = Some(Failover::InProgress);
-        self.follow(engine, effects, host, port, FollowReason::Failover);
+        self.follow(engine, effects, successor, FollowReason::Failover);
     }
 
     fn in_sync_for_failover(&self, target: Option<&Address>) -> Option<Address> {

@@ -45,11 +45,11 @@ impl Replication {
         &mut self,
         engine: &mut Engine,
         effects: &mut Effects,
-        Address { host, port }: Address,
+        primary: Address,
         is_member: bool,
     ) {
         self.primary.detach_replicas();
-        self.follow(engine, effects, host, port, FollowReason::Elected { is_member });
+        self.follow(engine, effects, primary, FollowReason::Elected { is_member });
         self.serve(engine, effects);
     }
 

@@ -98,10 +98,7 @@ pub(crate) struct Replication {
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 enum RoleChange {
-    Follow {
-        host: String,
-        port: u16,
-    },
+    Follow(Address),
     Promote,
     /// Like `Promote`, but this server also gives up its dataset.
     StartEmpty,
@@ -175,7 +172,9 @@ impl Replication {
     pub fn start(&mut self, engine: &mut Engine, effects: &mut Effects) {
         self.will_follow(engine, None);
         match engine.config.replicaof.clone() {
-            Some((host, port)) => self.follow(engine, effects, host, port, FollowReason::Configured),
+            Some((host, port)) => {
+                self.follow(engine, effects, Address { host, port }, FollowReason::Configured)
+            }
             None if self.primary.is_following() => self.promote(engine, effects),
             None => {}
         }
@@ -317,15 +316,15 @@ impl Replication {
         if self.failover.is_some() {
             return Err(CommandError::line("ERR REPLICAOF not allowed while failing over."));
         }
-        let change = match primary {
-            Some((host, port)) if self.follows(&host, port) => {
+        let change = match primary.map(|(host, port)| Address { host, port }) {
+            Some(primary) if self.follows(&primary) => {
                 reply.simple("OK Already connected to specified master");
                 if let Some(primary_link) = self.upstream.link_mut() {
                     primary_link.accept_any_dataset(engine.data.now.mono);
                 }
                 return Ok(());
             }
-            Some((host, port)) => RoleChange::Follow { host, port },
+            Some(primary) => RoleChange::Follow(primary),
             None => RoleChange::Promote,
         };
         self.role_change = Some(change);
@@ -336,8 +335,8 @@ impl Replication {
     /// The role that the cluster has assigned. It takes effect at the end of the request.
     pub fn set_cluster_role(&mut self, role: AssignedRole) {
         self.role_change = match role {
-            AssignedRole::Replica(Address { host, port }) if self.follows(&host, port) => return,
-            AssignedRole::Replica(Address { host, port }) => Some(RoleChange::Follow { host, port }),
+            AssignedRole::Replica(primary) if self.follows(&primary) => return,
+            AssignedRole::Replica(primary) => Some(RoleChange::Follow(primary)),
             AssignedRole::Primary => Some(RoleChange::Promote),
             AssignedRole::EmptyPrimary => Some(RoleChange::StartEmpty),
         };
@@ -351,9 +350,9 @@ impl Replication {
     pub fn change_role(&mut self, engine: &mut Engine, persistence: &mut Persistence, effects: &mut Effects) {
         match self.role_change.take() {
             None => return,
-            Some(RoleChange::Follow { host, port }) => {
+            Some(RoleChange::Follow(primary)) => {
                 effects.probe(if self.is_following() { Probe::Retargeted } else { Probe::Demoted });
-                self.follow(engine, effects, host, port, FollowReason::Ordered);
+                self.follow(engine, effects, primary, FollowReason::Ordered);
             }
             Some(RoleChange::ResumePrimary) => {
                 self.disconnect_primary(engine, effects);
@@ -380,22 +379,15 @@ impl Replication {
         self.primary.reset_replication_id(own);
     }
 
-    fn follow(
-        &mut self,
-        engine: &mut Engine,
-        effects: &mut Effects,
-        host: String,
-        port: u16,
-        intent: FollowReason,
-    ) {
+    fn follow(&mut self, engine: &mut Engine, effects: &mut Effects, primary: Address, intent: FollowReason) {
         let keeps_history = self.upstream.is_none() && engine.config.replica_read_only;
         self.prepare_to_follow(engine, effects);
         // In a cluster or a group, the configuration does not say which primary this node follows.
         if !engine.config.cluster_enabled && engine.config.group_members.is_empty() {
-            engine.set_replicaof(Some((host.clone(), port)));
+            engine.set_replicaof(Some((primary.host.clone(), primary.port)));
         }
         let position = self.primary.position();
-        let mut primary_link = PrimaryLink::begin(engine, host, port, position, self.stream_db, intent);
+        let mut primary_link = PrimaryLink::begin(engine, primary, position, self.stream_db, intent);
         primary_link.was_primary = keeps_history;
         self.upstream = Upstream::Link(Box::new(primary_link));
         self.apply_role(engine, effects);
@@ -482,13 +474,14 @@ impl Replication {
     }
 
     /// Whether this server follows that primary already, or is about to.
-    fn follows(&self, host: &str, port: u16) -> bool {
+    fn follows(&self, primary: &Address) -> bool {
         match &self.role_change {
-            Some(RoleChange::Follow { host: next_host, port: next_port }) => {
-                next_host == host && *next_port == port
-            }
+            Some(RoleChange::Follow(next)) => next == primary,
             Some(RoleChange::Promote | RoleChange::StartEmpty | RoleChange::ResumePrimary) => false,
-            None => self.upstream.link().is_some_and(|primary_link| primary_link.is_link_to(host, port)),
+            None => self
+                .upstream
+                .link()
+                .is_some_and(|link| link.primary_address() == (&primary.host, primary.port)),
         }
     }
 }

@@ -4,6 +4,7 @@
 
 use std::collections::BTreeSet;
 
+use squall_base::Address;
 use squall_clock::{Mono, Nanos};
 use squall_commands::config::Config;
 use squall_commands::{Engine, LogLevel};
@@ -111,8 +112,7 @@ pub(super) enum FollowReason {
 impl PrimaryLink {
     pub fn begin(
         engine: &mut Engine,
-        host: String,
-        port: u16,
+        Address { host, port }: Address,
         position: Option<Position>,
         db: usize,
         intent: FollowReason,
@@ -158,10 +158,6 @@ impl PrimaryLink {
     pub fn primary_address(&self) -> (&str, u16) {
         let options = self.replica.options();
         (&options.host, options.port)
-    }
-
-    pub fn is_link_to(&self, host: &str, port: u16) -> bool {
-        self.primary_address() == (host, port)
     }
 
     pub fn is_streaming(&self) -> bool {

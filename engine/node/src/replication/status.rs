@@ -254,12 +254,8 @@ impl Replication {
 
 /// The lines about synchronisations in INFO's `stats` section.
 pub(crate) fn info_of_synchronisations(engine: &Engine, text: &mut String) {
-    let stats = &engine.stats;
-    let counts = [
-        ("sync_full", stats.sync_full),
-        ("sync_partial_ok", stats.sync_partial_ok),
-        ("sync_partial_err", stats.sync_partial_err),
-    ];
     let mut fields = InfoFields(text);
-    counts.into_iter().for_each(|(name, count)| fields.add(name, count));
+    fields.add("sync_full", engine.stats.sync_full);
+    fields.add("sync_partial_ok", engine.stats.sync_partial_ok);
+    fields.add("sync_partial_err", engine.stats.sync_partial_err);
 }

@@ -20,8 +20,8 @@ use squall_site::{Action, Connection, Exchange, Ledger, Message, Options, Record
 
 pub(crate) use self::full_sync::FullSync;
 use self::links::SiteLinks;
-pub(crate) use self::requests::Answer;
 use self::requests::Requests;
+pub(crate) use self::requests::reply_lines;
 pub(crate) use self::safety::Reach;
 use self::safety::Safety;
 use crate::effect::{Effects, LinkId};
@@ -90,8 +90,7 @@ impl SitePrimary {
         primary
     }
 
-    /// Returns the clients that wait for an answer.
-    pub fn end(mut self, engine: &mut Engine, effects: &mut Effects) -> Vec<ClientId> {
+    pub fn end(mut self, engine: &mut Engine, effects: &mut Effects) {
         if let Some(full_sync) = self.full_sync.take() {
             full_sync.abort(engine);
         }
@@ -99,7 +98,7 @@ impl SitePrimary {
         if let Some(site) = &mut engine.data.site {
             (site.writer, site.refusal) = (None, None);
         }
-        self.requests.into_clients()
+        self.requests.abort(engine, effects);
     }
 
     /// Frees the snapshot cursor. The other site asks again.

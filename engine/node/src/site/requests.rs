@@ -4,15 +4,13 @@ use std::collections::BTreeMap;
 
 use squall_clock::{Mono, Nanos};
 use squall_commands::{ClientId, Engine};
+use squall_resp::Reply;
 use squall_site::{Comparison, Connection, Exchange, Message, Seen};
+
+use crate::effect::Effects;
 
 const CHECK_TIMEOUT: Nanos = Nanos::from_secs(60);
 const KEYS_SHOWN_MAX: usize = 100;
-
-pub(crate) enum Answer {
-    Sites(usize),
-    Lines(Vec<String>),
-}
 
 #[derive(Default)]
 pub(crate) struct Requests {
@@ -58,8 +56,11 @@ impl Requests {
         self.checks.remove(&client);
     }
 
-    pub fn into_clients(self) -> Vec<ClientId> {
-        self.waits.into_keys().chain(self.checks.into_keys()).collect()
+    pub fn abort(self, engine: &mut Engine, effects: &mut Effects) {
+        let error = "UNBLOCKED This server's part in its site has changed";
+        for client in self.waits.into_keys().chain(self.checks.into_keys()) {
+            effects.answer(engine, client, |reply| reply.error(error));
+        }
     }
 
     pub fn receive(&mut self, engine: &Engine, site: String, message: Message) {
@@ -106,21 +107,26 @@ impl Requests {
         messages
     }
 
-    pub fn take_answers(&mut self, exchange: &Exchange, now: Mono) -> Vec<(ClientId, Answer)> {
-        if self.waits.is_empty() && self.checks.is_empty() {
-            return Vec::new();
-        }
+    /// Answers the requests that are complete or overdue.
+    pub fn answer(&mut self, engine: &mut Engine, effects: &mut Effects, exchange: &Exchange) {
+        let now = engine.data.now.mono;
         let waits = self.waits.extract_if(.., |_, wait| {
             exchange.sites_with(&wait.seen) >= wait.sites || wait.deadline.is_some_and(|at| at <= now)
         });
+        for (client, wait) in waits {
+            effects.answer(engine, client, |reply| reply.integer(exchange.sites_with(&wait.seen) as i64));
+        }
         let checks = self.checks.extract_if(.., |_, check| check.awaited.is_empty() || check.deadline <= now);
-        let waits = waits.map(|(client, wait)| (client, Answer::Sites(exchange.sites_with(&wait.seen))));
-        waits
-            .chain(checks.map(|(client, check)| {
-                (client, Answer::Lines(check.lines.into_values().flatten().collect()))
-            }))
-            .collect()
+        for (client, check) in checks {
+            let lines: Vec<String> = check.lines.into_values().flatten().collect();
+            effects.answer(engine, client, |reply| reply_lines(reply, &lines));
+        }
     }
+}
+
+pub(crate) fn reply_lines(reply: &mut Reply<'_>, lines: &[String]) {
+    reply.array(lines.len());
+    lines.iter().for_each(|line| reply.simple(line));
 }
 
 fn describe(engine: &Engine, site: &str, comparison: &Comparison) -> Vec<String> {

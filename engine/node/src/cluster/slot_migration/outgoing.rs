@@ -79,13 +79,14 @@ impl SlotMigrator {
     /// Copies some keys to each target, and reports the targets that have nearly everything.
     pub fn copy_slice(&mut self, cx: &mut Context<'_>) {
         for (id, outgoing) in &mut self.outgoing {
-            outgoing.copy(cx.engine, cx.effects);
+            let has_room = cx.effects.links.waiting_bytes(*id) < WAITING_BYTES_MAX;
+            if let Some(copier) = outgoing.copier.as_mut().filter(|_| has_room) {
+                copier.copy(cx.engine, &mut outgoing.commands);
+            }
+            outgoing.pack(cx.effects);
             cx.effects.push(Effect::WakeLink(*id));
             let is_done = outgoing.copier.as_ref().is_some_and(Copier::is_done);
-            if is_done
-                && !outgoing.reported
-                && outgoing.is_below_handoff_limit(cx.effects.links.waiting_bytes(*id))
-            {
+            if is_done && outgoing.is_report_due(cx.effects.links.waiting_bytes(*id)) {
                 outgoing.reported = true;
                 cx.cluster.migration_copied(outgoing.link, cx.now);
             }
@@ -118,19 +119,17 @@ impl SlotMigrator {
             rest = &rest[consumed..];
         }
         self.bridges.values_mut().for_each(|bridge| bridge.forward(engine, &writes));
-        for outgoing in self.outgoing.values_mut() {
+        let mut slow = Vec::new();
+        for (id, outgoing) in &mut self.outgoing {
             if let Some(copier) = &mut outgoing.copier {
                 copier.forward(engine, &writes, &mut outgoing.commands);
             }
-        }
-        engine.data.journal.trim();
-        let mut slow = Vec::new();
-        for (id, outgoing) in &mut self.outgoing {
             outgoing.pack(cx.effects);
             if cx.effects.links.waiting_bytes(*id) > CHANGES_BYTES_MAX {
                 slow.push(*id);
             }
         }
+        engine.data.journal.trim();
         if flushed {
             cx.cluster.dataset_replaced(cx.now);
         }
@@ -142,13 +141,13 @@ impl Outgoing {
     /// `waiting_bytes`: what waits to be sent.
     pub fn has_work(&self, waiting_bytes: usize) -> bool {
         let may_copy = waiting_bytes < WAITING_BYTES_MAX;
-        self.copier.as_ref().is_some_and(|copier| {
-            !copier.is_done() && may_copy || !self.reported && self.is_below_handoff_limit(waiting_bytes)
-        })
+        self.copier
+            .as_ref()
+            .is_some_and(|copier| !copier.is_done() && may_copy || self.is_report_due(waiting_bytes))
     }
 
-    fn is_below_handoff_limit(&self, waiting_bytes: usize) -> bool {
-        waiting_bytes <= self.rest_bytes_max
+    fn is_report_due(&self, waiting_bytes: usize) -> bool {
+        !self.reported && waiting_bytes <= self.rest_bytes_max
     }
 
     pub fn send_message(&mut self, message: &MigrationMessage, effects: &mut Effects) {
@@ -166,14 +165,6 @@ impl Outgoing {
             self.peer.command(effects, args.into_iter());
             self.commands.clear();
         }
-    }
-
-    fn copy(&mut self, engine: &Engine, effects: &mut Effects) {
-        let Some(copier) = &mut self.copier else { return };
-        if effects.links.waiting_bytes(self.peer.id) < WAITING_BYTES_MAX {
-            copier.copy(engine, &mut self.commands);
-        }
-        self.pack(effects);
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::io::ErrorKind;
 
-use bytes::{Bytes, BytesMut};
+use bytes::BytesMut;
 use squall_cluster::{BusLink, CloseReason, Cluster};
 use squall_commands::Engine;
 
@@ -26,13 +26,6 @@ impl Subsystems {
         if !self.with_bus_link(engine, link, |cluster, engine| cluster.data(link, input, engine.data.now)) {
             input.clear();
         }
-    }
-
-    /// PUBLISH and SPUBLISH: subscribers at other nodes get the message, too.
-    pub fn publish_over_bus(&mut self, engine: &mut Engine, sharded: bool, channel: &[u8], message: &[u8]) {
-        self.tell_cluster(engine, |cluster, now| {
-            cluster.publish(sharded, Bytes::copy_from_slice(channel), Bytes::copy_from_slice(message), now);
-        });
     }
 
     /// False if the bus has no such link any more.

@@ -19,7 +19,7 @@ use squall_commands::config::ConfigSaveBehavior;
 use squall_commands::{Engine, Role};
 
 use crate::cluster::{ClusterPart, ClusterState, options};
-use crate::effect::{DiskDone, Effect};
+use crate::effect::DiskDone;
 use crate::node::turn::Subsystems;
 use crate::state_file::FileOutcome;
 
@@ -31,15 +31,8 @@ impl Subsystems {
         leads && me.is_some_and(|me| me.is_primary() && !me.slots.is_empty())
     }
 
-    /// Asks a replica to take over from this primary.
-    pub fn start_failover(&mut self, engine: &mut Engine) {
-        self.tell_cluster(engine, |cluster, now| {
-            cluster.start_failover(now);
-        });
-    }
-
     /// Tells the protocol what has happened, and carries out what it decides.
-    pub(super) fn tell_cluster(&mut self, engine: &mut Engine, tell: impl FnOnce(&mut Cluster, Now)) {
+    pub fn tell_cluster(&mut self, engine: &mut Engine, tell: impl FnOnce(&mut Cluster, Now)) {
         if let Some(state) = self.cluster_state.running_mut() {
             tell(&mut state.cluster, engine.data.now);
             self.poll_cluster(engine);
@@ -118,27 +111,25 @@ impl Subsystems {
             return;
         }
         match file.advance(&mut self.effects, done) {
-            FileOutcome::InProgress => {}
-            FileOutcome::Read(text) => self.start_cluster_protocol(engine, text.as_deref()),
-            FileOutcome::Unreadable(reason) => {
+            None => {}
+            Some(FileOutcome::Read(text)) => self.start_cluster_protocol(engine, text.as_deref()),
+            Some(FileOutcome::Unreadable(reason)) => {
                 let path = &engine.config.cluster_config_file;
-                self.effects.warning(format!("Can't use the cluster configuration {path}: {reason}"));
-                self.effects.push(Effect::Exit { status: 1 });
+                self.effects.fatal(format!("Can't use the cluster configuration {path}: {reason}"));
             }
-            FileOutcome::Written(generation) => {
+            Some(FileOutcome::Written(generation)) => {
                 if let Some(state) = self.cluster_state.running_mut() {
                     state.cluster.persisted(generation, engine.data.now);
                 }
                 self.cluster_state.answer_saved(engine, &mut self.effects, generation);
             }
-            FileOutcome::NotWritten(generation, reason) => {
+            Some(FileOutcome::NotWritten(generation, reason)) => {
                 if let Some(state) = self.cluster_state.running_mut() {
                     state.cluster.persist_failed(generation, &reason, engine.data.now);
                 }
                 if engine.config.cluster_config_save_behavior == ConfigSaveBehavior::Sync {
                     let path = &engine.config.cluster_config_file;
-                    self.effects.warning(format!("Can't save the cluster configuration {path}: {reason}"));
-                    self.effects.push(Effect::Exit { status: 1 });
+                    self.effects.fatal(format!("Can't save the cluster configuration {path}: {reason}"));
                 }
             }
         }
@@ -176,10 +167,9 @@ impl Subsystems {
             }
             Err(error) => {
                 let path = &engine.config.cluster_config_file;
-                self.effects.warning(format!(
+                self.effects.fatal(format!(
                     "Unrecoverable error: corrupted cluster config file {path}: {error}. It is left as it is."
                 ));
-                self.effects.push(Effect::Exit { status: 1 });
             }
         }
     }
@@ -193,11 +183,5 @@ impl Subsystems {
         self.cluster_state.reconcile_slots(engine, &mut self.effects);
         self.report_dataset(engine);
         self.poll_cluster(engine);
-    }
-
-    /// A `cluster-*` parameter has changed.
-    pub fn cluster_config_changed(&mut self, engine: &mut Engine) {
-        let options = options::options(&engine.config);
-        self.tell_cluster(engine, |cluster, now| cluster.set_options(options, now));
     }
 }

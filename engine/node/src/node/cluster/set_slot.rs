@@ -55,11 +55,6 @@ impl Subsystems {
         Ok(())
     }
 
-    /// This replica has loaded its primary's dataset, and has missed the SETSLOTs of the stream before it.
-    pub fn forget_open_slots(&mut self, engine: &mut Engine) {
-        self.tell_cluster(engine, |cluster, now| cluster.clear_open_slots(now));
-    }
-
     /// Applies the requests that the replicas have acknowledged, and refuses those whose time is over.
     pub(super) fn advance_set_slot(&mut self, engine: &mut Engine) {
         self.inform_new_replicas(engine);
@@ -70,7 +65,7 @@ impl Subsystems {
             } else if self.is_acknowledged(&order) {
                 self.apply_set_slot(engine, &order);
             } else if engine.data.now.mono >= order.until {
-                self.refuse_set_slot(engine, &order);
+                self.refuse_set_slot(engine, &order, "NOREPLICAS Not enough good replicas to write.");
             } else if let Some(cluster_state) = self.cluster_state.running_mut() {
                 cluster_state.set_slot.waiting.push(order);
             }
@@ -89,29 +84,19 @@ impl Subsystems {
         let has_keys = engine.data.keys_in_slot(order.slot) > 0;
         let done = cluster_state.cluster.set_slot(order.slot, order.step, has_keys, engine.data.now);
         match (done, cluster_state.cluster.pending_save()) {
-            (Err(error), _) => {
-                self.revert_on_replicas(engine, order.slot);
-                self.effects.answer(engine, order.client, |reply| reply.error(&error));
-            }
+            (Err(error), _) => self.refuse_set_slot(engine, order, &error),
             (Ok(()), Some(generation)) => cluster_state.waiting_for_save.push((generation, order.client)),
             (Ok(()), None) => self.effects.answer(engine, order.client, |reply| reply.ok()),
         }
         self.poll_cluster(engine);
     }
 
-    fn refuse_set_slot(&mut self, engine: &mut Engine, order: &WaitingRequest) {
-        self.revert_on_replicas(engine, order.slot);
-        self.effects.answer(engine, order.client, |reply| {
-            reply.error("NOREPLICAS Not enough good replicas to write.");
-        });
-    }
-
-    /// Tells the replicas that the slot stays as it is.
-    fn revert_on_replicas(&mut self, engine: &mut Engine, slot: Slot) {
+    /// Tells the replicas that the slot stays as it is, and the client why.
+    fn refuse_set_slot(&mut self, engine: &mut Engine, order: &WaitingRequest, error: &str) {
         if let Some(cluster) = self.cluster_state.protocol().filter(|cluster| cluster.myself().is_primary()) {
-            let step = cluster.slot_transfer(slot);
-            self.send_to_replicas(engine, slot, step);
+            self.send_to_replicas(engine, order.slot, cluster.slot_transfer(order.slot));
         }
+        self.effects.answer(engine, order.client, |reply| reply.error(error));
     }
 
     /// A replica that connects later learns which slots are open, and which changes wait.
@@ -145,16 +130,13 @@ impl Subsystems {
         if engine.data.role != Role::Primary {
             return;
         }
-        let (word, node) = match step {
-            SetSlot::Stable => ("STABLE", None),
-            SetSlot::Migrating(node) => ("MIGRATING", Some(node)),
-            SetSlot::Importing(node) => ("IMPORTING", Some(node)),
-            SetSlot::Owner(node) => ("NODE", Some(node)),
+        let command = match step {
+            SetSlot::Stable => format!("CLUSTER SETSLOT {slot} STABLE"),
+            SetSlot::Migrating(node) => format!("CLUSTER SETSLOT {slot} MIGRATING {node}"),
+            SetSlot::Importing(node) => format!("CLUSTER SETSLOT {slot} IMPORTING {node}"),
+            SetSlot::Owner(node) => format!("CLUSTER SETSLOT {slot} NODE {node}"),
         };
-        let (slot, node) = (slot.to_string(), node.map(|node| node.to_string()));
-        let words = ["CLUSTER", "SETSLOT", &slot, word].into_iter().chain(node.as_deref());
-        let words: Vec<&[u8]> = words.map(str::as_bytes).collect();
-        engine.propagate_own_command(&words);
+        engine.propagate_own_command(&command.split(' ').map(str::as_bytes).collect::<Vec<_>>());
         self.flush_writes(engine, None);
         self.replication.ask_replicas();
     }

@@ -606,7 +606,7 @@ impl FileNames {
     }
 
     fn replace_manifest(&self, owner: DiskOwner, manifest: &Manifest, effects: &mut Effects) -> AtomicWrite {
-        AtomicWrite::begin(effects, owner, DiskQueue::Meta, self.manifest(), manifest.render())
+        AtomicWrite::begin(effects, owner, self.manifest(), manifest.render())
     }
 }
 

@@ -22,8 +22,7 @@ use super::scanner::{Damage, DamageKind};
 use super::{AppendLog, FileNames, LogFile, Sizes};
 use crate::atomic_file::{AtomicWrite, FileRead};
 use crate::effect::{
-    DiskDone, DiskError, DiskOp, DiskOwner, DiskQueue, DiskResult, DiskTicket, Effect, Effects, FileId,
-    OpenFor,
+    DiskDone, DiskError, DiskOp, DiskOwner, DiskQueue, DiskResult, DiskTicket, Effects, FileId, OpenFor,
 };
 use crate::persistence::load::NOTE_PERIOD;
 use crate::probes::Probe;
@@ -614,10 +613,9 @@ impl LogLoad {
     }
 
     fn fail(&self, effects: &mut Effects, path: &str, what: &str) -> Option<LogLoaded> {
-        effects.warning(format!(
+        effects.fatal(format!(
             "Can't load the append-only file: {path}: {what}. The files are left as they are. Exiting."
         ));
-        effects.push(Effect::Exit { status: 1 });
         Some(LogLoaded::Failed)
     }
 }
