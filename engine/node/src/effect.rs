@@ -300,6 +300,19 @@ impl Effects {
         self.extend(engine.complete(requester.into(), write).map(Effect::WakeClient));
     }
 
+    /// Answers with OK, or with ERR and the reason.
+    pub fn answer_with(
+        &mut self,
+        engine: &mut Engine,
+        client: impl Into<ReplyTicket>,
+        result: Result<(), String>,
+    ) {
+        self.answer(engine, client, |reply| match result {
+            Ok(()) => reply.ok(),
+            Err(reason) => reply.error(&format!("ERR {reason}")),
+        });
+    }
+
     /// The driver offers the input again that it has buffered for clients.
     pub fn wake_all_clients(&mut self, engine: &Engine) {
         for id in engine.clients.ids() {
@@ -323,6 +336,12 @@ impl Effects {
 
     pub fn warning(&mut self, message: impl Into<String>) {
         self.log(LogLevel::Warning, message);
+    }
+
+    /// Logs why the server cannot go on, and ends the process.
+    pub fn fatal(&mut self, message: impl Into<String>) {
+        self.warning(message);
+        self.push(Effect::Exit { status: 1 });
     }
 
     /// Asks for one disk operation. Its ticket comes back in `DiskDone`.
