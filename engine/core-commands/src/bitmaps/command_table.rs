@@ -2,7 +2,7 @@
 
 use squall_dataset::sites::{Merging, Part, Sending};
 use squall_dataset::table::{
-    Argument, BeginSearch, Category, Command, FindKeys, Flag, Group, KeyFlag, KeySpec,
+    Argument, BeginSearch, Category, Command, DataHandler, FindKeys, Flag, Group, KeyFlag, KeySpec,
 };
 
 use super::bit::*;
@@ -24,18 +24,22 @@ const OVERFLOW: &[Argument] = &[
     Argument::pure_token("fail", "FAIL"),
 ];
 
+const KEY: Argument = Argument::key("key", 0);
+
+const fn bitmap(name: &'static str, arity: i32, handler: DataHandler) -> Command {
+    Command::on_data(name, arity, handler).group(Group::Bitmap).acl(&[Category::Bitmap])
+}
+
 pub const COMMANDS: &[Command] = &[
-    Command::on_data("bitcount", -2, bitcount)
-        .group(Group::Bitmap)
+    bitmap("bitcount", -2, bitcount)
         .flags(&[Flag::ReadOnly])
         .keys(READ)
-        .acl(&[Category::Bitmap])
         .since("2.6.0")
         .complexity("O(N)")
         .summary("Returns the number of bits that are set in a string.")
         .history(&[("7.0.0", "BYTE and BIT.")])
         .arguments(&[
-            Argument::key("key", 0),
+            KEY,
             Argument::block(
                 "range",
                 &[
@@ -46,18 +50,16 @@ pub const COMMANDS: &[Command] = &[
             )
             .optional(),
         ]),
-    Command::on_data("bitfield", -2, bitfield)
+    bitmap("bitfield", -2, bitfield)
         .sending(Sending::Within(Part::Value(Merging::Newest)))
-        .group(Group::Bitmap)
         .flags(&[Flag::DenyOom, Flag::Write])
         .keys(&[KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Access, KeyFlag::Update, KeyFlag::VariableFlags])])
         .key_finder(find_bitfield_keys)
-        .acl(&[Category::Bitmap])
         .since("3.2.0")
         .complexity("O(1) for each operation")
         .summary("Reads, sets and increments integers of any width in a string.")
         .arguments(&[
-            Argument::key("key", 0),
+            KEY,
             Argument::one_of(
                 "operation",
                 &[
@@ -96,17 +98,14 @@ pub const COMMANDS: &[Command] = &[
             .optional()
             .multiple(),
         ]),
-    Command::on_data("bitfield_ro", -2, bitfield_ro)
-        .group(Group::Bitmap)
+    bitmap("bitfield_ro", -2, bitfield_ro)
         .flags(&[Flag::Fast, Flag::ReadOnly])
         .keys(READ)
-        .acl(&[Category::Bitmap])
         .since("6.0.0")
         .complexity("O(1) for each operation")
         .summary("Reads integers of any width in a string.")
-        .arguments(&[Argument::key("key", 0), GET.optional().multiple_token()]),
-    Command::on_data("bitop", -4, bitop)
-        .group(Group::Bitmap)
+        .arguments(&[KEY, GET.optional().multiple_token()]),
+    bitmap("bitop", -4, bitop)
         .flags(&[Flag::DenyOom, Flag::Write])
         .keys(&[
             KeySpec::one(2, &[KeyFlag::Ow, KeyFlag::Update]),
@@ -116,7 +115,6 @@ pub const COMMANDS: &[Command] = &[
                 &[KeyFlag::Ro, KeyFlag::Access],
             ),
         ])
-        .acl(&[Category::Bitmap])
         .since("2.6.0")
         .complexity("O(N)")
         .summary("Performs bitwise operations on strings, and stores the result.")
@@ -138,17 +136,15 @@ pub const COMMANDS: &[Command] = &[
             Argument::key("destkey", 0),
             Argument::key("key", 1).multiple(),
         ]),
-    Command::on_data("bitpos", -3, bitpos)
-        .group(Group::Bitmap)
+    bitmap("bitpos", -3, bitpos)
         .flags(&[Flag::ReadOnly])
         .keys(READ)
-        .acl(&[Category::Bitmap])
         .since("2.8.7")
         .complexity("O(N)")
         .summary("Returns the position of the first bit that is set or clear.")
         .history(&[("7.0.0", "BYTE and BIT.")])
         .arguments(&[
-            Argument::key("key", 0),
+            KEY,
             Argument::integer("bit"),
             Argument::block(
                 "range",
@@ -163,23 +159,19 @@ pub const COMMANDS: &[Command] = &[
             )
             .optional(),
         ]),
-    Command::on_data("getbit", 3, getbit)
-        .group(Group::Bitmap)
+    bitmap("getbit", 3, getbit)
         .flags(&[Flag::Fast, Flag::ReadOnly])
         .keys(READ)
-        .acl(&[Category::Bitmap])
         .since("2.2.0")
         .complexity("O(1)")
         .summary("Returns a bit of a string.")
-        .arguments(&[Argument::key("key", 0), Argument::integer("offset")]),
-    Command::on_data("setbit", 4, setbit)
+        .arguments(&[KEY, Argument::integer("offset")]),
+    bitmap("setbit", 4, setbit)
         .sending(Sending::Within(Part::Bit))
-        .group(Group::Bitmap)
         .flags(&[Flag::DenyOom, Flag::Write])
         .keys(&[KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Access, KeyFlag::Update])])
-        .acl(&[Category::Bitmap])
         .since("2.2.0")
         .complexity("O(1)")
         .summary("Sets or clears a bit of a string.")
-        .arguments(&[Argument::key("key", 0), Argument::integer("offset"), Argument::integer("value")]),
+        .arguments(&[KEY, Argument::integer("offset"), Argument::integer("value")]),
 ];

@@ -1,6 +1,6 @@
 //! The commands of the list family, as data. Arity, flags, key positions and tips equal those of Redis.
 
-use squall_dataset::table::{Argument, Category, Command, Flag, Group, KeyFlag, KeySpec};
+use squall_dataset::table::{Argument, Category, Command, DataHandler, Flag, Group, KeyFlag, KeySpec};
 
 use super::list_move::*;
 use super::move_many::*;
@@ -8,6 +8,7 @@ use super::position::*;
 use super::push_pop::*;
 use super::range::*;
 
+const READ: &[KeySpec] = &[KeySpec::one(1, &[KeyFlag::Ro, KeyFlag::Access])];
 const ENDS: &[Argument] = &[Argument::pure_token("left", "LEFT"), Argument::pure_token("right", "RIGHT")];
 
 /// How many elements LMOVEM and BLMOVEM move, and in which order.
@@ -26,26 +27,28 @@ pub(crate) const HOW_MANY: Argument = Argument::block(
 )
 .optional();
 
+const KEY: Argument = Argument::key("key", 0);
+
+const fn list(name: &'static str, arity: i32, handler: DataHandler) -> Command {
+    Command::on_data(name, arity, handler).group(Group::List).acl(&[Category::List])
+}
+
 pub const COMMANDS: &[Command] = &[
-    Command::on_data("lindex", 3, lindex)
-        .group(Group::List)
+    list("lindex", 3, lindex)
         .flags(&[Flag::ReadOnly])
-        .keys(&[KeySpec::one(1, &[KeyFlag::Ro, KeyFlag::Access])])
-        .acl(&[Category::List])
+        .keys(READ)
         .since("1.0.0")
         .complexity("O(N) with N the blocks between the element and the nearer end")
         .summary("Returns the element at an index.")
-        .arguments(&[Argument::key("key", 0), Argument::integer("index")]),
-    Command::on_data("linsert", 5, linsert)
-        .group(Group::List)
+        .arguments(&[KEY, Argument::integer("index")]),
+    list("linsert", 5, linsert)
         .flags(&[Flag::DenyOom, Flag::Write])
         .keys(&[KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Insert])])
-        .acl(&[Category::List])
         .since("2.2.0")
         .complexity("O(N) with N the elements before the pivot")
         .summary("Inserts an element before or after another.")
         .arguments(&[
-            Argument::key("key", 0),
+            KEY,
             Argument::one_of(
                 "where",
                 &[Argument::pure_token("before", "BEFORE"), Argument::pure_token("after", "AFTER")],
@@ -53,23 +56,19 @@ pub const COMMANDS: &[Command] = &[
             Argument::string("pivot"),
             Argument::string("element"),
         ]),
-    Command::on_data("llen", 2, llen)
-        .group(Group::List)
+    list("llen", 2, llen)
         .flags(&[Flag::Fast, Flag::ReadOnly])
         .keys(&[KeySpec::one(1, &[KeyFlag::Ro])])
-        .acl(&[Category::List])
         .since("1.0.0")
         .complexity("O(1)")
         .summary("Returns the length of a list.")
-        .arguments(&[Argument::key("key", 0)]),
-    Command::on_data("lmove", 5, lmove)
-        .group(Group::List)
+        .arguments(&[KEY]),
+    list("lmove", 5, lmove)
         .flags(&[Flag::DenyOom, Flag::Write])
         .keys(&[
             KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Access, KeyFlag::Delete]),
             KeySpec::one(2, &[KeyFlag::Rw, KeyFlag::Insert]),
         ])
-        .acl(&[Category::List])
         .since("6.2.0")
         .complexity("O(1)")
         .summary("Moves an element from one list to another.")
@@ -85,14 +84,12 @@ pub const COMMANDS: &[Command] = &[
                 &[Argument::pure_token("left", "LEFT"), Argument::pure_token("right", "RIGHT")],
             ),
         ]),
-    Command::on_data("lmovem", -5, lmovem)
-        .group(Group::List)
+    list("lmovem", -5, lmovem)
         .flags(&[Flag::DenyOom, Flag::Write])
         .keys(&[
             KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Access, KeyFlag::Delete]),
             KeySpec::one(2, &[KeyFlag::Rw, KeyFlag::Insert]),
         ])
-        .acl(&[Category::List])
         .since("8.10.0")
         .complexity("O(N) with N the elements moved")
         .summary("Moves several elements from one list to another.")
@@ -103,139 +100,113 @@ pub const COMMANDS: &[Command] = &[
             Argument::one_of("whereto", ENDS),
             HOW_MANY,
         ]),
-    Command::on_data("lmpop", -4, lmpop)
-        .group(Group::List)
+    list("lmpop", -4, lmpop)
         .flags(&[Flag::MovableKeys, Flag::Write])
         .keys(&[KeySpec::keynum(1, &[KeyFlag::Rw, KeyFlag::Access, KeyFlag::Delete])])
-        .acl(&[Category::List])
         .since("7.0.0")
         .complexity("O(N+M) with N the keys given and M the elements returned")
         .summary("Removes and returns elements of the first list that is not empty.")
         .arguments(&[
             Argument::integer("numkeys"),
-            Argument::key("key", 0).multiple(),
+            KEY.multiple(),
             Argument::one_of(
                 "where",
                 &[Argument::pure_token("left", "LEFT"), Argument::pure_token("right", "RIGHT")],
             ),
             Argument::integer("count").token("COUNT").optional(),
         ]),
-    Command::on_data("lpop", -2, lpop)
-        .group(Group::List)
+    list("lpop", -2, lpop)
         .flags(&[Flag::Fast, Flag::Write])
         .keys(&[KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Access, KeyFlag::Delete])])
-        .acl(&[Category::List])
         .since("1.0.0")
         .complexity("O(N) with N the elements returned")
         .summary("Removes and returns the first elements of a list.")
-        .arguments(&[Argument::key("key", 0), Argument::integer("count").optional()]),
-    Command::on_data("lpos", -3, lpos)
-        .group(Group::List)
+        .arguments(&[KEY, Argument::integer("count").optional()]),
+    list("lpos", -3, lpos)
         .flags(&[Flag::ReadOnly])
-        .keys(&[KeySpec::one(1, &[KeyFlag::Ro, KeyFlag::Access])])
-        .acl(&[Category::List])
+        .keys(READ)
         .since("6.0.6")
         .complexity("O(N) with N the elements of the list")
         .summary("Returns the indexes of matching elements.")
         .arguments(&[
-            Argument::key("key", 0),
+            KEY,
             Argument::string("element"),
             Argument::integer("rank").token("RANK").optional(),
             Argument::integer("num-matches").token("COUNT").optional(),
             Argument::integer("len").token("MAXLEN").optional(),
         ]),
-    Command::on_data("lpush", -3, lpush)
-        .group(Group::List)
+    list("lpush", -3, lpush)
         .flags(&[Flag::DenyOom, Flag::Fast, Flag::Write])
         .keys(&[KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Insert])])
-        .acl(&[Category::List])
         .since("1.0.0")
         .complexity("O(N) with N the elements given")
         .summary("Prepends elements to a list, or creates it.")
-        .arguments(&[Argument::key("key", 0), Argument::string("element").multiple()]),
-    Command::on_data("lpushx", -3, lpushx)
-        .group(Group::List)
+        .arguments(&[KEY, Argument::string("element").multiple()]),
+    list("lpushx", -3, lpushx)
         .flags(&[Flag::DenyOom, Flag::Fast, Flag::Write])
         .keys(&[KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Insert])])
-        .acl(&[Category::List])
         .since("2.2.0")
         .complexity("O(N) with N the elements given")
         .summary("Prepends elements to a list that exists.")
-        .arguments(&[Argument::key("key", 0), Argument::string("element").multiple()]),
-    Command::on_data("lrange", 4, lrange)
-        .group(Group::List)
+        .arguments(&[KEY, Argument::string("element").multiple()]),
+    list("lrange", 4, lrange)
         .flags(&[Flag::ReadOnly])
-        .keys(&[KeySpec::one(1, &[KeyFlag::Ro, KeyFlag::Access])])
-        .acl(&[Category::List])
+        .keys(READ)
         .since("1.0.0")
         .complexity("O(S+N) with S the distance of the start from the nearer end and N the elements returned")
         .summary("Returns the elements in a range of indexes.")
-        .arguments(&[Argument::key("key", 0), Argument::integer("start"), Argument::integer("stop")]),
-    Command::on_data("lrem", 4, lrem)
-        .group(Group::List)
+        .arguments(&[KEY, Argument::integer("start"), Argument::integer("stop")]),
+    list("lrem", 4, lrem)
         .flags(&[Flag::Write])
         .keys(&[KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Delete])])
-        .acl(&[Category::List])
         .since("1.0.0")
         .complexity("O(N) with N the elements of the list")
         .summary("Removes matching elements.")
-        .arguments(&[Argument::key("key", 0), Argument::integer("count"), Argument::string("element")]),
-    Command::on_data("lset", 4, lset)
-        .group(Group::List)
+        .arguments(&[KEY, Argument::integer("count"), Argument::string("element")]),
+    list("lset", 4, lset)
         .flags(&[Flag::DenyOom, Flag::Write])
         .keys(&[KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Update])])
-        .acl(&[Category::List])
         .since("1.0.0")
         .complexity("O(N) with N the distance from the nearer end")
         .summary("Sets the element at an index.")
-        .arguments(&[Argument::key("key", 0), Argument::integer("index"), Argument::string("element")]),
-    Command::on_data("ltrim", 4, ltrim)
-        .group(Group::List)
+        .arguments(&[KEY, Argument::integer("index"), Argument::string("element")]),
+    list("ltrim", 4, ltrim)
         .flags(&[Flag::Write])
         .keys(&[KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Delete])])
-        .acl(&[Category::List])
         .since("1.0.0")
         .complexity("O(N) with N the elements removed")
         .summary("Removes the elements outside a range of indexes.")
-        .arguments(&[Argument::key("key", 0), Argument::integer("start"), Argument::integer("stop")]),
-    Command::on_data("rpop", -2, rpop)
-        .group(Group::List)
+        .arguments(&[KEY, Argument::integer("start"), Argument::integer("stop")]),
+    list("rpop", -2, rpop)
         .flags(&[Flag::Fast, Flag::Write])
         .keys(&[KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Access, KeyFlag::Delete])])
-        .acl(&[Category::List])
         .since("1.0.0")
         .complexity("O(N) with N the elements returned")
         .summary("Removes and returns the last elements of a list.")
-        .arguments(&[Argument::key("key", 0), Argument::integer("count").optional()]),
-    Command::on_data("rpoplpush", 3, rpoplpush)
-        .group(Group::List)
+        .arguments(&[KEY, Argument::integer("count").optional()]),
+    list("rpoplpush", 3, rpoplpush)
         .flags(&[Flag::DenyOom, Flag::Write])
         .keys(&[
             KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Access, KeyFlag::Delete]),
             KeySpec::one(2, &[KeyFlag::Rw, KeyFlag::Insert]),
         ])
-        .acl(&[Category::List])
         .deprecated("6.2.0", "`LMOVE` with the `RIGHT` and `LEFT` arguments")
         .since("1.2.0")
         .complexity("O(1)")
         .summary("Moves the last element of one list to the front of another.")
         .arguments(&[Argument::key("source", 0), Argument::key("destination", 1)]),
-    Command::on_data("rpush", -3, rpush)
-        .group(Group::List)
+    list("rpush", -3, rpush)
         .flags(&[Flag::DenyOom, Flag::Fast, Flag::Write])
         .keys(&[KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Insert])])
-        .acl(&[Category::List])
         .since("1.0.0")
         .complexity("O(N) with N the elements given")
         .summary("Appends elements to a list, or creates it.")
-        .arguments(&[Argument::key("key", 0), Argument::string("element").multiple()]),
-    Command::on_data("rpushx", -3, rpushx)
-        .group(Group::List)
+        .arguments(&[KEY, Argument::string("element").multiple()]),
+    list("rpushx", -3, rpushx)
         .flags(&[Flag::DenyOom, Flag::Fast, Flag::Write])
         .keys(&[KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Insert])])
-        .acl(&[Category::List])
         .since("2.2.0")
         .complexity("O(N) with N the elements given")
         .summary("Appends elements to a list that exists.")
-        .arguments(&[Argument::key("key", 0), Argument::string("element").multiple()]),
+        .arguments(&[KEY, Argument::string("element").multiple()]),
 ];

@@ -10,6 +10,7 @@ use super::random::*;
 use super::set_operations::*;
 use crate::element_expiry::*;
 
+const READ: &[KeySpec] = &[KeySpec::one(1, &[KeyFlag::Ro, KeyFlag::Access])];
 const KEY: Argument = Argument::key("key", 0);
 const MEMBERS: Argument =
     Argument::block("members", &[Argument::integer("nummembers"), Argument::string("member").multiple()])
@@ -40,137 +41,112 @@ const fn changing_expiry(name: &'static str, arity: i32, handler: DataHandler) -
 }
 
 const fn reading_expiry(name: &'static str, handler: DataHandler) -> Command {
-    const KEYS: &[KeySpec] = &[KeySpec::one(1, &[KeyFlag::Ro, KeyFlag::Access])];
+    const KEYS: &[KeySpec] = READ;
     on_expiry(name, -5, handler).flags(&[Flag::Fast, Flag::ReadOnly]).keys(KEYS)
 }
 
+const KEYS_AND_LIMIT: &[Argument] =
+    &[Argument::integer("numkeys"), KEY.multiple(), Argument::integer("limit").token("LIMIT").optional()];
+
+const fn set_command(name: &'static str, arity: i32, handler: DataHandler) -> Command {
+    Command::on_data(name, arity, handler).group(Group::Set).acl(&[Category::Set])
+}
+
 pub const COMMANDS: &[Command] = &[
-    Command::on_data("sadd", -3, sadd)
+    set_command("sadd", -3, sadd)
         .sending(Sending::Within(Part::Named))
-        .group(Group::Set)
         .flags(&[Flag::DenyOom, Flag::Fast, Flag::Write])
         .keys(&[KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Insert])])
-        .acl(&[Category::Set])
         .since("1.0.0")
         .complexity("O(N) with N the members given")
         .summary("Adds members to a set, or creates it.")
-        .arguments(&[Argument::key("key", 0), Argument::string("member").multiple()]),
-    Command::on_data("scard", 2, scard)
-        .group(Group::Set)
+        .arguments(&[KEY, Argument::string("member").multiple()]),
+    set_command("scard", 2, scard)
         .flags(&[Flag::Fast, Flag::ReadOnly])
         .keys(&[KeySpec::one(1, &[KeyFlag::Ro])])
-        .acl(&[Category::Set])
         .since("1.0.0")
         .complexity("O(1)")
         .summary("Returns the number of members.")
-        .arguments(&[Argument::key("key", 0)]),
-    Command::on_data("sdiff", -2, sdiff)
-        .group(Group::Set)
+        .arguments(&[KEY]),
+    set_command("sdiff", -2, sdiff)
         .flags(&[Flag::ReadOnly])
         .keys(&[KeySpec::rest(1, &[KeyFlag::Ro, KeyFlag::Access])])
-        .acl(&[Category::Set])
         .tips(&["nondeterministic_output_order"])
         .since("1.0.0")
         .complexity("O(N) with N the members of all sets")
         .summary("Returns the difference of sets.")
-        .arguments(&[Argument::key("key", 0).multiple()]),
-    Command::on_data("sdiffcard", -3, sdiffcard)
-        .group(Group::Set)
+        .arguments(&[KEY.multiple()]),
+    set_command("sdiffcard", -3, sdiffcard)
         .flags(&[Flag::MovableKeys, Flag::ReadOnly])
         .keys(&[KeySpec::keynum(1, &[KeyFlag::Ro, KeyFlag::Access])])
-        .acl(&[Category::Set])
         .since("8.10.0")
         .complexity("O(N*M) with N the members of the first set and M the sets")
         .summary("Returns the number of members in the difference of sets.")
-        .arguments(&[
-            Argument::integer("numkeys"),
-            Argument::key("key", 0).multiple(),
-            Argument::integer("limit").token("LIMIT").optional(),
-        ]),
-    Command::on_data("sdiffstore", -3, sdiffstore)
-        .group(Group::Set)
+        .arguments(KEYS_AND_LIMIT),
+    set_command("sdiffstore", -3, sdiffstore)
         .flags(&[Flag::DenyOom, Flag::Write])
         .keys(&[
             KeySpec::one(1, &[KeyFlag::Ow, KeyFlag::Update]),
             KeySpec::rest(2, &[KeyFlag::Ro, KeyFlag::Access]),
         ])
-        .acl(&[Category::Set])
         .since("1.0.0")
         .complexity("O(N) with N the members of all sets")
         .summary("Stores the difference of sets.")
         .arguments(&[Argument::key("destination", 0), Argument::key("key", 1).multiple()]),
-    Command::on_data("sinter", -2, sinter)
-        .group(Group::Set)
+    set_command("sinter", -2, sinter)
         .flags(&[Flag::ReadOnly])
         .keys(&[KeySpec::rest(1, &[KeyFlag::Ro, KeyFlag::Access])])
-        .acl(&[Category::Set])
         .tips(&["nondeterministic_output_order"])
         .since("1.0.0")
         .complexity("O(N*M) with N the members of the smallest set and M the sets")
         .summary("Returns the intersection of sets.")
-        .arguments(&[Argument::key("key", 0).multiple()]),
-    Command::on_data("sintercard", -3, sintercard)
-        .group(Group::Set)
+        .arguments(&[KEY.multiple()]),
+    set_command("sintercard", -3, sintercard)
         .flags(&[Flag::MovableKeys, Flag::ReadOnly])
         .keys(&[KeySpec::keynum(1, &[KeyFlag::Ro, KeyFlag::Access])])
-        .acl(&[Category::Set])
         .since("7.0.0")
         .complexity("O(N*M) with N the members of the smallest set and M the sets")
         .summary("Returns the number of members in the intersection of sets.")
-        .arguments(&[
-            Argument::integer("numkeys"),
-            Argument::key("key", 0).multiple(),
-            Argument::integer("limit").token("LIMIT").optional(),
-        ]),
-    Command::on_data("sinterstore", -3, sinterstore)
-        .group(Group::Set)
+        .arguments(KEYS_AND_LIMIT),
+    set_command("sinterstore", -3, sinterstore)
         .flags(&[Flag::DenyOom, Flag::Write])
         .keys(&[
             KeySpec::one(1, &[KeyFlag::Ow, KeyFlag::Update]),
             KeySpec::rest(2, &[KeyFlag::Ro, KeyFlag::Access]),
         ])
-        .acl(&[Category::Set])
         .since("1.0.0")
         .complexity("O(N*M) with N the members of the smallest set and M the sets")
         .summary("Stores the intersection of sets.")
         .arguments(&[Argument::key("destination", 0), Argument::key("key", 1).multiple()]),
-    Command::on_data("sismember", 3, sismember)
-        .group(Group::Set)
+    set_command("sismember", 3, sismember)
         .flags(&[Flag::Fast, Flag::ReadOnly])
         .keys(&[KeySpec::one(1, &[KeyFlag::Ro])])
-        .acl(&[Category::Set])
         .since("1.0.0")
         .complexity("O(1)")
         .summary("Returns whether a set has a member.")
-        .arguments(&[Argument::key("key", 0), Argument::string("member")]),
-    Command::on_data("smembers", 2, smembers)
-        .group(Group::Set)
+        .arguments(&[KEY, Argument::string("member")]),
+    set_command("smembers", 2, smembers)
         .flags(&[Flag::ReadOnly])
-        .keys(&[KeySpec::one(1, &[KeyFlag::Ro, KeyFlag::Access])])
-        .acl(&[Category::Set])
+        .keys(READ)
         .tips(&["nondeterministic_output_order"])
         .since("1.0.0")
         .complexity("O(N) with N the members of the set")
         .summary("Returns all members.")
-        .arguments(&[Argument::key("key", 0)]),
-    Command::on_data("smismember", -3, smismember)
-        .group(Group::Set)
+        .arguments(&[KEY]),
+    set_command("smismember", -3, smismember)
         .flags(&[Flag::Fast, Flag::ReadOnly])
-        .keys(&[KeySpec::one(1, &[KeyFlag::Ro, KeyFlag::Access])])
-        .acl(&[Category::Set])
+        .keys(READ)
         .since("6.2.0")
         .complexity("O(N) with N the members given")
         .summary("Returns which of the members a set has.")
-        .arguments(&[Argument::key("key", 0), Argument::string("member").multiple()]),
-    Command::on_data("smove", 4, smove)
+        .arguments(&[KEY, Argument::string("member").multiple()]),
+    set_command("smove", 4, smove)
         .sending(Sending::Within(Part::Named))
-        .group(Group::Set)
         .flags(&[Flag::Fast, Flag::Write])
         .keys(&[
             KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Access, KeyFlag::Delete]),
             KeySpec::one(2, &[KeyFlag::Rw, KeyFlag::Insert]),
         ])
-        .acl(&[Category::Set])
         .since("1.0.0")
         .complexity("O(1)")
         .summary("Moves a member from one set to another.")
@@ -179,84 +155,70 @@ pub const COMMANDS: &[Command] = &[
             Argument::key("destination", 1),
             Argument::string("member"),
         ]),
-    Command::on_data("spop", -2, spop)
+    set_command("spop", -2, spop)
         .sending(Sending::Within(Part::Chosen))
-        .group(Group::Set)
         .flags(&[Flag::Fast, Flag::Write])
         .keys(&[KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Access, KeyFlag::Delete])])
-        .acl(&[Category::Set])
         .tips(&["nondeterministic_output"])
         .since("1.0.0")
         .complexity("O(N) with N the members returned")
         .summary("Removes and returns random members.")
-        .arguments(&[Argument::key("key", 0), Argument::integer("count").optional()]),
-    Command::on_data("srandmember", -2, srandmember)
-        .group(Group::Set)
+        .arguments(&[KEY, Argument::integer("count").optional()]),
+    set_command("srandmember", -2, srandmember)
         .flags(&[Flag::ReadOnly])
-        .keys(&[KeySpec::one(1, &[KeyFlag::Ro, KeyFlag::Access])])
-        .acl(&[Category::Set])
+        .keys(READ)
         .tips(&["nondeterministic_output"])
         .since("1.0.0")
         .complexity("O(N) with N the members returned")
         .summary("Returns random members.")
-        .arguments(&[Argument::key("key", 0), Argument::integer("count").optional()]),
-    Command::on_data("srem", -3, srem)
+        .arguments(&[KEY, Argument::integer("count").optional()]),
+    set_command("srem", -3, srem)
         .sending(Sending::Within(Part::Named))
-        .group(Group::Set)
         .flags(&[Flag::Fast, Flag::Write])
         .keys(&[KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Delete])])
-        .acl(&[Category::Set])
         .since("1.0.0")
         .complexity("O(N) with N the members given")
         .summary("Removes members.")
-        .arguments(&[Argument::key("key", 0), Argument::string("member").multiple()]),
-    Command::on_data("sscan", -3, sscan)
-        .group(Group::Set)
+        .arguments(&[KEY, Argument::string("member").multiple()]),
+    set_command("sscan", -3, sscan)
         .flags(&[Flag::ReadOnly])
-        .keys(&[KeySpec::one(1, &[KeyFlag::Ro, KeyFlag::Access])])
-        .acl(&[Category::Set])
+        .keys(READ)
         .tips(&["nondeterministic_output"])
         .since("2.8.0")
         .complexity("O(1) for each call, O(N) for a whole scan")
         .summary("Iterates over the members of a set.")
         .arguments(&[
-            Argument::key("key", 0),
+            KEY,
             Argument::integer("cursor"),
             Argument::pattern("pattern").token("MATCH").optional(),
             Argument::integer("count").token("COUNT").optional(),
         ]),
-    Command::on_data("sunion", -2, sunion)
-        .group(Group::Set)
+    set_command("sunion", -2, sunion)
         .flags(&[Flag::ReadOnly])
         .keys(&[KeySpec::rest(1, &[KeyFlag::Ro, KeyFlag::Access])])
-        .acl(&[Category::Set])
         .tips(&["nondeterministic_output_order"])
         .since("1.0.0")
         .complexity("O(N) with N the members of all sets")
         .summary("Returns the union of sets.")
-        .arguments(&[Argument::key("key", 0).multiple()]),
-    Command::on_data("sunioncard", -3, sunioncard)
-        .group(Group::Set)
+        .arguments(&[KEY.multiple()]),
+    set_command("sunioncard", -3, sunioncard)
         .flags(&[Flag::MovableKeys, Flag::ReadOnly])
         .keys(&[KeySpec::keynum(1, &[KeyFlag::Ro, KeyFlag::Access])])
-        .acl(&[Category::Set])
         .since("8.10.0")
         .complexity("O(N*M) with N the members of all sets and M the sets")
         .summary("Returns the number of members in the union of sets.")
         .arguments(&[
             Argument::integer("numkeys"),
-            Argument::key("key", 0).multiple(),
+            KEY.multiple(),
             Argument::pure_token("approx", "APPROX").optional(),
             Argument::integer("limit").token("LIMIT").optional(),
         ]),
-    Command::on_data("sunionstore", -3, sunionstore)
-        .group(Group::Set)
+    set_command("sunionstore", -3, sunionstore)
         .flags(&[Flag::DenyOom, Flag::Write])
         .keys(&[
             KeySpec::one(1, &[KeyFlag::Ow, KeyFlag::Update]),
             KeySpec::rest(2, &[KeyFlag::Ro, KeyFlag::Access]),
         ])
-        .acl(&[Category::Set])
         .since("1.0.0")
         .complexity("O(N) with N the members of all sets")
         .summary("Stores the union of sets.")

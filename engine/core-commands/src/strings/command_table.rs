@@ -2,7 +2,7 @@
 
 use squall_dataset::sites::{Merging, Part, Sending};
 use squall_dataset::table::{
-    Argument, BeginSearch, Category, Command, FindKeys, Flag, Group, KeyFlag, KeySpec,
+    Argument, BeginSearch, Category, Command, DataHandler, FindKeys, Flag, Group, KeyFlag, KeySpec,
 };
 
 use super::condition::*;
@@ -13,48 +13,58 @@ use super::modify::*;
 use super::mset::*;
 use super::set::*;
 
+const READ: &[KeySpec] = &[KeySpec::one(1, &[KeyFlag::Ro, KeyFlag::Access])];
+const KEY: Argument = Argument::key("key", 0);
+const EXPIRATION: Argument = Argument::one_of(
+    "expiration",
+    &[
+        Argument::integer("seconds").token("EX"),
+        Argument::integer("milliseconds").token("PX"),
+        Argument::unix_time("unix-time-seconds").token("EXAT"),
+        Argument::unix_time("unix-time-milliseconds").token("PXAT"),
+        Argument::pure_token("persist", "PERSIST"),
+    ],
+);
+const PAIRS: &[Argument] = &[Argument::block("key_value", &[KEY, Argument::string("value")]).multiple()];
+
+const fn string(name: &'static str, arity: i32, handler: DataHandler) -> Command {
+    Command::on_data(name, arity, handler).group(Group::String).acl(&[Category::String])
+}
+
 pub const COMMANDS: &[Command] = &[
-    Command::on_data("append", 3, append)
+    string("append", 3, append)
         .sending(Sending::Within(Part::Value(Merging::Newest)))
-        .group(Group::String)
         .flags(&[Flag::DenyOom, Flag::Fast, Flag::Write])
         .keys(&[KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Insert])])
-        .acl(&[Category::String])
         .since("2.0.0")
         .complexity("O(N) with N the bytes appended, amortised")
         .summary("Appends bytes to a string, or creates it.")
-        .arguments(&[Argument::key("key", 0), Argument::string("value")]),
-    Command::on_data("decr", 2, decr)
+        .arguments(&[KEY, Argument::string("value")]),
+    string("decr", 2, decr)
         .sending(Sending::Within(Part::Number(None)))
-        .group(Group::String)
         .flags(&[Flag::DenyOom, Flag::Fast, Flag::Write])
         .keys(&[KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Access, KeyFlag::Update])])
-        .acl(&[Category::String])
         .since("1.0.0")
         .complexity("O(1)")
         .summary("Decrements an integer by one; a missing key counts as zero.")
-        .arguments(&[Argument::key("key", 0)]),
-    Command::on_data("decrby", 3, decrby)
+        .arguments(&[KEY]),
+    string("decrby", 3, decrby)
         .sending(Sending::Within(Part::Number(None)))
-        .group(Group::String)
         .flags(&[Flag::DenyOom, Flag::Fast, Flag::Write])
         .keys(&[KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Access, KeyFlag::Update])])
-        .acl(&[Category::String])
         .since("1.0.0")
         .complexity("O(1)")
         .summary("Decrements an integer by a number; a missing key counts as zero.")
-        .arguments(&[Argument::key("key", 0), Argument::integer("decrement")]),
-    Command::on_data("delex", -2, delex)
-        .group(Group::String)
+        .arguments(&[KEY, Argument::integer("decrement")]),
+    string("delex", -2, delex)
         .flags(&[Flag::Fast, Flag::Write])
         .keys(&[KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Delete, KeyFlag::VariableFlags])])
         .key_finder(keys_of_delex)
-        .acl(&[Category::String])
         .since("8.4.0")
         .complexity("O(1), or O(N) with N the length of the string for IFDEQ and IFDNE")
         .summary("Deletes a key if its value meets a condition.")
         .arguments(&[
-            Argument::key("key", 0),
+            KEY,
             Argument::one_of(
                 "condition",
                 &[
@@ -66,125 +76,90 @@ pub const COMMANDS: &[Command] = &[
             )
             .optional(),
         ]),
-    Command::on_data("delifeq", 3, delifeq)
-        .group(Group::String)
+    string("delifeq", 3, delifeq)
         .flags(&[Flag::Fast, Flag::Write])
         .keys(&[KeySpec::one(1, &[KeyFlag::Rm, KeyFlag::Delete])])
-        .acl(&[Category::String])
         .since("8.4.0")
         .complexity("O(N) with N the length of the string")
         .summary("Deletes a key if it holds the given string.")
-        .arguments(&[Argument::key("key", 0), Argument::string("value")]),
-    Command::on_data("digest", 2, digest)
-        .group(Group::String)
+        .arguments(&[KEY, Argument::string("value")]),
+    string("digest", 2, digest)
         .flags(&[Flag::Fast, Flag::ReadOnly])
-        .keys(&[KeySpec::one(1, &[KeyFlag::Ro, KeyFlag::Access])])
-        .acl(&[Category::String])
+        .keys(READ)
         .since("8.4.0")
         .complexity("O(N) with N the length of the string")
         .summary("Returns the digest of a string.")
-        .arguments(&[Argument::key("key", 0)]),
-    Command::on_data("get", 2, get)
-        .group(Group::String)
+        .arguments(&[KEY]),
+    string("get", 2, get)
         .flags(&[Flag::Fast, Flag::ReadOnly])
-        .keys(&[KeySpec::one(1, &[KeyFlag::Ro, KeyFlag::Access])])
-        .acl(&[Category::String])
+        .keys(READ)
         .since("1.0.0")
         .complexity("O(1)")
         .summary("Returns a string.")
-        .arguments(&[Argument::key("key", 0)]),
-    Command::on_data("getdel", 2, getdel)
-        .group(Group::String)
+        .arguments(&[KEY]),
+    string("getdel", 2, getdel)
         .flags(&[Flag::Fast, Flag::Write])
         .keys(&[KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Access, KeyFlag::Delete])])
-        .acl(&[Category::String])
         .since("6.2.0")
         .complexity("O(1)")
         .summary("Returns a string and deletes its key.")
-        .arguments(&[Argument::key("key", 0)]),
-    Command::on_data("getex", -2, getex)
+        .arguments(&[KEY]),
+    string("getex", -2, getex)
         .sending(Sending::Within(Part::Expiry))
-        .group(Group::String)
         .flags(&[Flag::Fast, Flag::Write])
         .keys(&[KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Access, KeyFlag::Update])])
-        .acl(&[Category::String])
         .since("6.2.0")
         .complexity("O(1)")
         .summary("Returns a string and sets or removes its expiry time.")
-        .arguments(&[
-            Argument::key("key", 0),
-            Argument::one_of(
-                "expiration",
-                &[
-                    Argument::integer("seconds").token("EX"),
-                    Argument::integer("milliseconds").token("PX"),
-                    Argument::unix_time("unix-time-seconds").token("EXAT"),
-                    Argument::unix_time("unix-time-milliseconds").token("PXAT"),
-                    Argument::pure_token("persist", "PERSIST"),
-                ],
-            )
-            .optional(),
-        ]),
-    Command::on_data("getrange", 4, getrange)
-        .group(Group::String)
+        .arguments(&[KEY, EXPIRATION.optional()]),
+    string("getrange", 4, getrange)
         .flags(&[Flag::ReadOnly])
-        .keys(&[KeySpec::one(1, &[KeyFlag::Ro, KeyFlag::Access])])
-        .acl(&[Category::String])
+        .keys(READ)
         .since("2.4.0")
         .complexity("O(N) with N the bytes returned")
         .summary("Returns a part of a string.")
-        .arguments(&[Argument::key("key", 0), Argument::integer("start"), Argument::integer("end")]),
-    Command::on_data("getset", 3, getset)
-        .group(Group::String)
+        .arguments(&[KEY, Argument::integer("start"), Argument::integer("end")]),
+    string("getset", 3, getset)
         .flags(&[Flag::DenyOom, Flag::Fast, Flag::Write])
         .keys(&[KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Access, KeyFlag::Update])])
-        .acl(&[Category::String])
         .since("1.0.0")
         .complexity("O(1)")
         .summary("Sets a string and returns its old value.")
         .deprecated("6.2.0", "`SET` with `GET`")
-        .arguments(&[Argument::key("key", 0), Argument::string("value")]),
-    Command::on_data("incr", 2, incr)
+        .arguments(&[KEY, Argument::string("value")]),
+    string("incr", 2, incr)
         .sending(Sending::Within(Part::Number(None)))
-        .group(Group::String)
         .flags(&[Flag::DenyOom, Flag::Fast, Flag::Write])
         .keys(&[KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Access, KeyFlag::Update])])
-        .acl(&[Category::String])
         .since("1.0.0")
         .complexity("O(1)")
         .summary("Increments an integer by one; a missing key counts as zero.")
-        .arguments(&[Argument::key("key", 0)]),
-    Command::on_data("incrby", 3, incrby)
+        .arguments(&[KEY]),
+    string("incrby", 3, incrby)
         .sending(Sending::Within(Part::Number(None)))
-        .group(Group::String)
         .flags(&[Flag::DenyOom, Flag::Fast, Flag::Write])
         .keys(&[KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Access, KeyFlag::Update])])
-        .acl(&[Category::String])
         .since("1.0.0")
         .complexity("O(1)")
         .summary("Increments an integer by a number; a missing key counts as zero.")
-        .arguments(&[Argument::key("key", 0), Argument::integer("increment")]),
-    Command::on_data("incrbyfloat", 3, incrbyfloat)
+        .arguments(&[KEY, Argument::integer("increment")]),
+    string("incrbyfloat", 3, incrbyfloat)
         .sending(Sending::Within(Part::Value(Merging::Newest)))
-        .group(Group::String)
         .flags(&[Flag::DenyOom, Flag::Fast, Flag::Write])
         .keys(&[KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Access, KeyFlag::Update])])
-        .acl(&[Category::String])
         .since("2.6.0")
         .complexity("O(1)")
         .summary("Increments a floating-point number; a missing key counts as zero.")
-        .arguments(&[Argument::key("key", 0), Argument::double("increment")]),
-    Command::on_data("increx", -2, increx)
+        .arguments(&[KEY, Argument::double("increment")]),
+    string("increx", -2, increx)
         .sending(Sending::Within(Part::Number(None)))
-        .group(Group::String)
         .flags(&[Flag::DenyOom, Flag::Fast, Flag::Write])
         .keys(&[KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Access, KeyFlag::Update])])
-        .acl(&[Category::String])
         .since("8.8.0")
         .complexity("O(1)")
         .summary("Adds to a number within bounds, and sets its expiry time.")
         .arguments(&[
-            Argument::key("key", 0),
+            KEY,
             Argument::one_of(
                 "increment",
                 &[Argument::double("float").token("BYFLOAT"), Argument::integer("integer").token("BYINT")],
@@ -193,28 +168,16 @@ pub const COMMANDS: &[Command] = &[
             Argument::double("lowerbound").token("LBOUND").optional(),
             Argument::double("upperbound").token("UBOUND").optional(),
             Argument::pure_token("saturate", "SATURATE").optional(),
-            Argument::one_of(
-                "expiration",
-                &[
-                    Argument::integer("seconds").token("EX"),
-                    Argument::integer("milliseconds").token("PX"),
-                    Argument::unix_time("unix-time-seconds").token("EXAT"),
-                    Argument::unix_time("unix-time-milliseconds").token("PXAT"),
-                    Argument::pure_token("persist", "PERSIST"),
-                ],
-            )
-            .optional(),
+            EXPIRATION.optional(),
             Argument::pure_token("enx", "ENX").optional(),
         ]),
-    Command::on_data("lcs", -3, lcs)
-        .group(Group::String)
+    string("lcs", -3, lcs)
         .flags(&[Flag::ReadOnly])
         .keys(&[KeySpec::new(
             BeginSearch::Index(1),
             FindKeys::Range { last: 1, step: 1, limit: 0 },
             &[KeyFlag::Ro, KeyFlag::Access],
         )])
-        .acl(&[Category::String])
         .since("7.0.0")
         .complexity("O(N*M) with N and M the lengths of both strings")
         .summary("Finds the longest common subsequence of two strings.")
@@ -226,44 +189,36 @@ pub const COMMANDS: &[Command] = &[
             Argument::integer("len").token("MINMATCHLEN").optional(),
             Argument::pure_token("withmatchlen", "WITHMATCHLEN").optional(),
         ]),
-    Command::on_data("mget", -2, mget)
-        .group(Group::String)
+    string("mget", -2, mget)
         .flags(&[Flag::Fast, Flag::ReadOnly])
         .keys(&[KeySpec::rest(1, &[KeyFlag::Ro, KeyFlag::Access])])
-        .acl(&[Category::String])
         .tips(&["request_policy:multi_shard"])
         .since("1.0.0")
         .complexity("O(N) with N the number of keys")
         .summary("Returns several strings.")
-        .arguments(&[Argument::key("key", 0).multiple()]),
-    Command::on_data("mset", -3, mset)
-        .group(Group::String)
+        .arguments(&[KEY.multiple()]),
+    string("mset", -3, mset)
         .flags(&[Flag::DenyOom, Flag::Write])
         .keys(&[KeySpec::every(1, 2, &[KeyFlag::Ow, KeyFlag::Update])])
-        .acl(&[Category::String])
         .tips(&["request_policy:multi_shard", "response_policy:all_succeeded"])
         .since("1.0.1")
         .complexity("O(N) with N the number of keys")
         .summary("Sets several strings at once.")
-        .arguments(&[
-            Argument::block("key_value", &[Argument::key("key", 0), Argument::string("value")]).multiple()
-        ]),
-    Command::on_data("msetex", -4, msetex)
-        .group(Group::String)
+        .arguments(PAIRS),
+    string("msetex", -4, msetex)
         .flags(&[Flag::DenyOom, Flag::Write])
         .keys(&[KeySpec::new(
             BeginSearch::Index(1),
             FindKeys::Keynum { count_index: 0, first: 1, step: 2 },
             &[KeyFlag::Ow, KeyFlag::Update],
         )])
-        .acl(&[Category::String])
         .tips(&["request_policy:multi_shard", "response_policy:all_succeeded"])
         .since("8.4.0")
         .complexity("O(N) with N the number of keys")
         .summary("Sets several strings at once, with one expiry time for all.")
         .arguments(&[
             Argument::integer("numkeys"),
-            Argument::block("data", &[Argument::key("key", 0), Argument::string("value")]).multiple(),
+            Argument::block("data", &[KEY, Argument::string("value")]).multiple(),
             Argument::one_of(
                 "condition",
                 &[Argument::pure_token("nx", "NX"), Argument::pure_token("xx", "XX")],
@@ -281,34 +236,26 @@ pub const COMMANDS: &[Command] = &[
             )
             .optional(),
         ]),
-    Command::on_data("msetnx", -3, msetnx)
-        .group(Group::String)
+    string("msetnx", -3, msetnx)
         .flags(&[Flag::DenyOom, Flag::Write])
         .keys(&[KeySpec::every(1, 2, &[KeyFlag::Ow, KeyFlag::Insert])])
-        .acl(&[Category::String])
         .since("1.0.1")
         .complexity("O(N) with N the number of keys")
         .summary("Sets several strings at once, if none of their keys exists.")
-        .arguments(&[
-            Argument::block("key_value", &[Argument::key("key", 0), Argument::string("value")]).multiple()
-        ]),
-    Command::on_data("psetex", 4, psetex)
-        .group(Group::String)
+        .arguments(PAIRS),
+    string("psetex", 4, psetex)
         .flags(&[Flag::DenyOom, Flag::Write])
         .keys(&[KeySpec::one(1, &[KeyFlag::Ow, KeyFlag::Update])])
-        .acl(&[Category::String])
         .since("2.6.0")
         .complexity("O(1)")
         .summary("Sets a string and its time to live in milliseconds.")
         .deprecated("2.6.12", "`SET` with `PX`")
-        .arguments(&[Argument::key("key", 0), Argument::integer("milliseconds"), Argument::string("value")]),
-    Command::on_data("set", -3, set)
+        .arguments(&[KEY, Argument::integer("milliseconds"), Argument::string("value")]),
+    string("set", -3, set)
         .sending(Sending::Set)
-        .group(Group::String)
         .flags(&[Flag::DenyOom, Flag::Write])
         .keys(&[KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Access, KeyFlag::Update, KeyFlag::VariableFlags])])
         .key_finder(keys_of_set)
-        .acl(&[Category::String])
         .since("1.0.0")
         .complexity("O(1)")
         .summary("Sets a string, and replaces any existing value.")
@@ -320,7 +267,7 @@ pub const COMMANDS: &[Command] = &[
             ("8.4.0", "IFEQ, IFNE, IFDEQ and IFDNE."),
         ])
         .arguments(&[
-            Argument::key("key", 0),
+            KEY,
             Argument::string("value"),
             Argument::one_of(
                 "condition",
@@ -348,53 +295,43 @@ pub const COMMANDS: &[Command] = &[
             )
             .optional(),
         ]),
-    Command::on_data("setex", 4, setex)
-        .group(Group::String)
+    string("setex", 4, setex)
         .flags(&[Flag::DenyOom, Flag::Write])
         .keys(&[KeySpec::one(1, &[KeyFlag::Ow, KeyFlag::Update])])
-        .acl(&[Category::String])
         .since("2.0.0")
         .complexity("O(1)")
         .summary("Sets a string and its time to live in seconds.")
         .deprecated("2.6.12", "`SET` with `EX`")
-        .arguments(&[Argument::key("key", 0), Argument::integer("seconds"), Argument::string("value")]),
-    Command::on_data("setnx", 3, setnx)
-        .group(Group::String)
+        .arguments(&[KEY, Argument::integer("seconds"), Argument::string("value")]),
+    string("setnx", 3, setnx)
         .flags(&[Flag::DenyOom, Flag::Fast, Flag::Write])
         .keys(&[KeySpec::one(1, &[KeyFlag::Ow, KeyFlag::Insert])])
-        .acl(&[Category::String])
         .since("1.0.0")
         .complexity("O(1)")
         .summary("Sets a string if its key does not exist.")
         .deprecated("2.6.12", "`SET` with `NX`")
-        .arguments(&[Argument::key("key", 0), Argument::string("value")]),
-    Command::on_data("setrange", 4, setrange)
+        .arguments(&[KEY, Argument::string("value")]),
+    string("setrange", 4, setrange)
         .sending(Sending::Within(Part::Value(Merging::Newest)))
-        .group(Group::String)
         .flags(&[Flag::DenyOom, Flag::Write])
         .keys(&[KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Update])])
-        .acl(&[Category::String])
         .since("2.2.0")
         .complexity("O(N) with N the bytes written, and those that lengthen the string")
         .summary("Overwrites a part of a string, and extends it with zeros if needed.")
-        .arguments(&[Argument::key("key", 0), Argument::integer("offset"), Argument::string("value")]),
-    Command::on_data("strlen", 2, strlen)
-        .group(Group::String)
+        .arguments(&[KEY, Argument::integer("offset"), Argument::string("value")]),
+    string("strlen", 2, strlen)
         .flags(&[Flag::Fast, Flag::ReadOnly])
         .keys(&[KeySpec::one(1, &[KeyFlag::Ro])])
-        .acl(&[Category::String])
         .since("2.2.0")
         .complexity("O(1)")
         .summary("Returns the length of a string.")
-        .arguments(&[Argument::key("key", 0)]),
-    Command::on_data("substr", 4, getrange)
-        .group(Group::String)
+        .arguments(&[KEY]),
+    string("substr", 4, getrange)
         .flags(&[Flag::ReadOnly])
-        .keys(&[KeySpec::one(1, &[KeyFlag::Ro, KeyFlag::Access])])
-        .acl(&[Category::String])
+        .keys(READ)
         .since("1.0.0")
         .complexity("O(N) with N the bytes returned")
         .summary("Returns a part of a string.")
         .deprecated("2.0.0", "`GETRANGE`")
-        .arguments(&[Argument::key("key", 0), Argument::integer("start"), Argument::integer("end")]),
+        .arguments(&[KEY, Argument::integer("start"), Argument::integer("end")]),
 ];

@@ -19,6 +19,7 @@ pub struct LiveSet<'a> {
 }
 
 impl<'a> LiveSet<'a> {
+    #[allow(clippy::len_without_is_empty, reason = "no set is empty")]
     pub fn len(self) -> usize {
         self.set.len() - self.set.expired_len(self.now)
     }
