@@ -11,6 +11,8 @@ use squall_store::rdb::crc64;
 
 /// The version and the checksum.
 const FOOTER_BYTES: usize = 10;
+/// The server's `proto-max-bulk-len`. A filter may grow beyond it.
+const BULK_BYTES_MAX: usize = 1 << 20;
 
 thread_local!(static SERVER: RefCell<(Server, Vec<Vec<u8>>)> = {
     let mut server = Server::with_all_types();
@@ -43,7 +45,7 @@ fuzz_target!(|data: &[u8]| {
             return;
         }
         uses.iter().for_each(|line| drop(server.call(line, "K", key.as_bytes())));
-        if let Some(again) = dump(server, key) {
+        if let Some(again) = dump(server, key).filter(|again| again.len() <= BULK_BYTES_MAX) {
             assert_eq!(server.call(&restore, "X", &again), Value::Simple("OK".into()));
         }
     });
