@@ -54,6 +54,8 @@ pub(crate) struct Election {
     /// Earlier elections for the place of this primary that expired although a majority was reachable. One
     /// without any vote counts `SPLITS_PER_DOUBLING` times.
     timeouts: u32,
+    /// How many of those elections got some votes.
+    splits: u32,
     /// Another node has won this epoch, so waiting longer would not have helped.
     is_overtaken: bool,
 }
@@ -78,7 +80,7 @@ impl Cluster {
             self.election = None;
             return;
         };
-        let mut timeouts = 0;
+        let (mut timeouts, mut splits) = (0, 0);
         match &self.election {
             Some(election) if election.primary != primary || (is_manual && !election.is_manual) => {
                 self.election = None
@@ -88,9 +90,10 @@ impl Cluster {
                 let was_too_short = !election.is_overtaken && self.reaches_majority();
                 let weight = match election.votes.is_empty() {
                     true => SPLITS_PER_DOUBLING,
-                    false => (election.timeouts / 2).clamp(1, SPLITS_PER_DOUBLING),
+                    false => election.splits.saturating_sub(TIMEOUTS_BY_CHANCE).clamp(1, SPLITS_PER_DOUBLING),
                 };
                 timeouts = election.timeouts + weight * u32::from(was_too_short);
+                splits = election.splits + u32::from(was_too_short && !election.votes.is_empty());
                 self.probe(ClusterProbe::ElectionLost);
                 self.log(LogLevel::Warning, "Failover attempt expired");
                 self.election = None;
@@ -101,7 +104,7 @@ impl Cluster {
             if now < self.next_election_at && !is_manual {
                 return;
             }
-            self.schedule_election(primary, is_manual, timeouts);
+            self.schedule_election(primary, is_manual, timeouts, splits);
         }
         self.update_rank();
         if self.election.as_ref().is_some_and(|election| election.starts_at <= now) {
@@ -144,7 +147,7 @@ impl Cluster {
         reachable.count() + usize::from(self.leads_group()) >= self.members.quorum()
     }
 
-    fn schedule_election(&mut self, primary: NodeId, is_manual: bool, timeouts: u32) {
+    fn schedule_election(&mut self, primary: NodeId, is_manual: bool, timeouts: u32, splits: u32) {
         let now = self.now.mono;
         let rank = self.my_rank(primary);
         let jitter = Nanos::from_millis(u64::from(self.rng.next_u32()) % ELECTION_JITTER_MS);
@@ -163,6 +166,7 @@ impl Cluster {
             epoch: None,
             votes: BTreeSet::new(),
             timeouts,
+            splits,
             is_overtaken: false,
         });
         if !is_immediate {
