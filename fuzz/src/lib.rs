@@ -128,6 +128,8 @@ impl Server {
     pub fn send(&mut self, words: Vec<&[u8]>) -> Value {
         let mut request = BytesMut::new();
         encode_command(&mut request, words.into_iter());
+        // Values that were replaced are freed as time passes.
+        self.world.advance(Nanos::from_millis(1));
         self.world.send(self.client, &request);
         loop {
             if let Some(reply) = self.world.reply(self.client) {
