@@ -28,7 +28,7 @@ pub(super) fn of_requests() -> Vec<Calibration> {
             .send(1_000, "a", "CONFIG SET min-replicas-to-write 1")
             .send(2_000, "a", "CONFIG SET min-replicas-to-write 0")
             .within("longest-write-outage", millis(950..=1_050))
-            .within("longest-outage", millis(0..=200)),
+            .within("longest-outage", millis(1..=200)),
         // Each time, the reply to one request is lost.
         lasting(3)
             .alone()
