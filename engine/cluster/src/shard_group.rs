@@ -105,16 +105,16 @@ impl Cluster {
             None if group.leads => self.lead_without_slots(),
             _ => {}
         }
-        if group.leads {
-            self.forget_replaced(group.shard);
-        }
+        self.forget_replaced(group);
     }
 
     /// A member of the group that has lost its directory returns under another id. Its former id has no node any more.
-    fn forget_replaced(&mut self, shard: ShardId) {
+    /// The member that leads may be the one that has returned, and know nothing of it. So the others forget it, too, once
+    /// it counts as failed.
+    fn forget_replaced(&mut self, ShardGroup { shard, leads }: ShardGroup) {
         let is_of_shard = |id: NodeId| self.members.joined(id).is_some_and(|node| node.shard == Some(shard));
         let is_replaced = |node: &&Member| {
-            let is_gone = node.host.is_empty() && node.slots.is_empty();
+            let is_gone = node.host.is_empty() && node.slots.is_empty() && (leads || node.is_failed());
             is_gone && is_of_shard(node.id) && node.replaced_by.is_some_and(is_of_shard)
         };
         let replaced: Vec<NodeId> = self.members.peers().filter(is_replaced).map(|node| node.id).collect();
