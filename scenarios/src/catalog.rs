@@ -43,6 +43,7 @@ pub const BUILTIN_SCENARIOS: &[BuiltinScenario] = entries![
     "group-renumbered-member",
     "group-hand-overs-on-slow-disks",
     "group-slow-votes",
+    "group-recovers-on-slow-disks",
     "cluster-group-member-without-its-disk",
     "failover-loses-everything",
     "isolated-leader-removes-a-node",

@@ -481,7 +481,8 @@ impl Group {
     pub(crate) fn adopt(&mut self, term: Term) {
         assert!(term > self.term(), "a term is never taken back");
         self.change(|stored| (stored.term, stored.vote) = (term, None));
-        self.answered.clear();
+        // The term may be heard of before its candidate's request for the vote arrives.
+        self.answered.retain(|_, (asked, _)| *asked >= term);
         self.step_down();
     }
 
