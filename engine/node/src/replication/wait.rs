@@ -10,7 +10,7 @@ use squall_replication::{Position, ReplOffset};
 use squall_resp::Reply;
 
 use super::Replication;
-use crate::effect::{Effect, Effects};
+use crate::effect::Effects;
 use crate::persistence::LogPosition;
 use crate::probes::Probe;
 
@@ -147,7 +147,7 @@ impl Replication {
     ) -> bool {
         let Some(waiter) = self.wait_clients.clients.remove(&id) else { return false };
         let reached = self.reached(&waiter);
-        answer(engine, effects, id, |reply| match with_error {
+        effects.answer(engine, id, |reply| match with_error {
             true => reply.error("UNBLOCKED client unblocked via CLIENT UNBLOCK"),
             false => waiter.answer(reached, reply),
         });
@@ -171,7 +171,7 @@ impl Replication {
     pub(super) fn unblock_all(&mut self, engine: &mut Engine, effects: &mut Effects) {
         for (id, _) in std::mem::take(&mut self.wait_clients.clients) {
             effects.probe(Probe::WaitUnblocked);
-            answer(engine, effects, id, |reply| reply.error(ROLE_CHANGED));
+            effects.answer(engine, id, |reply| reply.error(ROLE_CHANGED));
         }
     }
 
@@ -186,7 +186,7 @@ impl Replication {
         let mut counted: BTreeMap<(ReplOffset, bool), u64> = BTreeMap::new();
         waiting.retain(|id, waiter| {
             if !engine.config.appendonly && waiter.disks.is_some_and(|disks| disks.local) {
-                answer(engine, effects, *id, |reply| reply.error(WaitAofTarget::NO_LOG));
+                effects.answer(engine, *id, |reply| reply.error(WaitAofTarget::NO_LOG));
                 return false;
             }
             let replicas = *counted
@@ -197,7 +197,7 @@ impl Replication {
             if answered {
                 let in_time = waiter.is_satisfied(reached);
                 effects.probe(if in_time { Probe::WaitAnswered } else { Probe::WaitExpired });
-                answer(engine, effects, *id, |reply| waiter.answer(reached, reply));
+                effects.answer(engine, *id, |reply| waiter.answer(reached, reply));
             }
             !answered
         });
@@ -236,11 +236,6 @@ impl Waiter {
         }
         reply.integer(reached.replicas as i64);
     }
-}
-
-/// Writes the reply that a blocked client waits for, and lets the client continue.
-fn answer(engine: &mut Engine, effects: &mut Effects, id: ClientId, write: impl FnOnce(&mut Reply<'_>)) {
-    effects.extend(engine.complete(id.into(), write).map(Effect::WakeClient));
 }
 
 const ROLE_CHANGED: &str =
