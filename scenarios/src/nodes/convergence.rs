@@ -41,10 +41,15 @@ pub(crate) fn disagreement(scenario: &Scenario, states: &[(String, NodeState)]) 
 
 /// The nodes also agree while none of them has noticed that an owner of slots is gone for good.
 fn departed_owner(states: &[&(String, NodeState)]) -> Option<String> {
-    let views = || states.iter().filter_map(|(_, state)| state.view.as_ref());
-    let mut owners = views().flat_map(|view| &view.members).filter(|(_, member)| !member.slots.is_empty());
-    let (_, departed) = owners.find(|(id, _)| views().all(|view| view.myself != **id))?;
+    let members = states.iter().filter_map(|(_, state)| state.view.as_ref()).flat_map(|view| &view.members);
+    let mut owners = members.filter(|(_, member)| !member.slots.is_empty());
+    let (_, departed) = owners.find(|(id, _)| !is_running(id, states))?;
     Some(format!("{} still owns slots", departed.address))
+}
+
+/// Whether one of these nodes has this id.
+fn is_running(id: &str, states: &[&(String, NodeState)]) -> bool {
+    states.iter().filter_map(|(_, state)| state.view.as_ref()).any(|view| view.myself == id)
 }
 
 /// The state without the members that have failed, have been replaced, and are none of the running nodes.
@@ -52,12 +57,10 @@ fn without_departed(
     (node, state): &(String, NodeState),
     all: &[&(String, NodeState)],
 ) -> (String, NodeState) {
-    let is_running =
-        |id: &str| all.iter().filter_map(|(_, state)| state.view.as_ref()).any(|view| view.myself == id);
     let mut state = state.clone();
     if let Some(view) = &mut state.view {
         let members = &mut Arc::make_mut(view).members;
-        members.retain(|id, member| !member.is_failed || !member.slots.is_empty() || is_running(id));
+        members.retain(|id, member| !member.is_failed || !member.slots.is_empty() || is_running(id, all));
     }
     (node.clone(), state)
 }
