@@ -103,8 +103,8 @@ impl Engine {
 
     /// CLIENT PAUSE holds back all commands or only writes.
     fn is_paused(&self, request: &Request<'_>) -> bool {
-        let pause = self.data.write_holds.pause.filter(|pause| self.data.now.mono < pause.until);
-        pause.is_some_and(|pause| pause.includes_reads) && !request.call.has(Flag::EndsPause)
+        self.data.client_pause().is_some_and(|pause| pause.includes_reads)
+            && !request.call.has(Flag::EndsPause)
             || request.call.has(Flag::PausedWithWrites)
             || self.may_write(request)
     }

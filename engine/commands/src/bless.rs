@@ -4,6 +4,7 @@
 use squall_core_commands::scan::{parse_cursor, reply_page};
 use squall_dataset::sites::Sending;
 use squall_dataset::table::DataHandler;
+use squall_dataset::table::common::*;
 
 use crate::config::EventClass;
 use crate::table::{Argument, Category, Command, Flag, Group, KeyFlag, KeySpec};
@@ -12,7 +13,6 @@ use crate::{CommandError, CommandResult, DataContext};
 const NO_EVICT: &str = "NO-EVICT";
 const SCAN_COUNT: usize = 1024;
 
-const KEY: Argument = Argument::key("key", 0);
 const PROTECTION: Argument = Argument::pure_token("no-evict", NO_EVICT);
 const CHANGED_KEY: &[KeySpec] = &[KeySpec::one(2, &[KeyFlag::Rw, KeyFlag::Update])];
 

@@ -78,7 +78,7 @@ pub const COMMANDS: &[Command] = &[
         .arguments(&[
             Argument::one_of(
                 "wanted",
-                &[Argument::pure_token("labels", "LABELS"), Argument::string("values").token("VALUES")],
+                &[Argument::keyword("LABELS"), Argument::string("values").token("VALUES")],
             ),
             FILTERS.optional(),
         ]),

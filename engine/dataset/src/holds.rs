@@ -83,13 +83,17 @@ pub struct Pause {
 }
 
 impl Dataset {
+    /// The `CLIENT PAUSE` that is in force.
+    #[inline]
+    pub fn client_pause(&self) -> Option<Pause> {
+        self.write_holds.pause.filter(|pause| self.now.mono < pause.until)
+    }
+
     #[inline]
     pub fn is_held(&self, hold: Hold) -> bool {
         let holds = &self.write_holds;
         match hold {
-            Hold::Pause => {
-                holds.pause.is_some_and(|pause| self.now.mono < pause.until) || holds.by_shutdown.is_some()
-            }
+            Hold::Pause => self.client_pause().is_some() || holds.by_shutdown.is_some(),
             Hold::Failover => holds.by_node,
             Hold::Group => holds.by_group,
             Hold::Loading => self.loading,

@@ -132,10 +132,10 @@ impl Propagation {
         self.stream_commands += 1;
     }
 
-    /// The effects of the current command are in a site's open unit. An empty command stands for them, so that the
+    /// The effects of the current command are in a site's open batch. An empty command stands for them, so that the
     /// request counts as unfinished until it ends.
     #[inline]
-    pub(crate) fn leave_to_unit(&mut self) {
+    pub(crate) fn leave_to_batch(&mut self) {
         self.suppress();
         if self.effects.is_empty() {
             self.effects.push(PropagatedCommand { db: self.db, end: 0, for_aof: true, is_apart: false });

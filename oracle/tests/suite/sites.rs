@@ -103,7 +103,7 @@ impl Sites {
     /// Ends a turn of a site: its replica gets the stream, and both are compared with all that had the same units.
     fn end_turn(&mut self, at: usize, knew: &VersionVector) {
         let Site { primary, replica, link, .. } = &mut self.sites[at];
-        primary.data.seal_unit();
+        primary.data.seal_batch();
         let stream = primary.data.propagation.take().unwrap_or_default();
         let (mut rest, mut parser) = (&stream[..], RequestParser::new());
         while let Ok(Parsed::Command { consumed }) = parser.parse(rest, &Limits::OF_SERVERS) {

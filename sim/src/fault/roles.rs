@@ -16,31 +16,15 @@ impl Fault {
     /// The fault with machines in place of roles; `None` if no machine has the role.
     pub(super) fn resolve_roles(&self, roles: &RoleResolver) -> Option<Fault> {
         let mut fault = self.clone();
-        for list in fault.lists_mut() {
+        for list in fault.name_lists() {
             let played = |name: String| if is_role(&name) { roles(&name) } else { vec![name] };
             *list = std::mem::take(list).into_iter().flat_map(played).collect();
         }
         if let Some(node) = fault.node_mut().filter(|node| is_role(node)) {
             *node = roles(node).into_iter().next()?;
         }
-        let is_whole = fault.lists_mut().iter().all(|list| !list.is_empty());
+        let is_whole = fault.name_lists().iter().all(|list| !list.is_empty());
         is_whole.then_some(fault)
-    }
-
-    fn lists_mut(&mut self) -> Vec<&mut Vec<String>> {
-        match self {
-            Fault::Cut { from, to }
-            | Fault::Partition { left: from, right: to }
-            | Fault::Bridge { nodes: from, bridge: to }
-            | Fault::Flapping { left: from, right: to, .. }
-            | Fault::Link { from, to, .. }
-            | Fault::Reset { from, to }
-            | Fault::SourceNat { from, to }
-            | Fault::Bus { from, to, .. }
-            | Fault::Blackhole { from, to, .. } => vec![from, to],
-            Fault::Isolate { nodes } | Fault::Ring { nodes } => vec![nodes],
-            _ => Vec::new(),
-        }
     }
 
     pub(super) fn node_mut(&mut self) -> Option<&mut String> {

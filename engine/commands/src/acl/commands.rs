@@ -65,7 +65,7 @@ const SUBCOMMANDS: &[Command] = &[
         .summary("Returns the latest refused requests.")
         .arguments(&[Argument::one_of(
             "operation",
-            &[Argument::integer("count"), Argument::pure_token("reset", "RESET")],
+            &[Argument::integer("count"), Argument::keyword("RESET")],
         )
         .optional()]),
     acl("save", 2, save, ADMIN)

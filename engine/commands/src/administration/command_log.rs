@@ -216,11 +216,7 @@ pub(super) const SLOWLOG: Command = Command::container(
 
 const TYPE: Argument = Argument::one_of(
     "type",
-    &[
-        Argument::pure_token("slow", "SLOW"),
-        Argument::pure_token("large-request", "LARGE-REQUEST"),
-        Argument::pure_token("large-reply", "LARGE-REPLY"),
-    ],
+    &[Argument::keyword("SLOW"), Argument::keyword("LARGE-REQUEST"), Argument::keyword("LARGE-REPLY")],
 );
 
 pub(super) const COMMANDLOG: Command = Command::container(

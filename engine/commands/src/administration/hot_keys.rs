@@ -39,8 +39,8 @@ const SUBCOMMANDS: &[Command] = &[
                 "metrics",
                 &[
                     Argument::integer("count"),
-                    Argument::pure_token("cpu", "CPU").optional(),
-                    Argument::pure_token("net", "NET").optional(),
+                    Argument::keyword("CPU").optional(),
+                    Argument::keyword("NET").optional(),
                 ],
             )
             .token("METRICS"),

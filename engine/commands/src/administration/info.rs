@@ -209,7 +209,7 @@ fn clients_section(source: &InfoSource<'_>, text: &mut String) {
 /// Why clients wait, in the fields of Valkey, and the code of the error that their writes get.
 fn held_requests(engine: &Engine, fields: &mut InfoFields<'_>) {
     let (holds, now) = (&engine.data.write_holds, engine.data.now.mono);
-    let pause = holds.pause.filter(|pause| now < pause.until);
+    let pause = engine.data.client_pause();
     let (reason, until) = match (pause, holds.by_shutdown) {
         (Some(pause), _) => ("client_pause", pause.until),
         (None, Some(until)) => ("shutdown_in_progress", until),

@@ -72,10 +72,7 @@ pub(super) const BGSAVE: Command = server("bgsave", -1, bgsave, NOT_WHILE_LOADIN
     .summary("Saves the dataset in the background.")
     .arguments(&[Argument::one_of(
         "operation",
-        &[
-            Argument::pure_token("schedule", "SCHEDULE").since("3.2.2"),
-            Argument::pure_token("cancel", "CANCEL"),
-        ],
+        &[Argument::keyword("SCHEDULE").since("3.2.2"), Argument::keyword("CANCEL")],
     )
     .optional()]);
 
@@ -97,16 +94,12 @@ pub(super) const SHUTDOWN: Command = server(
 .complexity("O(N) when saving, where N is the number of keys.")
 .summary("Saves the dataset if configured, and stops the server.")
 .arguments(&[
-    Argument::one_of(
-        "save-selector",
-        &[Argument::pure_token("nosave", "NOSAVE"), Argument::pure_token("save", "SAVE")],
-    )
-    .optional(),
-    Argument::pure_token("now", "NOW").since("7.0.0").optional(),
-    Argument::pure_token("force", "FORCE").since("7.0.0").optional(),
-    Argument::pure_token("safe", "SAFE").since("9.0.0").optional(),
-    Argument::pure_token("failover", "FAILOVER").since("9.0.0").optional(),
-    Argument::pure_token("abort", "ABORT").since("7.0.0").optional(),
+    Argument::one_of("save-selector", &[Argument::keyword("NOSAVE"), Argument::keyword("SAVE")]).optional(),
+    Argument::keyword("NOW").since("7.0.0").optional(),
+    Argument::keyword("FORCE").since("7.0.0").optional(),
+    Argument::keyword("SAFE").since("9.0.0").optional(),
+    Argument::keyword("FAILOVER").since("9.0.0").optional(),
+    Argument::keyword("ABORT").since("7.0.0").optional(),
 ]);
 
 fn save(context: &mut Context<'_>) -> CommandResult {

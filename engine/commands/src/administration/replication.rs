@@ -42,7 +42,7 @@ const PRIMARY: &[Argument] = &[Argument::one_of(
     "args",
     &[
         Argument::block("host-port", &[Argument::string("host"), Argument::integer("port")]),
-        Argument::block("no-one", &[Argument::pure_token("no", "NO"), Argument::pure_token("one", "ONE")]),
+        Argument::block("no-one", &[Argument::keyword("NO"), Argument::keyword("ONE")]),
     ],
 )];
 
@@ -63,15 +63,11 @@ pub(super) const FAILOVER: Command =
         .arguments(&[
             Argument::block(
                 "target",
-                &[
-                    Argument::string("host"),
-                    Argument::integer("port"),
-                    Argument::pure_token("force", "FORCE").optional(),
-                ],
+                &[Argument::string("host"), Argument::integer("port"), Argument::keyword("FORCE").optional()],
             )
             .token("TO")
             .optional(),
-            Argument::pure_token("abort", "ABORT").optional(),
+            Argument::keyword("ABORT").optional(),
             Argument::integer("milliseconds").token("TIMEOUT").optional(),
         ]);
 

@@ -112,7 +112,7 @@ const CLUSTER: &[Command] = &[
         .since("7.0.0"),
     subcommand("failover", -2, ADMIN, "Promotes this replica.").arguments(&[Argument::one_of(
         "options",
-        &[Argument::pure_token("force", "FORCE"), Argument::pure_token("takeover", "TAKEOVER")],
+        &[Argument::keyword("FORCE"), Argument::keyword("TAKEOVER")],
     )
     .optional()]),
     command("flushslot", -3, flush_slot, &[Flag::Admin, Flag::Write, Flag::NoAsyncLoading])
@@ -121,11 +121,8 @@ const CLUSTER: &[Command] = &[
         .since("8.2.0")
         .arguments(&[
             Argument::integer("slot"),
-            Argument::one_of(
-                "flush-type",
-                &[Argument::pure_token("async", "ASYNC"), Argument::pure_token("sync", "SYNC")],
-            )
-            .optional(),
+            Argument::one_of("flush-type", &[Argument::keyword("ASYNC"), Argument::keyword("SYNC")])
+                .optional(),
         ]),
     subcommand("flushslots", 2, ADMIN, "Removes all slots of this node."),
     subcommand("forget", 3, ADMIN, "Removes a node from the node table.").arguments(NODE),
@@ -172,12 +169,12 @@ const CLUSTER: &[Command] = &[
                     .multiple(),
                 Argument::one_of(
                     "cancel",
-                    &[Argument::string("task-id").token("ID"), Argument::pure_token("all", "ALL")],
+                    &[Argument::string("task-id").token("ID"), Argument::keyword("ALL")],
                 )
                 .token("CANCEL"),
                 Argument::one_of(
                     "status",
-                    &[Argument::string("task-id").token("ID"), Argument::pure_token("all", "ALL")],
+                    &[Argument::string("task-id").token("ID"), Argument::keyword("ALL")],
                 )
                 .token("STATUS"),
             ],
@@ -197,11 +194,8 @@ const CLUSTER: &[Command] = &[
             "primary",
             &[
                 Argument::string("node-id"),
-                Argument::block(
-                    "no-one",
-                    &[Argument::pure_token("no", "NO"), Argument::pure_token("one", "ONE")],
-                )
-                .since("9.0.0"),
+                Argument::block("no-one", &[Argument::keyword("NO"), Argument::keyword("ONE")])
+                    .since("9.0.0"),
             ],
         )],
     ),
@@ -213,7 +207,7 @@ const CLUSTER: &[Command] = &[
     )
     .arguments(&[Argument::one_of(
         "reset-type",
-        &[Argument::pure_token("hard", "HARD"), Argument::pure_token("soft", "SOFT")],
+        &[Argument::keyword("HARD"), Argument::keyword("SOFT")],
     )
     .optional()]),
     subcommand("saveconfig", 2, ADMIN, "Saves the node table to nodes.conf."),
@@ -227,7 +221,7 @@ const CLUSTER: &[Command] = &[
                 Argument::string("importing").token("IMPORTING"),
                 Argument::string("migrating").token("MIGRATING"),
                 Argument::string("node").token("NODE"),
-                Argument::pure_token("stable", "STABLE"),
+                Argument::keyword("STABLE"),
             ],
         ),
         Argument::integer("timeout").token("TIMEOUT").since("8.0.0").optional(),
@@ -256,11 +250,8 @@ const CLUSTER: &[Command] = &[
                     &[
                         Argument::string("metric"),
                         Argument::integer("limit").token("LIMIT").optional(),
-                        Argument::one_of(
-                            "order",
-                            &[Argument::pure_token("asc", "ASC"), Argument::pure_token("desc", "DESC")],
-                        )
-                        .optional(),
+                        Argument::one_of("order", &[Argument::keyword("ASC"), Argument::keyword("DESC")])
+                            .optional(),
                     ],
                 )
                 .token("ORDERBY"),

@@ -145,12 +145,12 @@ impl Routing {
     /// The error `MOVED 3999 10.0.0.2:6379`, or the same with `ASK`.
     pub(super) fn redirect_line(
         &self,
-        arg: &str,
+        code: &str,
         slot: Slot,
         to: u16,
         endpoint_kind: EndpointKind,
     ) -> String {
-        format!("{arg} {} {}", slot.number(), self.endpoints[usize::from(to)][endpoint_kind.index()])
+        format!("{code} {} {}", slot.number(), self.endpoints[usize::from(to)][endpoint_kind.index()])
     }
 }
 
@@ -236,12 +236,12 @@ impl Engine {
 
     pub(crate) fn redirect_error(&self, redirect: Redirect, session: &Session) -> CommandError {
         let routing = self.routing.as_ref().expect("only a node of a cluster redirects");
-        let arg = match redirect.kind {
+        let code = match redirect.kind {
             RedirectKind::Moved => "MOVED",
             RedirectKind::Ask => "ASK",
         };
         let endpoint_kind = EndpointKind::of(session, &self.config);
-        CommandError::line(routing.redirect_line(arg, redirect.slot, redirect.to, endpoint_kind))
+        CommandError::line(routing.redirect_line(code, redirect.slot, redirect.to, endpoint_kind))
     }
 
     /// False if the shard is a group that this node does not lead.

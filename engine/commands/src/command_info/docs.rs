@@ -91,10 +91,14 @@ fn write_argument(reply: &mut Reply<'_>, argument: &Argument) {
         is_group,
     ];
     reply.map(2 + optional_fields.iter().filter(|present| **present).count());
-    write_field(reply, "name", argument.name);
+    let name = match argument.token {
+        Some(keyword) if argument.name.is_empty() => &keyword.to_lowercase(),
+        _ => argument.name,
+    };
+    write_field(reply, "name", name);
     write_field(reply, "type", argument.kind.name());
     if !is_group {
-        write_field(reply, "display_text", argument.name);
+        write_field(reply, "display_text", name);
     }
     if let Some(spec) = key_spec {
         reply.bulk_str("key_spec_index");

@@ -15,16 +15,16 @@ use crate::{CommandError, CommandResult, Context, command_info};
 const PLAIN: &[Flag] = &[Flag::NoScript, Flag::Loading, Flag::Stale];
 const ADMIN: &[Flag] = &[Flag::Admin, Flag::NoScript, Flag::Loading, Flag::Stale];
 
-const ON_OFF: &[Argument] = &[Argument::pure_token("on", "ON"), Argument::pure_token("off", "OFF")];
+const ON_OFF: &[Argument] = &[Argument::keyword("ON"), Argument::keyword("OFF")];
 const TYPES: &[Argument] = &[
-    Argument::pure_token("normal", "NORMAL"),
-    Argument::pure_token("master", "MASTER"),
-    Argument::pure_token("primary", "PRIMARY"),
-    Argument::pure_token("slave", "SLAVE"),
-    Argument::pure_token("replica", "REPLICA"),
-    Argument::pure_token("pubsub", "PUBSUB"),
+    Argument::keyword("NORMAL"),
+    Argument::keyword("MASTER"),
+    Argument::keyword("PRIMARY"),
+    Argument::keyword("SLAVE"),
+    Argument::keyword("REPLICA"),
+    Argument::keyword("PUBSUB"),
 ];
-const YES_NO: &[Argument] = &[Argument::pure_token("yes", "YES"), Argument::pure_token("no", "NO")];
+const YES_NO: &[Argument] = &[Argument::keyword("YES"), Argument::keyword("NO")];
 
 /// The filters of CLIENT LIST and CLIENT KILL. `client_filter` parses them.
 const CONDITIONS: &[Argument] = &[
@@ -124,23 +124,16 @@ const SUBCOMMANDS: &[Command] = &[
         .summary("Suspends the commands of clients for a time.")
         .arguments(&[
             Argument::integer("timeout"),
-            Argument::one_of(
-                "mode",
-                &[Argument::pure_token("write", "WRITE"), Argument::pure_token("all", "ALL")],
-            )
-            .since("6.2.0")
-            .optional(),
+            Argument::one_of("mode", &[Argument::keyword("WRITE"), Argument::keyword("ALL")])
+                .since("6.2.0")
+                .optional(),
         ]),
     subcommand("reply", 3, reply, PLAIN)
         .since("3.2.0")
         .summary("Sets whether the connection's commands are answered.")
         .arguments(&[Argument::one_of(
             "action",
-            &[
-                Argument::pure_token("on", "ON"),
-                Argument::pure_token("off", "OFF"),
-                Argument::pure_token("skip", "SKIP"),
-            ],
+            &[Argument::keyword("ON"), Argument::keyword("OFF"), Argument::keyword("SKIP")],
         )]),
     subcommand("setinfo", 4, setinfo, PLAIN)
         .since("7.2.0")
@@ -162,10 +155,10 @@ const SUBCOMMANDS: &[Command] = &[
             Argument::one_of("status", ON_OFF),
             Argument::integer("client-id").token("REDIRECT").optional(),
             Argument::string("prefix").token("PREFIX").optional().multiple(),
-            Argument::pure_token("bcast", "BCAST").optional(),
-            Argument::pure_token("optin", "OPTIN").optional(),
-            Argument::pure_token("optout", "OPTOUT").optional(),
-            Argument::pure_token("noloop", "NOLOOP").optional(),
+            Argument::keyword("BCAST").optional(),
+            Argument::keyword("OPTIN").optional(),
+            Argument::keyword("OPTOUT").optional(),
+            Argument::keyword("NOLOOP").optional(),
         ]),
     subcommand("trackinginfo", 2, trackinginfo, PLAIN)
         .since("6.2.0")
@@ -176,11 +169,8 @@ const SUBCOMMANDS: &[Command] = &[
         .summary("Unblocks a client that waits in a blocking command.")
         .arguments(&[
             Argument::integer("client-id"),
-            Argument::one_of(
-                "unblock-type",
-                &[Argument::pure_token("timeout", "TIMEOUT"), Argument::pure_token("error", "ERROR")],
-            )
-            .optional(),
+            Argument::one_of("unblock-type", &[Argument::keyword("TIMEOUT"), Argument::keyword("ERROR")])
+                .optional(),
         ]),
     subcommand("unpause", 2, unpause, ADMIN)
         .since("6.2.0")
@@ -331,7 +321,7 @@ fn pause(context: &mut Context<'_>) -> CommandResult {
     let now = engine.data.now.mono;
     let mut pause = Pause { until: now + Nanos::from_millis(timeout), includes_reads };
     // A new pause does not shorten or relax the current one.
-    if let Some(current) = engine.data.write_holds.pause.filter(|current| now < current.until) {
+    if let Some(current) = engine.data.client_pause() {
         pause = Pause {
             until: pause.until.max(current.until),
             includes_reads: includes_reads || current.includes_reads,

@@ -8,17 +8,12 @@ use crate::engine::Engine;
 use crate::table::{Argument, Command, Flag, Group};
 use crate::{CommandError, CommandResult, Context, REDIS_VERSION, Role, Session, cluster, group};
 
+const LOGIN: &[Flag] =
+    &[Flag::NoScript, Flag::Loading, Flag::Stale, Flag::Fast, Flag::NoAuth, Flag::AllowBusy, Flag::Secret];
+
 pub(super) const HELLO: Command = Command::new("hello", -1, hello)
     .group(Group::Connection)
-    .flags(&[
-        Flag::NoScript,
-        Flag::Loading,
-        Flag::Stale,
-        Flag::Fast,
-        Flag::NoAuth,
-        Flag::AllowBusy,
-        Flag::Secret,
-    ])
+    .flags(LOGIN)
     .acl(CONNECTION)
     .since("6.0.0")
     .summary("Sets the protocol version, and returns information about the server.")
@@ -37,15 +32,7 @@ pub(super) const HELLO: Command = Command::new("hello", -1, hello)
 
 pub(super) const AUTH: Command = Command::new("auth", -2, auth)
     .group(Group::Connection)
-    .flags(&[
-        Flag::NoScript,
-        Flag::Loading,
-        Flag::Stale,
-        Flag::Fast,
-        Flag::NoAuth,
-        Flag::AllowBusy,
-        Flag::Secret,
-    ])
+    .flags(LOGIN)
     .acl(CONNECTION)
     .summary("Authenticates the connection.")
     .history(&[("6.0.0", "Added the user name.")])

@@ -63,7 +63,7 @@ const SUBCOMMANDS: &[Command] = &[
         .summary("Deletes all libraries.")
         .arguments(&[Argument::one_of(
             "flush-type",
-            &[Argument::pure_token("async", "ASYNC"), Argument::pure_token("sync", "SYNC")],
+            &[Argument::keyword("ASYNC"), Argument::keyword("SYNC")],
         )
         .optional()]),
     function("help", 2, command_info::help)
@@ -79,17 +79,14 @@ const SUBCOMMANDS: &[Command] = &[
         .summary("Returns the libraries and their functions.")
         .arguments(&[
             Argument::string("library-name-pattern").token("LIBRARYNAME").optional(),
-            Argument::pure_token("withcode", "WITHCODE").optional(),
+            Argument::keyword("WITHCODE").optional(),
         ]),
     function("load", -3, manage::load)
         .flags(WRITE_DENY_OOM)
         .complexity("O(1), on top of what loading the code takes.")
         .tips(ALL_SHARDS)
         .summary("Creates a library.")
-        .arguments(&[
-            Argument::pure_token("replace", "REPLACE").optional(),
-            Argument::string("function-code"),
-        ]),
+        .arguments(&[Argument::keyword("REPLACE").optional(), Argument::string("function-code")]),
     function("restore", -3, manage::restore)
         .flags(WRITE_DENY_OOM)
         .complexity("O(N) where N is the number of functions.")
@@ -99,11 +96,7 @@ const SUBCOMMANDS: &[Command] = &[
             Argument::string("serialized-value"),
             Argument::one_of(
                 "policy",
-                &[
-                    Argument::pure_token("flush", "FLUSH"),
-                    Argument::pure_token("append", "APPEND"),
-                    Argument::pure_token("replace", "REPLACE"),
-                ],
+                &[Argument::keyword("FLUSH"), Argument::keyword("APPEND"), Argument::keyword("REPLACE")],
             )
             .optional(),
         ]),

@@ -2,6 +2,7 @@
 
 use squall_dataset::sites::{Part, Sending};
 use squall_dataset::table::DataHandler;
+use squall_dataset::table::common::*;
 
 use super::databases::*;
 use super::dump::*;
@@ -12,37 +13,31 @@ use super::rename_and_copy::*;
 use super::sort::*;
 use crate::table::{Argument, Category, Command, Flag, Group, KeyFlag, KeySpec, Operands};
 
-const UPDATE: &[KeySpec] = &[KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Update])];
-const READ: &[KeySpec] = &[KeySpec::one(1, &[KeyFlag::Ro, KeyFlag::Access])];
-const KEY: Argument = Argument::key("key", 0);
-const CONDITION: Argument = Argument::one_of(
-    "condition",
-    &[
-        Argument::pure_token("nx", "NX"),
-        Argument::pure_token("xx", "XX"),
-        Argument::pure_token("gt", "GT"),
-        Argument::pure_token("lt", "LT"),
-    ],
-);
-const ORDER: Argument =
-    Argument::one_of("order", &[Argument::pure_token("asc", "ASC"), Argument::pure_token("desc", "DESC")]);
 const RESTORE_ARGUMENTS: &[Argument] = &[
     KEY,
     Argument::integer("ttl"),
     Argument::string("serialized-value"),
-    Argument::pure_token("replace", "REPLACE").since("3.0.0").optional(),
-    Argument::pure_token("absttl", "ABSTTL").since("5.0.0").optional(),
+    Argument::keyword("REPLACE").since("3.0.0").optional(),
+    Argument::keyword("ABSTTL").since("5.0.0").optional(),
     Argument::integer("seconds").token("IDLETIME").since("5.0.0").optional(),
     Argument::integer("frequency").token("FREQ").since("5.0.0").optional(),
 ];
 const FLUSH_MODE: &[Argument] = &[Argument::one_of(
     "async",
-    &[
-        Argument::pure_token("async", "ASYNC").since("4.0.0"),
-        Argument::pure_token("sync", "SYNC").since("6.2.0"),
-    ],
+    &[Argument::keyword("ASYNC").since("4.0.0"), Argument::keyword("SYNC").since("6.2.0")],
 )
 .optional()];
+
+/// A subcommand of OBJECT.
+const fn object(name: &'static str, handler: DataHandler) -> Command {
+    const SECOND: &[KeySpec] = &[KeySpec::one(2, &[KeyFlag::Ro])];
+    generic(name, 3, handler)
+        .flags(&[Flag::ReadOnly])
+        .keys(SECOND)
+        .tips(&["nondeterministic_output"])
+        .since("2.2.3")
+        .arguments(&[KEY])
+}
 
 const fn generic(name: &'static str, arity: i32, handler: DataHandler) -> Command {
     Command::on_data(name, arity, handler).group(Group::Generic).acl(&[Category::Keyspace])
@@ -62,14 +57,13 @@ pub const COMMANDS: &[Command] = &[
             Argument::key("source", 0),
             Argument::key("destination", 1),
             Argument::integer("destination-db").token("DB").optional(),
-            Argument::pure_token("replace", "REPLACE").optional(),
+            Argument::keyword("REPLACE").optional(),
         ])
         .operands(Operands::Databases(database_of_copy)),
     generic("del", -2, del)
         .flags(&[Flag::Write])
         .keys(&[KeySpec::rest(1, &[KeyFlag::Rm, KeyFlag::Delete])])
         .tips(&["request_policy:multi_shard", "response_policy:agg_sum"])
-        .since("1.0.0")
         .complexity("O(N) with N the number of keys, and M for each value of M elements")
         .summary("Deletes keys.")
         .arguments(&[KEY.multiple()]),
@@ -85,7 +79,6 @@ pub const COMMANDS: &[Command] = &[
         .flags(&[Flag::Fast, Flag::ReadOnly])
         .keys(&[KeySpec::rest(1, &[KeyFlag::Ro])])
         .tips(&["request_policy:multi_shard", "response_policy:agg_sum"])
-        .since("1.0.0")
         .complexity("O(N) with N the number of keys")
         .summary("Returns how many of the keys exist.")
         .history(&[("3.0.3", "Several keys.")])
@@ -94,32 +87,31 @@ pub const COMMANDS: &[Command] = &[
         .sending(Sending::Within(Part::Expiry))
         .flags(&[Flag::Fast, Flag::Write])
         .keys(UPDATE)
-        .since("1.0.0")
-        .complexity("O(1)")
         .summary("Sets the time to live of a key in seconds.")
         .history(&[("7.0.0", "NX, XX, GT and LT.")])
-        .arguments(&[KEY, Argument::integer("seconds"), CONDITION.since("7.0.0").optional()]),
+        .arguments(&[KEY, Argument::integer("seconds"), EXPIRY_CONDITION.since("7.0.0").optional()]),
     generic("expireat", -3, expireat)
         .sending(Sending::Within(Part::Expiry))
         .flags(&[Flag::Fast, Flag::Write])
         .keys(UPDATE)
         .since("1.2.0")
-        .complexity("O(1)")
         .summary("Sets the expiry time of a key as a Unix time in seconds.")
         .history(&[("7.0.0", "NX, XX, GT and LT.")])
-        .arguments(&[KEY, Argument::unix_time("unix-time-seconds"), CONDITION.since("7.0.0").optional()]),
+        .arguments(&[
+            KEY,
+            Argument::unix_time("unix-time-seconds"),
+            EXPIRY_CONDITION.since("7.0.0").optional(),
+        ]),
     generic("expiretime", 2, expiretime)
         .flags(&[Flag::Fast, Flag::ReadOnly])
         .keys(READ)
         .since("7.0.0")
-        .complexity("O(1)")
         .summary("Returns the expiry time of a key as a Unix time in seconds.")
         .arguments(&[KEY]),
     generic("keys", 2, keys)
         .flags(&[Flag::ReadOnly])
         .acl(&[Category::Dangerous, Category::Keyspace])
         .tips(&["request_policy:all_shards", "nondeterministic_output_order"])
-        .since("1.0.0")
         .complexity("O(N) with N the number of keys in the database")
         .summary("Returns all keys that match a pattern.")
         .arguments(&[Argument::pattern("pattern")])
@@ -127,62 +119,24 @@ pub const COMMANDS: &[Command] = &[
     super::migrate::MIGRATE,
     generic("move", 3, move_key)
         .flags(&[Flag::Fast, Flag::Write])
-        .keys(&[KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Access, KeyFlag::Update])])
-        .since("1.0.0")
-        .complexity("O(1)")
+        .keys(READ_UPDATE)
         .summary("Moves a key to another database.")
         .arguments(&[KEY, Argument::integer("db")])
         .operands(Operands::Databases(|args| args.get(2).into_iter().collect())),
     Command::container(
         "object",
         &[
-            Command::on_data("encoding", 3, encoding)
-                .group(Group::Generic)
-                .flags(&[Flag::ReadOnly])
-                .keys(&[KeySpec::one(2, &[KeyFlag::Ro])])
-                .acl(&[Category::Keyspace])
-                .tips(&["nondeterministic_output"])
-                .since("2.2.3")
-                .complexity("O(1)")
-                .summary("Returns the encoding of a value.")
-                .arguments(&[KEY]),
-            Command::on_data("freq", 3, frequency)
-                .group(Group::Generic)
-                .flags(&[Flag::ReadOnly])
-                .keys(&[KeySpec::one(2, &[KeyFlag::Ro])])
-                .acl(&[Category::Keyspace])
-                .tips(&["nondeterministic_output"])
+            object("encoding", encoding).summary("Returns the encoding of a value."),
+            object("freq", frequency)
                 .since("4.0.0")
-                .complexity("O(1)")
-                .summary("Returns how often a key is accessed, on a logarithmic scale.")
-                .arguments(&[KEY]),
-            Command::on_data("help", 2, help)
-                .group(Group::Generic)
+                .summary("Returns how often a key is accessed, on a logarithmic scale."),
+            Command::help()
                 .flags(&[Flag::Loading, Flag::Stale])
                 .acl(&[Category::Keyspace])
                 .since("6.2.0")
-                .complexity("O(1)")
                 .summary("Describes the subcommands."),
-            Command::on_data("idletime", 3, idle_time)
-                .group(Group::Generic)
-                .flags(&[Flag::ReadOnly])
-                .keys(&[KeySpec::one(2, &[KeyFlag::Ro])])
-                .acl(&[Category::Keyspace])
-                .tips(&["nondeterministic_output"])
-                .since("2.2.3")
-                .complexity("O(1)")
-                .summary("Returns how long ago a key was last accessed.")
-                .arguments(&[KEY]),
-            Command::on_data("refcount", 3, reference_count)
-                .group(Group::Generic)
-                .flags(&[Flag::ReadOnly])
-                .keys(&[KeySpec::one(2, &[KeyFlag::Ro])])
-                .acl(&[Category::Keyspace])
-                .tips(&["nondeterministic_output"])
-                .since("2.2.3")
-                .complexity("O(1)")
-                .summary("Returns how many references a value has.")
-                .arguments(&[KEY]),
+            object("idletime", idle_time).summary("Returns how long ago a key was last accessed."),
+            object("refcount", reference_count).summary("Returns how many references a value has."),
         ],
     )
     .group(Group::Generic)
@@ -193,7 +147,6 @@ pub const COMMANDS: &[Command] = &[
         .flags(&[Flag::Fast, Flag::Write])
         .keys(UPDATE)
         .since("2.2.0")
-        .complexity("O(1)")
         .summary("Removes the expiry time of a key.")
         .arguments(&[KEY]),
     generic("pexpire", -3, pexpire)
@@ -201,28 +154,25 @@ pub const COMMANDS: &[Command] = &[
         .flags(&[Flag::Fast, Flag::Write])
         .keys(UPDATE)
         .since("2.6.0")
-        .complexity("O(1)")
         .summary("Sets the time to live of a key in milliseconds.")
         .history(&[("7.0.0", "NX, XX, GT and LT.")])
-        .arguments(&[KEY, Argument::integer("milliseconds"), CONDITION.since("7.0.0").optional()]),
+        .arguments(&[KEY, Argument::integer("milliseconds"), EXPIRY_CONDITION.since("7.0.0").optional()]),
     generic("pexpireat", -3, pexpireat)
         .sending(Sending::Within(Part::Expiry))
         .flags(&[Flag::Fast, Flag::Write])
         .keys(UPDATE)
         .since("2.6.0")
-        .complexity("O(1)")
         .summary("Sets the expiry time of a key as a Unix time in milliseconds.")
         .history(&[("7.0.0", "NX, XX, GT and LT.")])
         .arguments(&[
             KEY,
             Argument::unix_time("unix-time-milliseconds"),
-            CONDITION.since("7.0.0").optional(),
+            EXPIRY_CONDITION.since("7.0.0").optional(),
         ]),
     generic("pexpiretime", 2, pexpiretime)
         .flags(&[Flag::Fast, Flag::ReadOnly])
         .keys(READ)
         .since("7.0.0")
-        .complexity("O(1)")
         .summary("Returns the expiry time of a key as a Unix time in milliseconds.")
         .arguments(&[KEY]),
     generic("pttl", 2, pttl)
@@ -230,15 +180,12 @@ pub const COMMANDS: &[Command] = &[
         .keys(READ)
         .tips(&["nondeterministic_output"])
         .since("2.6.0")
-        .complexity("O(1)")
         .summary("Returns the time to live of a key in milliseconds.")
         .history(&[("2.8.0", "The reply -2.")])
         .arguments(&[KEY]),
     generic("randomkey", 1, randomkey)
         .flags(&[Flag::ReadOnly])
         .tips(&["request_policy:all_shards", "response_policy:special", "nondeterministic_output"])
-        .since("1.0.0")
-        .complexity("O(1)")
         .summary("Returns a random key.")
         .with_flag(Flag::WholeDatabase),
     generic("rename", 3, rename)
@@ -247,8 +194,6 @@ pub const COMMANDS: &[Command] = &[
             KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Access, KeyFlag::Delete]),
             KeySpec::one(2, &[KeyFlag::Ow, KeyFlag::Update]),
         ])
-        .since("1.0.0")
-        .complexity("O(1)")
         .summary("Renames a key, and replaces an existing key.")
         .history(&[("3.2.0", "The two names may be equal.")])
         .arguments(&[KEY, Argument::key("newkey", 1)]),
@@ -258,8 +203,6 @@ pub const COMMANDS: &[Command] = &[
             KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Access, KeyFlag::Delete]),
             KeySpec::one(2, &[KeyFlag::Ow, KeyFlag::Insert]),
         ])
-        .since("1.0.0")
-        .complexity("O(1)")
         .summary("Renames a key if the new name does not exist.")
         .history(&[("3.2.0", "The two names may be equal.")])
         .arguments(&[KEY, Argument::key("newkey", 1)]),
@@ -306,16 +249,12 @@ pub const COMMANDS: &[Command] = &[
         .flags(&[Flag::Fast, Flag::ReadOnly])
         .keys(READ)
         .tips(&["nondeterministic_output"])
-        .since("1.0.0")
-        .complexity("O(1)")
         .summary("Returns the time to live of a key in seconds.")
         .history(&[("2.8.0", "The reply -2.")])
         .arguments(&[KEY]),
     generic("type", 2, type_of)
         .flags(&[Flag::Fast, Flag::ReadOnly])
         .keys(&[KeySpec::one(1, &[KeyFlag::Ro])])
-        .since("1.0.0")
-        .complexity("O(1)")
         .summary("Returns the type of a value.")
         .arguments(&[KEY]),
     generic("unlink", -2, unlink)
@@ -330,8 +269,6 @@ pub const COMMANDS: &[Command] = &[
         .group(Group::Server)
         .flags(&[Flag::Fast, Flag::ReadOnly])
         .tips(&["request_policy:all_shards", "response_policy:agg_sum"])
-        .since("1.0.0")
-        .complexity("O(1)")
         .summary("Returns the number of keys in the database.")
         .with_flag(Flag::WholeDatabase),
     Command::new("flushall", -1, flushall)
@@ -340,7 +277,6 @@ pub const COMMANDS: &[Command] = &[
         .flags(&[Flag::Write])
         .acl(&[Category::Dangerous, Category::Keyspace])
         .tips(&["request_policy:all_shards", "response_policy:all_succeeded"])
-        .since("1.0.0")
         .complexity("O(N) with N the number of keys")
         .summary("Removes all keys of all databases.")
         .history(&[("4.0.0", "ASYNC."), ("6.2.0", "SYNC.")])
@@ -352,7 +288,6 @@ pub const COMMANDS: &[Command] = &[
         .flags(&[Flag::Write])
         .acl(&[Category::Dangerous, Category::Keyspace])
         .tips(&["request_policy:all_shards", "response_policy:all_succeeded"])
-        .since("1.0.0")
         .complexity("O(N) with N the number of keys")
         .summary("Removes all keys of the database.")
         .history(&[("4.0.0", "ASYNC."), ("6.2.0", "SYNC.")])
@@ -364,7 +299,6 @@ pub const COMMANDS: &[Command] = &[
         .flags(&[Flag::Fast, Flag::Write])
         .acl(&[Category::Dangerous, Category::Keyspace])
         .since("4.0.0")
-        .complexity("O(1)")
         .summary("Swaps two databases.")
         .arguments(&[Argument::integer("index1"), Argument::integer("index2")])
         .with_flag(Flag::SwapsDatabases)
@@ -373,8 +307,6 @@ pub const COMMANDS: &[Command] = &[
         .group(Group::Connection)
         .flags(&[Flag::Fast, Flag::Loading, Flag::Stale, Flag::MonitorAfter])
         .acl(&[Category::Connection])
-        .since("1.0.0")
-        .complexity("O(1)")
         .summary("Selects the database of the connection.")
         .arguments(&[Argument::integer("index")])
         .operands(Operands::Databases(|args| args.iter().skip(1).collect())),
@@ -388,7 +320,6 @@ pub const COMMANDS: &[Command] = &[
         ])
         .acl(&[Category::Dangerous, Category::List, Category::Set, Category::SortedSet])
         .key_finder(find_sort_keys)
-        .since("1.0.0")
         .complexity("O(N+M*log(M)) with N the elements and M those returned")
         .summary("Sorts the elements of a list, a set or a sorted set, and may store the result.")
         .arguments(&[

@@ -47,8 +47,8 @@ pub(super) const MIGRATE: Command = Command::new("migrate", -6, migrate)
         Argument::string("key-or-empty-string"),
         Argument::integer("destination-db"),
         Argument::integer("timeout"),
-        Argument::pure_token("copy", "COPY").since("3.0.0").optional(),
-        Argument::pure_token("replace", "REPLACE").since("3.0.0").optional(),
+        Argument::keyword("COPY").since("3.0.0").optional(),
+        Argument::keyword("REPLACE").since("3.0.0").optional(),
         Argument::string("password").token("AUTH").since("4.0.7").optional(),
         Argument::block("username-password", &[Argument::string("username"), Argument::string("password")])
             .token("AUTH2")

@@ -5,20 +5,6 @@ use squall_store::Entry;
 
 use crate::{CommandError, CommandResult, DataContext};
 
-const HELP: &[&str] = &[
-    "OBJECT <subcommand> [<arg> [value] [opt] ...]. Subcommands are:",
-    "ENCODING <key>",
-    "    Return how the value at <key> is encoded.",
-    "FREQ <key>",
-    "    Return how often <key> is accessed, on a logarithmic scale.",
-    "IDLETIME <key>",
-    "    Return how many seconds ago <key> was last accessed.",
-    "REFCOUNT <key>",
-    "    Return how many references the value at <key> has.",
-    "HELP",
-    "    Print this help.",
-];
-
 pub(super) fn encoding(context: &mut DataContext<'_>) -> CommandResult {
     match lookup(context) {
         Some(entry) => {
@@ -72,12 +58,6 @@ pub(super) fn frequency(context: &mut DataContext<'_>) -> CommandResult {
     }
     let frequency = access_clock::frequency(access, &context.data.config, now);
     context.reply.integer(i64::from(frequency));
-    Ok(())
-}
-
-pub(super) fn help(context: &mut DataContext<'_>) -> CommandResult {
-    context.reply.array(HELP.len());
-    HELP.iter().for_each(|line| context.reply.simple(line));
     Ok(())
 }
 

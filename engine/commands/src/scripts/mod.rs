@@ -114,19 +114,13 @@ const fn script(name: &'static str, arity: i32, handler: crate::context::ServerH
     Command::new(name, arity, handler).group(Group::Scripting).flags(&[Flag::NoScript]).acl(SCRIPTING)
 }
 
-const FLUSH_MODE: &[Argument] = &[Argument::one_of(
-    "flush-type",
-    &[Argument::pure_token("async", "ASYNC"), Argument::pure_token("sync", "SYNC")],
-)
-.since("6.2.0")
-.optional()];
+const FLUSH_MODE: &[Argument] =
+    &[Argument::one_of("flush-type", &[Argument::keyword("ASYNC"), Argument::keyword("SYNC")])
+        .since("6.2.0")
+        .optional()];
 const DEBUG_MODE: &[Argument] = &[Argument::one_of(
     "mode",
-    &[
-        Argument::pure_token("yes", "YES"),
-        Argument::pure_token("sync", "SYNC"),
-        Argument::pure_token("no", "NO"),
-    ],
+    &[Argument::keyword("YES"), Argument::keyword("SYNC"), Argument::keyword("NO")],
 )];
 const ALL_NODES: &[&str] = &["request_policy:all_nodes", "response_policy:all_succeeded"];
 

@@ -2,6 +2,7 @@
 
 use squall_dataset::sites::Sending;
 use squall_dataset::table::DataHandler;
+use squall_dataset::table::common::*;
 
 use super::aggregate::aggregate;
 use super::broadcast::{everywhere, only_here};
@@ -85,11 +86,8 @@ const fn completing(
         .complexity("O(log N) with N the texts under the key")
 }
 
-const READ: &[KeySpec] = &[KeySpec::one(1, &[KeyFlag::Ro, KeyFlag::Access])];
-const UPDATE: &[KeySpec] = &[KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Update])];
 const WORD: Argument = Argument::string("word").multiple();
 const DICTIONARY: Argument = Argument::string("dictionary");
-const KEY: Argument = Argument::key("key", 0);
 
 pub const COMMANDS: &[Command] = &[
     growing("ft._createifnx", |context| everywhere(context, create_unless_there))
@@ -165,10 +163,7 @@ pub const COMMANDS: &[Command] = &[
         .summary("Creates an index over hashes or JSON documents.")
         .arguments(&[INDEX, OPTIONS, FIELDS]),
     reading("ft.cursor", cursor).summary("Reads further rows of an aggregation, or ends it.").arguments(&[
-        Argument::one_of(
-            "operation",
-            &[Argument::pure_token("read", "READ"), Argument::pure_token("del", "DEL")],
-        ),
+        Argument::one_of("operation", &[Argument::keyword("READ"), Argument::keyword("DEL")]),
         INDEX,
         Argument::integer("cursor"),
         Argument::integer("count").token("COUNT").optional(),

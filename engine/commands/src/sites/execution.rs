@@ -39,7 +39,7 @@ impl Engine {
 
     /// Applies a record at the site's primary, and propagates it. After an error the keys are as they were.
     pub fn write_site_record(&mut self, record: &Record) -> Result<(), String> {
-        self.data.seal_unit();
+        self.data.seal_batch();
         self.data.apply_site_record(record, &self.config.site_id, find_local_command)?;
         self.data.propagate_record(record);
         if self.data.has_notifications() {

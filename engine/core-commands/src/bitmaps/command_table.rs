@@ -1,6 +1,7 @@
 //! The commands of the bitmap family, as data.
 
 use squall_dataset::sites::{Merging, Part, Sending};
+use squall_dataset::table::common::*;
 use squall_dataset::table::{
     Argument, BeginSearch, Category, Command, DataHandler, FindKeys, Flag, Group, KeyFlag, KeySpec,
 };
@@ -10,21 +11,14 @@ use super::combine::*;
 use super::count::*;
 use super::field::*;
 
-const READ: &[KeySpec] = &[KeySpec::one(1, &[KeyFlag::Ro, KeyFlag::Access])];
-
-const UNIT: &[Argument] = &[Argument::pure_token("byte", "BYTE"), Argument::pure_token("bit", "BIT")];
+const UNIT: &[Argument] = &[Argument::keyword("BYTE"), Argument::keyword("BIT")];
 
 const GET: Argument = Argument::block("get-block", FIELD).token("GET");
 
 const FIELD: &[Argument] = &[Argument::string("encoding"), Argument::integer("offset")];
 
-const OVERFLOW: &[Argument] = &[
-    Argument::pure_token("wrap", "WRAP"),
-    Argument::pure_token("sat", "SAT"),
-    Argument::pure_token("fail", "FAIL"),
-];
-
-const KEY: Argument = Argument::key("key", 0);
+const OVERFLOW: &[Argument] =
+    &[Argument::keyword("WRAP"), Argument::keyword("SAT"), Argument::keyword("FAIL")];
 
 const fn bitmap(name: &'static str, arity: i32, handler: DataHandler) -> Command {
     Command::on_data(name, arity, handler).group(Group::Bitmap).acl(&[Category::Bitmap])
@@ -123,14 +117,14 @@ pub const COMMANDS: &[Command] = &[
             Argument::one_of(
                 "operation",
                 &[
-                    Argument::pure_token("and", "AND"),
-                    Argument::pure_token("or", "OR"),
-                    Argument::pure_token("xor", "XOR"),
-                    Argument::pure_token("not", "NOT"),
-                    Argument::pure_token("diff", "DIFF").since("8.2.0"),
-                    Argument::pure_token("diff1", "DIFF1").since("8.2.0"),
-                    Argument::pure_token("andor", "ANDOR").since("8.2.0"),
-                    Argument::pure_token("one", "ONE").since("8.2.0"),
+                    Argument::keyword("AND"),
+                    Argument::keyword("OR"),
+                    Argument::keyword("XOR"),
+                    Argument::keyword("NOT"),
+                    Argument::keyword("DIFF").since("8.2.0"),
+                    Argument::keyword("DIFF1").since("8.2.0"),
+                    Argument::keyword("ANDOR").since("8.2.0"),
+                    Argument::keyword("ONE").since("8.2.0"),
                 ],
             ),
             Argument::key("destkey", 0),
@@ -163,15 +157,13 @@ pub const COMMANDS: &[Command] = &[
         .flags(&[Flag::Fast, Flag::ReadOnly])
         .keys(READ)
         .since("2.2.0")
-        .complexity("O(1)")
         .summary("Returns a bit of a string.")
         .arguments(&[KEY, Argument::integer("offset")]),
     bitmap("setbit", 4, setbit)
         .sending(Sending::Within(Part::Bit))
         .flags(&[Flag::DenyOom, Flag::Write])
-        .keys(&[KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Access, KeyFlag::Update])])
+        .keys(READ_UPDATE)
         .since("2.2.0")
-        .complexity("O(1)")
         .summary("Sets or clears a bit of a string.")
         .arguments(&[KEY, Argument::integer("offset"), Argument::integer("value")]),
 ];

@@ -19,7 +19,7 @@ const NUMKEYS: &[KeySpec] = &[KeySpec::keynum(2, POP)];
 const SOURCE_AND_DESTINATION: &[KeySpec] =
     &[KeySpec::one(1, POP), KeySpec::one(2, &[KeyFlag::Rw, KeyFlag::Insert])];
 
-const SIDES: &[Argument] = &[Argument::pure_token("left", "LEFT"), Argument::pure_token("right", "RIGHT")];
+const SIDES: &[Argument] = &[Argument::keyword("LEFT"), Argument::keyword("RIGHT")];
 const TIMEOUT: Argument = Argument::double("timeout");
 const KEYS: &[Argument] = &[Argument::key("key", 0).multiple(), TIMEOUT];
 
@@ -108,7 +108,7 @@ pub const COMMANDS: &[Command] = &[
             Argument::key("destination", 1),
             Argument::one_of(
                 "where",
-                &[Argument::pure_token("min", "MIN"), Argument::pure_token("max", "MAX")],
+                &[Argument::keyword("MIN"), Argument::keyword("MAX")],
             ),
             TIMEOUT,
             Argument::integer("count").token("COUNT").optional(),
@@ -124,7 +124,7 @@ pub const COMMANDS: &[Command] = &[
             Argument::key("key", 0).multiple(),
             Argument::one_of(
                 "where",
-                &[Argument::pure_token("min", "MIN"), Argument::pure_token("max", "MAX")],
+                &[Argument::keyword("MIN"), Argument::keyword("MAX")],
             ),
             Argument::integer("count").token("COUNT").optional(),
         ]),

@@ -1,6 +1,7 @@
 //! The commands of the geo family, as data.
 
 use squall_dataset::sites::{Part, Sending};
+use squall_dataset::table::common::*;
 use squall_dataset::table::{
     Argument, BeginSearch, Category, Command, DataHandler, FindKeys, Flag, Group, KeyFlag, KeySpec,
 };
@@ -11,7 +12,6 @@ use super::search::*;
 
 const READ: KeySpec = KeySpec::one(1, &[KeyFlag::Ro, KeyFlag::Access]);
 
-const KEY: Argument = Argument::key("key", 0);
 const MEMBER: Argument = Argument::string("member");
 const RADIUS: Argument = Argument::double("radius");
 const UNIT: Argument = Argument::one_of(
@@ -24,19 +24,15 @@ const UNIT: Argument = Argument::one_of(
     ],
 );
 const ORDER: Argument =
-    Argument::one_of("order", &[Argument::pure_token("asc", "ASC"), Argument::pure_token("desc", "DESC")])
-        .optional();
+    Argument::one_of("order", &[Argument::keyword("ASC"), Argument::keyword("DESC")]).optional();
 const COUNT: Argument = Argument::block(
     "count-block",
-    &[
-        Argument::integer("count").token("COUNT"),
-        Argument::pure_token("any", "ANY").since("6.2.0").optional(),
-    ],
+    &[Argument::integer("count").token("COUNT"), Argument::keyword("ANY").since("6.2.0").optional()],
 )
 .optional();
-const WITH_PLACE: Argument = Argument::pure_token("withcoord", "WITHCOORD").optional();
-const WITH_DISTANCE: Argument = Argument::pure_token("withdist", "WITHDIST").optional();
-const WITH_HASH: Argument = Argument::pure_token("withhash", "WITHHASH").optional();
+const WITH_PLACE: Argument = Argument::keyword("WITHCOORD").optional();
+const WITH_DISTANCE: Argument = Argument::keyword("WITHDIST").optional();
+const WITH_HASH: Argument = Argument::keyword("WITHHASH").optional();
 const LONGITUDE: Argument = Argument::double("longitude");
 const LATITUDE: Argument = Argument::double("latitude");
 const STORE: Argument = Argument::one_of(
@@ -91,25 +87,22 @@ pub const COMMANDS: &[Command] = &[
     geo("geoadd", -5, geoadd)
         .sending(Sending::Within(Part::Named))
         .flags(&[Flag::DenyOom, Flag::Write])
-        .keys(&[KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Update])])
+        .keys(UPDATE)
         .complexity("O(log(N)) for each member")
         .summary("Adds members with their positions, or updates them.")
         .history(&[("6.2.0", "CH, NX and XX.")])
         .arguments(&[
             KEY,
-            Argument::one_of(
-                "condition",
-                &[Argument::pure_token("nx", "NX"), Argument::pure_token("xx", "XX")],
-            )
-            .since("6.2.0")
-            .optional(),
+            Argument::one_of("condition", NX_OR_XX).since("6.2.0").optional(),
             Argument::pure_token("change", "CH").since("6.2.0").optional(),
             Argument::block("data", &[LONGITUDE, LATITUDE, MEMBER]).multiple(),
         ]),
-    geo("geodist", -4, geodist)
-        .complexity("O(1)")
-        .summary("Returns the distance between two members.")
-        .arguments(&[KEY, Argument::string("member1"), Argument::string("member2"), UNIT.optional()]),
+    geo("geodist", -4, geodist).summary("Returns the distance between two members.").arguments(&[
+        KEY,
+        Argument::string("member1"),
+        Argument::string("member2"),
+        UNIT.optional(),
+    ]),
     geo("geohash", -2, geohash)
         .complexity("O(1) for each member")
         .summary("Returns the positions of members as geohashes.")
@@ -192,6 +185,6 @@ pub const COMMANDS: &[Command] = &[
             BY,
             ORDER,
             COUNT,
-            Argument::pure_token("storedist", "STOREDIST").optional(),
+            Argument::keyword("STOREDIST").optional(),
         ]),
 ];

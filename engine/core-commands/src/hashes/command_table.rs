@@ -1,6 +1,7 @@
 //! The commands of the hash family, as data. Arity, flags, key positions and tips equal those of Redis.
 
 use squall_dataset::sites::{Part, Sending};
+use squall_dataset::table::common::*;
 use squall_dataset::table::{Argument, Category, Command, DataHandler, Flag, Group, KeyFlag, KeySpec};
 use squall_store::Hash;
 
@@ -12,21 +13,9 @@ use super::scan::*;
 use super::whole_hash::*;
 use crate::element_expiry::*;
 
-const UPDATE: &[KeySpec] = &[KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Update])];
-const READ: &[KeySpec] = &[KeySpec::one(1, &[KeyFlag::Ro, KeyFlag::Access])];
-const KEY: Argument = Argument::key("key", 0);
 const FIELDS: Argument =
     Argument::block("fields", &[Argument::integer("numfields"), Argument::string("field").multiple()])
         .token("FIELDS");
-const CONDITION: Argument = Argument::one_of(
-    "condition",
-    &[
-        Argument::pure_token("nx", "NX"),
-        Argument::pure_token("xx", "XX"),
-        Argument::pure_token("gt", "GT"),
-        Argument::pure_token("lt", "LT"),
-    ],
-);
 const KEY_AND_FIELDS: &[Argument] = &[KEY, FIELDS];
 const KEY_AND_PAIRS: &[Argument] =
     &[KEY, Argument::block("data", &[Argument::string("field"), Argument::string("value")]).multiple()];
@@ -39,7 +28,7 @@ pub const COMMANDS: &[Command] = &[
     hash("hdel", -3, hdel)
         .sending(Sending::Within(Part::Named))
         .flags(&[Flag::Fast, Flag::Write])
-        .keys(&[KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Delete])])
+        .keys(DELETE)
         .since("2.0.0")
         .complexity("O(N) with N the fields given")
         .summary("Removes fields.")
@@ -48,7 +37,6 @@ pub const COMMANDS: &[Command] = &[
         .flags(&[Flag::Fast, Flag::ReadOnly])
         .keys(&[KeySpec::one(1, &[KeyFlag::Ro])])
         .since("2.0.0")
-        .complexity("O(1)")
         .summary("Returns whether a field exists.")
         .arguments(&[KEY, Argument::string("field")]),
     hash("hexpire", -6, hexpire)
@@ -58,7 +46,7 @@ pub const COMMANDS: &[Command] = &[
         .since("7.4.0")
         .complexity("O(N) with N the fields given")
         .summary("Sets the time to live of fields in seconds.")
-        .arguments(&[KEY, Argument::integer("seconds"), CONDITION.optional(), FIELDS]),
+        .arguments(&[KEY, Argument::integer("seconds"), EXPIRY_CONDITION.optional(), FIELDS]),
     hash("hexpireat", -6, hexpireat)
         .sending(Sending::Within(Part::Named))
         .flags(&[Flag::Fast, Flag::Write])
@@ -66,7 +54,7 @@ pub const COMMANDS: &[Command] = &[
         .since("7.4.0")
         .complexity("O(N) with N the fields given")
         .summary("Sets the expiry time of fields as a Unix time in seconds.")
-        .arguments(&[KEY, Argument::unix_time("unix-time-seconds"), CONDITION.optional(), FIELDS]),
+        .arguments(&[KEY, Argument::unix_time("unix-time-seconds"), EXPIRY_CONDITION.optional(), FIELDS]),
     hash("hexpiretime", -5, expiretime::<Hash>)
         .flags(&[Flag::Fast, Flag::ReadOnly])
         .keys(READ)
@@ -78,7 +66,6 @@ pub const COMMANDS: &[Command] = &[
         .flags(&[Flag::Fast, Flag::ReadOnly])
         .keys(READ)
         .since("2.0.0")
-        .complexity("O(1)")
         .summary("Returns the value of a field.")
         .arguments(&[KEY, Argument::string("field")]),
     hash("hgetall", 2, hgetall)
@@ -100,39 +87,23 @@ pub const COMMANDS: &[Command] = &[
     hash("hgetex", -5, hgetex)
         .sending(Sending::Within(Part::Named))
         .flags(&[Flag::Fast, Flag::Write])
-        .keys(&[KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Access, KeyFlag::Update])])
+        .keys(READ_UPDATE)
         .since("8.0.0")
         .complexity("O(N) with N the fields given")
         .summary("Returns the values of fields and sets or removes their expiry times.")
-        .arguments(&[
-            KEY,
-            Argument::one_of(
-                "expiration",
-                &[
-                    Argument::integer("seconds").token("EX"),
-                    Argument::integer("milliseconds").token("PX"),
-                    Argument::unix_time("unix-time-seconds").token("EXAT"),
-                    Argument::unix_time("unix-time-milliseconds").token("PXAT"),
-                    Argument::pure_token("persist", "PERSIST"),
-                ],
-            )
-            .optional(),
-            FIELDS,
-        ]),
+        .arguments(&[KEY, EXPIRY_OR_PERSIST, FIELDS]),
     hash("hincrby", 4, hincrby)
         .sending(Sending::Within(Part::Number(Some(2))))
         .flags(&[Flag::DenyOom, Flag::Fast, Flag::Write])
-        .keys(&[KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Access, KeyFlag::Update])])
+        .keys(READ_UPDATE)
         .since("2.0.0")
-        .complexity("O(1)")
         .summary("Increments the integer in a field; a missing field counts as zero.")
         .arguments(&[KEY, Argument::string("field"), Argument::integer("increment")]),
     hash("hincrbyfloat", 4, hincrbyfloat)
         .sending(Sending::Within(Part::Named))
         .flags(&[Flag::DenyOom, Flag::Fast, Flag::Write])
-        .keys(&[KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Access, KeyFlag::Update])])
+        .keys(READ_UPDATE)
         .since("2.6.0")
-        .complexity("O(1)")
         .summary("Increments the floating-point number in a field; a missing field counts as zero.")
         .arguments(&[KEY, Argument::string("field"), Argument::double("increment")]),
     hash("hkeys", 2, hkeys)
@@ -147,7 +118,6 @@ pub const COMMANDS: &[Command] = &[
         .flags(&[Flag::Fast, Flag::ReadOnly])
         .keys(&[KeySpec::one(1, &[KeyFlag::Ro])])
         .since("2.0.0")
-        .complexity("O(1)")
         .summary("Returns the number of fields.")
         .arguments(&[KEY]),
     hash("hmget", -3, hmget)
@@ -181,7 +151,7 @@ pub const COMMANDS: &[Command] = &[
         .since("7.4.0")
         .complexity("O(N) with N the fields given")
         .summary("Sets the time to live of fields in milliseconds.")
-        .arguments(&[KEY, Argument::integer("milliseconds"), CONDITION.optional(), FIELDS]),
+        .arguments(&[KEY, Argument::integer("milliseconds"), EXPIRY_CONDITION.optional(), FIELDS]),
     hash("hpexpireat", -6, hpexpireat)
         .sending(Sending::Within(Part::Named))
         .flags(&[Flag::Fast, Flag::Write])
@@ -189,7 +159,12 @@ pub const COMMANDS: &[Command] = &[
         .since("7.4.0")
         .complexity("O(N) with N the fields given")
         .summary("Sets the expiry time of fields as a Unix time in milliseconds.")
-        .arguments(&[KEY, Argument::unix_time("unix-time-milliseconds"), CONDITION.optional(), FIELDS]),
+        .arguments(&[
+            KEY,
+            Argument::unix_time("unix-time-milliseconds"),
+            EXPIRY_CONDITION.optional(),
+            FIELDS,
+        ]),
     hash("hpexpiretime", -5, pexpiretime::<Hash>)
         .flags(&[Flag::Fast, Flag::ReadOnly])
         .keys(READ)
@@ -216,7 +191,7 @@ pub const COMMANDS: &[Command] = &[
             KEY,
             Argument::block(
                 "options",
-                &[Argument::integer("count"), Argument::pure_token("withvalues", "WITHVALUES").optional()],
+                &[Argument::integer("count"), Argument::keyword("WITHVALUES").optional()],
             )
             .optional(),
         ]),
@@ -232,7 +207,7 @@ pub const COMMANDS: &[Command] = &[
             Argument::integer("cursor"),
             Argument::pattern("pattern").token("MATCH").optional(),
             Argument::integer("count").token("COUNT").optional(),
-            Argument::pure_token("novalues", "NOVALUES").optional(),
+            Argument::keyword("NOVALUES").optional(),
         ]),
     hash("hset", -4, hset)
         .sending(Sending::Within(Part::Pairs))
@@ -251,27 +226,9 @@ pub const COMMANDS: &[Command] = &[
         .summary("Sets fields to values and sets their expiry times.")
         .arguments(&[
             KEY,
-            Argument::one_of(
-                "key-condition",
-                &[Argument::pure_token("nx", "NX"), Argument::pure_token("xx", "XX")],
-            )
-            .optional(),
-            Argument::one_of(
-                "condition",
-                &[Argument::pure_token("fnx", "FNX"), Argument::pure_token("fxx", "FXX")],
-            )
-            .optional(),
-            Argument::one_of(
-                "expiration",
-                &[
-                    Argument::integer("seconds").token("EX"),
-                    Argument::integer("milliseconds").token("PX"),
-                    Argument::unix_time("unix-time-seconds").token("EXAT"),
-                    Argument::unix_time("unix-time-milliseconds").token("PXAT"),
-                    Argument::pure_token("keepttl", "KEEPTTL"),
-                ],
-            )
-            .optional(),
+            Argument::one_of("key-condition", NX_OR_XX).optional(),
+            Argument::one_of("condition", &[Argument::keyword("FNX"), Argument::keyword("FXX")]).optional(),
+            EXPIRY_OR_KEEPTTL,
             Argument::block(
                 "fields",
                 &[
@@ -287,14 +244,12 @@ pub const COMMANDS: &[Command] = &[
         .flags(&[Flag::DenyOom, Flag::Fast, Flag::Write])
         .keys(&[KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Insert])])
         .since("2.0.0")
-        .complexity("O(1)")
         .summary("Sets a field if it does not exist.")
         .arguments(&[KEY, Argument::string("field"), Argument::string("value")]),
     hash("hstrlen", 3, hstrlen)
         .flags(&[Flag::Fast, Flag::ReadOnly])
         .keys(&[KeySpec::one(1, &[KeyFlag::Ro])])
         .since("3.2.0")
-        .complexity("O(1)")
         .summary("Returns the length of the value of a field.")
         .arguments(&[KEY, Argument::string("field")]),
     hash("httl", -5, ttl::<Hash>)

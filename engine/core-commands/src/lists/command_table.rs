@@ -1,5 +1,6 @@
 //! The commands of the list family, as data. Arity, flags, key positions and tips equal those of Redis.
 
+use squall_dataset::table::common::*;
 use squall_dataset::table::{Argument, Category, Command, DataHandler, Flag, Group, KeyFlag, KeySpec};
 
 use super::list_move::*;
@@ -8,8 +9,7 @@ use super::position::*;
 use super::push_pop::*;
 use super::range::*;
 
-const READ: &[KeySpec] = &[KeySpec::one(1, &[KeyFlag::Ro, KeyFlag::Access])];
-const ENDS: &[Argument] = &[Argument::pure_token("left", "LEFT"), Argument::pure_token("right", "RIGHT")];
+const ENDS: &[Argument] = &[Argument::keyword("LEFT"), Argument::keyword("RIGHT")];
 
 /// How many elements LMOVEM and BLMOVEM move, and in which order.
 pub(crate) const HOW_MANY: Argument = Argument::block(
@@ -19,15 +19,10 @@ pub(crate) const HOW_MANY: Argument = Argument::block(
             "selector",
             &[Argument::integer("count").token("COUNT"), Argument::integer("exactly").token("EXACTLY")],
         ),
-        Argument::one_of(
-            "ordering",
-            &[Argument::pure_token("obo", "OBO"), Argument::pure_token("bulk", "BULK")],
-        ),
+        Argument::one_of("ordering", &[Argument::keyword("OBO"), Argument::keyword("BULK")]),
     ],
 )
 .optional();
-
-const KEY: Argument = Argument::key("key", 0);
 
 const fn list(name: &'static str, arity: i32, handler: DataHandler) -> Command {
     Command::on_data(name, arity, handler).group(Group::List).acl(&[Category::List])
@@ -37,7 +32,6 @@ pub const COMMANDS: &[Command] = &[
     list("lindex", 3, lindex)
         .flags(&[Flag::ReadOnly])
         .keys(READ)
-        .since("1.0.0")
         .complexity("O(N) with N the blocks between the element and the nearer end")
         .summary("Returns the element at an index.")
         .arguments(&[KEY, Argument::integer("index")]),
@@ -49,18 +43,13 @@ pub const COMMANDS: &[Command] = &[
         .summary("Inserts an element before or after another.")
         .arguments(&[
             KEY,
-            Argument::one_of(
-                "where",
-                &[Argument::pure_token("before", "BEFORE"), Argument::pure_token("after", "AFTER")],
-            ),
+            Argument::one_of("where", &[Argument::keyword("BEFORE"), Argument::keyword("AFTER")]),
             Argument::string("pivot"),
             Argument::string("element"),
         ]),
     list("llen", 2, llen)
         .flags(&[Flag::Fast, Flag::ReadOnly])
         .keys(&[KeySpec::one(1, &[KeyFlag::Ro])])
-        .since("1.0.0")
-        .complexity("O(1)")
         .summary("Returns the length of a list.")
         .arguments(&[KEY]),
     list("lmove", 5, lmove)
@@ -70,19 +59,12 @@ pub const COMMANDS: &[Command] = &[
             KeySpec::one(2, &[KeyFlag::Rw, KeyFlag::Insert]),
         ])
         .since("6.2.0")
-        .complexity("O(1)")
         .summary("Moves an element from one list to another.")
         .arguments(&[
             Argument::key("source", 0),
             Argument::key("destination", 1),
-            Argument::one_of(
-                "wherefrom",
-                &[Argument::pure_token("left", "LEFT"), Argument::pure_token("right", "RIGHT")],
-            ),
-            Argument::one_of(
-                "whereto",
-                &[Argument::pure_token("left", "LEFT"), Argument::pure_token("right", "RIGHT")],
-            ),
+            Argument::one_of("wherefrom", &[Argument::keyword("LEFT"), Argument::keyword("RIGHT")]),
+            Argument::one_of("whereto", &[Argument::keyword("LEFT"), Argument::keyword("RIGHT")]),
         ]),
     list("lmovem", -5, lmovem)
         .flags(&[Flag::DenyOom, Flag::Write])
@@ -109,16 +91,12 @@ pub const COMMANDS: &[Command] = &[
         .arguments(&[
             Argument::integer("numkeys"),
             KEY.multiple(),
-            Argument::one_of(
-                "where",
-                &[Argument::pure_token("left", "LEFT"), Argument::pure_token("right", "RIGHT")],
-            ),
+            Argument::one_of("where", &[Argument::keyword("LEFT"), Argument::keyword("RIGHT")]),
             Argument::integer("count").token("COUNT").optional(),
         ]),
     list("lpop", -2, lpop)
         .flags(&[Flag::Fast, Flag::Write])
         .keys(&[KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Access, KeyFlag::Delete])])
-        .since("1.0.0")
         .complexity("O(N) with N the elements returned")
         .summary("Removes and returns the first elements of a list.")
         .arguments(&[KEY, Argument::integer("count").optional()]),
@@ -138,7 +116,6 @@ pub const COMMANDS: &[Command] = &[
     list("lpush", -3, lpush)
         .flags(&[Flag::DenyOom, Flag::Fast, Flag::Write])
         .keys(&[KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Insert])])
-        .since("1.0.0")
         .complexity("O(N) with N the elements given")
         .summary("Prepends elements to a list, or creates it.")
         .arguments(&[KEY, Argument::string("element").multiple()]),
@@ -152,35 +129,30 @@ pub const COMMANDS: &[Command] = &[
     list("lrange", 4, lrange)
         .flags(&[Flag::ReadOnly])
         .keys(READ)
-        .since("1.0.0")
         .complexity("O(S+N) with S the distance of the start from the nearer end and N the elements returned")
         .summary("Returns the elements in a range of indexes.")
         .arguments(&[KEY, Argument::integer("start"), Argument::integer("stop")]),
     list("lrem", 4, lrem)
         .flags(&[Flag::Write])
-        .keys(&[KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Delete])])
-        .since("1.0.0")
+        .keys(DELETE)
         .complexity("O(N) with N the elements of the list")
         .summary("Removes matching elements.")
         .arguments(&[KEY, Argument::integer("count"), Argument::string("element")]),
     list("lset", 4, lset)
         .flags(&[Flag::DenyOom, Flag::Write])
-        .keys(&[KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Update])])
-        .since("1.0.0")
+        .keys(UPDATE)
         .complexity("O(N) with N the distance from the nearer end")
         .summary("Sets the element at an index.")
         .arguments(&[KEY, Argument::integer("index"), Argument::string("element")]),
     list("ltrim", 4, ltrim)
         .flags(&[Flag::Write])
-        .keys(&[KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Delete])])
-        .since("1.0.0")
+        .keys(DELETE)
         .complexity("O(N) with N the elements removed")
         .summary("Removes the elements outside a range of indexes.")
         .arguments(&[KEY, Argument::integer("start"), Argument::integer("stop")]),
     list("rpop", -2, rpop)
         .flags(&[Flag::Fast, Flag::Write])
         .keys(&[KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Access, KeyFlag::Delete])])
-        .since("1.0.0")
         .complexity("O(N) with N the elements returned")
         .summary("Removes and returns the last elements of a list.")
         .arguments(&[KEY, Argument::integer("count").optional()]),
@@ -192,13 +164,11 @@ pub const COMMANDS: &[Command] = &[
         ])
         .deprecated("6.2.0", "`LMOVE` with the `RIGHT` and `LEFT` arguments")
         .since("1.2.0")
-        .complexity("O(1)")
         .summary("Moves the last element of one list to the front of another.")
         .arguments(&[Argument::key("source", 0), Argument::key("destination", 1)]),
     list("rpush", -3, rpush)
         .flags(&[Flag::DenyOom, Flag::Fast, Flag::Write])
         .keys(&[KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Insert])])
-        .since("1.0.0")
         .complexity("O(N) with N the elements given")
         .summary("Appends elements to a list, or creates it.")
         .arguments(&[KEY, Argument::string("element").multiple()]),

@@ -1,6 +1,7 @@
 //! The commands of the set family, as data. Arity, flags, key positions and tips equal those of Redis.
 
 use squall_dataset::sites::{Part, Sending};
+use squall_dataset::table::common::*;
 use squall_dataset::table::{Argument, Category, Command, DataHandler, Flag, Group, KeyFlag, KeySpec};
 use squall_store::Set;
 
@@ -10,19 +11,12 @@ use super::random::*;
 use super::set_operations::*;
 use crate::element_expiry::*;
 
-const READ: &[KeySpec] = &[KeySpec::one(1, &[KeyFlag::Ro, KeyFlag::Access])];
-const KEY: Argument = Argument::key("key", 0);
 const MEMBERS: Argument =
     Argument::block("members", &[Argument::integer("nummembers"), Argument::string("member").multiple()])
         .token("MEMBERS");
 const CONDITION: Argument = Argument::one_of(
     "condition",
-    &[
-        Argument::pure_token("nx", "NX"),
-        Argument::pure_token("xx", "XX"),
-        Argument::pure_token("gt", "GT"),
-        Argument::pure_token("lt", "LT"),
-    ],
+    &[Argument::keyword("NX"), Argument::keyword("XX"), Argument::keyword("GT"), Argument::keyword("LT")],
 )
 .optional();
 
@@ -36,7 +30,7 @@ const fn on_expiry(name: &'static str, arity: i32, handler: DataHandler) -> Comm
 }
 
 const fn changing_expiry(name: &'static str, arity: i32, handler: DataHandler) -> Command {
-    const KEYS: &[KeySpec] = &[KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Update])];
+    const KEYS: &[KeySpec] = UPDATE;
     on_expiry(name, arity, handler).flags(&[Flag::Fast, Flag::Write]).keys(KEYS)
 }
 
@@ -175,7 +169,7 @@ pub const COMMANDS: &[Command] = &[
     set_command("srem", -3, srem)
         .sending(Sending::Within(Part::Named))
         .flags(&[Flag::Fast, Flag::Write])
-        .keys(&[KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Delete])])
+        .keys(DELETE)
         .since("1.0.0")
         .complexity("O(N) with N the members given")
         .summary("Removes members.")
@@ -210,7 +204,7 @@ pub const COMMANDS: &[Command] = &[
         .arguments(&[
             Argument::integer("numkeys"),
             KEY.multiple(),
-            Argument::pure_token("approx", "APPROX").optional(),
+            Argument::keyword("APPROX").optional(),
             Argument::integer("limit").token("LIMIT").optional(),
         ]),
     set_command("sunionstore", -3, sunionstore)
@@ -258,22 +252,8 @@ pub const COMMANDS: &[Command] = &[
         .summary("Adds members and sets their expiry times.")
         .arguments(&[
             KEY,
-            Argument::one_of(
-                "condition",
-                &[Argument::pure_token("mnx", "MNX"), Argument::pure_token("mxx", "MXX")],
-            )
-            .optional(),
-            Argument::one_of(
-                "expiration",
-                &[
-                    Argument::integer("seconds").token("EX"),
-                    Argument::integer("milliseconds").token("PX"),
-                    Argument::unix_time("unix-time-seconds").token("EXAT"),
-                    Argument::unix_time("unix-time-milliseconds").token("PXAT"),
-                    Argument::pure_token("keepttl", "KEEPTTL"),
-                ],
-            )
-            .optional(),
+            Argument::one_of("condition", &[Argument::keyword("MNX"), Argument::keyword("MXX")]).optional(),
+            EXPIRY_OR_KEEPTTL,
             MEMBERS,
         ]),
 ];

@@ -1,6 +1,7 @@
 //! The commands of the sorted set family, as data. The blocking commands are in `blocking/command_table.rs`.
 
 use squall_dataset::sites::{Part, Sending};
+use squall_dataset::table::common::*;
 use squall_dataset::table::{Argument, Category, Command, DataHandler, Flag, Group, KeyFlag, KeySpec};
 
 use super::add::*;
@@ -13,43 +14,37 @@ use super::range::*;
 use super::remove::*;
 use super::scan::*;
 
-const READ: &[KeySpec] = &[KeySpec::one(1, &[KeyFlag::Ro, KeyFlag::Access])];
-const REMOVE: &[KeySpec] = &[KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Delete])];
 const POP: &[KeySpec] = &[KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Access, KeyFlag::Delete])];
 const READ_SEVERAL: &[KeySpec] = &[KeySpec::keynum(1, &[KeyFlag::Ro, KeyFlag::Access])];
 const STORE_SEVERAL: &[KeySpec] =
     &[KeySpec::one(1, &[KeyFlag::Ow, KeyFlag::Update]), KeySpec::keynum(2, &[KeyFlag::Ro, KeyFlag::Access])];
 
-const KEY: Argument = Argument::key("key", 0);
 const MEMBER: Argument = Argument::string("member");
 const SCORES: &[Argument] = &[KEY, Argument::double("min"), Argument::double("max")];
 const TEXTS: &[Argument] = &[KEY, Argument::string("min"), Argument::string("max")];
-const WITH_SCORES: Argument = Argument::pure_token("withscores", "WITHSCORES").optional();
+const WITH_SCORES: Argument = Argument::keyword("WITHSCORES").optional();
 const LIMIT: Argument = Argument::block("limit", &[Argument::integer("offset"), Argument::integer("count")])
     .token("LIMIT")
     .optional();
-const RANGE_KIND: Argument = Argument::one_of(
-    "sortby",
-    &[Argument::pure_token("byscore", "BYSCORE"), Argument::pure_token("bylex", "BYLEX")],
-)
-.since("6.2.0")
-.optional();
-const REVERSED: Argument = Argument::pure_token("rev", "REV").since("6.2.0").optional();
+const RANGE_KIND: Argument =
+    Argument::one_of("sortby", &[Argument::keyword("BYSCORE"), Argument::keyword("BYLEX")])
+        .since("6.2.0")
+        .optional();
+const REVERSED: Argument = Argument::keyword("REV").since("6.2.0").optional();
 const NUMKEYS: Argument = Argument::integer("numkeys");
 const WEIGHTS: Argument = Argument::integer("weight").token("WEIGHTS").optional().multiple();
 const AGGREGATE: Argument = Argument::one_of(
     "aggregate",
     &[
-        Argument::pure_token("sum", "SUM"),
-        Argument::pure_token("min", "MIN"),
-        Argument::pure_token("max", "MAX"),
-        Argument::pure_token("count", "COUNT").since("8.8.0"),
+        Argument::keyword("SUM"),
+        Argument::keyword("MIN"),
+        Argument::keyword("MAX"),
+        Argument::keyword("COUNT").since("8.8.0"),
     ],
 )
 .token("AGGREGATE")
 .optional();
-const WHERE: Argument =
-    Argument::one_of("where", &[Argument::pure_token("min", "MIN"), Argument::pure_token("max", "MAX")]);
+const WHERE: Argument = Argument::one_of("where", &[Argument::keyword("MIN"), Argument::keyword("MAX")]);
 
 /// Where ZMOVE takes members from, and where they go.
 pub(crate) const SOURCE_AND_DESTINATION: &[KeySpec] = &[
@@ -75,25 +70,17 @@ pub const COMMANDS: &[Command] = &[
     sorted_set("zadd", -4, zadd)
         .sending(Sending::Within(Part::Named))
         .flags(&[Flag::DenyOom, Flag::Fast, Flag::Write])
-        .keys(&[KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Update])])
+        .keys(UPDATE)
         .since("1.2.0")
         .complexity("O(log(N)) for each member")
         .summary("Adds members to a sorted set, or updates their scores.")
         .history(&[("2.4.0", "Several members."), ("3.0.2", "XX, NX, CH and INCR."), ("6.2.0", "GT and LT.")])
         .arguments(&[
             KEY,
-            Argument::one_of(
-                "condition",
-                &[Argument::pure_token("nx", "NX"), Argument::pure_token("xx", "XX")],
-            )
-            .since("3.0.2")
-            .optional(),
-            Argument::one_of(
-                "comparison",
-                &[Argument::pure_token("gt", "GT"), Argument::pure_token("lt", "LT")],
-            )
-            .since("6.2.0")
-            .optional(),
+            Argument::one_of("condition", NX_OR_XX).since("3.0.2").optional(),
+            Argument::one_of("comparison", &[Argument::keyword("GT"), Argument::keyword("LT")])
+                .since("6.2.0")
+                .optional(),
             Argument::pure_token("change", "CH").since("3.0.2").optional(),
             Argument::pure_token("increment", "INCR").since("3.0.2").optional(),
             Argument::block("data", &[Argument::double("score"), MEMBER]).multiple(),
@@ -101,7 +88,6 @@ pub const COMMANDS: &[Command] = &[
     looking_up("zcard", 2, zcard)
         .keys(&[KeySpec::one(1, &[KeyFlag::Ro])])
         .since("1.2.0")
-        .complexity("O(1)")
         .summary("Returns the number of members.")
         .arguments(&[KEY]),
     looking_up("zcount", 4, zcount)
@@ -126,7 +112,7 @@ pub const COMMANDS: &[Command] = &[
     sorted_set("zincrby", 4, zincrby)
         .sending(Sending::Within(Part::Number(Some(3))))
         .flags(&[Flag::DenyOom, Flag::Fast, Flag::Write])
-        .keys(&[KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Access, KeyFlag::Update])])
+        .keys(READ_UPDATE)
         .since("1.2.0")
         .complexity("O(log(N))")
         .summary("Increments the score of a member.")
@@ -177,12 +163,12 @@ pub const COMMANDS: &[Command] = &[
             Argument::one_of(
                 "selection",
                 &[
-                    Argument::pure_token("min", "MIN"),
-                    Argument::pure_token("max", "MAX"),
+                    Argument::keyword("MIN"),
+                    Argument::keyword("MAX"),
                     Argument::block(
                         "score-range",
                         &[
-                            Argument::pure_token("byscore", "BYSCORE"),
+                            Argument::keyword("BYSCORE"),
                             Argument::double("score-min"),
                             Argument::double("score-max"),
                         ],
@@ -200,11 +186,7 @@ pub const COMMANDS: &[Command] = &[
         .arguments(&[
             Argument::key("source", 0),
             Argument::key("destination", 1),
-            Argument::one_of(
-                "condition",
-                &[Argument::pure_token("nx", "NX"), Argument::pure_token("xx", "XX")],
-            )
-            .optional(),
+            Argument::one_of("condition", NX_OR_XX).optional(),
             Argument::block(
                 "members",
                 &[Argument::integer("num-members"), Argument::string("member").multiple()],
@@ -304,11 +286,11 @@ pub const COMMANDS: &[Command] = &[
         .complexity("O(log(N))")
         .summary("Returns the rank of a member, in ascending order of scores.")
         .history(&[("7.2.0", "WITHSCORE.")])
-        .arguments(&[KEY, MEMBER, Argument::pure_token("withscore", "WITHSCORE").optional()]),
+        .arguments(&[KEY, MEMBER, Argument::keyword("WITHSCORE").optional()]),
     sorted_set("zrem", -3, zrem)
         .sending(Sending::Within(Part::Named))
         .flags(&[Flag::Fast, Flag::Write])
-        .keys(REMOVE)
+        .keys(DELETE)
         .since("1.2.0")
         .complexity("O(M*log(N)) with M the members that are removed")
         .summary("Removes members. An empty sorted set is deleted.")
@@ -317,7 +299,7 @@ pub const COMMANDS: &[Command] = &[
     sorted_set("zremrangebylex", 4, zremrangebylex)
         .sending(Sending::Within(Part::Chosen))
         .flags(&[Flag::Write])
-        .keys(REMOVE)
+        .keys(DELETE)
         .since("2.8.9")
         .complexity("O(M*log(N)) with M the members that are removed")
         .summary("Removes the members in a lexicographical range.")
@@ -325,7 +307,7 @@ pub const COMMANDS: &[Command] = &[
     sorted_set("zremrangebyrank", 4, zremrangebyrank)
         .sending(Sending::Within(Part::Chosen))
         .flags(&[Flag::Write])
-        .keys(REMOVE)
+        .keys(DELETE)
         .since("2.0.0")
         .complexity("O(M*log(N)) with M the members that are removed")
         .summary("Removes the members in a range of ranks.")
@@ -333,7 +315,7 @@ pub const COMMANDS: &[Command] = &[
     sorted_set("zremrangebyscore", 4, zremrangebyscore)
         .sending(Sending::Within(Part::Chosen))
         .flags(&[Flag::Write])
-        .keys(REMOVE)
+        .keys(DELETE)
         .since("1.2.0")
         .complexity("O(M*log(N)) with M the members that are removed")
         .summary("Removes the members in a range of scores.")
@@ -362,7 +344,7 @@ pub const COMMANDS: &[Command] = &[
         .complexity("O(log(N))")
         .summary("Returns the rank of a member, in descending order of scores.")
         .history(&[("7.2.0", "WITHSCORE.")])
-        .arguments(&[KEY, MEMBER, Argument::pure_token("withscore", "WITHSCORE").optional()]),
+        .arguments(&[KEY, MEMBER, Argument::keyword("WITHSCORE").optional()]),
     reading("zscan", -3, zscan)
         .tips(&["nondeterministic_output"])
         .since("2.8.0")
@@ -373,11 +355,10 @@ pub const COMMANDS: &[Command] = &[
             Argument::integer("cursor"),
             Argument::pattern("pattern").token("MATCH").optional(),
             Argument::integer("count").token("COUNT").optional(),
-            Argument::pure_token("noscores", "NOSCORES").optional(),
+            Argument::keyword("NOSCORES").optional(),
         ]),
     looking_up("zscore", 3, zscore)
         .since("1.2.0")
-        .complexity("O(1)")
         .summary("Returns the score of a member.")
         .arguments(&[KEY, MEMBER]),
     sorted_set("zunion", -3, zunion)

@@ -1,6 +1,7 @@
 //! The commands of the stream family, as data. Arity, flags, key positions and tips equal those of Redis.
 
 use squall_dataset::sites::Sending;
+use squall_dataset::table::common::*;
 use squall_dataset::table::{
     Argument, BeginSearch, Category, Command, FindKeys, Flag, Group, KeyFlag, KeySpec,
 };
@@ -18,16 +19,12 @@ use super::{group, info};
 
 const STREAM: &[Category] = &[Category::Stream];
 const FAST_WRITE: &[Flag] = &[Flag::Fast, Flag::Write];
-const CHANGES: &[KeySpec] = &[KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Update])];
-const DELETES: &[KeySpec] = &[KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Delete])];
-const READS: &[KeySpec] = &[KeySpec::one(1, &[KeyFlag::Ro, KeyFlag::Access])];
 const SUB_READS: &[KeySpec] = &[KeySpec::one(2, &[KeyFlag::Ro, KeyFlag::Access])];
 const SUB_INSERTS: &[KeySpec] = &[KeySpec::one(2, &[KeyFlag::Rw, KeyFlag::Insert])];
 const SUB_DELETES: &[KeySpec] = &[KeySpec::one(2, &[KeyFlag::Rw, KeyFlag::Delete])];
 const SUB_UPDATES: &[KeySpec] = &[KeySpec::one(2, &[KeyFlag::Rw, KeyFlag::Update])];
 const VARIES: &[&str] = &["nondeterministic_output"];
 
-const KEY: Argument = Argument::key("key", 0);
 const ID: Argument = Argument::string("ID");
 const COUNT: Argument = Argument::integer("count").token("COUNT").optional();
 const BLOCK: Argument = Argument::integer("milliseconds").token("BLOCK").optional();
@@ -35,11 +32,7 @@ const MAXCOUNT: Argument = Argument::integer("maxcount").token("MAXCOUNT").since
 const MAXSIZE: Argument = Argument::integer("maxsize").token("MAXSIZE").since("8.10.0").optional();
 const REFERENCES: Argument = Argument::one_of(
     "condition",
-    &[
-        Argument::pure_token("keepref", "KEEPREF"),
-        Argument::pure_token("delref", "DELREF"),
-        Argument::pure_token("acked", "ACKED"),
-    ],
+    &[Argument::keyword("KEEPREF"), Argument::keyword("DELREF"), Argument::keyword("ACKED")],
 )
 .since("8.2.0")
 .optional();
@@ -50,10 +43,7 @@ const IDEMPOTENCE: &[Argument] = &[
     Argument::block("idmp", &[PRODUCER, Argument::string("idempotent-id")]).token("IDMP"),
 ];
 const TRIM_PARTS: &[Argument] = &[
-    Argument::one_of(
-        "strategy",
-        &[Argument::pure_token("maxlen", "MAXLEN"), Argument::pure_token("minid", "MINID")],
-    ),
+    Argument::one_of("strategy", &[Argument::keyword("MAXLEN"), Argument::keyword("MINID")]),
     Argument::one_of(
         "operator",
         &[Argument::pure_token("equal", "="), Argument::pure_token("approximately", "~")],
@@ -82,7 +72,7 @@ const HELP: Command = Command::help()
 pub const COMMANDS: &[Command] = &[
     stream("xack", -4, xack, FAST_WRITE)
         .sending(Sending::WithinSite)
-        .keys(CHANGES)
+        .keys(UPDATE)
         .complexity("O(1) for each ID.")
         .summary("Acknowledges entries.")
         .arguments(&[KEY, Argument::string("group"), ID.multiple()]),
@@ -93,13 +83,13 @@ pub const COMMANDS: &[Command] = &[
         .summary("Acknowledges and deletes entries.")
         .arguments(&[KEY, Argument::string("group"), REFERENCES, IDS]),
     stream("xadd", -5, xadd, &[Flag::DenyOom, Flag::Fast, Flag::Write])
-        .keys(CHANGES)
+        .keys(UPDATE)
         .tips(VARIES)
         .complexity("O(1), and O(N) where N is the number of entries that are trimmed.")
         .summary("Appends an entry to a stream, or creates it.")
         .arguments(&[
             KEY,
-            Argument::pure_token("nomkstream", "NOMKSTREAM").since("6.2.0").optional(),
+            Argument::keyword("NOMKSTREAM").since("6.2.0").optional(),
             REFERENCES,
             Argument::one_of("idempotence", IDEMPOTENCE).since("8.6.0").optional(),
             Argument::block("trim", TRIM_PARTS).optional(),
@@ -108,7 +98,7 @@ pub const COMMANDS: &[Command] = &[
         ]),
     stream("xautoclaim", -6, xautoclaim, FAST_WRITE)
         .sending(Sending::WithinSite)
-        .keys(DELETES)
+        .keys(DELETE)
         .tips(VARIES)
         .since("6.2.0")
         .complexity("O(1) if COUNT is small.")
@@ -120,11 +110,11 @@ pub const COMMANDS: &[Command] = &[
             Argument::string("min-idle-time"),
             Argument::string("start"),
             COUNT,
-            Argument::pure_token("justid", "JUSTID").optional(),
+            Argument::keyword("JUSTID").optional(),
         ]),
     stream("xcfgset", -2, xcfgset, FAST_WRITE)
         .sending(Sending::WithinSite)
-        .keys(CHANGES)
+        .keys(UPDATE)
         .since("8.6.0")
         .summary("Sets for how long a stream knows the messages of its producers, and how many.")
         .arguments(&[
@@ -134,7 +124,7 @@ pub const COMMANDS: &[Command] = &[
         ]),
     stream("xclaim", -6, xclaim, FAST_WRITE)
         .sending(Sending::WithinSite)
-        .keys(CHANGES)
+        .keys(UPDATE)
         .tips(VARIES)
         .complexity("O(log N) for each ID, where N is the number of pending entries.")
         .summary("Changes the owner of pending entries.")
@@ -147,17 +137,17 @@ pub const COMMANDS: &[Command] = &[
             Argument::integer("ms").token("IDLE").optional(),
             Argument::unix_time("unix-time-milliseconds").token("TIME").optional(),
             COUNT.token("RETRYCOUNT"),
-            Argument::pure_token("force", "FORCE").optional(),
-            Argument::pure_token("justid", "JUSTID").optional(),
+            Argument::keyword("FORCE").optional(),
+            Argument::keyword("JUSTID").optional(),
             Argument::string("lastid").token("LASTID").optional(),
         ]),
     stream("xdel", -3, xdel, FAST_WRITE)
-        .keys(DELETES)
+        .keys(DELETE)
         .complexity("O(1) for each ID.")
         .summary("Deletes entries.")
         .arguments(&[KEY, ID.multiple()]),
     stream("xdelex", -5, xdelex, FAST_WRITE)
-        .keys(DELETES)
+        .keys(DELETE)
         .since("8.2.0")
         .complexity("O(1) for each ID.")
         .summary("Deletes entries, and controls what happens to references of consumer groups.")
@@ -165,7 +155,7 @@ pub const COMMANDS: &[Command] = &[
     Command::container("xgroup", XGROUP).group(Group::Stream).since("5.0.0").summary("Consumer groups."),
     stream("xidmprecord", 5, xidmprecord, &[Flag::DenyOom, Flag::Fast, Flag::Write])
         .sending(Sending::WithinSite)
-        .keys(CHANGES)
+        .keys(UPDATE)
         .since("8.6.2")
         .summary("States which entry a producer's message has added; for append-only files.")
         .arguments(&[KEY, PRODUCER, Argument::string("idempotent-id"), ID]),
@@ -179,7 +169,7 @@ pub const COMMANDS: &[Command] = &[
         .arguments(&[KEY]),
     stream("xnack", -7, xnack, FAST_WRITE)
         .sending(Sending::WithinSite)
-        .keys(CHANGES)
+        .keys(UPDATE)
         .since("8.8.0")
         .complexity("O(1) for each ID.")
         .summary("Gives pending entries back to their group.")
@@ -188,18 +178,14 @@ pub const COMMANDS: &[Command] = &[
             Argument::string("group"),
             Argument::one_of(
                 "mode",
-                &[
-                    Argument::pure_token("silent", "SILENT"),
-                    Argument::pure_token("fail", "FAIL"),
-                    Argument::pure_token("fatal", "FATAL"),
-                ],
+                &[Argument::keyword("SILENT"), Argument::keyword("FAIL"), Argument::keyword("FATAL")],
             ),
             IDS,
             COUNT.token("RETRYCOUNT"),
-            Argument::pure_token("force", "FORCE").optional(),
+            Argument::keyword("FORCE").optional(),
         ]),
     stream("xpending", -3, xpending, &[Flag::ReadOnly])
-        .keys(READS)
+        .keys(READ)
         .tips(VARIES)
         .complexity("O(N) where N is the number of entries returned.")
         .summary("Returns the pending entries of a group.")
@@ -219,7 +205,7 @@ pub const COMMANDS: &[Command] = &[
             .optional(),
         ]),
     stream("xrange", -4, xrange, &[Flag::ReadOnly])
-        .keys(READS)
+        .keys(READ)
         .complexity("O(N) where N is the number of entries returned.")
         .summary("Returns the entries in a range of IDs.")
         .arguments(&[KEY, Argument::string("start"), Argument::string("end"), COUNT]),
@@ -243,16 +229,16 @@ pub const COMMANDS: &[Command] = &[
             MAXCOUNT,
             MAXSIZE,
             Argument::integer("min-idle-time").token("CLAIM").since("8.4.0").optional(),
-            Argument::pure_token("noack", "NOACK").optional(),
+            Argument::keyword("NOACK").optional(),
             STREAMS,
         ]),
     stream("xrevrange", -4, xrevrange, &[Flag::ReadOnly])
-        .keys(READS)
+        .keys(READ)
         .complexity("O(N) where N is the number of entries returned.")
         .summary("Returns the entries in a range of IDs, in descending order.")
         .arguments(&[KEY, Argument::string("end"), Argument::string("start"), COUNT]),
     stream("xsetid", -3, xsetid, &[Flag::DenyOom, Flag::Fast, Flag::Write])
-        .keys(CHANGES)
+        .keys(UPDATE)
         .summary("Sets the last ID of a stream; for replication.")
         .arguments(&[
             KEY,
@@ -261,7 +247,7 @@ pub const COMMANDS: &[Command] = &[
             Argument::string("max-deleted-id").token("MAXDELETEDID").since("7.0.0").optional(),
         ]),
     stream("xtrim", -4, xtrim, &[Flag::Write])
-        .keys(DELETES)
+        .keys(DELETE)
         .tips(VARIES)
         .complexity("O(N) where N is the number of entries that are removed.")
         .summary("Trims a stream.")
@@ -287,7 +273,7 @@ const XGROUP: &[Command] = &[
             KEY,
             Argument::string("group"),
             Argument::one_of("id-selector", &[ID, Argument::pure_token("new-id", "$")]),
-            Argument::pure_token("mkstream", "MKSTREAM").optional(),
+            Argument::keyword("MKSTREAM").optional(),
             Argument::integer("entries-read").token("ENTRIESREAD").since("7.0.0").optional(),
         ]),
     stream("createconsumer", 5, group::createconsumer, &[Flag::DenyOom, Flag::Write])
@@ -335,8 +321,6 @@ const XINFO: &[Command] = &[
         .summary("Returns information about a stream.")
         .arguments(&[
             KEY,
-            Argument::block("full-block", &[Argument::pure_token("full", "FULL"), COUNT])
-                .since("6.0.0")
-                .optional(),
+            Argument::block("full-block", &[Argument::keyword("FULL"), COUNT]).since("6.0.0").optional(),
         ]),
 ];

@@ -1,6 +1,7 @@
 //! The commands of the string family, as data. Arity, flags, key positions and tips equal those of Redis.
 
 use squall_dataset::sites::{Merging, Part, Sending};
+use squall_dataset::table::common::*;
 use squall_dataset::table::{
     Argument, BeginSearch, Category, Command, DataHandler, FindKeys, Flag, Group, KeyFlag, KeySpec,
 };
@@ -13,18 +14,6 @@ use super::modify::*;
 use super::mset::*;
 use super::set::*;
 
-const READ: &[KeySpec] = &[KeySpec::one(1, &[KeyFlag::Ro, KeyFlag::Access])];
-const KEY: Argument = Argument::key("key", 0);
-const EXPIRATION: Argument = Argument::one_of(
-    "expiration",
-    &[
-        Argument::integer("seconds").token("EX"),
-        Argument::integer("milliseconds").token("PX"),
-        Argument::unix_time("unix-time-seconds").token("EXAT"),
-        Argument::unix_time("unix-time-milliseconds").token("PXAT"),
-        Argument::pure_token("persist", "PERSIST"),
-    ],
-);
 const PAIRS: &[Argument] = &[Argument::block("key_value", &[KEY, Argument::string("value")]).multiple()];
 
 const fn string(name: &'static str, arity: i32, handler: DataHandler) -> Command {
@@ -43,17 +32,13 @@ pub const COMMANDS: &[Command] = &[
     string("decr", 2, decr)
         .sending(Sending::Within(Part::Number(None)))
         .flags(&[Flag::DenyOom, Flag::Fast, Flag::Write])
-        .keys(&[KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Access, KeyFlag::Update])])
-        .since("1.0.0")
-        .complexity("O(1)")
+        .keys(READ_UPDATE)
         .summary("Decrements an integer by one; a missing key counts as zero.")
         .arguments(&[KEY]),
     string("decrby", 3, decrby)
         .sending(Sending::Within(Part::Number(None)))
         .flags(&[Flag::DenyOom, Flag::Fast, Flag::Write])
-        .keys(&[KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Access, KeyFlag::Update])])
-        .since("1.0.0")
-        .complexity("O(1)")
+        .keys(READ_UPDATE)
         .summary("Decrements an integer by a number; a missing key counts as zero.")
         .arguments(&[KEY, Argument::integer("decrement")]),
     string("delex", -2, delex)
@@ -93,25 +78,21 @@ pub const COMMANDS: &[Command] = &[
     string("get", 2, get)
         .flags(&[Flag::Fast, Flag::ReadOnly])
         .keys(READ)
-        .since("1.0.0")
-        .complexity("O(1)")
         .summary("Returns a string.")
         .arguments(&[KEY]),
     string("getdel", 2, getdel)
         .flags(&[Flag::Fast, Flag::Write])
         .keys(&[KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Access, KeyFlag::Delete])])
         .since("6.2.0")
-        .complexity("O(1)")
         .summary("Returns a string and deletes its key.")
         .arguments(&[KEY]),
     string("getex", -2, getex)
         .sending(Sending::Within(Part::Expiry))
         .flags(&[Flag::Fast, Flag::Write])
-        .keys(&[KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Access, KeyFlag::Update])])
+        .keys(READ_UPDATE)
         .since("6.2.0")
-        .complexity("O(1)")
         .summary("Returns a string and sets or removes its expiry time.")
-        .arguments(&[KEY, EXPIRATION.optional()]),
+        .arguments(&[KEY, EXPIRY_OR_PERSIST]),
     string("getrange", 4, getrange)
         .flags(&[Flag::ReadOnly])
         .keys(READ)
@@ -121,42 +102,34 @@ pub const COMMANDS: &[Command] = &[
         .arguments(&[KEY, Argument::integer("start"), Argument::integer("end")]),
     string("getset", 3, getset)
         .flags(&[Flag::DenyOom, Flag::Fast, Flag::Write])
-        .keys(&[KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Access, KeyFlag::Update])])
-        .since("1.0.0")
-        .complexity("O(1)")
+        .keys(READ_UPDATE)
         .summary("Sets a string and returns its old value.")
         .deprecated("6.2.0", "`SET` with `GET`")
         .arguments(&[KEY, Argument::string("value")]),
     string("incr", 2, incr)
         .sending(Sending::Within(Part::Number(None)))
         .flags(&[Flag::DenyOom, Flag::Fast, Flag::Write])
-        .keys(&[KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Access, KeyFlag::Update])])
-        .since("1.0.0")
-        .complexity("O(1)")
+        .keys(READ_UPDATE)
         .summary("Increments an integer by one; a missing key counts as zero.")
         .arguments(&[KEY]),
     string("incrby", 3, incrby)
         .sending(Sending::Within(Part::Number(None)))
         .flags(&[Flag::DenyOom, Flag::Fast, Flag::Write])
-        .keys(&[KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Access, KeyFlag::Update])])
-        .since("1.0.0")
-        .complexity("O(1)")
+        .keys(READ_UPDATE)
         .summary("Increments an integer by a number; a missing key counts as zero.")
         .arguments(&[KEY, Argument::integer("increment")]),
     string("incrbyfloat", 3, incrbyfloat)
         .sending(Sending::Within(Part::Value(Merging::Newest)))
         .flags(&[Flag::DenyOom, Flag::Fast, Flag::Write])
-        .keys(&[KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Access, KeyFlag::Update])])
+        .keys(READ_UPDATE)
         .since("2.6.0")
-        .complexity("O(1)")
         .summary("Increments a floating-point number; a missing key counts as zero.")
         .arguments(&[KEY, Argument::double("increment")]),
     string("increx", -2, increx)
         .sending(Sending::Within(Part::Number(None)))
         .flags(&[Flag::DenyOom, Flag::Fast, Flag::Write])
-        .keys(&[KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Access, KeyFlag::Update])])
+        .keys(READ_UPDATE)
         .since("8.8.0")
-        .complexity("O(1)")
         .summary("Adds to a number within bounds, and sets its expiry time.")
         .arguments(&[
             KEY,
@@ -167,9 +140,9 @@ pub const COMMANDS: &[Command] = &[
             .optional(),
             Argument::double("lowerbound").token("LBOUND").optional(),
             Argument::double("upperbound").token("UBOUND").optional(),
-            Argument::pure_token("saturate", "SATURATE").optional(),
-            EXPIRATION.optional(),
-            Argument::pure_token("enx", "ENX").optional(),
+            Argument::keyword("SATURATE").optional(),
+            EXPIRY_OR_PERSIST,
+            Argument::keyword("ENX").optional(),
         ]),
     string("lcs", -3, lcs)
         .flags(&[Flag::ReadOnly])
@@ -184,16 +157,15 @@ pub const COMMANDS: &[Command] = &[
         .arguments(&[
             Argument::key("key1", 0),
             Argument::key("key2", 0),
-            Argument::pure_token("len", "LEN").optional(),
-            Argument::pure_token("idx", "IDX").optional(),
+            Argument::keyword("LEN").optional(),
+            Argument::keyword("IDX").optional(),
             Argument::integer("len").token("MINMATCHLEN").optional(),
-            Argument::pure_token("withmatchlen", "WITHMATCHLEN").optional(),
+            Argument::keyword("WITHMATCHLEN").optional(),
         ]),
     string("mget", -2, mget)
         .flags(&[Flag::Fast, Flag::ReadOnly])
         .keys(&[KeySpec::rest(1, &[KeyFlag::Ro, KeyFlag::Access])])
         .tips(&["request_policy:multi_shard"])
-        .since("1.0.0")
         .complexity("O(N) with N the number of keys")
         .summary("Returns several strings.")
         .arguments(&[KEY.multiple()]),
@@ -219,22 +191,8 @@ pub const COMMANDS: &[Command] = &[
         .arguments(&[
             Argument::integer("numkeys"),
             Argument::block("data", &[KEY, Argument::string("value")]).multiple(),
-            Argument::one_of(
-                "condition",
-                &[Argument::pure_token("nx", "NX"), Argument::pure_token("xx", "XX")],
-            )
-            .optional(),
-            Argument::one_of(
-                "expiration",
-                &[
-                    Argument::integer("seconds").token("EX"),
-                    Argument::integer("milliseconds").token("PX"),
-                    Argument::unix_time("unix-time-seconds").token("EXAT"),
-                    Argument::unix_time("unix-time-milliseconds").token("PXAT"),
-                    Argument::pure_token("keepttl", "KEEPTTL"),
-                ],
-            )
-            .optional(),
+            Argument::one_of("condition", NX_OR_XX).optional(),
+            EXPIRY_OR_KEEPTTL,
         ]),
     string("msetnx", -3, msetnx)
         .flags(&[Flag::DenyOom, Flag::Write])
@@ -247,7 +205,6 @@ pub const COMMANDS: &[Command] = &[
         .flags(&[Flag::DenyOom, Flag::Write])
         .keys(&[KeySpec::one(1, &[KeyFlag::Ow, KeyFlag::Update])])
         .since("2.6.0")
-        .complexity("O(1)")
         .summary("Sets a string and its time to live in milliseconds.")
         .deprecated("2.6.12", "`SET` with `PX`")
         .arguments(&[KEY, Argument::integer("milliseconds"), Argument::string("value")]),
@@ -256,8 +213,6 @@ pub const COMMANDS: &[Command] = &[
         .flags(&[Flag::DenyOom, Flag::Write])
         .keys(&[KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Access, KeyFlag::Update, KeyFlag::VariableFlags])])
         .key_finder(keys_of_set)
-        .since("1.0.0")
-        .complexity("O(1)")
         .summary("Sets a string, and replaces any existing value.")
         .history(&[
             ("2.6.12", "EX, PX, NX and XX."),
@@ -272,8 +227,8 @@ pub const COMMANDS: &[Command] = &[
             Argument::one_of(
                 "condition",
                 &[
-                    Argument::pure_token("nx", "NX"),
-                    Argument::pure_token("xx", "XX"),
+                    Argument::keyword("NX"),
+                    Argument::keyword("XX"),
                     Argument::string("ifeq-value").token("IFEQ").since("8.4.0"),
                     Argument::string("ifne-value").token("IFNE").since("8.4.0"),
                     Argument::string("ifdeq-digest").token("IFDEQ").since("8.4.0"),
@@ -282,7 +237,7 @@ pub const COMMANDS: &[Command] = &[
             )
             .since("2.6.12")
             .optional(),
-            Argument::pure_token("get", "GET").since("6.2.0").optional(),
+            Argument::keyword("GET").since("6.2.0").optional(),
             Argument::one_of(
                 "expiration",
                 &[
@@ -290,7 +245,7 @@ pub const COMMANDS: &[Command] = &[
                     Argument::integer("milliseconds").token("PX").since("2.6.12"),
                     Argument::unix_time("unix-time-seconds").token("EXAT").since("6.2.0"),
                     Argument::unix_time("unix-time-milliseconds").token("PXAT").since("6.2.0"),
-                    Argument::pure_token("keepttl", "KEEPTTL").since("6.0.0"),
+                    Argument::keyword("KEEPTTL").since("6.0.0"),
                 ],
             )
             .optional(),
@@ -299,22 +254,19 @@ pub const COMMANDS: &[Command] = &[
         .flags(&[Flag::DenyOom, Flag::Write])
         .keys(&[KeySpec::one(1, &[KeyFlag::Ow, KeyFlag::Update])])
         .since("2.0.0")
-        .complexity("O(1)")
         .summary("Sets a string and its time to live in seconds.")
         .deprecated("2.6.12", "`SET` with `EX`")
         .arguments(&[KEY, Argument::integer("seconds"), Argument::string("value")]),
     string("setnx", 3, setnx)
         .flags(&[Flag::DenyOom, Flag::Fast, Flag::Write])
         .keys(&[KeySpec::one(1, &[KeyFlag::Ow, KeyFlag::Insert])])
-        .since("1.0.0")
-        .complexity("O(1)")
         .summary("Sets a string if its key does not exist.")
         .deprecated("2.6.12", "`SET` with `NX`")
         .arguments(&[KEY, Argument::string("value")]),
     string("setrange", 4, setrange)
         .sending(Sending::Within(Part::Value(Merging::Newest)))
         .flags(&[Flag::DenyOom, Flag::Write])
-        .keys(&[KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Update])])
+        .keys(UPDATE)
         .since("2.2.0")
         .complexity("O(N) with N the bytes written, and those that lengthen the string")
         .summary("Overwrites a part of a string, and extends it with zeros if needed.")
@@ -323,13 +275,11 @@ pub const COMMANDS: &[Command] = &[
         .flags(&[Flag::Fast, Flag::ReadOnly])
         .keys(&[KeySpec::one(1, &[KeyFlag::Ro])])
         .since("2.2.0")
-        .complexity("O(1)")
         .summary("Returns the length of a string.")
         .arguments(&[KEY]),
     string("substr", 4, getrange)
         .flags(&[Flag::ReadOnly])
         .keys(READ)
-        .since("1.0.0")
         .complexity("O(N) with N the bytes returned")
         .summary("Returns a part of a string.")
         .deprecated("2.0.0", "`GETRANGE`")

@@ -1,4 +1,4 @@
-//! Writes effects of this site into the open unit. The keyspace shows them already.
+//! Writes effects of this site into the open batch. The keyspace shows them already.
 
 use squall_config::Config;
 use squall_site::{Change, Content, Effect, Key, Kind, Merging, Step, Writer};

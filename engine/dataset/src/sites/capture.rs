@@ -18,8 +18,8 @@ use crate::{CommandError, CommandResult, Dataset};
 const COUNTER_MAX: u128 = 1 << 59;
 /// No such sum of scores is rounded.
 const SCORE_COUNTER_MAX: u64 = 1 << 47;
-/// A unit that is longer ends with its request.
-const UNIT_BYTES: usize = 64 << 10;
+/// A batch that is longer ends with its request.
+const BATCH_BYTES: usize = 64 << 10;
 
 /// A command that changes a part of its keys.
 #[derive(Clone, Copy)]
@@ -63,10 +63,10 @@ pub fn run_at_site<S: AsMut<Dataset>, H: Copy>(
     let SiteCommand { command, full_name, sending, args, .. } = request;
     let site = server.as_mut().site_mut();
     if !matches!(command.handler, Handler::Data(_))
-        || site.state().is_some_and(|state| state.open_bytes() > UNIT_BYTES)
+        || site.state().is_some_and(|state| state.open_bytes() > BATCH_BYTES)
     {
-        // Earlier requests must not wait for the end of a script, and a snapshot needs whole units.
-        server.as_mut().seal_unit();
+        // Earlier requests must not wait for the end of a script, and a snapshot needs whole batches.
+        server.as_mut().seal_batch();
     } else if !site.changed.is_empty() {
         server.as_mut().send_changes();
     }
@@ -95,7 +95,7 @@ pub fn run_at_site<S: AsMut<Dataset>, H: Copy>(
         _ => {}
     }
     let result = run_write(server, request, &mut run);
-    server.as_mut().propagation.leave_to_unit();
+    server.as_mut().propagation.leave_to_batch();
     result
 }
 

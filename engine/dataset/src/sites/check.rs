@@ -38,10 +38,10 @@ impl Dataset {
 
     /// Compares with the digests of a dataset that had `seen`. This one has all of that.
     pub fn compare_slots(&self, seen: &VersionVector, digests: &[u64]) -> Comparison {
-        let units = self.site.as_ref().and_then(|site| site.ledger()?.batches_beyond(seen));
-        let mut is_written = vec![units.is_none(); SLOT_COUNT];
-        for unit in units.into_iter().flatten() {
-            unit.effects().for_each(|effect| match effect.change {
+        let batches = self.site.as_ref().and_then(|site| site.ledger()?.batches_beyond(seen));
+        let mut is_written = vec![batches.is_none(); SLOT_COUNT];
+        for batch in batches.into_iter().flatten() {
+            batch.effects().for_each(|effect| match effect.change {
                 Change::Flush => is_written.fill(true),
                 _ => is_written[slot(effect.key.name)] = true,
             });

@@ -21,16 +21,16 @@ const UNREADABLE: &str = "what it holds for sites is damaged, or of a newer vers
 pub type FindLocalCommand = fn(Args<'_>) -> Option<(CommandId, DataHandler)>;
 
 impl Dataset {
-    /// Ends the unit that is being written and propagates it, unless a request has written only a part of its own.
-    pub fn seal_unit(&mut self) {
+    /// Ends the batch that is being written and propagates it, unless a request has written only a part of its own.
+    pub fn seal_batch(&mut self) {
         let Some(site) = &self.site else { return };
         if !site.changed.is_empty() {
             self.send_changes();
         }
         if !self.propagation.has_unfinished_request()
-            && let Some(unit) = self.site_mut().shared.as_mut().and_then(|shared| shared.state.seal())
+            && let Some(batch) = self.site_mut().shared.as_mut().and_then(|shared| shared.state.seal())
         {
-            self.propagation.append_record(&[b"SITES", b"RECORD", b"unit", &unit.bytes]);
+            self.propagation.append_record(&[b"SITES", b"RECORD", b"unit", &batch.bytes]);
         }
     }
 
@@ -87,10 +87,10 @@ impl Dataset {
                 let state = State::new(*origin, self.keyspace.hash_seed());
                 site.shared = Some(Shared { state, beside, home: home.to_owned() });
             }
-            Record::Batch(unit) => self.merge(site.shared.as_mut().ok_or(NO_DATASET)?, unit, find)?,
+            Record::Batch(batch) => self.merge(site.shared.as_mut().ok_or(NO_DATASET)?, batch, find)?,
             Record::Stable { stable, dropped } => {
                 if !site.shared.as_mut().ok_or(NO_DATASET)?.state.mark_stable(stable, dropped) {
-                    return Err("units are missing that every site should have".to_owned());
+                    return Err("batches are missing that every site should have".to_owned());
                 }
             }
             Record::FullSyncPart(part) => {
@@ -108,21 +108,21 @@ impl Dataset {
         Ok(())
     }
 
-    fn merge(&mut self, shared: &mut Shared, unit: &Batch, find: FindLocalCommand) -> Result<(), String> {
+    fn merge(&mut self, shared: &mut Shared, batch: &Batch, find: FindLocalCommand) -> Result<(), String> {
         let Shared { state, beside, home } = shared;
-        if state.ledger.fit(unit) != Fit::Next {
-            return Err("a unit does not follow those that are here".to_owned());
+        if state.ledger.fit(batch) != Fit::Next {
+            return Err("a batch does not follow those that are here".to_owned());
         }
-        if unit.effects().any(|it| it.key.db >= self.keyspace.databases() && it.key.db != DEFINITIONS_DB) {
-            return Err("a unit writes to a database that does not exist here".to_owned());
+        if batch.effects().any(|it| it.key.db >= self.keyspace.databases() && it.key.db != DEFINITIONS_DB) {
+            return Err("a batch writes to a database that does not exist here".to_owned());
         }
         // A site may have begun with another one's backup.
         if !self.config.site_id.is_empty() {
             home.clone_from(&self.config.site_id);
         }
-        let is_own = state.ledger.site_of_batch(unit) == home;
+        let is_own = state.ledger.site_of_batch(batch) == home;
         let (mut dirty, mut defines) = (self.dirty, false);
-        state.merge(unit, &mut Keys { data: self, beside, list_event: "rpush" }, |keys, effect| {
+        state.merge(batch, &mut Keys { data: self, beside, list_event: "rpush" }, |keys, effect| {
             match effect.change {
                 _ if effect.key.db == DEFINITIONS_DB => defines = true,
                 Change::WithinSite(commands) if is_own => {
@@ -139,7 +139,7 @@ impl Dataset {
         Ok(())
     }
 
-    /// Moves consumer groups as the site's primary did. A group may be gone if the unit comes back from another site.
+    /// Moves consumer groups as the site's primary did. A group may be gone if the batch comes back from another site.
     fn run_within_site(&mut self, db: usize, commands: &[u8], find: FindLocalCommand) {
         let mut discarded = Output::new();
         for_each_command(commands, |args| {
@@ -196,7 +196,7 @@ impl Dataset {
         let given = Site::from_fields(&loaded.aux.attachments.site, keyspace.hash_seed());
         let mut shared =
             Shared { home: home.to_owned(), ..given.and_then(|site| site.shared).ok_or(UNREADABLE)? };
-        let units = match site.ledger().filter(|_| keeps_own) {
+        let batches = match site.ledger().filter(|_| keeps_own) {
             Some(own) => {
                 own.batches_for(&shared.state.ledger).ok_or("it lacks writes that cannot be added to it")?
             }
@@ -207,7 +207,7 @@ impl Dataset {
         self.dirty += loaded.keys;
         self.note_replaced_keys();
         self.follow_definitions(&shared.beside.definitions);
-        let merged = units.iter().try_for_each(|unit| self.merge(&mut shared, unit, find));
+        let merged = batches.iter().try_for_each(|batch| self.merge(&mut shared, batch, find));
         site.copies += u64::from(site.shared.replace(shared).is_some());
         merged
     }

@@ -8,7 +8,7 @@ use crate::table::{Command, Flag, Group};
 pub enum Sending {
     /// It changes no key, or other commands do that for it.
     NotAtAll,
-    /// It writes a snapshot, which must not hold half a unit.
+    /// It writes a snapshot, which must not hold half a batch.
     Snapshot,
     /// DEBUG, some of whose subcommands do.
     SnapshotIfReload,

@@ -40,7 +40,7 @@ pub struct Site {
     pub own_commands: BytesMut,
 }
 
-/// What is the same at all sites that have the same units.
+/// What is the same at all sites that have the same batches.
 pub(super) struct Shared {
     pub state: State,
     pub beside: BesideKeys,

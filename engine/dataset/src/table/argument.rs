@@ -88,7 +88,12 @@ impl Argument {
         Argument::new(name, ArgumentKind::Key(spec))
     }
 
-    /// The keyword `token` without a value.
+    /// A keyword without a value. Its name is the keyword in lower case.
+    pub const fn keyword(token: &'static str) -> Argument {
+        Argument::pure_token("", token)
+    }
+
+    /// The same with another name.
     pub const fn pure_token(name: &'static str, token: &'static str) -> Argument {
         Argument::new(name, ArgumentKind::PureToken).token(token)
     }

@@ -1,6 +1,7 @@
 //! What a command is: its row in the command table, with its flags, keys, arguments and handler.
 
 mod argument;
+pub mod common;
 mod flags;
 mod key_spec;
 mod row;

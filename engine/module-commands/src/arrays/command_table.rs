@@ -1,17 +1,13 @@
 //! The commands of the array family, as data. Arity, flags and key positions equal those of Redis.
 
-use squall_dataset::table::{Argument, Category, Command, DataHandler, Flag, Group, KeyFlag, KeySpec};
+use squall_dataset::table::common::*;
+use squall_dataset::table::{Argument, Category, Command, DataHandler, Flag, Group};
 
 use super::elements::*;
 use super::insert::*;
 use super::operate::*;
 use super::search::*;
 
-const READ: &[KeySpec] = &[KeySpec::one(1, &[KeyFlag::Ro, KeyFlag::Access])];
-const UPDATE: &[KeySpec] = &[KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Update])];
-const DELETE: &[KeySpec] = &[KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Delete])];
-
-const KEY: Argument = Argument::key("key", 0);
 const INDEX: Argument = Argument::integer("index");
 const VALUE: Argument = Argument::string("value");
 const START: Argument = Argument::integer("start");
@@ -31,10 +27,7 @@ const fn looking_up(name: &'static str, arity: i32, handler: DataHandler) -> Com
 }
 
 pub const COMMANDS: &[Command] = &[
-    looking_up("arcount", 2, arcount)
-        .complexity("O(1)")
-        .summary("Returns the number of elements.")
-        .arguments(&[KEY]),
+    looking_up("arcount", 2, arcount).summary("Returns the number of elements.").arguments(&[KEY]),
     array("ardel", -3, ardel)
         .flags(&[Flag::Fast, Flag::Write])
         .keys(DELETE)
@@ -75,11 +68,11 @@ pub const COMMANDS: &[Command] = &[
             Argument::one_of(
                 "options",
                 &[
-                    Argument::pure_token("and", "AND"),
-                    Argument::pure_token("or", "OR"),
+                    Argument::keyword("AND"),
+                    Argument::keyword("OR"),
                     LIMIT,
-                    Argument::pure_token("withvalues", "WITHVALUES"),
-                    Argument::pure_token("nocase", "NOCASE"),
+                    Argument::keyword("WITHVALUES"),
+                    Argument::keyword("NOCASE"),
                 ],
             )
             .multiple()
@@ -88,7 +81,7 @@ pub const COMMANDS: &[Command] = &[
     reading("arinfo", -2, arinfo)
         .complexity("O(1), or O(N) with FULL and N elements")
         .summary("Describes an array.")
-        .arguments(&[KEY, Argument::pure_token("full", "FULL").optional()]),
+        .arguments(&[KEY, Argument::keyword("FULL").optional()]),
     array("arinsert", -3, arinsert)
         .flags(&[Flag::DenyOom, Flag::Fast, Flag::Write])
         .keys(UPDATE)
@@ -98,11 +91,8 @@ pub const COMMANDS: &[Command] = &[
     reading("arlastitems", -3, arlastitems)
         .complexity("O(N) with N the elements returned")
         .summary("Returns the elements that were inserted last.")
-        .arguments(&[KEY, Argument::integer("count"), Argument::pure_token("rev", "REV").optional()]),
-    looking_up("arlen", 2, arlen)
-        .complexity("O(1)")
-        .summary("Returns the index after the last element.")
-        .arguments(&[KEY]),
+        .arguments(&[KEY, Argument::integer("count"), Argument::keyword("REV").optional()]),
+    looking_up("arlen", 2, arlen).summary("Returns the index after the last element.").arguments(&[KEY]),
     looking_up("armget", -3, armget)
         .complexity("O(N*log(M)) with N the indexes given and M the elements")
         .summary("Returns the elements at indexes.")
@@ -113,10 +103,7 @@ pub const COMMANDS: &[Command] = &[
         .complexity("O(N*log(M)) with N the values given and M the elements")
         .summary("Sets elements at any indexes.")
         .arguments(&[KEY, Argument::block("data", &[INDEX, VALUE]).multiple()]),
-    looking_up("arnext", 2, arnext)
-        .complexity("O(1)")
-        .summary("Returns the index that ARINSERT uses next.")
-        .arguments(&[KEY]),
+    looking_up("arnext", 2, arnext).summary("Returns the index that ARINSERT uses next.").arguments(&[KEY]),
     reading("arop", -5, arop)
         .complexity("O(N) with N the elements in the range")
         .summary("Computes a sum, an extreme, bits or a count over a range of indexes.")
@@ -127,14 +114,14 @@ pub const COMMANDS: &[Command] = &[
             Argument::one_of(
                 "operation",
                 &[
-                    Argument::pure_token("sum", "SUM"),
-                    Argument::pure_token("min", "MIN"),
-                    Argument::pure_token("max", "MAX"),
-                    Argument::pure_token("and", "AND"),
-                    Argument::pure_token("or", "OR"),
-                    Argument::pure_token("xor", "XOR"),
+                    Argument::keyword("SUM"),
+                    Argument::keyword("MIN"),
+                    Argument::keyword("MAX"),
+                    Argument::keyword("AND"),
+                    Argument::keyword("OR"),
+                    Argument::keyword("XOR"),
                     Argument::string("value").token("MATCH"),
-                    Argument::pure_token("used", "USED"),
+                    Argument::keyword("USED"),
                 ],
             ),
         ]),
@@ -151,7 +138,6 @@ pub const COMMANDS: &[Command] = &[
     array("arseek", 3, arseek)
         .flags(&[Flag::Fast, Flag::Write])
         .keys(UPDATE)
-        .complexity("O(1)")
         .summary("Sets the index that ARINSERT uses next.")
         .arguments(&[KEY, INDEX]),
     array("arset", -4, arset)

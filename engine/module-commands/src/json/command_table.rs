@@ -1,5 +1,6 @@
 //! The commands of the JSON family, as data.
 
+use squall_dataset::table::common::*;
 use squall_dataset::table::{
     Argument, BeginSearch, Category, Command, DataHandler, FindKeys, Flag, Group, KeyFlag, KeySpec,
 };
@@ -13,9 +14,6 @@ use super::numbers::*;
 use super::scalars::*;
 use super::set::*;
 
-const READ: &[KeySpec] = &[KeySpec::one(1, &[KeyFlag::Ro, KeyFlag::Access])];
-const UPDATE: &[KeySpec] = &[KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Access, KeyFlag::Update])];
-const DELETE: &[KeySpec] = &[KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Delete])];
 /// All arguments but the path at the end.
 const MANY: &[KeySpec] = &[KeySpec::new(
     BeginSearch::Index(1),
@@ -24,7 +22,6 @@ const MANY: &[KeySpec] = &[KeySpec::new(
 )];
 const EVERY_THIRD: &[KeySpec] = &[KeySpec::every(1, 3, &[KeyFlag::Rw, KeyFlag::Update])];
 
-const KEY: Argument = Argument::key("key", 0);
 const PATH: Argument = Argument::string("path");
 const OPTIONAL_PATH: Argument = Argument::string("path").optional();
 const VALUE: Argument = Argument::string("value");
@@ -43,11 +40,11 @@ const fn reading(name: &'static str, handler: DataHandler) -> Command {
 
 /// A command that may need more memory.
 const fn growing(name: &'static str, handler: DataHandler) -> Command {
-    json(name, handler).flags(&[Flag::Write, Flag::DenyOom]).keys(UPDATE)
+    json(name, handler).flags(&[Flag::Write, Flag::DenyOom]).keys(READ_UPDATE)
 }
 
 const fn changing(name: &'static str, handler: DataHandler) -> Command {
-    json(name, handler).flags(&[Flag::Write]).keys(UPDATE)
+    json(name, handler).flags(&[Flag::Write]).keys(READ_UPDATE)
 }
 
 pub const COMMANDS: &[Command] = &[
@@ -151,8 +148,7 @@ pub const COMMANDS: &[Command] = &[
         KEY,
         PATH,
         VALUE,
-        Argument::one_of("condition", &[Argument::pure_token("nx", "NX"), Argument::pure_token("xx", "XX")])
-            .optional(),
+        Argument::one_of("condition", NX_OR_XX).optional(),
         Argument::string("precision").token("FPHA").optional(),
     ]),
     growing("json.strappend", strappend).summary("Appends to strings.").arguments(&[

@@ -1,24 +1,16 @@
 //! The commands of the probabilistic types, as data.
 
-use squall_dataset::table::{
-    Argument, BeginSearch, Category, Command, DataHandler, FindKeys, Flag, Group, KeyFlag, KeySpec,
-};
+use squall_dataset::table::common::*;
+use squall_dataset::table::{Argument, Category, Command, DataHandler, Flag, Group, KeyFlag, KeySpec};
 
 use super::{bloom, count_min, cuckoo, t_digest, top_k};
 
-const READ: &[KeySpec] = &[KeySpec::one(1, &[KeyFlag::Ro, KeyFlag::Access])];
-const UPDATE: &[KeySpec] = &[KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Access, KeyFlag::Update])];
 /// A destination, and sources with their number before them.
 const MERGE: &[KeySpec] = &[
     KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Access, KeyFlag::Update]),
-    KeySpec::new(
-        BeginSearch::Index(2),
-        FindKeys::Keynum { count_index: 0, first: 1, step: 1 },
-        &[KeyFlag::Ro, KeyFlag::Access],
-    ),
+    KeySpec::keynum(2, &[KeyFlag::Ro, KeyFlag::Access]),
 ];
 
-const KEY: Argument = Argument::key("key", 0);
 const ITEM: Argument = Argument::string("item");
 const ITEMS: Argument = Argument::string("item").multiple();
 const ITEM_INCREMENT: Argument = Argument::block("items", &[ITEM, Argument::integer("increment")]).multiple();
@@ -26,8 +18,8 @@ const POSITION: Argument = Argument::integer("iterator");
 const DATA: Argument = Argument::string("data");
 const CAPACITY: Argument = Argument::integer("capacity");
 const EXPANSION: Argument = Argument::integer("expansion").token("EXPANSION").optional();
-const NOCREATE: Argument = Argument::pure_token("nocreate", "NOCREATE").optional();
-const NONSCALING: Argument = Argument::pure_token("nonscaling", "NONSCALING").optional();
+const NOCREATE: Argument = Argument::keyword("NOCREATE").optional();
+const NONSCALING: Argument = Argument::keyword("NONSCALING").optional();
 const NUMBERS: Argument = Argument::double("value").multiple();
 const RANKS: Argument = Argument::integer("rank").multiple();
 
@@ -51,7 +43,7 @@ const fn reading_fast(name: &'static str, category: Category, handler: DataHandl
 
 /// A command that may need more memory.
 const fn growing(name: &'static str, category: Category, handler: DataHandler) -> Command {
-    reading(name, category, handler).flags(&[Flag::Write, Flag::DenyOom]).keys(UPDATE)
+    reading(name, category, handler).flags(&[Flag::Write, Flag::DenyOom]).keys(READ_UPDATE)
 }
 
 pub const COMMANDS: &[Command] = &[
@@ -259,7 +251,7 @@ pub const COMMANDS: &[Command] = &[
             Argument::integer("numkeys"),
             Argument::key("source-key", 1).multiple(),
             Argument::integer("compression").token("COMPRESSION").optional(),
-            Argument::pure_token("override", "OVERRIDE").optional(),
+            Argument::keyword("OVERRIDE").optional(),
         ]),
     reading("tdigest.min", Category::TDigest, t_digest::min)
         .since("2.4.0")
@@ -307,7 +299,7 @@ pub const COMMANDS: &[Command] = &[
     reading("topk.list", Category::TopK, top_k::list)
         .complexity(RANKS_LEN)
         .summary("Returns the items that were counted most.")
-        .arguments(&[KEY, Argument::pure_token("withcount", "WITHCOUNT").optional()]),
+        .arguments(&[KEY, Argument::keyword("WITHCOUNT").optional()]),
     reading("topk.query", Category::TopK, top_k::query)
         .complexity(RANKS_LEN)
         .summary("Tells which items are among the first.")

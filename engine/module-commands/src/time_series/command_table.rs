@@ -1,11 +1,10 @@
 //! The commands of time series, as data.
 
+use squall_dataset::table::common::*;
 use squall_dataset::table::{Argument, Category, Command, DataHandler, Flag, Group, KeyFlag, KeySpec};
 
 use super::{add, manage, range, read};
 
-const READ: &[KeySpec] = &[KeySpec::one(1, &[KeyFlag::Ro, KeyFlag::Access])];
-const UPDATE: &[KeySpec] = &[KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Access, KeyFlag::Update])];
 const UPDATE_THIRDS: &[KeySpec] = &[KeySpec::every(1, 3, &[KeyFlag::Rw, KeyFlag::Access, KeyFlag::Update])];
 /// The source and the target of a rule.
 const UPDATE_BOTH: &[KeySpec] = &[
@@ -14,7 +13,6 @@ const UPDATE_BOTH: &[KeySpec] = &[
 ];
 const READ_NUMBERED: &[KeySpec] = &[KeySpec::keynum(1, &[KeyFlag::Ro, KeyFlag::Access])];
 
-const KEY: Argument = Argument::key("key", 0);
 const TIME: Argument = Argument::string("timestamp");
 const VALUE: Argument = Argument::double("value");
 const FROM: Argument = Argument::string("from");
@@ -22,20 +20,18 @@ const TO: Argument = Argument::string("to");
 const TARGET: Argument = Argument::key("target", 1);
 
 const RETENTION: Argument = Argument::integer("retention").token("RETENTION").optional();
-const ENCODING: Argument = Argument::one_of(
-    "encoding",
-    &[Argument::pure_token("compressed", "COMPRESSED"), Argument::pure_token("uncompressed", "UNCOMPRESSED")],
-)
-.token("ENCODING")
-.optional();
+const ENCODING: Argument =
+    Argument::one_of("encoding", &[Argument::keyword("COMPRESSED"), Argument::keyword("UNCOMPRESSED")])
+        .token("ENCODING")
+        .optional();
 const CHUNK_SIZE: Argument = Argument::integer("bytes").token("CHUNK_SIZE").optional();
 const POLICIES: &[Argument] = &[
-    Argument::pure_token("block", "BLOCK"),
-    Argument::pure_token("first", "FIRST"),
-    Argument::pure_token("last", "LAST"),
-    Argument::pure_token("min", "MIN"),
-    Argument::pure_token("max", "MAX"),
-    Argument::pure_token("sum", "SUM"),
+    Argument::keyword("BLOCK"),
+    Argument::keyword("FIRST"),
+    Argument::keyword("LAST"),
+    Argument::keyword("MIN"),
+    Argument::keyword("MAX"),
+    Argument::keyword("SUM"),
 ];
 const POLICY: Argument = Argument::one_of("policy", POLICIES).token("DUPLICATE_POLICY").optional();
 const ON_DUPLICATE: Argument = Argument::one_of("on-duplicate", POLICIES).token("ON_DUPLICATE").optional();
@@ -47,7 +43,7 @@ const LABELS: Argument = Argument::block("labels", &[Argument::string("label"), 
     .token("LABELS")
     .optional();
 
-pub const LATEST: Argument = Argument::pure_token("latest", "LATEST").optional();
+pub const LATEST: Argument = Argument::keyword("LATEST").optional();
 const TIMES: Argument = Argument::integer("filter-times").token("FILTER_BY_TS").multiple().optional();
 const VALUES: Argument =
     Argument::block("filter-values", &[Argument::double("min"), Argument::double("max")])
@@ -61,19 +57,19 @@ const AGGREGATION: Argument = Argument::block(
         Argument::string("aggregators").token("AGGREGATION"),
         Argument::integer("duration"),
         Argument::string("bucket-time").token("BUCKETTIMESTAMP").optional(),
-        Argument::pure_token("empty", "EMPTY").optional(),
+        Argument::keyword("EMPTY").optional(),
     ],
 )
 .optional();
 pub const SHOWN_LABELS: Argument = Argument::one_of(
     "shown-labels",
     &[
-        Argument::pure_token("withlabels", "WITHLABELS"),
+        Argument::keyword("WITHLABELS"),
         Argument::string("selected-labels").token("SELECTED_LABELS").multiple(),
     ],
 )
 .optional();
-const EXCLUDE_EMPTY: Argument = Argument::pure_token("excludeempty", "EXCLUDEEMPTY").optional();
+const EXCLUDE_EMPTY: Argument = Argument::keyword("EXCLUDEEMPTY").optional();
 pub const FILTERS: Argument = Argument::string("filter").token("FILTER").multiple();
 const GROUPS: Argument = Argument::block(
     "groups",
@@ -98,7 +94,7 @@ const fn reading(name: &'static str, handler: DataHandler) -> Command {
 
 /// A command that may need more memory.
 const fn growing(name: &'static str, handler: DataHandler) -> Command {
-    reading(name, handler).flags(&[Flag::Write, Flag::DenyOom]).keys(UPDATE)
+    reading(name, handler).flags(&[Flag::Write, Flag::DenyOom]).keys(READ_UPDATE)
 }
 
 pub const COMMANDS: &[Command] = &[
@@ -147,7 +143,7 @@ pub const COMMANDS: &[Command] = &[
         ]),
     reading("ts.del", manage::del)
         .flags(&[Flag::Write])
-        .keys(UPDATE)
+        .keys(READ_UPDATE)
         .since("1.6.0")
         .complexity(SAMPLES)
         .summary("Deletes the samples between two times.")
@@ -174,7 +170,7 @@ pub const COMMANDS: &[Command] = &[
         ]),
     reading("ts.info", read::info)
         .summary("Returns facts about a time series.")
-        .arguments(&[KEY, Argument::pure_token("debug", "DEBUG").optional()]),
+        .arguments(&[KEY, Argument::keyword("DEBUG").optional()]),
     growing("ts.madd", add::madd)
         .keys(UPDATE_THIRDS)
         .complexity("O(n*k) with n samples, and k rules of each series")

@@ -1,6 +1,7 @@
 //! The commands of the vector set family, as data.
 
-use squall_dataset::table::{Argument, Command, DataHandler, Flag, Group, KeyFlag, KeySpec};
+use squall_dataset::table::common::*;
+use squall_dataset::table::{Argument, Command, DataHandler, Flag, Group};
 
 use super::add::*;
 use super::change::*;
@@ -9,16 +10,12 @@ use super::range::*;
 use super::read::*;
 use super::similar::*;
 
-const READ: &[KeySpec] = &[KeySpec::one(1, &[KeyFlag::Ro, KeyFlag::Access])];
-const UPDATE: &[KeySpec] = &[KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Access, KeyFlag::Update])];
-
-const KEY: Argument = Argument::key("key", 0);
 const ELEMENT: Argument = Argument::string("element");
 const FP32: Argument = Argument::string("vector").token("FP32");
 const VALUES: Argument =
     Argument::block("values", &[Argument::integer("num"), Argument::double("vector").multiple()])
         .token("VALUES");
-const WITH_SCORES: Argument = Argument::pure_token("withscores", "WITHSCORES").optional();
+const WITH_SCORES: Argument = Argument::keyword("WITHSCORES").optional();
 
 const fn vector_set(name: &'static str, arity: i32, handler: DataHandler) -> Command {
     Command::on_data(name, arity, handler).group(Group::Module).since("8.0.0")
@@ -35,7 +32,7 @@ const fn looking_up(name: &'static str, arity: i32, handler: DataHandler) -> Com
 pub const COMMANDS: &[Command] = &[
     vector_set("vadd", -5, vadd)
         .flags(&[Flag::DenyOom, Flag::Write])
-        .keys(UPDATE)
+        .keys(READ_UPDATE)
         .complexity("O(log(N)) with N the elements of the set")
         .summary("Adds an element with its vector to a vector set, or changes its vector.")
         .arguments(&[
@@ -43,14 +40,10 @@ pub const COMMANDS: &[Command] = &[
             Argument::integer("dim").token("REDUCE").optional(),
             Argument::one_of("format", &[FP32, VALUES]),
             ELEMENT,
-            Argument::pure_token("cas", "CAS").optional(),
+            Argument::keyword("CAS").optional(),
             Argument::one_of(
                 "quantization",
-                &[
-                    Argument::pure_token("noquant", "NOQUANT"),
-                    Argument::pure_token("q8", "Q8"),
-                    Argument::pure_token("bin", "BIN"),
-                ],
+                &[Argument::keyword("NOQUANT"), Argument::keyword("Q8"), Argument::keyword("BIN")],
             )
             .optional(),
             Argument::integer("build-exploration-factor").token("EF").optional(),
@@ -61,7 +54,7 @@ pub const COMMANDS: &[Command] = &[
     looking_up("vdim", 2, vdim).summary("Returns the dimension of the vectors of a set.").arguments(&[KEY]),
     looking_up("vemb", -3, vemb)
         .summary("Returns the vector of an element, as precisely as it is stored.")
-        .arguments(&[KEY, ELEMENT, Argument::pure_token("raw", "RAW").optional()]),
+        .arguments(&[KEY, ELEMENT, Argument::keyword("RAW").optional()]),
     looking_up("vgetattr", 3, vgetattr)
         .summary("Returns the attributes of an element.")
         .arguments(&[KEY, ELEMENT]),
@@ -89,13 +82,12 @@ pub const COMMANDS: &[Command] = &[
         ]),
     vector_set("vrem", 3, vrem)
         .flags(&[Flag::Write])
-        .keys(UPDATE)
-        .complexity("O(1)")
+        .keys(READ_UPDATE)
         .summary("Removes an element from a vector set.")
         .arguments(&[KEY, ELEMENT]),
     vector_set("vsetattr", 4, vsetattr)
         .flags(&[Flag::Fast, Flag::Write])
-        .keys(UPDATE)
+        .keys(READ_UPDATE)
         .summary("Sets or removes the attributes of an element.")
         .arguments(&[KEY, ELEMENT, Argument::string("attributes")]),
     reading("vsim", -4, vsim)
@@ -105,13 +97,13 @@ pub const COMMANDS: &[Command] = &[
             KEY,
             Argument::one_of("format", &[Argument::string("element").token("ELE"), FP32, VALUES]),
             WITH_SCORES,
-            Argument::pure_token("withattribs", "WITHATTRIBS").since("8.2.0").optional(),
+            Argument::keyword("WITHATTRIBS").since("8.2.0").optional(),
             Argument::integer("count").token("COUNT").optional(),
             Argument::double("delta").token("EPSILON").since("8.2.0").optional(),
             Argument::integer("search-exploration-factor").token("EF").optional(),
             Argument::string("expression").token("FILTER").optional(),
             Argument::integer("max-filtering-effort").token("FILTER-EF").optional(),
-            Argument::pure_token("truth", "TRUTH").optional(),
-            Argument::pure_token("nothread", "NOTHREAD").optional(),
+            Argument::keyword("TRUTH").optional(),
+            Argument::keyword("NOTHREAD").optional(),
         ]),
 ];

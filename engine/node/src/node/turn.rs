@@ -159,7 +159,7 @@ impl Subsystems {
     pub fn flush_writes(&mut self, engine: &mut Engine, session: Option<&mut Session>) {
         engine.notify_clients(self);
         if engine.data.site.is_some() {
-            engine.data.seal_unit();
+            engine.data.seal_batch();
         }
         let stream = engine.data.propagation.take();
         let has_written = stream.is_some();

@@ -145,7 +145,7 @@ impl SitePrimary {
         self.inform(engine);
         if may_change {
             engine.expire_shared(UnixMs(self.exchange.expiry_horizon_ms()), EXPIRE_ENTRIES_PER_TICK);
-            engine.data.seal_unit();
+            engine.data.seal_batch();
         }
     }
 

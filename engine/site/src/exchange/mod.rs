@@ -208,7 +208,7 @@ impl Exchange {
             (_, Connection::Dialed(_)) => self.fail(connection, "it sends data over the wrong connection"),
             (Message::Batch(bytes), _) => match Batch::read(bytes) {
                 Some(batch) => peer.waiting.entry(batch.version.writer).or_default().push_back(batch),
-                None => self.fail(connection, "a unit is not understood"),
+                None => self.fail(connection, "a batch is not understood"),
             },
             (part @ (Message::FullSyncPart(_) | Message::FullSyncEnd), _) => {
                 match self.sync.as_mut().filter(|sync| sync.from == *site) {
