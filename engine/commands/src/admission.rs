@@ -81,10 +81,10 @@ impl Engine {
         if let Some(slot) = self.awaited_slot(request, session.db) {
             return Err(Admission::Wait(Hold::Slot(slot)));
         }
+        if self.writes_to_migrating_keys(request, session.db) {
+            return Err(Admission::Wait(Hold::KeysInTransit));
+        }
         if call.row.is_routed() {
-            if self.writes_to_migrating_keys(request, session.db) {
-                return Err(Admission::Wait(Hold::KeysInTransit));
-            }
             self.routed_slot = self.route(request, session, session.db, session.asking)?;
         }
         self.check_server_state(request, session)?;
@@ -123,7 +123,8 @@ impl Engine {
             session.is_subscribed && session.protocol == Protocol::Resp2,
             Preconditions::NOT_WHILE_SUBSCRIBED,
         );
-        require(self.routing.is_some() || !self.migrating_keys.is_empty(), Preconditions::ROUTED);
+        require(self.routing.is_some(), Preconditions::ROUTED);
+        require(!self.migrating_keys.is_empty(), Preconditions::WRITE);
         require(self.data.loading, Preconditions::NOT_WHILE_LOADING);
         require(
             self.data.is_held(Hold::Pause) || self.scripts.is_suspended() || self.acl.has_restrictions(),

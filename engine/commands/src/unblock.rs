@@ -5,9 +5,9 @@ use squall_resp::{Output, Reply};
 use squall_store::DataType;
 
 use crate::administration::command_log::FinishedCommand;
-use crate::request::Call;
+use crate::request::{Call, Request};
 use crate::session::{BlockedOn, ClientId};
-use crate::{Engine, NodeControl};
+use crate::{Engine, Hold, NodeControl, Writer};
 
 const ROLE_CHANGED: &str =
     "UNBLOCKED force unblock from blocking operation, instance state changed (master -> replica?)";
@@ -22,11 +22,31 @@ impl Engine {
             for (client, wait) in self.data.blocked_clients.clients_blocked_on(db, &key) {
                 let may_be_served = data_type == Some(wait.kind) || wait.unblocks_on_key_loss;
                 if may_be_served && self.data.blocked_clients.contains(client) {
+                    if self.awaits_migrating_keys(client) {
+                        self.data.blocked_clients.defer(db, key.clone());
+                        continue;
+                    }
                     self.retry_blocked_request(client, node);
                     data_type = self.kind_of(db, &key);
                 }
             }
         }
+    }
+
+    /// Lets the blocked clients be served that had to wait for MIGRATE. No write wakes them, so nothing else keeps them
+    /// from writing while writes are held. The node calls this periodically.
+    pub fn resume_deferred_clients(&mut self) {
+        if self.may_change(Writer::BlockedClient).is_ok() && !self.has_paused_slots() {
+            self.data.blocked_clients.mark_deferred_ready();
+        }
+    }
+
+    fn awaits_migrating_keys(&self, client: ClientId) -> bool {
+        self.is_held(Hold::KeysInTransit)
+            && self.data.blocked_clients.get(client).is_some_and(|blocked| {
+                let request = Request::single(self.table.row(blocked.row), blocked.request.as_args());
+                self.writes_to_migrating_keys(&request, blocked.db)
+            })
     }
 
     /// Answers blocked clients whose deadline has passed. Those that asked for this time are served like after a change.

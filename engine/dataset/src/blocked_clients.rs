@@ -33,6 +33,8 @@ pub struct BlockedClients {
     /// Changed keys, in order and without duplicates.
     ready: VecDeque<(usize, Bytes)>,
     ready_set: BTreeSet<(usize, Bytes)>,
+    /// Changed keys with a client that could not be served yet.
+    deferred: BTreeSet<(usize, Bytes)>,
 }
 
 pub struct BlockedClient {
@@ -72,6 +74,7 @@ impl BlockedClients {
             retries: BTreeSet::new(),
             ready: VecDeque::new(),
             ready_set: BTreeSet::new(),
+            deferred: BTreeSet::new(),
         }
     }
 
@@ -102,6 +105,17 @@ impl BlockedClients {
             if self.ready_set.insert(ready_key.clone()) {
                 self.ready.push_back(ready_key);
             }
+        }
+    }
+
+    /// A client of this changed key has to wait for [`BlockedClients::mark_deferred_ready`].
+    pub fn defer(&mut self, db: usize, key: Bytes) {
+        self.deferred.insert((db, key));
+    }
+
+    pub fn mark_deferred_ready(&mut self) {
+        for (db, key) in std::mem::take(&mut self.deferred) {
+            self.mark_ready(db, &key);
         }
     }
 
@@ -190,6 +204,10 @@ impl BlockedClients {
             self.retries.remove(&(at, client));
         }
         Some(blocked)
+    }
+
+    pub fn get(&self, client: ClientId) -> Option<&BlockedClient> {
+        self.by_client.get(&client)
     }
 
     pub fn get_mut(&mut self, client: ClientId) -> Option<&mut BlockedClient> {

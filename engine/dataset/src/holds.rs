@@ -37,6 +37,8 @@ pub enum Writer {
     Eviction,
     /// A read that stores what it has computed: PFCOUNT.
     CachingRead,
+    /// A blocked client whose data came while a key of its command was in transit.
+    BlockedClient,
     /// Applies the writes of another site.
     OtherSite,
     /// Applies what the source of a slot migration sends.
@@ -52,7 +54,7 @@ impl Writer {
         use Hold::*;
         let holds: &[Hold] = match self {
             Writer::Expiry => &[Pause, Failover, Group, Loading, Import],
-            Writer::CachingRead => &[Pause, Failover, Group],
+            Writer::CachingRead | Writer::BlockedClient => &[Pause, Failover, Group],
             Writer::Eviction => &[Pause, Failover, Group, Loading, Import, Site, Script],
             Writer::OtherSite => &[Pause, Failover, Group, Script, KeysInTransit, Disk],
             Writer::SlotImport => &[Failover, Script],

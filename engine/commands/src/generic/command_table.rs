@@ -301,7 +301,6 @@ pub const COMMANDS: &[Command] = &[
         .since("4.0.0")
         .summary("Swaps two databases.")
         .arguments(&[Argument::integer("index1"), Argument::integer("index2")])
-        .with_flag(Flag::SwapsDatabases)
         .operands(Operands::Databases(|args| args.iter().skip(1).collect())),
     Command::new("select", 2, select)
         .group(Group::Connection)

@@ -1,13 +1,16 @@
 //! MIGRATE: moves keys to another server. They are sent as RESTORE commands, and deleted here when the other
 //! server confirms them. Until then, requests that write to them are postponed.
 
+use std::collections::BTreeSet;
+
 use bytes::BytesMut;
 use squall_clock::Nanos;
 use squall_resp::{Args, encode_command};
 use squall_store::rdb;
+use squall_store::time_series::TimeSeries;
 
-use crate::request::{Call, Request};
-use crate::table::{Argument, BeginSearch, Category, Command, FindKeys, Flag, Group, KeyFlag, KeySpec};
+use crate::request::Request;
+use crate::table::{Argument, BeginSearch, Category, Command, FindKeys, Flag, Group, KeyFlag, KeySpec, Operands};
 use crate::{CommandError, CommandResult, Context, Engine};
 
 /// A MIGRATE command for the node to execute.
@@ -169,16 +172,32 @@ fn parse(context: &Context<'_>) -> Result<Options, CommandError> {
 }
 
 impl Engine {
-    /// Whether a request may write to a key that MIGRATE has sent. Scripts may write to any key, and SWAPDB moves the
-    /// keys to another database, so both wait.
+    /// Whether a request may write to a key that MIGRATE has sent. Scripts and writes without keys, like SWAPDB, may
+    /// write to any. A key counts in every database that the request names, as COPY, MOVE and a queued SELECT do.
     pub(crate) fn writes_to_migrating_keys(&self, request: &Request<'_>, db: usize) -> bool {
-        let is_in_transit = |key: &[u8]| self.migrating_keys.contains(&(db, key.to_vec()));
-        let writes = |call: &Call<'_>| {
+        if self.migrating_keys.is_empty() {
+            return false;
+        }
+        let named = request.calls().iter().flat_map(|call| match call.row.command.operands {
+            Operands::Databases(find) => find(call.args),
+            _ => Vec::new(),
+        });
+        let named = named.filter_map(|number| usize::try_from(squall_store::parse_i64(number)?).ok());
+        let databases: BTreeSet<usize> =
+            named.filter(|db| *db < self.data.keyspace.databases()).chain([db]).collect();
+        let is_in_transit = |key: &[u8]| databases.iter().any(|db| self.reaches_migrating_key(*db, key));
+        request.calls().iter().any(|call| {
             call.row.command.flags.is_writing_script()
-                || call.has(Flag::SwapsDatabases)
+                || call.row.command.writes_beyond_keys()
                 || call.has(Flag::Write) && call.key_names().any(is_in_transit)
-        };
-        !self.migrating_keys.is_empty() && request.calls().iter().any(writes)
+        })
+    }
+
+    /// A write to a time series also changes the targets of its compaction rules.
+    fn reaches_migrating_key(&self, db: usize, key: &[u8]) -> bool {
+        let is_sent = |key: &[u8]| self.migrating_keys.contains(&(db, key.to_vec()));
+        let series = self.data.keyspace.db(db).lookup(key).and_then(|entry| entry.collection::<TimeSeries>());
+        is_sent(key) || series.is_some_and(|series| series.rules().iter().any(|rule| is_sent(&rule.target)))
     }
 
     /// Ends a MIGRATE: deletes the keys that arrived, and allows writes to the others.
@@ -191,6 +210,7 @@ impl Engine {
             }
         }
         self.data.propagation.finish_request();
+        self.resume_deferred_clients();
     }
 }
 

@@ -109,6 +109,7 @@ fn same_object() -> CommandError {
 
 /// The argument of COPY's option DB.
 pub(super) fn database_of_copy(args: Args<'_>) -> Vec<&[u8]> {
-    let named = args.iter().skip(3).position(|arg| arg.eq_ignore_ascii_case(b"db"));
-    named.and_then(|at| args.get(at + 4)).into_iter().collect()
+    // The option may be repeated.
+    let options = (3..args.len()).filter(|at| args.at(*at).eq_ignore_ascii_case(b"db"));
+    options.filter_map(|at| args.get(at + 1)).collect()
 }

@@ -17,7 +17,7 @@ impl Preconditions {
     pub(crate) const AUTHENTICATED: u16 = 1 << 5;
     pub(crate) const MULTI: u16 = 1 << 6;
     pub(crate) const NOT_WHILE_SUBSCRIBED: u16 = 1 << 7;
-    /// The command has keys, whose slots may be served by another node, or which MIGRATE may have sent.
+    /// The command has keys, whose slots may be served by another node.
     pub(crate) const ROUTED: u16 = 1 << 8;
     /// PING tells whether the server can keep what is written.
     pub(crate) const DISK: u16 = 1 << 9;
@@ -35,10 +35,7 @@ impl Preconditions {
         add(!flags.has(Flag::WhileSubscribed), Preconditions::NOT_WHILE_SUBSCRIBED);
         add(flags.has(Flag::ReportsDisk), Preconditions::DISK);
         let has_keys = !command.key_specs.is_empty() || command.key_finder.is_some();
-        add(
-            has_keys || flags.has(Flag::RunsTransaction) || flags.has(Flag::SwapsDatabases),
-            Preconditions::ROUTED,
-        );
+        add(has_keys || flags.has(Flag::RunsTransaction), Preconditions::ROUTED);
         Preconditions(bits)
     }
 

@@ -55,8 +55,6 @@ pub enum Flag {
     SendsKeys,
     /// Any node can answer the call with the cursor 0.
     ScansCluster,
-    /// The command moves keys that it does not name to another database.
-    SwapsDatabases,
     /// The command may access every key of the selected database.
     WholeDatabase,
     /// The command accesses every database.

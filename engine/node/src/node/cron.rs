@@ -48,6 +48,7 @@ impl Subsystems {
         engine.stats.sample_rates(engine.data.now.mono);
         engine.measure_delay(EXPIRE_CYCLE, |engine| engine.active_expire_step(EXPIRE_ENTRIES_PER_ROUND));
         engine.measure_delay("eviction-cycle", |engine| engine.evict_step(EVICTED_KEYS_PER_ROUND));
+        engine.resume_deferred_clients();
         self.flush_writes(engine, None);
         self.close_idle_clients(engine);
         self.metrics.close_overdue_readers(&mut self.effects, engine.data.now.mono);

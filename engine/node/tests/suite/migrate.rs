@@ -2,22 +2,31 @@
 
 use bytes::BytesMut;
 use squall_clock::Nanos;
+use squall_node::ClientId;
 use squall_resp::Value;
 
-use crate::common::World;
+use crate::common::{World, bulk};
 
 /// What the other server replies to AUTH, SELECT and RESTORE.
 const OK: &[u8] = b"+OK\r\n+OK\r\n+OK\r\n";
 
 /// A node that has sent `key` to another server and waits for its reply.
 fn migrating() -> World {
+    migrating_after(&["SET key old"])
+}
+
+fn migrating_after(requests: &[&str]) -> World {
     let mut world = World::new(&["--save", ""]);
     let client = world.connect();
-    world.try_call(client, &["SET", "key", "old"]);
+    requests.iter().for_each(|request| drop(say(&mut world, client, request)));
     assert_eq!(world.try_call(client, &["MIGRATE", "there", "6379", "key", "0", "5000"]), None);
     let link = world.links[0];
     world.node.link_opened(link, "here:1".to_owned(), world.now);
     world
+}
+
+fn say(world: &mut World, client: ClientId, request: &str) -> Option<Value> {
+    world.try_call(client, &request.split(' ').collect::<Vec<_>>())
 }
 
 fn confirm(world: &mut World) {
@@ -73,5 +82,59 @@ fn only_a_confirmed_key_is_deleted() {
         assert_eq!(world.reply(client), Some(Value::Error(error.to_owned())));
         assert_eq!(world.call(client, &["DBSIZE"]), Value::Integer(left));
         assert_eq!(world.call(client, &["EXISTS", "b"]), Value::Integer(1));
+    }
+}
+
+#[test]
+fn writes_from_another_database_wait_for_the_key() {
+    for (before, write) in [
+        (&["SET key new"][..], "COPY key key DB 0 REPLACE"),
+        (&["SET key new"], "COPY key key DB 2 DB 0 REPLACE"),
+        (&["SET key new"], "MOVE key 0"),
+        (&["MULTI", "SELECT 0", "SET key new"], "EXEC"),
+    ] {
+        let mut world = migrating();
+        let (writer, reader) = (world.connect(), world.connect());
+        for request in ["SELECT 1"].iter().chain(before) {
+            assert!(say(&mut world, writer, request).is_some(), "{request} need not wait");
+        }
+        assert_eq!(say(&mut world, writer, write), None, "{write}");
+        confirm(&mut world);
+        assert_eq!(say(&mut world, reader, "GET key"), Some(bulk("new")), "{write}");
+    }
+}
+
+#[test]
+fn a_sample_waits_for_the_target_of_its_compaction() {
+    let rule = "TS.CREATERULE raw key AGGREGATION sum 10";
+    let mut world = migrating_after(&["TS.CREATE key", "TS.ADD raw 1 1", rule]);
+    let client = world.connect();
+    assert_eq!(say(&mut world, client, "TS.ADD other 20 1"), Some(Value::Integer(20)));
+    assert_eq!(say(&mut world, client, "TS.ADD raw 20 1"), None);
+    confirm(&mut world);
+    assert_eq!(world.reply(client), Some(Value::Integer(20)));
+}
+
+#[test]
+fn a_blocked_client_writes_after_its_destination_has_left() {
+    for is_paused in [false, true] {
+        let mut world = World::new(&["--save", ""]);
+        let (mover, migrator, other) = (world.connect(), world.connect(), world.connect());
+        say(&mut world, other, "RPUSH key old");
+        say(&mut world, mover, "BLMOVE queue key LEFT LEFT 0");
+        say(&mut world, migrator, "MIGRATE there 6379 key 0 5000");
+        world.node.link_opened(world.links[0], "here:1".to_owned(), world.now);
+        assert_eq!(say(&mut world, other, "RPUSH queue job"), Some(Value::Integer(1)));
+        assert_eq!(world.reply(mover), None, "the destination is in transit");
+        if is_paused {
+            say(&mut world, other, "CLIENT PAUSE 1000 WRITE");
+        }
+        confirm(&mut world);
+        if is_paused {
+            assert_eq!(world.reply(mover), None);
+            world.advance(Nanos::from_secs(2));
+        }
+        assert_eq!(world.reply(mover), Some(bulk("job")));
+        assert_eq!(say(&mut world, other, "LRANGE key 0 -1"), Some(Value::Array(vec![bulk("job")])));
     }
 }
