@@ -41,11 +41,12 @@ impl MigrateJobs {
     ) {
         let to = Address::new(&request.host, request.port);
         let mut peer = PeerLink::connect(engine, effects, Purpose::Migrate, to);
-        peer.send(effects, std::mem::take(&mut request.request).freeze());
-        peer.expect_replies(request.setup_commands + request.keys.len(), engine.data.now.mono);
+        peer.send(effects, std::mem::take(&mut request.setup).freeze());
+        peer.expect_replies(request.setup_commands, engine.data.now.mono);
         session.reply_later();
-        let job =
+        let mut job =
             MigrateJob { requester: session.ticket(), request, peer, confirmed: Vec::new(), refusal: None };
+        job.send_keys_after_setup(effects, engine.data.now.mono);
         self.running.insert(job.peer.id, job);
     }
 
@@ -61,7 +62,14 @@ impl MigrateJobs {
         while !job.is_complete() {
             let Some(reply) = job.peer.next_reply(input).transpose() else { return };
             match reply.map(|reply| reply.value) {
-                Ok(Value::Simple(_)) => job.confirmed.push(true),
+                Ok(Value::Simple(_)) => {
+                    job.confirmed.push(true);
+                    job.send_keys_after_setup(effects, engine.data.now.mono);
+                }
+                Ok(Value::Error(error)) if job.confirmed.len() < job.request.setup_commands => {
+                    job.refusal = Some(error);
+                    break;
+                }
                 Ok(Value::Error(error)) => {
                     job.confirmed.push(false);
                     job.refusal.get_or_insert(error);
@@ -106,6 +114,14 @@ impl MigrateJobs {
 }
 
 impl MigrateJob {
+    /// Behind an AUTH or SELECT that fails, the keys would be restored as another user or in another database.
+    fn send_keys_after_setup(&mut self, effects: &mut Effects, now: Mono) {
+        if self.confirmed.len() == self.request.setup_commands {
+            self.peer.send(effects, std::mem::take(&mut self.request.request).freeze());
+            self.peer.expect_replies(self.request.keys.len(), now);
+        }
+    }
+
     fn deadline(&self) -> Option<Mono> {
         self.peer.deadline(self.request.timeout)
     }

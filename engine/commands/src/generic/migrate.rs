@@ -10,7 +10,9 @@ use squall_store::rdb;
 use squall_store::time_series::TimeSeries;
 
 use crate::request::Request;
-use crate::table::{Argument, BeginSearch, Category, Command, FindKeys, Flag, Group, KeyFlag, KeySpec, Operands};
+use crate::table::{
+    Argument, BeginSearch, Category, Command, FindKeys, Flag, Group, KeyFlag, KeySpec, Operands,
+};
 use crate::{CommandError, CommandResult, Context, Engine};
 
 /// A MIGRATE command for the node to execute.
@@ -18,9 +20,11 @@ pub struct MigrateRequest {
     pub host: String,
     pub port: u16,
     pub timeout: Nanos,
-    /// The commands to send. Each has a one-line reply: `setup_commands` commands, followed by one per key.
-    pub request: BytesMut,
+    /// AUTH and SELECT, where they are needed. Each command has a one-line reply.
+    pub setup: BytesMut,
     pub setup_commands: usize,
+    /// One command per key.
+    pub request: BytesMut,
     pub db: usize,
     pub keys: Vec<Vec<u8>>,
     /// `COPY`: do not delete the keys here.
@@ -99,9 +103,9 @@ fn migrate(context: &mut Context<'_>) -> CommandResult {
     if context.session.deny_blocking {
         return Err(CommandError::line("ERR MIGRATE cannot wait for the other server inside a transaction"));
     }
-    let mut request = BytesMut::new();
+    let (mut setup, mut request) = (BytesMut::new(), BytesMut::new());
     let mut preliminaries = 0;
-    let mut say = |args: &[&[u8]]| encode_command(&mut request, args.iter().copied());
+    let mut say = |args: &[&[u8]]| encode_command(&mut setup, args.iter().copied());
     if !options.credentials.is_empty() {
         let args: Vec<&[u8]> =
             std::iter::once(&b"AUTH"[..]).chain(options.credentials.iter().map(Vec::as_slice)).collect();
@@ -124,7 +128,7 @@ fn migrate(context: &mut Context<'_>) -> CommandResult {
         if options.replace {
             args.push(b"REPLACE");
         }
-        say(&args);
+        encode_command(&mut request, args.into_iter());
         keys.push(key);
     }
     if keys.is_empty() {
@@ -135,8 +139,9 @@ fn migrate(context: &mut Context<'_>) -> CommandResult {
         host: String::from_utf8_lossy(context.arg(1)).into_owned(),
         port,
         timeout: Nanos::from_millis(u64::try_from(timeout).ok().filter(|ms| *ms > 0).unwrap_or(1_000)),
-        request,
+        setup,
         setup_commands: preliminaries,
+        request,
         db,
         keys,
         copy: options.copy,

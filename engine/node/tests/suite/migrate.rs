@@ -1,5 +1,7 @@
 //! MIGRATE, whose keys are on their way while other clients are served.
 
+use std::io::IoSlice;
+
 use bytes::BytesMut;
 use squall_clock::Nanos;
 use squall_node::ClientId;
@@ -136,5 +138,27 @@ fn a_blocked_client_writes_after_its_destination_has_left() {
         }
         assert_eq!(world.reply(mover), Some(bulk("job")));
         assert_eq!(say(&mut world, other, "LRANGE key 0 -1"), Some(Value::Array(vec![bulk("job")])));
+    }
+}
+
+#[test]
+fn no_key_is_sent_unless_auth_and_select_succeed() {
+    let has_sent_key = |world: &World| {
+        let mut slices = [IoSlice::new(&[]); 4];
+        let count = world.node.link_output_slices(world.links[0], &mut slices);
+        slices[..count].iter().any(|slice| String::from_utf8_lossy(slice).contains("RESTORE"))
+    };
+    for (replies, left) in [("-ERR no\r\n+OK\r\n", 1), ("+OK\r\n-ERR no\r\n", 1), ("+OK\r\n+OK\r\n", 0)] {
+        let mut world = World::new(&["--save", ""]);
+        let client = world.connect();
+        say(&mut world, client, "SET key old");
+        say(&mut world, client, "MIGRATE there 6379 key 99 5000 AUTH secret");
+        world.node.link_opened(world.links[0], "here:1".to_owned(), world.now);
+        assert!(!has_sent_key(&world));
+        world.node.link_data(world.links[0], &mut replies.into(), world.now);
+        assert_eq!(has_sent_key(&world), left == 0);
+        confirm(&mut world);
+        assert_eq!(matches!(world.reply(client), Some(Value::Error(_))), left == 1);
+        assert_eq!(say(&mut world, client, "EXISTS key"), Some(Value::Integer(left)));
     }
 }
