@@ -136,7 +136,7 @@ impl<H: Host> Connection<H> {
 
     /// Reads once and handles the input. Returns whether the read was as large as allowed.
     fn read(&mut self, cx: &mut Context<'_>) -> Result<bool, Interrupt> {
-        if !self.accepts_input && self.buffered_input.len() >= BUFFERED_INPUT_BYTES_MAX {
+        if self.has_input_backlog() && !self.kind.reads_ahead(&self.driver.node()) {
             return Err(Interrupt::Idle);
         }
         let driver = self.driver.clone();
@@ -159,11 +159,15 @@ impl<H: Host> Connection<H> {
         } else {
             self.buffered_input.extend_from_slice(&scratch);
             scratch.clear();
-            if self.accepts_input {
+            if self.accepts_input || self.has_input_backlog() && self.kind.reads_ahead(&driver.node()) {
                 self.exchange_buffered(cx, sending)?;
             }
         }
         Ok(count == READ_BYTES_MAX)
+    }
+
+    fn has_input_backlog(&self) -> bool {
+        !self.accepts_input && self.buffered_input.len() >= BUFFERED_INPUT_BYTES_MAX
     }
 
     /// Gives the node the names in the client's certificate, before the first request.
@@ -311,6 +315,10 @@ impl ConnectionKind {
             ConnectionKind::Client(id) => node.wants_input(id),
             ConnectionKind::Link(_) => true,
         }
+    }
+
+    fn reads_ahead(self, node: &Node) -> bool {
+        matches!(self, ConnectionKind::Client(id) if node.reads_ahead(id))
     }
 
     fn output_slices<'a>(self, node: &'a Node, slices: &mut [IoSlice<'a>]) -> usize {

@@ -32,6 +32,8 @@ pub(super) struct Connection<S> {
     is_input_due: bool,
     /// Whether the node accepts input.
     accepts_input: bool,
+    /// Whether the node wants input to be read, and to see how much waits, although it accepts none.
+    reads_ahead: bool,
     /// Output that the socket had no room for.
     output: Output,
     /// The length of `output` that the node knows of.
@@ -63,6 +65,7 @@ impl<S: Stream> Connection<S> {
             is_input_due: !input.is_empty(),
             input,
             accepts_input: true,
+            reads_ahead: false,
             output: Output::new(),
             reported_unsent: 0,
             is_flushed: true,
@@ -132,6 +135,7 @@ impl<S: Stream> Connection<S> {
     /// Takes output from the command thread, and sends it if the socket has room.
     pub fn receive(&mut self, entry: &Entry, output: &mut OutputBatch) -> Result<(), End> {
         self.accepts_input = entry.exchange.wants_input;
+        self.reads_ahead = entry.exchange.reads_ahead;
         self.closes |= entry.exchange.closes;
         if entry.output.is_empty() {
             return Ok(());
@@ -164,14 +168,17 @@ impl<S: Stream> Connection<S> {
         if self.is_flushed && self.is_released {
             return Err(End::Released);
         }
+        let buffered = self.input.len();
         if self.accepts_input && self.input.is_empty() {
             self.read_shared(batch)?;
         } else {
             self.read_own(batch)?;
         }
-        let is_due = self.is_input_due && self.accepts_input || self.output.len() != self.reported_unsent;
+        let offers_input = self.accepts_input
+            || self.reads_ahead && self.input.len() > buffered.max(BUFFERED_INPUT_BYTES_MAX);
+        let is_due = self.is_input_due && offers_input || self.output.len() != self.reported_unsent;
         if is_due && !self.is_submitted {
-            let input = match self.accepts_input {
+            let input = match offers_input {
                 true => std::mem::take(&mut self.input),
                 false => BytesMut::new(),
             };
@@ -214,7 +221,7 @@ impl<S: Stream> Connection<S> {
 
     /// Reads behind the input that the node has left over, or ahead of a client that has to wait.
     fn read_own(&mut self, batch: &mut Batch) -> Result<(), End> {
-        let mut room = match self.accepts_input {
+        let mut room = match self.accepts_input || self.reads_ahead {
             true => OWN_READ_BYTES_MAX,
             false => BUFFERED_INPUT_BYTES_MAX.saturating_sub(self.input.len()),
         };

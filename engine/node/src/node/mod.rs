@@ -322,6 +322,12 @@ impl Node {
         requests::wants_input(&self.engine, &self.subsystems, id)
     }
 
+    /// Whether the driver has to go on reading although `wants_input` is false. A blocked client may wait for ever, and
+    /// the end of its connection lies behind its input. The driver offers that input as it grows, so that limits apply.
+    pub fn reads_ahead(&self, id: ClientId) -> bool {
+        requests::reads_ahead(&self.engine, id)
+    }
+
     /// How many more bytes the argument needs that the client is sending. The driver can reserve that much in a buffer
     /// of this client's own. Zero if unknown.
     pub fn bytes_wanted(&self, id: ClientId) -> usize {

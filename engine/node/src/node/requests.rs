@@ -4,7 +4,7 @@ use std::io::IoSlice;
 
 use squall_commands::config::OutputLimit;
 use squall_commands::session::Peer;
-use squall_commands::{BlockedOn, Client, ClientId, Dispatched, Engine, LogLevel, Session};
+use squall_commands::{BlockedOn, Client, ClientId, Dispatched, Engine, Flag, LogLevel, Session};
 use squall_resp::{Limits, OutputBatch, Parsed, Reply};
 
 use super::turn::Subsystems;
@@ -35,6 +35,8 @@ pub struct Exchange {
     pub has_to_wait: bool,
     /// Whether the node accepts input. If not, it wakes the client when it does.
     pub wants_input: bool,
+    /// The client is in a blocking command: see `Node::reads_ahead`.
+    pub reads_ahead: bool,
     /// How many more bytes the incomplete request needs, as far as that is known.
     pub bytes_wanted: usize,
     /// The connection ends when all output has been sent.
@@ -167,6 +169,7 @@ pub(crate) fn exchange(
         consumed: taken.consumed,
         has_to_wait: taken.has_to_wait,
         wants_input: may_execute(engine, subsystems, &client.session),
+        reads_ahead: is_in_blocking_command(engine, &client.session),
         bytes_wanted: match is_incomplete {
             true => client.parser.bytes_wanted(client.session.pending_input_bytes),
             false => 0,
@@ -192,6 +195,16 @@ pub(crate) fn closed(engine: &mut Engine, subsystems: &mut Subsystems, id: Clien
 
 pub(crate) fn wants_input(engine: &Engine, subsystems: &Subsystems, id: ClientId) -> bool {
     engine.clients.get(id).is_some_and(|client| may_execute(engine, subsystems, &client.session))
+}
+
+pub(crate) fn reads_ahead(engine: &Engine, id: ClientId) -> bool {
+    engine.clients.get(id).is_some_and(|client| is_in_blocking_command(engine, &client.session))
+}
+
+/// BLPOP, WAIT and the like, which may wait for ever.
+fn is_in_blocking_command(engine: &Engine, session: &Session) -> bool {
+    session.blocked.is_some()
+        && session.last_command.is_some_and(|id| engine.table.row(id).command.flags.has(Flag::Blocking))
 }
 
 pub(crate) fn bytes_wanted(engine: &Engine, id: ClientId) -> usize {
@@ -412,11 +425,19 @@ fn execute_requests(
             }
         }
     }
+    let waiting_bytes = input.len() - consumed_total;
+    if waiting_bytes as u64 > limits.query_buffer_bytes_max && is_in_blocking_command(engine, &client.session)
+    {
+        close_over_query_limit(engine, subsystems, client, waiting_bytes);
+        // It must not be served while earlier replies wait to be read.
+        subsystems.effects.push(Effect::CloseClient(client.session.id));
+        consumed_total = input.len();
+    }
     let has_to_wait = !is_incomplete && consumed_total < input.len();
     Taken { consumed: consumed_total, has_to_wait, closes: false }
 }
 
-/// `client-query-buffer-limit`: closes a client whose request is too long.
+/// `client-query-buffer-limit`: closes a client whose request is too long, or that sends too much while it is blocked.
 fn close_over_query_limit(
     engine: &mut Engine,
     subsystems: &mut Subsystems,

@@ -163,3 +163,30 @@ fn the_port_moves_while_it_runs() {
     eventually("and no longer here", || !is_listening(server.port()));
     assert_eq!(client.ask(&["PING"]), pong(), "who is connected stays so");
 }
+
+#[test]
+fn a_blocked_client_with_a_long_pipeline_ends_with_its_connection_or_at_the_limit() {
+    for threads in ["1", "3"] {
+        let server = Server::squall(&["--io-threads", threads, "--client-query-buffer-limit", "1mb"]);
+        let blocked_with = |command: &[&[u8]], pings: usize| {
+            let mut client = server.client();
+            client.send(&request(command));
+            eventually("the client waits", || server.info("blocked_clients") == "1");
+            client.send(&request(&[b"PING"]).repeat(pings));
+            client
+        };
+        let (pop, wait): (&[&[u8]], &[&[u8]]) = (&[b"BLPOP", b"list", b"0"], &[b"WAIT", b"1", b"0"]);
+        for command in [pop, wait] {
+            drop(blocked_with(command, 20_000));
+            eventually("the client is gone", || server.info("blocked_clients") == "0");
+            let _open = blocked_with(command, 100_000);
+            eventually("the client is closed", || server.info("blocked_clients") == "0");
+        }
+        assert_eq!(server.info("client_query_buffer_limit_disconnections"), "2");
+
+        let mut client = blocked_with(pop, 20_000);
+        server.client().done(&["RPUSH", "list", "job"]);
+        assert!(matches!(client.read(), Value::Array(_)));
+        assert!((0..20_000).all(|_| client.read() == pong()));
+    }
+}
