@@ -95,6 +95,8 @@ pub struct Session {
     pub reply_wait: ReplyWait,
     pub created: Now,
     pub last_interaction: Mono,
+    /// When the search for idle clients last found this one waiting for the server.
+    pub last_seen_waiting: Mono,
     /// The last command, for CLIENT LIST.
     pub last_command: Option<CommandId>,
     pub commands_processed: u64,
@@ -194,6 +196,7 @@ impl Session {
             reply_wait: ReplyWait::default(),
             created: now,
             last_interaction: now.mono,
+            last_seen_waiting: now.mono,
             last_command: None,
             commands_processed: 0,
             pending_input_bytes: 0,

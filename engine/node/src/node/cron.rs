@@ -67,19 +67,23 @@ impl Subsystems {
         self.persistence.start_due_rewrite(engine, &mut self.effects);
     }
 
-    /// `timeout`: closes clients that have been silent for too long, except replicas, subscribers and blocked clients.
-    /// Also applies the soft output limit to clients that send nothing.
+    /// `timeout`: closes clients that have been silent for too long, except replicas and subscribers. The time that
+    /// a client waits for this server does not count. Also applies the soft output limit to clients that send nothing.
     fn close_idle_clients(&mut self, engine: &mut Engine) {
         let idle_max = Nanos::from_secs(engine.config.timeout_seconds);
         let ids: Vec<_> = engine.clients.ids().collect();
         for id in ids {
             let Some(mut client) = engine.clients.take(id) else { continue };
-            let session = &client.session;
-            let idle = engine.data.now.mono.since(session.last_interaction);
+            let session = &mut client.session;
+            if session.blocked.is_some() || session.is_postponed || self.effects.gate.holds(session) {
+                session.last_seen_waiting = engine.data.now.mono;
+            }
+            let idle = engine.data.now.mono.since(session.last_interaction.max(session.last_seen_waiting));
             let spared = session.is_replica()
                 || session.is_primary_link()
                 || session.is_subscribed
-                || session.blocked.is_some();
+                // A request may have arrived that the node has not taken.
+                || engine.scripts.is_suspended();
             if idle_max > Nanos::ZERO && idle > idle_max && !spared {
                 self.effects.push(Effect::CloseClient(id));
             } else {

@@ -128,6 +128,29 @@ fn idle_clients_are_dropped_after_the_timeout() {
 }
 
 #[test]
+fn the_time_that_a_client_waits_for_the_server_is_not_idle_time() {
+    for request in [&["SET", "k", "v"][..], &["BLPOP", "list", "2"]] {
+        let mut world = World::new(&["--timeout", "3"]);
+        let client = world.connect();
+        world.call(client, &["CLIENT", "PAUSE", "5000", "WRITE"]);
+        assert_eq!(world.try_call(client, request), None);
+        world.advance(Nanos::from_millis(7_500));
+        assert!(world.reply(client).is_some() && world.closed.is_empty(), "{request:?}");
+        world.advance(Nanos::from_secs(3));
+        assert_eq!(world.closed, [client]);
+    }
+    let mut world = World::new(&["--timeout", "3", "--appendonly", "yes", "--appendfsync", "always"]);
+    let client = world.connect();
+    world.hold_disk = true;
+    assert_eq!(world.try_call(client, &["SET", "k", "v"]), None);
+    world.advance(Nanos::from_secs(5));
+    world.hold_disk = false;
+    world.advance(Nanos::from_secs(1));
+    assert_eq!(world.reply(client), Some(ok()));
+    assert_eq!(world.closed, []);
+}
+
+#[test]
 fn the_log_says_what_its_level_allows() {
     let protocol_error = |world: &mut World| {
         let client = world.connect();
