@@ -115,6 +115,20 @@ fn a_declined_handover_gives_the_role_back() {
     assert_in_step(&mut mesh, &[A, B]);
 }
 
+#[test]
+fn a_refused_handshake_gives_the_role_back() {
+    for password in ["", "wrong"] {
+        let mut mesh = pair(&[]);
+        mesh.call(B, &["CONFIG", "SET", "requirepass", "secret"]);
+        mesh.call(A, &["CONFIG", "SET", "masterauth", password]);
+        mesh.call(A, &["FAILOVER"]);
+        mesh.run(seconds(2));
+        assert_eq!(state(&mut mesh, A), "no-failover");
+        assert!(mesh.has_logged(A, "FAILOVER aborted"));
+        assert_eq!(mesh.text(A, &["SET", "k", "1"]), "OK");
+    }
+}
+
 /// The target does not answer. Writes are held in the meantime, and an operator can cancel the failover.
 #[test]
 fn a_handover_without_an_answer_can_be_taken_back() {

@@ -453,23 +453,24 @@ impl Replica {
 
     fn handshake_data(&mut self, input: &mut BytesMut, now: Mono) -> bool {
         let State::Handshake(handshake) = &mut self.state else { unreachable!("checked by the caller") };
-        match handshake.read(input) {
-            Ok(None) => false,
-            Ok(Some(reply)) => {
-                self.handle_reply(reply, now);
-                true
-            }
-            Err(reason) => {
-                self.disconnect(&reason, now);
-                false
-            }
+        let read = handshake.read(input).inspect_err(|reason| self.fail_handshake(reason, now));
+        let Ok(Some(reply)) = read else { return false };
+        self.handle_reply(reply, now);
+        true
+    }
+
+    /// A server that refuses the handshake before it was asked to take over cannot have done so.
+    fn fail_handshake(&mut self, reason: &str, now: Mono) {
+        self.disconnect(reason, now);
+        if self.failover_state == FailoverState::Pending {
+            self.events.push_back(ReplicaEvent::FailoverRefused(reason.to_owned()));
         }
     }
 
     fn handle_reply(&mut self, reply: HandshakeReply, now: Mono) {
         match reply {
             HandshakeReply::Pong { wants_password: true } if self.options.password.is_none() => {
-                self.disconnect("it asks for a password: set 'masterauth'", now);
+                self.fail_handshake("it asks for a password: set 'masterauth'", now);
             }
             HandshakeReply::Pong { .. } => {
                 let State::Handshake(handshake) = &mut self.state else {
