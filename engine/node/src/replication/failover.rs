@@ -14,7 +14,7 @@
 use squall_base::Address;
 use squall_clock::{Mono, Nanos};
 use squall_commands::node_control::FailoverRequest;
-use squall_commands::{CommandError, CommandResult, Engine};
+use squall_commands::{CommandError, CommandResult, Engine, Hold};
 use squall_resp::Reply;
 
 use super::Replication;
@@ -74,12 +74,12 @@ impl Replication {
         self.failover.as_ref().map_or("no-failover", Failover::name)
     }
 
-    pub(super) fn next_failover_timeout(&self, now: Mono) -> Option<Mono> {
+    pub(super) fn next_failover_timeout(&self, engine: &Engine) -> Option<Mono> {
         match self.failover.as_ref()? {
             Failover::WaitingForSync { target, .. }
-                if self.in_sync_for_failover(target.as_ref()).is_some() =>
+                if self.in_sync_for_failover(engine, target.as_ref()).is_some() =>
             {
-                Some(now)
+                Some(engine.data.now.mono)
             }
             Failover::WaitingForSync { deadline, .. } => *deadline,
             Failover::InProgress => None,
@@ -90,7 +90,7 @@ impl Replication {
     pub(super) fn advance_failover(&mut self, engine: &mut Engine, effects: &mut Effects) {
         let Some(Failover::WaitingForSync { target, deadline, force }) = &self.failover else { return };
         let is_over = deadline.is_some_and(|deadline| deadline <= engine.data.now.mono);
-        match (self.in_sync_for_failover(target.as_ref()), target.clone(), *force) {
+        match (self.in_sync_for_failover(engine, target.as_ref()), target.clone(), *force) {
             (Some(successor), ..) => self.promote_successor(engine, effects, successor),
             (None, Some(target), true) if is_over => {
                 effects.notice(format!("FAILOVER to {target}: its time is over, and it is forced."));
@@ -131,7 +131,11 @@ impl Replication {
         self.follow(engine, effects, successor, FollowReason::Failover);
     }
 
-    fn in_sync_for_failover(&self, target: Option<&Address>) -> Option<Address> {
+    /// No replica is in sync while MIGRATE has yet to delete the keys that it has sent.
+    fn in_sync_for_failover(&self, engine: &Engine, target: Option<&Address>) -> Option<Address> {
+        if engine.is_held(Hold::KeysInTransit) {
+            return None;
+        }
         let fits = |address: &&Address| target.is_none_or(|target| *target == **address);
         self.primary.caught_up_replicas().find(fits).cloned()
     }

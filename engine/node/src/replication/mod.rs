@@ -185,7 +185,7 @@ impl Replication {
         let link = self.upstream.link().and_then(PrimaryLink::next_timeout);
         let slice = soonest([self.next_full_sync_slice(engine), self.next_rewind_slice(engine)]);
         let replica_check = (engine.config.min_replicas_to_write > 0).then_some(self.next_replica_check);
-        let failover = self.next_failover_timeout(now);
+        let failover = self.next_failover_timeout(engine);
         let may_feed = !awaits_successor(engine);
         let waiting = self.wait_clients.next_timeout(now, may_feed);
         let primary = self.primary.poll_timeout().filter(|_| may_feed);

@@ -255,3 +255,20 @@ fn no_key_is_evicted_while_the_role_moves() {
     mesh.run(seconds(1));
     assert_ne!(mesh.info(A, "evicted_keys"), "0");
 }
+
+#[test]
+fn the_role_moves_after_keys_in_transit() {
+    let mut mesh = Mesh::of(3, &[]);
+    mesh.replica_of(B, A);
+    mesh.call(A, &["SET", "k", "1"]);
+    mesh.run(seconds(2));
+    mesh.call(C, &["CLIENT", "PAUSE", "3000", "WRITE"]);
+    assert_eq!(mesh.try_call(A, &["MIGRATE", "10.0.0.2", &port(C), "k", "0", "9000"]), None);
+    mesh.another_client(A);
+    mesh.call(A, &["FAILOVER"]);
+    mesh.run(seconds(2));
+    assert_eq!(state(&mut mesh, A), "waiting-for-sync");
+    mesh.run(seconds(4));
+    assert_eq!(mesh.info(B, "role"), "master");
+    assert_eq!([A, B, C].map(|at| mesh.text(at, &["EXISTS", "k"])), ["0", "0", "1"]);
+}
