@@ -148,12 +148,7 @@ impl Engine {
     fn check_server_state(&mut self, request: &Request<'_>, session: &Session) -> CommandResult {
         let row = request.call.row;
         let flags = row.command.flags;
-        if request.any(|call| call.has(Flag::DenyOom))
-            && self.is_over_maxmemory()
-            && self.evict_for_command() == EvictionOutcome::NothingToEvict
-        {
-            return Err(CommandError::line(OUT_OF_MEMORY));
-        }
+        self.check_memory(request)?;
         if flags.has(Flag::ReportsDisk) {
             self.check_disk()?;
         }
@@ -180,6 +175,27 @@ impl Engine {
             return Err(CommandError::line("LOADING Redis is loading the dataset in memory"));
         }
         Ok(())
+    }
+
+    fn check_memory(&mut self, request: &Request<'_>) -> CommandResult {
+        if request.any(|call| call.has(Flag::DenyOom))
+            && self.is_over_maxmemory()
+            && self.evict_for_command() == EvictionOutcome::NothingToEvict
+        {
+            return Err(CommandError::line(OUT_OF_MEMORY));
+        }
+        Ok(())
+    }
+
+    /// Checks what may have changed while a client was blocked: its permissions, where its keys are, and the memory.
+    pub(crate) fn readmit(&mut self, request: &Request<'_>, session: &Session) -> CommandResult {
+        self.check_permission(session, &request.call)?;
+        // A client that is blocked in an importing slot has sent ASKING.
+        match self.route(request, session, session.db, true) {
+            Err(Admission::Redirect(redirect)) => Err(self.redirect_error(redirect, session)),
+            Err(Admission::Refuse(error)) => Err(error),
+            _ => self.check_memory(request),
+        }
     }
 
     /// Rejects all writes while persistence or replication is not as healthy as the configuration demands.

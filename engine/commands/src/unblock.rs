@@ -5,7 +5,7 @@ use squall_resp::{Output, Reply};
 use squall_store::DataType;
 
 use crate::administration::command_log::FinishedCommand;
-use crate::request::{Call, Request};
+use crate::request::Request;
 use crate::session::{BlockedOn, ClientId};
 use crate::{Engine, Hold, NodeControl, Writer};
 
@@ -97,8 +97,7 @@ impl Engine {
         let mut discarded = Output::new();
         let output = if session.suppresses_replies() { &mut discarded } else { &mut client.output };
         let row = self.table.row(row);
-        // The user may have lost the permission since the client blocked.
-        match self.check_permission(session, &Call::new(row, request.as_args())) {
+        match self.readmit(&Request::single(row, request.as_args()), session) {
             Ok(()) => self.execute(row, session, output, request.as_args(), node),
             Err(error) => {
                 self.stats.command_mut(row.id).rejected += 1;

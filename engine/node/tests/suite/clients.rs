@@ -495,3 +495,15 @@ fn a_waiting_request_goes_on_while_others_wait_for_something_else() {
     world.call(admin, &["CLIENT", "UNPAUSE"]);
     assert_eq!([world.reply(paused), world.reply(waiting)], [Some(ok()), None]);
 }
+
+#[test]
+fn a_woken_client_adds_no_data_above_maxmemory() {
+    let mut world = World::new(&[]);
+    let (mover, other) = (world.connect(), world.connect());
+    world.call(other, &["RPUSH", "source", "job"]);
+    assert_eq!(world.try_call(mover, &["BLMOVE", "queue", "taken", "LEFT", "LEFT", "0"]), None);
+    world.call(other, &["CONFIG", "SET", "maxmemory", "1"]);
+    world.call(other, &["RENAME", "source", "queue"]);
+    assert!(world.received(mover).starts_with(b"-OOM "));
+    assert_eq!(world.call(other, &["LLEN", "queue"]), Value::Integer(1));
+}

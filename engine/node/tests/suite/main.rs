@@ -24,5 +24,6 @@ mod rewind;
 mod scripts;
 mod settings;
 mod sites;
+mod slot_migration;
 mod slot_orders;
 mod slow_reads;
