@@ -82,7 +82,7 @@ impl Engine {
     }
 
     /// Whether commands that add data are refused: the dataset is too large, and the policy leaves no key to evict.
-    pub(crate) fn is_out_of_memory(&self) -> bool {
+    pub fn is_out_of_memory(&self) -> bool {
         let keyspace = &self.data.keyspace;
         let has_victims = |db| keyspace.db(db).evictable_len(self.is_volatile_policy()) > 0;
         let may_evict =

@@ -57,7 +57,7 @@ impl Writer {
             Writer::CachingRead | Writer::BlockedClient => &[Pause, Failover, Group],
             Writer::Eviction => &[Pause, Failover, Group, Loading, Import, Site, Script],
             Writer::OtherSite => &[Pause, Failover, Group, Script, KeysInTransit, Disk],
-            Writer::SlotImport => &[Failover, Script],
+            Writer::SlotImport => &[Pause, Failover, Script],
             Writer::Stream => &[Failover, Group],
         };
         holds.iter().copied().find(|hold| is_held(*hold)).map_or(Ok(()), Err)

@@ -263,6 +263,11 @@ impl Cluster {
             }
             (_, MigrationMessage::Refused(reason)) => {
                 self.close_migration_link(link);
+                if reason.starts_with("OOM ") {
+                    // Another attempt would fill the target again.
+                    self.end_attempt(name, &reason);
+                    return self.end_export(name, JobState::Failed, &reason);
+                }
                 self.attempt_failed(name, &reason);
             }
             _ => {

@@ -257,7 +257,9 @@ const CLUSTER: &[Command] = &[
                 .token("ORDERBY"),
             ],
         )]),
-    subcommand("syncslots", -3, ADMIN, "What nodes say of moving slots.").since("8.4.0"),
+    subcommand("syncslots", -3, ADMIN, "What nodes say of moving slots.")
+        .since("8.4.0")
+        .with_flag(Flag::PausedWithWrites),
     subcommand("slots", 2, ALWAYS, "Returns the slots with their nodes.").tips(NONDETERMINISTIC),
 ];
 

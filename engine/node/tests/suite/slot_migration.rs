@@ -39,3 +39,45 @@ fn a_blocked_reader_is_sent_after_its_stream() {
     let Value::Array(pending) = mesh.call(B, &["XPENDING", "b", "g"]) else { panic!("a summary") };
     assert_eq!(pending[0], Value::Integer(1), "the reader is served at the target");
 }
+
+fn migrate_slot(mesh: &mut Mesh, to: &str) {
+    assert_eq!(mesh.text(A, &["CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", SLOT, SLOT, "NODE", to]), "OK");
+}
+
+fn migrations(mesh: &mut Mesh, at: usize) -> String {
+    mesh.text(at, &["CLUSTER", "GETSLOTMIGRATIONS"])
+}
+
+#[test]
+fn slots_that_do_not_fit_into_the_target_stay_at_the_source() {
+    for is_ordered_at_target in [false, true] {
+        let (mut mesh, [_, b]) = cluster();
+        for number in 0..50 {
+            mesh.call(A, &["SETRANGE", &format!("{{b}}{number}"), "100000", "x"]);
+        }
+        mesh.call(B, &["CONFIG", "SET", "maxmemory", "2mb"]);
+        match is_ordered_at_target {
+            true => drop(mesh.call(B, &["CLUSTER", "MIGRATION", "IMPORT", SLOT, SLOT])),
+            false => migrate_slot(&mut mesh, &b),
+        }
+        mesh.run(seconds(5));
+        for at in [A, B] {
+            let status = migrations(&mut mesh, at);
+            assert!(status.contains("failed") && status.contains("OOM"), "{status}");
+        }
+        assert_eq!([A, B].map(|at| mesh.text(at, &["DBSIZE"])), ["50", "0"]);
+        assert_eq!(mesh.text(A, &["SET", "b", "1"]), "OK");
+    }
+}
+
+#[test]
+fn slots_move_after_the_pause_of_the_target() {
+    let (mut mesh, [_, b]) = cluster();
+    mesh.call(B, &["CLIENT", "PAUSE", "20000", "WRITE"]);
+    migrate_slot(&mut mesh, &b);
+    mesh.run(seconds(2));
+    assert_eq!(mesh.text(A, &["SET", "b", "1"]), "OK");
+    assert_eq!(mesh.text(B, &["DBSIZE"]), "0");
+    mesh.run(seconds(20));
+    assert_eq!(mesh.text(B, &["GET", "b"]), "1");
+}

@@ -3,13 +3,17 @@
 
 use squall_cluster::{MigrationLink, MigrationMessage};
 use squall_commands::session::Peer;
-use squall_commands::{ClientId, Engine, NodeControl, Session};
+use squall_commands::table::CommandLookup;
+use squall_commands::{ClientId, CommandError, CommandResult, Engine, Flag, NodeControl, Session};
 use squall_resp::{Args, Limits, Output, Parsed, Reply, RequestParser};
 
 use super::{Context, LinkEnd, SlotMigrator};
 
 /// How much of a key an error shows.
 const SHOWN_BYTES_MAX: usize = 100;
+
+/// Why a target takes no more keys. The source knows it by its code, and does not try again.
+const OUT_OF_MEMORY: &str = "OOM the slots do not fit into the target's 'maxmemory'";
 
 /// A client that is the source of a migration, or asks for slots.
 pub(crate) struct Incoming {
@@ -21,6 +25,8 @@ pub(crate) struct Incoming {
 pub(crate) struct Applier {
     session: Session,
     unwanted: Output,
+    /// A command was left out for lack of memory, so the copy is of no use.
+    is_out_of_memory: bool,
 }
 
 impl SlotMigrator {
@@ -51,9 +57,21 @@ impl SlotMigrator {
     /// A client has disconnected that may have been the other node of a migration.
     pub fn client_closed(&mut self, cx: &mut Context<'_>, id: ClientId) {
         self.bridge_end_closed(cx, LinkEnd::Client(id));
-        if let Some(link) = self.incoming.remove(&id).and_then(|incoming| incoming.link) {
+        if let Some(Incoming { link: Some(link), applier }) = self.incoming.remove(&id) {
             self.link_ends.remove(&link);
-            cx.cluster.migration_closed(link, cx.now);
+            match applier.is_out_of_memory {
+                true => cx.cluster.migration_failed(link, OUT_OF_MEMORY, true, cx.now),
+                false => cx.cluster.migration_closed(link, cx.now),
+            }
+        }
+    }
+
+    /// Refuses all that a source sends after keys that did not fit. The source closes the connection: if this node did,
+    /// the reset could discard the reason.
+    pub fn check_memory(&self, source: ClientId) -> CommandResult {
+        match self.incoming.get(&source).is_some_and(|incoming| incoming.applier.is_out_of_memory) {
+            true => Err(CommandError::line(OUT_OF_MEMORY)),
+            false => Ok(()),
         }
     }
 }
@@ -62,7 +80,7 @@ impl Applier {
     pub fn new(engine: &mut Engine, source: String) -> Applier {
         let mut session = Session::primary_link(engine.clients.next_id(), source, engine.data.now);
         session.peer = Peer::SlotSource;
-        Applier { session, unwanted: Output::new() }
+        Applier { session, unwanted: Output::new(), is_out_of_memory: false }
     }
 
     pub fn apply_one(
@@ -71,6 +89,11 @@ impl Applier {
         control: &mut dyn NodeControl,
         args: Args<'_>,
     ) -> Result<(), String> {
+        self.is_out_of_memory |= engine.is_out_of_memory()
+            && matches!(engine.table.find(args), CommandLookup::Row(row) if row.command.flags.has(Flag::DenyOom));
+        if self.is_out_of_memory {
+            return Err(OUT_OF_MEMORY.to_owned());
+        }
         if !args.at(0).eq_ignore_ascii_case(b"cluster")
             && engine.replay(&mut self.session, &mut self.unwanted, args, control)
         {

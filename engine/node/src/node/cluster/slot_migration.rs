@@ -126,6 +126,7 @@ impl Subsystems {
         args: Args<'_>,
         reply: &mut Reply<'_>,
     ) -> CommandResult {
+        self.slot_migrator.check_memory(session.id)?;
         let (step, rest): (_, Vec<&[u8]>) = (args.at(2).to_ascii_uppercase(), args.iter().skip(2).collect());
         match (step.as_slice(), records::parse_foreign(&rest)) {
             (b"APPLY", _) => return self.apply_slots(engine, session, args),
@@ -168,6 +169,7 @@ impl Subsystems {
                 "What {} sends of its slots cannot be applied: {reason}",
                 session.peer_address
             ));
+            self.slot_migrator.check_memory(session.id)?;
             session.close_after_reply = true;
             return Err(CommandError::line(format!("ERR {reason}")));
         }
