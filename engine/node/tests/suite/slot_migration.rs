@@ -81,3 +81,17 @@ fn slots_move_after_the_pause_of_the_target() {
     mesh.run(seconds(20));
     assert_eq!(mesh.text(B, &["GET", "b"]), "1");
 }
+
+#[test]
+fn a_successful_migration_has_no_message() {
+    let (mut mesh, [_, b]) = cluster();
+    mesh.call(B, &["CONFIG", "SET", "requirepass", "secret"]);
+    mesh.call(A, &["CONFIG", "SET", "masterauth", "wrong"]);
+    migrate_slot(&mut mesh, &b);
+    mesh.run(seconds(1));
+    assert!(migrations(&mut mesh, A).contains("WRONGPASS"));
+    mesh.call(A, &["CONFIG", "SET", "masterauth", "secret"]);
+    mesh.run(seconds(3));
+    let status = migrations(&mut mesh, A);
+    assert!(status.contains("success") && !status.contains("WRONGPASS"), "{status}");
+}

@@ -125,7 +125,9 @@ fn valkey_reply(facts: &JobStatus, reply: &mut Reply<'_>) {
         reply.bulk_str(name);
         reply.integer(seconds(time));
     }
-    for (name, value) in [("state", facts.state.name()), ("message", &facts.message)] {
+    // The error of an earlier attempt is only for `last_error`.
+    let message = if facts.state == JobState::Success { "" } else { &facts.message };
+    for (name, value) in [("state", facts.state.name()), ("message", message)] {
         reply.bulk_str(name);
         reply.bulk_str(value);
     }
