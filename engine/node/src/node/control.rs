@@ -316,6 +316,9 @@ impl ClientControl for Subsystems {
 
     fn unblock_client(&mut self, engine: &mut Engine, client: ClientId, with_error: bool) -> bool {
         self.replication.unblock(engine, &mut self.effects, client, with_error)
+            || self.site.as_deref_mut().is_some_and(|site| {
+                site.requests.unblock(engine, &mut self.effects, &site.exchange, client, with_error)
+            })
     }
 }
 

@@ -56,6 +56,23 @@ impl Requests {
         self.checks.remove(&client);
     }
 
+    /// CLIENT UNBLOCK. False unless the client is in SITES WAIT.
+    pub fn unblock(
+        &mut self,
+        engine: &mut Engine,
+        effects: &mut Effects,
+        exchange: &Exchange,
+        client: ClientId,
+        with_error: bool,
+    ) -> bool {
+        let Some(wait) = self.waits.remove(&client) else { return false };
+        effects.answer(engine, client, |reply| match with_error {
+            true => reply.error("UNBLOCKED client unblocked via CLIENT UNBLOCK"),
+            false => reply.integer(exchange.sites_with(&wait.seen) as i64),
+        });
+        true
+    }
+
     pub fn abort(self, engine: &mut Engine, effects: &mut Effects) {
         let error = "UNBLOCKED This server's part in its site has changed";
         for client in self.waits.into_keys().chain(self.checks.into_keys()) {

@@ -226,6 +226,18 @@ fn an_operator_sees_what_a_site_lacks_and_what_met() {
 }
 
 #[test]
+fn client_unblock_ends_the_wait_for_other_sites() {
+    let mesh = &mut sites(2);
+    for reason in ["TIMEOUT", "ERROR"] {
+        let id = mesh.text(A, &["CLIENT", "ID"]);
+        assert_eq!(mesh.try_call(A, &["SITES", "WAIT", "2", "0"]), None);
+        mesh.another_client(A);
+        assert_eq!(mesh.text(A, &["CLIENT", "UNBLOCK", &id, reason]), "1");
+        assert_eq!(mesh.info(A, "blocked_clients"), "0");
+    }
+}
+
+#[test]
 fn clients_hear_of_what_other_sites_do() {
     let mesh = &mut sites(2);
     assert_eq!(mesh.try_call(B, &["BLPOP", "jobs", "0"]), None);
