@@ -314,6 +314,11 @@ fn no_touch(context: &mut Context<'_>) -> CommandResult {
 }
 
 fn pause(context: &mut Context<'_>) -> CommandResult {
+    if context.args.len() > 4 {
+        return Err(CommandError::line(
+            "ERR unknown subcommand or wrong number of arguments for 'PAUSE'. Try CLIENT HELP.",
+        ));
+    }
     let includes_reads = one_of(context.args.get(3).unwrap_or(b"ALL"), &[("ALL", true), ("WRITE", false)])
         .ok_or(CommandError::line("ERR CLIENT PAUSE mode must be WRITE or ALL"))?;
     let timeout = context.timeout_ms(2)?;

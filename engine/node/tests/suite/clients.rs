@@ -507,3 +507,11 @@ fn a_woken_client_adds_no_data_above_maxmemory() {
     assert!(world.received(mover).starts_with(b"-OOM "));
     assert_eq!(world.call(other, &["LLEN", "queue"]), Value::Integer(1));
 }
+
+#[test]
+fn a_pause_has_one_mode() {
+    let mut world = World::new(&[]);
+    let client = world.connect();
+    assert!(matches!(world.call(client, &["CLIENT", "PAUSE", "1000", "WRITE", "ALL"]), Value::Error(_)));
+    assert_eq!(world.call(client, &["SET", "k", "v"]), ok());
+}
