@@ -50,6 +50,8 @@ pub(crate) struct ConnectionEnd {
     pub(crate) reader: Waiter,
     pub(crate) writer: Waiter,
     pub(crate) keepalive: Option<Keepalive>,
+    /// `TCP_USER_TIMEOUT`: how long data or probes may stay unacknowledged.
+    pub(crate) user_timeout: Option<Nanos>,
     pub(crate) last_received: Mono,
 }
 
@@ -72,8 +74,19 @@ pub(crate) enum EndState {
     Forgotten,
 }
 
+/// The settings of TCP keepalive.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct TcpKeepalive {
+    /// The time without traffic after which the first probe is sent.
+    pub idle: Nanos,
+    /// The time between two probes.
+    pub interval: Nanos,
+    /// The peer counts as dead after this many unanswered probes.
+    pub probes: u32,
+}
+
 pub(crate) struct Keepalive {
-    pub(crate) idle: Nanos,
+    pub(crate) settings: TcpKeepalive,
     pub(crate) unanswered: u32,
     pub(crate) event: EventId,
 }
@@ -212,6 +225,7 @@ impl ConnectionEnd {
             reader: Waiter::default(),
             writer: Waiter::default(),
             keepalive: None,
+            user_timeout: None,
             last_received: now,
         }
     }

@@ -42,9 +42,16 @@ enum SynOutcome {
 }
 
 impl World {
-    pub(crate) async fn connect(self, from: MachineId, address: Address) -> io::Result<ConnectionId> {
+    pub(crate) async fn connect(
+        self,
+        from: MachineId,
+        address: Address,
+        is_limited: bool,
+    ) -> io::Result<ConnectionId> {
         let (to, ip) = self.state().resolve(from, &address.host)?;
-        self.state().count_connect(from, to);
+        if is_limited {
+            self.state().count_connect(from, to);
+        }
         let begun = self.now();
         for wait_s in SYN_RETRY_WAITS_S {
             let sent = self.now();

@@ -49,6 +49,26 @@ impl SimHost {
     pub fn name(&self) -> String {
         self.world.machine_name(self.machine)
     }
+
+    /// Like [`Host::connect`], which panics if a machine calls another one hundreds of times in a second.
+    pub fn connect_unlimited(
+        &self,
+        address: &Address,
+    ) -> impl Future<Output = io::Result<SimStream>> + use<> {
+        self.dial(address, false)
+    }
+
+    fn dial(
+        &self,
+        address: &Address,
+        is_limited: bool,
+    ) -> impl Future<Output = io::Result<SimStream>> + use<> {
+        let (world, machine, address) = (self.world.clone(), self.machine, address.clone());
+        async move {
+            let id = world.clone().connect(machine, address, is_limited).await?;
+            Ok(SimStream::new(world, id, Side::Initiator))
+        }
+    }
 }
 
 impl Host for SimHost {
@@ -84,11 +104,7 @@ impl Host for SimHost {
         address: &Address,
         _source: Option<&str>,
     ) -> impl Future<Output = io::Result<SimStream>> + 'static {
-        let (world, machine, address) = (self.world.clone(), self.machine, address.clone());
-        async move {
-            let id = world.clone().connect(machine, address).await?;
-            Ok(SimStream::new(world, id, Side::Initiator))
-        }
+        self.dial(address, true)
     }
 
     fn spawn(&self, task: impl Future<Output = ()> + 'static) {

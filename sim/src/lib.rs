@@ -94,7 +94,7 @@ pub use any_client::AnyClient;
 pub use client::{CallError, Client, with_timeout};
 pub use cluster_bus::{BusFault, BusMessage, Vote};
 pub use cluster_client::{ClusterClient, slot_of};
-pub use connection::ConnectionId;
+pub use connection::{ConnectionId, TcpKeepalive};
 pub use disk::{DiskFault, DiskOp, SimDisk, SimFile, TornTail};
 pub use fault::{
     Fault, FaultInjector, FaultPlan, FaultStep, InjectedFault, RandomPlanOptions, RoleResolver, UndoFault,

@@ -57,6 +57,7 @@ pub(crate) struct Machine {
     /// Counts starts, so that events of an ended process do not reach its successor.
     pub(crate) start_count: u32,
     power_losses: u32,
+    disk_replacements: u32,
     pub(crate) clock: WallClock,
     pub(crate) disk: Rc<RefCell<DiskState>>,
     pub(crate) rng: ChaCha8Rng,
@@ -113,6 +114,7 @@ impl World {
             status: MachineStatus::Stopped,
             start_count: 0,
             power_losses: 0,
+            disk_replacements: 0,
             clock: WallClock::default(),
             disk: Rc::new(RefCell::new(DiskState::empty(state.seed, u64::from(id.0)))),
             rng: seeded_rng(state.seed, "entropy", u64::from(id.0)),
@@ -185,7 +187,13 @@ impl World {
         let mut state = self.state();
         let empty = DiskState::empty(state.seed, u64::from(id.0));
         *state.machine(id).disk.borrow_mut() = empty;
+        state.machine(id).disk_replacements += 1;
         state.annotate(id, format_args!("empty disk"));
+    }
+
+    /// How often the disk has been replaced.
+    pub fn disk_replacements(&self, id: MachineId) -> u32 {
+        self.state().machine(id).disk_replacements
     }
 
     /// Gives the machine an unused address. The process must have ended.

@@ -10,7 +10,7 @@ use squall_clock::Nanos;
 use squall_net::{DetachedStream, Endpoint, Listener, Stream};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-use crate::connection::{ConnectionId, Side};
+use crate::connection::{ConnectionId, Side, TcpKeepalive};
 use crate::machine::MachineId;
 use crate::world::World;
 
@@ -45,6 +45,20 @@ impl SimStream {
     pub fn id(&self) -> ConnectionId {
         self.id
     }
+
+    /// Sets keepalive, and `TCP_USER_TIMEOUT`: how long sent data may stay unacknowledged before the connection fails.
+    pub fn set_tcp_timeouts(&self, keepalive: Option<TcpKeepalive>, user_timeout: Option<Nanos>) {
+        let mut state = self.world.state();
+        state.set_keepalive(self.id, self.side, keepalive);
+        if let Some(connection) = state.connections.get_mut(self.id) {
+            connection.end_mut(self.side).user_timeout = user_timeout;
+        }
+    }
+
+    /// Closes the connection with a reset.
+    pub fn abort(&self) {
+        self.world.state().abort(self.id, self.side);
+    }
 }
 
 impl Stream for SimStream {
@@ -61,7 +75,9 @@ impl Stream for SimStream {
     }
 
     fn set_keepalive(&self, idle: Option<Nanos>) -> io::Result<()> {
-        self.world.state().set_keepalive(self.id, self.side, idle);
+        // As the server sets it on a real socket.
+        let settings = idle.map(|idle| TcpKeepalive { idle, interval: Nanos(idle.0 / 3), probes: 3 });
+        self.world.state().set_keepalive(self.id, self.side, settings);
         Ok(())
     }
 }

@@ -12,7 +12,9 @@ use squall_clock::Nanos;
 use tokio::io::ReadBuf;
 
 use crate::cluster_bus::BUS_PORT;
-use crate::connection::{Connection, ConnectionId, EndState, Keepalive, Retry, Segment, SegmentFlag, Side};
+use crate::connection::{
+    Connection, ConnectionId, EndState, Keepalive, Retry, Segment, SegmentFlag, Side, TcpKeepalive,
+};
 use crate::event_queue::Event;
 use crate::machine::MachineId;
 use crate::timeline::Message;
@@ -24,8 +26,6 @@ const RETRANSMIT_FIRST: Nanos = Nanos::from_millis(200);
 const RETRANSMIT_INTERVAL_MAX: Nanos = Nanos::from_secs(120);
 /// The kernel gives up after this many retransmissions, 925 seconds in all, as with Linux's `tcp_retries2`.
 const RETRANSMIT_ATTEMPTS_MAX: u32 = 16;
-/// A peer counts as dead after this many unanswered keepalive probes. Their interval is a third of the idle time.
-const KEEPALIVE_PROBES_MAX: u32 = 3;
 /// Larger writes are split into segments of this size.
 const SEGMENT_BYTES_MAX: usize = 16 << 10;
 
@@ -133,10 +133,7 @@ impl WorldState {
         match connection.end(side).state {
             EndState::Closed | EndState::Forgotten => return,
             EndState::Failed(_) => self.forget(id, side),
-            EndState::Open if unread => {
-                self.send_reset(id, side.other());
-                self.forget(id, side);
-            }
+            EndState::Open if unread => self.abort(id, side),
             EndState::Open => {
                 self.send_fin(id, side);
                 self.drop_keepalive(id, side);
@@ -145,6 +142,12 @@ impl WorldState {
             }
         }
         self.remove_if_finished(id);
+    }
+
+    /// Closes the end of `side` with a reset.
+    pub(crate) fn abort(&mut self, id: ConnectionId, side: Side) {
+        self.send_reset(id, side.other());
+        self.forget(id, side);
     }
 
     /// The machine of `side` loses all state of the connection.
@@ -161,14 +164,14 @@ impl WorldState {
         self.remove_if_finished(id);
     }
 
-    pub(crate) fn set_keepalive(&mut self, id: ConnectionId, side: Side, idle: Option<Nanos>) {
+    pub(crate) fn set_keepalive(&mut self, id: ConnectionId, side: Side, settings: Option<TcpKeepalive>) {
         self.drop_keepalive(id, side);
-        if let Some(idle) = idle
+        if let Some(settings) = settings
             && self.connections.get(id).is_some()
         {
-            let event = self.queue.push(self.now + idle, Event::Keepalive(id, side));
+            let event = self.queue.push(self.now + settings.idle, Event::Keepalive(id, side));
             let end = self.connections.get_mut(id).expect("it was there above").end_mut(side);
-            end.keepalive = Some(Keepalive { idle, unanswered: 0, event });
+            end.keepalive = Some(Keepalive { settings, unanswered: 0, event });
         }
     }
 
@@ -300,13 +303,15 @@ impl WorldState {
             }
         }
         let Some(connection) = self.connections.get_mut(id) else { return };
+        let user_timeout = connection.end(side).user_timeout;
         let pipe = connection.pipe(side);
         if !pipe.needs_retransmit() {
             return;
         }
         // Progress restarts the exponential backoff (RFC 6298, section 5).
         let attempt = if pipe.lost.len() < missing { 0 } else { attempt + 1 };
-        if attempt >= RETRANSMIT_ATTEMPTS_MAX {
+        if user_timeout.map_or(attempt >= RETRANSMIT_ATTEMPTS_MAX, |timeout| time_before(attempt) >= timeout)
+        {
             self.fail(id, side, io::ErrorKind::TimedOut);
             return;
         }
@@ -332,7 +337,8 @@ impl WorldState {
         let retransmits = connection.pipe(side).needs_retransmit();
         let end = connection.end_mut(side);
         let Some(keepalive) = &mut end.keepalive else { return };
-        let mut due = end.last_received + keepalive.idle;
+        let TcpKeepalive { idle, interval, probes } = keepalive.settings;
+        let mut due = end.last_received + idle;
         if due <= *now && !retransmits {
             let reached = !blackholed && paths.is_open(from, to) && paths.is_open(to, from);
             if reached && peer == EndState::Forgotten && machines[to.index()].has_power() {
@@ -341,16 +347,20 @@ impl WorldState {
             if reached && peer != EndState::Forgotten {
                 end.last_received = *now;
                 keepalive.unanswered = 0;
-                due = *now + keepalive.idle;
+                due = *now + idle;
             } else {
                 keepalive.unanswered += 1;
-                if keepalive.unanswered > KEEPALIVE_PROBES_MAX {
+                let is_dead = match end.user_timeout {
+                    Some(timeout) => keepalive.unanswered > 1 && now.since(end.last_received) >= timeout,
+                    None => keepalive.unanswered > probes,
+                };
+                if is_dead {
                     return self.fail(id, side, io::ErrorKind::TimedOut);
                 }
-                due = *now + Nanos(keepalive.idle.0 / 3);
+                due = *now + interval;
             }
         } else if due <= *now {
-            due = *now + keepalive.idle;
+            due = *now + idle;
         }
         keepalive.event = queue.push(due, Event::Keepalive(id, side));
     }
@@ -405,7 +415,11 @@ impl WorldState {
         if connection.end(side).state == EndState::Forgotten {
             connection.pipe(side).stop_retransmitting();
         } else if connection.pipe(side).retry.is_none() {
-            let wait = Nanos(RETRANSMIT_FIRST.0 << attempt).min(RETRANSMIT_INTERVAL_MAX);
+            let left = connection
+                .end(side)
+                .user_timeout
+                .map(|timeout| timeout.0.saturating_sub(time_before(attempt).0));
+            let wait = retransmit_delay(attempt).min(Nanos(left.unwrap_or(u64::MAX)));
             let event = self.queue.push(self.now + wait, Event::Retransmit(id, side));
             connection.pipe(side).retry = Some(Retry { attempt, event });
         }
@@ -429,6 +443,15 @@ impl WorldState {
             }
         }
     }
+}
+
+fn retransmit_delay(attempt: u32) -> Nanos {
+    Nanos(RETRANSMIT_FIRST.0 << attempt.min(RETRANSMIT_ATTEMPTS_MAX)).min(RETRANSMIT_INTERVAL_MAX)
+}
+
+/// How long data has been unacknowledged when the delay of this retransmission begins.
+fn time_before(attempt: u32) -> Nanos {
+    Nanos((0..attempt).map(|earlier| retransmit_delay(earlier).0).sum())
 }
 
 /// The machines of `side` and of its peer.

@@ -6,7 +6,8 @@ use squall_clock::Nanos;
 use squall_net::{Host, Stream};
 use squall_sim::random::{below, seeded_rng};
 use squall_sim::{
-    Latency, LinkChange, LinkSettings, MachineId, MachineStatus, Rate, SimHost, Size, Span, World,
+    Latency, LinkChange, LinkSettings, MachineId, MachineStatus, Rate, SimHost, Size, Span, TcpKeepalive,
+    World,
 };
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
@@ -219,6 +220,26 @@ fn peers_notice_a_crash_but_not_a_power_loss() {
             })
             .await;
     });
+}
+
+#[test]
+fn a_user_timeout_ends_a_connection_whose_data_or_probes_stay_unacknowledged() {
+    let keepalive = TcpKeepalive { idle: Nanos::from_secs(2), interval: Nanos::from_secs(1), probes: 100 };
+    for (data, keepalive) in [(&b"lost"[..], None), (b"", Some(keepalive))] {
+        in_world(1, LinkSettings::default(), async move |probe: EchoWorld| {
+            let (world, server) = (probe.world.clone(), probe.server);
+            let client = async move |host: SimHost| {
+                let mut stream = crate::echo_world::connect(&host).await.unwrap();
+                stream.set_tcp_timeouts(keepalive, Some(Nanos::from_secs(5)));
+                world.cut(host.machine(), server);
+                let start = host.now();
+                stream.write_all(data).await.unwrap();
+                assert_eq!(read_some(&mut stream).await.unwrap_err().kind(), ErrorKind::TimedOut);
+                assert_eq!(elapsed_us(&host, start) / 1_000, 5_000);
+            };
+            probe.on_client(client).await;
+        });
+    }
 }
 
 #[test]
