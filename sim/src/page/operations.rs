@@ -72,6 +72,20 @@ impl<'a> OperationTable<'a> {
         self.push(machine, [client, node, argument, name, words], sent, answered, kind);
     }
 
+    /// Adds such a command whose connection was closed before its reply came. `times` are those of both.
+    pub fn add_abandoned_command(
+        &mut self,
+        machine: &str,
+        client: &str,
+        node: &str,
+        text: &str,
+        times: [Mono; 2],
+    ) {
+        let (name, argument) = text.split_once(' ').unwrap_or((text, ""));
+        let lane = [client, node, argument, name, "no reply before the connection ended"];
+        self.push(machine, lane, times[0], Some(times[1]), Kind::Unknown);
+    }
+
     /// `lane`: client, node, key, action and answer.
     fn push(&mut self, machine: &str, lane: [&str; 5], begun: Mono, ended: Option<Mono>, kind: Kind) {
         let (arrived, left) = self.journeys.find(machine, lane[1], begun, ended.unwrap_or(self.stopped));

@@ -269,6 +269,15 @@
       pen.lineWidth = 2; pen.strokeRect(from - 3, y - tall / 2 - 3, to - from + 6, tall + 6);
     }
   };
+  // What programs have printed: a mark for each line, and its text where there is room.
+  const printed = run.clients.map((client) => !client.prints ? [] :
+    run.remarks.filter(([, source, what]) => source === client.name && what.startsWith("out ")).map(([at, , what]) => ({ at, line: what.slice(4) })));
+  const drawOutput = (pen) => printed.forEach((lines, n) => lines.forEach(({ at, line }, i) => {
+    if (at < view.from || at > view.to) return;
+    const y = clientsTop + n * clientLane + clientLane / 2, room = (i + 1 < lines.length ? Math.min(width, x(lines[i + 1].at)) : width) - x(at) - 8;
+    pen.fillStyle = ink.ink; pen.fillRect(x(at) - 1, y - clientLane / 2 + 1, 2, Math.max(1, clientLane - 2));
+    if (clientLane >= 12 && room > 40) text(pen, clipped(pen, line.slice(0, 200), room), x(at) + 4, y, ink.ink);
+  }));
   const drawClientNames = (pen) => {
     let group = null;
     run.clients.forEach((client, n) => {
@@ -283,7 +292,7 @@
     grid(pen, 20, height, true);
     shadeFaults(pen, 20, height, true);
     pen.save(); pen.beginPath(); pen.rect(GUTTER, 0, width - GUTTER, height); pen.clip();
-    drawOperations(pen); drawMessages(pen);
+    drawOperations(pen); drawMessages(pen); drawOutput(pen);
     const healed = x(run.healed);
     pen.strokeStyle = ink.soft; pen.setLineDash([3, 4]); pen.lineWidth = 1; pen.beginPath(); pen.moveTo(healed, 20); pen.lineTo(healed, height); pen.stroke(); pen.setLineDash([]);
     if (healed > width - 100) text(pen, "all faults end", healed - 5, height - 7, ink.soft, "right");
@@ -492,6 +501,8 @@
     if (px < GUTTER) return null;
     if (py >= clientsTop - 2) {
       const lane = Math.floor((py - clientsTop) / clientLane);
+      const line = printed[lane]?.findLast(({ at }) => x(at) <= px + 3);
+      if (line) return line;
       let best = null, distance = 6;
       for (const i of passing) {
         if (laneOfClient.get(words[ops.client[i]]) !== lane) continue;
@@ -516,11 +527,12 @@
   const summary = (found) => {
     if (found.op !== undefined) return `#${found.op + 1} ${words[ops.action[found.op]]} ${words[ops.key[found.op]]}: ${words[ops.answer[found.op]]}`;
     if (found.message !== undefined) { const m = run.messages, i = found.message; return `${run.nodes[m.from[i]].name} → ${run.nodes[m.to[i]].name}, ${size(m.bytes[i])}, ${length(m.took[i])}`; }
+    if (found.line !== undefined) return `${seconds(found.at)}: ${found.line}`;
     if (found.fault) return `${found.fault.kind}: ${found.fault.text}`;
     return `${found.node.name}: ${found.state[3]}`;
   };
   const open = (found) => {
-    if (!found) { idle(); draw(); }
+    if (!found || found.line !== undefined) { idle(); draw(); }
     else if (found.op !== undefined) choose(found.op);
     else if (found.message !== undefined) chooseMessage(found.message);
     else if (found.fault) chooseFault(found.fault);
@@ -633,7 +645,7 @@
     if (what.startsWith("begin ") || /^((cut|heal|link) to |disk fault )/.test(what) || what === "heal all") continue;
     // The start of an observer or operator is left out; its orders are listed.
     if (what.startsWith("start ") && !laneOfNode.has(source) || source === "observer") continue;
-    if (at >= least) events.push([at, source === "*" ? "world" : source, what.replace(/^log . \w+ /, ""), null]);
+    if (at >= least) events.push([at, source === "*" ? "world" : source, what.replace(/^(log . \w+|out) /, ""), null]);
   }
   events.sort((one, other) => one[0] - other[0]);
   const listEvents = () => el("events").tBodies[0].replaceChildren(...events.slice(0, 3000).map(([at, source, what, fault], n) => {
@@ -659,7 +671,7 @@
     if (run.servers) el("servers").textContent = run.servers;
     if (run.version) el("version").textContent = `squall ${run.version}. `;
     if (run.server) el("origin").textContent = "Run with real processes: the run is not reproducible.";
-    el("verdict").textContent = run.passed ? "✓ passed" : "✗ failed";
+    el("verdict").textContent = run.passed ? "✓ passed" : run.inconclusive ? "? inconclusive" : "✗ failed";
     el("verdict").classList.add(!run.passed ? "failed" : harms ? "harmed" : "passed");
     el("failures").hidden = !run.failures.length;
     for (const failure of run.failures) {
