@@ -28,6 +28,7 @@ const TOP: &[&str] = &[
     "engine",
     "examples",
     "fuzz",
+    "guest",
     "net",
     "oracle",
     "packaging",
@@ -181,7 +182,7 @@ fn no_unfinished_notes_remain() {
 }
 
 #[test]
-fn unsafe_code_lives_in_the_store_and_in_lua_alone() {
+fn unsafe_code_lives_in_the_store_in_lua_and_in_one_file_of_the_tracer() {
     let is_root = |path: &str| {
         let file = Path::new(path).file_name().unwrap_or_default().to_string_lossy().into_owned();
         (file == "lib.rs" || file == "main.rs") && path.contains("src/")
@@ -191,7 +192,10 @@ fn unsafe_code_lives_in_the_store_and_in_lua_alone() {
             || source.path.starts_with("engine/store/")
             || source.path.starts_with("engine/lua/")
             || source.text.contains("#![forbid(unsafe_code)]")
+            || source.path == "guest/src/lib.rs" && source.text.contains("#![deny(unsafe_code)]")
     };
+    let of_tracer = sources().into_iter().filter(|source| source.path.starts_with("guest/"));
+    assert_eq!(of_tracer.map(|source| source.text.matches("allow(unsafe_code)").count()).sum::<usize>(), 1);
     let open = sources().into_iter().filter(|source| !forbids(&source));
     complain(open.map(|source| format!("{}: no `#![forbid(unsafe_code)]`", source.path)).collect());
 }
@@ -216,7 +220,7 @@ fn crates_use_only_the_allowed_crates() {
             faults.push(format!("{name}: is missing from the table of docs/architecture.md"));
             continue;
         };
-        let simulated = ["sim", "scenarios"].contains(&name.as_str());
+        let simulated = ["sim", "guest", "scenarios"].contains(&name.as_str());
         for dependency in &package.dependencies {
             let target = dependency.name.trim_start_matches("squall-");
             let ours = dependency.name.starts_with("squall-");
@@ -227,7 +231,7 @@ fn crates_use_only_the_allowed_crates() {
                 ));
             }
             // Not even as a dev-dependency or an optional one: Cargo unifies features, so the server would link it.
-            if !simulated && ["sim", "scenarios", "madsim"].contains(&target) {
+            if !simulated && ["sim", "guest", "scenarios", "madsim"].contains(&target) {
                 faults.push(format!("{name} -> {target}: production code knows no simulator"));
             }
         }

@@ -1,0 +1,109 @@
+//! Runs unmodified Linux programs as machines of a simulated world, so that a seed replays them. This crate is internal.
+//!
+//! - One thread runs at a time, until it would block. The seed picks the next one. When none can run, time advances.
+//! - A seccomp filter hands each call that waits, tells the time, gives entropy or uses the network to the world's
+//!   thread, which traces the guests with ptrace.
+//! - The kernel keeps its own objects: files, pipes, epoll. A TCP socket is a Unix socket whose other end the tracer
+//!   copies to and from a simulated connection.
+//! - Each machine has its own namespaces: the same process IDs in each run, no real network, and writes that are thrown
+//!   away.
+//!
+//! Start with `linux/kernel.rs` (the scheduler) and `linux/calls` (what each call does).
+#![deny(unsafe_code)]
+
+#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+mod linux;
+#[cfg(not(all(target_os = "linux", target_arch = "x86_64")))]
+mod unsupported;
+
+use std::net::{Ipv4Addr, SocketAddrV4};
+use std::path::PathBuf;
+
+use squall_sim::{ConnectionId, Nanos};
+
+#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+pub use linux::{Tracer, Watchdog};
+#[cfg(not(all(target_os = "linux", target_arch = "x86_64")))]
+pub use unsupported::{Tracer, Watchdog};
+
+/// What all guests of a run have in common.
+#[derive(Clone, Debug, Default)]
+pub struct TracerOptions {
+    /// The folder in which programs start. They see it at its own path.
+    pub project: PathBuf,
+    /// Names in that folder that they do not see.
+    pub hidden: Vec<PathBuf>,
+    /// Whether to note the files that they open.
+    pub notes_inputs: bool,
+}
+
+/// A program, and how it starts.
+#[derive(Clone, Debug)]
+pub struct Command {
+    /// The first one is the absolute path of the program.
+    pub arguments: Vec<String>,
+    pub environment: Vec<(String, String)>,
+    /// It starts in a folder of the machine's own instead of the project's.
+    pub has_own_folder: bool,
+    /// Files for that folder. Whatever else the machine has written there survives a restart.
+    pub files: Vec<(String, Vec<u8>)>,
+    /// A thread that uses this much CPU time without a system call is stuck.
+    pub stuck_after: Nanos,
+}
+
+/// The world around a guest.
+pub trait Surroundings {
+    /// The guest has written a line to its standard output or error.
+    fn output(&self, line: &str);
+
+    /// The host names that resolve now.
+    fn hosts(&self) -> Vec<(String, Ipv4Addr)>;
+
+    /// Whether looking up any other name counts as reaching for the real network.
+    fn forbids_other_names(&self) -> bool;
+
+    /// Where a connection to this address leads; `None` if it would leave the world.
+    fn route(&self, to: SocketAddrV4) -> Option<SocketAddrV4>;
+
+    /// The guest has dialed `dialed` and reached `reached`, or failed to.
+    fn connected(
+        &self,
+        dialed: SocketAddrV4,
+        reached: SocketAddrV4,
+        connection: Option<ConnectionId>,
+    ) -> Option<Box<dyn Tap>>;
+}
+
+/// Reads along on a connection that a guest has opened.
+pub trait Tap {
+    fn sent(&self, bytes: &[u8]);
+    fn received(&self, bytes: &[u8]);
+}
+
+/// Why a run cannot go on. It has neither passed nor failed.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Halt {
+    pub kind: HaltKind,
+    /// What the guest did, without its name: "called `mount`, which is not modelled".
+    pub text: String,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub enum HaltKind {
+    /// This computer cannot run the guest.
+    CannotRun,
+    /// A thread spins, or blocks in the kernel.
+    Stuck,
+    NotModelled,
+    /// The guest has reached for something outside the world.
+    RealNetwork,
+}
+
+/// What the guests of a run have read.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct Inputs {
+    /// The paths that they have tried to open, if [`TracerOptions::notes_inputs`] is set.
+    pub files: Vec<PathBuf>,
+    /// Files in `/proc` and `/sys` whose real content they have seen.
+    pub uncontrolled: Vec<PathBuf>,
+}

@@ -1,0 +1,201 @@
+//! The threads and processes of a machine: how they begin, change their program, and end.
+
+use std::os::fd::OwnedFd;
+use std::rc::Rc;
+
+use rustix::io::Errno;
+use rustix::process::{Pid, PidfdFlags, PidfdGetfdFlags, pidfd_getfd, pidfd_open};
+use squall_sim::net::Host;
+
+use super::calls::Call;
+use super::kernel::{Kernel, Number, Wait};
+use super::sandbox::forbidden;
+use super::sys::{self, Tid};
+use super::tracee::Tracee;
+use crate::Halt;
+
+const THREADS_MAX: usize = 2_000;
+/// The process with which a machine starts, and ends.
+const FIRST: Number = 1;
+
+pub(super) struct Process {
+    pub(super) leader: Tid,
+    handle: Option<OwnedFd>,
+    /// The thread that waits in `vfork` for this process.
+    parent_in_vfork: Option<Number>,
+}
+
+pub(super) struct Thread {
+    pub(super) number: Number,
+    /// The number of its process's first thread.
+    pub(super) process: Number,
+    pub(super) tracee: Tracee,
+    /// The call at whose entry it stands, or in which it is blocked.
+    pub(super) call: Option<Call>,
+    pub(super) wait: Option<Wait>,
+    is_in_vfork: bool,
+    /// A signal may be pending for it. Looking is slow, so the tracer looks only then.
+    pub(super) may_have_signal: bool,
+    /// Linux prefers the first thread of a process for its signals, and Python relies on that.
+    pub(super) goes_first: bool,
+    /// It has sent SIGKILL.
+    pub(super) has_killed: bool,
+    /// It is ending without the rest of its process.
+    pub(super) exits_alone: bool,
+    /// Its calls of `sched_yield` since it last blocked in another call.
+    pub(super) yields: u32,
+    pub(super) cpu_time: u64,
+}
+
+impl Thread {
+    pub(super) fn announce_signal(&mut self) {
+        (self.may_have_signal, self.goes_first, self.wait) =
+            (true, self.tracee.tid == self.tracee.leader, None);
+    }
+
+    pub(super) fn is_ready(&self, now: u64) -> bool {
+        !self.is_in_vfork && self.wait.as_ref().is_none_or(|wait| wait.until <= now)
+    }
+}
+
+impl Process {
+    /// A duplicate of one of its descriptors.
+    pub(super) fn borrow(&self, descriptor: u64) -> Result<OwnedFd, Errno> {
+        pidfd_getfd(self.handle.as_ref().ok_or(Errno::MFILE)?, descriptor as i32, PidfdGetfdFlags::empty())
+    }
+}
+
+impl Kernel {
+    pub(super) fn add_first_process(&mut self, mut tracee: Tracee) -> Result<(), Halt> {
+        let prepared = self.prepare_program(&mut tracee);
+        self.add_thread(tracee, None, None);
+        self.processes[&FIRST].borrow(0).map_err(|error| forbidden("pidfd_getfd", &error.into()))?;
+        prepared
+    }
+
+    /// `parent` has created a thread or a process.
+    pub(super) fn add_child(&mut self, parent: &mut Thread, tid: Tid, is_vfork: bool) -> Result<(), Halt> {
+        let is_thread = sys::signal_thread(parent.tracee.leader, tid, 0);
+        let leader = if is_thread { parent.tracee.leader } else { tid };
+        let tracee = Tracee::attach(&Rc::clone(&parent.tracee.tracing), tid, leader);
+        parent.is_in_vfork = is_vfork;
+        self.add_thread(tracee, is_thread.then_some(parent.process), is_vfork.then_some(parent.number));
+        match self.threads.len() < THREADS_MAX {
+            true => Ok(()),
+            false => Err(Halt::not_modelled(format_args!("more than {THREADS_MAX} threads on one machine"))),
+        }
+    }
+
+    fn add_thread(&mut self, tracee: Tracee, process: Option<Number>, parent_in_vfork: Option<Number>) {
+        self.last_number += 1;
+        let number = self.last_number;
+        if process.is_none() {
+            let handle = Pid::from_raw(tracee.tid).and_then(|pid| pidfd_open(pid, PidfdFlags::empty()).ok());
+            self.processes.insert(number, Process { leader: tracee.tid, handle, parent_in_vfork });
+        }
+        let thread = Thread {
+            number,
+            process: process.unwrap_or(number),
+            tracee,
+            call: None,
+            wait: None,
+            is_in_vfork: false,
+            may_have_signal: false,
+            goes_first: false,
+            has_killed: false,
+            exits_alone: false,
+            yields: 0,
+            cpu_time: 0,
+        };
+        self.threads.insert(number, thread);
+    }
+
+    /// `thread` has called `exec`, which has ended the other threads of its process.
+    pub(super) fn replace_program(&mut self, thread: &mut Thread) -> Result<(), Halt> {
+        for mut other in self.take_threads(thread.process) {
+            // Nobody reports the end of the first thread, whose ID `thread` has taken.
+            if other.tracee.tid != thread.tracee.tid {
+                other.tracee.reap();
+            }
+        }
+        self.timers.forget_process(thread.process, false);
+        self.release_parent(thread.process);
+        thread.tracee.finish_exec();
+        self.prepare_program(&mut thread.tracee)
+    }
+
+    fn prepare_program(&self, tracee: &mut Tracee) -> Result<(), Halt> {
+        if tracee.tracing.options.notes_inputs {
+            tracee
+                .tracing
+                .inputs
+                .borrow_mut()
+                .extend(std::fs::read_link(format!("/proc/{}/exe", tracee.tid)));
+        }
+        let mut random = [0; 16];
+        self.host.entropy(&mut random);
+        match tracee.prepare_program(random) {
+            Err(Errno::NOEXEC) => Err(Halt::not_modelled("a 32-bit program")),
+            result => result.map_err(|error| forbidden("a replacement of the vDSO", &error.into())),
+        }
+    }
+
+    fn take_threads(&mut self, process: Number) -> Vec<Thread> {
+        self.threads.extract_if(.., |_, thread| thread.process == process).map(|(_, thread)| thread).collect()
+    }
+
+    fn release_parent(&mut self, process: Number) {
+        let parent = self.processes.get_mut(&process).and_then(|process| process.parent_in_vfork.take());
+        if let Some(parent) = parent.and_then(|parent| self.threads.get_mut(&parent)) {
+            parent.is_in_vfork = false;
+        }
+    }
+
+    /// A thread has ended, and its process goes on.
+    pub(super) fn end_thread(&mut self, number: Number) {
+        let process = self.threads.remove(&number).expect("it has just run").process;
+        for other in self.threads.values_mut().filter(|other| other.process == process) {
+            if other.call.as_mut().is_some_and(|call| call.notices_exit(&other.tracee)) {
+                other.wait = None;
+            }
+        }
+    }
+
+    /// Waits for all threads of a process that is ending. Only then does its parent learn of it.
+    pub(super) fn end_process(&mut self, process: Number) {
+        let statuses: Vec<_> =
+            self.take_threads(process).iter_mut().rev().map(|thread| thread.tracee.reap()).collect();
+        if process == FIRST {
+            self.exit = statuses.last().copied();
+        }
+        self.release_parent(process);
+        self.processes.remove(&process);
+        self.timers.forget_process(process, true);
+        self.announce_signal();
+    }
+
+    /// Ends the processes that SIGKILL has reached.
+    pub(super) fn reap_killed(&mut self) {
+        let killed = |kernel: &Kernel| {
+            let leaders = kernel.threads.values().filter(|thread| thread.tracee.tid == thread.tracee.leader);
+            leaders.filter(|thread| thread.tracee.is_killed()).map(|thread| thread.process).next()
+        };
+        while let Some(process) = killed(self) {
+            self.end_process(process);
+        }
+    }
+
+    pub(super) fn kill_all(&mut self) {
+        while let Some((&number, process)) = self.processes.last_key_value() {
+            sys::signal_thread(process.leader, process.leader, libc::SIGKILL);
+            self.end_process(number);
+        }
+    }
+
+    /// Lets every blocked thread look whether a signal or the end of a child concerns it.
+    pub(super) fn announce_signal(&mut self) {
+        for thread in self.threads.values_mut() {
+            thread.announce_signal();
+        }
+    }
+}
