@@ -2,7 +2,10 @@
 
 use std::path::Path;
 
+use squall_sim::Fault;
+
 use crate::format::file::Scenario;
+use crate::format::programs::{Additions, shell_word};
 use crate::format::scenario_error::{ScenarioError, closest_name};
 use crate::generate::{cluster_group_swarm, cluster_swarm, group_swarm, sentinel_swarm, site_swarm, swarm};
 use crate::report::recording::Recording;
@@ -258,6 +261,8 @@ pub const SITE_SWARM: &str = "site-swarm";
 pub enum Source {
     File(Box<LoadedScenario>),
     Generated(&'static GeneratedScenario),
+    /// Another source, with the programs and servers of the command line.
+    Extended(Box<Source>, Additions),
 }
 
 /// A scenario with its name: that of a built-in one, or the path of a file.
@@ -276,6 +281,15 @@ impl LoadedScenario {
         self.scenario.variant_names().into_iter().map(|name| self.variant(name)).collect()
     }
 
+    fn with(&self, additions: &Additions) -> Result<LoadedScenario, ScenarioError> {
+        let mut changed = self.scenario.clone();
+        changed.add(additions);
+        let text = changed.to_toml();
+        let read = Scenario::read(&self.name, &text).map_err(|error| ScenarioError { line: 0, ..error })?;
+        let scenario = Scenario { options: additions.options(), ..read };
+        Ok(LoadedScenario { name: self.name.clone(), text, scenario, recording: self.recording.clone() })
+    }
+
     fn variant(&self, name: &str) -> Result<LoadedScenario, ScenarioError> {
         let (text, scenario) = self.scenario.variant(&self.name, &self.text, name)?;
         Ok(LoadedScenario { name: format!("{}#{name}", self.name), text, scenario, recording: None })
@@ -291,10 +305,31 @@ pub fn find_source(name: &str) -> Result<Source, ScenarioError> {
 }
 
 impl Source {
+    /// Fails if the scenario is invalid with these additions.
+    pub fn with(self, additions: Additions) -> Result<Source, ScenarioError> {
+        if additions == Additions::default() {
+            return Ok(self);
+        }
+        if self.file().is_none() && additions.programs.iter().any(|(zone, _)| zone.is_some()) {
+            let message = "its zones differ from seed to seed, so --exec-in cannot name one".to_owned();
+            return Err(ScenarioError { file: self.name().to_owned(), line: 0, message, suggestion: None });
+        }
+        self.scenario_for(1).with(&additions)?;
+        Ok(Source::Extended(Box::new(self), additions))
+    }
+
+    /// The command that runs a seed.
+    pub fn replay_command(&self, seed: u64) -> String {
+        let options =
+            if let Source::Extended(_, additions) = self { additions.options() } else { String::new() };
+        format!("squall run {}{options} --seed {seed}", shell_word(self.name()))
+    }
+
     pub fn name(&self) -> &str {
         match self {
             Source::File(found) => &found.name,
             Source::Generated(generated) => generated.name,
+            Source::Extended(source, _) => source.name(),
         }
     }
 
@@ -302,6 +337,7 @@ impl Source {
         match self {
             Source::File(found) => Some(found),
             Source::Generated(_) => None,
+            Source::Extended(source, _) => source.file(),
         }
     }
 
@@ -319,6 +355,7 @@ impl Source {
         match self {
             Source::File(found) => found.scenario.cluster.is_some(),
             Source::Generated(generated) => generated.is_clustered,
+            Source::Extended(source, _) => source.is_clustered(),
         }
     }
 
@@ -326,6 +363,17 @@ impl Source {
     pub fn scenario_for(&self, seed: u64) -> LoadedScenario {
         match self {
             Source::File(found) => (**found).clone(),
+            Source::Extended(source, additions) => {
+                let mut found = source.scenario_for(seed);
+                if source.file().is_none() && !additions.binaries.is_empty() {
+                    // A real server has real files, which no fault damages.
+                    let is_of_disk =
+                        |fault: &Fault| matches!(fault, Fault::Disk { .. } | Fault::FlipBit { .. });
+                    found.scenario.faults.retain(|step| !is_of_disk(&step.get_ref().fault));
+                    found.scenario.server.remove("aof-load-corrupt-tail-max-size");
+                }
+                found.with(additions).expect("the additions have been checked")
+            }
             Source::Generated(generated) => {
                 let scenario = (generated.draw)(seed);
                 LoadedScenario {

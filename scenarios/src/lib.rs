@@ -2,6 +2,7 @@
 //!
 //! - [`format`]: scenario files; [`catalog`], [`generate`]: built-in scenarios, and scenarios generated from a seed;
 //! - [`run`]: runs a scenario in a simulated world; [`real`]: with real server processes; [`nodes`]: what both observe;
+//! - [`programs`]: what the user's programs find around them; `guests`: real programs in a simulated world;
 //! - [`measures`], [`report`]: what a run means, and how it is reported;
 //! - [`hunt`], [`shrink`], [`study`]: search for failures, reduce them, and run parameter studies.
 #![forbid(unsafe_code)]
@@ -9,10 +10,12 @@
 pub mod catalog;
 pub mod format;
 pub mod generate;
+mod guests;
 pub mod hunt;
 pub mod measures;
 pub mod nodes;
 pub mod planted;
+pub mod programs;
 pub mod real;
 pub mod report;
 pub mod run;
@@ -25,4 +28,6 @@ pub use measures::amount::{Amount, Unit};
 pub use measures::{MEASURES, Measures};
 pub use report::seed_figures::SeedFigures;
 pub use report::{Detail, Failure, Report, WallTime};
-pub use run::runner::{RunOptions, play};
+pub use run::play::{RunOptions, play};
+pub use run::replay::{ReplayCheck, Replayed};
+pub use squall_guest::{Halt, HaltKind};

@@ -10,8 +10,9 @@ use squall_net::Address;
 use squall_sim::is_role;
 use toml::Spanned;
 
-use crate::format::file::{Compatible, NodeSpec, Order, PROGRAM, Scenario, Zone};
+use crate::format::file::{Compatible, NodeSpec, Order, Scenario, Setting, Zone};
 use crate::format::names::Intervals;
+use crate::format::programs::PROGRAM;
 use crate::format::scenario_error::{ScenarioError, closest_name, line_number};
 use crate::measures::{MEASURES, current_name, measure_by_name};
 use crate::nodes::roles::{GROUP, Role};
@@ -37,7 +38,9 @@ impl Scenario {
         scenario.add_cluster_nodes();
         scenario.form_sites();
         scenario.name_clients();
+        Checker { file, text, scenario: &scenario }.check_programs()?;
         scenario.expand_names(&intervals);
+        scenario.place_programs();
         if scenario.group && scenario.cluster.is_none() {
             scenario.form_group();
         }
@@ -55,12 +58,18 @@ impl Scenario {
         }
     }
 
-    /// The names of all machines: nodes, sentinels, clients, operator and observer.
+    /// The names of all machines: nodes, sentinels, clients, programs, operator and observer.
     pub fn machine_names(&self) -> Vec<String> {
         let nodes = self.nodes.iter().map(|node| node.get_ref().name.clone());
         let clients = self.clients.iter().flat_map(|group| group.get_ref().machine_names());
         let sentinels = self.sentinels.iter().flat_map(|group| group.get_ref().machine_names());
-        nodes.chain(sentinels).chain(clients).chain(["operator", "observer"].map(str::to_owned)).collect()
+        let programs = self.program_machines().map(|(name, _)| name);
+        nodes
+            .chain(sentinels)
+            .chain(clients)
+            .chain(programs)
+            .chain(["operator", "observer"].map(str::to_owned))
+            .collect()
     }
 
     /// The redis.conf of a node.
@@ -114,6 +123,21 @@ impl Checker<'_> {
         Ok(())
     }
 
+    fn check_programs(&self) -> Result<(), ScenarioError> {
+        for spec in &self.scenario.programs {
+            if let Some(message) = self.scenario.program_fault(spec.get_ref()) {
+                return Err(self.field_error(spec.span(), message));
+            }
+        }
+        if self.scenario.endpoint.is_some()
+            && (self.scenario.cluster.is_some() || !self.scenario.sites.is_empty())
+        {
+            let message = "[endpoint] follows one primary; a cluster and sites have several".to_owned();
+            return Err(self.error_at(self.find_text("endpoint"), message, None));
+        }
+        Ok(())
+    }
+
     fn check_cluster(&self) -> Result<(), ScenarioError> {
         let Some(spec) = self.scenario.cluster else { return Ok(()) };
         let nodes = u32::from(spec.primaries) * (u32::from(spec.replicas) + 1) + u32::from(spec.spares);
@@ -147,6 +171,14 @@ impl Checker<'_> {
                 return Err(self.field_error(node.span(), message));
             }
             self.check_config(node.span(), spec)?;
+            let password = spec.config.get("requirepass").or(self.scenario.server.get("requirepass"));
+            if password.is_some_and(
+                |password| !matches!(password, Setting::Text(text) if ["", "\"\""].contains(&&**text)),
+            ) {
+                let message = "the testbed's own clients have no password, so requirepass locks them out. Give a program \
+                               an ACL user instead: user = \"app on >secret ~* &* +@all\"";
+                return Err(self.error_at(self.find_text("requirepass"), message.to_owned(), None));
+            }
         }
         self.scenario.links.check().map_err(|message| self.field_error(self.find_text("links"), message))
     }

@@ -13,18 +13,17 @@ use squall_sim::{
 };
 use toml::Spanned;
 
+use crate::format::programs::{EndpointSpec, PROGRAM, ProgramSpec};
 use crate::format::sentinel_group::SentinelGroup;
 use crate::measures::amount::Unit;
 
 pub use crate::format::compatible::Compatible;
+pub use crate::format::order::{Condition, FailoverMode, Order};
 pub use crate::format::setting::Setting;
 pub use crate::format::site_spec::SiteSpec;
 
 /// The names of primaries begin with `a`, those of each primary's first replica with `b`, and so on.
 const ROWS: &[u8] = b"abcdefghijklmnopqrstuvw";
-
-/// The machine of the program that `squall real --exec` runs. Zones and faults may name it.
-pub const PROGRAM: &str = "program";
 
 /// A scenario file.
 #[derive(Clone, Debug, Default, JsonSchema, Deserialize, Serialize)]
@@ -44,6 +43,10 @@ pub struct Scenario {
     /// `replica_of` and the sentinels are passed over.
     #[serde(default, skip_serializing)]
     pub group: bool,
+    /// Real servers in the simulator, such as `["redis-server"]`. Nodes and sentinels take them in turn; `squall` is
+    /// Squall's own server.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub binaries: Vec<String>,
     /// redis.conf for every node: `repl-timeout = 10`. A list repeats the directive, and `{node}` is the node's name.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub server: BTreeMap<String, Setting>,
@@ -75,7 +78,14 @@ pub struct Scenario {
     #[serde(default)]
     #[schemars(with = "Vec<ClientGroup>")]
     pub clients: Vec<Spanned<ClientGroup>>,
-    /// A fault. Its times count from the moment at which all replicas are in sync.
+    /// A program of your own, unmodified, on a machine of its own. The run fails if it does.
+    #[serde(default, rename = "program", skip_serializing_if = "Vec::is_empty")]
+    #[schemars(with = "Vec<ProgramSpec>")]
+    pub programs: Vec<Spanned<ProgramSpec>>,
+    /// Gives programs an address that follows the primary, as a managed service has, in `REDIS_URL`, and one for the
+    /// replicas in `REDIS_READER_URL`.
+    pub endpoint: Option<EndpointSpec>,
+    /// A fault. Its times count from the moment at which all replicas are in sync and all programs at work.
     #[serde(default, rename = "fault", deserialize_with = "read_faults")]
     #[schemars(with = "Vec<FaultEntry>")]
     pub faults: Vec<Spanned<FaultStep>>,
@@ -109,6 +119,9 @@ pub struct Scenario {
     #[serde(default, rename = "variant", skip_serializing)]
     #[schemars(with = "BTreeMap<String, BTreeMap<String, serde_json::Value>>")]
     pub variants: BTreeMap<Spanned<String>, toml::Table>,
+    /// The options of the command line that have changed it, each after a space.
+    #[serde(skip)]
+    pub options: String,
 }
 
 #[derive(Clone, Debug, JsonSchema, Deserialize, Serialize)]
@@ -124,6 +137,8 @@ pub struct NodeSpec {
     /// redis.conf for this node, in addition to `server`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub config: BTreeMap<String, Setting>,
+    /// A real server for this node, in place of those of `binaries`.
+    pub binary: Option<String>,
     /// The node was generated from `[cluster]`.
     #[serde(skip)]
     pub is_generated: bool,
@@ -167,7 +182,8 @@ pub enum ClusterFormation {
 pub struct Zone {
     /// The name, for routes and faults.
     pub name: String,
-    /// Nodes, clients (`w1`), groups of clients (`w`), or `program` for the program of `squall real --exec`.
+    /// Nodes, clients (`w1`), groups of clients (`w`), or programs. That of `--exec` is called `program`.
+    #[serde(default)]
     pub machines: Vec<String>,
 }
 
@@ -238,121 +254,6 @@ pub struct OperatorStep {
     pub order: Order,
 }
 
-/// An order of the operator.
-#[derive(Clone, PartialEq, Debug, JsonSchema, Deserialize, Serialize)]
-#[serde(tag = "do", rename_all = "kebab-case", deny_unknown_fields)]
-pub enum Order {
-    /// Makes a replica a primary: `REPLICAOF NO ONE`.
-    Promote {
-        /// The replica.
-        node: String,
-    },
-    /// Makes a node a replica of another one: `REPLICAOF`.
-    Replicate {
-        /// The node that follows.
-        node: String,
-        /// The node that it follows from then on.
-        of: String,
-    },
-    /// Sends any command until the node accepts it.
-    #[serde(alias = "command")]
-    Send {
-        /// The node.
-        node: String,
-        /// The command. `{id a2}` stands for the node ID of `a2`, `{ip a2}` for its address.
-        words: Vec<String>,
-    },
-    /// Sends any command once, whatever the reply.
-    #[serde(alias = "try")]
-    SendOnce {
-        /// The node.
-        node: String,
-        /// The command, as for `send`.
-        words: Vec<String>,
-    },
-    /// Kills the process and starts it again.
-    Restart {
-        /// The node.
-        node: String,
-        /// Additional lines of redis.conf.
-        #[serde(default)]
-        config: BTreeMap<String, Setting>,
-    },
-    /// Restarts nodes one after the other, as a rolling update does: the next one as soon as the last one answers
-    /// `READY` with `OK`. The time of `[faults]` lasts until all are ready.
-    RollingRestart {
-        /// The nodes, in this order.
-        nodes: Vec<String>,
-    },
-    /// Promotes a replica of a cluster: CLUSTER FAILOVER.
-    Failover {
-        /// The replica.
-        node: String,
-        /// With its primary's agreement, or without.
-        #[serde(default)]
-        how: FailoverMode,
-    },
-    /// Moves a range of slots key by key, as redis-cli does. After an error it continues until all slots have moved.
-    Reshard {
-        /// The owner of the slots.
-        from: String,
-        /// Their next owner.
-        to: String,
-        /// The first and the last slot.
-        slots: [u16; 2],
-    },
-    /// Closes a slot at every node that has it open, until the run ends. Later orders are not executed.
-    Close {
-        /// The slot.
-        slot: u16,
-    },
-    /// Sends several commands in one transaction.
-    Transaction {
-        /// The node.
-        node: String,
-        /// The commands between MULTI and EXEC.
-        commands: Vec<Vec<String>>,
-    },
-    /// Waits for a condition before the next order, at most until the run ends.
-    Await {
-        /// The node.
-        node: String,
-        /// What it must report.
-        until: Condition,
-    },
-    /// Ends all faults now.
-    Heal,
-}
-
-/// How a replica takes over.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, JsonSchema, Deserialize, Serialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum FailoverMode {
-    /// The primary waits until the replica has everything.
-    #[default]
-    Agreed,
-    /// The replica asks the other primaries for their votes, and not its own primary.
-    Force,
-    /// The replica asks nobody.
-    Takeover,
-}
-
-/// What a node reports.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, JsonSchema, Deserialize, Serialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum Condition {
-    /// The node reports itself as a primary.
-    Primary,
-    /// The node reports itself as a replica whose link is up.
-    Linked,
-    /// The node is receiving a snapshot.
-    Syncing,
-    /// The node reports `cluster_state:ok`.
-    ClusterOk,
-    /// The node reports `cluster_state:fail`.
-    ClusterDown,
-}
-
 #[derive(Clone, Debug, JsonSchema, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct FaultPhase {
@@ -363,11 +264,17 @@ pub struct FaultPhase {
     /// into `without` of `[recovery]`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub permanent: bool,
+    /// With programs in the simulator, the seed delays all faults and orders together by up to this time after the first
+    /// command. Default: one second.
+    pub jitter: Option<Span>,
+    /// Times count from the start of the programs instead of their first command. This tests how they connect.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub from_start: bool,
 }
 
 impl Default for FaultPhase {
     fn default() -> FaultPhase {
-        FaultPhase { duration: open_end(), permanent: false }
+        FaultPhase { duration: open_end(), permanent: false, jitter: None, from_start: false }
     }
 }
 
@@ -481,7 +388,7 @@ impl Scenario {
                 let list = of_shard.collect::<Vec<_>>().join(" ");
                 config.insert("group-members".to_owned(), Setting::Text(list));
             }
-            let node = NodeSpec { name, replica_of: None, keys: 0, config, is_generated: true };
+            let node = NodeSpec { name, replica_of: None, keys: 0, config, binary: None, is_generated: true };
             self.nodes.push(Spanned::new(0..0, node));
         }
         for group in &mut self.clients {
@@ -603,25 +510,6 @@ impl Bound {
             (Bound::Text(text), Unit::Time) => {
                 text.parse::<Span>().map(|span| span.0.0).map_err(|_| format!("\"{text}\" is no duration"))
             }
-        }
-    }
-}
-
-impl Order {
-    /// The nodes in the order's fields.
-    pub fn node_names(&self) -> Vec<&str> {
-        match self {
-            Order::Promote { node }
-            | Order::Send { node, .. }
-            | Order::SendOnce { node, .. }
-            | Order::Restart { node, .. }
-            | Order::Transaction { node, .. }
-            | Order::Failover { node, .. }
-            | Order::Await { node, .. } => vec![node],
-            Order::Replicate { node, of } => vec![node, of],
-            Order::Reshard { from, to, .. } => vec![from, to],
-            Order::RollingRestart { nodes } => nodes.iter().map(String::as_str).collect(),
-            Order::Close { .. } | Order::Heal => Vec::new(),
         }
     }
 }

@@ -9,16 +9,17 @@ use crate::format::file::Scenario;
 
 /// Sections that a file repeats with double brackets.
 const REPEATED: &[&str] =
-    &["site", "node", "sentinel", "zone", "route", "clients", "fault", "operator", "expect"];
+    &["site", "node", "sentinel", "zone", "route", "clients", "program", "fault", "operator", "expect"];
 /// The order of the page; what is not listed follows.
 const ORDER: &[&str] = &[
-    "title", "about", "node", "cluster", "sentinel", "server", "clients", "fault", "operator", "faults",
-    "recovery", "expect",
+    "title", "about", "node", "cluster", "sentinel", "server", "clients", "program", "endpoint", "fault",
+    "operator", "faults", "recovery", "expect",
 ];
 /// Example values by field, where the type alone gives none.
 const EXAMPLES: &[(&str, &str)] = &[
     ("about", "\"what it shows\""),
     ("between", "[\"east\", \"west\"]"),
+    ("binaries", "[\"redis-server\"]"),
     ("bridge", "[\"c\"]"),
     ("change", "{ latency = \"50ms\" }"),
     ("commands", "[[\"SET\", \"x\", \"1\"], [\"INCR\", \"y\"]]"),
@@ -35,6 +36,7 @@ const EXAMPLES: &[(&str, &str)] = &[
     ("path", "\"dump.rdb\""),
     ("primaries", "3"),
     ("right", "[\"*\"]"),
+    ("run", "\"python worker.py\""),
     ("slots", "[0, 99]"),
     ("state", "{ latency = \"20ms\" }"),
     ("to", "[\"b\"]"),
@@ -114,7 +116,7 @@ pub(crate) fn home_of(field: &str, here: &[&str]) -> Option<String> {
         ("LinkSettings", "belongs in [links], or in the `link` of a [[route]]"),
     ];
     let home = homes.iter().find(|(definition, _)| has(definition)).map(|(_, home)| (*home).to_owned());
-    if ["seed", "compatible", "group"].contains(&field) {
+    if ["seed", "compatible", "group", "binaries"].contains(&field) {
         return Some("belongs at the top of the file, before the first section".to_owned());
     }
     let is_section = schema["properties"].get(field).is_some();

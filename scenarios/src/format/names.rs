@@ -11,7 +11,7 @@ use crate::format::file::{OperatorStep, Order, Scenario, Setting, SiteSpec};
 /// The machines to which short forms can refer.
 struct Names {
     nodes: Vec<String>,
-    /// Each group of clients or sentinels with its machines.
+    /// Each group of clients, sentinels or programs with its machines.
     groups: Vec<(String, Vec<String>)>,
     sites: Vec<SiteSpec>,
     shards: u16,
@@ -142,9 +142,11 @@ impl Names {
             let group = group.get_ref();
             (group.name.clone(), group.machine_names().collect())
         });
+        let programs = scenario.programs.iter().map(Spanned::get_ref);
+        let programs = programs.map(|spec| (spec.name.clone(), spec.machine_names().collect()));
         Names {
             nodes: scenario.nodes.iter().map(|node| node.get_ref().name.clone()).collect(),
-            groups: groups.chain(sentinels).collect(),
+            groups: groups.chain(sentinels).chain(programs).collect(),
             sites: scenario.sites.clone(),
             shards: scenario.cluster.map_or(0, |spec| spec.primaries),
         }

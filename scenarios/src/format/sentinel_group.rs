@@ -24,6 +24,8 @@ pub struct SentinelGroup {
     pub watch: Option<String>,
     /// How many have to agree that the primary is down. Default: a majority.
     pub quorum: Option<u32>,
+    /// A real server for them, in place of those of `binaries`.
+    pub binary: Option<String>,
     /// Settings as in sentinel.conf. Default: `down-after-milliseconds = 5000`, `failover-timeout = 60000`.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub config: BTreeMap<String, Setting>,
@@ -31,7 +33,14 @@ pub struct SentinelGroup {
 
 impl Default for SentinelGroup {
     fn default() -> SentinelGroup {
-        SentinelGroup { name: "s".to_owned(), count: 3, watch: None, quorum: None, config: BTreeMap::new() }
+        SentinelGroup {
+            name: "s".to_owned(),
+            count: 3,
+            watch: None,
+            quorum: None,
+            binary: None,
+            config: BTreeMap::new(),
+        }
     }
 }
 

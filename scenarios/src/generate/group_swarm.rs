@@ -84,6 +84,7 @@ pub(super) fn node(name: &str) -> NodeSpec {
         replica_of: None,
         keys: 0,
         config: BTreeMap::new(),
+        binary: None,
         is_generated: false,
     }
 }

@@ -115,7 +115,7 @@ pub(super) fn scenario_of_course(
         faults: faults.into_iter().map(unspanned).collect(),
         random_faults: None,
         operator: operator.into_iter().map(unspanned).collect(),
-        fault_phase: FaultPhase { duration: lasting, permanent: false },
+        fault_phase: FaultPhase { duration: lasting, ..FaultPhase::default() },
         recovery: RecoveryPhase { within: recovers_within, without: Vec::new() },
         ..Scenario::default()
     }
@@ -140,7 +140,14 @@ fn topology(rng: &mut ChaCha8Rng, names: &[String]) -> Vec<NodeSpec> {
     let node = |(number, name): (usize, &String)| {
         let above = if chains { below(rng, number as u64) as usize } else { 0 };
         let replica_of = (number > 0).then(|| names[above].clone());
-        NodeSpec { name: name.clone(), replica_of, keys: 0, config: BTreeMap::new(), is_generated: false }
+        NodeSpec {
+            name: name.clone(),
+            replica_of,
+            keys: 0,
+            config: BTreeMap::new(),
+            binary: None,
+            is_generated: false,
+        }
     };
     names.iter().enumerate().map(node).collect()
 }

@@ -10,10 +10,12 @@ use std::sync::{Mutex, PoisonError};
 use serde_json::{Value, json};
 use squall_clock::Nanos;
 use squall_driver::{Probe, Probes};
+use squall_guest::HaltKind;
 
 use crate::catalog::Source;
 use crate::generate::swarm;
-use crate::run::runner::{RunOptions, play};
+use crate::run::play::{RunOptions, play};
+use crate::run::replay::{ReplayCheck, Replayed};
 use crate::run::seeds::{Seeds, Shard};
 use crate::run::worker_pool::{StopSignal, run_parallel};
 
@@ -24,6 +26,9 @@ pub struct SeedResult {
     /// One line per failure.
     pub failures: Vec<String>,
     pub panicked: bool,
+    pub halt: Option<HaltKind>,
+    /// The result of playing a run with guests again.
+    pub replayed: Option<Replayed>,
     pub probes: Probes,
     pub simulated: Nanos,
     pub events: u64,
@@ -36,6 +41,8 @@ pub struct HuntSummary {
     /// Whether the probes of clusters can be reached.
     pub is_clustered: bool,
     pub seeds: u64,
+    /// Seeds of a swarm whose configuration a real server has refused. They are not among the others.
+    pub skipped: u64,
     pub simulated: Nanos,
     pub events: u64,
     pub operations: u64,
@@ -63,6 +70,7 @@ pub struct SeedRange {
 /// One of this many seeds is a new variant of a promising family.
 const REVISIT_EVERY: u64 = 4;
 const FAMILIES_MAX: usize = 128;
+const SKIPPED_AT_START_MAX: u64 = 10;
 const FINDINGS_MAX: usize = 50;
 
 /// Runs seeds until the range ends or a stop is requested, and reports each seed as it ends.
@@ -80,8 +88,13 @@ pub fn hunt(
         jobs,
         next,
         stop,
-        |seed| try_seed(source, seed),
+        |seed| try_seed(source, seed, seed == range.seeds.first),
         |result| {
+            let is_hopeless = summary.seeds == 0 && summary.skipped >= SKIPPED_AT_START_MAX;
+            if result.halt == Some(HaltKind::CannotRun) && source.file().is_none() && !is_hopeless {
+                summary.skipped += 1;
+                return;
+            }
             summary.add(&result);
             if range.revisits_families {
                 scheduler.lock().unwrap_or_else(PoisonError::into_inner).record(&result);
@@ -92,13 +105,16 @@ pub fn hunt(
     summary
 }
 
-fn try_seed(source: &Source, seed: u64) -> SeedResult {
+fn try_seed(source: &Source, seed: u64, is_first: bool) -> SeedResult {
+    let replay_check = if is_first { ReplayCheck::Always } else { ReplayCheck::OnFailure };
     let found = source.scenario_for(seed);
-    match play(&found.name, &found.scenario, RunOptions::verdict(seed)) {
+    match play(&found.name, &found.scenario, RunOptions { replay_check, ..RunOptions::verdict(seed) }) {
         Ok(report) => SeedResult {
             seed,
             failures: report.failures.iter().map(|failure| failure.text.clone()).collect(),
             panicked: false,
+            halt: report.halt.map(|halt| halt.kind),
+            replayed: report.replayed,
             probes: report.probes,
             simulated: report.simulated,
             events: report.events,
@@ -108,6 +124,8 @@ fn try_seed(source: &Source, seed: u64) -> SeedResult {
             seed,
             failures: vec![format!("the run panicked: {panic}")],
             panicked: true,
+            halt: None,
+            replayed: None,
             probes: Probes::default(),
             simulated: Nanos::ZERO,
             events: 0,
@@ -244,14 +262,14 @@ impl HuntSummary {
         Probe::ALL.iter().copied().filter(can_be).filter(|probe| !self.probes.contains_key(probe))
     }
 
-    pub fn to_json(&self, scenario: &str) -> Value {
+    pub fn to_json(&self, source: &Source) -> Value {
         let mut findings: Vec<&Finding> = self.findings.iter().collect();
         findings.sort_by_key(|finding| finding.first.seed);
         let findings = findings.into_iter().map(|finding| {
             json!({
                 "seed": finding.first.seed, "failures": finding.first.failures, "count": finding.count,
                 "panicked": finding.first.panicked,
-                "replay": format!("squall run {scenario} --seed {}", finding.first.seed),
+                "replay": source.replay_command(finding.first.seed),
             })
         });
         let probes: serde_json::Map<_, _> = Probe::ALL
@@ -262,7 +280,7 @@ impl HuntSummary {
             })
             .collect();
         json!({
-            "scenario": scenario, "seeds": self.seeds, "failed": self.failed(),
+            "scenario": source.name(), "seeds": self.seeds, "skipped": self.skipped, "failed": self.failed(),
             "simulated_seconds": self.simulated.0 as f64 / 1e9,
             "events": self.events, "operations": self.operations,
             "findings": findings.collect::<Vec<_>>(), "probes": probes, "marks": probes,

@@ -1,11 +1,13 @@
 //! What the testbed knows of the nodes: their state, roles and offsets, and whether they agree.
 
+pub mod binary;
 pub mod convergence;
 pub(crate) mod direct_inspector;
 pub(crate) mod final_state;
 pub mod node_client;
 pub mod node_state;
 pub mod offset_log;
+pub(crate) mod poller;
 pub(crate) mod recovery_watch;
 pub mod roles;
 pub mod sampler;

@@ -34,6 +34,7 @@ impl Scenario {
                             replica_of: None,
                             keys: 0,
                             config: BTreeMap::new(),
+                            binary: None,
                             is_generated: false,
                         };
                         self.nodes.push(Spanned::new(0..0, node));

@@ -9,7 +9,7 @@ use std::net::SocketAddr;
 
 use squall_sim::MachineId;
 
-use super::command_log::ProgramCommands;
+use crate::programs::command_log::ProgramCommands;
 
 /// The machines on which the user's programs run.
 #[derive(Default)]

@@ -4,16 +4,20 @@
 #![allow(clippy::disallowed_methods, reason = "the program is a real process in real time")]
 
 use std::cell::{Cell, RefCell};
-use std::os::unix::process::{CommandExt, ExitStatusExt};
+use std::collections::BTreeMap;
+use std::os::unix::process::CommandExt;
 use std::process::{Child, Command, Stdio};
 
 use rustix::process::{Pid, Signal, kill_process_group};
 use squall_clock::{Mono, Nanos};
 use squall_sim::{MachineId, Testbed};
 
-use super::command_log::ProgramCommands;
+use super::services::RealServices;
 use super::world::RealWorld;
-use crate::format::file::{PROGRAM, Scenario};
+use crate::format::file::Scenario;
+use crate::format::programs::{PROGRAM, ProgramSpec};
+use crate::programs::command_log::ProgramCommands;
+use crate::programs::environment;
 use crate::run::program::{Guest, ProgramEnd, ProgramRun};
 
 /// What works beside the scenario's clients.
@@ -25,32 +29,55 @@ pub enum GuestProgram {
     Serve,
 }
 
-/// Gives each program a machine, and adds that to its zone.
+/// A program on its machine. Without a command, the nodes are open to any program.
+pub(super) struct PlacedProgram {
+    machine: String,
+    spec: ProgramSpec,
+    serves: bool,
+}
+
+/// Gives each program of the command line a machine, and adds that to its zone. `--exec` replaces the command of the
+/// file's program that is called `program`.
 pub(super) fn place_guests(
     scenario: &mut Scenario,
     programs: Vec<GuestProgram>,
-) -> Result<Vec<(String, GuestProgram)>, String> {
+) -> Result<Vec<PlacedProgram>, String> {
     let known: Vec<String> = scenario.zones.iter().map(|zone| zone.get_ref().name.clone()).collect();
-    let place = |(number, program): (u32, GuestProgram)| {
-        let GuestProgram::Exec { zone: Some(wanted), .. } = &program else {
-            return Ok((PROGRAM.to_owned(), program));
+    let declared = scenario.program_machines().map(|(machine, spec)| PlacedProgram {
+        machine,
+        spec: spec.clone(),
+        serves: false,
+    });
+    let mut placed: Vec<PlacedProgram> = declared.collect();
+    for (number, program) in (1..).zip(programs) {
+        let (command, zone, serves) = match program {
+            GuestProgram::Exec { command, zone } => (command, zone, false),
+            GuestProgram::Serve => (String::new(), None, true),
         };
-        let Some(position) = known.iter().position(|zone| zone == wanted) else {
-            let known = if known.is_empty() { "no [[zone]]".to_owned() } else { known.join(", ") };
-            return Err(format!("there is no zone called `{wanted}`; the scenario has {known}"));
-        };
-        let machine = format!("{PROGRAM}{number}@{wanted}");
-        scenario.zones[position].get_mut().machines.push(machine.clone());
-        Ok((machine, program))
-    };
-    (1..).zip(programs).map(place).collect()
+        let machine = zone.as_ref().map_or(PROGRAM.to_owned(), |zone| format!("{PROGRAM}{number}@{zone}"));
+        if let Some(wanted) = &zone {
+            let Some(position) = known.iter().position(|zone| zone == wanted) else {
+                let known = if known.is_empty() { "no [[zone]]".to_owned() } else { known.join(", ") };
+                return Err(format!("there is no zone called `{wanted}`; the scenario has {known}"));
+            };
+            scenario.zones[position].get_mut().machines.push(machine.clone());
+        }
+        let mut same = placed.iter_mut().filter(|other| other.spec.name == machine).peekable();
+        if same.peek().is_some() {
+            same.for_each(|other| (other.spec.run, other.serves) = (command.clone(), serves));
+        } else {
+            placed.push(PlacedProgram { spec: ProgramSpec::new(&machine, &command, zone), machine, serves });
+        }
+    }
+    Ok(placed)
 }
 
 pub(super) struct RealGuest {
     machine: MachineId,
-    program: GuestProgram,
+    program: PlacedProgram,
     world: RealWorld,
-    environment: Vec<(String, String)>,
+    services: RealServices,
+    environment: BTreeMap<String, String>,
     patience: Nanos,
     child: RefCell<Option<Child>>,
     begun: Cell<Mono>,
@@ -62,15 +89,17 @@ impl RealGuest {
     pub(super) fn new(
         world: &RealWorld,
         scenario: &Scenario,
-        (machine, program): (String, GuestProgram),
-        sentinel: Option<String>,
+        program: PlacedProgram,
+        services: &RealServices,
     ) -> RealGuest {
-        let machine = world.machine_by_name(&machine).unwrap_or_else(|| world.add_machine(&machine));
+        let machine =
+            world.machine_by_name(&program.machine).unwrap_or_else(|| world.add_machine(&program.machine));
         let commands = world.guests().add(machine);
         RealGuest {
             machine,
+            environment: environment(world, scenario, &services.addresses, (&program.machine, &program.spec)),
             program,
-            environment: environment(world, scenario, sentinel),
+            services: services.clone(),
             patience: scenario.recovery.within.0,
             child: RefCell::default(),
             begun: Cell::new(world.now()),
@@ -82,7 +111,7 @@ impl RealGuest {
 
     /// Ends a run that serves; returns false if it has ended before, or runs a program.
     pub(super) fn finish_serving(&self) -> bool {
-        let is_open = matches!(self.program, GuestProgram::Serve) && self.end.borrow().is_none();
+        let is_open = self.program.serves && self.end.borrow().is_none();
         if is_open {
             self.set_end(ProgramEnd::Passed);
         }
@@ -97,16 +126,16 @@ impl RealGuest {
 impl Guest for RealGuest {
     fn start(&self) {
         self.begun.set(self.world.now());
-        let GuestProgram::Exec { command, zone } = &self.program else {
+        self.services.endpoint.iter().for_each(|(endpoint, roles)| endpoint.follow(&self.world, roles));
+        if self.program.serves {
             eprintln!(
                 "The nodes are ready. The faults begin with the first command; ^C ends them and prints the report.\n"
             );
             self.environment.iter().for_each(|(name, value)| eprintln!("export {name}={value}"));
             return;
-        };
+        }
         let mut shell = Command::new("sh");
-        shell.args(["-c", command]).envs(self.environment.iter().cloned()).stdin(Stdio::null());
-        shell.envs(zone.iter().map(|zone| ("SQUALL_ZONE", zone)));
+        shell.args(["-c", &self.program.spec.run]).envs(&self.environment).stdin(Stdio::null());
         // Standard output is for the report. With a group of its own, all its processes can be ended together.
         shell.stdout(std::io::stderr()).process_group(0);
         match shell.spawn() {
@@ -118,6 +147,10 @@ impl Guest for RealGuest {
         }
     }
 
+    fn is_background(&self) -> bool {
+        self.program.spec.background
+    }
+
     fn has_sent(&self) -> bool {
         !self.commands.borrow().is_empty()
     }
@@ -126,20 +159,14 @@ impl Guest for RealGuest {
         if let Some(child) = &mut *self.child.borrow_mut()
             && let Ok(Some(status)) = child.try_wait()
         {
-            self.set_end(match (status.code(), status.signal()) {
-                (Some(0), _) => ProgramEnd::Passed,
-                (Some(code), _) => ProgramEnd::Failed(format!("ended with status {code}")),
-                (None, signal) => ProgramEnd::Failed(format!("was ended by signal {}", signal.unwrap_or(0))),
-            });
+            self.set_end(ProgramEnd::of(status));
         }
         self.end.borrow().is_some()
     }
 
     fn stop(&self) {
         if !self.has_ended() {
-            self.set_end(ProgramEnd::Failed(
-                "still ran when everything else was over, and was stopped".to_owned(),
-            ));
+            self.set_end(if self.is_background() { ProgramEnd::Passed } else { ProgramEnd::stopped() });
         }
         if let Some(mut child) = self.child.borrow_mut().take() {
             // Also the processes that it left behind.
@@ -149,19 +176,21 @@ impl Guest for RealGuest {
     }
 
     fn patience(&self) -> Option<Nanos> {
-        matches!(self.program, GuestProgram::Exec { .. }).then_some(self.patience)
+        (!self.program.serves).then_some(self.patience)
     }
 
     fn result(&self) -> ProgramRun {
         let (at, end) = self.end.borrow().clone().unwrap_or((self.world.now(), ProgramEnd::Passed));
-        let (command, zone) = match self.program.clone() {
-            GuestProgram::Exec { command, zone } => (Some(command), zone),
-            GuestProgram::Serve => (None, None),
-        };
         ProgramRun {
             machine: self.world.machine_name(self.machine),
-            zone,
-            command,
+            zone: self.program.spec.zone.clone(),
+            command: (!self.program.serves).then(|| self.program.spec.run.clone()),
+            is_background: self.is_background(),
+            output: Vec::new(),
+            lines_omitted: 0,
+            first_sent: self.commands.borrow().first().map(|command| command.sent),
+            offline_since: None,
+            hint: None,
             end,
             ended: at,
             lasted: at.since(self.begun.get()),
@@ -174,44 +203,4 @@ impl Drop for RealGuest {
     fn drop(&mut self) {
         self.stop();
     }
-}
-
-/// The variables that client libraries and test suites read, and one for each node.
-fn environment(world: &RealWorld, scenario: &Scenario, sentinel: Option<String>) -> Vec<(String, String)> {
-    let address = |name: &str| {
-        let address = world.address_of(name);
-        (address.host, address.port)
-    };
-    let nodes: Vec<_> = scenario.nodes.iter().map(toml::Spanned::get_ref).collect();
-    let (host, port) = address(&scenario.first_primary().name);
-    let all: Vec<String> = nodes
-        .iter()
-        .map(|node| {
-            let (host, port) = address(&node.name);
-            format!("{host}:{port}")
-        })
-        .collect();
-    let mut variables = vec![
-        ("REDIS_URL".to_owned(), format!("redis://{host}:{port}")),
-        ("REDIS_HOST".to_owned(), host),
-        ("REDIS_PORT".to_owned(), port.to_string()),
-        ("REDIS_NODES".to_owned(), all.join(",")),
-        ("SQUALL_FAULTS_SECONDS".to_owned(), scenario.fault_phase.duration.0.as_secs().to_string()),
-    ];
-    if scenario.cluster.is_some() {
-        variables.push(("REDIS_CLUSTER_NODES".to_owned(), all.join(",")));
-    }
-    if let Some(sentinel) = sentinel {
-        variables.push(("REDIS_SENTINELS".to_owned(), sentinel));
-        variables.push(("REDIS_SENTINEL_MASTER".to_owned(), super::sentinel::MASTER_NAME.to_owned()));
-    }
-    variables.extend(nodes.iter().zip(all).map(|(node, address)| {
-        let name: String = node
-            .name
-            .chars()
-            .map(|c| if c.is_ascii_alphanumeric() { c.to_ascii_uppercase() } else { '_' })
-            .collect();
-        (format!("SQUALL_NODE_{name}"), address)
-    }));
-    variables
 }

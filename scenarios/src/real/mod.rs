@@ -3,21 +3,19 @@
 //! results can be compared with reality.
 //!
 //! Start with [`world`] (the machines), then [`network`] and [`proxy`] (the paths between them), [`process`] and
-//! [`server`] (the servers), [`poller`] (the roles of cluster nodes), [`unsupported`] (what needs the simulator) and
+//! [`server`] (the servers), [`unsupported`] (what needs the simulator) and
 //! [`compare`] (the table of results).
 
 pub mod addresses;
 mod callers;
-pub mod command_log;
 pub mod compare;
 mod guest;
 pub mod host;
 mod network;
-mod poller;
 pub mod process;
 mod proxy;
-mod sentinel;
 pub mod server;
+mod services;
 pub mod unsupported;
 pub mod world;
 
@@ -34,6 +32,7 @@ use squall_sim::{Process, Program, Run, Testbed, TestbedHost, TraceSummary};
 use crate::format::file::{NodeSpec, Scenario};
 use crate::format::sentinel_group::SentinelGroup;
 use crate::nodes::node_client::{NodeClient, TIMEOUT};
+use crate::nodes::poller::poll_state;
 use crate::nodes::sampler::{Samples, sample_periodically};
 use crate::report::html_report::page_data;
 use crate::report::{Detail, Report};
@@ -44,14 +43,13 @@ use crate::run::run_record::RunRecord;
 use crate::run::runner::Runner;
 use crate::run::worker_pool::StopSignal;
 use addresses::Addresses;
-use guest::{RealGuest, place_guests};
+use guest::{PlacedProgram, RealGuest, place_guests};
 use host::RealMachine;
-use poller::poll_state;
 use process::{KillOnDrop, Processes};
-use sentinel::Sentinel;
+use services::RealServices;
 use world::{RealWorld, RealWorldOptions};
 
-pub use crate::report::ServerProgram;
+pub use crate::nodes::binary::ServerProgram;
 pub use guest::GuestProgram;
 pub use unsupported::UnsupportedFault;
 
@@ -84,6 +82,9 @@ pub enum RealError {
 
 /// The interval at which the end of the run is checked.
 const POLL_INTERVAL: Nanos = Nanos::from_millis(10);
+
+/// The maximum age of a node's known state, apart from the time of a reply.
+const STATE_INTERVAL: Nanos = Nanos::from_millis(20);
 
 /// Runs `scenario`, whose name for the report is `name`, and checks the results.
 pub fn play_real(name: &str, scenario: &Scenario, options: RealOptions<'_>) -> Result<Report, RealError> {
@@ -129,7 +130,7 @@ pub fn play_real(name: &str, scenario: &Scenario, options: RealOptions<'_>) -> R
 async fn run(
     world: &RealWorld,
     scenario: &Scenario,
-    guests: Vec<(String, GuestProgram)>,
+    guests: Vec<PlacedProgram>,
     stop: &StopSignal,
 ) -> Result<Run<RunRecord>, RealError> {
     let (samples, reached) = (Samples::new(&scenario.observe), ReachedProbes::default());
@@ -137,9 +138,13 @@ async fn run(
     let program = move |spec: &NodeSpec| server(&shared.0, spec, &shared.1);
     let mut runner = Runner::prepare(world.clone(), scenario, &samples, &reached, program);
     runner.start_sentinels(|group, _| sentinel(scenario, group));
-    let sentinels =
-        if guests.is_empty() { None } else { sentinels_for_guests(world, scenario, &runner).await? };
-    let invite = |guest| Rc::new(RealGuest::new(world, scenario, guest, sentinels.clone()));
+    let services = match guests.is_empty() {
+        true => Ok(RealServices::default()),
+        false => RealServices::open(world, scenario, &runner.orders, &samples.roles),
+    };
+    let services =
+        services.map_err(|error| RealError::Environment(format!("an address for programs: {error}")))?;
+    let invite = |guest| Rc::new(RealGuest::new(world, scenario, guest, &services));
     let guests: Vec<Rc<RealGuest>> = guests.into_iter().map(invite).collect();
     runner.guests = guests.iter().map(|guest| Rc::clone(guest) as Rc<dyn Guest>).collect();
     let running = tokio::task::spawn_local(runner.run());
@@ -175,31 +180,6 @@ fn server_names(scenario: &Scenario) -> Vec<String> {
     nodes.chain(sentinels).collect()
 }
 
-/// Where the user's programs can ask for the primary, unless there is a cluster.
-async fn sentinels_for_guests(
-    world: &RealWorld,
-    scenario: &Scenario,
-    runner: &Runner<RealWorld>,
-) -> Result<Option<String>, RealError> {
-    let sentinels = scenario.sentinels.iter().flat_map(|group| group.get_ref().machine_names());
-    let sentinels: Vec<String> = sentinels.map(|name| world.address_of(&name).to_string()).collect();
-    let sentinel = match scenario.cluster {
-        Some(_) => None,
-        None if !sentinels.is_empty() => Some(sentinels.join(",")),
-        None => {
-            let sentinel = Sentinel {
-                world: world.clone(),
-                nodes: Rc::new(scenario.nodes.iter().map(|node| node.get_ref().name.clone()).collect()),
-                first_primary: scenario.first_primary().name.clone(),
-                orders: Rc::clone(&runner.orders),
-            };
-            let address = sentinel.open().await;
-            Some(address.map_err(|error| RealError::Environment(format!("the Sentinel: {error}")))?)
-        }
-    };
-    Ok(sentinel)
-}
-
 /// The program of a node's machine: a server process, and a sampler of its state.
 fn server(scenario: &Scenario, spec: &NodeSpec, samples: &Samples) -> Program<RealMachine> {
     let (scenario, spec, samples) = (Rc::new(scenario.clone()), Rc::new(spec.clone()), samples.clone());
@@ -220,7 +200,7 @@ fn server(scenario: &Scenario, spec: &NodeSpec, samples: &Samples) -> Program<Re
                 return;
             }
             let here = Address { host: address.ip.to_string(), port: address.server_port };
-            let _registration = poll_state(&host, here.clone(), &samples.roles);
+            let _registration = poll_state(&host, here.clone(), &samples.roles, STATE_INTERVAL);
             let inspector = NodeClient::local(&host, here, samples.roles.is_clustered(), TIMEOUT);
             host.spawn(sample_periodically(host.clone(), inspector, samples));
             world.run_server(id).await;

@@ -93,7 +93,7 @@ pub(super) fn check_loopback(ip: Ipv4Addr) -> io::Result<()> {
     })
 }
 
-fn listen(address: SocketAddr) -> io::Result<TcpListener> {
+pub(super) fn listen(address: SocketAddr) -> io::Result<TcpListener> {
     let socket = Socket::new(Domain::IPV4, Type::STREAM, Some(Protocol::TCP))?;
     socket.set_reuse_address(true)?;
     configure_socket(SockRef::from(&socket))?;
@@ -123,17 +123,15 @@ async fn accept_loop(world: RealWorld, machine: MachineId, listener: TcpListener
     }
 }
 
-async fn connect_through(
+pub(super) async fn connect_through(
     world: RealWorld,
     from: MachineId,
     to: MachineId,
     near: TcpStream,
     behind: SocketAddr,
-) {
-    match connect(&world, from, to, behind).await {
-        Ok(far) => relay(&world, (from, near), (to, far)),
-        Err(_) => close_by_reset(&near),
-    }
+) -> Option<ConnectionId> {
+    let far = connect(&world, from, to, behind).await.inspect_err(|_| close_by_reset(&near)).ok()?;
+    Some(relay(&world, (from, near), (to, far)))
 }
 
 /// Connects to the server behind the proxy, with the latency and faults of the path in both directions.
@@ -163,7 +161,11 @@ async fn connect(
     Err(io::ErrorKind::TimedOut.into())
 }
 
-fn relay(world: &RealWorld, (from, near): (MachineId, TcpStream), (to, far): (MachineId, TcpStream)) {
+fn relay(
+    world: &RealWorld,
+    (from, near): (MachineId, TcpStream),
+    (to, far): (MachineId, TcpStream),
+) -> ConnectionId {
     for stream in [&near, &far] {
         let _ = stream.set_nodelay(true);
     }
@@ -187,6 +189,7 @@ fn relay(world: &RealWorld, (from, near): (MachineId, TcpStream), (to, far): (Ma
         connection.tasks.borrow_mut().extend([reader.abort_handle(), writer.abort_handle()]);
     }
     world.add_connection(id, connection);
+    id
 }
 
 /// Runs until this direction ends. The connection ends with its second direction, or with the first error.

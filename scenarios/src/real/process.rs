@@ -8,10 +8,11 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::io;
 use std::os::unix::process::CommandExt;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::rc::Rc;
 
+use crate::nodes::binary::find_on_path;
 use rustix::process::{Pid, Signal, kill_process};
 use squall_sim::MachineId;
 
@@ -110,13 +111,6 @@ pub(super) fn log_tail(directory: &Path) -> String {
     let text = String::from_utf8_lossy(&text);
     let lines: Vec<&str> = text.lines().filter(|line| !line.trim().is_empty()).collect();
     lines[lines.len().saturating_sub(LOG_LINES_SHOWN)..].join("\n    ")
-}
-
-/// The file with this name in one of the directories of PATH.
-#[allow(clippy::disallowed_methods, reason = "a program is looked for where the shell would look")]
-pub(super) fn find_on_path(name: &str) -> Option<PathBuf> {
-    let path = std::env::var_os("PATH")?;
-    std::env::split_paths(&path).map(|directory| directory.join(name)).find(|file| file.is_file())
 }
 
 /// SIGKILL also ends a paused process.

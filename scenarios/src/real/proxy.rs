@@ -19,8 +19,8 @@ use squall_sim::{ConnectionId, MachineId, Message, Testbed};
 use tokio::net::TcpStream;
 use tokio::sync::Notify;
 
-use super::command_log::ConnectionLog;
 use super::world::RealWorld;
+use crate::programs::command_log::ConnectionLog;
 
 /// The delay of the first retransmission; each further delay is twice the one before.
 const RETRANSMIT_FIRST: Nanos = Nanos::from_millis(200);

@@ -24,8 +24,16 @@ pub(super) fn unsupported_faults(scenario: &Scenario, seed: u64) -> Vec<Unsuppor
         reason: "sites are not led through the proxies",
         instead: "`squall run`",
     }));
+    found.extend(scenario.real_servers().first().map(|_| UnsupportedFault {
+        asked: "binary and binaries".to_owned(),
+        reason: "all servers are the one of --server",
+        instead: "`squall run`, which can mix them",
+    }));
     for FaultStep { at, fault, .. } in scenario.fault_plan(seed).steps {
-        if let Some((reason, instead)) = unsupported_fault(&fault) {
+        let hits_program = scenario.program_machines().any(|(name, _)| Some(&*name) == fault.machine());
+        let of_program =
+            hits_program.then_some(("only the connections of a program are under control", "`squall run`"));
+        if let Some((reason, instead)) = of_program.or_else(|| unsupported_fault(&fault)) {
             found.push(UnsupportedFault { asked: format!("at {at}: {fault}"), reason, instead });
         }
     }

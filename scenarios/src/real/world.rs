@@ -25,13 +25,13 @@ use tokio::task::AbortHandle;
 
 use super::addresses::Addresses;
 use super::callers::GuestMachines;
-use super::command_log::ConnectionLog;
 use super::host::RealMachine;
 use super::network::{self, Connection};
 use super::process::{Processes, log_tail};
 use super::server::ServerAddress;
-use crate::format::file::PROGRAM;
-use crate::report::ServerProgram;
+use crate::format::programs::PROGRAM;
+use crate::nodes::binary::ServerProgram;
+use crate::programs::command_log::ConnectionLog;
 
 /// A handle to the testbed; a clone is a handle to the same one.
 #[derive(Clone)]

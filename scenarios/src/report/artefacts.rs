@@ -7,6 +7,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use serde_json::json;
+use squall_guest::HaltKind;
 use squall_sim::junit::Case;
 
 use crate::catalog::LoadedScenario;
@@ -14,7 +15,7 @@ use crate::format::file::Scenario;
 use crate::report::Report;
 use crate::report::html_report::to_page;
 use crate::report::recording::VERSION;
-use crate::run::runner::{RunOptions, play};
+use crate::run::play::{RunOptions, play};
 
 /// The result of one seed.
 #[derive(Clone, Debug)]
@@ -25,7 +26,8 @@ pub struct FinishedRun {
     /// One line per failure; empty if the run passed.
     pub failures: Vec<String>,
     pub panicked: bool,
-    /// The command that repeats the run, if it is not `squall run`.
+    pub halt: Option<HaltKind>,
+    /// The command that repeats the run, if `squall run` and the seed are not enough.
     pub replay: Option<String>,
 }
 
@@ -118,7 +120,7 @@ pub fn junit(runs: &[FinishedRun]) -> String {
         seed: run.seed,
         seconds: run.seconds,
         failures: run.failures.clone(),
-        panicked: run.panicked,
+        panicked: run.panicked || run.halt.is_some(),
         replay: run.replay_command(),
     };
     squall_sim::junit::render(&runs.iter().map(case).collect::<Vec<_>>())

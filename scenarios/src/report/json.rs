@@ -2,11 +2,13 @@
 
 use serde_json::{Value, json};
 use squall_driver::Probe;
+use squall_guest::HaltKind;
 
 use super::{Failure, Report, WallTime};
 use crate::measures::amount::Amount;
 use crate::report::recording::VERSION;
 use crate::run::program::ProgramRun;
+use crate::run::replay::Replayed;
 
 impl Report {
     pub fn to_json(&self, wall: Option<WallTime>) -> Value {
@@ -68,6 +70,7 @@ impl Report {
             report["seconds"] = json!(seconds);
             return report;
         }
+        self.add_guests(&mut report);
         report["events"] = json!(self.events);
         report["simulated_seconds"] = json!(seconds);
         report["trace"] = json!({ "lines": self.trace_lines, "hash": format!("{:016x}", self.trace_hash) });
@@ -76,5 +79,30 @@ impl Report {
             report["simulated_seconds_per_wall_second"] = json!(wall.speed(self));
         }
         report
+    }
+
+    fn add_guests(&self, report: &mut Value) {
+        if let Some(servers) = &self.guest_servers {
+            report["servers"] = json!(servers);
+            report["not_judged"] = json!(self.unjudged_probes);
+        }
+        if let Some(halt) = &self.halt {
+            report["inconclusive"] = json!(match halt.kind {
+                HaltKind::CannotRun => "cannot-run",
+                HaltKind::Stuck => "stuck",
+                HaltKind::NotModelled => "not-modelled",
+                HaltKind::RealNetwork => "real-network",
+            });
+        }
+        match &self.replayed {
+            Some(Replayed::Same) => report["replayed"] = json!({ "same": true }),
+            Some(Replayed::Differs(what)) => {
+                report["replayed"] = json!({ "same": false, "first_difference": what })
+            }
+            None => {}
+        }
+        if let Some(inputs) = &self.inputs {
+            report["inputs"] = json!(inputs);
+        }
     }
 }

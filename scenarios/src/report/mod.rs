@@ -3,6 +3,7 @@
 
 pub mod artefacts;
 pub(crate) mod html_report;
+pub(crate) mod inputs;
 mod json;
 pub mod recording;
 pub mod seed_figures;
@@ -11,18 +12,22 @@ mod summary;
 pub(crate) mod text_table;
 pub mod variant_table;
 
-use std::path::PathBuf;
+use std::collections::BTreeMap;
 
 use serde_json::Value;
 use squall_clock::{Mono, Nanos};
 use squall_driver::Probes;
+use squall_guest::Halt;
 use squall_sim::checkers::{Divergence, ImpossibleOffset};
 use squall_sim::{Fault, OpId, Run, Span};
 
 use crate::format::file::{Bound, Compatible, Expectation, Scenario};
+use crate::format::programs::shell_word;
 use crate::measures::amount::{Amount, Seconds};
-use crate::measures::{MEASURES, Measures, measure_by_name};
+use crate::measures::{LAG_MEASURES, MEASURES, Measures, measure_by_name};
+use crate::nodes::binary::ServerProgram;
 use crate::run::program::ProgramRun;
+use crate::run::replay::Replayed;
 use crate::run::run_record::{FaultKind, RunRecord};
 use summary::LagTable;
 
@@ -64,6 +69,16 @@ pub struct Report {
     pub(crate) page_data: Option<Value>,
     /// The user's programs.
     pub programs: Vec<ProgramRun>,
+    /// Why a guest has ended the run. It is then inconclusive, and this is its only failure.
+    pub halt: Option<Halt>,
+    /// The result of playing a run with guests again.
+    pub replayed: Option<Replayed>,
+    /// Hashes of what the guests have read; only with the data of the HTML report.
+    pub(crate) inputs: Option<BTreeMap<String, String>>,
+    /// The real servers in the simulator, in words.
+    guest_servers: Option<String>,
+    /// The options that a replay needs, each after a space.
+    options: String,
     /// What happened, in a paragraph; only with [`Detail::Full`].
     pub story: String,
     /// Whose behaviour Squall's servers had; `None` if other servers ran.
@@ -75,15 +90,6 @@ pub struct Report {
     unfinished_orders: Vec<String>,
     /// The interval of the samples.
     sampled_every: Span,
-}
-
-/// A server program: Squall's or another one.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct ServerProgram {
-    pub path: PathBuf,
-    /// The name and version that the program reports.
-    pub name: String,
-    pub is_squall: bool,
 }
 
 /// A violated invariant or expectation, and the operations that prove it.
@@ -114,12 +120,23 @@ impl Report {
             detail != Detail::Verdict || scenario.expects(measure)
         });
         let missed_faults = missed_faults(scenario, seed, record);
-        let reasons = record.abort_reason.iter().chain(&missed_faults);
+        let reasons = record.guests.crashes.iter().chain(&record.abort_reason).chain(&missed_faults);
         let mut failures: Vec<Failure> = reasons.cloned().map(Failure::without_proof).collect();
         failures.extend(record.programs.iter().filter_map(ProgramRun::failure).map(Failure::without_proof));
         failures.extend(invariant_violations(&measures));
-        failures.extend(unreached_probes(scenario, record.probes));
-        failures.extend(unmet_expectations(scenario, &measures));
+        let has_probes = record.guests.servers.is_empty();
+        if has_probes {
+            failures.extend(unreached_probes(scenario, record.probes));
+        }
+        failures.extend(unmet_expectations(
+            scenario,
+            &measures,
+            if has_probes { &[] } else { &LAG_MEASURES[..] },
+        ));
+        let halt = record.guests.halt.clone();
+        if let Some(halt) = &halt {
+            failures = vec![Failure::without_proof(halt.text.clone())];
+        }
         for failure in &mut failures {
             failure.faults = record.faults_around(&failure.proof);
         }
@@ -127,7 +144,7 @@ impl Report {
         Report {
             name: name.to_owned(),
             title: scenario.title.clone(),
-            story: if detail == Detail::Full {
+            story: if detail == Detail::Full && halt.is_none() {
                 story::tell(scenario, record, &measures)
             } else {
                 String::new()
@@ -145,9 +162,14 @@ impl Report {
             lag,
             missed_fault: missed_faults.into_iter().next(),
             server: None,
-            unjudged_probes: Vec::new(),
+            unjudged_probes: if has_probes { Vec::new() } else { scenario.covers.clone() },
+            halt,
+            replayed: None,
+            inputs: None,
+            guest_servers: guest_servers(scenario, record),
+            options: scenario.options.clone(),
             page_data: None,
-            programs: record.programs.clone(),
+            programs: record.programs.iter().map(|program| with_hint(program, record)).collect(),
             unfinished_orders: record.unfinished_orders.clone(),
             sampled_every: scenario.observe.every,
         }
@@ -159,6 +181,9 @@ impl Report {
 
     /// Whether the run passed, and the harm that it did, also where the scenario allows it.
     pub fn verdict(&self) -> String {
+        if let Some(halt) = &self.halt {
+            return format!("INCONCLUSIVE: {}", halt.text);
+        }
         let verdict = match &self.missed_fault {
             Some(reason) => format!("FAILED: {reason}"),
             None => if self.passed() { "passed" } else { "FAILED" }.to_owned(),
@@ -174,10 +199,33 @@ impl Report {
         self.passed() && self.measures.harms().is_empty()
     }
 
+    /// Which servers ran in the simulator.
+    pub(crate) fn servers(&self) -> Option<&str> {
+        self.guest_servers.as_deref().or(self.compatible.map(Compatible::description))
+    }
+
+    /// What the guests have printed, each line with its time and machine.
+    pub fn output(&self) -> Vec<String> {
+        let lines = self
+            .programs
+            .iter()
+            .flat_map(|program| program.output.iter().map(|line| (line, &program.machine)));
+        let mut lines: Vec<_> = lines.collect();
+        lines.sort_by_key(|((at, _), _)| *at);
+        let seconds = |at: Mono| (at.0 as f64 - self.measures.begin.0 as f64) / 1e9;
+        let cut = self.programs.iter().filter(|program| program.lines_omitted > 0);
+        let notes = cut.map(|cut| {
+            format!("({} earlier lines of {} are only in the trace)", cut.lines_omitted, cut.machine)
+        });
+        let lines =
+            lines.iter().map(|((at, text), machine)| format!("{:8.3} s {machine} | {text}", seconds(*at)));
+        notes.chain(lines).collect()
+    }
+
     /// The command that repeats the run.
     pub fn replay_command(&self) -> String {
         match &self.server {
-            None => format!("squall run {} --seed {}", self.name, self.seed),
+            None => format!("squall run {}{} --seed {}", shell_word(&self.name), self.options, self.seed),
             Some(server) => {
                 let exec: String = self.programs.iter().filter_map(ProgramRun::option).collect();
                 format!(
@@ -210,6 +258,33 @@ impl WallTime {
     /// Simulated seconds per real second.
     pub fn speed(&self, report: &Report) -> f64 {
         report.simulated.0 as f64 / self.elapsed.0.max(1) as f64
+    }
+}
+
+fn with_hint(program: &ProgramRun, record: &RunRecord) -> ProgramRun {
+    let is_untested =
+        program.offline_since.zip(record.first_fault()).is_some_and(|(since, fault)| since < fault);
+    let doubt = "it had no connection of its own during or after the faults, so they may not have tested it";
+    ProgramRun { hint: program.hint.or(is_untested.then_some(doubt)), ..program.clone() }
+}
+
+fn guest_servers(scenario: &Scenario, record: &RunRecord) -> Option<String> {
+    let servers = &record.guests.servers;
+    let sentinels: u32 = scenario.sentinels.iter().map(|group| group.get_ref().count).sum();
+    let others =
+        scenario.nodes.len() + sentinels as usize - servers.iter().map(|(_, on)| on.len()).sum::<usize>();
+    match &servers[..] {
+        [] => None,
+        [(name, _)] if others == 0 => Some(name.clone()),
+        _ => {
+            let parts = servers.iter().map(|(name, machines)| format!("{name} on {}", machines.join(", ")));
+            Some(
+                parts
+                    .chain((others > 0).then(|| "Squall on the others".to_owned()))
+                    .collect::<Vec<_>>()
+                    .join("; "),
+            )
+        }
     }
 }
 
@@ -271,10 +346,13 @@ fn unreached_probes(scenario: &Scenario, probes: Probes) -> Vec<Failure> {
         .collect()
 }
 
-fn unmet_expectations(scenario: &Scenario, measures: &Measures) -> Vec<Failure> {
+fn unmet_expectations(scenario: &Scenario, measures: &Measures, unjudged: &[&str]) -> Vec<Failure> {
     let mut unmet = Vec::new();
     for Expectation { measure, at_least, at_most } in scenario.expectations.iter().map(toml::Spanned::get_ref)
     {
+        if unjudged.contains(&measure.as_str()) {
+            continue;
+        }
         let known = measure_by_name(measure).expect("the scenario has been checked");
         let bound = |bound: &Bound| bound.number_in(known.unit).expect("the scenario has been checked");
         let amount = measures.get(measure);

@@ -7,6 +7,7 @@ use std::path::Path;
 use serde_json::Value;
 use squall_sim::page::embedded_data;
 
+use crate::report::inputs::changes;
 use crate::run::seeds::Seeds;
 
 /// The version of this program. A release adds its commit.
@@ -24,6 +25,8 @@ pub struct Recording {
     trace_hash: Option<String>,
     /// The server program, if the run had real processes.
     server: Option<String>,
+    /// Hashes of what its guests have read.
+    inputs: Value,
 }
 
 impl Recording {
@@ -62,6 +65,7 @@ impl Recording {
             version: text(&data["version"]),
             trace_hash: text(trace_hash),
             server: text(&data["server"]),
+            inputs: data["inputs"].clone(),
         }
     }
 
@@ -73,9 +77,11 @@ impl Recording {
             None if *self.trace_hash.as_ref()? == format!("{trace_hash:016x}") => {
                 format!("by squall {version}; this is the same run, byte for byte")
             }
-            None => format!(
-                "by squall {version}; this run of squall {VERSION} DIFFERS: the program or the scenario has changed"
-            ),
+            None => {
+                let cause = changes(&self.inputs).map(|changes| format!("these have changed: {changes}"));
+                let cause = cause.as_deref().unwrap_or("the program or the scenario has changed");
+                format!("by squall {version}; this run of squall {VERSION} DIFFERS: {cause}")
+            }
         })
     }
 }

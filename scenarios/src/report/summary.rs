@@ -8,6 +8,7 @@ use super::Report;
 use crate::format::file::{Compatible, Observe};
 use crate::measures::Measures;
 use crate::measures::amount::{Amount, Seconds};
+use crate::run::replay::Replayed;
 
 /// Rows that consist of counts: the label, and each measure with its words.
 const COUNTED: &[(&str, &[(&str, &str)])] = &[
@@ -50,6 +51,9 @@ impl fmt::Display for Report {
             None => writeln!(f, "{} (seed {}): {verdict}", self.name, self.seed)?,
             Some(server) => writeln!(f, "{} with {}: {verdict}", self.name, server.name)?,
         }
+        if self.halt.is_some() {
+            return writeln!(f, "\n  replay     {}", self.replay_command());
+        }
         if !self.title.is_empty() {
             writeln!(f, "{}", self.title)?;
         }
@@ -69,7 +73,12 @@ impl fmt::Display for Report {
         if !self.passed() && !self.story.is_empty() {
             writeln!(f, "  story      {}", self.story.replace(". ", ".\n             "))?;
         }
-        writeln!(f, "\n  replay     {}", self.replay_command())
+        writeln!(f, "\n  replay     {}", self.replay_command())?;
+        match &self.replayed {
+            Some(Replayed::Same) => writeln!(f, "  replayed   the same"),
+            Some(Replayed::Differs(difference)) => writeln!(f, "  replayed   NOT REPLAYABLE: {difference}"),
+            None => Ok(()),
+        }
     }
 }
 
@@ -160,13 +169,16 @@ impl Report {
     fn rows(&self) -> Vec<(&'static str, String)> {
         let get = |name| self.measures.get(name);
         let mut rows = Vec::new();
-        rows.extend(self.compatible.map(|compatible| {
-            let hint =
-                if compatible == Compatible::Squall { "; compatible = \"redis\" gives Redis's" } else { "" };
-            ("servers", format!("{}{hint}", compatible.description()))
-        }));
-        rows.extend(self.programs.iter().map(|program| ("program", program.to_string())));
-        rows.extend(self.workload_rows());
+        let is_own = self.compatible == Some(Compatible::Squall) && self.guest_servers.is_none();
+        let hint = if is_own { "; compatible = \"redis\" gives Redis's" } else { "" };
+        rows.extend(self.servers().map(|servers| ("servers", format!("{servers}{hint}"))));
+        for program in &self.programs {
+            rows.push(("program", program.to_string()));
+            rows.extend(program.hint.map(|hint| ("note", hint.to_owned())));
+        }
+        if self.operations > 0 || self.programs.is_empty() {
+            rows.extend(self.workload_rows());
+        }
         rows.extend(self.latency_row());
         if let Some(outage) = self.measures.outage.as_ref().filter(|outage| outage.length().as_secs() > 0) {
             let from = Seconds(outage.from.since(self.measures.begin));

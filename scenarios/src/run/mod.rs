@@ -2,8 +2,10 @@
 
 pub mod bootstrap;
 pub mod operator;
+pub mod play;
 pub(crate) mod processes;
 pub mod program;
+pub mod replay;
 pub(crate) mod reshard;
 pub mod run_record;
 pub mod runner;

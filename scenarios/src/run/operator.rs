@@ -154,7 +154,8 @@ impl<H: TestbedHost> Operator<H> {
         for machine in machines {
             let Some(machine) = machine else { return false };
             self.starter.restart(&machine, &BTreeMap::new());
-            if !send_until_accepted(&self.host, &machine, &[&["READY"]], self.deadline).await {
+            let probe = self.starter.readiness_probe(&machine);
+            if !send_until_accepted(&self.host, &machine, &[&[probe]], self.deadline).await {
                 return false;
             }
         }

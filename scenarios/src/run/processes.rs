@@ -59,6 +59,8 @@ type NodeProgram<W> = dyn Fn(&NodeSpec) -> Program<<W as Testbed>::Host>;
 pub(crate) struct NodeStarter<W: Testbed> {
     world: W,
     nodes: Vec<NodeSpec>,
+    /// The machines with a real server in the simulator.
+    real: Vec<String>,
     program: Rc<NodeProgram<W>>,
 }
 
@@ -73,7 +75,13 @@ impl<W: Testbed> NodeStarter<W> {
         program: impl Fn(&NodeSpec) -> Program<W::Host> + 'static,
     ) -> NodeStarter<W> {
         let nodes = scenario.nodes.iter().map(|node| node.get_ref().clone()).collect();
-        NodeStarter { world: world.clone(), nodes, program: Rc::new(program) }
+        let real = scenario.real_servers().into_iter().map(|(machine, _)| machine).collect();
+        NodeStarter { world: world.clone(), nodes, real, program: Rc::new(program) }
+    }
+
+    /// The command that a node accepts once it is ready. Only Squall has READY.
+    pub(crate) fn readiness_probe(&self, name: &str) -> &'static str {
+        if self.real.iter().any(|machine| machine == name) { "PING" } else { "READY" }
     }
 
     /// Adds and starts a machine for each node. A replica may start before its primary, and retries then.
@@ -98,7 +106,7 @@ impl<W: Testbed> NodeStarter<W> {
 impl<W: Testbed> Clone for NodeStarter<W> {
     fn clone(&self) -> NodeStarter<W> {
         let (world, nodes, program) = (self.world.clone(), self.nodes.clone(), Rc::clone(&self.program));
-        NodeStarter { world, nodes, program }
+        NodeStarter { world, nodes, real: self.real.clone(), program }
     }
 }
 
@@ -181,7 +189,7 @@ pub(crate) fn server_program(
 }
 
 /// Restarts the machine's process after the delay, unless it has been started by then.
-fn restart_after_exit(host: &SimHost) {
+pub(crate) fn restart_after_exit(host: &SimHost) {
     let (world, machine) = (host.world(), host.machine());
     let start = world.start_count(machine);
     world.schedule(world.now() + SUPERVISOR_RESTART_DELAY, move |world| {

@@ -2,19 +2,28 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::os::unix::process::ExitStatusExt;
+use std::process::ExitStatus;
 
 use serde_json::{Value, json};
 use squall_clock::{Mono, Nanos};
 
+use crate::format::programs::{PROGRAM, exec_option};
 use crate::measures::amount::{Amount, Seconds};
 use crate::measures::statistics::quantile;
 
 /// Client libraries try these when they connect, and do without them. Their refusal is no error of the program.
 const OPTIONAL_COMMANDS: [&str; 3] = ["CLIENT MAINT_NOTIFICATIONS", "CLIENT SETINFO", "CLIENT CAPA"];
 
+/// Begins a line of a program's output in the trace.
+pub(crate) const OUTPUT_MARK: &str = "out ";
+const LAST_LINE_SHOWN_MAX: usize = 200;
+
 /// A program that the runner starts before the faults, and awaits after them.
 pub(crate) trait Guest {
     fn start(&self);
+    /// Whether it is a service, which the run does not wait for.
+    fn is_background(&self) -> bool;
     /// Whether it has sent its first command.
     fn has_sent(&self) -> bool;
     fn has_ended(&self) -> bool;
@@ -33,10 +42,21 @@ pub struct ProgramRun {
     pub zone: Option<String>,
     /// As the user gave it; `None` if the user served the nodes to programs of their own.
     pub command: Option<String>,
+    pub is_background: bool,
     pub end: ProgramEnd,
     pub lasted: Nanos,
     pub ended: Mono,
     pub commands: Vec<ProgramCommand>,
+    /// In the simulator: the last lines that it has printed.
+    pub output: Vec<(Mono, String)>,
+    /// How many lines came before those.
+    pub lines_omitted: usize,
+    /// When it first sent something to another machine.
+    pub first_sent: Option<Mono>,
+    /// In the simulator: since when it had no connection to another machine, and tried none.
+    pub offline_since: Option<Mono>,
+    /// A likely reason for a failure, or a doubt about a pass.
+    pub hint: Option<&'static str>,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -56,52 +76,82 @@ pub struct ProgramCommand {
     pub sent: Mono,
     /// When the program got the reply.
     pub answered: Option<Mono>,
+    /// In the simulator: when its connection ended without a reply.
+    pub abandoned: Option<Mono>,
     /// The reply, if it was an error.
     pub error: Option<String>,
+}
+
+impl ProgramEnd {
+    pub(crate) fn of(status: ExitStatus) -> ProgramEnd {
+        match (status.code(), status.signal()) {
+            (Some(0), _) => ProgramEnd::Passed,
+            (Some(code), _) => ProgramEnd::Failed(format!("ended with status {code}")),
+            (None, signal) => ProgramEnd::Failed(format!("was ended by signal {}", signal.unwrap_or(0))),
+        }
+    }
+
+    pub(crate) fn stopped() -> ProgramEnd {
+        ProgramEnd::Failed("still ran when everything else was over, and was stopped".to_owned())
+    }
 }
 
 impl ProgramRun {
     /// The text of the failure, if the program failed.
     pub(crate) fn failure(&self) -> Option<String> {
         let ProgramEnd::Failed(reason) = &self.end else { return None };
-        Some(format!(
-            "the program `{}` {}{reason}",
-            self.command.as_deref().unwrap_or_default(),
-            self.place()
-        ))
+        // Stack frames are indented. Node.js and npm add lines of their own.
+        let is_noise =
+            |line: &str| ["Node.js v", "npm ", "}", " ", "\t"].iter().any(|start| line.starts_with(start));
+        let last = self.output.iter().map(|(_, line)| line).rfind(|line| !line.is_empty() && !is_noise(line));
+        let last =
+            last.map(|line| format!(": {}", line.chars().take(LAST_LINE_SHOWN_MAX).collect::<String>()));
+        let command = self.command.as_deref().unwrap_or_default();
+        Some(format!("the program `{command}` {}{reason}{}", self.place(), last.unwrap_or_default()))
     }
 
     /// Why the run says nothing about the program, if it does not. The first fault or order lasts from `begin` to `end`.
     pub(crate) fn missed_fault(&self, begin: Mono, end: Mono) -> Option<String> {
-        let (command, place) = (self.command.as_deref()?, self.place());
-        let how = match self.commands.first() {
-            Some(first) if first.sent <= end && self.ended >= begin => return None,
-            Some(first) if first.sent <= end && self.end != ProgramEnd::Passed => return None,
-            Some(first) if first.sent <= end => "ended before the first fault began",
+        let (command, place) = (self.command.as_deref().filter(|_| !self.is_background)?, self.place());
+        let how = match self.first_sent {
+            Some(first) if first <= end && self.ended >= begin => return None,
+            Some(first) if first <= end && self.end != ProgramEnd::Passed => return None,
+            Some(first) if first <= end => "ended before the first fault began",
+            // Its own failure says more.
+            None if self.end != ProgramEnd::Passed && self.ended <= begin && !self.output.is_empty() => {
+                return None;
+            }
             _ => "sent nothing before the first fault ended",
         };
         Some(format!("the program `{command}` {place}{how}"))
     }
 
     fn place(&self) -> String {
-        self.zone.as_ref().map(|zone| format!("in {zone} ")).unwrap_or_default()
+        match &self.zone {
+            _ if self.is_declared() => format!("on {} ", self.machine),
+            Some(zone) => format!("in {zone} "),
+            None => String::new(),
+        }
+    }
+
+    /// Whether its machine has a name of the user's.
+    fn is_declared(&self) -> bool {
+        let rest = self.machine.strip_prefix(PROGRAM);
+        !rest.is_some_and(|rest| {
+            rest.is_empty() || self.zone.as_ref().is_some_and(|zone| rest.ends_with(zone))
+        })
     }
 
     /// The option of `squall real` that runs the program.
     pub(crate) fn option(&self) -> Option<String> {
-        let command = self.command.as_ref()?;
-        let (option, value) = match &self.zone {
-            None => ("--exec", command.clone()),
-            Some(zone) => ("--exec-in", format!("{zone}={command}")),
-        };
-        Some(format!(" {option} '{}'", value.replace('\'', "'\\''")))
+        Some(exec_option(self.zone.as_deref(), self.command.as_ref().filter(|_| !self.is_declared())?))
     }
 
     /// A number for each connection, such that connections with equal numbers were never open together.
     pub fn lanes(&self) -> BTreeMap<u64, usize> {
         let mut spans: BTreeMap<u64, (Mono, Mono)> = BTreeMap::new();
         for command in &self.commands {
-            let end = command.answered.unwrap_or(command.sent);
+            let end = command.answered.or(command.abandoned).unwrap_or(command.sent);
             let span = spans.entry(command.connection).or_insert((command.sent, end));
             span.1 = span.1.max(end);
         }
@@ -120,6 +170,9 @@ impl ProgramRun {
         json!({
             "command": self.command,
             "zone": self.zone,
+            "machine": self.machine,
+            "note": self.hint,
+            "output": self.output.iter().map(|(_, line)| line).collect::<Vec<_>>(),
             "passed": self.end == ProgramEnd::Passed,
             "seconds": self.lasted.0 as f64 / 1e9,
             "commands": self.commands.len(),
@@ -143,6 +196,7 @@ impl ProgramRun {
 impl fmt::Display for ProgramRun {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let end = match &self.end {
+            ProgramEnd::Passed if self.is_background => "ran in the background, and ended",
             ProgramEnd::Passed => "ended well",
             ProgramEnd::Failed(reason) => reason,
         };

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use squall_clock::{Mono, Nanos};
 use squall_driver::Probes;
+use squall_guest::{Halt, Inputs};
 use squall_sim::checkers::{
     DatasetSample, LockHold, MemorySample, ObservedView, ReceivedMessage, Subscription,
 };
@@ -63,11 +64,33 @@ pub struct RunRecord {
     pub(crate) initial_members: BTreeSet<String>,
     /// The user's programs.
     pub(crate) programs: Vec<ProgramRun>,
+    pub(crate) guests: GuestRecord,
     /// Why the run ended early.
     pub(crate) abort_reason: Option<String>,
 }
 
+/// What real programs and servers have done in a simulated run.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct GuestRecord {
+    /// The name and version of each real server, and its machines.
+    pub(crate) servers: Vec<(String, Vec<String>)>,
+    pub(crate) crashes: Vec<String>,
+    pub(crate) halt: Option<Halt>,
+    pub(crate) inputs: Inputs,
+}
+
 impl RunRecord {
+    /// Different servers compute different digests of the same data, so only those of one server can be compared.
+    pub(crate) fn keep_digests_apart(&mut self) {
+        for sample in self.digests.iter_mut().chain(&mut self.final_datasets) {
+            if let Some((server, _)) =
+                self.guests.servers.iter().find(|(_, machines)| machines.contains(&sample.node))
+            {
+                sample.replid = format!("{} ({server})", sample.replid);
+            }
+        }
+    }
+
     pub(crate) fn operation(&self, id: OpId) -> Option<&Operation> {
         self.history.get(usize::try_from(id.0).ok()?.checked_sub(1)?)
     }

@@ -1,20 +1,23 @@
 //! Runs a scenario in any testbed, in phases: the nodes get in sync; clients work during faults and orders; all
 //! faults end and the nodes must agree again; the clients stop; the final state is read.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
+use std::future::poll_fn;
+use std::pin::pin;
 use std::rc::Rc;
-use std::sync::Arc;
-use std::sync::atomic::AtomicU64;
+use std::task::Poll;
 
+use rand_chacha::rand_core::Rng;
 use squall_clock::{Mono, Nanos};
+use squall_sim::random::seeded_rng;
 use squall_sim::{
-    FaultInjector, FaultPlan, History, MachineId, Process, Program, Run, RunFailure, Testbed, TestbedHost,
-    TraceSink, World, WorldOptions, run,
+    FaultInjector, FaultPlan, History, MachineId, Process, Program, Testbed, TestbedHost, World,
 };
 
-use crate::format::file::{ClusterFormation, NodeSpec, Order, PROGRAM, Route, Scenario};
+use crate::format::file::{ClusterFormation, NodeSpec, Order, Route, Scenario};
+use crate::format::programs::PROGRAM;
 use crate::format::sentinel_group::SentinelGroup;
-use crate::measures::LAG_MEASURES;
+use crate::guests::Guests;
 use crate::nodes::convergence::{disagreement, nodes_to_agree};
 use crate::nodes::final_state::FinalState;
 use crate::nodes::node_client::{
@@ -24,34 +27,14 @@ use crate::nodes::node_state::{NodeState, reply_text};
 use crate::nodes::offset_log::OffsetLog;
 use crate::nodes::recovery_watch::{AgreedSince, watch_recovery};
 use crate::nodes::sampler::{Samples, StateSample};
-use crate::report::html_report::page_data;
-use crate::report::{Detail, Report};
+use crate::programs::sentinel::Sentinel;
 use crate::run::bootstrap::{form_by_commands, install_files};
 use crate::run::operator::{CompletedOrder, Operator, run_on_machine, run_orders};
 use crate::run::processes::{ClientPool, NodeStarter, ReachedProbes, server_program, start_clients};
 use crate::run::program::Guest;
 use crate::run::run_record::RunRecord;
 use crate::run::sentinel_process::{sentinel_disagreement, sentinel_program};
-use crate::run::trace_clock::{BEGINNING, with_scenario_clock};
-
-#[derive(Default)]
-pub struct RunOptions {
-    pub seed: u64,
-    pub trace: Option<TraceSink>,
-    /// Whether to collect the data of the HTML report.
-    pub html_report: bool,
-    /// Receives the simulated time of the run, in nanoseconds.
-    pub progress: Option<Arc<AtomicU64>>,
-    /// Only with [`Detail::Full`], the run writes a trace.
-    pub detail: Detail,
-}
-
-impl RunOptions {
-    /// Options for finding out only whether the seed fails, and how.
-    pub fn verdict(seed: u64) -> RunOptions {
-        RunOptions { seed, detail: Detail::Verdict, ..RunOptions::default() }
-    }
-}
+use crate::run::trace_clock::BEGINNING;
 
 /// The nodes must be in sync within this time after their start.
 const SYNC_TIMEOUT: Nanos = Nanos::from_secs(60);
@@ -59,34 +42,9 @@ const SYNC_TIMEOUT: Nanos = Nanos::from_secs(60);
 /// left its address, and keeps its log so long.
 const CATCH_UP_TIMEOUT: Nanos = Nanos::from_secs(90);
 const FIRST_COMMAND_POLL_INTERVAL: Nanos = Nanos::from_millis(2);
+const JITTER: Nanos = Nanos::from_secs(1);
 /// Clients must finish their last operation within this time.
 const CLIENTS_FINISH_TIMEOUT: Nanos = Nanos::from_secs(300);
-
-/// Runs `scenario` in a simulated world and checks the results; `name` is its name for the report.
-pub fn play(name: &str, scenario: &Scenario, options: RunOptions) -> Result<Report, RunFailure> {
-    let (seed, html_report, detail) = (options.seed, options.html_report, options.detail);
-    let run = record(scenario, options)?;
-    let mut report = Report::new(name, scenario, seed, &run, detail);
-    report.page_data = html_report.then(|| page_data(scenario, &run, &report));
-    Ok(report)
-}
-
-/// Runs `scenario` in a simulated world, without judging it.
-pub fn record(scenario: &Scenario, options: RunOptions) -> Result<Run<RunRecord>, RunFailure> {
-    let RunOptions { seed, trace, html_report, progress, detail } = options;
-    let trace = trace.map(with_scenario_clock);
-    let untraced = trace.is_none() && detail != Detail::Full;
-    let world =
-        WorldOptions { links: scenario.links.clone(), trace, untraced, timeline: html_report, progress };
-    let script = scenario.clone();
-    let times_recovery = detail != Detail::Verdict || scenario.expects("recovery");
-    let times_lag = detail != Detail::Verdict || LAG_MEASURES.iter().any(|name| scenario.expects(name));
-    run(seed, world, async move |world: World| {
-        let mut samples = Samples::new(&script.observe);
-        samples.offsets = times_lag.then(OffsetLog::default);
-        Runner { times_recovery, ..Runner::simulated(world, &script, &samples) }.run().await
-    })
-}
 
 /// A scenario whose machines exist and whose nodes are running.
 pub struct Runner<W: Testbed> {
@@ -106,9 +64,12 @@ pub struct Runner<W: Testbed> {
     reached: ReachedProbes,
     pub(crate) orders: Rc<RefCell<Vec<CompletedOrder>>>,
     /// Whether to find out when the nodes agree again, for the measure.
-    times_recovery: bool,
+    pub(crate) times_recovery: bool,
     /// Programs of the user's beside the clients.
     pub(crate) guests: Vec<Rc<dyn Guest>>,
+    have_guests_started: Cell<bool>,
+    /// The real programs and servers of a simulated world.
+    traced: Option<Guests>,
     /// Why the nodes did not agree at the last check.
     disagreement: Rc<RefCell<Option<String>>>,
 }
@@ -116,15 +77,33 @@ pub struct Runner<W: Testbed> {
 impl Runner<World> {
     /// Prepares a scenario in a simulated world, with the production server on its nodes.
     pub fn simulated(world: World, scenario: &Scenario, samples: &Samples) -> Runner<World> {
+        Runner::with_guests(world, scenario, samples, None)
+    }
+
+    /// The same with real programs, and real servers on some nodes.
+    pub(crate) fn with_guests(
+        world: World,
+        scenario: &Scenario,
+        samples: &Samples,
+        traced: Option<Guests>,
+    ) -> Runner<World> {
         let reached = ReachedProbes::default();
-        let (theirs, installed) = ((scenario.clone(), samples.clone(), reached.clone()), world.clone());
+        let theirs = (world.clone(), scenario.clone(), samples.clone(), reached.clone(), traced.clone());
         let program = move |spec: &NodeSpec| {
-            install_files(&installed, &theirs.0, spec, &theirs.1.roles);
-            server_program(&theirs.0, spec, &theirs.1, &theirs.2)
+            let (world, scenario, samples, reached, traced) = &theirs;
+            traced.as_ref().and_then(|traced| traced.node_program(spec, samples)).unwrap_or_else(|| {
+                install_files(world, scenario, spec, &samples.roles);
+                server_program(scenario, spec, samples, reached)
+            })
         };
         let runner = Runner::prepare(world, scenario, samples, &reached, program);
-        runner.start_sentinels(|group, name| sentinel_program(scenario, group, name));
-        runner
+        runner.start_sentinels(|group, name| {
+            let real = traced.as_ref().and_then(|traced| traced.sentinel_program(group, name));
+            real.unwrap_or_else(|| sentinel_program(scenario, group, name))
+        });
+        let sentinel = || Sentinel::of(&runner.world, scenario, &runner.orders, &samples.roles);
+        let guests = traced.iter().flat_map(|traced| traced.programs(&samples.roles, sentinel())).collect();
+        Runner { guests, traced, ..runner }
     }
 }
 
@@ -151,13 +130,12 @@ impl<W: Testbed> Runner<W> {
             }
         }
         let (operator, observer) = (world.add_machine("operator"), world.add_machine("observer"));
-        if scenario.names_program() {
-            world.add_machine(PROGRAM);
-        }
-        // Programs of the user's that run in a zone.
-        for name in scenario.zones.iter().flat_map(|zone| &zone.get_ref().machines) {
-            if world.machine_by_name(name).is_none() {
-                world.add_machine(name);
+        // The machines of the user's programs.
+        let programs = scenario.names_program().then(|| PROGRAM.to_owned()).into_iter();
+        let programs = programs.chain(scenario.program_machines().map(|(name, _)| name));
+        for name in programs.chain(scenario.zones.iter().flat_map(|zone| zone.get_ref().machines.clone())) {
+            if world.machine_by_name(&name).is_none() {
+                world.add_machine(&name);
             }
         }
         scenario.apply_site_links(&world);
@@ -174,6 +152,8 @@ impl<W: Testbed> Runner<W> {
             orders: Rc::default(),
             times_recovery: true,
             guests: Vec::new(),
+            have_guests_started: Cell::new(false),
+            traced: None,
             disagreement: Rc::default(),
             world,
             nodes,
@@ -194,7 +174,7 @@ impl<W: Testbed> Runner<W> {
 
     pub(crate) async fn run(self) -> RunRecord {
         let mut phases = RunRecord::default();
-        phases.abort_reason = self.run_phases(&mut phases).await.err();
+        phases.abort_reason = self.run_until_halted(&mut phases).await.err();
         let completed_orders = self.orders.borrow().clone();
         let later = self.scenario.operator.iter().skip(completed_orders.len());
         let mut record = RunRecord {
@@ -217,10 +197,12 @@ impl<W: Testbed> Runner<W> {
             ..phases
         };
         record.injected_faults.sort_by_key(|fault| fault.from);
-        for guest in &self.guests {
+        for guest in self.guests.iter().filter(|_| self.have_guests_started.get()) {
             guest.stop();
             record.programs.push(guest.result());
         }
+        record.guests = self.traced.as_ref().map(Guests::record).unwrap_or_default();
+        record.keep_digests_apart();
         // A node reports its probes when its process ends.
         self.nodes.iter().for_each(|node| self.world.crash(*node));
         self.world.sleep(Nanos::from_micros(1)).await;
@@ -228,6 +210,22 @@ impl<W: Testbed> Runner<W> {
         let restarts = |id: &MachineId| u64::from(self.world.start_count(*id)).saturating_sub(1);
         record.restarts = self.nodes.iter().map(restarts).sum();
         record
+    }
+
+    async fn run_until_halted(&self, record: &mut RunRecord) -> Result<(), String> {
+        let Some(traced) = &self.traced else { return self.run_phases(record).await };
+        let ended = {
+            let (mut phases, mut halted) = (pin!(self.run_phases(record)), pin!(traced.halted()));
+            poll_fn(|context| match halted.as_mut().poll(context) {
+                Poll::Ready(()) => Poll::Ready(None),
+                Poll::Pending => phases.as_mut().poll(context).map(Some),
+            })
+            .await
+        };
+        ended.unwrap_or_else(|| {
+            (record.phase_end, record.stopped) = (self.world.now(), self.world.now());
+            Ok(())
+        })
     }
 
     /// Runs all phases and records what each one returns. An error ends the run.
@@ -284,12 +282,25 @@ impl<W: Testbed> Runner<W> {
     /// Starts the user's programs, and waits for the first command of each. A program may take long to start, and would
     /// miss the faults.
     async fn start_guests(&self) {
+        self.have_guests_started.set(true);
         self.guests.iter().for_each(|guest| guest.start());
-        let deadline = self.deadline_of_guests();
-        let is_starting = |guest: &Rc<dyn Guest>| !guest.has_sent() && !guest.has_ended();
-        while self.guests.iter().any(is_starting) && self.world.now() < deadline {
+        let deadline = if self.scenario.fault_phase.from_start { Mono(0) } else { self.deadline_of_guests() };
+        // A service may never speak to a node.
+        let has_foreground = self.foreground().next().is_some();
+        let awaited = || self.guests.iter().filter(|guest| !(has_foreground && guest.is_background()));
+        while awaited().any(|guest| !guest.has_sent() && !guest.has_ended()) && self.world.now() < deadline {
             self.world.sleep(FIRST_COMMAND_POLL_INTERVAL).await;
         }
+        // Otherwise every seed would hit the programs at the same point of their work.
+        if self.traced.is_some() && !self.guests.is_empty() {
+            let most = self.scenario.fault_phase.jitter.map_or(JITTER, |jitter| jitter.0);
+            let drawn = seeded_rng(self.world.seed(), "jitter of the faults", 0).next_u64();
+            self.world.sleep(Nanos(drawn % most.0.max(1))).await;
+        }
+    }
+
+    fn foreground(&self) -> impl Iterator<Item = &Rc<dyn Guest>> {
+        self.guests.iter().filter(|guest| !guest.is_background())
     }
 
     fn deadline_of_guests(&self) -> Mono {
@@ -322,9 +333,10 @@ impl<W: Testbed> Runner<W> {
         self.world.now()
     }
 
-    /// Without clients of the scenario's own, nobody is left to notice a fault once the user's programs have ended.
+    /// Without clients of the scenario's own, nobody is left to notice a fault once the user's programs have ended. That
+    /// saves time only with real processes.
     async fn await_end_of_faults(&self, end: Mono) {
-        if self.guests.is_empty() {
+        if self.traced.is_some() || self.foreground().next().is_none() {
             return self.world.sleep_until(end).await;
         }
         while self.world.now() < end && !(self.have_guests_ended() && self.scenario.clients.is_empty()) {
@@ -345,7 +357,7 @@ impl<W: Testbed> Runner<W> {
 
     /// Asks each of them, so that each end has its own time.
     fn have_guests_ended(&self) -> bool {
-        self.guests.iter().filter(|guest| guest.has_ended()).count() == self.guests.len()
+        self.guests.iter().filter(|guest| !guest.has_ended() && !guest.is_background()).count() == 0
     }
 
     async fn await_guests(&self) {

@@ -77,6 +77,7 @@ pub(crate) async fn sentinel_disagreement<H: TestbedHost>(
     states: &[(String, NodeState)],
 ) -> Option<String> {
     let groups = || scenario.sentinels.iter().map(|group| group.get_ref());
+    let real = scenario.real_servers();
     for group in groups() {
         let others = groups().filter(|other| other.group() == group.group());
         let count: u32 = others.map(|other| other.count).sum();
@@ -94,7 +95,18 @@ pub(crate) async fn sentinel_disagreement<H: TestbedHost>(
             let named = host.world().machine_name_at(address.split(':').next().unwrap_or_default());
             let is_primary =
                 states.iter().any(|(node, state)| state.is_primary && Some(node) == named.as_ref());
-            if field("status") != "ok" || !is_primary || field("sentinels") != count.to_string() {
+            // A real sentinel looks for replicas only every ten seconds, and cannot promote one before that.
+            let follows = |state: &NodeState| {
+                !state.is_primary && host.world().machine_name_at(&state.primary) == named
+            };
+            let misses_replicas = real.iter().any(|(machine, _)| *machine == name)
+                && field("slaves").parse().unwrap_or(0)
+                    < states.iter().filter(|(_, state)| follows(state)).count();
+            if field("status") != "ok"
+                || !is_primary
+                || misses_replicas
+                || field("sentinels") != count.to_string()
+            {
                 return Some(format!("{name} says: {known}"));
             }
         }

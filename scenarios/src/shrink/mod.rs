@@ -12,14 +12,16 @@
 mod fewer;
 
 use squall_clock::Nanos;
+use squall_guest::Halt;
 use squall_sim::experiment::remove_parts;
 use squall_sim::{LinkSettings, RunFailure, Size, Span};
 use toml::Spanned;
 
 use self::fewer::{prune_zones, smaller_clusters, without_node};
 use crate::format::file::{ClientGroup, Order, Scenario};
+use crate::run::play::{RunOptions, play};
+use crate::run::replay::{ReplayCheck, Replayed};
 use crate::run::run_record::FaultKind;
-use crate::run::runner::{RunOptions, play};
 use crate::run::worker_pool::StopSignal;
 
 /// The size of a scenario.
@@ -46,11 +48,17 @@ pub struct Shrunk {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Unshrinkable {
     Passes,
+    /// A guest has ended the run.
+    Halted(Halt),
+    /// The first difference between two runs.
+    NotReplayable(String),
 }
 
 struct Shrinker<'a, F: FnMut(u64, ScenarioSize)> {
     seed: u64,
     wanted: Cause,
+    /// With programs: the kinds of all failures of the original. A scenario with others would fail with their fix, too.
+    allowed: Option<Vec<String>>,
     best: Scenario,
     /// How the best scenario fails.
     failure: String,
@@ -92,11 +100,21 @@ pub fn shrink(
     // Random faults are written out, so that they can be removed one by one.
     whole.faults = scenario.fault_plan(seed).steps.into_iter().map(unspanned).collect();
     whole.random_faults = None;
+    if whole.has_guests()
+        && let Ok(report) = play("whole", &whole, RunOptions::verdict(seed))
+    {
+        report.halt.map_or(Ok(()), |halt| Err(Unshrinkable::Halted(halt)))?;
+        if let Some(Replayed::Differs(difference)) = report.replayed {
+            return Err(Unshrinkable::NotReplayable(difference));
+        }
+    }
     let failed = failure_of(&whole, seed).ok_or(Unshrinkable::Passes)?;
     let before = ScenarioSize::measure(&whole, failed.operations);
     let mut shrinker = Shrinker {
         seed,
         wanted: failed.causes[0].clone(),
+        allowed: (!whole.programs.is_empty())
+            .then(|| failed.causes.iter().map(|cause| cause.kind.clone()).collect()),
         best: whole,
         failure: failed.texts[0].clone(),
         operations: failed.operations,
@@ -144,6 +162,7 @@ impl<F: FnMut(u64, ScenarioSize)> Shrinker<'_, F> {
         self.cut(|scenario| &mut scenario.faults);
         self.cut(|scenario| &mut scenario.clients);
         self.cut(|scenario| &mut scenario.operator);
+        self.cut_programs();
         self.cut_nodes();
         self.cut_cluster();
         self.cut(|scenario| &mut scenario.expectations);
@@ -162,6 +181,20 @@ impl<F: FnMut(u64, ScenarioSize)> Shrinker<'_, F> {
             list(&mut candidate).drain(part);
             self.accept(candidate)
         });
+    }
+
+    fn cut_programs(&mut self) {
+        self.cut(|scenario| &mut scenario.programs);
+        for number in 0..self.best.programs.len() {
+            // One copy would have another name.
+            while self.best.programs[number].get_ref().count > 2 {
+                let mut candidate = self.best.clone();
+                candidate.programs[number].get_mut().count -= 1;
+                if !self.accept(candidate) {
+                    break;
+                }
+            }
+        }
     }
 
     fn cut_nodes(&mut self) {
@@ -278,7 +311,9 @@ impl<F: FnMut(u64, ScenarioSize)> Shrinker<'_, F> {
         prune_zones(&mut candidate);
         let Ok(candidate) = Scenario::read("candidate", &candidate.to_toml()) else { return false };
         self.tried += 1;
-        let failed = failure_of(&candidate, self.seed);
+        let is_allowed =
+            |cause: &Cause| self.allowed.as_ref().is_none_or(|kinds| kinds.contains(&cause.kind));
+        let failed = failure_of(&candidate, self.seed).filter(|failed| failed.causes.iter().all(is_allowed));
         let alike = failed.and_then(|failed| {
             Some((failed.causes.iter().position(|cause| cause.is_like(&self.wanted))?, failed))
         });
@@ -342,7 +377,11 @@ fn unspanned<T>(value: T) -> Spanned<T> {
 }
 
 pub fn failure_of(scenario: &Scenario, seed: u64) -> Option<Failed> {
-    match play("candidate", scenario, RunOptions::verdict(seed)) {
+    match play(
+        "candidate",
+        scenario,
+        RunOptions { replay_check: ReplayCheck::Never, ..RunOptions::verdict(seed) },
+    ) {
         Ok(report) if report.passed() => None,
         Ok(report) => {
             let is_reached = |name: &&String| report.probes.iter().any(|probe| probe.name() == name.as_str());

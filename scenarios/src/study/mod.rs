@@ -25,7 +25,7 @@ use crate::format::file::Scenario;
 use crate::measures::statistics::Estimate;
 use crate::report::text_table::aligned;
 use crate::report::{Detail, Report};
-use crate::run::runner::{RunOptions, play};
+use crate::run::play::{RunOptions, play};
 use crate::run::worker_pool::{StopSignal, run_parallel};
 
 pub(crate) use gossip_cost::GossipMeasurement;

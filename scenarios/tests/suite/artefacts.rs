@@ -5,6 +5,7 @@ use squall_scenarios::report::artefacts::{FinishedRun, junit};
 #[test]
 fn junit_contains_failures_and_the_command_to_repeat_them() {
     let run = |seed, failures: &[&str], panicked| FinishedRun {
+        halt: None,
         scenario: "one & two".to_owned(),
         seed,
         seconds: 0.25,

@@ -15,6 +15,7 @@ mod determinism;
 mod figures;
 mod first_steps;
 mod format;
+mod guests;
 mod hunting;
 mod inspectors;
 mod lasting_faults;

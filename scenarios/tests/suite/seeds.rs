@@ -32,6 +32,8 @@ fn result(seed: u64, probes: &[Probe], failures: &[&str]) -> SeedResult {
     probes.iter().for_each(|probe| set.reach(*probe));
     let failures = failures.iter().map(|text| (*text).to_owned()).collect();
     SeedResult {
+        halt: None,
+        replayed: None,
         seed,
         failures,
         panicked: false,
@@ -71,7 +73,10 @@ fn a_summary_groups_failures_and_lists_unreached_probes() {
     assert!(summary.unreached().all(|probe| probe != Probe::Promoted && !probe.is_of_cluster()));
     let of_cluster = HuntSummary { is_clustered: true, ..summary.clone() };
     assert_eq!(of_cluster.unreached().count(), Probe::ALL.len() - 3, "one was reached, two cannot be");
-    assert_eq!(summary.to_json("swarm")["marks"]["promoted"]["seeds"], 2);
+    assert_eq!(
+        summary.to_json(&squall_scenarios::catalog::find_source("swarm").unwrap())["marks"]["promoted"]["seeds"],
+        2
+    );
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! Commands of a user's program.
 
 use squall_clock::{Mono, Nanos};
-use squall_scenarios::real::command_log::{ConnectionLog, ProgramCommands};
+use squall_scenarios::programs::command_log::{ConnectionLog, ProgramCommands};
 use squall_scenarios::run::program::{ProgramCommand, ProgramEnd, ProgramRun};
 
 #[test]
@@ -24,6 +24,7 @@ fn replies_are_matched_with_commands() {
 #[test]
 fn connections_that_are_open_together_have_lanes_of_their_own() {
     let command = |connection, sent, answered| ProgramCommand {
+        abandoned: None,
         connection,
         node: "a".to_owned(),
         text: "PING".to_owned(),
@@ -33,6 +34,12 @@ fn connections_that_are_open_together_have_lanes_of_their_own() {
     };
     let commands = vec![command(1, 0, 50), command(2, 10, 20), command(3, 30, 40), command(4, 60, 70)];
     let run = ProgramRun {
+        is_background: false,
+        output: Vec::new(),
+        lines_omitted: 0,
+        first_sent: None,
+        offline_since: None,
+        hint: None,
         machine: "program".to_owned(),
         zone: None,
         command: None,

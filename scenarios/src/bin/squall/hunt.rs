@@ -8,6 +8,7 @@ use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use clap::Args;
+use squall_scenarios::Replayed;
 use squall_scenarios::catalog::{BUILTIN_SCENARIOS, Source, load};
 use squall_scenarios::hunt::{HuntSummary, SeedRange, SeedResult, hunt};
 use squall_scenarios::report::artefacts::{FinishedRun, save_run, write_json};
@@ -15,6 +16,7 @@ use squall_scenarios::run::seeds::{Seeds, Shard};
 use squall_scenarios::run::worker_pool::StopSignal;
 use squall_sim::Span;
 
+use crate::additions::{GuestArguments, exit_status};
 use crate::progress::StatusLine;
 use crate::{EXIT_FAILED, EXIT_INVALID, exit_with_error, print_text};
 
@@ -46,6 +48,8 @@ pub struct HuntArguments {
     /// Print the result as JSON.
     #[arg(long)]
     json: bool,
+    #[command(flatten)]
+    guests: GuestArguments,
 }
 
 /// The last seed of a hunt without a range; larger seeds are variants of the same families.
@@ -53,7 +57,8 @@ const LAST_SEED: u64 = (1 << 48) - 1;
 const DEFAULT_DURATION: Duration = Duration::from_secs(60);
 
 pub fn run(arguments: HuntArguments) -> ExitCode {
-    let source = match crate::find_one(&arguments.scenario) {
+    let source = crate::find_one(&arguments.scenario).map_err(|error| error.to_string());
+    let source = match source.and_then(|source| arguments.guests.add_to(source)) {
         Ok(source) => source,
         Err(error) => return exit_with_error(EXIT_INVALID, &error),
     };
@@ -68,7 +73,7 @@ pub fn run(arguments: HuntArguments) -> ExitCode {
     let range = SeedRange {
         seeds: arguments.seeds.unwrap_or(Seeds { first: 1, last: LAST_SEED }),
         shard: arguments.shard.unwrap_or_default(),
-        revisits_families: arguments.seeds.is_none() && !matches!(source, Source::File(_)),
+        revisits_families: arguments.seeds.is_none() && source.file().is_none(),
     };
     let limit = match (arguments.lasting, arguments.seeds) {
         (Some(span), _) => Some(Duration::from_nanos(span.0.0)),
@@ -77,9 +82,15 @@ pub fn run(arguments: HuntArguments) -> ExitCode {
     };
     let watch = HuntTimer { begun: Instant::now(), cpu: cpu_seconds(), limit, counts_cpu: arguments.cpu };
     let mut line = StatusLine::default();
-    let mut error = None;
+    let (mut error, mut halt) = (None, None);
     let summary = hunt(&source, range, arguments.jobs, &stop, |result, summary| {
-        if watch.is_over() || arguments.until_found && summary.failed() > 0 {
+        // The next seeds would end in the same way.
+        halt = halt.or(result.halt);
+        if let Some(Replayed::Differs(difference)) = &result.replayed {
+            line.clear();
+            eprintln!("seed {}: NOT REPLAYABLE: {difference}", result.seed);
+        }
+        if halt.is_some() || watch.is_over() || arguments.until_found && summary.failed() > 0 {
             stop.request();
         }
         if !result.passed() {
@@ -90,16 +101,20 @@ pub fn run(arguments: HuntArguments) -> ExitCode {
     });
     line.clear();
     match arguments.json {
-        true => print_text(&format!("{:#}\n", summary.to_json(source.name()))),
-        false => print_text(&watch.table(source.name(), &summary)),
+        true => print_text(&format!("{:#}\n", summary.to_json(&source))),
+        false => print_text(&watch.table(&source, &summary)),
     }
     if let Some(directory) = &arguments.out {
-        error = write_json(&directory.join("hunt.json"), &summary.to_json(source.name())).err().or(error);
+        error = write_json(&directory.join("hunt.json"), &summary.to_json(&source)).err().or(error);
     }
     match (error, summary.failed()) {
         (Some(error), _) => exit_with_error(EXIT_INVALID, &error),
+        (None, 0) if summary.seeds == 0 && summary.skipped > 0 => exit_with_error(
+            EXIT_INVALID,
+            &format!("no seed could run; `{}` says why", source.replay_command(range.seeds.first)),
+        ),
         (None, 0) => ExitCode::SUCCESS,
-        (None, _) => ExitCode::from(EXIT_FAILED),
+        (None, _) => ExitCode::from(halt.map_or(EXIT_FAILED, exit_status)),
     }
 }
 
@@ -121,7 +136,8 @@ fn report_finding(
         seconds: 0.0,
         failures: result.failures.clone(),
         panicked: result.panicked,
-        replay: None,
+        halt: result.halt,
+        replay: Some(source.replay_command(result.seed)),
     };
     eprintln!(
         "seed {}: {}\n  replay     {}",
@@ -129,7 +145,10 @@ fn report_finding(
         result.failures.join("; "),
         ended.replay_command()
     );
-    if let Some(directory) = &arguments.out {
+    if result.replayed == Some(Replayed::Same) {
+        eprintln!("  replayed   the same");
+    }
+    if let Some(directory) = arguments.out.as_ref().filter(|_| result.halt.is_none()) {
         let folder = save_run(directory, &source.scenario_for(result.seed), &ended)?;
         eprintln!("  saved      {}", folder.display());
     }
@@ -173,7 +192,9 @@ impl HuntTimer {
         )
     }
 
-    fn table(&self, name: &str, summary: &HuntSummary) -> String {
+    fn table(&self, source: &Source, summary: &HuntSummary) -> String {
+        // The probes of Squall's server say nothing about a program or another server.
+        let (name, has_probes) = (source.name(), !source.scenario_for(1).scenario.has_guests());
         let (wall, cpu) = (self.begun.elapsed().as_secs_f64(), (cpu_seconds() - self.cpu).max(0.001));
         let mut text = format!(
             "{name}: {} seeds, {} failed\n\n  simulated  {}, {} operations, {} events\n  speed      {:.0} simulated \
@@ -189,7 +210,10 @@ impl HuntTimer {
             resident_megabytes("VmRSS:"),
             resident_megabytes("VmHWM:"),
         );
-        let mut probes: Vec<_> = summary.probes.iter().collect();
+        if summary.skipped > 0 {
+            text.push_str(&format!("  skipped    {} seeds that the server cannot run\n", summary.skipped));
+        }
+        let mut probes: Vec<_> = summary.probes.iter().filter(|_| has_probes).collect();
         probes.sort_by_key(|(_, (count, _))| std::cmp::Reverse(*count));
         let label = |number: usize, title: &str| match number {
             0 => format!("\n  {title:7}"),
@@ -201,7 +225,7 @@ impl HuntTimer {
             text.push_str(&format!("{label}  {:22} {share:5.1} % of seeds, first {first}\n", probe.name()));
         }
         let scenarios = scenarios_by_probe();
-        for (number, probe) in summary.unreached().enumerate() {
+        for (number, probe) in summary.unreached().filter(|_| has_probes).enumerate() {
             let label = label(number, "never");
             let reached = scenarios.get(probe.name()).map(|name| format!("covered by `squall run {name}`"));
             text.push_str(&format!("{label}  {:22} {}\n", probe.name(), reached.unwrap_or_default()));
@@ -210,8 +234,8 @@ impl HuntTimer {
             let (first, count) = (&finding.first, finding.count);
             let what = first.failures.join("; ");
             text.push_str(&format!(
-                "\n  finding    {what}\n             {count} seeds; squall run {name} --seed {}\n",
-                first.seed
+                "\n  finding    {what}\n             {count} seeds; {}\n",
+                source.replay_command(first.seed)
             ));
         }
         text
@@ -233,7 +257,7 @@ fn hours(summary: &HuntSummary) -> String {
     format!("{:.1} hours", summary.simulated.0 as f64 / 3.6e12)
 }
 
-/// CPU time of this process so far, all threads together.
+/// CPU time of this process so far, all threads together. That of guests is not included.
 fn cpu_seconds() -> f64 {
     let time = rustix::time::clock_gettime(rustix::time::ClockId::ProcessCPUTime);
     time.tv_sec as f64 + time.tv_nsec as f64 / 1e9

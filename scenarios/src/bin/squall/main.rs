@@ -1,6 +1,7 @@
 //! `squall`: the command line and the terminal output. Everything else is in the library.
 #![forbid(unsafe_code)]
 
+mod additions;
 mod catalogue;
 mod hunt;
 mod progress;
@@ -28,10 +29,10 @@ use run::RunArguments;
 use shrink::ShrinkArguments;
 use study::StudyArguments;
 
-/// Tests Squall's server code in a deterministic simulator: partitions, crashes, slow links, failing disks.
+/// Tests servers and your own programs in a deterministic simulator: partitions, crashes, slow links, failing disks.
 ///
 /// A scenario file defines nodes, clients, faults and expected results. Everything else follows from the seed: the
-/// same seed gives the same run, byte for byte, on any computer.
+/// same seed gives the same run, byte for byte.
 #[derive(Parser)]
 #[command(name = "squall", version = VERSION, after_help = EXAMPLES)]
 struct Arguments {
@@ -44,6 +45,8 @@ const EXAMPLES: &str = "Examples:
   squall run mine.toml --seeds 1..10 --report variants.html
   squall run mine.toml#wait --report page.html  # one variant
   squall run page.html                          # replays a page, or a folder of --artefacts
+  squall run mine.toml --exec 'python worker.py' --seeds 1..200   # your program, unmodified
+  squall run primary-partition --server redis-server              # Redis itself
   squall list
   squall run primary-partition --seed 7
   squall run primary-partition --seed 7 --report report.html
@@ -58,7 +61,8 @@ const EXAMPLES: &str = "Examples:
   squall show primary-partition > mine.toml     # then edit it, and:
   squall run ./mine.toml --json
 
-Exit status: 0 passed, 1 the scenario failed, 2 it is invalid, 3 a server panicked.";
+Exit status: 0 passed, 1 the scenario failed, 2 it is invalid, 3 a server panicked;
+a program 4 is stuck, 5 used what is not modelled, 6 reached for the real network.";
 
 #[derive(Subcommand)]
 enum Command {
@@ -235,7 +239,11 @@ fn find_one(name: &str) -> Result<Source, ScenarioError> {
 
 /// Warns about the parts of a file that probably do not mean what their author thinks.
 fn print_warnings(source: &Source) {
-    if let Source::File(found) = source {
+    if let Some(found) = source.file() {
+        // The commands of a page are not in plain sight.
+        for program in found.scenario.programs.iter().filter(|_| found.recording.is_some()) {
+            eprintln!("{}: runs `{}`", found.name, program.get_ref().run.escape_debug());
+        }
         let is_own = found.name.contains(['/', '.']);
         for warning in found.scenario.warnings(&found.text).iter().filter(|_| is_own) {
             eprintln!("{}:{warning}", found.name);

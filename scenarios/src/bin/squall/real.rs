@@ -13,6 +13,7 @@ use squall_scenarios::report::artefacts::{FinishedRun, prepare_output, write_jun
 use squall_scenarios::run::worker_pool::StopSignal;
 use squall_scenarios::{Report, RunOptions, play};
 
+use crate::additions::zone_and_command;
 use crate::progress::{Progress, StatusLine};
 use crate::{
     EXIT_FAILED, EXIT_INVALID, EXIT_PANICKED, exit_with_error, find_one, print_summary, print_text,
@@ -102,8 +103,7 @@ struct NetworkArguments {
 }
 
 fn program_in_zone(text: &str) -> Result<GuestProgram, String> {
-    let (zone, command) = text.split_once('=').ok_or("name a zone and a command, such as east='npm test'")?;
-    Ok(GuestProgram::Exec { command: command.to_owned(), zone: Some(zone.to_owned()) })
+    zone_and_command(text).map(|(zone, command)| GuestProgram::Exec { command, zone: Some(zone) })
 }
 
 pub fn serve(arguments: ServeArguments) -> ExitCode {
@@ -263,6 +263,7 @@ fn finished(report: &Report) -> FinishedRun {
         seconds: report.simulated.0 as f64 / 1e9,
         failures: report.failures.iter().map(|failure| failure.text.clone()).collect(),
         panicked: false,
+        halt: None,
         replay: Some(report.replay_command()),
     }
 }

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::process::ExitCode;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
 
 use clap::Args;
@@ -13,9 +14,10 @@ use squall_scenarios::report::artefacts::{FinishedRun, prepare_output, save_run,
 use squall_scenarios::report::variant_table::{VariantRow, VariantTable};
 use squall_scenarios::run::seeds::{Seeds, Shard};
 use squall_scenarios::run::worker_pool::{StopSignal, run_parallel};
-use squall_scenarios::{Detail, Report, RunOptions, SeedFigures, WallTime, play};
+use squall_scenarios::{Detail, ReplayCheck, Replayed, Report, RunOptions, SeedFigures, WallTime, play};
 use squall_sim::{RunFailure, TraceSink};
 
+use crate::additions::{GuestArguments, exit_status, refusal};
 use crate::progress::{Progress, StatusLine};
 use crate::{
     EXAMPLES, EXIT_FAILED, EXIT_INVALID, EXIT_PANICKED, exit_with_error, print_summary, print_text,
@@ -55,12 +57,17 @@ pub struct RunArguments {
     /// Save a folder with report, result, plan and trace for each failing seed.
     #[arg(long, value_name = "DIR")]
     artefacts: Option<PathBuf>,
-    /// Print the result as JSON; one line per seed.
+    /// Print the result as JSON; with several runs, one line per run.
     #[arg(long)]
     json: bool,
     /// Print nothing unless the scenario fails.
     #[arg(long, conflicts_with = "json")]
     quiet: bool,
+    /// With real programs or servers: do not play failed runs and the first seed twice, to check that they replay.
+    #[arg(long)]
+    no_replay_check: bool,
+    #[command(flatten)]
+    guests: GuestArguments,
 }
 
 /// The result of one seed.
@@ -71,11 +78,25 @@ struct SeedRun {
 }
 
 pub fn run(arguments: RunArguments) -> ExitCode {
+    let status = |run: &FinishedRun| match run.halt {
+        Some(kind) => exit_status(kind),
+        None if run.panicked => EXIT_PANICKED,
+        None if run.passed() => 0,
+        None => EXIT_FAILED,
+    };
     match play_all(&arguments) {
         Err(error) => exit_with_error(EXIT_INVALID, &error),
-        Ok(ended) if ended.iter().any(|run| run.panicked) => ExitCode::from(EXIT_PANICKED),
-        Ok(ended) if ended.iter().all(FinishedRun::passed) => ExitCode::SUCCESS,
-        Ok(_) => ExitCode::from(EXIT_FAILED),
+        Ok(ended) => ExitCode::from(ended.iter().map(status).max().unwrap_or(0)),
+    }
+}
+
+impl RunArguments {
+    fn replay_check(&self, is_first_seed: bool) -> ReplayCheck {
+        match is_first_seed {
+            _ if self.no_replay_check => ReplayCheck::Never,
+            true => ReplayCheck::Always,
+            false => ReplayCheck::OnFailure,
+        }
     }
 }
 
@@ -123,11 +144,12 @@ impl Series {
             source.recording().and_then(|recording| recording.seeds).filter(|_| arguments.seed.is_none());
         let seeds = arguments.seeds.or(recorded).unwrap_or(Seeds::only(source.seed_or_own(arguments.seed)));
         let Some(whole) = source.file().filter(|found| !found.scenario.variants.is_empty()) else {
-            return Ok(Series { sources: vec![source], whole: None, seeds });
+            return Ok(Series { sources: vec![arguments.guests.add_to(source)?], whole: None, seeds });
         };
         let variants = whole.variants().map_err(|error| error.to_string())?;
-        let sources = variants.into_iter().map(|variant| Source::File(Box::new(variant))).collect();
-        Ok(Series { sources, whole: Some(whole.clone()), seeds })
+        let sources =
+            variants.into_iter().map(|variant| arguments.guests.add_to(Source::File(Box::new(variant))));
+        Ok(Series { sources: sources.collect::<Result<_, _>>()?, whole: Some(whole.clone()), seeds })
     }
 
     fn detail(&self, arguments: &RunArguments) -> Detail {
@@ -151,16 +173,20 @@ fn run_one(source: &Source, seed: u64, arguments: &RunArguments) -> Result<Vec<F
         trace,
         html_report: arguments.report.is_some(),
         progress: Some(progress.time_counter()),
+        replay_check: arguments.replay_check(true),
         ..RunOptions::default()
     };
     let played = run_timed(source, options);
     progress.end();
     match &played.outcome {
         Err(failure) => {
-            let replay = format!("squall run {} --seed {seed}", source.name());
+            let replay = source.replay_command(seed);
             eprintln!("squall: the run panicked: {failure}\n  replay     {replay}");
         }
         Ok(report) => {
+            if let Some(reason) = refusal(report).filter(|_| !arguments.json) {
+                return Err(reason.to_owned());
+            }
             print_report(report, played.wall, arguments);
             let recording =
                 source.recording().filter(|recording| recording.seed == Some(seed) && !arguments.quiet);
@@ -172,7 +198,7 @@ fn run_one(source: &Source, seed: u64, arguments: &RunArguments) -> Result<Vec<F
             }
         }
     }
-    Ok(vec![played.finished(source.name())])
+    Ok(vec![played.finished(source)])
 }
 
 /// The runs of one scenario.
@@ -180,6 +206,26 @@ fn run_one(source: &Source, seed: u64, arguments: &RunArguments) -> Result<Vec<F
 struct ScenarioRuns {
     ended: Vec<FinishedRun>,
     figures: SeedFigures,
+    /// The seeds that have been run or skipped.
+    seen: usize,
+    /// The runs that were played twice: how many were the same, and how many not.
+    replayed: [usize; 2],
+}
+
+impl ScenarioRuns {
+    fn add(&mut self, shown: &str, report: &Report, detail: Detail) {
+        if detail != Detail::Verdict && report.halt.is_none() {
+            self.figures.add(report);
+        }
+        match &report.replayed {
+            Some(Replayed::Same) => self.replayed[0] += 1,
+            Some(Replayed::Differs(difference)) => {
+                self.replayed[1] += 1;
+                eprintln!("{shown}seed {}: NOT REPLAYABLE: {difference}", report.seed);
+            }
+            None => {}
+        }
+    }
 }
 
 /// All runs share one queue, so that no core waits for the last seed of one scenario. Results are reported in the order
@@ -191,10 +237,22 @@ fn run_many(series: &[Series], arguments: &RunArguments) -> Result<Vec<FinishedR
     let seed_counts: Vec<usize> = (0..sources.len()).map(|scenario| seeds_of(scenario).count()).collect();
     let (total, mut done, mut failed) = (seed_counts.iter().sum::<usize>(), 0, 0);
     let runs = (0..sources.len()).flat_map(|scenario| seeds_of(scenario).map(move |seed| (scenario, seed)));
+    // After a run that a guest has ended, the later seeds of its scenario are skipped.
+    let halted_at: Vec<AtomicU64> = sources.iter().map(|_| AtomicU64::new(u64::MAX)).collect();
     let work = |(number, (scenario, seed)): (usize, (usize, u64))| {
         let (series, source) = sources[scenario];
-        let options = RunOptions { seed, detail: series.detail(arguments), ..RunOptions::default() };
-        (number, (scenario, run_timed(source, options)))
+        let replay_check = arguments.replay_check(Some(seed) == seeds_of(scenario).next());
+        let options =
+            RunOptions { seed, detail: series.detail(arguments), replay_check, ..RunOptions::default() };
+        let played =
+            (seed <= halted_at[scenario].load(Ordering::Relaxed)).then(|| run_timed(source, options));
+        if played
+            .as_ref()
+            .is_some_and(|played| played.outcome.as_ref().is_ok_and(|report| report.halt.is_some()))
+        {
+            halted_at[scenario].fetch_min(seed, Ordering::Relaxed);
+        }
+        (number, (scenario, played))
     };
     let mut line = StatusLine::default();
     let mut by_scenario: Vec<ScenarioRuns> = sources.iter().map(|_| ScenarioRuns::default()).collect();
@@ -204,21 +262,21 @@ fn run_many(series: &[Series], arguments: &RunArguments) -> Result<Vec<FinishedR
         while let Some((scenario, played)) = early.remove(&next) {
             next += 1;
             line.clear();
-            let (series, name) = (sources[scenario].0, sources[scenario].1.name());
-            let shown = if sources.len() == 1 { String::new() } else { format!("{name}, ") };
-            let run = match series.whole.is_some() && !arguments.json {
-                true => played.finished(name),
-                false => report_seed(&shown, name, &played, arguments),
-            };
-            failed += usize::from(!run.passed());
-            let runs = &mut by_scenario[scenario];
-            if let (Ok(report), Detail::Measures | Detail::Full) = (&played.outcome, series.detail(arguments))
+            let ((series, source), runs) = (sources[scenario], &mut by_scenario[scenario]);
+            let shown = if sources.len() == 1 { String::new() } else { format!("{}, ", source.name()) };
+            runs.seen += 1;
+            if let Some(played) = played.filter(|_| runs.ended.last().is_none_or(|last| last.halt.is_none()))
             {
-                runs.figures.add(report);
+                let run = played.finished(source);
+                if series.whole.is_none() || arguments.json {
+                    report_seed(&shown, &run, &played, arguments);
+                }
+                failed += usize::from(!run.passed());
+                runs.ended.push(run);
+                played.outcome.iter().for_each(|report| runs.add(&shown, report, series.detail(arguments)));
             }
-            runs.ended.push(run);
-            if runs.ended.len() == seed_counts[scenario] && series.whole.is_none() {
-                summarise(name, runs, arguments);
+            if runs.seen == seed_counts[scenario] && series.whole.is_none() {
+                summarise(source.name(), runs, arguments);
             }
         }
         done += 1;
@@ -261,16 +319,15 @@ fn compare_variants(series: &Series, runs: &[ScenarioRuns], arguments: &RunArgum
 }
 
 /// Prints the result of one of many seeds: as JSON, or only if it failed.
-fn report_seed(shown: &str, name: &str, played: &SeedRun, arguments: &RunArguments) -> FinishedRun {
-    let run = played.finished(name);
+fn report_seed(shown: &str, run: &FinishedRun, played: &SeedRun, arguments: &RunArguments) {
     match &played.outcome {
         Ok(report) if arguments.json => print_text(&format!("{}\n", report.to_json(Some(played.wall)))),
         _ if !run.passed() => {
-            print_text(&format!("{shown}seed {}: {}\n", run.seed, run.failures.join("; ")));
+            let verdict = if run.halt.is_some() { "INCONCLUSIVE: " } else { "" };
+            print_text(&format!("{shown}seed {}: {verdict}{}\n", run.seed, run.failures.join("; ")));
         }
         _ => {}
     }
-    run
 }
 
 /// Summarises all seeds of one scenario.
@@ -289,6 +346,11 @@ fn summarise(name: &str, runs: &ScenarioRuns, arguments: &RunArguments) {
     for run in ended.iter().filter(|run| !run.passed()).take(10) {
         print_text(&format!("  replay     {}\n", run.replay_command()));
     }
+    match runs.replayed {
+        [0, 0] => {}
+        [same, 0] => print_text(&format!("  replayed   the same ({same} of the seeds were played twice)\n")),
+        [_, other] => print_text(&format!("  replayed   {other} seeds are NOT REPLAYABLE\n")),
+    }
     if ended.len() > 1 {
         print_text(&runs.figures.to_string());
     }
@@ -300,6 +362,7 @@ fn print_report(report: &Report, wall: WallTime, arguments: &RunArguments) {
         (_, true) => {}
         _ => {
             let (seconds, speed) = (wall.elapsed.0 as f64 / 1e9, wall.speed(report));
+            report.output().iter().for_each(|line| eprintln!("{line}"));
             print_summary(report);
             print_text(&format!("  wall       {seconds:.3} s, {speed:.0} simulated seconds a second\n"));
         }
@@ -311,7 +374,7 @@ fn write_results(sources: &[Source], arguments: &RunArguments, ended: &[Finished
         write_junit(path, ended)?;
     }
     if let Some(directory) = &arguments.artefacts {
-        for run in ended.iter().filter(|run| !run.passed()) {
+        for run in ended.iter().filter(|run| !run.passed() && run.halt.is_none()) {
             let source =
                 sources.iter().find(|source| source.name() == run.scenario).expect("every run has a source");
             let folder = save_run(directory, &source.scenario_for(run.seed), run)?;
@@ -330,19 +393,20 @@ fn run_timed(source: &Source, options: RunOptions) -> SeedRun {
 }
 
 impl SeedRun {
-    fn finished(&self, scenario: &str) -> FinishedRun {
+    fn finished(&self, source: &Source) -> FinishedRun {
         let (failures, panicked) = match &self.outcome {
             Ok(report) => (report.failures.iter().map(|failure| failure.text.clone()).collect(), false),
             Err(panic) => (vec![format!("the run panicked: {panic}")], true),
         };
         let seconds = self.wall.elapsed.0 as f64 / 1e9;
         FinishedRun {
-            scenario: scenario.to_owned(),
+            scenario: source.name().to_owned(),
             seed: self.seed,
             seconds,
             failures,
             panicked,
-            replay: None,
+            halt: self.outcome.as_ref().ok().and_then(|report| Some(report.halt.as_ref()?.kind)),
+            replay: Some(source.replay_command(self.seed)),
         }
     }
 }

@@ -6,8 +6,9 @@ use std::process::ExitCode;
 use clap::Args;
 use squall_scenarios::report::artefacts::prepare_output;
 use squall_scenarios::run::worker_pool::StopSignal;
-use squall_scenarios::shrink::{ScenarioSize, shrink};
+use squall_scenarios::shrink::{ScenarioSize, Unshrinkable, shrink};
 
+use crate::additions::{GuestArguments, exit_status};
 use crate::progress::StatusLine;
 use crate::{EXIT_INVALID, exit_with_error, find_one, print_text};
 
@@ -21,14 +22,17 @@ pub struct ShrinkArguments {
     /// Write the smaller scenario to this file instead of printing it.
     #[arg(long, value_name = "FILE.toml")]
     out: Option<PathBuf>,
+    #[command(flatten)]
+    guests: GuestArguments,
 }
 
 pub fn run(arguments: ShrinkArguments) -> ExitCode {
-    let ShrinkArguments { scenario, seed, out } = arguments;
+    let ShrinkArguments { scenario, seed, out, guests } = arguments;
     if let Some(Err(error)) = out.as_deref().map(prepare_output) {
         return exit_with_error(EXIT_INVALID, &error);
     }
-    let source = match find_one(&scenario) {
+    let source = match find_one(&scenario).map_err(|error| error.to_string()).and_then(|it| guests.add_to(it))
+    {
         Ok(source) => source,
         Err(error) => return exit_with_error(EXIT_INVALID, &error),
     };
@@ -41,11 +45,21 @@ pub fn run(arguments: ShrinkArguments) -> ExitCode {
     }
     let mut line = StatusLine::default();
     let report = |tried, size| line.show(&format!("{} tried, now {}", tried, describe_size(size)));
-    let Ok(shrunk) = shrink(&found.scenario, seed, &stop, report) else {
-        return exit_with_error(
-            EXIT_INVALID,
-            &format!("{scenario} passes with seed {seed}: there is no failure to shrink"),
-        );
+    let shrunk = match shrink(&found.scenario, seed, &stop, report) {
+        Ok(shrunk) => shrunk,
+        Err(Unshrinkable::Halted(halt)) => return exit_with_error(exit_status(halt.kind), &halt.text),
+        Err(Unshrinkable::Passes) => {
+            return exit_with_error(
+                EXIT_INVALID,
+                &format!("{scenario} passes with seed {seed}: there is no failure to shrink"),
+            );
+        }
+        Err(Unshrinkable::NotReplayable(difference)) => {
+            return exit_with_error(
+                EXIT_INVALID,
+                &format!("the run does not replay, so it cannot be shrunk: {difference}"),
+            );
+        }
     };
     line.clear();
     let text = shrunk.to_toml(&scenario, seed);

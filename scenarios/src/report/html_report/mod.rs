@@ -8,7 +8,7 @@ use squall_clock::Mono;
 use squall_sim::page::{OperationTable, TimelineView, render};
 use squall_sim::{OpId, Run};
 
-use crate::format::file::{Compatible, Scenario};
+use crate::format::file::Scenario;
 use crate::measures::MEASURES;
 use crate::measures::amount::Amount;
 use crate::report::Report;
@@ -85,7 +85,9 @@ pub(crate) fn to_page(report: &Report, scenario: &str) -> Option<String> {
     data["server"] = json!(report.server.as_ref().map(|server| server.name.as_str()));
     data["scenario"] = json!(scenario);
     data["version"] = json!(VERSION);
-    data["servers"] = json!(report.compatible.map(Compatible::description));
+    data["servers"] = json!(report.servers());
+    data["inputs"] = json!(report.inputs);
+    data["inconclusive"] = json!(report.halt.is_some());
     data["story"] = json!(report.story);
     data["harms"] = json!(report.measures.harms());
     data["passed"] = json!(report.passed());
@@ -118,6 +120,16 @@ fn operations(view: TimelineView<'_>, record: &RunRecord, report: &Report) -> Va
         let lanes = program.lanes();
         for command in &program.commands {
             let lane = lane_name(program, lanes.get(&command.connection).copied().unwrap_or_default());
+            if let Some(at) = command.abandoned {
+                table.add_abandoned_command(
+                    &program.machine,
+                    &lane,
+                    &command.node,
+                    &command.text,
+                    [command.sent, at],
+                );
+                continue;
+            }
             let end = command.answered.map(|at| (at, command.error.as_deref()));
             table.add_command(&program.machine, &lane, &command.node, &command.text, command.sent, end);
         }
@@ -135,10 +147,12 @@ fn operations(view: TimelineView<'_>, record: &RunRecord, report: &Report) -> Va
     data
 }
 
-/// The lanes of the connections of a program of the user's.
+/// The lanes of a program of the user's: its output, and its connections.
 fn program_lanes(program: &ProgramRun) -> Vec<Value> {
     let lanes = 0..program.lanes().into_values().max().map_or(0, |last| last + 1);
-    lanes.map(|lane| json!({ "name": lane_name(program, lane), "group": program.machine })).collect()
+    let lanes = lanes.map(|lane| json!({ "name": lane_name(program, lane), "group": program.machine }));
+    let output = json!({ "name": program.machine, "group": program.machine, "prints": true });
+    (!program.output.is_empty()).then_some(output).into_iter().chain(lanes).collect()
 }
 
 fn lane_name(program: &ProgramRun, lane: usize) -> String {

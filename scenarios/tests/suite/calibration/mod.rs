@@ -11,8 +11,8 @@ mod servers;
 use std::fmt::Write;
 use std::ops::RangeInclusive;
 
+use squall_scenarios::run::play::record;
 use squall_scenarios::run::run_record::RunRecord;
-use squall_scenarios::run::runner::record;
 use squall_scenarios::{MEASURES, Measures, RunOptions, Scenario};
 
 /// A scenario, and the true values of some measures in it.

@@ -1,4 +1,4 @@
-//! The commands of the user's program, as the proxies see them pass. Only the names and the first arguments are kept.
+//! The commands of the user's program, as they pass the network. Only the names and the first arguments are kept.
 
 use std::cell::RefCell;
 use std::collections::VecDeque;
@@ -64,8 +64,24 @@ impl ConnectionLog {
     fn add(&self, text: String, sent: Mono) -> usize {
         let (connection, node) = (self.connection, self.node.clone());
         let mut commands = self.commands.borrow_mut();
-        commands.push(ProgramCommand { connection, node, text, sent, answered: None, error: None });
+        commands.push(ProgramCommand {
+            connection,
+            node,
+            text,
+            sent,
+            answered: None,
+            abandoned: None,
+            error: None,
+        });
         commands.len() - 1
+    }
+
+    pub(crate) fn closed(&self, at: Mono) {
+        let mut commands = self.commands.borrow_mut();
+        for position in self.state.borrow_mut().waiting.drain(..) {
+            // The report may have taken the commands.
+            commands.get_mut(position).into_iter().for_each(|command| command.abandoned = Some(at));
+        }
     }
 
     /// These bytes have reached the program.

@@ -2,33 +2,33 @@
 //! primary; this tells clients what it decided, as a Sentinel would.
 
 use std::cell::RefCell;
-use std::io;
 use std::rc::Rc;
 
 use bytes::{Buf, BytesMut};
 use squall_clock::Nanos;
+use squall_net::Host;
 use squall_resp::{Value, decode};
 use squall_sim::{Testbed, with_timeout};
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::{TcpListener, TcpStream};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
-use super::host::RealMachine;
-use super::world::RealWorld;
+use crate::format::file::Scenario;
+use crate::format::sentinel_group::DEFAULT_GROUP as MASTER_NAME;
+use crate::nodes::roles::RoleDirectory;
 use crate::run::operator::CompletedOrder;
 
-/// The name of the monitored primary.
-pub(super) const MASTER_NAME: &str = "mymaster";
 const SWITCH_CHANNEL: &str = "+switch-master";
 /// How soon subscribers learn of another primary.
 const POLL_INTERVAL: Nanos = Nanos::from_millis(20);
 
 /// The nodes, and the orders from which the current primary follows.
 #[derive(Clone)]
-pub(super) struct Sentinel {
-    pub(super) world: RealWorld,
-    pub(super) nodes: Rc<Vec<String>>,
-    pub(super) first_primary: String,
-    pub(super) orders: Rc<RefCell<Vec<CompletedOrder>>>,
+pub(crate) struct Sentinel<W> {
+    world: W,
+    nodes: Rc<Vec<String>>,
+    first_primary: String,
+    orders: Rc<RefCell<Vec<CompletedOrder>>>,
+    /// Set if the nodes are a group, which elects its primary.
+    roles: Option<RoleDirectory>,
 }
 
 #[derive(Clone)]
@@ -50,23 +50,24 @@ struct Session {
     channels: Vec<String>,
 }
 
-impl Sentinel {
-    /// Listens at a free port of the operator's machine; returns the address.
-    pub(super) async fn open(self) -> io::Result<String> {
-        let operator = self.world.machine_by_name("operator").expect("every scenario has an operator");
-        let free = self.world.free_address(self.world.ip(operator)).map_err(io::Error::other)?;
-        let listener = TcpListener::bind((free.ip, free.port)).await?;
-        let address = listener.local_addr()?.to_string();
-        tokio::task::spawn_local(async move {
-            while let Ok((stream, _)) = listener.accept().await {
-                let (sentinel, host) = (self.clone(), RealMachine::new(&self.world, operator));
-                tokio::task::spawn_local(async move { sentinel.converse(host, stream).await });
-            }
-        });
-        Ok(address)
+impl<W: Testbed> Sentinel<W> {
+    /// `None` for a scenario with sentinels or a cluster.
+    pub(crate) fn of(
+        world: &W,
+        scenario: &Scenario,
+        orders: &Rc<RefCell<Vec<CompletedOrder>>>,
+        roles: &RoleDirectory,
+    ) -> Option<Self> {
+        (scenario.cluster.is_none() && scenario.sentinels.is_empty()).then(|| Sentinel {
+            world: world.clone(),
+            nodes: Rc::new(scenario.nodes.iter().map(|node| node.get_ref().name.clone()).collect()),
+            first_primary: scenario.first_primary().name.clone(),
+            orders: Rc::clone(orders),
+            roles: scenario.has_group().then(|| roles.clone()),
+        })
     }
 
-    async fn converse(self, host: RealMachine, mut stream: TcpStream) {
+    pub(crate) async fn converse(self, host: impl Host, mut stream: impl AsyncRead + AsyncWrite + Unpin) {
         let (mut input, mut session) = (BytesMut::new(), Session::default());
         let mut known = self.primary();
         loop {
@@ -98,16 +99,16 @@ impl Sentinel {
         }
     }
 
-    /// The node that an operator promoted last.
+    /// The node that was elected or promoted last.
     fn primary(&self) -> String {
         let orders = self.orders.borrow();
         let promoted = orders.iter().rev().find_map(|order| order.promoted().map(str::to_owned));
-        promoted.unwrap_or_else(|| self.first_primary.clone())
+        let elected = self.roles.as_ref().and_then(|roles| roles.resolve("primary of the group"));
+        elected.or(promoted).unwrap_or_else(|| self.first_primary.clone())
     }
 
     fn address(&self, node: &str) -> (String, String) {
-        let address = self.world.address_of(node);
-        (address.host, address.port.to_string())
+        (self.world.ip_of(node), self.world.address_of(node).port.to_string())
     }
 
     fn answer(&self, request: &Value, session: &mut Session, output: &mut Vec<u8>) {

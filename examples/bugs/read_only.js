@@ -1,0 +1,22 @@
+// Counts through one address that follows the primary, as a managed service has.
+//
+// The bug: after a planned failover the connection stays with the old primary, which answers READONLY for good.
+// The fix (--fixed): connect again on that error.
+const Redis = require("ioredis");
+const { setTimeout: sleep } = require("timers/promises");
+
+const fix = { reconnectOnError: (error) => error.message.startsWith("READONLY") };
+const redis = new Redis(process.env.REDIS_URL, process.argv.includes("--fixed") ? fix : {});
+
+(async () => {
+  let last;
+  for (let step = 0; step < 50; step++) {
+    last = await redis.incr("count").catch((error) => error);
+    await sleep(200);
+  }
+  redis.disconnect();
+  if (last instanceof Error) {
+    console.log("the last write failed:", last.message);
+    process.exitCode = 1;
+  }
+})();

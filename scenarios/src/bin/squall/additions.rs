@@ -1,0 +1,56 @@
+//! The options that put real programs and servers into a simulated run, and what such a run adds to the output.
+
+use clap::Args;
+use squall_scenarios::catalog::Source;
+use squall_scenarios::format::programs::Additions;
+use squall_scenarios::{Halt, HaltKind, Report};
+
+use crate::EXIT_INVALID;
+
+#[derive(Args)]
+#[command(next_help_heading = "Real programs in the simulator (Linux on x86-64)")]
+pub struct GuestArguments {
+    /// Run this command on a simulated machine, once all replicas are in sync. The faults begin after its first command.
+    /// Its environment names the nodes (REDIS_URL, REDIS_SENTINELS, REDIS_CLUSTER_NODES), and its exit status is part
+    /// of the result.
+    #[arg(long, value_name = "COMMAND")]
+    exec: Option<String>,
+    /// The same on a machine in this zone; may be repeated.
+    #[arg(long, value_name = "ZONE=COMMAND", value_parser = zone_and_command)]
+    exec_in: Vec<(String, String)>,
+    /// Run this binary as nodes and sentinels, such as redis-server. If it is repeated, they take turns; `squall` is
+    /// Squall's own server.
+    #[arg(long, value_name = "BINARY")]
+    server: Vec<String>,
+}
+
+pub fn zone_and_command(text: &str) -> Result<(String, String), String> {
+    let (zone, command) = text.split_once('=').ok_or("name a zone and a command, such as east='npm test'")?;
+    Ok((zone.to_owned(), command.to_owned()))
+}
+
+impl GuestArguments {
+    pub fn add_to(&self, source: Source) -> Result<Source, String> {
+        let in_zones = self.exec_in.iter().cloned().map(|(zone, command)| (Some(zone), command));
+        let programs = self.exec.clone().map(|command| (None, command)).into_iter().chain(in_zones).collect();
+        source.with(Additions { programs, binaries: self.server.clone() }).map_err(|error| error.to_string())
+    }
+}
+
+pub fn exit_status(kind: HaltKind) -> u8 {
+    match kind {
+        HaltKind::CannotRun => EXIT_INVALID,
+        HaltKind::Stuck => 4,
+        HaltKind::NotModelled => 5,
+        HaltKind::RealNetwork => 6,
+    }
+}
+
+/// The message for a run that could not begin.
+pub fn refusal(report: &Report) -> Option<&str> {
+    report
+        .halt
+        .as_ref()
+        .filter(|halt| halt.kind == HaltKind::CannotRun)
+        .map(|Halt { text, .. }| text.as_str())
+}

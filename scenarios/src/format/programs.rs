@@ -1,0 +1,115 @@
+//! `[[program]]`, `[endpoint]` and `binary`: real programs in a scenario, and the options that add them to a file.
+
+use std::collections::BTreeMap;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use squall_sim::Span;
+
+/// The name of a program that has no other. Zones and faults may use it even if the file has no `[[program]]`.
+pub const PROGRAM: &str = "program";
+/// The `binary` that stands for Squall's own code.
+pub const OWN_SERVER: &str = "squall";
+
+/// Copies of one program.
+#[derive(Clone, PartialEq, Debug, JsonSchema, Deserialize, Serialize)]
+#[serde(deny_unknown_fields)]
+pub struct ProgramSpec {
+    /// A command for the shell. It starts in the current folder, once all replicas are in sync.
+    pub run: String,
+    /// The name of its machine. Several copies are numbered: `worker1`, `worker2`, ...
+    #[serde(default = "default_name")]
+    pub name: String,
+    /// The number of copies, each on a machine of its own.
+    #[serde(default = "one")]
+    pub count: u32,
+    /// The zone of its machines.
+    pub zone: Option<String>,
+    /// Additional environment variables.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub env: BTreeMap<String, String>,
+    /// It is a service, such as a worker: the run does not wait for it, and stops it at the end.
+    #[serde(default)]
+    pub background: bool,
+    /// In the simulator, a thread that computes this long without a system call ends the run as stuck.
+    #[serde(default = "stuck_after")]
+    pub stuck_after: Span,
+}
+
+/// One address that follows the primary, and one for its replicas.
+#[derive(Clone, Copy, PartialEq, Debug, Default, JsonSchema, Deserialize, Serialize)]
+#[serde(deny_unknown_fields, default)]
+pub struct EndpointSpec {
+    /// New connections reach the node that was the primary this long ago.
+    pub moves_after: Span,
+    /// Resets the connections to the old node when the address moves. Otherwise they stay.
+    pub closes_connections: bool,
+}
+
+/// What `--exec`, `--exec-in` and `--server` add to a scenario.
+#[derive(Clone, PartialEq, Debug, Default)]
+pub struct Additions {
+    /// Each command, with its zone.
+    pub programs: Vec<(Option<String>, String)>,
+    pub binaries: Vec<String>,
+}
+
+fn default_name() -> String {
+    PROGRAM.to_owned()
+}
+
+fn one() -> u32 {
+    1
+}
+
+pub(crate) fn stuck_after() -> Span {
+    Span::from_secs(10)
+}
+
+impl ProgramSpec {
+    pub(crate) fn new(name: &str, run: &str, zone: Option<String>) -> ProgramSpec {
+        let (name, run) = (name.to_owned(), run.to_owned());
+        ProgramSpec {
+            run,
+            name,
+            count: 1,
+            zone,
+            env: BTreeMap::new(),
+            background: false,
+            stuck_after: stuck_after(),
+        }
+    }
+
+    pub fn machine_names(&self) -> impl Iterator<Item = String> + '_ {
+        (1..=self.count)
+            .map(|number| if self.count == 1 { self.name.clone() } else { format!("{}{number}", self.name) })
+    }
+}
+
+impl Additions {
+    /// The options, each after a space.
+    pub fn options(&self) -> String {
+        let servers = self.binaries.iter().map(|binary| format!(" --server {}", shell_word(binary)));
+        servers
+            .chain(self.programs.iter().map(|(zone, command)| exec_option(zone.as_deref(), command)))
+            .collect()
+    }
+}
+
+/// The option that runs a command, after a space.
+pub(crate) fn exec_option(zone: Option<&str>, command: &str) -> String {
+    match zone {
+        None => format!(" --exec {}", quoted(command)),
+        Some(zone) => format!(" --exec-in {}", quoted(&format!("{zone}={command}"))),
+    }
+}
+
+fn quoted(text: &str) -> String {
+    format!("'{}'", text.replace('\'', "'\\''"))
+}
+
+/// The text in quotes, if a shell would need them.
+pub(crate) fn shell_word(text: &str) -> String {
+    let is_plain = text.chars().all(|letter| letter.is_alphanumeric() || "-_./#+".contains(letter));
+    if is_plain { text.to_owned() } else { quoted(text) }
+}

@@ -1,0 +1,163 @@
+//! Real programs and servers as machines of a simulated world. `squall-guest` runs them; this module says what they are
+//! started with, and what they can reach.
+
+mod program;
+pub(crate) mod project;
+mod server;
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::future::poll_fn;
+use std::net::{Ipv4Addr, SocketAddrV4};
+use std::process::ExitStatus;
+use std::rc::Rc;
+use std::task::{Poll, Waker};
+
+use squall_clock::Nanos;
+use squall_guest::{Command, Halt, HaltKind, Surroundings, Tracer, TracerOptions, Watchdog};
+use squall_net::Host;
+use squall_sim::{Fault, MachineId, SimHost, World, is_role};
+
+use crate::format::file::Scenario;
+use crate::nodes::binary::ServerProgram;
+use crate::run::run_record::GuestRecord;
+
+/// Programs seed their random numbers with the time and their process ID. Sentinels that start in the same microsecond
+/// would split every vote.
+const START_DELAY_MAX: Nanos = Nanos::from_millis(20);
+
+/// What a run with guests needs from this computer. It is looked up before the world begins.
+pub(crate) struct GuestSetup {
+    options: TracerOptions,
+    watchdog: Watchdog,
+    inherited: BTreeMap<String, String>,
+    /// By machine.
+    servers: BTreeMap<String, ServerProgram>,
+}
+
+/// The guests of one run.
+#[derive(Clone)]
+pub(crate) struct Guests(Rc<Shared>);
+
+struct Shared {
+    world: World,
+    scenario: Scenario,
+    inherited: BTreeMap<String, String>,
+    binaries: BTreeMap<String, ServerProgram>,
+    tracer: Tracer,
+    record: RefCell<GuestRecord>,
+    /// Waits for a halt.
+    waker: RefCell<Option<Waker>>,
+}
+
+fn cannot_run(text: String) -> Halt {
+    Halt { kind: HaltKind::CannotRun, text }
+}
+
+impl GuestSetup {
+    pub(crate) fn find(scenario: &Scenario, seed: u64, notes_inputs: bool) -> Result<GuestSetup, Halt> {
+        let mut servers = BTreeMap::new();
+        for (machine, binary) in scenario.real_servers() {
+            servers.insert(machine, ServerProgram::find(binary).map_err(cannot_run)?);
+        }
+        if !servers.is_empty() && !scenario.sites.is_empty() {
+            return Err(cannot_run("only Squall's own server has [[site]]".to_owned()));
+        }
+        for step in scenario.fault_plan(seed).steps {
+            if let Fault::Disk { node, .. } | Fault::FlipBit { node, .. } = &step.fault
+                && (servers.contains_key(node)
+                    || is_role(node) && !servers.is_empty()
+                    || scenario.program_machines().any(|(machine, _)| machine == *node))
+            {
+                let fault = &step.fault;
+                return Err(cannot_run(format!("the files of a real program take no disk faults ({fault})")));
+            }
+        }
+        let folder =
+            std::env::current_dir().map_err(|error| cannot_run(format!("the current folder: {error}")))?;
+        let options = TracerOptions { hidden: project::results_in(&folder), project: folder, notes_inputs };
+        Ok(GuestSetup {
+            options,
+            watchdog: Watchdog::start(),
+            inherited: project::inherited_variables(),
+            servers,
+        })
+    }
+}
+
+impl Guests {
+    pub(crate) fn new(world: &World, scenario: &Scenario, setup: GuestSetup) -> Result<Guests, Halt> {
+        let GuestSetup { options, watchdog, inherited, servers: binaries } = setup;
+        let tracer = Tracer::new(options, watchdog)?;
+        let mut servers: Vec<(String, Vec<String>)> = Vec::new();
+        for (machine, server) in &binaries {
+            match servers.iter_mut().find(|(name, _)| *name == server.name) {
+                Some((_, machines)) => machines.push(machine.clone()),
+                None => servers.push((server.name.clone(), vec![machine.clone()])),
+            }
+        }
+        let record = RefCell::new(GuestRecord { servers, ..GuestRecord::default() });
+        let (world, scenario) = (world.clone(), scenario.clone());
+        Ok(Guests(Rc::new(Shared {
+            world,
+            scenario,
+            inherited,
+            binaries,
+            tracer,
+            record,
+            waker: RefCell::default(),
+        })))
+    }
+
+    /// Completes when a guest has made it impossible to go on.
+    pub(crate) async fn halted(&self) {
+        poll_fn(|context| {
+            self.0.waker.replace(Some(context.waker().clone()));
+            if self.0.record.borrow().halt.is_some() { Poll::Ready(()) } else { Poll::Pending }
+        })
+        .await;
+    }
+
+    pub(crate) fn record(&self) -> GuestRecord {
+        GuestRecord { inputs: self.0.tracer.inputs(), ..self.0.record.borrow().clone() }
+    }
+
+    fn halt(&self, halt: Halt) {
+        self.0.record.borrow_mut().halt.get_or_insert(halt);
+        self.0.waker.take().into_iter().for_each(Waker::wake);
+    }
+
+    /// Runs a command on the host's machine. It never completes after a halt. `who` names the guest in its message.
+    async fn run(
+        &self,
+        host: &SimHost,
+        who: &str,
+        command: &Command,
+        around: Rc<dyn Surroundings>,
+    ) -> ExitStatus {
+        let mut drawn = [0; 4];
+        host.entropy(&mut drawn);
+        host.world().sleep(Nanos(u64::from(u32::from_le_bytes(drawn)) % START_DELAY_MAX.0)).await;
+        if self.0.record.borrow().halt.is_none() {
+            match self.0.tracer.run(host, command, around).await {
+                Ok(status) => return status,
+                Err(halt) if halt.kind == HaltKind::CannotRun => self.halt(halt),
+                Err(Halt { kind, text }) => self.halt(Halt { kind, text: format!("{who} {text}") }),
+            }
+        }
+        std::future::pending().await
+    }
+
+    fn hosts(&self) -> Vec<(String, Ipv4Addr)> {
+        let world = &self.0.world;
+        let machines = world.machine_ids().into_iter().map(|id| (world.machine_name(id), world.address(id)));
+        [("localhost".to_owned(), Ipv4Addr::LOCALHOST)].into_iter().chain(machines).collect()
+    }
+
+    /// The machine that has this address, or had it before a `change-address`.
+    fn machine_at(&self, address: SocketAddrV4) -> Option<MachineId> {
+        let lasting = |ip: Ipv4Addr| [0, 2, 3].map(|at| ip.octets()[at]);
+        let mut machines = self.0.world.machine_ids().into_iter();
+        machines.find(|id| lasting(self.0.world.address(*id)) == lasting(*address.ip()))
+    }
+}

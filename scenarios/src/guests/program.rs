@@ -1,0 +1,285 @@
+//! A `[[program]]` on a simulated machine.
+
+use std::cell::{Cell, RefCell};
+use std::collections::VecDeque;
+use std::net::{Ipv4Addr, SocketAddrV4};
+use std::rc::Rc;
+
+use squall_clock::{Mono, Nanos};
+use squall_guest::{Command, Surroundings, Tap};
+use squall_net::{Address, Endpoint as ListenAt, Host, Listener};
+use squall_sim::{ConnectionId, MachineId, MachineStatus, Process, SimHost, Testbed, World};
+
+use super::Guests;
+use crate::format::programs::ProgramSpec;
+use crate::nodes::roles::RoleDirectory;
+use crate::programs::command_log::{ConnectionLog, ProgramCommands};
+use crate::programs::endpoint::{Endpoint, Purpose};
+use crate::programs::sentinel::Sentinel;
+use crate::programs::{Services, environment};
+use crate::run::program::{Guest, OUTPUT_MARK, ProgramEnd, ProgramRun};
+
+/// The names and addresses of `[endpoint]`. No machine has such an address.
+const ENDPOINTS: [(Purpose, &str, Ipv4Addr); 2] = [
+    (Purpose::Writes, "primary.endpoint", Ipv4Addr::new(10, 255, 255, 1)),
+    (Purpose::Reads, "replicas.endpoint", Ipv4Addr::new(10, 255, 255, 2)),
+];
+const SERVER_PORT: u16 = 6379;
+const SENTINEL_MACHINE: &str = "sentinel.endpoint";
+/// A report keeps the last lines of a program, and a page the first.
+const LINES_KEPT: usize = 5_000;
+
+#[derive(Clone)]
+struct SimulatedProgram(Rc<State>);
+
+struct State {
+    guests: Guests,
+    machine: MachineId,
+    spec: ProgramSpec,
+    services: Services,
+    endpoint: Option<Endpoint>,
+    roles: RoleDirectory,
+    commands: ProgramCommands,
+    output: RefCell<VecDeque<(Mono, String)>>,
+    lines: Cell<usize>,
+    has_dialed_localhost: Cell<bool>,
+    /// When it first sent something to another machine.
+    first_sent: Cell<Option<Mono>>,
+    /// Its open connections to other machines, and when it last dialed or closed one.
+    connections: Cell<(usize, Mono)>,
+    begun: Cell<Option<Mono>>,
+    end: RefCell<Option<(Mono, ProgramEnd)>>,
+}
+
+impl Guests {
+    /// The scenario's programs, whose machines exist. They can ask `sentinel` for the primary.
+    pub(crate) fn programs(
+        &self,
+        roles: &RoleDirectory,
+        sentinel: Option<Sentinel<World>>,
+    ) -> Vec<Rc<dyn Guest>> {
+        let (world, scenario) = (&self.0.world, &self.0.scenario);
+        let endpoint = scenario.endpoint.map(|spec| Endpoint::new(spec, &scenario.first_primary().name));
+        let addresses = ENDPOINTS.map(|(_, name, _)| Address { host: name.to_owned(), port: SERVER_PORT });
+        let services = Services {
+            sentinel: sentinel
+                .filter(|_| !scenario.programs.is_empty())
+                .map(|sentinel| serve(world, sentinel)),
+            endpoint: endpoint.as_ref().map(|_| addresses),
+        };
+        let program = |(name, spec): (String, &ProgramSpec)| {
+            Rc::new(SimulatedProgram(Rc::new(State {
+                guests: self.clone(),
+                machine: world.machine_by_name(&name).expect("the machines have been added"),
+                spec: spec.clone(),
+                services: services.clone(),
+                endpoint: endpoint.clone(),
+                roles: roles.clone(),
+                commands: Rc::default(),
+                output: RefCell::default(),
+                lines: Cell::new(0),
+                has_dialed_localhost: Cell::new(false),
+                first_sent: Cell::new(None),
+                connections: Cell::new((0, Mono(0))),
+                begun: Cell::new(None),
+                end: RefCell::default(),
+            }))) as Rc<dyn Guest>
+        };
+        scenario.program_machines().map(program).collect()
+    }
+}
+
+/// Runs the Sentinel on a machine of its own.
+fn serve(world: &World, sentinel: Sentinel<World>) -> Address {
+    let program = move |host: SimHost| {
+        let sentinel = sentinel.clone();
+        Box::pin(async move {
+            let here = ListenAt::Tcp(Address { host: "*".to_owned(), port: SERVER_PORT });
+            let mut listener = host.listen(&here, 511).await.expect("the machine is its own");
+            while let Ok(stream) = listener.accept().await {
+                host.spawn(sentinel.clone().converse(host.clone(), stream));
+            }
+        }) as Process
+    };
+    world.start(world.add_machine(SENTINEL_MACHINE), Rc::new(program));
+    world.address_of(SENTINEL_MACHINE)
+}
+
+impl SimulatedProgram {
+    fn world(&self) -> &World {
+        &self.0.guests.0.world
+    }
+
+    fn name(&self) -> String {
+        self.world().machine_name(self.0.machine)
+    }
+
+    /// The end of a fault starts the machine again, but a program that has ended stays so.
+    async fn run(self, host: SimHost) {
+        if self.has_ended() {
+            return;
+        }
+        let State { guests, spec, services, .. } = &*self.0;
+        let mut variables = guests.0.inherited.clone();
+        variables.extend(environment(self.world(), &guests.0.scenario, services, (&self.name(), spec)));
+        let command = Command {
+            arguments: ["/bin/sh", "-c", &spec.run].map(str::to_owned).to_vec(),
+            environment: variables.into_iter().collect(),
+            has_own_folder: false,
+            files: Vec::new(),
+            stuck_after: spec.stuck_after.0,
+        };
+        let who = format!("the program `{}`", spec.run);
+        self.set_end(ProgramEnd::of(guests.run(&host, &who, &command, Rc::new(self.clone())).await));
+    }
+
+    fn set_end(&self, end: ProgramEnd) {
+        self.0.end.borrow_mut().get_or_insert((self.world().now(), end));
+    }
+
+    fn count_connections(&self, change: isize) {
+        self.0.connections.update(|(open, _)| (open.saturating_add_signed(change), self.world().now()));
+    }
+
+    fn purpose_of(&self, address: SocketAddrV4) -> Option<(&Endpoint, Purpose)> {
+        let (purpose, ..) = ENDPOINTS.iter().find(|(.., ip)| ip == address.ip())?;
+        Some((self.0.endpoint.as_ref()?, *purpose))
+    }
+}
+
+impl Guest for SimulatedProgram {
+    fn start(&self) {
+        self.0.begun.set(Some(self.world().now()));
+        self.0.endpoint.iter().for_each(|endpoint| endpoint.follow(self.world(), &self.0.roles));
+        let program = self.clone();
+        self.world()
+            .start(self.0.machine, Rc::new(move |host| Box::pin(program.clone().run(host)) as Process));
+    }
+
+    fn is_background(&self) -> bool {
+        self.0.spec.background
+    }
+
+    fn has_sent(&self) -> bool {
+        self.0.first_sent.get().is_some()
+    }
+
+    fn has_ended(&self) -> bool {
+        self.0.end.borrow().is_some()
+    }
+
+    fn stop(&self) {
+        self.set_end(match self.world().status(self.0.machine) {
+            _ if self.is_background() => ProgramEnd::Passed,
+            MachineStatus::Off | MachineStatus::Stopped => {
+                ProgramEnd::Failed("was killed for good, and never finished".to_owned())
+            }
+            MachineStatus::Running | MachineStatus::Paused => ProgramEnd::stopped(),
+        });
+        self.world().crash(self.0.machine);
+    }
+
+    fn patience(&self) -> Option<Nanos> {
+        Some(self.0.guests.0.scenario.recovery.within.0)
+    }
+
+    fn result(&self) -> ProgramRun {
+        let (ended, end) = self.0.end.borrow().clone().expect("it has been stopped");
+        let hint = "it tried localhost:6379, where nothing listens; REDIS_URL names the server";
+        ProgramRun {
+            machine: self.name(),
+            zone: self.0.spec.zone.clone(),
+            command: Some(self.0.spec.run.clone()),
+            is_background: self.is_background(),
+            end,
+            ended,
+            lasted: ended.since(self.0.begun.get().unwrap_or(ended)),
+            commands: self.0.commands.take(),
+            output: self.0.output.take().into(),
+            lines_omitted: self.0.lines.get().saturating_sub(LINES_KEPT),
+            first_sent: self.0.first_sent.get(),
+            offline_since: Some(self.0.connections.get())
+                .filter(|(open, _)| *open == 0)
+                .map(|(_, since)| since),
+            hint: self.0.has_dialed_localhost.get().then_some(hint),
+        }
+    }
+}
+
+impl Surroundings for SimulatedProgram {
+    fn output(&self, line: &str) {
+        let mut output = self.0.output.borrow_mut();
+        if self.0.lines.replace(self.0.lines.get() + 1) < LINES_KEPT {
+            self.world().annotate(&self.name(), format_args!("{OUTPUT_MARK}{line}"));
+        } else {
+            self.world().trace(&self.name(), format_args!("{OUTPUT_MARK}{line}"));
+            output.pop_front();
+        }
+        output.push_back((self.world().now(), line.to_owned()));
+    }
+
+    fn hosts(&self) -> Vec<(String, Ipv4Addr)> {
+        let endpoints = ENDPOINTS.iter().filter(|_| self.0.endpoint.is_some());
+        self.0
+            .guests
+            .hosts()
+            .into_iter()
+            .chain(endpoints.map(|(_, name, ip)| ((*name).to_owned(), *ip)))
+            .collect()
+    }
+
+    fn forbids_other_names(&self) -> bool {
+        true
+    }
+
+    fn route(&self, to: SocketAddrV4) -> Option<SocketAddrV4> {
+        self.count_connections(0);
+        let Some((endpoint, purpose)) = self.purpose_of(to) else {
+            return (to.ip().is_loopback() || self.0.guests.machine_at(to).is_some()).then_some(to);
+        };
+        let node = self.world().machine_by_name(&endpoint.target(purpose))?;
+        Some(SocketAddrV4::new(self.world().address(node), to.port()))
+    }
+
+    fn connected(
+        &self,
+        dialed: SocketAddrV4,
+        reached: SocketAddrV4,
+        id: Option<ConnectionId>,
+    ) -> Option<Box<dyn Tap>> {
+        let is_default = dialed.ip().is_loopback() && dialed.port() == SERVER_PORT;
+        self.0.has_dialed_localhost.update(|before| before || is_default && id.is_none());
+        let (id, node) = (id?, self.world().machine_name(self.0.guests.machine_at(reached)?));
+        if let Some((endpoint, purpose)) = self.purpose_of(dialed) {
+            endpoint.connected(id, purpose, node.clone());
+        }
+        let log = (reached.port() == SERVER_PORT).then(|| ConnectionLog::new(&self.0.commands, id.0, node));
+        self.count_connections(1);
+        Some(Box::new(Connection { program: self.clone(), log }))
+    }
+}
+
+/// A connection to another machine. Those to servers have a log.
+struct Connection {
+    program: SimulatedProgram,
+    log: Option<ConnectionLog>,
+}
+
+impl Tap for Connection {
+    fn sent(&self, bytes: &[u8]) {
+        let now = self.program.world().now();
+        self.program.0.first_sent.update(|first| first.or(Some(now)));
+        self.log.iter().for_each(|log| log.sent(now, bytes));
+    }
+
+    fn received(&self, bytes: &[u8]) {
+        self.log.iter().for_each(|log| log.answered(self.program.world().now(), bytes));
+    }
+}
+
+impl Drop for Connection {
+    fn drop(&mut self) {
+        self.log.iter().for_each(|log| log.closed(self.program.world().now()));
+        self.program.count_connections(-1);
+    }
+}

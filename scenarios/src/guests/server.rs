@@ -1,0 +1,163 @@
+//! A real server, such as redis-server, as a node or a sentinel of a simulated world.
+
+use std::cell::{Cell, RefCell};
+use std::collections::VecDeque;
+use std::net::{Ipv4Addr, SocketAddrV4};
+use std::os::unix::process::ExitStatusExt;
+use std::rc::Rc;
+
+use squall_clock::{Mono, Nanos};
+use squall_guest::{Command, Surroundings, Tap};
+use squall_net::{Address, Host};
+use squall_sim::{ConnectionId, Process, Program, SimHost, Testbed};
+
+use super::{Guests, cannot_run};
+use crate::format::file::{NodeSpec, Scenario};
+use crate::format::programs::stuck_after;
+use crate::format::sentinel_group::SentinelGroup;
+use crate::nodes::binary::ServerProgram;
+use crate::nodes::node_client::{NodeClient, TIMEOUT};
+use crate::nodes::poller::poll_state;
+use crate::nodes::sampler::{Samples, sample_periodically};
+use crate::run::bootstrap::{NodesConfFormat, first_files};
+use crate::run::processes::restart_after_exit;
+
+/// Each request to a guest costs as much as hundreds of simulated events.
+const POLL_INTERVAL: Nanos = Nanos::from_millis(250);
+const LAST_LINES: usize = 3;
+/// A server that exits before this time has not accepted its configuration.
+const STARTED_BY: Mono = Mono(Nanos::from_millis(500).0);
+
+/// One process of a server.
+struct ServerProcess {
+    guests: Guests,
+    host: SimHost,
+    last_lines: RefCell<VecDeque<String>>,
+}
+
+impl Guests {
+    /// The program of a node's machine, if that is a real server.
+    pub(crate) fn node_program(&self, spec: &NodeSpec, samples: &Samples) -> Option<Program> {
+        let server = self.0.binaries.get(&spec.name)?.clone();
+        let (guests, spec, samples) = (self.clone(), spec.clone(), samples.clone());
+        // Other servers do not know the settings that make Squall behave like them.
+        let compatible = self.0.scenario.compatible.filter(|_| server.is_squall);
+        // Sentinels would correct a replica that knows its primary by name.
+        let by_address = |primary: String| {
+            if self.0.scenario.sentinels.is_empty() { primary } else { self.0.world.ip_of(&primary) }
+        };
+        let configured = NodeSpec { replica_of: spec.replica_of.clone().map(by_address), ..spec.clone() };
+        let text = Scenario { compatible, ..self.0.scenario.clone() }.config_text(&configured);
+        Some(Rc::new(move |host: SimHost| {
+            let mut files = vec![("server.conf", text.clone().into_bytes())];
+            if host.world().start_count(host.machine()) == 1 {
+                let (scenario, format) = (&guests.0.scenario, NodesConfFormat::Plain);
+                files.extend(first_files(host.world(), scenario, &spec, &samples.roles, format));
+            }
+            let command = guests.server_command(&server, &["./server.conf"], files);
+            let (guests, samples, name) = (guests.clone(), samples.clone(), server.name.clone());
+            Box::pin(async move {
+                let here = Address {
+                    host: "localhost".to_owned(),
+                    port: host.world().address_of(&host.name()).port,
+                };
+                let _registration = poll_state(&host, here.clone(), &samples.roles, POLL_INTERVAL);
+                let inspector = NodeClient::local(&host, here, samples.roles.is_clustered(), TIMEOUT);
+                host.spawn(sample_periodically(host.clone(), inspector, samples));
+                guests.serve(host, name, command).await;
+            }) as Process
+        }))
+    }
+
+    /// The same for a sentinel. A restart finds the file that it has written.
+    pub(crate) fn sentinel_program(&self, group: &SentinelGroup, name: &str) -> Option<Program> {
+        let server = self.0.binaries.get(name)?.clone();
+        let (guests, group, written_to) = (self.clone(), group.clone(), Cell::new(None));
+        Some(Rc::new(move |host: SimHost| {
+            let (world, primary) = (host.world(), guests.0.scenario.watched_primary(&group));
+            let address = Address { host: world.ip_of(&primary), port: world.address_of(&primary).port };
+            let text = group.file_text(world.address_of(&host.name()).port, &address) + "protected-mode no\n";
+            let disk = Some(world.disk_replacements(host.machine()));
+            let file = (written_to.replace(disk) != disk).then_some(("sentinel.conf", text.into_bytes()));
+            let command =
+                guests.server_command(&server, &["./sentinel.conf", "--sentinel"], Vec::from_iter(file));
+            Box::pin(guests.clone().serve(host, server.name.clone(), command)) as Process
+        }))
+    }
+
+    fn server_command(
+        &self,
+        server: &ServerProgram,
+        arguments: &[&str],
+        files: Vec<(&str, Vec<u8>)>,
+    ) -> Command {
+        let path = server.path.to_string_lossy();
+        Command {
+            arguments: [&*path].iter().chain(arguments).map(|word| (*word).to_owned()).collect(),
+            // No variable of the user's, so that a seed replays in any shell.
+            environment: vec![
+                ("PATH".to_owned(), "/usr/bin:/bin".to_owned()),
+                ("TZ".to_owned(), "UTC".to_owned()),
+            ],
+            has_own_folder: true,
+            files: files.into_iter().map(|(name, content)| (name.to_owned(), content)).collect(),
+            stuck_after: stuck_after().0,
+        }
+    }
+
+    async fn serve(self, host: SimHost, server: String, command: Command) {
+        let who = format!("{server} on {}", host.name());
+        let process = Rc::new(ServerProcess {
+            guests: self.clone(),
+            host: host.clone(),
+            last_lines: RefCell::default(),
+        });
+        let status = self.run(&host, &who, &command, process.clone()).await;
+        if status.signal().is_some() {
+            self.0.record.borrow_mut().crashes.push(format!("{who} crashed ({status})"));
+        } else if !status.success() && host.now().mono < STARTED_BY {
+            let said = Vec::from(process.last_lines.take()).join(" ");
+            return self.halt(cannot_run(format!("{who} does not start: {said}")));
+        }
+        if !status.success() {
+            restart_after_exit(&host);
+        }
+    }
+}
+
+impl Surroundings for ServerProcess {
+    /// Notes a line of the log as that of a simulated server: `7:M 01 Jan 2026 00:00:00.001 * Ready`.
+    fn output(&self, line: &str) {
+        let (world, name, parts) =
+            (self.host.world(), self.host.name(), line.splitn(7, ' ').collect::<Vec<_>>());
+        let role = parts[0].split_once(':').map(|(_, role)| role);
+        match (role, &parts[..]) {
+            (Some("X"), [.., "*" | "#", text]) => world.annotate(&name, format_args!("log X {text}")),
+            (Some(role), [.., "*", text]) => world.annotate(&name, format_args!("log {role} Notice {text}")),
+            (Some(role), [.., "#", text]) => world.annotate(&name, format_args!("log {role} Warning {text}")),
+            _ => world.trace(&name, format_args!("log {line}")),
+        }
+        let mut last = self.last_lines.borrow_mut();
+        last.push_back(line.to_owned());
+        if last.len() > LAST_LINES {
+            last.pop_front();
+        }
+    }
+
+    fn hosts(&self) -> Vec<(String, Ipv4Addr)> {
+        self.guests.hosts()
+    }
+
+    /// A scenario may tell a server of a name or an address that nobody has.
+    fn forbids_other_names(&self) -> bool {
+        false
+    }
+
+    fn route(&self, to: SocketAddrV4) -> Option<SocketAddrV4> {
+        Some(to)
+    }
+
+    fn connected(&self, _: SocketAddrV4, _: SocketAddrV4, _: Option<ConnectionId>) -> Option<Box<dyn Tap>> {
+        None
+    }
+}

@@ -1,0 +1,66 @@
+//! What the user's programs find around them, in the simulator and beside real processes: environment variables, an
+//! address that follows the primary, and a Sentinel to ask. Their commands are logged.
+
+pub mod command_log;
+pub(crate) mod endpoint;
+pub(crate) mod sentinel;
+
+use std::collections::BTreeMap;
+
+use squall_net::Address;
+use squall_sim::Testbed;
+
+use crate::format::file::Scenario;
+use crate::format::programs::ProgramSpec;
+use crate::format::sentinel_group::DEFAULT_GROUP;
+
+/// The addresses that the testbed provides in addition to those of the scenario's machines.
+#[derive(Clone, Default)]
+pub(crate) struct Services {
+    pub(crate) sentinel: Option<Address>,
+    /// Those of `[endpoint]`: the primary's, and the replicas'.
+    pub(crate) endpoint: Option<[Address; 2]>,
+}
+
+/// The variables that client libraries and test suites read, one for each node, and those of `spec`.
+pub(crate) fn environment(
+    world: &impl Testbed,
+    scenario: &Scenario,
+    services: &Services,
+    (machine, spec): (&str, &ProgramSpec),
+) -> BTreeMap<String, String> {
+    let list =
+        |addresses: Vec<Address>| addresses.iter().map(Address::to_string).collect::<Vec<_>>().join(",");
+    let nodes = scenario.nodes.iter().map(|node| &node.get_ref().name);
+    let all = list(nodes.clone().map(|node| world.address_of(node)).collect());
+    let first = world.address_of(&scenario.first_primary().name);
+    let primary = services.endpoint.as_ref().map_or(&first, |[primary, _]| primary);
+    let mut variables = vec![
+        ("REDIS_URL", format!("redis://{primary}")),
+        ("REDIS_HOST", primary.host.clone()),
+        ("REDIS_PORT", primary.port.to_string()),
+        ("REDIS_NODES", all.clone()),
+        ("SQUALL_FAULTS_SECONDS", scenario.fault_phase.duration.0.as_secs().to_string()),
+        ("SQUALL_MACHINE", machine.to_owned()),
+    ];
+    variables.extend(
+        services.endpoint.as_ref().map(|[_, readers]| ("REDIS_READER_URL", format!("redis://{readers}"))),
+    );
+    variables.extend(spec.zone.clone().map(|zone| ("SQUALL_ZONE", zone)));
+    variables.extend(scenario.cluster.map(|_| ("REDIS_CLUSTER_NODES", all)));
+    let groups = scenario.sentinels.iter().map(toml::Spanned::get_ref);
+    let sentinels =
+        groups.clone().flat_map(|group| group.machine_names()).map(|name| world.address_of(&name));
+    let sentinels: Vec<Address> = sentinels.chain(services.sentinel.clone()).collect();
+    if !sentinels.is_empty() {
+        variables.push(("REDIS_SENTINELS", list(sentinels)));
+        let name = groups.map(|group| group.group()).next().unwrap_or(DEFAULT_GROUP);
+        variables.push(("REDIS_SENTINEL_MASTER", name.to_owned()));
+    }
+    let of_nodes = nodes.map(|node| {
+        let name = node.to_ascii_uppercase().replace(|letter: char| !letter.is_ascii_alphanumeric(), "_");
+        (format!("SQUALL_NODE_{name}"), world.address_of(node).to_string())
+    });
+    let variables = variables.into_iter().map(|(name, value)| (name.to_owned(), value));
+    variables.chain(of_nodes).chain(spec.env.clone()).collect()
+}

@@ -1,0 +1,94 @@
+//! Plays a scenario in a simulated world.
+
+use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
+
+use squall_sim::{Run, RunFailure, TraceSink, World, WorldOptions, run};
+
+use crate::format::file::Scenario;
+use crate::guests::{GuestSetup, Guests};
+use crate::measures::LAG_MEASURES;
+use crate::nodes::offset_log::OffsetLog;
+use crate::nodes::sampler::Samples;
+use crate::report::html_report::page_data;
+use crate::report::inputs::fingerprints;
+use crate::report::{Detail, Report};
+use crate::run::replay::{KeptTrace, ReplayCheck};
+use crate::run::run_record::{GuestRecord, RunRecord};
+use crate::run::runner::Runner;
+use crate::run::trace_clock::with_scenario_clock;
+
+#[derive(Default)]
+pub struct RunOptions {
+    pub seed: u64,
+    pub trace: Option<TraceSink>,
+    /// Whether to collect the data of the HTML report.
+    pub html_report: bool,
+    /// Receives the simulated time of the run, in nanoseconds.
+    pub progress: Option<Arc<AtomicU64>>,
+    /// Only with [`Detail::Full`], the run writes a trace.
+    pub detail: Detail,
+    pub replay_check: ReplayCheck,
+}
+
+impl RunOptions {
+    /// Options for finding out only whether the seed fails, and how.
+    pub fn verdict(seed: u64) -> RunOptions {
+        RunOptions { seed, detail: Detail::Verdict, ..RunOptions::default() }
+    }
+}
+
+/// Runs `scenario` in a simulated world and checks the results; `name` is its name for the report.
+pub fn play(name: &str, scenario: &Scenario, mut options: RunOptions) -> Result<Report, RunFailure> {
+    let RunOptions { seed, html_report, detail, replay_check, .. } = options;
+    let keep = |next| {
+        KeptTrace::new(next).map_err(|error| RunFailure { message: format!("a temporary file: {error}") })
+    };
+    options.trace = options.trace.map(with_scenario_clock);
+    let kept = scenario.has_guests().then(|| keep(options.trace.take())).transpose()?;
+    options.trace = options.trace.or(kept.clone().map(|kept| Box::new(kept) as TraceSink));
+    let run = record(scenario, options)?;
+    let mut report = Report::new(name, scenario, seed, &run, detail);
+    report.page_data = html_report.then(|| page_data(scenario, &run, &report));
+    let Some(kept) = kept.filter(|_| report.halt.is_none()) else { return Ok(report) };
+    let files = run.outcome.guests.inputs.files.iter();
+    report.inputs = html_report.then(|| fingerprints(files.map(AsRef::as_ref)));
+    if replay_check == ReplayCheck::Always || replay_check == ReplayCheck::OnFailure && !report.passed() {
+        let again = keep(None)?;
+        record(
+            scenario,
+            RunOptions { seed, detail, trace: Some(Box::new(again.clone())), ..RunOptions::default() },
+        )?;
+        report.replayed = Some(kept.compare(&again, &run.outcome));
+    }
+    Ok(report)
+}
+
+/// Runs `scenario` in a simulated world, without judging it. The trace has the world's clock.
+pub fn record(scenario: &Scenario, options: RunOptions) -> Result<Run<RunRecord>, RunFailure> {
+    let RunOptions { seed, trace, html_report, progress, detail, .. } = options;
+    let untraced = trace.is_none() && detail != Detail::Full;
+    let world =
+        WorldOptions { links: scenario.links.clone(), trace, untraced, timeline: html_report, progress };
+    let script = scenario.clone();
+    let times_recovery = detail != Detail::Verdict || scenario.expects("recovery");
+    let times_lag = detail != Detail::Verdict || LAG_MEASURES.iter().any(|name| scenario.expects(name));
+    let times_lag = times_lag && scenario.real_servers().is_empty();
+    let setup = scenario.has_guests().then(|| GuestSetup::find(scenario, seed, html_report));
+    run(seed, world, async move |world: World| {
+        let guests = match setup.map(|setup| Guests::new(&world, &script, setup?)).transpose() {
+            Ok(guests) => guests,
+            Err(halt) => {
+                return RunRecord {
+                    guests: GuestRecord { halt: Some(halt), ..GuestRecord::default() },
+                    ..RunRecord::default()
+                };
+            }
+        };
+        let mut samples = Samples::new(&script.observe);
+        samples.offsets = times_lag.then(OffsetLog::default);
+        let mut runner = Runner::with_guests(world, &script, &samples, guests);
+        runner.times_recovery = times_recovery;
+        runner.run().await
+    })
+}
