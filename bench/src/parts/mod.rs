@@ -8,6 +8,7 @@ mod groups;
 mod io_threads;
 mod large_dataset;
 mod memory;
+mod programs;
 mod scripts;
 mod search;
 mod series_and_filters;
@@ -69,6 +70,8 @@ pub enum Part {
     Search,
     /// Time series and Bloom filters. The peer needs modules for them, too
     SeriesAndFilters,
+    /// Real programs in the simulator. It needs `squall` beside this program, redis-py and ioredis
+    Programs,
 }
 
 impl Part {
@@ -79,14 +82,17 @@ impl Part {
 
     /// Whether it is measured without being named.
     pub fn is_default(self) -> bool {
-        !matches!(self, Part::IoThreadsTls | Part::Vectors | Part::Search | Part::SeriesAndFilters)
+        !matches!(
+            self,
+            Part::IoThreadsTls | Part::Vectors | Part::Search | Part::SeriesAndFilters | Part::Programs
+        )
     }
 
     /// The number of connections of its load.
     pub fn clients(self, options: &CompareOptions) -> u32 {
         match self {
             Part::IoThreads | Part::IoThreadsTls | Part::LargeDataset => io_threads::CLIENTS,
-            Part::Vectors | Part::Scripts | Part::Search | Part::SeriesAndFilters => 1,
+            Part::Vectors | Part::Scripts | Part::Search | Part::SeriesAndFilters | Part::Programs => 1,
             _ => options.clients,
         }
     }
@@ -94,7 +100,7 @@ impl Part {
     /// The programs that take part.
     pub fn servers<'a>(self, comparison: &'a Comparison<'_>) -> &'a [ServerProgram] {
         match self {
-            Part::Groups | Part::Sites => &comparison.servers[..1],
+            Part::Groups | Part::Sites | Part::Programs => &comparison.servers[..1],
             _ => &comparison.servers,
         }
     }
@@ -104,6 +110,7 @@ impl Part {
         match self {
             Part::Groups => groups::COLUMNS.map(str::to_owned).to_vec(),
             Part::Sites => sites::COLUMNS.map(str::to_owned).to_vec(),
+            Part::Programs => programs::COLUMNS.map(str::to_owned).to_vec(),
             _ => self.servers(comparison).iter().map(|one| one.name.clone()).collect(),
         }
     }
@@ -124,6 +131,7 @@ impl Part {
             Part::Search => search::measure(comparison),
             Part::Tails => tails::measure(comparison),
             Part::LargeDataset => large_dataset::measure(comparison),
+            Part::Programs => programs::measure(comparison),
             Part::Sites => sites::measure(comparison),
             Part::SeriesAndFilters => series_and_filters::measure(comparison),
         }
