@@ -142,11 +142,11 @@ impl Kernel {
                 self.run(*first.unwrap_or_else(|| &ready[self.draw(ready.len() as u64) as usize]))?;
                 continue;
             }
+            let mut next = Some(self.clock);
             if ready.is_empty() {
-                self.busy_calls = 0;
+                let deadlines = self.threads.values().filter_map(|thread| Some(thread.wait.as_ref()?.until));
+                (next, self.busy_calls) = (deadlines.chain(self.timers.next()).min(), 0);
             }
-            let deadlines = self.threads.values().filter_map(|thread| Some(thread.wait.as_ref()?.until));
-            let next = deadlines.chain(self.timers.next()).chain(ready.first().map(|_| self.clock)).min();
             self.wake_at(next.filter(|next| *next != NEVER), context);
             return Poll::Pending;
         }

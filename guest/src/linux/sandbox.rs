@@ -98,11 +98,11 @@ impl Sandbox {
     fn mount_files(&self, init: &mut Puppet) -> io::Result<()> {
         // This comes first, so that no mount below reaches the real system.
         init.mount("none", Path::new("/"), "", libc::MS_REC | libc::MS_PRIVATE, "")?;
-        let (recursive, read_only) = (libc::AT_RECURSIVE as u64, [libc::MOUNT_ATTR_RDONLY, 0, 0, 0]);
-        let everything =
-            [Number(libc::AT_FDCWD as u64), Bytes(b"/"), Number(recursive), Words(&read_only), Number(32)];
-        init.call(Sysno::mount_setattr, &everything)?;
+        init.make_read_only("/")?;
         init.mount("proc", Path::new("/proc"), "proc", 0, "")?;
+        // Start scripts of servers like to tune the kernel, which is the real one.
+        init.mount("/proc/sys", Path::new("/proc/sys"), "", libc::MS_BIND, "")?;
+        init.make_read_only("/proc/sys")?;
         init.mount("tmpfs", Path::new("/dev/shm"), "tmpfs", 0, MEMORY_FOR_FILES)?;
         fs::create_dir_all(self.path(format!("{PRIVATE}/data")))?;
         let options = init.tracee.tracing.options.clone();
@@ -240,6 +240,14 @@ impl Puppet {
     fn mount(&mut self, source: &str, at: &Path, kind: &str, flags: u64, options: &str) -> io::Result<()> {
         let [source, kind, options] = [source, kind, options].map(|text| Bytes(text.as_bytes()));
         self.call(Sysno::mount, &[source, Bytes(at.as_os_str().as_bytes()), kind, Number(flags), options])
+            .map(drop)
+    }
+
+    /// Also the mounts below.
+    fn make_read_only(&mut self, path: &str) -> io::Result<()> {
+        let (here, recursive) = (Number(libc::AT_FDCWD as u64), Number(libc::AT_RECURSIVE as u64));
+        let attributes = Words(&[libc::MOUNT_ATTR_RDONLY, 0, 0, 0]);
+        self.call(Sysno::mount_setattr, &[here, Bytes(path.as_bytes()), recursive, attributes, Number(32)])
             .map(drop)
     }
 

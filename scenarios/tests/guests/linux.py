@@ -73,6 +73,14 @@ def timeouts():
             pass
 
 
+def many_threads_with_one_deadline():
+    deadline = struct.pack("ll", int(time.monotonic()) + 2, 0)
+    arguments = [time.CLOCK_MONOTONIC, 1, deadline, None]
+    threads = [threading.Thread(target=LIBC.clock_nanosleep, args=arguments) for _ in range(300)]
+    [thread.start() for thread in threads]
+    [thread.join() for thread in threads]
+
+
 def alarm_interrupts_the_main_thread():
     class Alarm(Exception):
         pass
@@ -192,6 +200,7 @@ def names():
 
 def files():
     assert not os.path.exists("written-by-a-guest")
+    assert not any(os.access(path, os.W_OK) for path in ["/etc", "/proc/sys/vm/overcommit_memory"])
     with open("written-by-a-guest", "w", buffering=1) as file:
         time.sleep(5)
         file.write("line\n")
@@ -215,6 +224,6 @@ def entropy():
 if __name__ == "__main__":
     socket.create_connection(SERVER).sendall(b"PING\r\n")
     checks = [timeouts, alarm_interrupts_the_main_thread, timers, children, large_transfers, socket_errors]
-    for check in [*checks, names, files, entropy]:
+    for check in [*checks, many_threads_with_one_deadline, names, files, entropy]:
         check()
         print(check.__name__, "ok")
