@@ -172,6 +172,7 @@ impl Checker<'_> {
             }
             self.check_config(node.span(), spec)?;
             let password = spec.config.get("requirepass").or(self.scenario.server.get("requirepass"));
+            let password = password.filter(|_| !self.scenario.recovery.without.contains(&spec.name));
             if password.is_some_and(
                 |password| !matches!(password, Setting::Text(text) if ["", "\"\""].contains(&&**text)),
             ) {
