@@ -72,7 +72,7 @@ impl Engine {
         let limit = self.config.maxmemory_bytes;
         let ignores_limit = self.data.role == Role::Replica && self.config.replica_ignore_maxmemory;
         let dataset_limit = || limit.saturating_sub(self.excess_buffer_bytes());
-        let used = || (self.data.memory_bytes() as u64).max(EMPTY_SERVER_BYTES);
+        let used = || (self.counted_bytes() as u64).max(EMPTY_SERVER_BYTES);
         limit != 0 && !ignores_limit && used() > dataset_limit()
     }
 

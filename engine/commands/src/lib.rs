@@ -28,6 +28,7 @@ pub mod generic;
 pub mod group;
 mod handler_call;
 pub mod hash_import;
+mod memory;
 pub mod node_control;
 pub mod node_status;
 mod pending;

@@ -91,6 +91,11 @@ impl Dataset {
         self.keyspace.memory_bytes() + indexes
     }
 
+    /// Moves the allocations of the keys and of what finds them.
+    pub fn defragment(&mut self, defrag: &mut squall_store::Defrag) {
+        self.keyspace.defragment(defrag);
+    }
+
     /// A query needs no old documents any more. False if the database that it has read is gone.
     pub fn end_reading(&mut self, reader: u64) -> bool {
         self.keyspace.db_mut(INDEXED_DB).end_reading(reader)

@@ -3,6 +3,7 @@
 use bytes::Bytes;
 
 use crate::db::Db;
+use crate::defrag::Defrag;
 use crate::hash_position::{KeyLocator, Partitioning};
 use crate::lazy_free::LazyFreeQueue;
 use crate::limits::EncodingLimits;
@@ -99,6 +100,11 @@ impl Keyspace {
     /// Memory of the entries of all databases.
     pub fn memory_bytes(&self) -> usize {
         self.dbs.iter().map(Db::memory_bytes).sum()
+    }
+
+    /// Moves the allocations of all keys. No content changes, so a running snapshot is not told.
+    pub fn defragment(&mut self, defrag: &mut Defrag) {
+        defrag.each(&mut self.dbs, Db::defragment);
     }
 
     /// Exchanges two databases.

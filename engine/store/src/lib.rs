@@ -21,8 +21,8 @@
 //! [`Collection`] comes with the trait. Commands use it through `read`, `edit` and `edit_or_create` of their engine,
 //! which delete empty collections. They are a family of their own, with a row in the registry of `commands`.
 //!
-//! `unsafe` code is in `entry/block.rs`, in `hnsw/products.rs` for wide instructions, and one line of it in
-//! `listpack/slice.rs`.
+//! `unsafe` code is in `entry/block.rs` and `defrag.rs`, in `hnsw/products.rs` for wide instructions, and one line
+//! of it in `listpack/slice.rs`.
 #![deny(unsafe_code)]
 #![allow(clippy::len_without_is_empty, reason = "hidden modules are public for the tests alone")]
 
@@ -34,6 +34,7 @@ mod collection;
 pub mod cow_map;
 #[doc(hidden)]
 pub mod db;
+mod defrag;
 #[doc(hidden)]
 pub mod dict;
 mod digest;
@@ -67,6 +68,7 @@ pub mod zset;
 pub use array::Array;
 pub use collection::{Collection, ExpiringCollection, ReadableCollection};
 pub use db::{Cursor, Db, EntryMut, Inserted, Prefetch, StoredDocument, SweepProgress};
+pub use defrag::{Defrag, SizeClasses};
 pub use digest::{Digest, Mixer};
 pub use entry::{DataType, Entry, INLINE_BYTES_MAX, Removed, StringRef, StringValue, Value};
 pub use hash::{FIELD_EXPIRY_MAX, Hash, HashView};
@@ -78,7 +80,7 @@ pub use list::{End, List};
 pub use number::parse_i64;
 pub use set::Set;
 pub use snapshot::{SnapshotOptions, SnapshotRunning, SnapshotState};
-pub use squall_base::{SLOT_COUNT, Slot, glob_match, slot_of};
+pub use squall_base::{SLOT_COUNT, Slot, allocation, glob_match, slot_of};
 pub use stream::Stream;
 pub use types::vector_set::{
     Added, Match, Projection, Quantization, Search, Searchable, StoredVector, UnitVector, VectorSet,

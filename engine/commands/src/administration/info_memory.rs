@@ -20,7 +20,7 @@ pub(super) struct MemoryUsage {
 
 impl MemoryUsage {
     pub fn of(engine: &Engine) -> MemoryUsage {
-        let dataset = engine.data.memory_bytes() as u64;
+        let dataset = engine.counted_bytes() as u64;
         // The same as `maxmemory` limits, so that the two can be compared. The allocator's fields say what it takes.
         let used = match engine.config.maxmemory_bytes {
             0 => engine.process_info.used_memory_bytes.max(dataset),

@@ -151,6 +151,8 @@ impl Array {
         size_of::<Array>() + self.block_bytes + self.blocks.heap_bytes()
     }
 
+    pub(crate) fn defragment(&mut self, _defrag: &mut crate::Defrag) {}
+
     /// The value of [`Array::heap_bytes`], computed anew.
     pub fn recounted_bytes(&self) -> usize {
         let blocks = self.blocks.iter().map(|(_, block)| block.heap_bytes()).sum::<usize>();

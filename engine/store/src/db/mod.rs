@@ -24,6 +24,7 @@ pub use prefetch::{PREFETCHED_KEYS_MAX, Prefetch};
 pub use readers::StoredDocument;
 pub use scan::Cursor;
 
+use crate::defrag::Defrag;
 use crate::dict::Dict;
 use crate::entry::{Content, DataType, Entry, Removed, Value, string_content, with_content};
 use crate::hash_position::{KeyLocation, KeyLocator};
@@ -200,6 +201,10 @@ impl Db {
     pub fn table_bytes(&self) -> usize {
         let entries = self.stats.totals.entries * size_of::<Entry>();
         self.partitions.table_bytes() + size_of_val(&self.partition_lens[..]) + entries
+    }
+
+    pub(crate) fn defragment(&mut self, defrag: &mut Defrag) {
+        self.partitions.defragment(defrag);
     }
 
     fn store(&mut self, key: &[u8], content: Content<'_>, expire_at: Option<UnixMs>) -> Inserted {

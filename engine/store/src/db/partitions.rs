@@ -3,6 +3,7 @@
 
 use std::ops::{Index, IndexMut};
 
+use crate::defrag::Defrag;
 use crate::dict::Dict;
 
 const GROUP_LEN: usize = 16;
@@ -42,6 +43,15 @@ impl Partitions {
 
     pub fn into_dicts(self) -> impl Iterator<Item = Dict> {
         self.groups.into_iter().flatten().flat_map(|group| *group)
+    }
+
+    pub fn defragment(&mut self, defrag: &mut Defrag) {
+        defrag.each(&mut self.groups, |group, defrag| {
+            if let Some(group) = group {
+                defrag.boxed(group);
+                defrag.each(group.iter_mut(), Dict::defragment);
+            }
+        });
     }
 
     /// Memory of all dictionaries' tables, without spare capacity.

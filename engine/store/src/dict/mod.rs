@@ -12,6 +12,8 @@ pub use segment::{SEGMENT_ENTRIES_MAX, Segment, SegmentExpiry};
 
 use squall_clock::UnixMs;
 
+use crate::defrag::Defrag;
+
 /// Largest depth of the directory: 2^24 segments have room for more than a billion entries. Beyond that, and
 /// for keys whose hashes are equal, segments grow longer instead.
 const DEPTH_MAX: u8 = 24;
@@ -148,6 +150,15 @@ impl Dict {
         {
             *self = Dict::empty();
         }
+    }
+
+    pub fn defragment(&mut self, defrag: &mut Defrag) {
+        defrag.vec(&mut self.directory);
+        defrag.vec(&mut self.segments);
+        defrag.each(&mut self.segments, |segment, defrag| {
+            defrag.boxed(segment);
+            segment.defragment(defrag);
+        });
     }
 
     pub fn into_segments(self) -> Vec<BoxedSegment> {

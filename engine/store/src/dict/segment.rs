@@ -13,6 +13,7 @@ use std::hint::black_box;
 use squall_clock::UnixMs;
 
 use super::captured::Captured;
+use crate::defrag::Defrag;
 use crate::entry::Entry;
 use crate::short_bytes::bytes_equal;
 
@@ -247,6 +248,12 @@ impl Segment {
         for (tag, entry) in neighbour.tags.into_iter().zip(neighbour.entries) {
             self.push(tag, entry);
         }
+    }
+
+    pub fn defragment(&mut self, defrag: &mut Defrag) {
+        defrag.vec(&mut self.entries);
+        self.prefetch_entries();
+        defrag.each(&mut self.entries, Entry::defragment);
     }
 
     /// Makes room for `count` entries in total.

@@ -25,6 +25,7 @@ use std::ptr::NonNull;
 use squall_clock::UnixMs;
 
 use super::{DataType, Value};
+use crate::defrag::Defrag;
 use crate::listpack::ListpackBytes;
 
 /// Longest string in the entry's own block. Longer ones have their own allocation, which replies can share
@@ -283,6 +284,25 @@ impl Entry {
     /// The size of the block, without other allocations of the value.
     pub fn block_bytes(&self) -> usize {
         block_bytes(self.header(), self.form(), self.value_len())
+    }
+
+    /// Moves the block, and what its value points to.
+    pub(crate) fn defragment(&mut self, defrag: &mut Defrag) {
+        let (layout, hits) = (self.layout(), defrag.hits);
+        if defrag.wants(layout.size()) {
+            // SAFETY: the new block has the same layout and gets the same bytes, so it keeps all invariants. The old
+            // one is freed without dropping its value, which the new one owns.
+            unsafe {
+                let start =
+                    NonNull::new(alloc::alloc(layout)).unwrap_or_else(|| alloc::handle_alloc_error(layout));
+                start.copy_from_nonoverlapping(self.start, layout.size());
+                alloc::dealloc(std::mem::replace(&mut self.start, start).as_ptr(), layout);
+            }
+        }
+        if let Some(value) = self.object_mut() {
+            value.defragment(defrag);
+        }
+        defrag.count_key(hits);
     }
 
     /// Takes an object out, and leaves a string of zeros that ends where the value did.

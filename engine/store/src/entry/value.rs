@@ -5,6 +5,7 @@ use bytes::Bytes;
 
 use super::block::{Content, INLINE_BYTES_MAX};
 use crate::array::Array;
+use crate::defrag::Defrag;
 use crate::hash::Hash;
 use crate::list::List;
 use crate::number::parse_i64;
@@ -162,6 +163,20 @@ impl Value {
             Value::Module(value) => value.is_empty(),
             Value::Array(array) => array.is_empty(),
             Value::ZSet(zset) => zset.is_empty(),
+        }
+    }
+
+    pub(super) fn defragment(&mut self, defrag: &mut Defrag) {
+        match self {
+            Value::Module(value) => {
+                defrag.module(value);
+                value.defragment(defrag);
+            }
+            Value::Array(array) => {
+                defrag.boxed(array);
+                array.defragment(defrag);
+            }
+            _ => {}
         }
     }
 

@@ -18,6 +18,8 @@ pub use slice::{Iter, ListpackBytes};
 
 use std::ops::Deref;
 
+use squall_base::allocation::allocation_bytes;
+
 use item::{Encoded, backlen_bytes, encoded_len, head_and_text_len, read_backlen};
 
 /// Most elements whose number the header stores; with more, they are counted one by one. Only listpacks that
@@ -266,14 +268,4 @@ fn validate(bytes: &[u8]) -> Result<usize, Malformed> {
     }
     let is_count_valid = announced_count == count || announced_count == usize::from(u16::MAX);
     if is_count_valid { Ok(count) } else { Err(Malformed) }
-}
-
-/// How much to allocate for `len` bytes: the size class of an allocator with four classes per doubling.
-#[inline]
-#[doc(hidden)]
-pub fn allocation_bytes(len: usize) -> usize {
-    match len {
-        0..=128 => len.next_multiple_of(16),
-        _ => len.next_multiple_of(1 << ((len - 1).ilog2() - 2)),
-    }
 }

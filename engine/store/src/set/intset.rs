@@ -4,7 +4,7 @@
 //! | width: u32 LE (2, 4 or 8) | length: u32 LE | integers, ascending, each of that width, LE |
 //! ```
 
-use crate::listpack::allocation_bytes;
+use crate::allocation::allocation_bytes;
 
 const HEADER_BYTES: usize = 8;
 

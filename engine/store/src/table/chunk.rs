@@ -239,7 +239,7 @@ fn length_at(records: &[u8], at: usize) -> (usize, usize) {
 fn reserve<T>(buffer: &mut Vec<T>, more: usize) {
     let wanted = buffer.len() + more;
     if wanted > buffer.capacity() {
-        let bytes = crate::listpack::allocation_bytes((wanted + wanted / 8) * size_of::<T>());
+        let bytes = crate::allocation::allocation_bytes((wanted + wanted / 8) * size_of::<T>());
         buffer.reserve_exact(bytes / size_of::<T>() - buffer.len());
     }
 }

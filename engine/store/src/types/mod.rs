@@ -43,6 +43,9 @@ pub trait ModuleValue: CloneEq + Debug + Send + Sync {
     /// Frees a part of a large value that was removed; returns false when the rest can be dropped.
     fn free_part(&mut self) -> bool;
 
+    /// Moves its small allocations, as `defrag.rs` describes.
+    fn defragment(&mut self, _defrag: &mut crate::Defrag) {}
+
     /// Writes one piece of the typed data in an RDB file, which ends with its end mark: all of a small value, or
     /// a few dozen KiB of a large one. Returns false after the last piece.
     fn put_piece(&self, number: usize, out: &mut BytesMut, compress_strings: bool) -> bool;
@@ -56,6 +59,9 @@ pub trait CloneEq: Any {
     fn clone_boxed(&self) -> Box<dyn ModuleValue>;
 
     fn is_equal(&self, other: &dyn ModuleValue) -> bool;
+
+    /// The same value in a new allocation.
+    fn reboxed(self: Box<Self>) -> Box<dyn ModuleValue>;
 }
 
 impl<T: ModuleValue + Clone + PartialEq> CloneEq for T {
@@ -65,6 +71,10 @@ impl<T: ModuleValue + Clone + PartialEq> CloneEq for T {
 
     fn is_equal(&self, other: &dyn ModuleValue) -> bool {
         (other as &dyn Any).downcast_ref() == Some(self)
+    }
+
+    fn reboxed(self: Box<Self>) -> Box<dyn ModuleValue> {
+        Box::new(*self)
     }
 }
 

@@ -3,8 +3,9 @@
 use std::collections::BTreeSet;
 
 use proptest::prelude::*;
+use squall_store::allocation::allocation_bytes;
 use squall_store::listpack::item::{Encoded, encoded_len};
-use squall_store::listpack::{END, Item, Listpack, Malformed, allocation_bytes};
+use squall_store::listpack::{END, Item, Listpack, Malformed};
 
 #[derive(Clone, Debug)]
 enum Op {
@@ -176,7 +177,7 @@ fn a_valid_listpack_is_made_canonical() {
 #[test]
 fn allocations_match_the_size_classes() {
     for (len, bytes) in
-        [(7, 16), (16, 16), (17, 32), (128, 128), (129, 160), (161, 192), (257, 320), (8192, 8192)]
+        [(7, 8), (16, 16), (17, 32), (128, 128), (129, 160), (161, 192), (257, 320), (8192, 8192)]
     {
         assert_eq!(allocation_bytes(len), bytes);
     }

@@ -1,0 +1,84 @@
+//! How much memory an allocation takes: its size, rounded up to a size class of jemalloc.
+//!
+//! This is arithmetic and never asks the allocator, so `maxmemory` evicts the same keys on every machine.
+
+use std::collections::VecDeque;
+
+/// Smaller allocations share slabs with others of their class. Larger ones have pages of their own.
+pub const SLAB_ALLOCATION_BYTES_MAX: usize = 14 * 1024;
+
+/// The size class for `len` bytes: 8, multiples of 16 up to 128, and then four classes per doubling.
+#[inline]
+pub const fn allocation_bytes(len: usize) -> usize {
+    match len {
+        0..=8 => len.next_multiple_of(8),
+        9..=128 => (len + 15) & !15,
+        _ => {
+            let step = 1 << ((len - 1).ilog2() - 2);
+            len.saturating_add(step - 1) & !(step - 1)
+        }
+    }
+}
+
+/// The allocation of a `Box<T>`.
+pub const fn box_bytes<T>() -> usize {
+    allocation_bytes(size_of::<T>())
+}
+
+/// The allocation of an `Arc` or `Rc` whose content has `len` bytes.
+#[inline]
+pub const fn arc_bytes(len: usize) -> usize {
+    allocation_bytes(2 * size_of::<usize>() + len.next_multiple_of(8))
+}
+
+/// The nodes of a `BTreeMap` with `len` pairs. An estimate: nodes hold up to eleven pairs, and about seven on average.
+pub const fn btree_bytes<K, V>(len: usize) -> usize {
+    let leaf = 11 * (size_of::<K>() + size_of::<V>()) + 16;
+    match len {
+        0 => 0,
+        1..=11 => allocation_bytes(leaf),
+        // One node in eight has children.
+        _ => len.div_ceil(7) * (7 * allocation_bytes(leaf) + allocation_bytes(leaf + 12 * 8)) / 8,
+    }
+}
+
+/// A buffer with one allocation.
+pub trait Buffer {
+    /// Memory of that allocation, without what its elements point to.
+    fn buffer_bytes(&self) -> usize;
+}
+
+impl<T> Buffer for Vec<T> {
+    #[inline]
+    fn buffer_bytes(&self) -> usize {
+        allocation_bytes(self.capacity() * size_of::<T>())
+    }
+}
+
+impl<T> Buffer for VecDeque<T> {
+    #[inline]
+    fn buffer_bytes(&self) -> usize {
+        allocation_bytes(self.capacity() * size_of::<T>())
+    }
+}
+
+impl<T> Buffer for Box<[T]> {
+    #[inline]
+    fn buffer_bytes(&self) -> usize {
+        allocation_bytes(size_of_val::<[T]>(self))
+    }
+}
+
+impl<T> Buffer for std::sync::Arc<[T]> {
+    #[inline]
+    fn buffer_bytes(&self) -> usize {
+        arc_bytes(size_of_val::<[T]>(self))
+    }
+}
+
+impl Buffer for String {
+    #[inline]
+    fn buffer_bytes(&self) -> usize {
+        allocation_bytes(self.capacity())
+    }
+}

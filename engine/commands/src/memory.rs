@@ -1,0 +1,19 @@
+//! What `maxmemory` limits: everything that commands can make the server keep.
+//!
+//! Each structure counts its own allocations by size class, so the sum is the same on every machine.
+
+use squall_store::Defrag;
+
+use crate::engine::Engine;
+
+impl Engine {
+    /// Memory of the keys and of all that lies beside them, without the buffers of clients.
+    pub fn counted_bytes(&self) -> usize {
+        self.data.memory_bytes()
+    }
+
+    /// Continues a pass of defragmentation while its slice lasts. True at the end of the pass.
+    pub fn defragment(&mut self, defrag: &mut Defrag) -> bool {
+        defrag.resume(|defrag| self.data.defragment(defrag))
+    }
+}

@@ -1,0 +1,10 @@
+//! The engine beside the real allocator: what it counts, what comes back, and what one request can take.
+
+mod collections;
+mod measured;
+#[allow(dead_code, reason = "it serves the whole suite")]
+#[path = "../suite/world/mod.rs"]
+mod world;
+
+#[global_allocator]
+static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
