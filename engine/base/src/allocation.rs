@@ -37,8 +37,26 @@ pub const fn btree_bytes<K, V>(len: usize) -> usize {
     match len {
         0 => 0,
         1..=11 => allocation_bytes(leaf),
+        12..=77 => (len + 2) / 7 * allocation_bytes(leaf) + allocation_bytes(leaf + 12 * 8),
         // One node in eight has children.
         _ => len.div_ceil(7) * (7 * allocation_bytes(leaf) + allocation_bytes(leaf + 12 * 8)) / 8,
+    }
+}
+
+/// Makes room for `more` elements, and no more than fills the size class. For buffers of a few KiB at most.
+#[inline]
+pub fn reserve_to_class<T>(buffer: &mut Vec<T>, more: usize) {
+    let wanted = buffer.len() + more;
+    if wanted > buffer.capacity() {
+        buffer.reserve_exact(allocation_bytes(wanted * size_of::<T>()) / size_of::<T>() - buffer.len());
+    }
+}
+
+/// Gives back the capacity of a buffer that is less than half full.
+#[inline]
+pub fn shrink_if_sparse<T>(buffer: &mut Vec<T>) {
+    if buffer.len() * 2 < buffer.capacity() {
+        buffer.shrink_to(allocation_bytes(buffer.len() * 5 / 4 * size_of::<T>()) / size_of::<T>());
     }
 }
 

@@ -78,6 +78,7 @@ pub struct Engine {
     pub latency_monitor: LatencyMonitor,
     /// Facts about the process, for INFO.
     pub process_info: ProcessInfo,
+    pub defrag_progress: crate::DefragProgress,
     /// When the node started, and its run id of 40 hexadecimal digits.
     pub started: Now,
     pub run_id: String,
@@ -126,6 +127,7 @@ impl Engine {
             command_log: CommandLog::default(),
             latency_monitor: LatencyMonitor::default(),
             process_info: ProcessInfo::default(),
+            defrag_progress: Default::default(),
             stopwatch: Stopwatch::default(),
             started: now,
             unread_replies: Output::new(),

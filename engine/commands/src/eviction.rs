@@ -11,7 +11,7 @@
 use squall_clock::{Mono, Nanos};
 use squall_dataset::access_clock;
 use squall_dataset::removal::Removal;
-use squall_store::{Cursor, Entry};
+use squall_store::{Cursor, Entry, SegmentWalk};
 
 use crate::config::EvictionPolicy;
 use crate::engine::Engine;
@@ -24,7 +24,7 @@ const POOL_LEN_MAX: usize = 16;
 const EVICTIONS_PER_COMMAND: usize = 1_000;
 /// Random draws per wanted volatile key, before the database is scanned in order.
 const DRAWS_PER_SAMPLE: usize = 8;
-/// Entries scanned in order to find a volatile key.
+/// Entries scanned in order to find a key that is not blessed.
 const SCANNED_MAX: usize = 10_000;
 
 /// Client buffers count beyond `maxmemory` divided by this.
@@ -42,7 +42,8 @@ pub(crate) struct EvictionState {
     policy: Option<EvictionPolicy>,
     /// The database that the next random victim is taken from.
     next_db: usize,
-    /// Where the ordered scan for volatile keys continues.
+    /// Where the searches for rare victims continue: for volatile keys, and for keys that are not blessed.
+    walk: SegmentWalk,
     cursor: Cursor,
     /// Since when the dataset has exceeded the limit.
     exceeded_since: Option<Mono>,
@@ -223,6 +224,17 @@ impl Engine {
             }
         }
         // Such keys are too rare to be found at random: scan for them.
+        if volatile_only {
+            // Each round passes a volatile key, which may be blessed.
+            for _ in 0..database.volatile_len() {
+                if !samples.is_empty() || count_max == 0 {
+                    break;
+                }
+                let found = database.next_volatile(&mut eviction.walk).filter(|entry| !entry.is_blessed());
+                samples.extend(found.take(count_max).map(|entry| (score(entry), entry.key().to_vec())));
+            }
+            return samples;
+        }
         let mut examined = 0;
         while samples.is_empty() && count_max > 0 && examined < SCANNED_MAX.max(database.len()) {
             eviction.cursor = database.scan(eviction.cursor, count_max.max(64), |entry| {

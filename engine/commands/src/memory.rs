@@ -2,9 +2,18 @@
 //!
 //! Each structure counts its own allocations by size class, so the sum is the same on every machine.
 
+use squall_clock::Nanos;
 use squall_store::Defrag;
 
 use crate::engine::Engine;
+
+/// The running pass of defragmentation, for INFO. All zero if there is none.
+#[derive(Clone, Copy, Default, Debug)]
+pub struct DefragProgress {
+    /// Its share of the command thread.
+    pub effort_percent: u64,
+    pub running_for: Nanos,
+}
 
 impl Engine {
     /// Memory of the keys and of all that lies beside them, without the buffers of clients.
@@ -14,6 +23,8 @@ impl Engine {
 
     /// Continues a pass of defragmentation while its slice lasts. True at the end of the pass.
     pub fn defragment(&mut self, defrag: &mut Defrag) -> bool {
-        defrag.resume(|defrag| self.data.defragment(defrag))
+        let is_done = defrag.resume(|defrag| self.data.defragment(defrag));
+        self.stats.defrag.add(std::mem::take(&mut defrag.moves));
+        is_done
     }
 }

@@ -36,6 +36,8 @@ pub struct Stats {
     pub sync_full: u64,
     pub sync_partial_ok: u64,
     pub sync_partial_err: u64,
+    pub defrag: squall_store::Moves,
+    pub defrag_nanos: u64,
     pub reads_processed: u64,
     pub writes_processed: u64,
     /// What I/O threads have read and written of that, by their number. The first entry stays zero.
@@ -80,6 +82,8 @@ impl Stats {
             sync_full: 0,
             sync_partial_ok: 0,
             sync_partial_err: 0,
+            defrag: Default::default(),
+            defrag_nanos: 0,
             reads_processed: 0,
             writes_processed: 0,
             io_threads: Vec::new(),

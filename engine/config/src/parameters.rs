@@ -240,6 +240,20 @@ parameters! {
     maxmemory_policy: EvictionPolicy = EvictionPolicy::NoEviction, "maxmemory-policy", OneOf;
     /// Keys sampled in each database to choose one for eviction.
     maxmemory_samples: u32 = 5, "maxmemory-samples", Integer::from(1);
+    /// Move data out of half-empty pages in the background, so that they go back to the system.
+    active_defrag: bool = true, "activedefrag", YesNo;
+    /// Defragmentation does not start while less memory than this is wasted.
+    active_defrag_ignore_bytes: u64 = 8 << 20, "active-defrag-ignore-bytes", Memory::from(1);
+    /// Wasted memory, in percent of what is allocated, at which defragmentation starts.
+    active_defrag_threshold_lower: u32 = 8, "active-defrag-threshold-lower", Integer::within(0, 1000);
+    /// The same, at which it works hardest.
+    active_defrag_threshold_upper: u32 = 100, "active-defrag-threshold-upper", Integer::within(0, 1000);
+    /// Percent of a busy command thread that defragmentation takes at the lower threshold.
+    active_defrag_cycle_min: u32 = 1, "active-defrag-cycle-min", Integer::within(1, 99);
+    /// The same at the upper threshold, and whenever the thread is idle.
+    active_defrag_cycle_max: u32 = 25, "active-defrag-cycle-max", Integer::within(1, 99);
+    /// Microseconds of one slice of defragmentation. With a high share of the thread it may take up to 2 ms.
+    active_defrag_cycle_us: u32 = 500, "active-defrag-cycle-us", Integer::within(0, 100_000);
     /// How slowly a key's LFU counter grows: a higher factor needs more accesses for each step.
     lfu_log_factor: u32 = 10, "lfu-log-factor", COUNT;
     /// Idle minutes for each decrement of a key's LFU counter; 0 for no decay.

@@ -43,16 +43,11 @@ stored_parameters! {
         "prefetch-batch-max-size": u32 = 16, Integer::within(0, 128);
         "lookahead": u32 = 16, Integer::within(1, i32::MAX as i64);
     }
-    "there is no active defragmentation" {
+    "a thread of the allocator always returns unused pages" {
         "jemalloc-bg-thread": bool = true, YesNo;
-        "activedefrag": bool = false, YesNo;
-        "active-defrag-cycle-min": u32 = 1, Integer::within(1, 99);
-        "active-defrag-cycle-max": u32 = 25, Integer::within(1, 99);
-        "active-defrag-cycle-us": u32 = 500, Integer::within(0, 100_000);
-        "active-defrag-ignore-bytes": u64 = 100 << 20, Memory::from(1);
+    }
+    "every key is defragmented in slices" {
         "active-defrag-max-scan-fields": u64 = 1000, Integer::long_from(1);
-        "active-defrag-threshold-lower": u32 = 10, Integer::within(0, 1000);
-        "active-defrag-threshold-upper": u32 = 100, Integer::within(0, 1000);
     }
     "hash tables grow incrementally, and expired keys are deleted in time slices of a fixed length" {
         "dynamic-hz": bool = true, YesNo;

@@ -21,9 +21,13 @@ use crate::{CommandError, Dataset, access_clock};
 impl Dataset {
     /// Looks up the collection under `key` for reading.
     #[inline]
-    pub fn read<T: ReadableCollection>(&mut self, db: usize, key: &[u8]) -> Result<Option<&T>, CommandError> {
+    pub fn read<T: ReadableCollection>(
+        &mut self,
+        db: usize,
+        key: &[u8],
+    ) -> Result<Option<T::Ref<'_>>, CommandError> {
         let Some(entry) = self.lookup_read(db, key) else { return Ok(None) };
-        entry.collection().map(Some).ok_or(CommandError::WrongType)
+        entry.collection::<T>().map(Some).ok_or(CommandError::WrongType)
     }
 
     /// Changes the collection under `key`.

@@ -24,11 +24,12 @@ mod workers;
 
 use std::rc::Rc;
 
-use squall_clock::Now;
+use squall_clock::{Nanos, Now};
 use squall_net::Host;
 use squall_node::NodeOptions;
 pub use squall_node::{
-    CONFIG_READER, Config, LogLevel, MemoryUsage, Node, Probe, Probes, ProcessInfo, ReplicationStatus,
+    CONFIG_READER, Config, Defrag, DefragProgress, LogLevel, MemoryUsage, Node, Probe, Probes, ProcessInfo,
+    ReplicationStatus,
 };
 
 use driver::Driver;
@@ -92,6 +93,16 @@ impl<H: Host> RunningServer<H> {
     /// Updates what INFO shows about the process.
     pub fn set_environment(&self, environment: ProcessInfo) {
         self.driver.turn(|node, _| node.set_environment(environment));
+    }
+
+    /// Continues a pass of defragmentation while its slice lasts. True at the end of the pass.
+    pub fn defragment(&self, defrag: &mut Defrag) -> bool {
+        self.driver.continue_turn().0.defragment(defrag)
+    }
+
+    /// Updates what INFO shows about defragmentation, which has run for `elapsed` since the last report.
+    pub fn report_defrag(&self, progress: DefragProgress, elapsed: Nanos) {
+        self.driver.continue_turn().0.report_defrag(progress, elapsed);
     }
 
     /// Reads the node between two turns.

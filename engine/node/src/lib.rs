@@ -48,12 +48,13 @@ mod site;
 mod state_file;
 mod tls;
 
-pub use squall_commands::ClientId;
 pub use squall_commands::config::{self, Config};
 pub use squall_commands::node_control::{LogLevel, ProcessInfo};
 pub use squall_commands::slow_reads::{FinishedRead, SlowRead};
 pub use squall_commands::{CONFIG_READER, REDIS_VERSION, SQUALL_VERSION};
+pub use squall_commands::{ClientId, DefragProgress};
 pub use squall_resp::{Output, OutputBatch, OutputPosition};
+pub use squall_store::{Defrag, SizeClasses};
 
 pub use acl_file::check_users;
 pub use effect::{

@@ -1,5 +1,7 @@
 //! What all collections have in common, so that commands can find, create and delete them in the same way.
 
+use std::ops::Deref;
+
 use squall_clock::UnixMs;
 
 use crate::entry::{Entry, Value};
@@ -36,10 +38,43 @@ pub trait Collection: Default {
     }
 }
 
-/// A collection that lies in memory as one wherever it is stored. [`Entry::hash`] reads hashes, which may not.
+/// A collection that [`Entry::collection`] finds. [`Entry::hash`] reads hashes.
 pub trait ReadableCollection: Collection {
+    /// A reference; for a type that may be packed into its entry, a `Cow`.
+    type Ref<'a>: Deref<Target = Self>
+    where
+        Self: 'a;
+
     fn downcast_ref(value: &Value) -> Option<&Self>;
+
+    fn of_entry(entry: &Entry) -> Option<Self::Ref<'_>>;
 }
+
+/// Implements [`ReadableCollection`] for the type of the variant of `Value` with the same name, which may be packed.
+macro_rules! readable_when_packed {
+    ($type:ident) => {
+        impl crate::collection::ReadableCollection for $type {
+            type Ref<'a> = std::borrow::Cow<'a, $type>;
+
+            fn downcast_ref(value: &Value) -> Option<&$type> {
+                match value {
+                    Value::$type(collection) => Some(collection),
+                    _ => None,
+                }
+            }
+
+            #[inline]
+            fn of_entry(entry: &crate::entry::Entry) -> Option<Self::Ref<'_>> {
+                match entry.value()? {
+                    std::borrow::Cow::Borrowed(Value::$type(it)) => Some(std::borrow::Cow::Borrowed(it)),
+                    std::borrow::Cow::Owned(Value::$type(it)) => Some(std::borrow::Cow::Owned(it)),
+                    _ => None,
+                }
+            }
+        }
+    };
+}
+pub(crate) use readable_when_packed;
 
 /// A collection whose elements may have expiry times: a hash or a set.
 pub trait ExpiringCollection: Collection {
@@ -71,7 +106,7 @@ pub trait ExpiringCollection: Collection {
 impl Entry {
     /// The value, if it is of this type.
     #[inline]
-    pub fn collection<T: ReadableCollection>(&self) -> Option<&T> {
-        self.object().and_then(T::downcast_ref)
+    pub fn collection<T: ReadableCollection>(&self) -> Option<T::Ref<'_>> {
+        T::of_entry(self)
     }
 }

@@ -3,6 +3,9 @@
 
 use std::sync::Arc;
 
+use crate::allocation::{Buffer, arc_bytes, reserve_to_class, shrink_if_sparse};
+use crate::defrag::Defrag;
+
 /// Most pairs in a chunk.
 const CHUNK_PAIRS_MAX: usize = 128;
 
@@ -12,6 +15,8 @@ pub struct CowMap<K, V> {
     /// No chunk is empty, and all keys of a chunk are smaller than those of the next.
     chunks: Vec<Arc<Vec<(K, V)>>>,
     len: usize,
+    /// Memory of all chunks.
+    chunk_bytes: usize,
 }
 
 /// The location of a pair, or the one at which it would be inserted.
@@ -23,7 +28,7 @@ struct Location {
 
 impl<K: Ord + Copy, V: Clone> CowMap<K, V> {
     pub fn new() -> CowMap<K, V> {
-        CowMap { chunks: Vec::new(), len: 0 }
+        CowMap { chunks: Vec::new(), len: 0, chunk_bytes: 0 }
     }
 
     pub fn len(&self) -> usize {
@@ -65,45 +70,67 @@ impl<K: Ord + Copy, V: Clone> CowMap<K, V> {
         };
         self.len += 1;
         let Some(chunk) = self.chunks.get(location.chunk) else {
-            self.chunks.push(Arc::new(vec![(key, value)]));
+            self.insert_chunk(0, vec![(key, value)]);
             return None;
         };
-        if chunk.len() < CHUNK_PAIRS_MAX {
-            self.chunk_mut(location.chunk).insert(location.index, (key, value));
-        } else if location.index == chunk.len() && location.chunk + 1 == self.chunks.len() {
-            // Keys mostly arrive in order, so full chunks are not split.
-            self.chunks.push(Arc::new(vec![(key, value)]));
-        } else {
-            let upper = self.chunk_mut(location.chunk).split_off(CHUNK_PAIRS_MAX / 2);
-            self.chunks.insert(location.chunk + 1, Arc::new(upper));
-            let (chunk, index) = match location.index.checked_sub(CHUNK_PAIRS_MAX / 2) {
-                Some(index) if index > 0 => (location.chunk + 1, index),
-                _ => (location.chunk, location.index),
-            };
-            self.chunk_mut(chunk).insert(index, (key, value));
+        let Location { chunk: mut number, mut index } = location;
+        if chunk.len() == CHUNK_PAIRS_MAX {
+            if index == chunk.len() && number + 1 == self.chunks.len() {
+                // Keys mostly arrive in order, so full chunks are not split.
+                self.insert_chunk(number + 1, vec![(key, value)]);
+                return None;
+            }
+            let upper = self.resize_chunk(number, |chunk| {
+                let upper = chunk.split_off(CHUNK_PAIRS_MAX / 2);
+                chunk.shrink_to_fit();
+                upper
+            });
+            self.insert_chunk(number + 1, upper);
+            if index > CHUNK_PAIRS_MAX / 2 {
+                (number, index) = (number + 1, index - CHUNK_PAIRS_MAX / 2);
+            }
         }
+        self.resize_chunk(number, |chunk| {
+            reserve_to_class(chunk, 1);
+            chunk.insert(index, (key, value));
+        });
         None
     }
 
     pub fn remove(&mut self, key: K) -> Option<V> {
         let location = self.find(key).ok()?;
         self.len -= 1;
-        let (_, value) = self.chunk_mut(location.chunk).remove(location.index);
+        let (_, value) = self.resize_chunk(location.chunk, |chunk| {
+            let removed = chunk.remove(location.index);
+            shrink_if_sparse(chunk);
+            removed
+        });
         if self.chunks[location.chunk].is_empty() {
-            self.chunks.remove(location.chunk);
+            self.chunk_bytes -= chunk_bytes(&self.chunks.remove(location.chunk));
+            shrink_if_sparse(&mut self.chunks);
         }
         Some(value)
     }
 
     /// Removes a chunk; returns false if there is none.
     pub fn drop_chunk(&mut self) -> bool {
-        match self.chunks.pop() {
-            Some(chunk) => {
-                self.len -= chunk.len();
-                true
-            }
-            None => false,
-        }
+        let Some(chunk) = self.chunks.pop() else { return false };
+        self.len -= chunk.len();
+        self.chunk_bytes -= chunk_bytes(&chunk);
+        true
+    }
+
+    /// `value` moves what a value points to.
+    pub(crate) fn defragment(&mut self, defrag: &mut Defrag, mut value: impl FnMut(&mut V, &mut Defrag)) {
+        defrag.vec(&mut self.chunks);
+        defrag.each(&mut self.chunks, |chunk, defrag| {
+            defrag.shared(chunk, |chunk, defrag| {
+                defrag.vec(chunk);
+                if std::mem::needs_drop::<V>() {
+                    defrag.each(chunk, |(_, it), defrag| value(it, defrag));
+                }
+            });
+        });
     }
 
     /// Number of chunks, for iterating in steps.
@@ -154,8 +181,7 @@ impl<K: Ord + Copy, V: Clone> CowMap<K, V> {
 
     /// Memory on the heap, without what the values point to.
     pub fn heap_bytes(&self) -> usize {
-        const CHUNK_BYTES: usize = 2 * size_of::<usize>() + size_of::<Vec<()>>() + size_of::<usize>();
-        self.len * size_of::<(K, V)>() + self.chunks.len() * CHUNK_BYTES
+        self.chunks.buffer_bytes() + self.chunk_bytes
     }
 
     fn pairs_from(&self, location: Location) -> impl Iterator<Item = (K, &V)> + Clone {
@@ -187,9 +213,31 @@ impl<K: Ord + Copy, V: Clone> CowMap<K, V> {
         self.chunks[chunk].binary_search_by(|(other, _)| other.cmp(&key)).map(location).map_err(location)
     }
 
-    fn chunk_mut(&mut self, chunk: usize) -> &mut Vec<(K, V)> {
-        Arc::make_mut(&mut self.chunks[chunk])
+    fn chunk_mut(&mut self, number: usize) -> &mut [(K, V)] {
+        if Arc::get_mut(&mut self.chunks[number]).is_none() {
+            // The copy has no spare capacity.
+            self.resize_chunk(number, |_| ());
+        }
+        Arc::make_mut(&mut self.chunks[number]).as_mut_slice()
     }
+
+    fn resize_chunk<R>(&mut self, number: usize, change: impl FnOnce(&mut Vec<(K, V)>) -> R) -> R {
+        self.chunk_bytes -= chunk_bytes(&self.chunks[number]);
+        let chunk = Arc::make_mut(&mut self.chunks[number]);
+        let result = change(chunk);
+        self.chunk_bytes += chunk_bytes(chunk);
+        result
+    }
+
+    fn insert_chunk(&mut self, number: usize, chunk: Vec<(K, V)>) {
+        self.chunk_bytes += chunk_bytes(&chunk);
+        reserve_to_class(&mut self.chunks, 1);
+        self.chunks.insert(number, Arc::new(chunk));
+    }
+}
+
+fn chunk_bytes<T>(chunk: &Vec<T>) -> usize {
+    arc_bytes(size_of::<Vec<T>>()) + chunk.buffer_bytes()
 }
 
 impl<K: Ord + Copy, V: Clone + PartialEq> PartialEq for CowMap<K, V> {

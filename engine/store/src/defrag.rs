@@ -11,16 +11,18 @@
 //! anything that can be long with [`Defrag::each`], which stops when the slice is used up and resumes there.
 #![allow(unsafe_code)]
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use squall_base::allocation::{SLAB_ALLOCATION_BYTES_MAX, allocation_bytes, arc_bytes};
+use squall_base::allocation::{SLAB_ALLOCATION_BYTES_MAX, allocation_bytes, arc_bytes, btree_bytes};
 
 use crate::types::ModuleValue;
 
 /// Copying this many bytes counts as much work as visiting one allocation.
 const BYTES_PER_UNIT: usize = 512;
+/// A B-tree is built again in one step.
+const REBUILT_PAIRS_MAX: usize = 1_000;
 
 /// A set of the size classes that lie in slabs.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -61,12 +63,27 @@ pub struct Defrag {
     /// Parts of the current level that lie behind.
     passed: usize,
     is_stopped: bool,
+    pub moves: Moves,
+}
+
+/// What a pass has done, for INFO.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Moves {
     /// Allocations that were moved, and that were left in place.
     pub hits: u64,
     pub misses: u64,
     /// Keys of which something was moved, and the others.
     pub key_hits: u64,
     pub key_misses: u64,
+}
+
+impl Moves {
+    pub fn add(&mut self, more: Moves) {
+        self.hits += more.hits;
+        self.misses += more.misses;
+        self.key_hits += more.key_hits;
+        self.key_misses += more.key_misses;
+    }
 }
 
 impl Defrag {
@@ -137,10 +154,10 @@ impl Defrag {
         }
         let is_wanted = self.classes.0 & SizeClasses::bit(bytes) != 0;
         if is_wanted {
-            self.hits += 1;
+            self.moves.hits += 1;
             self.spend(1 + bytes / BYTES_PER_UNIT);
         } else {
-            self.misses += 1;
+            self.moves.misses += 1;
         }
         is_wanted
     }
@@ -209,6 +226,28 @@ impl Defrag {
         Arc::get_mut(arc)
     }
 
+    /// Builds a small map again, which moves its nodes. `key` moves what a key points to. A large map stays.
+    pub fn btree<K: Ord, V>(&mut self, map: &mut BTreeMap<K, V>, mut key: impl FnMut(&mut K, &mut Defrag)) {
+        let node_bytes = btree_bytes::<K, V>(map.len().min(1));
+        if map.len() > REBUILT_PAIRS_MAX || self.is_stopped || !self.path.is_empty() {
+            return;
+        }
+        self.wants(node_bytes);
+        self.spend(map.len());
+        // One by one, so that the nodes are as full as `btree_bytes` assumes.
+        for (mut moved, value) in std::mem::take(map) {
+            key(&mut moved, self);
+            map.insert(moved, value);
+        }
+    }
+
+    /// Moves an `Arc` and what its content points to, unless a clone shares it.
+    pub fn shared<T>(&mut self, arc: &mut Arc<T>, content: impl FnOnce(&mut T, &mut Defrag)) {
+        if let Some(unshared) = self.arc(arc) {
+            content(unshared, self);
+        }
+    }
+
     /// Moves the box of a module's value.
     pub(crate) fn module(&mut self, value: &mut Box<dyn ModuleValue>) {
         if self.wants(size_of_val::<dyn ModuleValue>(&**value)) {
@@ -220,7 +259,7 @@ impl Defrag {
     /// Counts a key when its last part is visited. `hits` is the count from before.
     pub(crate) fn count_key(&mut self, hits: u64) {
         if !self.is_stopped {
-            *if self.hits > hits { &mut self.key_hits } else { &mut self.key_misses } += 1;
+            *if self.moves.hits > hits { &mut self.moves.key_hits } else { &mut self.moves.key_misses } += 1;
         }
     }
 

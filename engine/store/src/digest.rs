@@ -115,7 +115,7 @@ impl Entry {
 
 fn mix_value<H: DigestHash>(digest: &mut Digest, entry: &Entry) {
     mix::<H>(digest, &(entry.data_type().digest_number()).to_be_bytes());
-    match (entry.hash(), entry.object()) {
+    match (entry.hash(), entry.value().as_deref()) {
         (Some(hash), _) => hash.mix_into::<H>(digest),
         (None, Some(Value::List(list))) => list.mix_into::<H>(digest),
         (None, Some(Value::Set(set))) => set.mix_into::<H>(digest),

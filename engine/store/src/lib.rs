@@ -67,8 +67,8 @@ pub mod zset;
 
 pub use array::Array;
 pub use collection::{Collection, ExpiringCollection, ReadableCollection};
-pub use db::{Cursor, Db, EntryMut, Inserted, Prefetch, StoredDocument, SweepProgress};
-pub use defrag::{Defrag, SizeClasses};
+pub use db::{Cursor, Db, EntryMut, Inserted, Prefetch, SegmentWalk, StoredDocument, SweepProgress};
+pub use defrag::{Defrag, Moves, SizeClasses};
 pub use digest::{Digest, Mixer};
 pub use entry::{DataType, Entry, INLINE_BYTES_MAX, Removed, StringRef, StringValue, Value};
 pub use hash::{FIELD_EXPIRY_MAX, Hash, HashView};

@@ -5,12 +5,18 @@ use super::info_fields::InfoFields;
 use crate::config::Choice;
 use crate::engine::Engine;
 
+/// With a limit, `used_memory` leaves out this much of what is allocated beside the data: the caches of the allocator
+/// and the buffers of ordinary traffic, which would make a full server seem to be above its limit.
+const NOISE_BYTES: u64 = 2 << 20;
+
 /// Memory usage in bytes. The driver reports the allocator's view. In simulation it reports none, and the
 /// keyspace's own accounting is used.
 pub(super) struct MemoryUsage {
     pub used: u64,
     pub peak: u64,
     pub dataset: u64,
+    /// The part of `used` that `maxmemory` does not limit.
+    pub not_limited: u64,
     pub overhead: u64,
     /// Memory of connections: those of clients, and those of replicas without the replication stream.
     pub clients: u64,
@@ -21,15 +27,18 @@ pub(super) struct MemoryUsage {
 impl MemoryUsage {
     pub fn of(engine: &Engine) -> MemoryUsage {
         let dataset = engine.counted_bytes() as u64;
-        // The same as `maxmemory` limits, so that the two can be compared. The allocator's fields say what it takes.
+        let (process, limited) = (&engine.process_info, dataset + engine.excess_buffer_bytes());
         let used = match engine.config.maxmemory_bytes {
-            0 => engine.process_info.used_memory_bytes.max(dataset),
-            _ => dataset + engine.excess_buffer_bytes(),
+            0 => process.used_memory_bytes.max(dataset),
+            // Comparable with the limit, and yet it shows large buffers, such as that of a stalled replica.
+            _ => limited
+                .max(process.used_memory_bytes.saturating_sub(process.startup_memory_bytes + NOISE_BYTES)),
         };
         MemoryUsage {
             used,
             peak: engine.process_info.used_memory_peak_bytes.max(used),
             dataset,
+            not_limited: if engine.config.maxmemory_bytes == 0 { 0 } else { used - limited },
             overhead: used - dataset,
             // The calling client is not in the table while it is being served.
             clients: engine.clients.memory_bytes(|session| !session.is_replica())
@@ -94,7 +103,7 @@ pub(super) fn memory_section(source: &InfoSource<'_>, text: &mut String) {
     fields.add("mem_fragmentation_ratio", ratio(resident, usage.used));
     fields.add("mem_fragmentation_bytes", resident.saturating_sub(usage.used));
     let buffers = source.engine.node_status.replication_buffers;
-    fields.add("mem_not_counted_for_evict", buffers.beyond_backlog_bytes());
+    fields.add("mem_not_counted_for_evict", buffers.beyond_backlog_bytes().max(usage.not_limited));
     fields.add("mem_replication_backlog", buffers.stream_bytes.min(buffers.backlog_bytes_max));
     fields.add("mem_total_replication_buffers", buffers.stream_bytes);
     // The stream follows the dataset on the same connection, so it needs no buffer.
@@ -112,7 +121,7 @@ pub(super) fn memory_section(source: &InfoSource<'_>, text: &mut String) {
     fields.add("mem_aof_buffer", pending.aof);
     fields.add("mem_allocator", process.allocator.as_str());
     fields.add("mem_overhead_db_hashtable_rehashing", 0);
-    fields.add("active_defrag_running", 0);
+    fields.add("active_defrag_running", source.engine.defrag_progress.effort_percent);
     fields.add("lazyfree_pending_objects", source.engine.data.lazy_free_len());
     fields.add("lazyfreed_objects", source.engine.data.stats.lazyfreed_entries);
 }

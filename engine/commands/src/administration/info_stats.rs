@@ -7,21 +7,15 @@ use super::info_fields::InfoFields;
 use super::info_memory::fraction;
 use crate::node_control::NodeSection;
 
-/// Fields of features that Squall does not have (child processes, active defragmentation, prefetching by I/O
-/// threads, hash templates). They are constant, for tools that expect them.
-const ABSENT: [&str; 14] = [
+/// Fields of features that Squall does not have (child processes, prefetching by I/O threads, hash templates).
+/// They are constant, for tools that expect them.
+const ABSENT: [&str; 8] = [
     "hash_templates",
     "hash_template_keys",
     "latest_fork_usec",
     "total_forks",
     "migrate_cached_sockets",
     "slave_expires_tracked_keys",
-    "active_defrag_hits",
-    "active_defrag_misses",
-    "active_defrag_key_hits",
-    "active_defrag_key_misses",
-    "total_active_defrag_time",
-    "current_active_defrag_time",
     "io_threaded_total_prefetch_batches",
     "io_threaded_total_prefetch_entries",
 ];
@@ -77,6 +71,12 @@ pub(super) fn stats_section(source: &InfoSource<'_>, text: &mut String) {
     fields.add("instantaneous_eventloop_cycles_per_sec", rates.turns.per_second());
     let turn_us = rates.turn_nanos.per_second() / rates.turns.per_second().max(1) / 1_000;
     fields.add("instantaneous_eventloop_duration_usec", turn_us);
+    fields.add("active_defrag_hits", stats.defrag.hits);
+    fields.add("active_defrag_misses", stats.defrag.misses);
+    fields.add("active_defrag_key_hits", stats.defrag.key_hits);
+    fields.add("active_defrag_key_misses", stats.defrag.key_misses);
+    fields.add("total_active_defrag_time", stats.defrag_nanos / 1_000_000);
+    fields.add("current_active_defrag_time", source.engine.defrag_progress.running_for.as_millis());
     for name in ABSENT {
         fields.add(name, 0);
     }

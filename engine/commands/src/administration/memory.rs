@@ -148,7 +148,11 @@ fn doctor(context: &mut Context<'_>) -> CommandResult {
         text.push_str("The peak was more than half above what is used now: memory may be slow to return.\n");
     }
     if resident > usage.used + usage.used / 2 && resident > 64 << 20 {
-        text.push_str("The process holds half as much again as it uses: try MEMORY PURGE.\n");
+        text.push_str("The process holds half as much again as it uses: ");
+        text.push_str(match context.engine.config.active_defrag {
+            true => "active defragmentation should give that back within a minute.\n",
+            false => "try CONFIG SET activedefrag yes.\n",
+        });
     }
     if text.is_empty() {
         text.push_str("Nothing looks wrong.\n");

@@ -82,10 +82,11 @@ impl Measured {
         let before = (self.ask("DEBUG DIGEST"), self.world.engine.counted_bytes());
         let mut defrag = Defrag::of(SizeClasses::ALL);
         loop {
-            let hits = defrag.hits;
+            let before = self.world.engine.stats.defrag.hits;
             defrag.grant(100);
             let is_done = self.world.engine.defragment(&mut defrag);
-            assert!(defrag.hits - hits <= 2_000, "{what}: one slice moved {}", defrag.hits - hits);
+            let moved = self.world.engine.stats.defrag.hits - before;
+            assert!(moved <= 2_000, "{what}: one slice moved {moved}");
             if is_done {
                 break;
             }

@@ -117,6 +117,14 @@ fn parameters_and_defaults_equal_those_of_redis() {
             ours.push((name, parameter.show(&config)));
         }
     }
+    // Squall defragments by default, and sooner.
+    let sooner = [
+        ("activedefrag", "yes"),
+        ("active-defrag-ignore-bytes", "8388608"),
+        ("active-defrag-threshold-lower", "8"),
+    ];
+    facts.retain(|(name, _)| sooner.iter().all(|(other, _)| other != name));
+    facts.extend(sooner);
     facts.extend(OWN);
     facts.extend(VALKEYS);
     facts.sort_unstable();

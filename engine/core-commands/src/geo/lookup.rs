@@ -11,7 +11,7 @@ pub(super) fn geopos(context: &mut DataContext<'_>) -> CommandResult {
     let zset = context.data.read::<ZSet>(context.db, key)?;
     context.reply.array(members.len());
     for member in members {
-        match place_of(zset, member) {
+        match place_of(zset.as_deref(), member) {
             Some(position) => {
                 context.reply.array(2);
                 context.reply.double(position.longitude);
@@ -28,7 +28,7 @@ pub(super) fn geohash(context: &mut DataContext<'_>) -> CommandResult {
     let zset = context.data.read::<ZSet>(context.db, key)?;
     context.reply.array(members.len());
     for member in members {
-        match place_of(zset, member) {
+        match place_of(zset.as_deref(), member) {
             Some(position) => context.reply.bulk_str(&position.geohash()),
             None => context.reply.null(),
         }
@@ -44,7 +44,7 @@ pub(super) fn geodist(context: &mut DataContext<'_>) -> CommandResult {
     };
     let (key, one, other) = (context.arg(1), context.arg(2), context.arg(3));
     let zset = context.data.read::<ZSet>(context.db, key)?;
-    match place_of(zset, one).zip(place_of(zset, other)) {
+    match place_of(zset.as_deref(), one).zip(place_of(zset.as_deref(), other)) {
         Some((one, other)) => context.reply.bulk_str(&format!("{:.4}", one.distance_m(other) / unit.0)),
         None => context.reply.null(),
     }

@@ -43,6 +43,7 @@ pub(super) fn georadiusbymember_ro(context: &mut DataContext<'_>) -> CommandResu
 fn search(context: &mut DataContext<'_>, source: usize, command: SearchCommand) -> CommandResult {
     let (db, key) = (context.db, context.arg(source));
     let zset = context.data.read::<ZSet>(db, key)?;
+    let zset = zset.as_deref();
     let query = Query::parse(context.args.at(0), context.args.skip(source), command, zset)?;
     let mut found = match (zset, &query.area) {
         (Some(zset), Some(area)) => find(zset, area, if query.any { query.count } else { 0 }),

@@ -91,7 +91,7 @@ pub(super) fn lpos(context: &mut DataContext<'_>) -> CommandResult {
         }
         return Ok(());
     };
-    let found = matches.find(list, element);
+    let found = matches.find(&list, element);
     match (matches.count, found.first()) {
         (Some(_), _) => {
             context.reply.array(found.len());

@@ -110,7 +110,7 @@ pub(crate) fn pop_from_first(
 }
 
 pub(super) fn llen(context: &mut DataContext<'_>) -> CommandResult {
-    let len = context.data.read::<List>(context.db, context.args.at(1))?.map_or(0, List::len);
+    let len = context.data.read::<List>(context.db, context.args.at(1))?.map_or(0, |list| list.len());
     context.reply.integer(len as i64);
     Ok(())
 }

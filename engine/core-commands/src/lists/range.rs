@@ -17,10 +17,10 @@ pub(super) fn lrange(context: &mut DataContext<'_>) -> CommandResult {
     };
     let (first, count) = range_of(start, stop, list.len());
     if slow_from.is_slow(count, list.len()) {
-        let list = list.clone();
+        let list = list.into_owned();
         context.reply_slowly(move |reply| reply_elements(reply, &list, first, count));
     } else {
-        reply_elements(&mut context.reply, list, first, count);
+        reply_elements(&mut context.reply, &list, first, count);
     }
     Ok(())
 }

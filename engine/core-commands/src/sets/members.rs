@@ -3,7 +3,6 @@
 
 use squall_config::EventClass;
 use squall_dataset::collections::reply_item;
-use squall_dataset::element_expiry::sets::LiveSet;
 use squall_dataset::{CommandResult, DataContext};
 use squall_resp::Reply;
 use squall_store::listpack::Item;
@@ -80,14 +79,14 @@ pub(super) fn smismember(context: &mut DataContext<'_>) -> CommandResult {
     let set = context.data.read_set(context.db, context.args.at(1))?;
     context.reply.array(members.len());
     for member in members.iter() {
-        let is_member = set.is_some_and(|set| set.contains(member));
+        let is_member = set.as_ref().is_some_and(|set| set.contains(member));
         context.reply.integer(i64::from(is_member));
     }
     Ok(())
 }
 
 pub(super) fn scard(context: &mut DataContext<'_>) -> CommandResult {
-    let len = context.data.read_set(context.db, context.args.at(1))?.map_or(0, LiveSet::len);
+    let len = context.data.read_set(context.db, context.args.at(1))?.map_or(0, |set| set.len());
     context.reply.integer(len as i64);
     Ok(())
 }

@@ -158,7 +158,7 @@ fn read_sources(
         let now = context.data.expire_elements_for_read(context.db, key);
         let members = match context.data.lookup_read(context.db, key) {
             None => None,
-            Some(entry) if let Some(set) = entry.collection() => {
+            Some(entry) if let Some(set) = entry.collection::<squall_store::Set>() => {
                 Some(Value::Set(LiveSet { set, now }.members().into_owned()))
             }
             Some(entry) if entry.data_type() == DataType::ZSet => Some(entry.clone_value()),

@@ -4,7 +4,7 @@ use squall_dataset::{CommandError, CommandResult, DataContext};
 use squall_store::ZSet;
 
 pub(super) fn zcard(context: &mut DataContext<'_>) -> CommandResult {
-    let len = context.data.read::<ZSet>(context.db, context.args.at(1))?.map_or(0, ZSet::len);
+    let len = context.data.read::<ZSet>(context.db, context.args.at(1))?.map_or(0, |zset| zset.len());
     context.reply.integer(len as i64);
     Ok(())
 }
@@ -23,7 +23,7 @@ pub(super) fn zmscore(context: &mut DataContext<'_>) -> CommandResult {
     let zset = context.data.read::<ZSet>(context.db, key)?;
     context.reply.array(members.len());
     for member in members {
-        match zset.and_then(|zset| zset.score(member)) {
+        match zset.as_ref().and_then(|zset| zset.score(member)) {
             Some(score) => context.reply.double(score),
             None => context.reply.null(),
         }

@@ -1,5 +1,7 @@
 //! ZRANDMEMBER.
 
+use std::borrow::Cow;
+
 use squall_dataset::arguments::counts::integer;
 use squall_dataset::collections::reply_item;
 use squall_dataset::{CommandError, CommandResult, DataContext};
@@ -13,7 +15,7 @@ const DRAWS_MAX: u64 = 1 << 27;
 pub(super) fn zrandmember(context: &mut DataContext<'_>) -> CommandResult {
     let (db, key) = (context.db, context.arg(1));
     let Some(text) = context.args.get(2) else {
-        match context.data.read::<ZSet>(db, key)?.cloned() {
+        match context.data.read::<ZSet>(db, key)?.map(Cow::into_owned) {
             Some(zset) => {
                 let (member, _) = zset.random(&mut context.data.rng).expect("it is not empty");
                 reply_item(&mut context.reply, member);
@@ -38,7 +40,7 @@ pub(super) fn zrandmember(context: &mut DataContext<'_>) -> CommandResult {
     {
         return Err(CommandError::line("ERR value is out of range"));
     }
-    let Some(zset) = context.data.read::<ZSet>(db, key)?.cloned() else {
+    let Some(zset) = context.data.read::<ZSet>(db, key)?.map(Cow::into_owned) else {
         context.reply.array(0);
         return Ok(());
     };

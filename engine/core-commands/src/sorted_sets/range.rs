@@ -1,6 +1,8 @@
 //! ZRANGE and ZRANGESTORE, the older commands that are special cases of them, and commands that count the
 //! members in a range.
 
+use std::borrow::Cow;
+
 use std::ops::Range;
 
 use squall_dataset::arguments::counts::integer;
@@ -60,8 +62,7 @@ pub(super) fn zrangestore(context: &mut DataContext<'_>) -> CommandResult {
     let query = Query::parse(context.args.skip(3), RangeForm { by: None, backwards: None, replies: false })?;
     let (db, target, source) = (context.db, context.arg(1), context.arg(2));
     let mut result = ZSet::default();
-    if let Some(zset) = context.data.read::<ZSet>(db, source)? {
-        let zset = zset.clone();
+    if let Some(zset) = context.data.read::<ZSet>(db, source)?.map(Cow::into_owned) {
         let limits = context.data.keyspace.limits();
         let mut digits = itoa::Buffer::new();
         for (member, score) in zset.range(query.ranks(&zset), false) {
@@ -82,7 +83,7 @@ pub(super) fn zlexcount(context: &mut DataContext<'_>) -> CommandResult {
 fn count(context: &mut DataContext<'_>, by: RangeBy) -> CommandResult {
     let bounds = Bounds::parse(by, context.arg(2), context.arg(3))?;
     let zset = context.data.read::<ZSet>(context.db, context.args.at(1))?;
-    context.reply.integer(zset.map_or(0, |zset| bounds.ranks(zset, false).len()) as i64);
+    context.reply.integer(zset.map_or(0, |zset| bounds.ranks(&zset, false).len()) as i64);
     Ok(())
 }
 
@@ -93,9 +94,9 @@ fn reply_range(context: &mut DataContext<'_>, form: RangeForm) -> CommandResult 
         context.reply.array(0);
         return Ok(());
     };
-    let ranks = query.ranks(zset);
+    let ranks = query.ranks(&zset);
     if slow_from.is_slow(ranks.len(), zset.len()) {
-        let zset = zset.clone();
+        let zset = zset.into_owned();
         context.reply_slowly(move |reply| reply_members(reply, zset.range(ranks, backwards), with_scores));
     } else {
         reply_members(&mut context.reply, zset.range(ranks, backwards), with_scores);

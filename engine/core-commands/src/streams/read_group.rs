@@ -273,7 +273,7 @@ fn redeliver(
 }
 
 fn stream_of<'e>(data: &'e Dataset, db: usize, key: &[u8]) -> &'e Stream {
-    let entry = data.keyspace.db(db).lookup(key).and_then(|entry| entry.collection());
+    let entry = data.keyspace.db(db).lookup(key).and_then(|entry| entry.collection::<Stream>());
     entry.expect("the stream was looked up")
 }
 

@@ -11,33 +11,32 @@ use crate::element_expiry::{Elements, Names};
 use crate::{CommandError, Dataset};
 
 /// A set without its expired members.
-#[derive(Clone, Copy)]
 pub struct LiveSet<'a> {
-    pub set: &'a Set,
+    pub set: Cow<'a, Set>,
     /// Members that expire up to this time are hidden.
     pub now: UnixMs,
 }
 
-impl<'a> LiveSet<'a> {
+impl LiveSet<'_> {
     #[allow(clippy::len_without_is_empty, reason = "no set is empty")]
-    pub fn len(self) -> usize {
+    pub fn len(&self) -> usize {
         self.set.len() - self.set.expired_len(self.now)
     }
 
-    pub fn hides(self, member: &[u8]) -> bool {
+    pub fn hides(&self, member: &[u8]) -> bool {
         self.set.expiry(member).is_some_and(|at| at <= self.now)
     }
 
-    pub fn contains(self, member: &[u8]) -> bool {
+    pub fn contains(&self, member: &[u8]) -> bool {
         self.set.contains(member) && !self.hides(member)
     }
 
     /// The members without expiry times. Only a server that has to wait for their removal needs a copy.
-    pub fn members(self) -> Cow<'a, Set> {
+    pub fn members(&self) -> Cow<'_, Set> {
         if self.set.expired_len(self.now) == 0 {
             return Cow::Borrowed(self.set.members());
         }
-        let mut copy = self.set.clone();
+        let mut copy = Set::clone(&self.set);
         copy.take_expired(self.now, usize::MAX);
         Cow::Owned(copy.members().clone())
     }
@@ -97,7 +96,9 @@ impl Elements for Set {
         let live = data.read_set(db, key)?;
         Ok(members
             .iter()
-            .map(|member| live.filter(|live| live.contains(member)).map(|live| live.set.expiry(member)))
+            .map(|member| {
+                live.as_ref().filter(|live| live.contains(member)).map(|live| live.set.expiry(member))
+            })
             .collect())
     }
 }

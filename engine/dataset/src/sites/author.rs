@@ -102,7 +102,7 @@ impl<'a> Author<'a> {
         self.note(key, Change::Delete { has_expired: false });
         let Some(entry) = entry else { return };
         if let Some(list) = entry.collection::<List>() {
-            self.pushed(key, list, End::Tail, list.len());
+            self.pushed(key, &list, End::Tail, list.len());
         } else if let Some(stream) = entry.collection::<Stream>() {
             self.stream_created(key, stream);
         } else {

@@ -307,7 +307,7 @@ impl Dataset {
                 named: call.names().into_iter().map(|name| (name, content(name))).collect(),
                 matches: live
                     .and_then(Entry::collection::<List>)
-                    .map_or(Vec::new(), |list| list_effects::matches(call.name, call.args, list)),
+                    .map_or(Vec::new(), |list| list_effects::matches(call.name, call.args, &list)),
                 stream: live.and_then(Entry::collection::<Stream>).cloned().map(Box::new),
             };
             call.check_counter(&before)?;
@@ -382,8 +382,10 @@ impl Author<'_> {
             }
             Part::List => self.list_changed(key, call.name, call.args, &before.matches)?,
             Part::Stream => match &before.stream {
-                Some(old) => self.stream_changed(key, old, entry?.collection()?, call.name, call.args),
-                None => self.stream_created(key, entry?.collection()?),
+                Some(old) => {
+                    self.stream_changed(key, old, entry?.collection::<Stream>()?, call.name, call.args)
+                }
+                None => self.stream_created(key, entry?.collection::<Stream>()?),
             },
         }
         match entry.map(expiry_of) {

@@ -39,7 +39,7 @@ pub(super) fn expiry_of(entry: &Entry) -> Option<u64> {
 
 /// The number of fields or members. A value without such is one element.
 pub(super) fn len_of(entry: &Entry) -> usize {
-    match entry.object() {
+    match entry.value().as_deref() {
         Some(Value::Set(set)) => set.len(),
         Some(Value::ZSet(zset)) => zset.len(),
         _ => entry.hash().map_or(1, |hash| hash.len()),
@@ -71,7 +71,7 @@ pub(super) fn content_of(entry: &Entry, name: &[u8]) -> Option<Content> {
 
 /// The names of all elements of a hash, a set or a sorted set.
 pub(super) fn names_of(entry: &Entry) -> Vec<Vec<u8>> {
-    match (entry.hash(), entry.object()) {
+    match (entry.hash(), entry.value().as_deref()) {
         (Some(hash), _) => hash.iter().map(|(field, _)| field.to_vec()).collect(),
         (_, Some(Value::Set(set))) => set.iter().map(|member| member.to_vec()).collect(),
         (_, Some(Value::ZSet(zset))) => zset.iter().map(|(member, _)| member.to_vec()).collect(),

@@ -1,5 +1,7 @@
 //! The effects of commands on lists. The ids still say how long the list was.
 
+use std::borrow::Cow;
+
 use squall_resp::Args;
 use squall_site::{Change, Content, Key, Kind, Merging};
 use squall_store::{End, List, parse_i64};
@@ -47,8 +49,9 @@ impl Author<'_> {
         args: Args<'_>,
         matches: &[usize],
     ) -> Option<()> {
-        let (empty, mark) = (List::default(), self.mark());
-        let list = self.entry(key).map_or(Some(&empty), |entry| entry.collection())?;
+        let mark = self.mark();
+        let list =
+            &*self.entry(key).map_or_else(|| Some(Cow::default()), |entry| entry.collection::<List>())?;
         let ids = self.shared.beside.lists.edit(key);
         let (before, len) = (ids.len(), list.len());
         let index =

@@ -131,5 +131,5 @@ pub(super) fn vlinks(context: &mut DataContext<'_>) -> CommandResult {
 }
 
 fn vector_set<'a>(context: &'a mut DataContext<'_>) -> Result<Option<&'a VectorSet>, CommandError> {
-    context.data.read(context.db, context.args.at(1))
+    context.data.read::<VectorSet>(context.db, context.args.at(1))
 }

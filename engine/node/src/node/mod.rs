@@ -151,6 +151,18 @@ impl Node {
         self.engine.process_info = environment;
     }
 
+    /// Moves data to less fragmented memory while the slice lasts. True at the end of the pass. This is no turn:
+    /// it changes no reply and causes no effect.
+    pub fn defragment(&mut self, defrag: &mut crate::Defrag) -> bool {
+        self.engine.defragment(defrag)
+    }
+
+    /// Updates what INFO shows about defragmentation, which has run for `elapsed` since the last report.
+    pub fn report_defrag(&mut self, progress: crate::DefragProgress, elapsed: squall_clock::Nanos) {
+        self.engine.defrag_progress = progress;
+        self.engine.stats.defrag_nanos += elapsed.0;
+    }
+
     /// The current configuration.
     pub fn config(&self) -> &Config {
         &self.engine.config

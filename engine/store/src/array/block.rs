@@ -1,5 +1,7 @@
 //! A block of an array: up to a hundred elements that follow each other, packed.
 
+use crate::allocation::{Buffer, arc_bytes};
+use crate::defrag::Defrag;
 use crate::listpack::{Item, Listpack};
 
 /// Most elements in a block.
@@ -40,7 +42,12 @@ impl Block {
     }
 
     pub fn heap_bytes(&self) -> usize {
-        size_of::<Block>() + self.indexes.capacity() * size_of::<u64>() + self.values.heap_bytes()
+        arc_bytes(size_of::<Block>()) + self.indexes.buffer_bytes() + self.values.heap_bytes()
+    }
+
+    pub(super) fn defragment(&mut self, defrag: &mut Defrag) {
+        defrag.vec(&mut self.indexes);
+        self.values.defragment(defrag);
     }
 
     pub fn get(&self, index: u64) -> Option<Item<'_>> {

@@ -13,10 +13,12 @@ use std::sync::Arc;
 
 use block::Block;
 
+use crate::allocation::box_bytes;
 use crate::collection::{Collection, ReadableCollection};
 use crate::cow_map::CowMap;
+use crate::defrag::Defrag;
 use crate::digest::{Digest, DigestHash, mix};
-use crate::entry::Value;
+use crate::entry::{Entry, Value};
 use crate::listpack::Item;
 
 /// The largest index.
@@ -148,15 +150,17 @@ impl Array {
     }
 
     pub fn heap_bytes(&self) -> usize {
-        size_of::<Array>() + self.block_bytes + self.blocks.heap_bytes()
+        box_bytes::<Array>() + self.block_bytes + self.blocks.heap_bytes()
     }
 
-    pub(crate) fn defragment(&mut self, _defrag: &mut crate::Defrag) {}
+    pub(crate) fn defragment(&mut self, defrag: &mut Defrag) {
+        self.blocks.defragment(defrag, |block, defrag| defrag.shared(block, Block::defragment));
+    }
 
     /// The value of [`Array::heap_bytes`], computed anew.
     pub fn recounted_bytes(&self) -> usize {
         let blocks = self.blocks.iter().map(|(_, block)| block.heap_bytes()).sum::<usize>();
-        size_of::<Array>() + self.blocks.heap_bytes() + blocks
+        box_bytes::<Array>() + self.blocks.heap_bytes() + blocks
     }
 
     /// Frees some blocks; returns false if there are none left.
@@ -258,6 +262,13 @@ impl Collection for Array {
 }
 
 impl ReadableCollection for Array {
+    type Ref<'a> = &'a Array;
+
+    #[inline]
+    fn of_entry(entry: &Entry) -> Option<&Array> {
+        Array::downcast_ref(entry.object()?)
+    }
+
     fn downcast_ref(value: &Value) -> Option<&Array> {
         match value {
             Value::Array(array) => Some(array),

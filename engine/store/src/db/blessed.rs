@@ -1,20 +1,18 @@
 //! The keys that must not be evicted (BLESS), so that they are counted and listed without a walk over all others.
 
-use std::collections::BTreeSet;
-
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::Db;
 use crate::entry::Entry;
 use crate::hash_position::POSITION_END;
+use crate::zset::Tree;
 
 #[derive(Default)]
 pub(super) struct BlessedIndex {
-    /// Each key after its position in a scan, which is the same on all servers.
-    keys: BTreeSet<(u64, Box<[u8]>)>,
+    /// Each key with its position in a scan as its score, which is the same on all servers.
+    pub keys: Tree,
     /// How many of them have an expiry time.
     volatile: usize,
-    pub bytes: usize,
 }
 
 impl BlessedIndex {
@@ -22,29 +20,23 @@ impl BlessedIndex {
     #[inline]
     pub fn insert(&mut self, entry: &Entry) {
         if entry.is_blessed() {
-            self.keys.insert(item(entry));
+            self.keys.insert(position(entry), entry.key());
             self.volatile += usize::from(entry.expire_at().is_some());
-            self.bytes += item_bytes(entry);
         }
     }
 
     #[inline]
     pub fn remove(&mut self, entry: &Entry) {
         if entry.is_blessed() {
-            self.keys.remove(&item(entry));
+            self.keys.remove(position(entry), entry.key());
             self.volatile -= usize::from(entry.expire_at().is_some());
-            self.bytes -= item_bytes(entry);
         }
     }
 }
 
 #[cold]
-fn item(entry: &Entry) -> (u64, Box<[u8]>) {
-    (xxh3_64(entry.key()) % POSITION_END, entry.key().into())
-}
-
-fn item_bytes(entry: &Entry) -> usize {
-    size_of::<(u64, Box<[u8]>)>() + entry.key().len()
+fn position(entry: &Entry) -> f64 {
+    (xxh3_64(entry.key()) % POSITION_END) as f64
 }
 
 impl Db {
@@ -63,12 +55,14 @@ impl Db {
     /// About `count` blessed keys from `cursor` on, and the cursor to continue with; zero at the end.
     pub fn scan_blessed(&self, cursor: u64, count: usize) -> (Vec<Vec<u8>>, u64) {
         let (mut found, mut last) = (Vec::new(), cursor);
-        for (position, key) in self.stats.blessed.keys.range((cursor, Box::default())..) {
-            if found.len() >= count && *position != last {
-                return (found, *position);
+        let keys = &self.stats.blessed.keys;
+        let first = keys.partition_point(|position, _| (position as u64) < cursor);
+        for (position, key) in keys.range(first..keys.len(), false) {
+            if found.len() >= count && position as u64 != last {
+                return (found, position as u64);
             }
             found.push(key.to_vec());
-            last = *position;
+            last = position as u64;
         }
         (found, 0)
     }

@@ -10,6 +10,7 @@ use super::expire::SweepState;
 use super::field_expiry::FieldExpiryIndex;
 use super::series_index::SeriesIndex;
 use crate::collection::Collection;
+use crate::defrag::Defrag;
 use crate::entry::Entry;
 use crate::rdb::RDB_VERSION;
 use crate::time_series::Labels;
@@ -67,6 +68,18 @@ impl DbStats {
         if let Some(labels) = entry.series_labels() {
             self.series.replace(Some(labels), None, entry.key());
         }
+    }
+
+    /// Memory of the lists of keys.
+    #[inline]
+    pub fn index_bytes(&self) -> usize {
+        self.expiring_fields.0.heap_bytes() + self.series.heap_bytes() + self.blessed.keys.heap_bytes()
+    }
+
+    pub fn defragment(&mut self, defrag: &mut Defrag) {
+        self.expiring_fields.0.defragment(defrag);
+        self.series.defragment(defrag);
+        self.blessed.keys.defragment(defrag);
     }
 
     pub fn change_expiry(&mut self, before: Option<UnixMs>, after: Option<UnixMs>) {

@@ -9,6 +9,7 @@ use super::db_stats::{DbStats, EntryStats};
 use super::{Db, EntryIndex};
 use crate::collection::Collection;
 use crate::dict::{NEVER, SegmentExpiry};
+use crate::entry::packed::{Packed, SMALL_BYTES_MAX};
 use crate::entry::{Content, Entry, StoredValue, Value, string_content, with_content};
 use crate::hash::Hash;
 
@@ -20,7 +21,7 @@ pub struct EntryMut<'a> {
     /// The lower bound of its dictionary.
     earliest_expiry: &'a mut UnixMs,
     db_stats: &'a mut DbStats,
-    hash_buffer: &'a mut Vec<u8>,
+    edit_buffer: &'a mut Vec<u8>,
     /// The entry's contribution before the first change that may alter it.
     stats_before: Option<EntryStats>,
 }
@@ -32,8 +33,8 @@ impl<'a> EntryMut<'a> {
         let dict = &mut db.partitions[at.partition];
         let (segment, earliest_expiry) = dict.segment_and_earliest_expiry(at.segment);
         let (entry, expiries) = segment.entry_and_expiries(at.index);
-        let (db_stats, hash_buffer) = (&mut db.stats, &mut db.hash_buffer);
-        EntryMut { entry, expiries, earliest_expiry, db_stats, hash_buffer, stats_before: None }
+        let (db_stats, edit_buffer) = (&mut db.stats, &mut db.edit_buffer);
+        EntryMut { entry, expiries, earliest_expiry, db_stats, edit_buffer, stats_before: None }
     }
 
     /// Replaces the value by a string, and keeps key and expiry time.
@@ -108,9 +109,17 @@ impl<'a> EntryMut<'a> {
     /// Changes the value if it is a collection of this type.
     #[inline]
     pub fn edit<T: Collection, R>(&mut self, change: impl FnOnce(&mut T) -> R) -> Option<R> {
-        if let StoredValue::SmallHash(listpack) = self.entry.stored_value() {
-            let hash = Hash::of_small(listpack, std::mem::take(self.hash_buffer));
-            return self.edit_small_hash(Value::Hash(hash), change);
+        let copy = match self.entry.stored_value() {
+            StoredValue::SmallHash(listpack) => {
+                Some(Value::Hash(Hash::of_small(listpack, std::mem::take(self.edit_buffer))))
+            }
+            StoredValue::Packed(packed) => Some(packed.unpack(std::mem::take(self.edit_buffer))),
+            _ => None,
+        };
+        if let Some(mut copy) = copy {
+            let result = T::downcast_mut(&mut copy).map(change)?;
+            self.store_edited(copy);
+            return Some(result);
         }
         let collection = T::downcast_mut(self.entry.object_mut()?)?;
         let before = EntryStats::of_collection(collection);
@@ -123,25 +132,18 @@ impl<'a> EntryMut<'a> {
         Some(result)
     }
 
-    /// Changes a copy of a small hash, and stores it: again in the entry's block, if it is still small.
-    fn edit_small_hash<T: Collection, R>(
-        &mut self,
-        mut copy: Value,
-        change: impl FnOnce(&mut T) -> R,
-    ) -> Option<R> {
-        let result = T::downcast_mut(&mut copy).map(change);
-        match copy {
-            _ if result.is_none() => {}
-            Value::Hash(hash) => match hash.small() {
-                Some(listpack) => {
-                    self.set_content(Content::SmallHash(listpack));
-                    *self.hash_buffer = hash.into_buffer();
-                }
-                None => drop(self.set_content(Content::Object(Value::Hash(hash)))),
-            },
-            _ => unreachable!("a hash stays one"),
-        }
-        result
+    /// Stores the changed copy of a small collection: again in the entry's block, if it is still small.
+    fn store_edited(&mut self, copy: Value) {
+        match &copy {
+            Value::Hash(hash) if let Some(listpack) = hash.small() => {
+                self.set_content(Content::SmallHash(listpack))
+            }
+            _ if let Some(packed) = Packed::of(&copy, &mut [0; SMALL_BYTES_MAX]) => {
+                self.set_content(Content::Packed(packed))
+            }
+            _ => return drop(self.set_content(Content::Object(copy.without_spare_capacity()))),
+        };
+        *self.edit_buffer = copy.into_buffer();
     }
 
     /// The entry, for a change that may affect the statistics.

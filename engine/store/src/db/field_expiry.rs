@@ -1,21 +1,20 @@
 //! The hashes with expiring fields and the sets with expiring members, in the order of their first expiry time.
 
-use std::collections::BTreeSet;
-
 use squall_clock::UnixMs;
 
 use super::Db;
+use crate::zset::Tree;
 
-/// Their keys, each with the time at which its first field expires.
+/// Their keys, each with the time at which its first field expires as its score.
 #[derive(Default)]
-pub(super) struct FieldExpiryIndex(BTreeSet<(UnixMs, Box<[u8]>)>);
+pub(super) struct FieldExpiryIndex(pub Tree);
 
 impl FieldExpiryIndex {
     /// Adds a hash whose first field expires at this time.
     #[inline]
     pub fn insert(&mut self, at: Option<UnixMs>, key: &[u8]) {
         if let Some(at) = at {
-            self.0.insert((at, key.into()));
+            self.0.insert(at.0 as f64, key);
         }
     }
 
@@ -23,7 +22,7 @@ impl FieldExpiryIndex {
     #[inline]
     pub fn remove(&mut self, at: Option<UnixMs>, key: &[u8]) {
         if let Some(at) = at {
-            let known = self.0.remove(&(at, key.into()));
+            let known = self.0.remove(at.0 as f64, key);
             assert!(known, "a hash with expiring fields is listed");
         }
     }
@@ -37,6 +36,6 @@ impl Db {
 
     /// The keys with expired fields.
     pub fn keys_with_expired_fields(&self, now: UnixMs) -> impl Iterator<Item = &[u8]> {
-        self.stats.expiring_fields.0.iter().take_while(move |(at, _)| *at <= now).map(|(_, key)| &**key)
+        self.stats.expiring_fields.0.iter().take_while(move |(at, _)| *at as u64 <= now.0).map(|(_, key)| key)
     }
 }

@@ -22,8 +22,9 @@ pub use expire::SweepProgress;
 use partitions::Partitions;
 pub use prefetch::{PREFETCHED_KEYS_MAX, Prefetch};
 pub use readers::StoredDocument;
-pub use scan::Cursor;
+pub use scan::{Cursor, SegmentWalk};
 
+use crate::allocation::Buffer;
 use crate::defrag::Defrag;
 use crate::dict::Dict;
 use crate::entry::{Content, DataType, Entry, Removed, Value, string_content, with_content};
@@ -45,10 +46,12 @@ pub struct Db {
     /// stored.
     partition_lens: Vec<u32>,
     stats: DbStats,
+    /// Memory of the partitions and their segments.
+    table_bytes: usize,
     /// The access word for entries that are stored from now on.
     new_entry_access: u32,
-    /// Memory in which small hashes are changed.
-    hash_buffer: Vec<u8>,
+    /// Memory in which small collections are changed.
+    edit_buffer: Vec<u8>,
     /// What a running snapshot still needs from this database.
     capture: Option<Box<Capture>>,
     /// The oldest first.
@@ -80,8 +83,9 @@ impl Db {
             partitions: Partitions::default(),
             partition_lens: Vec::new(),
             stats: DbStats::default(),
+            table_bytes: 0,
             new_entry_access: 0,
-            hash_buffer: Vec::new(),
+            edit_buffer: Vec::new(),
             capture: None,
             readers: Vec::new(),
         }
@@ -142,9 +146,9 @@ impl Db {
         if let Some(depth @ 1..) = segments.checked_next_power_of_two().map(u64::ilog2) {
             self.ensure_partitions();
             for number in 0..partitions {
-                let dict = self.partitions.get_or_create(number);
+                let dict = self.partitions.get_or_create(number, &mut self.table_bytes);
                 if dict.segments_len() == 0 {
-                    dict.preallocate(depth as u8);
+                    dict.preallocate(depth as u8, &mut self.table_bytes);
                 }
             }
         }
@@ -187,9 +191,14 @@ impl Db {
         }
     }
 
-    /// Memory of the entries, without the tables.
+    /// Memory of the entries and of all that finds them.
+    #[inline]
     pub fn memory_bytes(&self) -> usize {
-        self.stats.totals.bytes + self.stats.blessed.bytes
+        match self.stats.totals.entries {
+            // No eviction can free what is left of the tables, which is little.
+            0 => 0,
+            _ => self.stats.totals.bytes + self.table_bytes + self.stats.index_bytes(),
+        }
     }
 
     /// Number of the tables' segments.
@@ -197,14 +206,20 @@ impl Db {
         self.partitions.iter().map(Dict::segments_len).sum()
     }
 
-    /// Memory of the tables, without spare capacity.
+    /// Memory of the tables.
     pub fn table_bytes(&self) -> usize {
-        let entries = self.stats.totals.entries * size_of::<Entry>();
-        self.partitions.table_bytes() + size_of_val(&self.partition_lens[..]) + entries
+        self.table_bytes
+    }
+
+    /// The value of [`Db::table_bytes`], computed anew.
+    #[doc(hidden)]
+    pub fn recounted_table_bytes(&self) -> usize {
+        self.partitions.recounted_bytes() + self.partition_lens.buffer_bytes()
     }
 
     pub(crate) fn defragment(&mut self, defrag: &mut Defrag) {
         self.partitions.defragment(defrag);
+        self.stats.defragment(defrag);
     }
 
     fn store(&mut self, key: &[u8], content: Content<'_>, expire_at: Option<UnixMs>) -> Inserted {
@@ -247,17 +262,20 @@ impl Db {
         self.ensure_partitions();
         self.stats.add(&entry);
         self.partition_lens[location.partition] += 1;
-        self.partitions.get_or_create(location.partition).ensure_segment();
+        self.partitions
+            .get_or_create(location.partition, &mut self.table_bytes)
+            .ensure_segment(&mut self.table_bytes);
         self.before_push(
             location.partition,
             self.partitions[location.partition].segment_number(location.hash),
         );
         let dict = &mut self.partitions[location.partition];
-        let number = dict.make_room(location.hash, |key| self.locator.locate(key).hash_and_tag());
+        let number = dict
+            .make_room(location.hash, &mut self.table_bytes, |key| self.locator.locate(key).hash_and_tag());
         if let Some(at) = entry.expire_at() {
             dict.earliest_expiry = dict.earliest_expiry.min(at);
         }
-        dict.segment_mut(number).push(location.tag(), entry);
+        dict.change_segment(number, &mut self.table_bytes, |segment| segment.push(location.tag(), entry));
     }
 
     fn ensure_partitions(&mut self) {
@@ -265,22 +283,25 @@ impl Db {
             let count = self.locator.partitioning().count();
             self.partitions = Partitions::new(count);
             self.partition_lens = vec![0; count];
+            self.table_bytes = self.recounted_table_bytes();
         }
     }
 
     fn remove_at(&mut self, at: EntryIndex) -> Removed {
         at.before_change(self);
-        let segment = self.partitions[at.partition].segment_mut(at.segment);
-        let entry = segment.swap_remove(at.index, |key| self.locator.locate(key).tag());
+        let entry =
+            self.partitions[at.partition].change_segment(at.segment, &mut self.table_bytes, |segment| {
+                segment.swap_remove(at.index, |key| self.locator.locate(key).tag())
+            });
         self.stats.remove(&entry);
         self.partition_lens[at.partition] -= 1;
         let mut number = at.segment;
         while let Some(neighbour) = self.partitions[at.partition].merge_candidate(number) {
             self.before_merge(at.partition, number);
             self.before_merge(at.partition, neighbour);
-            number = self.partitions[at.partition].merge(number, neighbour);
+            number = self.partitions[at.partition].merge(number, neighbour, &mut self.table_bytes);
         }
-        self.partitions[at.partition].release_if_empty();
+        self.partitions[at.partition].release_if_empty(&mut self.table_bytes);
         Removed(entry)
     }
 }

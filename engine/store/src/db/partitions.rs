@@ -3,10 +3,12 @@
 
 use std::ops::{Index, IndexMut};
 
+use crate::allocation::{Buffer, box_bytes};
 use crate::defrag::Defrag;
 use crate::dict::Dict;
 
 const GROUP_LEN: usize = 16;
+const GROUP_BYTES: usize = box_bytes::<[Dict; GROUP_LEN]>();
 
 /// Indexing panics for a partition that was not created.
 #[derive(Default)]
@@ -30,10 +32,14 @@ impl Partitions {
         Some(&mut self.groups.get_mut(number / GROUP_LEN)?.as_mut()?[number % GROUP_LEN])
     }
 
+    /// Adds the memory of a new group to `bytes`.
     #[inline]
-    pub fn get_or_create(&mut self, number: usize) -> &mut Dict {
-        let group = &mut self.groups[number / GROUP_LEN];
-        &mut group.get_or_insert_with(|| Box::new([const { Dict::empty() }; GROUP_LEN]))[number % GROUP_LEN]
+    pub fn get_or_create(&mut self, number: usize, bytes: &mut usize) -> &mut Dict {
+        let group = self.groups[number / GROUP_LEN].get_or_insert_with(|| {
+            *bytes += GROUP_BYTES;
+            Box::new([const { Dict::empty() }; GROUP_LEN])
+        });
+        &mut group[number % GROUP_LEN]
     }
 
     /// The created partitions, in the order of their numbers.
@@ -54,10 +60,10 @@ impl Partitions {
         });
     }
 
-    /// Memory of all dictionaries' tables, without spare capacity.
-    pub fn table_bytes(&self) -> usize {
-        let dicts: usize = self.iter().map(|dict| size_of::<Dict>() + dict.table_bytes()).sum();
-        size_of_val(&self.groups[..]) + dicts
+    /// Memory of all dictionaries' tables.
+    pub fn recounted_bytes(&self) -> usize {
+        let dicts: usize = self.iter().map(Dict::recounted_bytes).sum();
+        self.groups.buffer_bytes() + self.groups.iter().flatten().count() * GROUP_BYTES + dicts
     }
 }
 

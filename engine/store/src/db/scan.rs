@@ -8,7 +8,7 @@ use rand_core::Rng;
 
 use super::Db;
 use crate::Slot;
-use crate::dict::{Dict, SEGMENT_ENTRIES_MAX, Segment};
+use crate::dict::{Dict, NEVER, SEGMENT_ENTRIES_MAX, Segment};
 use crate::entry::Entry;
 use crate::hash_position::{POSITION_END, position_of_cursor};
 use crate::sampling::below;
@@ -19,6 +19,13 @@ pub struct Cursor(pub u64);
 
 impl Cursor {
     pub const START: Cursor = Cursor(0);
+}
+
+/// Where [`Db::next_volatile`] continues.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct SegmentWalk {
+    partition: usize,
+    segment: usize,
 }
 
 /// How many random draws are tried before the entry is found by counting.
@@ -62,6 +69,24 @@ impl Db {
             };
         }
         position
+    }
+
+    /// The entries with an expiry time in the next segment that has any, from `walk` on and once around. Other
+    /// segments are skipped without a look at their entries.
+    pub fn next_volatile(&self, walk: &mut SegmentWalk) -> impl Iterator<Item = &Entry> {
+        let partitions = self.partition_lens.len();
+        let mut found = None;
+        for _ in 0..=partitions {
+            let dict = self.partitions.get(walk.partition).filter(|dict| dict.earliest_expiry != NEVER);
+            let rest = dict.and_then(|dict| dict.segments.get(walk.segment..)).unwrap_or_default();
+            if let Some(skipped) = rest.iter().position(|segment| segment.has_volatile()) {
+                found = Some(&rest[skipped]);
+                walk.segment += skipped + 1;
+                break;
+            }
+            *walk = SegmentWalk { partition: (walk.partition + 1) % partitions.max(1), segment: 0 };
+        }
+        found.into_iter().flat_map(|segment| segment.entries()).filter(|entry| entry.expire_at().is_some())
     }
 
     /// All entries in an arbitrary order.

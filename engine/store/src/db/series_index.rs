@@ -1,20 +1,19 @@
 //! The time series with labels, by these.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
-
 use super::Db;
+use crate::defrag::Defrag;
 use crate::time_series::Labels;
+use crate::zset::Tree;
 
-type Key = Arc<[u8]>;
-/// The keys for each value of a label.
-type Values = BTreeMap<Box<[u8]>, BTreeSet<Key>>;
+/// The trees order by text alone.
+const SCORE: f64 = 0.0;
 
 /// Keys of time series, for each label and value.
 #[derive(Default)]
 pub(super) struct SeriesIndex {
-    labels: BTreeMap<Box<[u8]>, Values>,
-    keys: BTreeSet<Key>,
+    /// `name_len:u32 name value_len:u32 value key` for each label of each series.
+    by_label: Tree,
+    keys: Tree,
 }
 
 impl SeriesIndex {
@@ -22,37 +21,47 @@ impl SeriesIndex {
     #[cold]
     pub fn replace(&mut self, before: Option<&Labels>, after: Option<&Labels>, key: &[u8]) {
         for (name, value) in before.into_iter().flat_map(Labels::iter) {
-            let Some(values) = self.labels.get_mut(name) else { continue };
-            if let Some(keys) = values.get_mut(value) {
-                keys.remove(key);
-                if keys.is_empty() {
-                    values.remove(value);
-                }
-            }
-            if values.is_empty() {
-                self.labels.remove(name);
-            }
+            self.by_label.remove(SCORE, &text_of(name, value, key));
         }
-        self.keys.remove(key);
+        self.keys.remove(SCORE, key);
         let Some(labels) = after.filter(|labels| !labels.is_empty()) else { return };
-        let key = Key::from(key);
         for (name, value) in labels.iter() {
-            let values = self.labels.entry(name.into()).or_default();
-            values.entry(value.into()).or_default().insert(key.clone());
+            let text = text_of(name, value, key);
+            // A series may have a label twice.
+            if self.by_label.rank(SCORE, &text).is_none() {
+                self.by_label.insert(SCORE, &text);
+            }
         }
-        self.keys.insert(key);
+        self.keys.insert(SCORE, key);
     }
+
+    #[inline]
+    pub fn heap_bytes(&self) -> usize {
+        self.by_label.heap_bytes() + self.keys.heap_bytes()
+    }
+
+    pub fn defragment(&mut self, defrag: &mut Defrag) {
+        self.by_label.defragment(defrag);
+        self.keys.defragment(defrag);
+    }
+}
+
+fn text_of(name: &[u8], value: &[u8], key: &[u8]) -> Vec<u8> {
+    let len = |text: &[u8]| (text.len() as u32).to_be_bytes();
+    [&len(name), name, &len(value), value, key].concat()
 }
 
 impl Db {
     /// The keys of all time series with labels, in order.
     pub fn labelled_series(&self) -> impl Iterator<Item = &[u8]> {
-        self.stats.series.keys.iter().map(|key| &**key)
+        self.stats.series.keys.iter().map(|(_, key)| key)
     }
 
     /// The keys of time series that have this label with this value, in order.
     pub fn series_with(&self, label: &[u8], value: &[u8]) -> impl ExactSizeIterator<Item = &[u8]> {
-        let keys = self.stats.series.labels.get(label).and_then(|values| values.get(value));
-        keys.unwrap_or(const { &BTreeSet::new() }).iter().map(|key| &**key)
+        let (texts, prefix) = (&self.stats.series.by_label, text_of(label, value, b""));
+        let first = texts.partition_point(|_, text| text < &prefix[..]);
+        let end = texts.partition_point(|_, text| text < &prefix[..] || text.starts_with(&prefix));
+        texts.range(first..end, false).map(move |(_, text)| &text[prefix.len()..])
     }
 }

@@ -12,6 +12,7 @@ pub use segment::{SEGMENT_ENTRIES_MAX, Segment, SegmentExpiry};
 
 use squall_clock::UnixMs;
 
+use crate::allocation::{Buffer, box_bytes, shrink_if_sparse};
 use crate::defrag::Defrag;
 
 /// Largest depth of the directory: 2^24 segments have room for more than a billion entries. Beyond that, and
@@ -25,7 +26,7 @@ const MERGED_ENTRIES_MAX: usize = SEGMENT_ENTRIES_MAX / 2;
 /// Boxed, so that little is copied when the list of segments grows.
 pub type BoxedSegment = Box<Segment>;
 
-/// A dictionary without entries needs no memory.
+/// A dictionary without entries needs no memory. Methods that allocate or free keep the count in `bytes` right.
 pub struct Dict {
     /// Indexes into `segments`: 2^depth of them, or none while there is one segment.
     pub directory: Vec<u32>,
@@ -76,21 +77,44 @@ impl Dict {
         self.segments.len()
     }
 
-    /// Memory of the tables, without the pointers to the entries.
-    pub fn table_bytes(&self) -> usize {
-        let per_segment = size_of::<BoxedSegment>() + size_of::<Segment>();
-        self.directory.capacity() * size_of::<u32>() + self.segments.len() * per_segment
+    /// Memory of the tables, computed anew.
+    pub fn recounted_bytes(&self) -> usize {
+        self.frame_bytes() + self.segments().map(Segment::pointer_bytes).sum::<usize>()
+    }
+
+    /// Memory without the pointers to the entries.
+    fn frame_bytes(&self) -> usize {
+        self.directory.buffer_bytes()
+            + self.segments.buffer_bytes()
+            + self.segments.len() * box_bytes::<Segment>()
+    }
+
+    /// Adds or removes entries of a segment.
+    #[inline]
+    pub fn change_segment<R>(
+        &mut self,
+        number: usize,
+        bytes: &mut usize,
+        change: impl FnOnce(&mut Segment) -> R,
+    ) -> R {
+        let segment = &mut *self.segments[number];
+        *bytes -= segment.pointer_bytes();
+        let result = change(segment);
+        *bytes += segment.pointer_bytes();
+        result
     }
 
     /// Creates the first segment if there is none.
-    pub fn ensure_segment(&mut self) {
+    #[inline]
+    pub fn ensure_segment(&mut self, bytes: &mut usize) {
         if self.segments.is_empty() {
-            self.segments.push(Box::new(Segment::covering_all()));
+            self.segments = vec![Box::new(Segment::covering_all())];
+            *bytes += self.frame_bytes();
         }
     }
 
     /// Creates 2^`depth` segments in an empty dictionary, so that none has to be split later.
-    pub fn preallocate(&mut self, depth: u8) {
+    pub fn preallocate(&mut self, depth: u8, bytes: &mut usize) {
         assert!(self.segments.is_empty() && depth <= DEPTH_MAX, "the dictionary has no segments yet");
         if depth > 0 {
             self.directory = (0..1 << depth).collect();
@@ -98,23 +122,28 @@ impl Dict {
         self.depth = depth;
         let segment = |number: u64| Box::new(Segment::covering(number, depth));
         self.segments = (0..1 << depth).map(segment).collect();
+        *bytes += self.frame_bytes();
     }
 
     /// Splits the segment for `hash` until it has room, and returns its number. `locate` computes the hash
     /// and tag of a key.
-    pub fn make_room(&mut self, hash: u64, locate: impl Fn(&[u8]) -> (u64, u16)) -> usize {
+    pub fn make_room(&mut self, hash: u64, bytes: &mut usize, locate: impl Fn(&[u8]) -> (u64, u16)) -> usize {
         loop {
             let number = self.segment_number(hash);
             let segment = &mut self.segments[number];
             if segment.len() < SEGMENT_ENTRIES_MAX || segment.depth() == DEPTH_MAX {
                 return number;
             }
-            if segment.depth() == self.depth {
+            let needs_more_bits = segment.depth() == self.depth;
+            *bytes -= self.frame_bytes();
+            if needs_more_bits {
                 self.double_directory();
             }
-            let upper = self.segments[number].split(&locate);
+            let upper = self.change_segment(number, bytes, |segment| segment.split(&locate));
+            *bytes += upper.pointer_bytes();
             self.point_directory_at(&upper, self.segments.len());
             self.segments.push(Box::new(upper));
+            *bytes += self.frame_bytes();
         }
     }
 
@@ -131,23 +160,28 @@ impl Dict {
     }
 
     /// Merges two segments from `merge_candidate`; returns the number of the merged one.
-    pub fn merge(&mut self, one: usize, other: usize) -> usize {
+    pub fn merge(&mut self, one: usize, other: usize, bytes: &mut usize) -> usize {
+        *bytes -= self.frame_bytes();
         let (kept, gone) = (one.min(other), one.max(other));
         let absorbed = self.segments.swap_remove(gone);
         if gone < self.segments.len() {
             self.redirect_directory(gone);
         }
-        self.segments[kept].absorb(*absorbed);
+        *bytes -= absorbed.pointer_bytes();
+        self.change_segment(kept, bytes, |segment| segment.absorb(*absorbed));
         self.redirect_directory(kept);
         self.shrink_directory();
+        shrink_if_sparse(&mut self.segments);
+        *bytes += self.frame_bytes();
         kept
     }
 
     /// Removes the only segment if it is empty.
-    pub fn release_if_empty(&mut self) {
+    pub fn release_if_empty(&mut self, bytes: &mut usize) {
         if let [only] = self.segments.as_slice()
             && only.len() == 0
         {
+            *bytes -= self.recounted_bytes();
             *self = Dict::empty();
         }
     }

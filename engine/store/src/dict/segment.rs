@@ -13,6 +13,7 @@ use std::hint::black_box;
 use squall_clock::UnixMs;
 
 use super::captured::Captured;
+use crate::allocation::Buffer;
 use crate::defrag::Defrag;
 use crate::entry::Entry;
 use crate::short_bytes::bytes_equal;
@@ -73,6 +74,16 @@ impl Segment {
 
     pub fn len(&self) -> usize {
         self.entries.len()
+    }
+
+    /// Memory of the pointers to the entries.
+    #[inline]
+    pub fn pointer_bytes(&self) -> usize {
+        self.entries.buffer_bytes()
+    }
+
+    pub fn has_volatile(&self) -> bool {
+        self.expiries.volatile > 0
     }
 
     pub fn entries(&self) -> &[Entry] {

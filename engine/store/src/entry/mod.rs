@@ -1,7 +1,9 @@
 //! An entry: a key with its value, its expiry time and its access word. `block.rs` has its memory layout,
-//! `value.rs` the values; this file reads and changes entries.
+//! `value.rs` the values, `packed.rs` small collections; this file reads and changes entries.
 
 mod block;
+pub(crate) mod packed;
+mod shape;
 mod value;
 
 pub use block::{Content, StoredValue};
@@ -9,6 +11,8 @@ pub use block::{Entry, INLINE_BYTES_MAX};
 pub(crate) use value::string_content;
 pub use value::with_content;
 pub use value::{DataType, StringRef, StringValue, Value};
+
+use std::borrow::Cow;
 
 use squall_clock::UnixMs;
 
@@ -31,7 +35,7 @@ impl Entry {
             StoredValue::Int(n) => Some(StringRef::Int(n)),
             StoredValue::Bytes(bytes) => Some(StringRef::Bytes(bytes)),
             StoredValue::Object(Value::String(string)) => Some(string.as_ref()),
-            StoredValue::Object(_) | StoredValue::SmallHash(_) => None,
+            StoredValue::Object(_) | StoredValue::SmallHash(_) | StoredValue::Packed(_) => None,
         }
     }
 
@@ -42,6 +46,16 @@ impl Entry {
             StoredValue::SmallHash(listpack) => Some(HashView::of_small(listpack)),
             StoredValue::Object(Value::Hash(hash)) => Some(hash.view()),
             _ => None,
+        }
+    }
+
+    /// The value, unless it is a small string or hash. A packed collection is unpacked.
+    #[inline]
+    pub fn value(&self) -> Option<Cow<'_, Value>> {
+        match self.stored_value() {
+            StoredValue::Object(value) => Some(Cow::Borrowed(value)),
+            StoredValue::Packed(packed) => Some(Cow::Owned(packed.unpack(Vec::new()))),
+            StoredValue::Int(_) | StoredValue::Bytes(_) | StoredValue::SmallHash(_) => None,
         }
     }
 
@@ -62,6 +76,7 @@ impl Entry {
             StoredValue::Bytes(bytes) => StringRef::Bytes(bytes).encoding(false),
             StoredValue::Object(value) => value.encoding(),
             StoredValue::SmallHash(listpack) => HashView::of_small(listpack).encoding(),
+            StoredValue::Packed(packed) => packed.unpack(Vec::new()).encoding(),
         }
     }
 
@@ -74,6 +89,7 @@ impl Entry {
             }
             StoredValue::Object(value) => value.clone(),
             StoredValue::SmallHash(listpack) => Value::Hash(Hash::of_small(listpack, Vec::new())),
+            StoredValue::Packed(packed) => packed.unpack(Vec::new()),
         }
     }
 
@@ -107,7 +123,7 @@ impl Entry {
         }
     }
 
-    /// Memory of the entry and its value, without the allocator's overhead.
+    /// Memory of the entry and its value.
     #[inline]
     pub fn memory_bytes(&self) -> usize {
         self.block_bytes() + self.object().map_or(0, Value::heap_bytes)
@@ -166,15 +182,15 @@ impl std::fmt::Debug for Entry {
 pub struct Removed(pub Entry);
 
 impl Removed {
-    /// Whether the value is more than a small string or hash, so that freeing it may take long.
+    /// Whether the value is too large for the block, so that freeing it may take long.
     pub fn is_object(&self) -> bool {
         self.0.object().is_some()
     }
 
     pub fn into_value(self) -> Value {
         match self.0.stored_value() {
-            StoredValue::Int(_) | StoredValue::Bytes(_) | StoredValue::SmallHash(_) => self.0.clone_value(),
             StoredValue::Object(_) => self.0.into_object().expect("the value is an object"),
+            _ => self.0.clone_value(),
         }
     }
 }

@@ -4,6 +4,8 @@
 use bytes::Bytes;
 
 use super::block::{Content, INLINE_BYTES_MAX};
+use super::packed::{Packed, SMALL_BYTES_MAX};
+use crate::allocation::{Buffer, allocation_bytes, box_bytes};
 use crate::array::Array;
 use crate::defrag::Defrag;
 use crate::hash::Hash;
@@ -26,9 +28,6 @@ pub enum DataType {
     Stream,
     Array,
 }
-
-/// Every entry stores it in a byte.
-const _: () = assert!(size_of::<DataType>() == 1);
 
 impl DataType {
     pub fn name(self) -> &'static str {
@@ -140,8 +139,8 @@ impl Value {
     pub(crate) fn heap_bytes(&self) -> usize {
         match self {
             Value::String(StringValue::Int(_)) => 0,
-            Value::String(StringValue::Bytes(bytes)) => size_of::<Bytes>() + bytes.len(),
-            Value::String(StringValue::Buffer(buffer)) => buffer.capacity(),
+            Value::String(StringValue::Bytes(bytes)) => box_bytes::<Bytes>() + allocation_bytes(bytes.len()),
+            Value::String(StringValue::Buffer(buffer)) => buffer.buffer_bytes(),
             Value::List(list) => list.heap_bytes(),
             Value::Set(set) => set.heap_bytes(),
             Value::Hash(hash) => hash.heap_bytes(),
@@ -166,6 +165,22 @@ impl Value {
         }
     }
 
+    /// The memory of a collection that was unpacked, to be used again.
+    pub(crate) fn into_buffer(self) -> Vec<u8> {
+        match self {
+            Value::List(list) => list.into_buffer(),
+            Value::Set(set) => set.into_buffer(),
+            Value::Hash(hash) => hash.into_buffer(),
+            Value::ZSet(zset) => zset.into_buffer(),
+            _ => Vec::new(),
+        }
+    }
+
+    /// A collection that was unpacked, without the room that its buffer has had for others.
+    pub(crate) fn without_spare_capacity(self) -> Value {
+        if self.heap_bytes() <= 2 * SMALL_BYTES_MAX { self.clone() } else { self }
+    }
+
     pub(super) fn defragment(&mut self, defrag: &mut Defrag) {
         match self {
             Value::Module(value) => {
@@ -176,7 +191,17 @@ impl Value {
                 defrag.boxed(array);
                 array.defragment(defrag);
             }
-            _ => {}
+            Value::String(StringValue::Int(_)) => {}
+            Value::String(StringValue::Bytes(bytes)) => defrag.boxed(bytes),
+            Value::String(StringValue::Buffer(buffer)) => defrag.vec(buffer),
+            Value::List(list) => list.defragment(defrag),
+            Value::Set(set) => set.defragment(defrag),
+            Value::Hash(hash) => hash.defragment(defrag),
+            Value::ZSet(zset) => zset.defragment(defrag),
+            Value::Stream(stream) => {
+                defrag.boxed(stream);
+                stream.defragment(defrag);
+            }
         }
     }
 
@@ -289,6 +314,12 @@ pub fn with_content<R>(value: Value, store: impl FnOnce(Content<'_>) -> R) -> R 
             store(Content::Bytes(&bytes))
         }
         Value::Hash(ref hash) if let Some(listpack) = hash.small() => store(Content::SmallHash(listpack)),
+        Value::List(_) | Value::Set(_) | Value::ZSet(_) => {
+            match Packed::of(&value, &mut [0; SMALL_BYTES_MAX]) {
+                Some(packed) => store(Content::Packed(packed)),
+                None => store(Content::Object(value)),
+            }
+        }
         value => store(Content::Object(value)),
     }
 }

@@ -18,18 +18,17 @@ pub use view::HashView;
 
 use squall_clock::UnixMs;
 
+use crate::allocation::box_bytes;
 use crate::collection::Collection;
+use crate::defrag::Defrag;
 use crate::entry::Value;
+use crate::entry::packed::SMALL_BYTES_MAX;
 use crate::limits::EncodingLimits;
 use crate::listpack::{Item, Listpack, ListpackBytes};
 use crate::rdb::{RDB_VERSION, RDB_VERSION_FIELD_EXPIRY};
 use crate::table::Table;
 use crate::zset::ZSet;
 use view::{FieldsView, pairs, value_of};
-
-/// The longest listpack in an entry's own block. With the key it then fits into 512 bytes: for larger blocks, the
-/// allocator's size classes are so far apart that two blocks may take less.
-const SMALL_BYTES_MAX: usize = 448;
 
 /// A hash.
 #[derive(Clone, Debug)]
@@ -181,12 +180,26 @@ impl Hash {
 
     pub(crate) fn heap_bytes(&self) -> usize {
         let expiry_bytes =
-            self.expiries().map_or(0, |expiries| size_of::<FieldsWithExpiry>() + expiries.heap_bytes());
+            self.expiries().map_or(0, |expiries| box_bytes::<FieldsWithExpiry>() + expiries.heap_bytes());
         expiry_bytes
             + match self.fields() {
                 Fields::Listpack(listpack) => listpack.heap_bytes(),
-                Fields::Table(table) => size_of::<Table>() + table.heap_bytes(),
+                Fields::Table(table) => box_bytes::<Table>() + table.heap_bytes(),
             }
+    }
+
+    pub(crate) fn defragment(&mut self, defrag: &mut Defrag) {
+        if let HashForm::Expiring(hash) = &mut self.form {
+            defrag.boxed(hash);
+            hash.expiries.defragment(defrag);
+        }
+        match self.fields_mut() {
+            Fields::Listpack(listpack) => listpack.defragment(defrag),
+            Fields::Table(table) => {
+                defrag.boxed(table);
+                table.defragment(defrag);
+            }
+        }
     }
 
     fn of_fields(fields: Fields) -> Hash {

@@ -5,7 +5,9 @@ pub mod quicklist;
 pub mod quicklist_node;
 pub(crate) mod rdb;
 
-use crate::collection::{Collection, ReadableCollection};
+use crate::allocation::box_bytes;
+use crate::collection::{Collection, readable_when_packed};
+use crate::defrag::Defrag;
 use crate::digest::{Digest, DigestHash, mix};
 use crate::entry::Value;
 use crate::limits::EncodingLimits;
@@ -170,7 +172,32 @@ impl List {
     pub(crate) fn heap_bytes(&self) -> usize {
         match &self.form {
             ListForm::Listpack(listpack) => listpack.heap_bytes(),
-            ListForm::Quicklist(nodes) => size_of::<Quicklist>() + nodes.heap_bytes(),
+            ListForm::Quicklist(nodes) => box_bytes::<Quicklist>() + nodes.heap_bytes(),
+        }
+    }
+
+    pub(crate) fn defragment(&mut self, defrag: &mut Defrag) {
+        match &mut self.form {
+            ListForm::Listpack(listpack) => listpack.defragment(defrag),
+            ListForm::Quicklist(nodes) => {
+                defrag.boxed(nodes);
+                nodes.defragment(defrag);
+            }
+        }
+    }
+
+    pub(crate) fn of_listpack(listpack: Listpack) -> List {
+        List { form: ListForm::Listpack(listpack) }
+    }
+
+    pub(crate) fn listpack(&self) -> Option<&Listpack> {
+        self.forms().0
+    }
+
+    pub(crate) fn into_buffer(self) -> Vec<u8> {
+        match self.form {
+            ListForm::Listpack(listpack) => listpack.into_buffer(),
+            ListForm::Quicklist(_) => Vec::new(),
         }
     }
 
@@ -225,14 +252,7 @@ impl List {
     }
 }
 
-impl ReadableCollection for List {
-    fn downcast_ref(value: &Value) -> Option<&List> {
-        match value {
-            Value::List(list) => Some(list),
-            _ => None,
-        }
-    }
-}
+readable_when_packed!(List);
 
 impl Collection for List {
     fn downcast_mut(value: &mut Value) -> Option<&mut List> {

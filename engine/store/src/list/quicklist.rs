@@ -8,6 +8,7 @@ use std::collections::VecDeque;
 
 use super::End;
 use super::quicklist_node::{Node, NodeSize};
+use crate::defrag::Defrag;
 use crate::listpack::{Item, Listpack};
 
 #[derive(Clone, Debug, Default)]
@@ -46,6 +47,11 @@ impl Quicklist {
 
     pub fn heap_bytes(&self) -> usize {
         self.heap_bytes
+    }
+
+    pub(super) fn defragment(&mut self, defrag: &mut Defrag) {
+        defrag.deque(&mut self.nodes);
+        defrag.each(&mut self.nodes, Node::defragment);
     }
 
     pub fn node_count(&self) -> usize {
@@ -294,6 +300,9 @@ impl Quicklist {
         let node = self.nodes.remove(at).expect("the node exists");
         self.heap_bytes -= node.heap_bytes();
         self.len -= node.len();
+        if self.nodes.len() * 4 < self.nodes.capacity() {
+            self.nodes.shrink_to(self.nodes.len() * 2);
+        }
         node
     }
 

@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use crate::allocation::{Buffer, arc_bytes};
+use crate::defrag::Defrag;
 use crate::listpack::{self, Item, Listpack};
 
 /// The largest size of a block, from `list-max-listpack-size`.
@@ -67,9 +69,8 @@ pub enum Node {
     Plain(Arc<[u8]>),
 }
 
-/// Memory of a node besides its block's bytes: its place in the list, the reference counts, and the listpack itself.
-pub(super) const NODE_OVERHEAD_BYTES: usize =
-    size_of::<Node>() + 2 * size_of::<usize>() + size_of::<Listpack>();
+/// A node's place in the list, which has spare capacity.
+const PLACE_BYTES: usize = size_of::<Node>() * 3 / 2;
 
 impl Node {
     pub fn listpack(listpack: Listpack) -> Node {
@@ -89,11 +90,18 @@ impl Node {
     }
 
     pub fn heap_bytes(&self) -> usize {
-        NODE_OVERHEAD_BYTES
+        PLACE_BYTES
             + match self {
-                Node::Listpack(listpack) => listpack.heap_bytes(),
-                Node::Plain(element) => element.len(),
+                Node::Listpack(listpack) => arc_bytes(size_of::<Listpack>()) + listpack.heap_bytes(),
+                Node::Plain(element) => element.buffer_bytes(),
             }
+    }
+
+    pub(super) fn defragment(&mut self, defrag: &mut Defrag) {
+        match self {
+            Node::Listpack(listpack) => defrag.shared(listpack, Listpack::defragment),
+            Node::Plain(element) => defrag.arc_slice(element),
+        }
     }
 
     /// The block for a change; it is copied first if a clone shares it.

@@ -20,7 +20,7 @@ use crate::rdb::{
 const TYPE_PLAIN: u8 = 1;
 const TYPE_ZIPLIST: u8 = 10;
 const TYPE_QUICKLIST_ZIPLISTS: u8 = 14;
-const TYPE_QUICKLIST: u8 = 18;
+pub(crate) const TYPE_QUICKLIST: u8 = 18;
 
 const CONTAINER_PLAIN: u64 = 1;
 const CONTAINER_PACKED: u64 = 2;

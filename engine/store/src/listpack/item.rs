@@ -64,11 +64,32 @@ impl<'a> Item<'a> {
 /// Length of an element in bytes.
 #[inline]
 pub fn encoded_len(item: Item<'_>) -> usize {
-    let len = match item {
+    let len = unframed_len(item);
+    len + backlen_bytes(len)
+}
+
+/// The same without its length for reading backwards.
+#[inline]
+pub(crate) fn unframed_len(item: Item<'_>) -> usize {
+    match item {
         Item::Int(n) => int_len(n),
         Item::Bytes(text) => text_head_len(text.len()) + text.len(),
-    };
-    len + backlen_bytes(len)
+    }
+}
+
+/// Appends an element without its length for reading backwards.
+#[inline]
+pub(crate) fn write_unframed(out: &mut Vec<u8>, item: Item<'_>) {
+    let encoded = Encoded::of(item);
+    out.extend_from_slice(&encoded.head[..encoded.head_len]);
+    out.extend_from_slice(encoded.text);
+}
+
+/// The element that [`write_unframed`] has written at the beginning of `bytes`, and what follows it.
+#[inline]
+pub(crate) fn split_item(bytes: &[u8]) -> (Item<'_>, &[u8]) {
+    let (head, text) = head_and_text_len(bytes).expect("an element starts here");
+    (decode(bytes), &bytes[head + text..])
 }
 
 fn int_len(n: i64) -> usize {
@@ -91,7 +112,7 @@ fn text_head_len(len: usize) -> usize {
 }
 
 const HEAD_BYTES_MAX: usize = 9;
-const BACK_BYTES_MAX: usize = 5;
+pub(super) const BACK_BYTES_MAX: usize = 5;
 
 /// The bytes of an element. A long text is referenced, not copied.
 pub struct Encoded<'a> {
@@ -168,7 +189,7 @@ fn put_text_head(head: &mut [u8; HEAD_BYTES_MAX], len: usize) -> usize {
 
 /// The backwards length of an element whose head and text have `len` bytes.
 #[inline]
-fn backlen(len: usize) -> ([u8; BACK_BYTES_MAX], usize) {
+pub(super) fn backlen(len: usize) -> ([u8; BACK_BYTES_MAX], usize) {
     let mut back = [0; BACK_BYTES_MAX];
     let count = backlen_bytes(len);
     for (index, byte) in back[..count].iter_mut().enumerate() {

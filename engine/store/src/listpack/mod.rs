@@ -18,9 +18,10 @@ pub use slice::{Iter, ListpackBytes};
 
 use std::ops::Deref;
 
-use squall_base::allocation::allocation_bytes;
+use squall_base::allocation::{Buffer, allocation_bytes};
 
-use item::{Encoded, backlen_bytes, encoded_len, head_and_text_len, read_backlen};
+use crate::defrag::Defrag;
+use item::{Encoded, backlen, backlen_bytes, encoded_len, head_and_text_len, read_backlen};
 
 /// Most elements whose number the header stores; with more, they are counted one by one. Only listpacks that
 /// are created at once may have more.
@@ -57,6 +58,13 @@ impl Listpack {
         Listpack { bytes: vec![EMPTY_BYTES as u8, 0, 0, 0, 0, 0, END] }
     }
 
+    /// An empty listpack that can grow to this length without an allocation.
+    pub(crate) fn with_capacity(bytes: usize) -> Listpack {
+        let mut listpack = Listpack::empty();
+        listpack.make_room(bytes);
+        listpack
+    }
+
     /// Checks every byte of a listpack from another server, and makes it canonical if necessary.
     pub fn from_listpack(bytes: &[u8]) -> Result<Listpack, Malformed> {
         let count = validate(bytes)?;
@@ -86,6 +94,31 @@ impl Listpack {
         Listpack { bytes: buffer }
     }
 
+    /// A listpack of what [`ListpackBytes::write_elements`] has written, in a buffer whose memory it takes over.
+    pub(crate) fn from_elements(mut buffer: Vec<u8>, mut elements: &[u8], count_max: usize) -> Listpack {
+        buffer.clear();
+        buffer.reserve_exact(allocation_bytes(EMPTY_BYTES + elements.len() + count_max));
+        buffer.extend_from_slice(&[0; HEADER_BYTES]);
+        let mut count = 0;
+        while let Some((head, text)) = head_and_text_len(elements) {
+            let (element, rest) = elements.split_at(head + text);
+            buffer.extend_from_slice(element);
+            match u8::try_from(element.len()) {
+                Ok(len @ ..0x80) => buffer.push(len),
+                _ => {
+                    let (back, back_len) = backlen(element.len());
+                    buffer.extend_from_slice(&back[..back_len]);
+                }
+            }
+            (elements, count) = (rest, count + 1);
+        }
+        buffer.push(END);
+        let mut listpack = Listpack { bytes: buffer };
+        listpack.write_len();
+        listpack.write_count(count);
+        listpack
+    }
+
     pub(crate) fn into_buffer(self) -> Vec<u8> {
         self.bytes
     }
@@ -93,7 +126,11 @@ impl Listpack {
     /// Memory on the heap.
     #[inline]
     pub fn heap_bytes(&self) -> usize {
-        self.bytes.capacity()
+        self.bytes.buffer_bytes()
+    }
+
+    pub(crate) fn defragment(&mut self, defrag: &mut Defrag) {
+        defrag.vec(&mut self.bytes);
     }
 
     pub fn push_back(&mut self, item: Item<'_>) {

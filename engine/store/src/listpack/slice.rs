@@ -20,9 +20,25 @@ impl ListpackBytes {
         unsafe { &*(std::ptr::from_ref(bytes) as *const ListpackBytes) }
     }
 
+    /// Checks every byte of a listpack from another server. It may not be canonical, so it is only good for `iter`.
+    pub(crate) fn checked(bytes: &[u8]) -> Result<&ListpackBytes, super::Malformed> {
+        super::validate(bytes).map(|_| ListpackBytes::new(bytes))
+    }
+
     /// The bytes as in an RDB file.
     pub fn as_listpack(&self) -> &[u8] {
         &self.0
+    }
+
+    /// Writes only the elements, without their lengths for reading backwards. `out` is at least as long as the listpack.
+    pub(crate) fn write_elements<'o>(&self, out: &'o mut [u8]) -> &'o [u8] {
+        let (mut at, mut written) = (HEADER_BYTES, 0);
+        while let Some((head, text)) = head_and_text_len(&self.0[at..]) {
+            let len = head + text;
+            out[written..written + len].copy_from_slice(&self.0[at..at + len]);
+            (at, written) = (at + len + backlen_bytes(len), written + len);
+        }
+        &out[..written]
     }
 
     /// Number of elements.

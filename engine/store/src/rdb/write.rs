@@ -8,6 +8,7 @@ use super::metadata::Aux;
 use super::{BLESSED_FIELD, TYPE_MODULE, TYPE_STRING, VALKEY_VERSION_MIN, VersionSeries, opcode};
 use crate::access_clock::{AccessClock, AccessInfo};
 use crate::array;
+use crate::entry::packed::PackedKind;
 use crate::entry::{Entry, StoredValue, StringRef, Value};
 use crate::hash;
 use crate::list;
@@ -99,6 +100,14 @@ pub(super) fn type_byte(entry: &Entry, series: VersionSeries) -> u8 {
     if let Some(hash) = entry.hash() {
         return hash::rdb::type_byte(hash, series);
     }
+    if let StoredValue::Packed(packed) = entry.stored_value() {
+        return match packed.kind {
+            PackedKind::List => list::rdb::TYPE_QUICKLIST,
+            PackedKind::Set => set::rdb::TYPE_PLAIN,
+            PackedKind::IntSet => set::rdb::TYPE_INTSET,
+            PackedKind::ZSet => zset::rdb::TYPE_LISTPACK,
+        };
+    }
     match entry.object() {
         None | Some(Value::String(_)) => TYPE_STRING,
         Some(Value::List(list)) => list::rdb::type_byte(list),
@@ -115,6 +124,9 @@ pub(crate) fn put_value(out: &mut BytesMut, entry: &Entry, compress_strings: boo
     match (entry.stored_value(), entry.string()) {
         (_, Some(string)) => put_string_value(out, string, compress_strings),
         (StoredValue::SmallHash(listpack), _) => put_string(out, listpack.as_listpack(), compress_strings),
+        (StoredValue::Packed(packed), _) => {
+            put_piece(&packed.unpack(Vec::new()), 0, out, compress_strings, series);
+        }
         (StoredValue::Object(value), _) => {
             let mut number = 0;
             while put_piece(value, number, out, compress_strings, series) {

@@ -4,7 +4,8 @@
 //! | width: u32 LE (2, 4 or 8) | length: u32 LE | integers, ascending, each of that width, LE |
 //! ```
 
-use crate::allocation::allocation_bytes;
+use crate::allocation::{Buffer, allocation_bytes};
+use crate::defrag::Defrag;
 
 const HEADER_BYTES: usize = 8;
 
@@ -41,7 +42,22 @@ impl IntSet {
     }
 
     pub fn heap_bytes(&self) -> usize {
-        self.bytes.capacity()
+        self.bytes.buffer_bytes()
+    }
+
+    pub(super) fn defragment(&mut self, defrag: &mut Defrag) {
+        defrag.vec(&mut self.bytes);
+    }
+
+    /// A copy of the bytes of a set, in a buffer whose memory it takes over.
+    pub(crate) fn copied_into(mut buffer: Vec<u8>, block: &[u8]) -> IntSet {
+        buffer.clear();
+        buffer.extend_from_slice(block);
+        IntSet { bytes: buffer }
+    }
+
+    pub(super) fn into_buffer(self) -> Vec<u8> {
+        self.bytes
     }
 
     /// The integer with this index, in ascending order.

@@ -8,7 +8,9 @@ pub(crate) mod rdb;
 use rand_core::Rng;
 use squall_clock::UnixMs;
 
-use crate::collection::{Collection, ExpiringCollection, ReadableCollection};
+use crate::allocation::box_bytes;
+use crate::collection::{Collection, ExpiringCollection, readable_when_packed};
+use crate::defrag::Defrag;
 use crate::digest::{Digest, DigestHash, add, mix};
 use crate::entry::Value;
 use crate::limits::EncodingLimits;
@@ -207,10 +209,52 @@ impl Set {
         match &self.form {
             SetForm::Intset(integers) => integers.heap_bytes(),
             SetForm::Listpack(listpack) => listpack.heap_bytes(),
-            SetForm::Table(table) => size_of::<Table>() + table.heap_bytes(),
+            SetForm::Table(table) => box_bytes::<Table>() + table.heap_bytes(),
             SetForm::Expiring(set) => {
-                size_of::<MembersWithExpiry>() + set.members.heap_bytes() + set.expiries.heap_bytes()
+                box_bytes::<MembersWithExpiry>() + set.members.heap_bytes() + set.expiries.heap_bytes()
             }
+        }
+    }
+
+    pub(crate) fn defragment(&mut self, defrag: &mut Defrag) {
+        match &mut self.form {
+            SetForm::Intset(integers) => integers.defragment(defrag),
+            SetForm::Listpack(listpack) => listpack.defragment(defrag),
+            SetForm::Table(table) => {
+                defrag.boxed(table);
+                table.defragment(defrag);
+            }
+            SetForm::Expiring(set) => {
+                defrag.boxed(set);
+                set.members.defragment(defrag);
+                set.expiries.defragment(defrag);
+            }
+        }
+    }
+
+    pub(crate) fn of_listpack(listpack: Listpack) -> Set {
+        Set { form: SetForm::Listpack(listpack) }
+    }
+
+    pub(crate) fn of_integers(integers: IntSet) -> Set {
+        Set { form: SetForm::Intset(integers) }
+    }
+
+    /// The listpack that is all of the set.
+    pub(crate) fn listpack(&self) -> Option<&Listpack> {
+        if let SetForm::Listpack(listpack) = &self.form { Some(listpack) } else { None }
+    }
+
+    /// The integers that are all of the set.
+    pub(crate) fn integers(&self) -> Option<&IntSet> {
+        if let SetForm::Intset(integers) = &self.form { Some(integers) } else { None }
+    }
+
+    pub(crate) fn into_buffer(self) -> Vec<u8> {
+        match self.form {
+            SetForm::Intset(integers) => integers.into_buffer(),
+            SetForm::Listpack(listpack) => listpack.into_buffer(),
+            SetForm::Table(_) | SetForm::Expiring(_) => Vec::new(),
         }
     }
 
@@ -255,14 +299,7 @@ impl Set {
     }
 }
 
-impl ReadableCollection for Set {
-    fn downcast_ref(value: &Value) -> Option<&Set> {
-        match value {
-            Value::Set(set) => Some(set),
-            _ => None,
-        }
-    }
-}
+readable_when_packed!(Set);
 
 impl Collection for Set {
     fn downcast_mut(value: &mut Value) -> Option<&mut Set> {

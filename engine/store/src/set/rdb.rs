@@ -21,8 +21,8 @@ use crate::rdb::{
     put_module_end, put_module_integer, put_module_string, put_string,
 };
 
-const TYPE_PLAIN: u8 = 2;
-const TYPE_INTSET: u8 = 11;
+pub(crate) const TYPE_PLAIN: u8 = 2;
+pub(crate) const TYPE_INTSET: u8 = 11;
 const TYPE_LISTPACK: u8 = 20;
 pub(crate) const EXPIRING_ID: u64 = module_id("squallSet");
 

@@ -1,71 +1,63 @@
-//! Some entries of a stream in one listpack, in the format of RDB files:
+//! Some entries of a stream in one buffer.
 //!
 //! ```text
-//! block := entries deleted fields field* 0 entry*          (the fields of the first entry, whose id is the block's key)
-//! entry := flags ms-difference seq-difference ( value* | fields (field value)* ) elements
+//! block := fields:varint field* entry*                     (the fields of the first entry, whose id is the block's key)
+//! entry := (length << 2 | flags):varint ms:varint seq:varint ( value* | fields:varint (field value)* )
 //! ```
-//! `entries` is the number of entries that are not deleted. Differences are relative to the block's first id.
-//! An entry with the flag `SAME_FIELDS` has the fields of the first one, so only its values are stored.
-//! `elements` is the number of elements of the entry before it, so that the block can be read backwards.
+//! Fields and values are elements of a listpack, without their lengths for reading backwards. `length` counts the
+//! bytes behind it, so that an entry is skipped in one step. `ms` is the difference from the block's first id, and so
+//! is `seq` while `ms` is zero. An entry with the flag `SAME_FIELDS` has the fields of the first one, so only its values
+//! are stored. `listpack_form.rs` converts from and to the form in RDB files.
 
 use super::StreamId;
-use crate::listpack::{Item, Listpack, Malformed, Position};
+use crate::allocation::{Buffer, arc_bytes, reserve_to_class};
+use crate::defrag::Defrag;
+use crate::listpack::item::{encoded_len, split_item, write_unframed};
+use crate::listpack::{self, Item};
 
-const DELETED: i64 = 1;
-const SAME_FIELDS: i64 = 2;
-/// Number of elements before the fields of the first entry.
-const HEAD_ELEMENTS: usize = 3;
+pub(super) const DELETED: u8 = 1;
+pub(super) const SAME_FIELDS: u8 = 2;
+const FLAG_BITS: u32 = 2;
+const VARINT_BYTES_MAX: usize = 10;
 
 /// A block of entries in order.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Block {
     first: StreamId,
-    listpack: Listpack,
+    bytes: Vec<u8>,
+    /// Where the entries begin in `bytes`.
+    entries_at: usize,
+    live: u32,
+    deleted: u32,
+    /// Its length as a listpack, which `stream-node-max-bytes` limits, without the two counts of entries.
+    listpack_bytes: usize,
 }
 
 /// An entry in its block.
 #[derive(Clone, Copy)]
 pub struct StreamEntry<'a> {
     pub id: StreamId,
-    block: &'a Block,
-    flags_at: Position,
-    flags: i64,
+    pub(super) flags: u8,
+    /// Where it begins in the block.
+    at: usize,
     field_count: usize,
-    /// The position of the first value, or of the first field.
-    content_at: Position,
+    /// The block's fields, if it has the same.
+    names: &'a [u8],
+    /// Its values, or its fields with their values.
+    content: &'a [u8],
 }
 
 impl Block {
     /// An empty block, whose first entry will have these fields.
-    pub fn begin<'f>(first: StreamId, fields: impl ExactSizeIterator<Item = (&'f [u8], &'f [u8])>) -> Block {
-        let mut listpack = Listpack::empty();
-        let head = [0, 0, fields.len() as i64].map(Item::Int);
-        let names = fields.map(|(field, _)| Item::of(field));
-        listpack.extend(head.into_iter().chain(names).chain([Item::Int(0)]));
-        Block { first, listpack }
-    }
-
-    /// Checks a block from a file. Returns `None` if all its entries are deleted; Redis keeps such blocks.
-    pub fn from_listpack(first: StreamId, bytes: &[u8]) -> Result<Option<Block>, Malformed> {
-        let block = Block { first, listpack: Listpack::from_listpack(bytes)? };
-        block.validate().ok_or(Malformed)?;
-        let lowest = block.iter().next().map(|entry| entry.id);
-        Ok(lowest.map(|lowest| if lowest < first { block.rebase(lowest) } else { block }))
-    }
-
-    /// The same entries in a block with another first id, without the deleted ones. If XSETID has lowered the
-    /// last id of a stream, Redis adds entries to a block that begins with a higher id.
-    fn rebase(&self, first: StreamId) -> Block {
-        let texts = |entry: StreamEntry<'_>| -> Vec<(Vec<u8>, Vec<u8>)> {
-            entry.fields().map(|(field, value)| (field.to_vec(), value.to_vec())).collect()
-        };
-        let mut block = None;
-        for entry in self.iter() {
-            let texts = texts(entry);
-            let fields = texts.iter().map(|(field, value)| (&field[..], &value[..]));
-            block.get_or_insert_with(|| Block::begin(first, fields.clone())).push(entry.id, fields);
+    pub fn begin<'f>(first: StreamId, names: impl ExactSizeIterator<Item = Item<'f>>) -> Block {
+        let mut bytes = Vec::new();
+        let mut listpack_bytes = listpack::EMPTY_BYTES + number_len(names.len() as i64) + number_len(0);
+        put_varint(&mut bytes, names.len() as u64);
+        for name in names {
+            listpack_bytes += encoded_len(name);
+            write_unframed(&mut bytes, name);
         }
-        block.expect("the block has an entry")
+        Block { first, entries_at: bytes.len(), bytes, live: 0, deleted: 0, listpack_bytes }
     }
 
     /// The id to which the entries' ids are relative.
@@ -73,31 +65,36 @@ impl Block {
         self.first
     }
 
-    pub fn as_listpack(&self) -> &[u8] {
-        self.listpack.as_listpack()
-    }
-
     /// Number of entries that are not deleted.
     pub fn live_len(&self) -> u64 {
-        self.head(0)
+        self.live.into()
     }
 
     /// Number of entries, including deleted ones.
     pub fn total_len(&self) -> u64 {
-        self.head(0) + self.head(1)
+        u64::from(self.live) + u64::from(self.deleted)
     }
 
+    /// Its length as a listpack.
     pub fn byte_len(&self) -> usize {
-        self.listpack.byte_len()
+        self.listpack_bytes + number_len(self.live.into()) + number_len(self.deleted.into())
     }
 
     pub fn heap_bytes(&self) -> usize {
-        self.listpack.heap_bytes() + size_of::<Block>()
+        arc_bytes(size_of::<Block>()) + self.bytes.buffer_bytes()
     }
 
-    /// Whether `elements` more elements fit into a listpack.
-    pub fn has_room_for(&self, elements: usize, text_bytes: usize) -> bool {
-        self.listpack.has_room_for(elements, text_bytes)
+    pub fn defragment(&mut self, defrag: &mut Defrag) {
+        defrag.vec(&mut self.bytes);
+    }
+
+    /// Makes room for about this many more bytes. [`Block::shrink`] gives back what is not used.
+    pub fn reserve(&mut self, bytes: usize) {
+        self.bytes.reserve_exact(bytes);
+    }
+
+    pub fn shrink(&mut self) {
+        self.bytes.shrink_to_fit();
     }
 
     /// Appends an entry; its id must be larger than the last one.
@@ -106,30 +103,49 @@ impl Block {
         id: StreamId,
         fields: impl ExactSizeIterator<Item = (&'f [u8], &'f [u8])> + Clone,
     ) {
-        let same = self.has_fields(fields.clone().map(|(field, _)| field));
         let count = fields.len();
-        let ms = id.ms.wrapping_sub(self.first.ms) as i64;
-        let seq = id.seq.wrapping_sub(self.first.seq) as i64;
-        let start = [if same { SAME_FIELDS } else { 0 }, ms, seq].map(Item::Int).into_iter();
-        if same {
-            let values = fields.map(|(_, value)| Item::of(value));
-            let end = [Item::Int(count as i64 + 3)];
-            self.listpack.extend(start.chain(values).chain(end));
-        } else {
-            let pairs = fields.flat_map(|(field, value)| [Item::of(field), Item::of(value)]);
-            let end = [Item::Int(2 * count as i64 + 4)];
-            self.listpack.extend(start.chain([Item::Int(count as i64)]).chain(pairs).chain(end));
+        let is_same = count == self.names().len()
+            && fields.clone().zip(self.names()).all(|((field, _), own)| own.is(field));
+        match is_same {
+            true => self.push_items(id, SAME_FIELDS, count, fields.map(|(_, value)| Item::of(value))),
+            false => {
+                self.push_items(id, 0, count, fields.flat_map(|(field, value)| [field, value]).map(Item::of))
+            }
         }
-        self.set_head(0, self.head(0) + 1);
+    }
+
+    /// Appends an entry with `count` fields. With the flag `SAME_FIELDS`, `items` are only their values.
+    pub fn push_items<'f>(
+        &mut self,
+        id: StreamId,
+        flags: u8,
+        count: usize,
+        items: impl Iterator<Item = Item<'f>> + Clone,
+    ) {
+        let (ms, seq) = (id.ms.wrapping_sub(self.first.ms), id.seq.wrapping_sub(self.first.seq));
+        let own_count = (flags & SAME_FIELDS == 0).then_some(count as u64);
+        let numbers = [Some(ms), Some(if ms == 0 { seq } else { id.seq }), own_count].into_iter().flatten();
+        let mut len: usize = numbers.clone().map(varint_len).sum();
+        for item in items.clone() {
+            len += listpack::item::unframed_len(item);
+            self.listpack_bytes += encoded_len(item);
+        }
+        let frame = [flags.into(), ms as i64, seq as i64, listpack_elements(flags, count)];
+        self.listpack_bytes +=
+            frame.into_iter().chain(own_count.map(|count| count as i64)).map(number_len).sum::<usize>();
+        let head = (len as u64) << FLAG_BITS | u64::from(flags);
+        reserve_to_class(&mut self.bytes, varint_len(head) + len);
+        put_varint(&mut self.bytes, head);
+        numbers.for_each(|number| put_varint(&mut self.bytes, number));
+        items.for_each(|item| write_unframed(&mut self.bytes, item));
+        *if flags & DELETED == 0 { &mut self.live } else { &mut self.deleted } += 1;
     }
 
     /// Marks an entry as deleted; it stays until the whole block is removed. Returns false if it does not exist.
     pub fn delete(&mut self, id: StreamId) -> bool {
-        let Some(entry) = self.find(id) else { return false };
-        let (at, flags) = (entry.flags_at, entry.flags);
-        self.listpack.replace(at, Item::Int(flags | DELETED));
-        self.set_head(0, self.head(0) - 1);
-        self.set_head(1, self.head(1) + 1);
+        let Some(at) = self.find(id).map(|entry| entry.at) else { return false };
+        self.bytes[at] |= DELETED;
+        (self.live, self.deleted) = (self.live - 1, self.deleted + 1);
         true
     }
 
@@ -139,128 +155,54 @@ impl Block {
 
     /// The entries in order, without deleted ones.
     pub fn iter(&self) -> impl Iterator<Item = StreamEntry<'_>> + Clone {
-        self.slots_from(self.first_slot()).filter(|entry| entry.flags & DELETED == 0)
+        self.slots().filter(|entry| entry.flags & DELETED == 0)
     }
 
     /// The entries in reverse order, without deleted ones.
     pub fn iter_back(&self) -> impl Iterator<Item = StreamEntry<'_>> + Clone {
-        let last = self.listpack.last().and_then(|end| self.slot_that_ends(end));
-        let slots = std::iter::successors(last, |slot| {
-            // Before an entry stands the element count of the previous one, or the zero that ends the head.
-            self.slot_that_ends(self.listpack.previous(slot.flags_at)?)
-        });
-        slots.filter(|entry| entry.flags & DELETED == 0)
+        let mut live = Vec::with_capacity(self.live as usize);
+        live.extend(self.starts().filter(|&at| self.bytes[at] & DELETED == 0));
+        live.into_iter().rev().map(|at| self.slot(at))
     }
 
-    fn slots_from(&self, at: Option<Position>) -> impl Iterator<Item = StreamEntry<'_>> + Clone {
-        let first = at.map(|at| self.slot(at));
-        std::iter::successors(first, |slot| {
-            let end = self.advance(slot.content_at, slot.elements());
-            Some(self.slot(self.listpack.next(end)?))
+    /// All entries in order, also deleted ones.
+    pub fn slots(&self) -> impl Iterator<Item = StreamEntry<'_>> + Clone {
+        self.starts().map(|at| self.slot(at))
+    }
+
+    /// The fields of the first entry.
+    pub fn names(&self) -> impl ExactSizeIterator<Item = Item<'_>> {
+        let (count, mut names) = split_varint(&self.bytes);
+        (0..count as usize).map(move |_| next_item(&mut names))
+    }
+
+    /// Where each entry begins.
+    fn starts(&self) -> impl Iterator<Item = usize> + Clone {
+        let within = |at: usize| (at < self.bytes.len()).then_some(at);
+        std::iter::successors(within(self.entries_at), move |&at| {
+            let (head, rest) = split_varint(&self.bytes[at..]);
+            within(self.bytes.len() - rest.len() + (head >> FLAG_BITS) as usize)
         })
     }
 
-    fn first_slot(&self) -> Option<Position> {
-        let head = self.listpack.first().expect("a block has a head");
-        self.listpack.next(self.advance(head, HEAD_ELEMENTS + self.head(2) as usize))
-    }
-
-    fn slot_that_ends(&self, end: Position) -> Option<StreamEntry<'_>> {
-        let elements = self.number(end);
-        if elements == 0 {
-            return None;
-        }
-        let back = |at| self.listpack.previous(at).expect("the entry has that many elements");
-        Some(self.slot((0..elements).fold(end, |at, _| back(at))))
-    }
-
-    /// The entry whose flags are at this position.
-    fn slot(&self, flags_at: Position) -> StreamEntry<'_> {
-        let ms_at = self.advance(flags_at, 1);
-        let seq_at = self.advance(ms_at, 1);
-        let flags = self.number(flags_at);
-        let id = StreamId {
-            ms: self.first.ms.wrapping_add(self.number(ms_at) as u64),
-            seq: self.first.seq.wrapping_add(self.number(seq_at) as u64),
+    #[inline]
+    fn slot(&self, at: usize) -> StreamEntry<'_> {
+        let flags = self.bytes[at] & (DELETED | SAME_FIELDS);
+        let (_, rest) = split_varint(&self.bytes[at..]);
+        let (ms, rest) = split_varint(rest);
+        let (seq, rest) = split_varint(rest);
+        let id = match ms {
+            0 => StreamId { ms: self.first.ms, seq: self.first.seq.wrapping_add(seq) },
+            _ => StreamId { ms: self.first.ms.wrapping_add(ms), seq },
         };
-        let mut content_at = self.advance(seq_at, 1);
-        let mut field_count = self.head(2);
-        if flags & SAME_FIELDS == 0 {
-            field_count = self.number(content_at) as u64;
-            content_at = self.advance(content_at, 1);
-        }
-        StreamEntry { id, block: self, flags_at, flags, field_count: field_count as usize, content_at }
-    }
-
-    fn has_fields<'f>(&self, fields: impl ExactSizeIterator<Item = &'f [u8]>) -> bool {
-        let mut own = self.listpack.iter().skip(HEAD_ELEMENTS);
-        fields.len() as u64 == self.head(2) && fields.zip(&mut own).all(|(field, own)| own.is(field))
-    }
-
-    /// One of the three numbers at the beginning.
-    fn head(&self, index: usize) -> u64 {
-        let at = self.advance(self.listpack.first().expect("a block has a head"), index);
-        self.number(at) as u64
-    }
-
-    fn set_head(&mut self, index: usize, number: u64) {
-        let at = self.advance(self.listpack.first().expect("a block has a head"), index);
-        self.listpack.replace(at, Item::Int(number as i64));
-    }
-
-    fn number(&self, at: Position) -> i64 {
-        match self.listpack.get(at) {
-            Item::Int(number) => number,
-            Item::Bytes(_) => unreachable!("the element is a number"),
-        }
-    }
-
-    fn advance(&self, at: Position, elements: usize) -> Position {
-        (0..elements).fold(at, |at, _| self.listpack.next(at).expect("the entry has that many elements"))
-    }
-
-    /// Checks that the counts are correct, that numbers are where they belong, and that the ids increase. The
-    /// ids of deleted entries need not: XSETID of Redis 7.0 may have lowered the stream's last id below them.
-    fn validate(&self) -> Option<()> {
-        let mut items = self.listpack.iter();
-        let mut number = || match items.next() {
-            Some(Item::Int(number)) => Some(number),
-            _ => None,
+        let ((count, names), content) = match flags & SAME_FIELDS {
+            0 => {
+                let (count, content) = split_varint(rest);
+                ((count, &[][..]), content)
+            }
+            _ => (split_varint(&self.bytes), rest),
         };
-        let (live, deleted, fields) = (number()?, number()?, number()?);
-        let fields = usize::try_from(fields).ok().filter(|&fields| fields > 0)?;
-        let mut items = items.skip(fields);
-        (items.next()? == Item::Int(0)).then_some(())?;
-        let (mut seen_live, mut seen_deleted) = (0, 0);
-        let mut last: Option<StreamId> = None;
-        while let Some(flags) = items.next() {
-            let mut number = || match items.next() {
-                Some(Item::Int(number)) => Some(number),
-                _ => None,
-            };
-            let (Item::Int(flags @ 0..=3), ms, seq) = (flags, number()?, number()?) else { return None };
-            let elements = match flags & SAME_FIELDS != 0 {
-                true => fields,
-                false => usize::try_from(number()?).ok()?.checked_mul(2)?,
-            };
-            for _ in 0..elements {
-                items.next()?;
-            }
-            let expected = elements as i64 + if flags & SAME_FIELDS != 0 { 3 } else { 4 };
-            (items.next()? == Item::Int(expected)).then_some(())?;
-            let id = StreamId {
-                ms: self.first.ms.wrapping_add(ms as u64),
-                seq: self.first.seq.wrapping_add(seq as u64),
-            };
-            if flags & DELETED != 0 {
-                seen_deleted += 1;
-                continue;
-            }
-            last.is_none_or(|last| last < id).then_some(())?;
-            last = Some(id);
-            seen_live += 1;
-        }
-        (seen_live == live && seen_deleted == deleted).then_some(())
+        StreamEntry { id, flags, at, field_count: count as usize, names, content }
     }
 }
 
@@ -274,21 +216,56 @@ impl<'a> StreamEntry<'a> {
     }
 
     /// Fields with their values in their original order.
-    pub fn fields(&self) -> impl ExactSizeIterator<Item = (Item<'a>, Item<'a>)> + use<'a> {
-        let same = self.flags & SAME_FIELDS != 0;
-        let mut content = self.block.listpack.iter_from(self.content_at);
-        let mut names = self.block.listpack.iter();
-        if same {
-            names.nth(HEAD_ELEMENTS - 1);
-        }
+    pub fn fields(&self) -> impl ExactSizeIterator<Item = (Item<'a>, Item<'a>)> + Clone + use<'a> {
+        let (is_same, mut names, mut content) = (self.flags & SAME_FIELDS != 0, self.names, self.content);
         (0..self.field_count).map(move |_| {
-            let name = if same { names.next() } else { content.next() };
-            (name.expect("a field has a name"), content.next().expect("a field has a value"))
+            let name = next_item(if is_same { &mut names } else { &mut content });
+            (name, next_item(&mut content))
         })
     }
+}
 
-    /// Number of elements for its fields and values.
-    fn elements(&self) -> usize {
-        if self.flags & SAME_FIELDS != 0 { self.field_count } else { 2 * self.field_count }
+/// How many elements an entry has in a listpack, without the last one, which is this number.
+pub(super) fn listpack_elements(flags: u8, fields: usize) -> i64 {
+    if flags & SAME_FIELDS != 0 { fields as i64 + 3 } else { 2 * fields as i64 + 4 }
+}
+
+#[inline]
+fn next_item<'a>(bytes: &mut &'a [u8]) -> Item<'a> {
+    let (item, rest) = split_item(bytes);
+    *bytes = rest;
+    item
+}
+
+/// The length of a number in a listpack.
+#[inline]
+fn number_len(number: i64) -> usize {
+    encoded_len(Item::Int(number))
+}
+
+#[inline]
+fn varint_len(number: u64) -> usize {
+    (number | 1).ilog2() as usize / 7 + 1
+}
+
+/// Seven bits in each byte, the lowest first.
+#[inline]
+fn put_varint(out: &mut Vec<u8>, mut number: u64) {
+    while number >= 0x80 {
+        out.push(number as u8 | 0x80);
+        number >>= 7;
     }
+    out.push(number as u8);
+}
+
+#[inline]
+fn split_varint(bytes: &[u8]) -> (u64, &[u8]) {
+    let mut number = 0;
+    for (index, byte) in bytes.iter().take(VARINT_BYTES_MAX).enumerate() {
+        number |= u64::from(byte & 0x7f) << (7 * index);
+        if *byte < 0x80 {
+            return (number, &bytes[index + 1..]);
+        }
+    }
+    unreachable!("a number begins here")
 }

@@ -7,11 +7,14 @@ use std::sync::Arc;
 use super::StreamId;
 use super::block::{Block, StreamEntry};
 use crate::cow_map::CowMap;
+use crate::defrag::Defrag;
 use crate::limits::EncodingLimits;
-use crate::listpack::Malformed;
+use crate::listpack::{Item, LISTPACK_BYTES_MAX, Listpack, Malformed};
 
-/// Elements of an entry besides its fields and values.
-const ENTRY_ELEMENTS: usize = 5;
+/// The most entries in a block, whatever the configuration says: reading backwards goes through all of them.
+const BLOCK_ENTRIES_MAX: u64 = 10_000;
+/// The most bytes of a field with its value in a listpack, besides their texts.
+const FIELD_OVERHEAD_BYTES: usize = 20;
 /// The most entries in a block that has got one between older ones.
 const LATE_BLOCK_ENTRIES: usize = 32;
 
@@ -52,6 +55,10 @@ impl Entries {
         self.block_bytes + self.blocks.heap_bytes()
     }
 
+    pub(super) fn defragment(&mut self, defrag: &mut Defrag) {
+        self.blocks.defragment(defrag, |block, defrag| defrag.shared(block, Block::defragment));
+    }
+
     /// Appends an entry; its id must be larger than the last one.
     pub fn push<'f>(
         &mut self,
@@ -59,16 +66,17 @@ impl Entries {
         fields: impl ExactSizeIterator<Item = (&'f [u8], &'f [u8])> + Clone,
         limits: &EncodingLimits,
     ) {
-        let text_bytes = fields.clone().map(|(field, value)| field.len() + value.len()).sum();
-        let elements = 2 * fields.len() + ENTRY_ELEMENTS;
+        let text_bytes: usize = fields.clone().map(|(field, value)| field.len() + value.len()).sum();
+        let bytes_at_most = text_bytes + (fields.len() + 3) * FIELD_OVERHEAD_BYTES;
         let fits = |block: &Block| {
             let (bytes_max, entries_max) = (limits.stream_node_bytes_max, limits.stream_node_entries_max);
-            block.has_room_for(elements, text_bytes)
+            block.byte_len() + bytes_at_most <= LISTPACK_BYTES_MAX
+                && block.total_len() < BLOCK_ENTRIES_MAX
                 && (bytes_max == 0 || block.byte_len() + text_bytes <= bytes_max)
                 && (entries_max == 0 || block.total_len() < entries_max as u64)
         };
         if !self.blocks.last().is_some_and(|(_, block)| fits(block)) {
-            let block = Block::begin(id, fields.clone());
+            let block = Block::begin(id, fields.clone().map(|(field, _)| Item::of(field)));
             self.block_bytes += block.heap_bytes();
             self.blocks.insert(id, Arc::new(block));
         }
@@ -192,9 +200,9 @@ impl Entries {
         self.blocks.chunks_len()
     }
 
-    /// The blocks of a run, with their first ids.
-    pub fn run(&self, index: usize) -> impl Iterator<Item = (StreamId, &[u8])> {
-        self.blocks.chunk(index).iter().map(|(first, block)| (*first, block.as_listpack()))
+    /// The blocks of a run, with their first ids, as RDB files have them.
+    pub fn run(&self, index: usize) -> impl Iterator<Item = (StreamId, Listpack)> {
+        self.blocks.chunk(index).iter().map(|(first, block)| (*first, block.to_listpack()))
     }
 
     /// Appends a block from a file; its entries have to follow the others.

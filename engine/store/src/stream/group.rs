@@ -7,10 +7,9 @@ use bytes::Bytes;
 
 use super::StreamId;
 use super::released::Released;
+use crate::allocation::{allocation_bytes, btree_bytes};
 use crate::cow_map::CowMap;
-
-/// Approximate memory of a consumer, without its name and its pending entries.
-const CONSUMER_BYTES: usize = 192;
+use crate::defrag::Defrag;
 
 /// A consumer group.
 #[derive(Clone, Default, Debug)]
@@ -27,7 +26,8 @@ pub struct Group {
     consumers: BTreeMap<ConsumerId, Consumer>,
     by_name: BTreeMap<Bytes, ConsumerId>,
     last_consumer: u32,
-    name_bytes: usize,
+    /// Memory of the names of all consumers, and of their lists of pending entries.
+    consumer_bytes: usize,
 }
 
 /// The number of a consumer in its group; numbers are not reused.
@@ -83,10 +83,10 @@ impl Group {
         self.last_consumer =
             self.last_consumer.checked_add(1).expect("a group has fewer than 2^32 consumers in its life");
         let id = ConsumerId(NonZeroU32::new(self.last_consumer).expect("numbers begin at one"));
+        let before = self.by_name.insert(Bytes::copy_from_slice(name), id);
         let name = Bytes::copy_from_slice(name);
-        let before = self.by_name.insert(name.clone(), id);
         assert!(before.is_none(), "the name is new");
-        self.name_bytes += name.len();
+        self.consumer_bytes += 2 * allocation_bytes(name.len());
         let consumer = Consumer { name, seen_ms: now_ms, active_ms: None, pending: CowMap::new() };
         self.consumers.insert(id, consumer);
         id
@@ -96,7 +96,7 @@ impl Group {
     pub fn remove_consumer(&mut self, name: &[u8]) -> Option<usize> {
         let id = self.by_name.remove(name)?;
         let consumer = self.consumers.remove(&id).expect("a name's consumer exists");
-        self.name_bytes -= name.len();
+        self.consumer_bytes -= 2 * allocation_bytes(name.len()) + consumer.pending.heap_bytes();
         for (entry, ()) in consumer.pending.iter() {
             let pending = self.pending.remove(entry);
             self.unlist(entry, pending);
@@ -141,7 +141,7 @@ impl Group {
             None => {}
         }
         match pending.consumer {
-            Some(consumer) => drop(self.consumer_mut(consumer).pending.insert(entry, ())),
+            Some(consumer) => self.change_pending_of(consumer, |pending| pending.insert(entry, ())),
             None => self.released.push(entry),
         }
     }
@@ -194,9 +194,20 @@ impl Group {
 
     fn withdraw(&mut self, entry: StreamId, owner: Option<ConsumerId>) {
         match owner {
-            Some(consumer) => drop(self.consumer_mut(consumer).pending.remove(entry)),
+            Some(consumer) => self.change_pending_of(consumer, |pending| pending.remove(entry)),
             None => self.released.remove(entry),
         }
+    }
+
+    fn change_pending_of(
+        &mut self,
+        id: ConsumerId,
+        change: impl FnOnce(&mut CowMap<StreamId, ()>) -> Option<()>,
+    ) {
+        let pending = &mut self.consumers.get_mut(&id).expect("the consumer belongs to the group").pending;
+        let before = pending.heap_bytes();
+        change(pending);
+        self.consumer_bytes = self.consumer_bytes + pending.heap_bytes() - before;
     }
 
     /// The name of the consumer that has a pending entry; empty if it was given back.
@@ -229,14 +240,26 @@ impl Group {
     }
 
     pub(super) fn heap_bytes(&self) -> usize {
-        // Each pending entry is listed twice: in the group and in its consumer.
-        let consumer_lists = (self.pending.len() - self.released.len()) * size_of::<StreamId>();
         self.pending.heap_bytes()
             + self.released.heap_bytes()
             + self.by_delivery.as_ref().map_or(0, CowMap::heap_bytes)
-            + consumer_lists
-            + self.consumers.len() * CONSUMER_BYTES
-            + 2 * self.name_bytes
+            + btree_bytes::<ConsumerId, Consumer>(self.consumers.len())
+            + btree_bytes::<Bytes, ConsumerId>(self.consumers.len())
+            + self.consumer_bytes
+    }
+
+    pub(super) fn defragment(&mut self, defrag: &mut Defrag) {
+        self.pending.defragment(defrag, |_, _| ());
+        self.released.defragment(defrag);
+        if let Some(order) = &mut self.by_delivery {
+            order.defragment(defrag, |_, _| ());
+        }
+        defrag.btree(&mut self.by_name, |name, defrag| defrag.bytes(name));
+        defrag.btree(&mut self.consumers, |_, _| ());
+        defrag.each(self.consumers.values_mut(), |consumer, defrag| {
+            defrag.bytes(&mut consumer.name);
+            consumer.pending.defragment(defrag, |_, _| ());
+        });
     }
 
     /// Numbers the consumers in the order of their names, so that groups can be compared.

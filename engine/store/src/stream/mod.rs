@@ -8,6 +8,7 @@ mod block;
 pub mod entries;
 mod group;
 mod id;
+mod listpack_form;
 mod producers;
 #[doc(hidden)]
 pub mod rdb;
@@ -25,9 +26,11 @@ pub use group::{Consumer, ConsumerId, Group, Pending};
 pub use id::StreamId;
 pub use producers::{ProducerLimits, Producers};
 
+use crate::allocation::{allocation_bytes, arc_bytes, box_bytes, btree_bytes};
 use crate::collection::{Collection, ReadableCollection};
+use crate::defrag::Defrag;
 use crate::digest::{Digest, DigestHash, mix};
-use crate::entry::Value;
+use crate::entry::{Entry, Value};
 use crate::limits::EncodingLimits;
 
 /// A stream with its consumer groups.
@@ -202,7 +205,7 @@ impl Stream {
         if self.groups.contains_key(name) {
             return false;
         }
-        self.group_bytes += group.heap_bytes() + size_of::<Group>() + name.len();
+        self.group_bytes += group.heap_bytes() + arc_bytes(size_of::<Group>()) + allocation_bytes(name.len());
         self.released_entries += group.released_len();
         self.groups.insert(Bytes::copy_from_slice(name), Arc::new(group));
         true
@@ -312,7 +315,16 @@ impl Stream {
 
     pub(crate) fn heap_bytes(&self) -> usize {
         let producer_bytes = self.producers.as_ref().map_or(0, |producers| producers.heap_bytes());
-        size_of::<Stream>() + self.entries.heap_bytes() + self.group_bytes + producer_bytes
+        box_bytes::<Stream>() + self.entries.heap_bytes() + self.group_bytes + producer_bytes
+    }
+
+    pub(crate) fn defragment(&mut self, defrag: &mut Defrag) {
+        self.entries.defragment(defrag);
+        defrag.btree(&mut self.groups, |name, defrag| defrag.bytes(name));
+        defrag.each(self.groups.values_mut(), |group, defrag| defrag.shared(group, Group::defragment));
+        if let Some(producers) = &mut self.producers {
+            defrag.shared(producers, Producers::defragment);
+        }
     }
 
     pub(crate) fn mix_into<H: DigestHash>(&self, digest: &mut Digest) {
@@ -340,12 +352,20 @@ impl Stream {
     pub fn recount_group_bytes(&mut self) {
         let bytes =
             |(name, group): (&Bytes, &Arc<Group>)| group.heap_bytes() + size_of::<Group>() + name.len();
-        self.group_bytes = self.groups.iter().map(bytes).sum();
+        self.group_bytes = btree_bytes::<Bytes, Arc<Group>>(self.groups.len())
+            + self.groups.iter().map(bytes).sum::<usize>();
         self.released_entries = self.groups.values().map(|group| group.released_len()).sum();
     }
 }
 
 impl ReadableCollection for Stream {
+    type Ref<'a> = &'a Stream;
+
+    #[inline]
+    fn of_entry(entry: &Entry) -> Option<&Stream> {
+        Stream::downcast_ref(entry.object()?)
+    }
+
     fn downcast_ref(value: &Value) -> Option<&Stream> {
         match value {
             Value::Stream(stream) => Some(stream),

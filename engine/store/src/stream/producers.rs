@@ -9,10 +9,9 @@ use bytes::Bytes;
 use xxhash_rust::xxh3::xxh3_128;
 
 use super::StreamId;
+use crate::allocation::{Buffer, allocation_bytes, arc_bytes, btree_bytes};
+use crate::defrag::Defrag;
 
-/// Approximate memory of a producer and of a message, without their names.
-const PRODUCER_BYTES: usize = 160;
-const MESSAGE_BYTES: usize = 112;
 const MESSAGES_PER_RUN: usize = 1000;
 
 /// For how long a stream knows messages, and how many of each producer.
@@ -35,6 +34,7 @@ pub struct Producers {
     /// How many messages were ever added with a name, and how many were sent again.
     pub added: u64,
     pub repeated: u64,
+    /// Memory of all producers with their names.
     heap_bytes: usize,
     /// Up to this one, producers were searched for messages that count no more.
     swept: Option<Bytes>,
@@ -46,6 +46,8 @@ pub(super) struct Producer {
     /// In the order in which they were sent.
     pub messages: VecDeque<(Bytes, StreamId)>,
     entries: BTreeMap<Bytes, StreamId>,
+    /// Memory of the names of its messages, each of which it has twice.
+    name_bytes: usize,
 }
 
 impl Producers {
@@ -99,7 +101,7 @@ impl Producers {
             let next = self
                 .by_name
                 .range::<[u8], _>((std::ops::Bound::Excluded(&after[..]), std::ops::Bound::Unbounded));
-            self.swept = next.map(|(name, _)| name.clone()).next();
+            self.swept = next.map(|(name, _)| Bytes::copy_from_slice(name)).next();
             if let Some(name) = self.swept.clone() {
                 self.forget_old(&name, now_ms);
             }
@@ -110,18 +112,33 @@ impl Producers {
     pub(super) fn remember(&mut self, producer: &[u8], message: Bytes, entry: StreamId) {
         let limit = self.limits.messages_max as usize;
         if !self.by_name.contains_key(producer) {
-            self.heap_bytes += producer.len() + PRODUCER_BYTES;
+            self.heap_bytes += allocation_bytes(producer.len()) + Producer::default().heap_bytes();
             self.by_name.insert(Bytes::copy_from_slice(producer), Arc::default());
         }
-        let own = Arc::make_mut(self.by_name.get_mut(producer).expect("it was just added"));
-        if own.entries.insert(message.clone(), entry).is_some() {
-            own.messages.retain(|(other, _)| *other != message);
+        self.change(producer, |own| {
+            if own.entries.insert(Bytes::copy_from_slice(&message), entry).is_some() {
+                own.messages.retain(|(other, _)| *other != message);
+            } else {
+                own.name_bytes += 2 * allocation_bytes(message.len());
+            }
+            own.messages.push_back((message, entry));
+            while own.messages.len() > limit {
+                own.forget_first();
+            }
+        });
+    }
+
+    /// Changes a producer that exists, and removes it if it has no message left.
+    fn change(&mut self, name: &[u8], change: impl FnOnce(&mut Producer)) {
+        let own = self.by_name.get_mut(name).expect("the producer exists");
+        self.heap_bytes -= own.heap_bytes();
+        let own = Arc::make_mut(own);
+        change(own);
+        if own.messages.is_empty() {
+            self.by_name.remove(name);
+            self.heap_bytes -= allocation_bytes(name.len());
         } else {
-            self.heap_bytes += message.len() + MESSAGE_BYTES;
-        }
-        own.messages.push_back((message, entry));
-        while own.messages.len() > limit {
-            self.heap_bytes -= own.forget_first();
+            self.heap_bytes += own.heap_bytes();
         }
     }
 
@@ -150,20 +167,25 @@ impl Producers {
     }
 
     pub(super) fn heap_bytes(&self) -> usize {
-        self.heap_bytes + size_of::<Producers>()
+        let map = btree_bytes::<Bytes, Arc<Producer>>(self.by_name.len());
+        arc_bytes(size_of::<Producers>()) + map + self.heap_bytes
+    }
+
+    pub(super) fn defragment(&mut self, defrag: &mut Defrag) {
+        defrag.btree(&mut self.by_name, |name, defrag| defrag.bytes(name));
+        defrag.each(self.by_name.values_mut(), |producer, defrag| {
+            let Some(producer) = defrag.arc(producer) else { return };
+            defrag.btree(&mut producer.entries, |name, defrag| defrag.bytes(name));
+            defrag.deque(&mut producer.messages);
+            defrag.each(&mut producer.messages, |(name, _), defrag| defrag.bytes(name));
+        });
     }
 
     fn forget_old(&mut self, producer: &[u8], now_ms: u64) {
         let Some(own) = self.by_name.get(producer) else { return };
         let old = own.messages.iter().take_while(|(_, entry)| self.is_old(*entry, now_ms)).count();
-        if old == 0 {
-            return;
-        }
-        let own = Arc::make_mut(self.by_name.get_mut(producer).expect("it was just there"));
-        self.heap_bytes -= (0..old).map(|_| own.forget_first()).sum::<usize>();
-        if own.messages.is_empty() {
-            self.by_name.remove(producer);
-            self.heap_bytes -= producer.len() + PRODUCER_BYTES;
+        if old > 0 {
+            self.change(producer, |own| (0..old).for_each(|_| own.forget_first()));
         }
     }
 
@@ -174,11 +196,15 @@ impl Producers {
 }
 
 impl Producer {
-    /// Forgets the oldest message; returns the memory that it took.
-    fn forget_first(&mut self) -> usize {
+    fn heap_bytes(&self) -> usize {
+        let lists = self.messages.buffer_bytes() + btree_bytes::<Bytes, StreamId>(self.entries.len());
+        arc_bytes(size_of::<Producer>()) + lists + self.name_bytes
+    }
+
+    fn forget_first(&mut self) {
         let (message, _) = self.messages.pop_front().expect("there is a message");
         self.entries.remove(&message);
-        message.len() + MESSAGE_BYTES
+        self.name_bytes -= 2 * allocation_bytes(message.len());
     }
 }
 

@@ -99,7 +99,7 @@ pub fn put_piece(stream: &Stream, number: usize, out: &mut BytesMut, compressed:
     if number <= runs {
         for (first, block) in stream.entries.run(number - 1) {
             put_string(out, &first.to_be_bytes(), false);
-            put_string(out, block, compressed);
+            put_string(out, block.as_listpack(), compressed);
         }
         return true;
     }

@@ -2,6 +2,7 @@
 
 use super::StreamId;
 use crate::cow_map::CowMap;
+use crate::defrag::Defrag;
 
 /// Entries in the order in which they were given back.
 #[derive(Clone, Default, Debug)]
@@ -45,6 +46,11 @@ impl Released {
 
     pub fn heap_bytes(&self) -> usize {
         self.by_turn.heap_bytes() + self.turns.heap_bytes()
+    }
+
+    pub fn defragment(&mut self, defrag: &mut Defrag) {
+        self.by_turn.defragment(defrag, |_, _| ());
+        self.turns.defragment(defrag, |_, _| ());
     }
 
     /// Frees some entries; returns false if there are none left.

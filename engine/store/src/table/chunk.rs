@@ -9,6 +9,9 @@
 
 use std::sync::Arc;
 
+use crate::allocation::{Buffer, reserve_to_class, shrink_if_sparse};
+use crate::defrag::Defrag;
+
 /// Longer records have their own allocation, so that a chunk stays small and cheap to copy.
 const INLINE_BYTES_MAX: usize = 512;
 const OFFSET_BITS: u32 = 24;
@@ -46,11 +49,28 @@ impl Chunk {
         self.heads.len()
     }
 
+    #[inline]
     pub fn heap_bytes(&self) -> usize {
-        self.heads.capacity() * size_of::<u32>()
-            + self.records.capacity()
-            + self.large_records.capacity() * size_of::<Option<LargeRecord>>()
-            + self.large_record_bytes
+        let large = self.large_records.buffer_bytes() + self.large_record_bytes;
+        self.heads.buffer_bytes() + self.records.buffer_bytes() + large
+    }
+
+    /// An empty chunk with room for a little less than half of this one's records.
+    pub fn for_half(&self) -> Chunk {
+        let mut half = Chunk::default();
+        reserve_to_class(&mut half.heads, self.heads.len() * 3 / 8);
+        reserve_to_class(&mut half.records, self.records.len() * 3 / 8);
+        half
+    }
+
+    pub fn defragment(&mut self, defrag: &mut Defrag) {
+        defrag.vec(&mut self.heads);
+        defrag.vec(&mut self.records);
+        defrag.vec(&mut self.large_records);
+        for record in self.large_records.iter_mut().flatten() {
+            defrag.arc_slice(&mut record.key);
+            defrag.arc_slice(&mut record.value);
+        }
     }
 
     /// The index of the record with this key.
@@ -94,7 +114,7 @@ impl Chunk {
     pub fn push(&mut self, hash: u64, key: &[u8], value: &[u8]) {
         let start = self.records.len();
         assert!(start <= OFFSET_MAX, "a chunk is split long before this");
-        reserve(&mut self.heads, 1);
+        reserve_to_class(&mut self.heads, 1);
         self.heads.push(tag(hash) << OFFSET_BITS | start as u32);
         self.append_record(key, value);
     }
@@ -113,6 +133,7 @@ impl Chunk {
         self.remove(index);
         let start = self.records.len();
         assert!(start <= OFFSET_MAX, "a chunk is split long before this");
+        reserve_to_class(&mut self.heads, 1);
         self.heads.push(head & !(OFFSET_MAX as u32) | start as u32);
         self.append_record(&key, value);
         debug_assert_eq!(last, self.heads.len() - 1);
@@ -146,12 +167,15 @@ impl Chunk {
                 }
             };
             self.large_records[index] = Some(record);
-            reserve(&mut self.records, LARGE_RECORD_BYTES);
+            reserve_to_class(&mut self.records, LARGE_RECORD_BYTES);
             self.records.push(LARGE);
             self.records.extend_from_slice(&(index as u32).to_le_bytes());
             return;
         }
-        reserve(&mut self.records, key.len() + value.len() + 10);
+        reserve_to_class(
+            &mut self.records,
+            length_bytes(key.len()) + length_bytes(value.len()) + key.len() + value.len(),
+        );
         put_length(&mut self.records, key.len());
         put_length(&mut self.records, value.len());
         self.records.extend_from_slice(key);
@@ -187,10 +211,8 @@ impl Chunk {
     }
 
     fn shrink(&mut self) {
-        if self.records.len() * 3 < self.records.capacity() {
-            self.records.shrink_to(self.records.len() * 3 / 2);
-            self.heads.shrink_to(self.heads.len() * 3 / 2);
-        }
+        shrink_if_sparse(&mut self.records);
+        shrink_if_sparse(&mut self.heads);
         if self.large_record_bytes == 0 {
             self.large_records = Vec::new();
         }
@@ -199,8 +221,7 @@ impl Chunk {
 
 impl LargeRecord {
     fn bytes(&self) -> usize {
-        // Each of the two allocations has two reference counts.
-        self.key.len() + self.value.len() + 4 * size_of::<usize>()
+        self.key.buffer_bytes() + self.value.buffer_bytes()
     }
 }
 
@@ -210,6 +231,10 @@ fn tag(hash: u64) -> u32 {
 
 fn offset(head: u32) -> usize {
     head as usize & OFFSET_MAX
+}
+
+fn length_bytes(len: usize) -> usize {
+    if len < usize::from(LARGE) { 1 } else { 5 }
 }
 
 fn put_length(records: &mut Vec<u8>, len: usize) {
@@ -231,15 +256,5 @@ fn length_at(records: &[u8], at: usize) -> (usize, usize) {
             (u32::from_le_bytes(bytes) as usize, at + 5)
         }
         len => (usize::from(len), at + 1),
-    }
-}
-
-/// Reserves in steps of about an eighth.
-#[inline]
-fn reserve<T>(buffer: &mut Vec<T>, more: usize) {
-    let wanted = buffer.len() + more;
-    if wanted > buffer.capacity() {
-        let bytes = crate::allocation::allocation_bytes((wanted + wanted / 8) * size_of::<T>());
-        buffer.reserve_exact(bytes / size_of::<T>() - buffer.len());
     }
 }

@@ -28,6 +28,8 @@ use std::sync::Arc;
 
 use rand_core::Rng;
 
+use crate::allocation::{Buffer, arc_bytes, reserve_to_class, shrink_if_sparse};
+use crate::defrag::Defrag;
 use crate::hash_position::{POSITION_BITS, POSITION_END, position_of_cursor};
 use crate::sampling::below;
 use chunk::Chunk;
@@ -39,7 +41,7 @@ const CHUNK_RECORDS_MAX: usize = 24;
 pub const CHUNK_RECORDS_MIN: usize = 10;
 const PAGE_CHUNKS: usize = 64;
 /// Memory of a chunk besides its buffers: the chunk itself with its reference counts, and its pointer in a page.
-const CHUNK_OVERHEAD_BYTES: usize = size_of::<Chunk>() + 2 * size_of::<usize>() + size_of::<usize>();
+const CHUNK_OVERHEAD_BYTES: usize = arc_bytes(size_of::<Chunk>()) + size_of::<usize>();
 
 /// Keys with values.
 #[derive(Clone)]
@@ -79,14 +81,28 @@ impl Table {
 
     /// Memory on the heap; shared memory counts for each owner.
     pub fn heap_bytes(&self) -> usize {
-        self.heap_bytes
+        self.heap_bytes + self.page_bytes()
+    }
+
+    fn page_bytes(&self) -> usize {
+        self.pages.buffer_bytes() + self.pages.len() * arc_bytes(size_of::<Page>())
+    }
+
+    pub(crate) fn defragment(&mut self, defrag: &mut Defrag) {
+        defrag.vec(&mut self.pages);
+        defrag.each(&mut self.pages, |page, defrag| {
+            defrag.shared(page, |page, defrag| {
+                defrag.vec(&mut page.chunks);
+                defrag.each(&mut page.chunks, |chunk, defrag| defrag.shared(chunk, Chunk::defragment));
+            });
+        });
     }
 
     /// The value of [`Table::heap_bytes`], computed anew.
     #[doc(hidden)]
     pub fn recounted_bytes(&self) -> usize {
         let chunks = self.pages.iter().flat_map(|page| &page.chunks);
-        chunks.map(|chunk| chunk.heap_bytes() + CHUNK_OVERHEAD_BYTES).sum()
+        chunks.map(|chunk| chunk.heap_bytes() + CHUNK_OVERHEAD_BYTES).sum::<usize>() + self.page_bytes()
     }
 
     /// The value under a key.
@@ -263,7 +279,7 @@ impl Table {
         let bit = self.floor();
         let number = self.chunks - bit;
         let old = self.take_chunk(number);
-        let (mut lower, mut upper) = (Chunk::default(), Chunk::default());
+        let (mut lower, mut upper) = (old.for_half(), old.for_half());
         for record in old.iter() {
             let hash = self.hasher.hash(record.key);
             let half = if hash as usize & bit == 0 { &mut lower } else { &mut upper };
@@ -275,6 +291,7 @@ impl Table {
             self.pages.push(Arc::default());
         }
         let page = Arc::make_mut(self.pages.last_mut().expect("there is a page"));
+        reserve_to_class(&mut page.chunks, 1);
         page.chunks.push(Arc::new(upper));
         self.chunks += 1;
     }
@@ -285,6 +302,7 @@ impl Table {
         let last = page.chunks.pop().expect("the last page is not empty");
         if page.chunks.is_empty() {
             self.pages.pop();
+            shrink_if_sparse(&mut self.pages);
         }
         self.chunks -= 1;
         self.heap_bytes -= last.heap_bytes() + CHUNK_OVERHEAD_BYTES;

@@ -15,7 +15,7 @@ use bytes::BytesMut;
 
 use crate::collection::{Collection, ReadableCollection};
 use crate::digest::Mixer;
-use crate::entry::Value;
+use crate::entry::{Entry, Value};
 use crate::time_series::Labels;
 pub use registry::ModuleType;
 pub(crate) use registry::{begin, put_piece};
@@ -116,6 +116,13 @@ impl<T: ModuleValue + Default> Collection for T {
 }
 
 impl<T: ModuleValue + Default> ReadableCollection for T {
+    type Ref<'a> = &'a T;
+
+    #[inline]
+    fn of_entry(entry: &Entry) -> Option<&T> {
+        <T as ReadableCollection>::downcast_ref(entry.object()?)
+    }
+
     fn downcast_ref(value: &Value) -> Option<&T> {
         match value {
             Value::Module(value) => (&**value as &dyn Any).downcast_ref(),

@@ -7,6 +7,9 @@
 
 use std::cmp::Ordering;
 
+use crate::allocation::{Buffer, reserve_to_class, shrink_if_sparse};
+use crate::defrag::Defrag;
+
 /// A leaf with more members or more text is split.
 pub const LEAF_MEMBERS_MAX: usize = 64;
 pub const LEAF_TEXT_BYTES_MAX: usize = 4 << 10;
@@ -35,9 +38,13 @@ impl Leaf {
 
     /// Memory on the heap.
     pub fn heap_bytes(&self) -> usize {
-        self.scores.capacity() * size_of::<f64>()
-            + self.ends.capacity() * size_of::<u32>()
-            + self.texts.capacity()
+        self.scores.buffer_bytes() + self.ends.buffer_bytes() + self.texts.buffer_bytes()
+    }
+
+    pub(super) fn defragment(&mut self, defrag: &mut Defrag) {
+        defrag.vec(&mut self.scores);
+        defrag.vec(&mut self.ends);
+        defrag.vec(&mut self.texts);
     }
 
     #[inline]
@@ -68,6 +75,7 @@ impl Leaf {
     pub fn insert(&mut self, index: usize, score: f64, text: &[u8]) {
         let start = self.start(index);
         let len = u32::try_from(text.len()).expect("a member is shorter than 4 GiB");
+        self.reserve(1, text.len());
         self.scores.insert(index, score);
         self.ends.insert(index, start as u32);
         for end in &mut self.ends[index..] {
@@ -85,6 +93,9 @@ impl Leaf {
         self.scores.remove(index);
         self.ends.remove(index);
         self.ends[index..].iter_mut().for_each(|other| *other -= (end - start) as u32);
+        shrink_if_sparse(&mut self.scores);
+        shrink_if_sparse(&mut self.ends);
+        shrink_if_sparse(&mut self.texts);
     }
 
     pub fn set_score(&mut self, index: usize, score: f64) {
@@ -122,24 +133,26 @@ impl Leaf {
             ends: self.ends.split_off(at).into_iter().map(|end| end - start as u32).collect(),
             texts: self.texts.split_off(start),
         };
-        if comes_in_order {
-            self.shrink();
-        }
+        self.scores.shrink_to_fit();
+        self.ends.shrink_to_fit();
+        self.texts.shrink_to_fit();
         upper
     }
 
     /// Appends the members of the next leaf.
     pub fn append(&mut self, other: &Leaf) {
         let start = self.texts.len() as u32;
+        self.reserve(other.len(), other.texts.len());
         self.scores.extend_from_slice(&other.scores);
         self.ends.extend(other.ends.iter().map(|end| end + start));
         self.texts.extend_from_slice(&other.texts);
     }
 
-    fn shrink(&mut self) {
-        self.scores.shrink_to_fit();
-        self.ends.shrink_to_fit();
-        self.texts.shrink_to_fit();
+    #[inline]
+    fn reserve(&mut self, members: usize, text_bytes: usize) {
+        reserve_to_class(&mut self.scores, members);
+        reserve_to_class(&mut self.ends, members);
+        reserve_to_class(&mut self.texts, text_bytes);
     }
 
     #[inline]

@@ -18,7 +18,9 @@ use std::ops::Range;
 use rand_core::Rng;
 use squall_resp::DoubleText;
 
-use crate::collection::{Collection, ReadableCollection};
+use crate::allocation::box_bytes;
+use crate::collection::{Collection, readable_when_packed};
+use crate::defrag::Defrag;
 use crate::digest::{Digest, DigestHash, add, mix};
 use crate::entry::Value;
 use crate::limits::EncodingLimits;
@@ -236,8 +238,34 @@ impl ZSet {
         match &self.form {
             ZSetForm::Listpack(packed) => packed.heap_bytes(),
             ZSetForm::Large(large) => {
-                size_of::<Large>() + large.tree.heap_bytes() + large.scores.heap_bytes()
+                box_bytes::<Large>() + large.tree.heap_bytes() + large.scores.heap_bytes()
             }
+        }
+    }
+
+    pub(crate) fn defragment(&mut self, defrag: &mut Defrag) {
+        match &mut self.form {
+            ZSetForm::Listpack(packed) => packed.defragment(defrag),
+            ZSetForm::Large(large) => {
+                defrag.boxed(large);
+                large.tree.defragment(defrag);
+                large.scores.defragment(defrag);
+            }
+        }
+    }
+
+    pub(crate) fn of_listpack(listpack: Listpack) -> ZSet {
+        ZSet { form: ZSetForm::Listpack(listpack) }
+    }
+
+    pub(crate) fn listpack(&self) -> Option<&Listpack> {
+        if let ZSetForm::Listpack(packed) = &self.form { Some(packed) } else { None }
+    }
+
+    pub(crate) fn into_buffer(self) -> Vec<u8> {
+        match self.form {
+            ZSetForm::Listpack(packed) => packed.into_buffer(),
+            ZSetForm::Large(_) => Vec::new(),
         }
     }
 
@@ -303,14 +331,7 @@ impl std::fmt::Debug for Large {
     }
 }
 
-impl ReadableCollection for ZSet {
-    fn downcast_ref(value: &Value) -> Option<&ZSet> {
-        match value {
-            Value::ZSet(zset) => Some(zset),
-            _ => None,
-        }
-    }
-}
+readable_when_packed!(ZSet);
 
 impl Collection for ZSet {
     fn downcast_mut(value: &mut Value) -> Option<&mut ZSet> {

@@ -22,7 +22,7 @@ use crate::rdb::{
 const TYPE_TEXT_SCORES: u8 = 3;
 const TYPE_PLAIN: u8 = 5;
 const TYPE_ZIPLIST: u8 = 12;
-const TYPE_LISTPACK: u8 = 17;
+pub(crate) const TYPE_LISTPACK: u8 = 17;
 
 /// Number of members in a piece of a large set.
 const PIECE_MEMBERS: usize = 1_024;

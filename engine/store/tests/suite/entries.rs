@@ -4,13 +4,16 @@
 use bytes::Bytes;
 use squall_clock::UnixMs;
 use squall_store::entry::with_content;
-use squall_store::{EncodingLimits, Entry, Hash, INLINE_BYTES_MAX, Removed, StringValue, Value};
+use squall_store::{
+    EncodingLimits, End, Entry, Hash, INLINE_BYTES_MAX, List, Removed, Set, StringValue, Value, ZSet,
+};
 
 /// Strings of each form, with sizes around the steps of the block.
 fn strings() -> Vec<Value> {
     let text = |len: usize| Value::String(StringValue::from_bytes(Bytes::from(vec![b'v'; len])));
     vec![
         Value::String(StringValue::Int(-5)),
+        Value::String(StringValue::Int(1 << 31)),
         text(0),
         text(3),
         text(4),
@@ -21,7 +24,7 @@ fn strings() -> Vec<Value> {
     ]
 }
 
-/// The same, and hashes in the block and outside.
+/// The same, and collections in the block and outside.
 fn values() -> Vec<Value> {
     let hash = |fields: usize| {
         let (mut hash, limits) = (Hash::default(), EncodingLimits::seeded(1));
@@ -30,7 +33,22 @@ fn values() -> Vec<Value> {
         }
         Value::Hash(hash)
     };
-    strings().into_iter().chain([0, 1, 3, 40, 41, 200].map(hash)).collect()
+    let limits = EncodingLimits::seeded(1);
+    let collections = |elements: Vec<Vec<u8>>| {
+        let (mut list, mut set, mut zset) = (List::default(), Set::default(), ZSet::default());
+        for element in &elements {
+            list.push(End::Tail, element, &limits);
+            set.add(element, &limits);
+            zset.insert(element, element.len() as f64 / 4.0, &limits);
+        }
+        [Value::List(list), Value::Set(set), Value::ZSet(zset)]
+    };
+    let numbers = |count: i64| (0..count).map(|n| (n * n * n * n - 9).to_string().into_bytes()).collect();
+    let texts = [0, 1, 63, 64, 130].map(|len| vec![b't'; len]).to_vec();
+    let elements = [numbers(3), numbers(49), texts[..4].to_vec(), texts];
+    let others =
+        [0, 1, 3, 40, 41, 200].map(hash).into_iter().chain(elements.into_iter().flat_map(collections));
+    strings().into_iter().chain(others).collect()
 }
 
 fn create(key: &[u8], value: Value, expire_at: Option<UnixMs>) -> Entry {
@@ -48,7 +66,7 @@ fn assert_is(entry: &Entry, key: &[u8], value: &Value, expire_at: Option<UnixMs>
 
 #[test]
 fn any_value_can_replace_any_other() {
-    for key in [&b""[..], b"k", b"key:4", &[b'k'; 300]] {
+    for key in [&b""[..], b"k", b"key:4", &[b'k'; 254], &[b'k'; 255]] {
         for expire_at in [None, Some(UnixMs(u64::MAX - 1))] {
             for before in values() {
                 for after in values() {
@@ -85,7 +103,7 @@ fn a_value_is_overwritten_only_if_it_fits() {
 
 #[test]
 fn an_expiry_time_can_be_set_and_removed_with_any_value() {
-    for key in [&b""[..], b"key", &[b'k'; 20]] {
+    for key in [&b""[..], b"key", &[b'k'; 20], &[b'k'; 300]] {
         for value in values() {
             let mut entry = create(key, value.clone(), None);
             entry.touch(77);

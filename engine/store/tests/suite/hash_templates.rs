@@ -37,7 +37,7 @@ fn a_file_with_templates_loads_whole() {
         assert_eq!(keyspace.db(0).lookup(key.as_bytes()).expect("a key").clone_value(), value, "{key}");
     }
     let array = keyspace.db(0).lookup(b"a").expect("a key");
-    let array: &squall_store::Array = array.collection().expect("an array");
+    let array = array.collection::<squall_store::Array>().expect("an array");
     let elements = array.range(0, 9).map(|(index, value)| (index, value.to_vec())).collect::<Vec<_>>();
     assert_eq!(elements, [(0, b"y".to_vec()), (1, b"2.5".to_vec()), (2, b"x".to_vec())]);
     assert_eq!(array.last_inserted, Some(0));

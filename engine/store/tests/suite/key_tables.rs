@@ -35,26 +35,27 @@ proptest! {
             let hash = u64::from_le_bytes(key.try_into().unwrap());
             (hash, (hash >> 8) as u16)
         };
-        let (mut dict, mut model) = (Dict::empty(), BTreeSet::new());
+        let (mut dict, mut bytes, mut model) = (Dict::empty(), 0, BTreeSet::new());
         for (insert, start, shift, count) in waves {
             let hashes = (0..count).map(|n| start.wrapping_add(n.wrapping_mul(u64::MAX >> shift) / count));
             let victims: Vec<u64> = model.range(start..).take(count as usize).copied().collect();
             for hash in if insert { hashes.collect() } else { victims } {
                 let tag = locate(&hash.to_le_bytes()).1;
                 if insert && model.insert(hash) {
-                    dict.ensure_segment();
-                    let number = dict.make_room(hash, locate);
+                    dict.ensure_segment(&mut bytes);
+                    let number = dict.make_room(hash, &mut bytes, locate);
                     let entry = Entry::create(&hash.to_le_bytes(), Content::Int(0), None);
-                    dict.segment_mut(number).push(tag, entry);
+                    dict.change_segment(number, &mut bytes, |segment| segment.push(tag, entry));
                 } else if !insert {
                     model.remove(&hash);
                     let mut number = dict.segment_number(hash);
                     let index = dict.segments[number].find(tag, &hash.to_le_bytes()).unwrap();
-                    dict.segment_mut(number).swap_remove(index, |key| locate(key).1);
+                    dict.change_segment(number, &mut bytes, |segment| segment.swap_remove(index, |key| locate(key).1));
                     while let Some(neighbour) = dict.merge_candidate(number) {
-                        number = dict.merge(number, neighbour);
+                        number = dict.merge(number, neighbour, &mut bytes);
                     }
-                    dict.release_if_empty();
+                    dict.release_if_empty(&mut bytes);
+                    prop_assert_eq!(bytes, dict.recounted_bytes());
                 }
             }
             assert_sound(&dict, |key| locate(key).0);
@@ -69,14 +70,16 @@ proptest! {
 /// Keys with equal hashes, which only an attacker who knows the seed could make.
 #[test]
 fn keys_with_equal_hashes_share_a_longer_segment() {
-    let mut dict = Dict::empty();
+    let (mut dict, mut bytes) = (Dict::empty(), 0);
     let locate = |_: &[u8]| (0x1234_5678_9abc_def0, 7);
     let (hash, tag) = locate(b"");
-    dict.ensure_segment();
+    dict.ensure_segment(&mut bytes);
     let count = SEGMENT_ENTRIES_MAX as i64 * 3;
     for n in 0..count {
-        let number = dict.make_room(hash, locate);
-        dict.segment_mut(number).push(tag, Entry::create(&n.to_le_bytes(), Content::Int(n), None));
+        let number = dict.make_room(hash, &mut bytes, locate);
+        dict.change_segment(number, &mut bytes, |segment| {
+            segment.push(tag, Entry::create(&n.to_le_bytes(), Content::Int(n), None))
+        });
     }
     // Removes from the middle, the front and the end by turns.
     let mut left: Vec<i64> = (0..count).collect();
@@ -88,7 +91,7 @@ fn keys_with_equal_hashes_share_a_longer_segment() {
         }
         let gone = left.swap_remove(left.len() * (left.len() % 3) / 3);
         let index = dict.segments[number].find(tag, &gone.to_le_bytes()).expect("the entry exists");
-        dict.segment_mut(number).swap_remove(index, |key| locate(key).1);
+        dict.change_segment(number, &mut bytes, |segment| segment.swap_remove(index, |key| locate(key).1));
         assert!(dict.segments[number].find(tag, &gone.to_le_bytes()).is_none());
     }
 }

@@ -8,6 +8,7 @@ mod cluster_lock;
 mod command_line;
 mod config_check;
 mod daemon;
+mod defrag;
 mod directories;
 mod environment;
 mod health;
@@ -153,6 +154,7 @@ async fn run(host: RealHost, config: Config, launch: &Launch) -> Result<Ended, S
     let running = start(host.clone(), ServerOptions { config, environment, log: Box::new(log::write) });
     watch_signals(&host, &running).map_err(|error| format!("signals cannot be caught: {error}"))?;
     host.spawn(observe(host.clone(), running.clone(), observer, supervisor));
+    host.spawn(defrag::keep_defragmenting(host.clone(), running.clone()));
     if running.listening().await {
         daemon::report_service(launch);
     }

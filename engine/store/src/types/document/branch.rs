@@ -8,6 +8,8 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use super::builder::Builder;
 use super::packed::{self, PACKED_MAX};
 use super::value::{Children, JsonValue};
+use crate::allocation::{Buffer, arc_bytes};
+use crate::defrag::Defrag;
 
 /// A value with its memory. Only small values are packed.
 #[derive(Clone)]
@@ -79,9 +81,20 @@ impl Node {
 
     pub fn heap_bytes(&self) -> usize {
         match self {
-            Node::Packed(run) => run.capacity(),
-            Node::Text(text) => SHARED_BYTES + text.len(),
-            Node::Branch(branch) => SHARED_BYTES + size_of::<Branch>() + branch.part_bytes,
+            Node::Packed(run) => run.buffer_bytes(),
+            Node::Text(text) => text.buffer_bytes(),
+            Node::Branch(branch) => arc_bytes(size_of::<Branch>()) + branch.part_bytes,
+        }
+    }
+
+    pub fn defragment(&mut self, defrag: &mut Defrag) {
+        match self {
+            Node::Packed(run) => defrag.vec(run),
+            Node::Text(text) => defrag.arc_slice(text),
+            Node::Branch(branch) => defrag.shared(branch, |branch, defrag| {
+                defrag.vec(&mut branch.parts);
+                defrag.each(&mut branch.parts, Part::defragment);
+            }),
         }
     }
 
@@ -141,9 +154,6 @@ impl Node {
         !branch.parts.is_empty()
     }
 }
-
-/// What an `Arc` needs beside its content.
-const SHARED_BYTES: usize = 16;
 
 impl Branch {
     pub fn new(is_object: bool, parts: Vec<Part>) -> Branch {
@@ -296,11 +306,27 @@ impl Part {
 
     fn heap_bytes(&self) -> usize {
         size_of::<Part>()
-            + SHARED_BYTES
             + match self {
-                Part::Run(run) => size_of::<Run>() + run.bytes.capacity() + 2 * run.keys.capacity(),
-                Part::Single(single) => size_of::<Single>() + single.key.len() + single.node.heap_bytes(),
+                Part::Run(run) => {
+                    arc_bytes(size_of::<Run>()) + run.bytes.buffer_bytes() + run.keys.buffer_bytes()
+                }
+                Part::Single(single) => {
+                    arc_bytes(size_of::<Single>()) + single.key.buffer_bytes() + single.node.heap_bytes()
+                }
             }
+    }
+
+    fn defragment(&mut self, defrag: &mut Defrag) {
+        match self {
+            Part::Run(run) => defrag.shared(run, |run, defrag| {
+                defrag.vec(&mut run.bytes);
+                defrag.vec(&mut run.keys);
+            }),
+            Part::Single(single) => defrag.shared(single, |single, defrag| {
+                defrag.boxed_slice(&mut single.key);
+                single.node.defragment(defrag);
+            }),
+        }
     }
 
     pub fn leaves(&self) -> usize {

@@ -26,6 +26,8 @@ use std::ops::Range;
 
 use bytes::BytesMut;
 
+use crate::allocation::box_bytes;
+use crate::defrag::Defrag;
 use crate::digest::Mixer;
 use crate::types::{ModuleType, ModuleValue};
 use branch::{Node, Replacement, Single, TextLen};
@@ -172,7 +174,11 @@ impl ModuleValue for Document {
     }
 
     fn heap_bytes(&self) -> usize {
-        size_of::<Document>() + self.root.heap_bytes()
+        box_bytes::<Document>() + self.root.heap_bytes()
+    }
+
+    fn defragment(&mut self, defrag: &mut Defrag) {
+        self.root.defragment(defrag);
     }
 
     fn is_empty(&self) -> bool {

@@ -6,8 +6,10 @@ pub(crate) mod rdb;
 
 use std::sync::Arc;
 
-use bytes::{Bytes, BytesMut};
+use bytes::BytesMut;
 
+use crate::allocation::{Buffer, arc_bytes, box_bytes, reserve_to_class, shrink_if_sparse};
+use crate::defrag::Defrag;
 use crate::digest::Mixer;
 use crate::types::{ModuleType, ModuleValue};
 
@@ -16,11 +18,11 @@ const CHUNK_LEN_MAX: usize = 256;
 
 #[derive(Clone, PartialEq, Debug)]
 pub struct Suggestion {
-    pub text: Bytes,
+    pub text: Box<[u8]>,
     /// The same in small letters.
-    pub folded: Bytes,
+    pub folded: Box<[u8]>,
     pub score: f64,
-    pub payload: Bytes,
+    pub payload: Box<[u8]>,
 }
 
 #[derive(Clone, Default, Debug)]
@@ -29,6 +31,8 @@ pub struct Suggestions {
     chunks: Vec<Arc<Vec<Suggestion>>>,
     len: usize,
     text_bytes: usize,
+    /// Memory of the lists in all chunks.
+    list_bytes: usize,
 }
 
 impl PartialEq for Suggestions {
@@ -38,10 +42,10 @@ impl PartialEq for Suggestions {
 }
 
 /// A text without regard to capitals.
-pub fn folded(text: &[u8]) -> Bytes {
+pub fn folded(text: &[u8]) -> Box<[u8]> {
     match std::str::from_utf8(text) {
-        Ok(text) => Bytes::from(text.to_lowercase()),
-        Err(_) => Bytes::from(text.to_ascii_lowercase()),
+        Ok(text) => text.to_lowercase().into_bytes().into(),
+        Err(_) => text.to_ascii_lowercase().into(),
     }
 }
 
@@ -51,7 +55,7 @@ impl Suggestion {
     }
 
     fn text_bytes(&self) -> usize {
-        self.text.len() + self.folded.len() + self.payload.len()
+        self.text.buffer_bytes() + self.folded.buffer_bytes() + self.payload.buffer_bytes()
     }
 }
 
@@ -80,13 +84,13 @@ impl Suggestions {
 
     /// Adds a text, or changes its score. `adds_up`: the scores are added. An empty payload keeps the one that there is.
     pub fn set(&mut self, text: &[u8], score: f64, payload: &[u8], adds_up: bool) {
-        let bytes = Bytes::copy_from_slice;
         let mut added =
-            Suggestion { text: bytes(text), folded: folded(text), score, payload: bytes(payload) };
+            Suggestion { text: text.into(), folded: folded(text), score, payload: payload.into() };
         if self.chunks.is_empty() {
             self.chunks.push(Arc::default());
         }
         let number = self.chunk_of(added.key()).min(self.chunks.len() - 1);
+        self.list_bytes -= self.chunks[number].buffer_bytes();
         let chunk = Arc::make_mut(&mut self.chunks[number]);
         self.text_bytes += added.text_bytes();
         match chunk.binary_search_by(|known| known.key().cmp(&added.key())) {
@@ -98,17 +102,21 @@ impl Suggestions {
                 }
                 if added.payload.is_empty() {
                     added.payload = known.payload.clone();
-                    self.text_bytes += known.payload.len();
+                    self.text_bytes += known.payload.buffer_bytes();
                 }
                 *known = added;
             }
             Err(place) => {
+                reserve_to_class(chunk, 1);
                 chunk.insert(place, added);
                 self.len += 1;
             }
         }
-        if chunk.len() > CHUNK_LEN_MAX {
-            let rest = chunk.split_off(CHUNK_LEN_MAX / 2);
+        let rest = (chunk.len() > CHUNK_LEN_MAX).then(|| chunk.split_off(CHUNK_LEN_MAX / 2));
+        shrink_if_sparse(chunk);
+        self.list_bytes += chunk.buffer_bytes();
+        if let Some(rest) = rest {
+            self.list_bytes += rest.buffer_bytes();
             self.chunks.insert(number + 1, Arc::new(rest));
         }
     }
@@ -120,9 +128,14 @@ impl Suggestions {
         let number = self.chunk_of(key);
         let Some(chunk) = self.chunks.get_mut(number) else { return false };
         let Ok(place) = chunk.binary_search_by(|known| known.key().cmp(&key)) else { return false };
-        let removed = Arc::make_mut(chunk).remove(place);
+        self.list_bytes -= chunk.buffer_bytes();
+        let chunk = Arc::make_mut(chunk);
+        let removed = chunk.remove(place);
+        shrink_if_sparse(chunk);
         if chunk.is_empty() {
             self.chunks.remove(number);
+        } else {
+            self.list_bytes += chunk.buffer_bytes();
         }
         self.text_bytes -= removed.text_bytes();
         self.len -= 1;
@@ -136,7 +149,19 @@ impl ModuleValue for Suggestions {
     }
 
     fn heap_bytes(&self) -> usize {
-        size_of::<Suggestions>() + self.len * size_of::<Suggestion>() + self.text_bytes
+        let chunks = self.chunks.buffer_bytes() + self.chunks.len() * arc_bytes(size_of::<Vec<()>>());
+        box_bytes::<Suggestions>() + chunks + self.list_bytes + self.text_bytes
+    }
+
+    fn defragment(&mut self, defrag: &mut Defrag) {
+        defrag.vec(&mut self.chunks);
+        defrag.each(&mut self.chunks, |chunk, defrag| {
+            let Some(chunk) = defrag.arc(chunk) else { return };
+            defrag.vec(chunk);
+            defrag.each(chunk, |Suggestion { text, folded, payload, .. }, defrag| {
+                [text, folded, payload].into_iter().for_each(|bytes| defrag.boxed_slice(bytes));
+            });
+        });
     }
 
     /// As in RediSearch, the key stays when its last text goes.

@@ -1,5 +1,8 @@
 //! A list of bits that grows at its end. The first bit is the lowest one of the first word.
 
+use crate::allocation::Buffer;
+use crate::defrag::Defrag;
+
 #[derive(Clone, PartialEq, Default, Debug)]
 pub(super) struct Bits {
     words: Vec<u64>,
@@ -21,7 +24,11 @@ impl Bits {
     }
 
     pub fn heap_bytes(&self) -> usize {
-        self.words.capacity() * size_of::<u64>()
+        self.words.buffer_bytes()
+    }
+
+    pub fn defragment(&mut self, defrag: &mut Defrag) {
+        defrag.vec(&mut self.words);
     }
 
     /// Appends the lowest `count` bits of a number. The others are ignored.

@@ -11,6 +11,7 @@
 //! Uncompressed chunks have the same interface, with 16 bytes for a sample.
 
 use super::bits::{BitReader, Bits};
+use crate::allocation::arc_bytes;
 
 /// A value at a time in milliseconds.
 #[derive(Clone, Copy, PartialEq, Debug)]
@@ -74,7 +75,7 @@ impl Chunk {
     }
 
     pub fn heap_bytes(&self) -> usize {
-        size_of::<Chunk>() + 2 * size_of::<usize>() + self.bits.heap_bytes()
+        arc_bytes(size_of::<Chunk>()) + self.bits.heap_bytes()
     }
 
     /// Appends a later sample. Returns false if that would take more than `bytes_max`.

@@ -2,6 +2,9 @@
 
 use std::sync::Arc;
 
+use crate::allocation::Buffer;
+use crate::defrag::Defrag;
+
 /// Labels in the order in which they were given. Clones share them.
 #[derive(Clone, Eq, Default, Debug)]
 pub struct Labels(Arc<[Label]>);
@@ -28,8 +31,16 @@ impl Labels {
     }
 
     pub(super) fn heap_bytes(&self) -> usize {
-        let bytes = |(name, value): (&[u8], &[u8])| 4 * size_of::<usize>() + name.len() + value.len();
-        self.iter().map(bytes).sum()
+        let texts = self.0.iter().map(|(name, value)| name.buffer_bytes() + value.buffer_bytes());
+        if self.is_empty() { 0 } else { self.0.buffer_bytes() + texts.sum::<usize>() }
+    }
+
+    pub(super) fn defragment(&mut self, defrag: &mut Defrag) {
+        defrag.arc_slice(&mut self.0);
+        for (name, value) in Arc::get_mut(&mut self.0).into_iter().flatten() {
+            defrag.boxed_slice(name);
+            defrag.boxed_slice(value);
+        }
     }
 }
 

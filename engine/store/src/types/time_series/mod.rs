@@ -19,7 +19,9 @@ use std::sync::Arc;
 
 use bytes::BytesMut;
 
+use crate::allocation::{Buffer, box_bytes};
 use crate::cow_map::CowMap;
+use crate::defrag::Defrag;
 use crate::digest::Mixer;
 use crate::types::{ModuleType, ModuleValue};
 pub use aggregation::{Aggregation, Aggregator};
@@ -347,13 +349,28 @@ impl ModuleValue for TimeSeries {
     }
 
     fn heap_bytes(&self) -> usize {
-        let rules = self.rules.capacity() * size_of::<Rule>();
-        size_of::<TimeSeries>()
+        let targets = self.rules.iter().map(|rule| &rule.target);
+        let keys = [&self.source, &self.key].into_iter().flatten().chain(targets);
+        box_bytes::<TimeSeries>()
             + self.labels.heap_bytes()
             + self.chunks.heap_bytes()
             + self.chunk_bytes
-            + rules
-            + [&self.source, &self.key].into_iter().flatten().map(|key| key.len()).sum::<usize>()
+            + self.rules.buffer_bytes()
+            + keys.map(Buffer::buffer_bytes).sum::<usize>()
+    }
+
+    fn defragment(&mut self, defrag: &mut Defrag) {
+        self.labels.defragment(defrag);
+        defrag.vec(&mut self.rules);
+        let targets = self.rules.iter_mut().map(|rule| &mut rule.target);
+        [&mut self.source, &mut self.key]
+            .into_iter()
+            .flatten()
+            .chain(targets)
+            .for_each(|key| defrag.arc_slice(key));
+        self.chunks.defragment(defrag, |chunk, defrag| {
+            defrag.shared(chunk, |chunk, defrag| chunk.bits.defragment(defrag))
+        });
     }
 
     fn is_empty(&self) -> bool {

@@ -13,6 +13,7 @@ pub mod node;
 mod range_iter;
 
 use super::leaf::Leaf;
+use crate::defrag::Defrag;
 use node::{Branch, Child, LEAF_OVERHEAD_BYTES, Node, Separator};
 pub use range_iter::RangeIter;
 use std::ops::Range;
@@ -34,6 +35,14 @@ impl Tree {
     /// Memory on the heap; shared memory counts for each owner.
     pub fn heap_bytes(&self) -> usize {
         self.heap_bytes
+    }
+
+    pub(crate) fn defragment(&mut self, defrag: &mut Defrag) {
+        self.root.defragment(defrag);
+    }
+
+    pub(crate) fn iter(&self) -> RangeIter<'_> {
+        self.range(0..self.len, false)
     }
 
     /// Adds a member that does not exist.

@@ -2,13 +2,15 @@
 
 use std::sync::Arc;
 
+use crate::allocation::{arc_bytes, reserve_to_class, shrink_if_sparse};
+use crate::defrag::Defrag;
 use crate::zset::leaf::{Leaf, order};
 
 /// A branch with more children is split; one with fewer than the minimum is merged with a neighbour if possible.
 pub const BRANCH_CHILDREN_MAX: usize = 64;
 const BRANCH_CHILDREN_MIN: usize = 16;
 /// Memory of a leaf besides its buffers: the leaf itself with its reference counts, and its place in a branch.
-pub const LEAF_OVERHEAD_BYTES: usize = size_of::<Leaf>() + 2 * size_of::<usize>() + size_of::<Child>();
+pub const LEAF_OVERHEAD_BYTES: usize = arc_bytes(size_of::<Leaf>()) + size_of::<Child>() * 5 / 4;
 
 /// A node with everything below it.
 #[derive(Clone)]
@@ -84,6 +86,7 @@ impl Node {
                 let split = child.node.insert(score, text, is_last, heap_bytes)?;
                 let upper = Child::of(split.separator, split.node);
                 child.len -= upper.len;
+                reserve_to_class(&mut branch.children, 1);
                 branch.children.insert(at + 1, upper);
                 let is_too_large = branch.children.len() > BRANCH_CHILDREN_MAX;
                 is_too_large.then(|| branch.split(is_last && at + 2 == branch.children.len()))
@@ -95,7 +98,10 @@ impl Node {
         match self {
             Node::Leaf(leaf) => {
                 let Ok(at) = leaf.find(score, text) else { return false };
-                Arc::make_mut(leaf).remove(at);
+                let leaf = Arc::make_mut(leaf);
+                let before = leaf.heap_bytes();
+                leaf.remove(at);
+                *heap_bytes = *heap_bytes + leaf.heap_bytes() - before;
                 true
             }
             Node::Branch(branch) => {
@@ -107,6 +113,7 @@ impl Node {
                 }
                 child.len -= 1;
                 branch.rebalance(at, heap_bytes);
+                shrink_if_sparse(&mut branch.children);
                 true
             }
         }
@@ -130,6 +137,19 @@ impl Node {
                 let at = branch.child_for(old, text);
                 Arc::make_mut(branch).children[at].node.set_score_in_place(old, text, score)
             }
+        }
+    }
+
+    pub(super) fn defragment(&mut self, defrag: &mut Defrag) {
+        match self {
+            Node::Leaf(leaf) => defrag.shared(leaf, Leaf::defragment),
+            Node::Branch(branch) => defrag.shared(branch, |branch, defrag| {
+                defrag.vec(&mut branch.children);
+                defrag.each(&mut branch.children, |child, defrag| {
+                    defrag.boxed_slice(&mut child.separator.text);
+                    child.node.defragment(defrag);
+                });
+            }),
         }
     }
 
@@ -173,6 +193,7 @@ impl Branch {
     fn split(&mut self, comes_in_order: bool) -> Split {
         let at = if comes_in_order { self.children.len() - 1 } else { self.children.len() / 2 };
         let children = self.children.split_off(at);
+        self.children.shrink_to_fit();
         let separator = children[0].separator.clone();
         Split { separator, node: Node::Branch(Arc::new(Branch { children })) }
     }
