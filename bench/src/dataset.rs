@@ -68,6 +68,12 @@ pub fn fill_strings(server: &Server, keys: usize, interrupt: &Interrupt) -> Resu
     fill(server, DataType::String, (0..keys).map(|n| (format!("key:{n:012}"), n)), interrupt)
 }
 
+/// Keys of 16 bytes with numbers, as counters are.
+pub fn fill_integers(server: &Server, keys: usize, interrupt: &Interrupt) -> Result<(), Failure> {
+    let requests = (0..keys).map(|n| vec!["SET".to_owned(), format!("key:{n:012}"), (n * 31).to_string()]);
+    Client::connect(server.port())?.call_all(requests, interrupt)
+}
+
 /// This many entries in collections of [`SMALL_ENTRIES`] each, which grow in parallel as in practice.
 pub fn fill_small(
     server: &Server,

@@ -92,6 +92,9 @@ pub struct CompareOptions {
     /// Documents of the index
     #[arg(long, value_name = "N", default_value_t = 200_000)]
     documents: usize,
+    /// Length of the part `soak`
+    #[arg(long, value_name = "N", default_value_t = 30)]
+    soak_minutes: u64,
     /// The core that the servers run on
     #[arg(long, value_name = "CORE", default_value_t = 0)]
     server_core: usize,

@@ -54,8 +54,8 @@ spec:
             - --shutdown-on-sigterm
             - save failover
           ports: [{ name: redis, containerPort: 6379 }, { name: bus, containerPort: 16379 }]
-          # Twice maxmemory: during a snapshot, values that change are there twice.
-          resources: { requests: { memory: 2300Mi, cpu: "1" }, limits: { memory: 2300Mi } }
+          # 2.25 times maxmemory plus 50 MB: see "Sizing a container" in docs/operations.md.
+          resources: { requests: { memory: 2360Mi, cpu: "1" }, limits: { memory: 2360Mi } }
           readinessProbe:
             exec: { command: [/usr/local/bin/squall-server, --ready-check] }
             timeoutSeconds: 5

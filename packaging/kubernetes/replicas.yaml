@@ -24,7 +24,8 @@ spec:
           # Without `replica-serve-stale-data`, a replica that has lost its primary refuses requests, and the probe.
           args: [--replicaof, squall, "6379", --save, "", --replica-serve-stale-data, "no"]
           ports: [{ name: redis, containerPort: 6379 }]
-          resources: { requests: { memory: 2500Mi, cpu: "1" }, limits: { memory: 2500Mi } }
+          # As for the primary, whose maxmemory is 1gb.
+          resources: { requests: { memory: 2360Mi, cpu: "1" }, limits: { memory: 2360Mi } }
           readinessProbe:
             exec: { command: [/usr/local/bin/squall-server, --ready-check] }
             timeoutSeconds: 5

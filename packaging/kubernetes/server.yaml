@@ -24,8 +24,8 @@ spec:
           image: your-registry/squall:0.1.0
           args: [--appendonly, "yes", --maxmemory, 1gb, --metrics-port, "9121", --metrics-bind, 0.0.0.0]
           ports: [{ name: redis, containerPort: 6379 }, { name: metrics, containerPort: 9121 }]
-          # Twice maxmemory: during a snapshot, values that change are there twice.
-          resources: { requests: { memory: 2300Mi, cpu: "1" }, limits: { memory: 2300Mi } }
+          # 2.25 times maxmemory plus 50 MB: see "Sizing a container" in docs/operations.md.
+          resources: { requests: { memory: 2360Mi, cpu: "1" }, limits: { memory: 2360Mi } }
           readinessProbe:
             exec: { command: [/usr/local/bin/squall-server, --ready-check] }
             timeoutSeconds: 5

@@ -8,7 +8,7 @@ use std::net::TcpStream;
 use std::time::Duration;
 
 use super::Comparison;
-use crate::dataset::{DataType, SMALL_ENTRIES, fill_large, fill_small, fill_strings};
+use crate::dataset::{DataType, SMALL_ENTRIES, fill_integers, fill_large, fill_small, fill_strings};
 use crate::figures::{Goal, Row, Table};
 use crate::interrupt::Interrupt;
 use crate::launch::Server;
@@ -43,35 +43,36 @@ pub fn measure(comparison: &Comparison<'_>) -> Result<Vec<Table>, Failure> {
 }
 
 fn cases() -> Vec<(String, Fill, Option<Goal>)> {
-    let not_more = Some(Goal::RatioAtMost(1.0));
-    let mut cases: Vec<(String, Fill, Option<Goal>)> = vec![
-        (
-            format!("{IDLE_CONNECTIONS} idle connections"),
-            Box::new(|server, _| connect(server)),
-            Some(Goal::AtMost(20.0)),
-        ),
-        (
-            format!("{ENTRIES} keys of 16 bytes with values of 32"),
-            Box::new(|server, interrupt| fill_strings(server, ENTRIES, interrupt).map(|()| Vec::new())),
-            not_more,
-        ),
-    ];
-    for kind in DataType::COLLECTIONS {
-        let name = kind.name();
+    let (not_more, less) = (Some(Goal::RatioAtMost(1.0)), Some(Goal::RatioAtMost(0.95)));
+    let connections: Fill = Box::new(|server, _| connect(server));
+    let mut cases =
+        vec![(format!("{IDLE_CONNECTIONS} idle connections"), connections, Some(Goal::AtMost(20.0)))];
+    let mut add = |what, goal, fill: Box<dyn Fn(&Server, &Interrupt) -> Result<(), Failure>>| {
         cases.push((
-            format!("{} keys, each a {name} of {SMALL_ENTRIES} entries", ENTRIES / SMALL_ENTRIES),
-            Box::new(move |server, interrupt| {
-                fill_small(server, kind, ENTRIES, interrupt).map(|()| Vec::new())
-            }),
-            not_more,
+            what,
+            Box::new(move |server, interrupt| fill(server, interrupt).map(|()| Vec::new())),
+            goal,
         ));
-        cases.push((
-            format!("one {name} of {ENTRIES} entries"),
-            Box::new(move |server, interrupt| {
-                fill_large(server, kind, ENTRIES, interrupt).map(|()| Vec::new())
-            }),
+    };
+    for entries in [ENTRIES, 10 * ENTRIES] {
+        let what = format!("{entries} keys of 16 bytes with");
+        add(
+            format!("{what} values of 32"),
             not_more,
-        ));
+            Box::new(move |server, stop| fill_strings(server, entries, stop)),
+        );
+        add(
+            format!("{what} integers"),
+            less,
+            Box::new(move |server, stop| fill_integers(server, entries, stop)),
+        );
+        for kind in DataType::COLLECTIONS {
+            let name = kind.name();
+            let what = format!("{} keys, each a {name} of {SMALL_ENTRIES} entries", entries / SMALL_ENTRIES);
+            add(what, less, Box::new(move |server, stop| fill_small(server, kind, entries, stop)));
+            let what = format!("one {name} of {entries} entries");
+            add(what, less, Box::new(move |server, stop| fill_large(server, kind, entries, stop)));
+        }
     }
     cases
 }

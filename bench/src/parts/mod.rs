@@ -7,6 +7,7 @@ mod dataset;
 mod groups;
 mod io_threads;
 mod large_dataset;
+mod maxmemory;
 mod memory;
 mod programs;
 mod scripts;
@@ -14,6 +15,7 @@ mod search;
 mod series_and_filters;
 mod sites;
 mod snapshot;
+mod soak;
 mod tails;
 mod vectors;
 
@@ -44,6 +46,10 @@ pub enum Part {
     Tails,
     /// Memory of connections, keys, and collections of each type
     Memory,
+    /// Resident memory in a full cache and after deletions. The peer needs active defragmentation, as builds with jemalloc have
+    Maxmemory,
+    /// The highest resident memory in a long run at maxmemory, with all types, snapshots and a replica
+    Soak,
     /// Saving, loading and replicating a million keys
     Dataset,
     /// Latency and memory while a snapshot is written under load
@@ -84,7 +90,13 @@ impl Part {
     pub fn is_default(self) -> bool {
         !matches!(
             self,
-            Part::IoThreadsTls | Part::Vectors | Part::Search | Part::SeriesAndFilters | Part::Programs
+            Part::Maxmemory
+                | Part::Soak
+                | Part::IoThreadsTls
+                | Part::Vectors
+                | Part::Search
+                | Part::SeriesAndFilters
+                | Part::Programs
         )
     }
 
@@ -93,6 +105,7 @@ impl Part {
         match self {
             Part::IoThreads | Part::IoThreadsTls | Part::LargeDataset => io_threads::CLIENTS,
             Part::Vectors | Part::Scripts | Part::Search | Part::SeriesAndFilters | Part::Programs => 1,
+            Part::Maxmemory | Part::Soak => 1,
             _ => options.clients,
         }
     }
@@ -100,7 +113,7 @@ impl Part {
     /// The programs that take part.
     pub fn servers<'a>(self, comparison: &'a Comparison<'_>) -> &'a [ServerProgram] {
         match self {
-            Part::Groups | Part::Sites | Part::Programs => &comparison.servers[..1],
+            Part::Groups | Part::Sites | Part::Programs | Part::Soak => &comparison.servers[..1],
             _ => &comparison.servers,
         }
     }
@@ -110,6 +123,7 @@ impl Part {
         match self {
             Part::Groups => groups::COLUMNS.map(str::to_owned).to_vec(),
             Part::Sites => sites::COLUMNS.map(str::to_owned).to_vec(),
+            Part::Soak => soak::COLUMNS.map(str::to_owned).to_vec(),
             Part::Programs => programs::COLUMNS.map(str::to_owned).to_vec(),
             _ => self.servers(comparison).iter().map(|one| one.name.clone()).collect(),
         }
@@ -119,6 +133,8 @@ impl Part {
         match self {
             Part::Commands => commands::measure(comparison),
             Part::Memory => memory::measure(comparison),
+            Part::Maxmemory => maxmemory::measure(comparison),
+            Part::Soak => soak::measure(comparison),
             Part::Dataset => dataset::measure(comparison),
             Part::Snapshot => snapshot::measure(comparison),
             Part::AppendLog => append_log::measure(comparison),

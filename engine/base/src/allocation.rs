@@ -43,6 +43,11 @@ pub const fn btree_bytes<K, V>(len: usize) -> usize {
     }
 }
 
+/// The share of one pair in a large `BTreeMap`.
+pub const fn btree_pair_bytes<K, V>() -> usize {
+    btree_bytes::<K, V>(700) / 700
+}
+
 /// Makes room for `more` elements, and no more than fills the size class. For buffers of a few KiB at most.
 #[inline]
 pub fn reserve_to_class<T>(buffer: &mut Vec<T>, more: usize) {

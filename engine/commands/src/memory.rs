@@ -18,7 +18,10 @@ pub struct DefragProgress {
 impl Engine {
     /// Memory of the keys and of all that lies beside them, without the buffers of clients.
     pub fn counted_bytes(&self) -> usize {
-        self.data.memory_bytes()
+        let of_clients = self.data.watches.heap_bytes()
+            + self.data.tracking.heap_bytes()
+            + self.subscriptions.heap_bytes();
+        self.data.memory_bytes() + of_clients
     }
 
     /// Continues a pass of defragmentation while its slice lasts. True at the end of the pass.

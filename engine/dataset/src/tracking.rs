@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
+use squall_store::allocation::{allocation_bytes, btree_bytes};
 
 use crate::ClientId;
 
@@ -37,6 +38,8 @@ pub struct Tracking {
     by_client: BTreeMap<ClientId, TrackingOptions>,
     readers: BTreeMap<Bytes, BTreeSet<ClientId>>,
     items: usize,
+    /// Memory of the keys in `readers`, and of their sets of clients.
+    reader_bytes: usize,
     /// Changed keys for broadcasting clients, and the client that changed each.
     changed: BTreeMap<Bytes, Option<ClientId>>,
     broadcasting: usize,
@@ -51,6 +54,10 @@ impl TrackingOptions {
                 TrackingMode::OptOut => self.caching != Some(false),
             }
     }
+}
+
+fn entry_bytes(key: &[u8], readers: usize) -> usize {
+    allocation_bytes(key.len()) + btree_bytes::<ClientId, ()>(readers)
 }
 
 impl Tracking {
@@ -95,7 +102,7 @@ impl Tracking {
         if self.by_client.is_empty() {
             self.readers.clear();
             self.changed.clear();
-            self.items = 0;
+            (self.items, self.reader_bytes) = (0, 0);
         }
     }
 
@@ -126,16 +133,26 @@ impl Tracking {
         }
     }
 
+    /// Memory of the table of keys.
+    pub fn heap_bytes(&self) -> usize {
+        btree_bytes::<Bytes, BTreeSet<ClientId>>(self.readers.len()) + self.reader_bytes
+    }
+
     pub fn keys_len(&self) -> usize {
         self.readers.len()
     }
 
     pub fn remember(&mut self, client: ClientId, key: &[u8]) {
         match self.readers.get_mut(key) {
-            Some(readers) => self.items += usize::from(readers.insert(client)),
+            Some(readers) => {
+                self.reader_bytes -= entry_bytes(key, readers.len());
+                self.items += usize::from(readers.insert(client));
+                self.reader_bytes += entry_bytes(key, readers.len());
+            }
             None => {
                 self.readers.insert(Bytes::copy_from_slice(key), BTreeSet::from([client]));
                 self.items += 1;
+                self.reader_bytes += entry_bytes(key, 1);
             }
         }
     }
@@ -144,6 +161,7 @@ impl Tracking {
     pub fn pop_key(&mut self) -> Option<(Bytes, Vec<ClientId>)> {
         let (key, readers) = self.readers.pop_first()?;
         self.items -= readers.len();
+        self.reader_bytes -= entry_bytes(&key, readers.len());
         Some((key, readers.into_iter().collect()))
     }
 
@@ -152,6 +170,7 @@ impl Tracking {
     pub(crate) fn take_readers(&mut self, key: &[u8], by: Option<ClientId>) -> Vec<ClientId> {
         let Some(readers) = self.readers.remove(key) else { return Vec::new() };
         self.items -= readers.len();
+        self.reader_bytes -= entry_bytes(key, readers.len());
         let is_notified = |client: &ClientId| {
             self.by_client.get(client).is_some_and(|options| {
                 options.prefixes.is_none() && !(options.no_loop && by == Some(*client))
@@ -195,7 +214,7 @@ impl Tracking {
     pub(crate) fn forget_all_keys(&mut self) -> Vec<ClientId> {
         self.readers.clear();
         self.changed.clear();
-        self.items = 0;
+        (self.items, self.reader_bytes) = (0, 0);
         self.by_client.keys().copied().collect()
     }
 }

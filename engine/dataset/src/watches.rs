@@ -2,12 +2,15 @@
 
 use std::collections::BTreeMap;
 
+use squall_store::allocation::{Buffer, allocation_bytes, btree_bytes};
+
 use crate::ClientId;
 
 /// All watched keys, by database.
 pub struct Watches {
     by_key: Vec<BTreeMap<Vec<u8>, Watchers>>,
     by_client: BTreeMap<ClientId, Watching>,
+    heap_bytes: usize,
 }
 
 /// The clients that watch a key, and whether the key was absent when they called WATCH.
@@ -32,7 +35,7 @@ pub struct WatchedKey {
 
 impl Watches {
     pub fn new(databases: usize) -> Watches {
-        Watches { by_key: vec![BTreeMap::new(); databases], by_client: BTreeMap::new() }
+        Watches { by_key: vec![BTreeMap::new(); databases], by_client: BTreeMap::new(), heap_bytes: 0 }
     }
 
     /// Whether no client watches any key.
@@ -41,26 +44,38 @@ impl Watches {
         self.by_client.is_empty()
     }
 
+    pub fn heap_bytes(&self) -> usize {
+        self.heap_bytes
+    }
+
     pub fn add(&mut self, client: ClientId, watched: WatchedKey) {
         let watching = self.by_client.entry(client).or_default();
-        let watchers = self.by_key[watched.db].entry(watched.key.clone()).or_default();
-        if watchers.contains_key(&client) {
+        let keys = &mut self.by_key[watched.db];
+        let watchers = keys.get(&watched.key);
+        if watchers.is_some_and(|watchers| watchers.contains_key(&client)) {
             return;
         }
+        self.heap_bytes -= share_of(keys, &watched.key) + watching.keys.buffer_bytes();
+        keys.entry(watched.key.clone()).or_default().insert(client, watched.was_absent);
+        self.heap_bytes += share_of(keys, &watched.key) + watched.key.buffer_bytes();
         watching.key_bytes += watched.key.len();
-        watchers.insert(client, watched.was_absent);
         watching.keys.push(watched);
+        self.heap_bytes += watching.keys.buffer_bytes();
     }
 
     /// Removes all watches of a client, after UNWATCH, EXEC, DISCARD or its disconnection.
     pub fn forget(&mut self, client: ClientId) {
         let Some(watching) = self.by_client.remove(&client) else { return };
+        self.heap_bytes -= watching.keys.buffer_bytes();
         for watched in watching.keys {
-            let watchers = self.by_key[watched.db].get_mut(&watched.key).expect("a watched key has watchers");
+            let keys = &mut self.by_key[watched.db];
+            self.heap_bytes -= share_of(keys, &watched.key) + watched.key.buffer_bytes();
+            let watchers = keys.get_mut(&watched.key).expect("a watched key has watchers");
             watchers.remove(&client);
             if watchers.is_empty() {
-                self.by_key[watched.db].remove(&watched.key);
+                keys.remove(&watched.key);
             }
+            self.heap_bytes += share_of(keys, &watched.key);
         }
     }
 
@@ -96,6 +111,13 @@ impl Watches {
     pub fn counts(&self) -> (usize, usize) {
         (self.by_client.len(), self.by_key.iter().map(BTreeMap::len).sum())
     }
+}
+
+/// Memory of the map itself and of one key's entry in it.
+fn share_of(keys: &BTreeMap<Vec<u8>, Watchers>, key: &[u8]) -> usize {
+    let own =
+        |watchers: &Watchers| allocation_bytes(key.len()) + btree_bytes::<ClientId, bool>(watchers.len());
+    btree_bytes::<Vec<u8>, Watchers>(keys.len()) + keys.get(key).map_or(0, own)
 }
 
 fn break_where(

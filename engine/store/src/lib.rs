@@ -7,7 +7,7 @@
 //! - [`Keyspace`]: the numbered databases. [`Db`]: one database, made of extendible hash tables.
 //! - [`Entry`]: a key with its value in one allocation. Its memory layout is in `entry/block.rs`.
 //! - [`Value`]: a value without its key. Each data type has a folder; small collections are a listpack
-//!   (`listpack/`), large ones a hash table (`table/`).
+//!   (`listpack/`), the smallest of which lie in their entry, and large ones a hash table (`table/`).
 //! - [`EncodingLimits`]: the sizes at which collections change their encoding.
 //!
 //! Strings, lists, sets, sorted sets, hashes, streams and arrays are variants of [`Value`]. All other types, which Redis

@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
+use squall_base::allocation::{allocation_bytes, btree_bytes, btree_pair_bytes};
 use squall_store::{Slot, glob_match, slot_of};
 
 use crate::session::ClientId;
@@ -26,6 +27,7 @@ pub struct Subscriptions {
     patterns: Listeners,
     shard_channels: BTreeMap<Slot, Listeners>,
     by_client: BTreeMap<ClientId, Subscribed>,
+    heap_bytes: usize,
 }
 
 /// The subscriptions of one client.
@@ -45,6 +47,16 @@ pub struct SubscriptionCounts {
     pub shard_channels: usize,
 }
 
+/// Memory of a name in a client's list: the text, the count of its owners, and its share of the B-tree.
+fn subscription_bytes(name: &[u8]) -> usize {
+    allocation_bytes(name.len()) + allocation_bytes(3 * size_of::<usize>()) + btree_pair_bytes::<Bytes, ()>()
+}
+
+/// Memory of a channel with this many subscribers, without its name.
+fn channel_bytes(clients: usize) -> usize {
+    clients.min(1) * btree_pair_bytes::<Bytes, BTreeSet<ClientId>>() + btree_bytes::<ClientId, ()>(clients)
+}
+
 impl Subscriptions {
     /// Returns false if the client was already subscribed.
     pub fn add(&mut self, client: ClientId, kind: SubscriptionKind, name: &[u8]) -> bool {
@@ -55,12 +67,16 @@ impl Subscriptions {
         let name = Bytes::copy_from_slice(name);
         subscribed.names_mut(kind).insert(name.clone());
         subscribed.name_bytes += name.len();
+        self.heap_bytes += subscription_bytes(&name);
         let listeners = match kind {
             SubscriptionKind::Channel => &mut self.channels,
             SubscriptionKind::Pattern => &mut self.patterns,
             SubscriptionKind::ShardChannel => self.shard_channels.entry(slot_of(&name)).or_default(),
         };
-        listeners.entry(name).or_default().insert(client);
+        let clients = listeners.entry(name).or_default();
+        self.heap_bytes -= channel_bytes(clients.len());
+        clients.insert(client);
+        self.heap_bytes += channel_bytes(clients.len());
         true
     }
 
@@ -130,14 +146,19 @@ impl Subscriptions {
 
     /// The subscribers of exactly this name, in order of arrival.
     pub fn listeners(&self, kind: SubscriptionKind, name: &[u8]) -> impl Iterator<Item = ClientId> + '_ {
-        let listeners = match kind {
+        self.listeners_of(kind, name).into_iter().flatten().copied()
+    }
+
+    fn listeners_of(&self, kind: SubscriptionKind, name: &[u8]) -> Option<&BTreeSet<ClientId>> {
+        match kind {
             SubscriptionKind::Channel => self.channels.get(name),
             SubscriptionKind::Pattern => self.patterns.get(name),
-            SubscriptionKind::ShardChannel => {
-                self.shard_channels.get(&slot_of(name)).and_then(|slot| slot.get(name))
-            }
-        };
-        listeners.into_iter().flatten().copied()
+            SubscriptionKind::ShardChannel => self.shard_channels.get(&slot_of(name))?.get(name),
+        }
+    }
+
+    pub fn heap_bytes(&self) -> usize {
+        self.heap_bytes
     }
 
     /// The patterns that match a channel, and their subscribers.
@@ -178,6 +199,8 @@ impl Subscriptions {
 
     /// Removes a client from the subscribers of a channel.
     fn remove_listener(&mut self, client: ClientId, kind: SubscriptionKind, name: &[u8]) {
+        let clients = self.listeners_of(kind, name).expect("the client is subscribed").len();
+        self.heap_bytes -= subscription_bytes(name) + channel_bytes(clients) - channel_bytes(clients - 1);
         let slot = slot_of(name);
         let listeners = match kind {
             SubscriptionKind::Channel => &mut self.channels,

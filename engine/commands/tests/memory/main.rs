@@ -1,5 +1,6 @@
 //! The engine beside the real allocator: what it counts, what comes back, and what one request can take.
 
+mod clients;
 mod collections;
 mod measured;
 #[allow(dead_code, reason = "it serves the whole suite")]

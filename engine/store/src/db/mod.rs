@@ -197,13 +197,18 @@ impl Db {
         match self.stats.totals.entries {
             // No eviction can free what is left of the tables, which is little.
             0 => 0,
-            _ => self.stats.totals.bytes + self.table_bytes + self.stats.index_bytes(),
+            _ => self.entry_bytes() + self.table_bytes + self.stats.index_bytes(),
         }
     }
 
     /// Number of the tables' segments.
     pub fn segments_len(&self) -> usize {
         self.partitions.iter().map(Dict::segments_len).sum()
+    }
+
+    /// Memory of the entries alone.
+    pub fn entry_bytes(&self) -> usize {
+        self.stats.totals.bytes
     }
 
     /// Memory of the tables.

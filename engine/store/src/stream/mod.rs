@@ -205,7 +205,7 @@ impl Stream {
         if self.groups.contains_key(name) {
             return false;
         }
-        self.group_bytes += group.heap_bytes() + arc_bytes(size_of::<Group>()) + allocation_bytes(name.len());
+        self.group_bytes += group_bytes(name, &group);
         self.released_entries += group.released_len();
         self.groups.insert(Bytes::copy_from_slice(name), Arc::new(group));
         true
@@ -314,8 +314,9 @@ impl Stream {
     }
 
     pub(crate) fn heap_bytes(&self) -> usize {
+        let group_bytes = btree_bytes::<Bytes, Arc<Group>>(self.groups.len()) + self.group_bytes;
         let producer_bytes = self.producers.as_ref().map_or(0, |producers| producers.heap_bytes());
-        box_bytes::<Stream>() + self.entries.heap_bytes() + self.group_bytes + producer_bytes
+        box_bytes::<Stream>() + self.entries.heap_bytes() + group_bytes + producer_bytes
     }
 
     pub(crate) fn defragment(&mut self, defrag: &mut Defrag) {
@@ -350,12 +351,13 @@ impl Stream {
 
     #[doc(hidden)]
     pub fn recount_group_bytes(&mut self) {
-        let bytes =
-            |(name, group): (&Bytes, &Arc<Group>)| group.heap_bytes() + size_of::<Group>() + name.len();
-        self.group_bytes = btree_bytes::<Bytes, Arc<Group>>(self.groups.len())
-            + self.groups.iter().map(bytes).sum::<usize>();
+        self.group_bytes = self.groups.iter().map(|(name, group)| group_bytes(name, group)).sum();
         self.released_entries = self.groups.values().map(|group| group.released_len()).sum();
     }
+}
+
+fn group_bytes(name: &[u8], group: &Group) -> usize {
+    group.heap_bytes() + arc_bytes(size_of::<Group>()) + allocation_bytes(name.len())
 }
 
 impl ReadableCollection for Stream {

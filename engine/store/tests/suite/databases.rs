@@ -146,7 +146,8 @@ fn assert_equal(db: &Db, model: &Model) {
     assert_eq!(db.volatile_len(), times.len());
     let average = times.iter().sum::<u64>().checked_div(times.len() as u64).unwrap_or(0);
     assert_eq!(db.average_ttl_ms(UnixMs(0)), average);
-    assert_eq!(db.memory_bytes(), db.iter().map(Entry::memory_bytes).sum::<usize>());
+    assert_eq!(db.entry_bytes(), db.iter().map(Entry::memory_bytes).sum::<usize>());
+    assert_eq!(db.table_bytes(), db.recounted_table_bytes());
     assert!(db.earliest_expiry().map_or(u64::MAX, |at| at.0) <= times.into_iter().min().unwrap_or(u64::MAX));
 }
 

@@ -150,7 +150,7 @@ proptest! {
             prop_assert_eq!(&entry.clone_value(), &Value::Hash(outside.clone()));
             prop_assert_eq!(entry.hash().unwrap().iter().count(), outside.len());
             prop_assert_eq!(entry.encoding(), outside.encoding());
-            prop_assert_eq!(db.memory_bytes(), entry.memory_bytes());
+            prop_assert_eq!(db.entry_bytes(), entry.memory_bytes());
             prop_assert_eq!(db.expiring_collections_len(), usize::from(outside.next_expiry().is_some()));
         }
     }
