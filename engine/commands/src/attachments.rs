@@ -28,6 +28,7 @@ impl Engine {
             slot_migrations: migrations.map(|(job, note)| format!("{job} {note}")).collect(),
             group_records: self.group_records.clone(),
             indexes: self.data.indexes.commands(),
+            graphs: self.data.indexes.graphs(),
             site: self.data.site.as_ref().map(|site| site.to_fields()).unwrap_or_default(),
         }
     }
@@ -37,7 +38,7 @@ impl Engine {
     pub fn adopt(&mut self, attachments: &Attachments) -> Result<(), String> {
         let migrations = attachments.slot_migrations.iter().filter_map(|line| line.split_once(' '));
         self.data.adopt_site(&attachments.site)?;
-        self.data.adopt_indexes(&attachments.indexes)?;
+        self.data.adopt_indexes(&attachments.indexes, &attachments.graphs)?;
         self.slot_migration_notes = migrations.map(|(job, note)| (job.to_owned(), note.to_owned())).collect();
         self.replace_function_libraries(&attachments.functions)
     }

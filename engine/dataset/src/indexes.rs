@@ -3,12 +3,13 @@
 
 use squall_search::text::TextSettings;
 use squall_search::{Index, STEPS_PER_MS, Snapshot};
+use squall_store::rdb::Graphs;
 
 use crate::removal::Removal;
 use crate::{Dataset, Role};
 
 /// How long a new index reads documents at once. A small dataset is done with it.
-const FIRST_WALK_STEPS: usize = 20 * STEPS_PER_MS;
+const FIRST_WALK_STEPS: usize = 10 * STEPS_PER_MS;
 
 /// The database whose keys are indexed.
 pub const INDEXED_DB: usize = 0;
@@ -38,22 +39,35 @@ impl Dataset {
     }
 
     /// Takes over the indexes that came with the keys of another dataset.
-    pub fn adopt_indexes(&mut self, commands: &[Vec<Vec<u8>>]) -> Result<(), String> {
+    pub fn adopt_indexes(&mut self, commands: &[Vec<Vec<u8>>], graphs: &Graphs) -> Result<(), String> {
         self.indexes.clear();
         for command in commands {
             let args: Vec<&[u8]> = command.iter().map(Vec::as_slice).collect();
             self.indexes.apply(&args).map_err(|error| format!("a definition of an index: {error}"))?;
         }
-        self.rebuild_indexes();
+        self.restore_indexes(graphs);
         Ok(())
     }
 
     /// Other keys have taken the place of all.
     pub(crate) fn rebuild_indexes(&mut self) {
+        self.restore_indexes(&Graphs::default());
+    }
+
+    /// The same, with the vector graphs that came with these keys.
+    pub fn restore_indexes(&mut self, graphs: &Graphs) {
         if !self.indexes.is_empty() {
             self.indexes.note_all();
+            self.indexes.restore_graphs(&graphs.loaded, self.keyspace.memory_bytes());
             self.begin_index_walk();
         }
+    }
+
+    /// How many indexes are being restored after a load, and which part of the keys they have read on average.
+    pub fn index_restoration(&self) -> Option<(usize, f64)> {
+        let (count, keys) = (self.indexes.restoring().count(), self.keyspace.db(INDEXED_DB).len());
+        let sum: f64 = self.indexes.restoring().map(|held| held.progress(keys)).sum();
+        (count > 0).then(|| (count, sum / count as f64))
     }
 
     /// Whether a new index has not visited all keys yet, or a dropped one is not freed yet.
@@ -68,6 +82,9 @@ impl Dataset {
 
     /// Lets a new index visit the first keys.
     pub fn begin_index_walk(&mut self) {
+        if self.loading {
+            self.indexes.await_walks();
+        }
         self.with_indexes(|indexes, snapshot| indexes.walk(snapshot, FIRST_WALK_STEPS));
     }
 
@@ -87,13 +104,13 @@ impl Dataset {
 
     /// Memory of the keys and of what finds them.
     pub fn memory_bytes(&self) -> usize {
-        let indexes = if self.indexes.is_empty() { 0 } else { self.indexes.heap_bytes() };
-        self.keyspace.memory_bytes() + indexes
+        self.keyspace.memory_bytes() + self.indexes.heap_bytes()
     }
 
     /// Moves the allocations of the keys and of what finds them.
     pub fn defragment(&mut self, defrag: &mut squall_store::Defrag) {
         self.keyspace.defragment(defrag);
+        self.indexes.defragment(defrag);
     }
 
     /// A query needs no old documents any more. False if the database that it has read is gone.
@@ -101,14 +118,24 @@ impl Dataset {
         self.keyspace.db_mut(INDEXED_DB).end_reading(reader)
     }
 
-    pub fn delete_documents(&mut self, index: &Index) {
-        let documents = &index.documents;
-        for document in (0..documents.end()).filter(|document| documents.is_live(*document)) {
-            let key = documents.key(document);
-            if !self.is_in_hidden_slot(key) && self.remove(INDEXED_DB, key, Removal::Command) {
-                self.propagation.add(INDEXED_DB, &[b"DEL", key]);
-                self.notify(squall_config::EventClass::Generic, "del", INDEXED_DB, key);
-            }
+    /// Deletes the documents of an index. If it is not complete, these are the keys that it would take.
+    pub fn delete_documents(&mut self, index: &Index, is_complete: bool) {
+        if is_complete {
+            let documents = &index.documents;
+            let live = (0..documents.end()).filter(|document| documents.is_live(*document));
+            return live.for_each(|document| self.delete_document(documents.key(document)));
+        }
+        let (mut keys, Snapshot { db, now }) = (Vec::new(), self.indexed_snapshot());
+        db.scan(squall_store::Cursor::START, usize::MAX, |entry| {
+            keys.extend(index.takes(entry, now).then(|| entry.key().to_vec()));
+        });
+        keys.iter().for_each(|key| self.delete_document(key));
+    }
+
+    fn delete_document(&mut self, key: &[u8]) {
+        if !self.is_in_hidden_slot(key) && self.remove(INDEXED_DB, key, Removal::Command) {
+            self.propagation.add(INDEXED_DB, &[b"DEL", key]);
+            self.notify(squall_config::EventClass::Generic, "del", INDEXED_DB, key);
         }
     }
 
@@ -129,7 +156,7 @@ impl Dataset {
             self.cursors.forget_index(&name);
             self.dirty += 1;
             self.propagation.add(INDEXED_DB, &[b"FT.DROPINDEX", &name]);
-            self.delete_documents(&index);
+            self.delete_documents(&index, true);
         }
         self.propagation.finish_request();
     }

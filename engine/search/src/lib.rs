@@ -6,7 +6,7 @@
 //! - `aggregate/`: rows made of documents, grouped and computed;
 //! - `highlight.rs` and `spelling.rs`: why a document was found, and what was meant;
 //! - `view.rs`, `meter.rs`, `shared.rs`: how a long query sees one moment, and pauses for other clients;
-//! - `indexes.rs`: all indexes of a server, and how they follow its keys; `value.rs`, `fields.rs`: values, and how they are read.
+//! - `indexes/`: all indexes of a server, and how they follow its keys; `value.rs`, `fields.rs`: values, and how they are read.
 //!
 //! The crate knows no commands and reads no clock. The same calls give the same results on every machine.
 #![forbid(unsafe_code)]
@@ -34,6 +34,7 @@ pub mod text;
 mod value;
 mod vectors;
 mod view;
+mod word_sets;
 
 pub use arguments::{SearchArgs, bad, parse_float};
 pub use error::{Result, SearchError};

@@ -23,6 +23,7 @@ const QUERY: Argument = Argument::string("query");
 const ALIAS: Argument = Argument::string("alias");
 const OPTIONS: Argument = Argument::string("option").optional().multiple();
 const FIELDS: Argument = Argument::string("field").token("SCHEMA").multiple();
+const GROWS: &[Flag] = &[Flag::Write, Flag::DenyOom];
 
 const fn reading(name: &'static str, handler: ServerHandler) -> Command {
     Command::new(name, -1, handler)
@@ -46,9 +47,7 @@ const fn defining(name: &'static str, handler: ServerHandler) -> Command {
 
 /// The same where more memory is needed.
 const fn growing(name: &'static str, handler: ServerHandler) -> Command {
-    defining(name, handler)
-        .flags(&[Flag::Write, Flag::DenyOom])
-        .complexity("O(N) with N the keys, over later turns")
+    defining(name, handler).flags(GROWS).complexity("O(N) with N the keys, over later turns")
 }
 
 const fn adding(name: &'static str) -> Command {
@@ -138,12 +137,14 @@ pub const COMMANDS: &[Command] = &[
         .summary("Groups, sorts and computes what a query finds.")
         .arguments(&[INDEX, QUERY, OPTIONS]),
     defining("ft.aliasadd", |context| everywhere(context, alias_add))
+        .flags(GROWS)
         .summary("Adds another name for an index.")
         .arguments(&[ALIAS, INDEX]),
     defining("ft.aliasdel", |context| everywhere(context, alias_delete))
         .summary("Deletes another name of an index.")
         .arguments(&[ALIAS]),
     defining("ft.aliasupdate", |context| everywhere(context, alias_update))
+        .flags(GROWS)
         .summary("Gives another name to an index, and takes it from one that has it.")
         .arguments(&[ALIAS, INDEX]),
     growing("ft.alter", |context| everywhere(context, alter))

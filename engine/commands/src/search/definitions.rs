@@ -131,17 +131,15 @@ fn remove(context: &mut Context<'_>, deletes_documents: bool) -> CommandResult {
     context.engine.data.catch_up_indexes();
     let held = context.engine.data.indexes.get(name).ok_or_else(|| SearchError::new("Unknown Index name"))?;
     check_permission(context, &held.index, deletes_documents)?;
+    let is_complete = !held.is_walking();
     let data = &mut context.engine.data;
-    while deletes_documents && data.indexes.is_walking() {
-        data.index_slice();
-    }
     let index = data.indexes.remove(name).expect("it was found above");
     data.cursors.forget_index(&index.definition.name);
     data.dirty += 1;
     if deletes_documents {
         // A replica may not have indexed all of them yet, so it gets their names.
         data.propagation.replace(&[b"FT.DROPINDEX", name]);
-        data.delete_documents(&index);
+        data.delete_documents(&index, is_complete);
     }
     context.reply.ok();
     Ok(())

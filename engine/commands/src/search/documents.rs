@@ -6,7 +6,7 @@ use squall_resp::{Output, OwnedArgs};
 use squall_search::aggregate::Expression;
 use squall_search::schema::DocumentKind;
 use squall_search::text::Language;
-use squall_search::{Index, JsonForm, SearchArgs, SearchError, parse_float};
+use squall_search::{Index, JsonForm, SearchArgs, SearchError, Snapshot, parse_float};
 
 use super::results::reply_value;
 use super::{ARITY, all_arguments, check_permission, index, unknown_index};
@@ -115,8 +115,13 @@ pub(super) fn add(context: &mut Context<'_>) -> CommandResult {
 /// Replies with the fields of a document, or null.
 fn reply_document(context: &mut Context<'_>, name: &[u8], key: &[u8]) {
     let data = &context.engine.data;
-    let index = &data.indexes.get(name).expect("the caller has found it").index;
-    let document = index.documents.find(key).filter(|_| !data.is_in_hidden_slot(key)).and_then(|_| {
+    let held = data.indexes.get(name).expect("the caller has found it");
+    let (index, Snapshot { db, now }) = (&held.index, data.indexed_snapshot());
+    let is_indexed = match held.is_restoring() {
+        true => db.lookup(key).is_some_and(|entry| index.takes(entry, now)),
+        false => index.documents.find(key).is_some(),
+    };
+    let document = Some(key).filter(|key| is_indexed && !data.is_in_hidden_slot(key)).and_then(|key| {
         let view = data.indexed_snapshot().document(key, index.definition.kind)?;
         Some(view.all(&index.definition, JsonForm::First))
     });

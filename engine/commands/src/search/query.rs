@@ -179,15 +179,14 @@ impl Engine {
         id: &IndexId,
         coverage: Option<Coverage>,
     ) -> Result<Option<Moment>, CommandError> {
-        let is_incomplete = |engine: &Engine| {
-            Q::AWAITS_INDEX && engine.data.indexes.get(&id.name).is_some_and(|held| held.is_restoring())
-        };
+        let is_incomplete =
+            Q::AWAITS_INDEX && self.data.indexes.get(&id.name).is_some_and(|held| held.is_restoring());
         let is_crowded = self.data.keyspace.db(INDEXED_DB).readers_len() >= VIEWS_MAX;
-        if may_wait && (is_crowded || self.is_in_flux() || is_incomplete(self)) {
+        if may_wait && (is_crowded || self.is_in_flux() || is_incomplete) {
             return Ok(None);
         }
-        while is_incomplete(self) {
-            self.data.index_slice();
+        if is_incomplete {
+            return Err(CommandError::line("LOADING Redis is loading the index in memory"));
         }
         self.data.catch_up_indexes();
         let held = self.data.indexes.get(&id.name).filter(|held| IndexId::of(&held.index) == *id);

@@ -80,8 +80,7 @@ pub(super) fn dump_synonyms(context: &mut Context<'_>) -> CommandResult {
 pub(super) fn add_to_dictionary(context: &mut Context<'_>) -> CommandResult {
     ARITY.check(context.args, 3..)?;
     let data = &mut context.engine.data;
-    let known = data.indexes.dictionaries.entry(context.args.at(1).to_vec()).or_default();
-    let added = context.args.skip(2).iter().filter(|word| known.insert(word.to_vec())).count();
+    let added = data.indexes.dictionaries.add(context.args.at(1), context.args.skip(2).iter());
     data.dirty += added as u64;
     context.reply.integer(added as i64);
     Ok(())
@@ -90,13 +89,7 @@ pub(super) fn add_to_dictionary(context: &mut Context<'_>) -> CommandResult {
 pub(super) fn remove_from_dictionary(context: &mut Context<'_>) -> CommandResult {
     ARITY.check(context.args, 3..)?;
     let (data, name) = (&mut context.engine.data, context.args.at(1));
-    let mut removed = 0;
-    if let Some(known) = data.indexes.dictionaries.get_mut(name) {
-        removed = context.args.skip(2).iter().filter(|word| known.remove(*word)).count();
-        if known.is_empty() {
-            data.indexes.dictionaries.remove(name);
-        }
-    }
+    let removed = data.indexes.dictionaries.remove_words(name, context.args.skip(2).iter());
     data.dirty += removed as u64;
     context.reply.integer(removed as i64);
     Ok(())

@@ -3,6 +3,7 @@
 mod clients;
 mod collections;
 mod measured;
+mod search;
 #[allow(dead_code, reason = "it serves the whole suite")]
 #[path = "../suite/world/mod.rs"]
 mod world;

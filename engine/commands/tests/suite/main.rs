@@ -37,6 +37,7 @@ mod search;
 mod search_answers;
 mod search_limits;
 mod search_migration;
+mod search_restart;
 mod search_shards;
 mod search_slices;
 mod search_temporary;

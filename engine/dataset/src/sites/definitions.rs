@@ -49,7 +49,7 @@ impl Dataset {
                     self.cursors.forget_index(index);
                 }
                 (ALIAS, alias) => drop(self.indexes.remove_alias(alias)),
-                (_, dictionary) => drop(self.indexes.dictionaries.remove(dictionary)),
+                (_, dictionary) => self.indexes.dictionaries.remove(dictionary),
             }
         }
         let kept = self.definitions();

@@ -51,6 +51,7 @@ impl Subsystems {
         engine.resume_deferred_clients();
         self.flush_writes(engine, None);
         self.close_idle_clients(engine);
+        self.log_index_restoration(engine);
         self.metrics.close_overdue_readers(&mut self.effects, engine.data.now.mono);
         self.shard_links.close_overdue(engine, &mut self.effects);
         self.certificates.renew_if_due(engine, &mut self.effects);

@@ -1,11 +1,20 @@
 //! Whether this server is ready, for READY and `--ready-check`: it serves clients, and a rolling update may stop the next
 //! server. So a replica is ready only when it could take over.
 
+use squall_clock::Mono;
 use squall_commands::Engine;
 use squall_commands::group::MemberState;
 use squall_commands::node_status::GroupService;
 
 use super::turn::Subsystems;
+use crate::persistence::NOTE_PERIOD;
+
+/// What the log has told of indexes that are being restored.
+#[derive(Clone, Copy)]
+pub(crate) struct IndexNotes {
+    since: Mono,
+    next: Mono,
+}
 
 impl Subsystems {
     /// The error says what is missing.
@@ -18,7 +27,42 @@ impl Subsystems {
         if self.site.is_some() && engine.data.site.as_ref().is_some_and(|site| site.refusal.is_some()) {
             return Err("this site takes no writes yet: SITES says why");
         }
-        self.replication.check_readiness(engine)
+        self.replication.check_readiness(engine)?;
+        match engine.data.index_restoration() {
+            Some(_) => Err("indexes are being restored: INFO persistence tells the progress"),
+            None => Ok(()),
+        }
+    }
+
+    /// Lets indexes work for a slice, and tells the log how their restoration goes.
+    pub(super) fn index_slice(&mut self, engine: &mut Engine) {
+        engine.data.index_slice();
+        self.log_index_restoration(engine);
+    }
+
+    pub(super) fn log_index_restoration(&mut self, engine: &mut Engine) {
+        engine.data.indexes.take_warnings().into_iter().for_each(|warning| self.effects.warning(warning));
+        let now = engine.data.now.mono;
+        match (engine.data.index_restoration(), self.index_notes) {
+            (Some((count, progress)), notes) if notes.is_none_or(|notes| now >= notes.next) => {
+                self.effects.notice(format!(
+                    "restoring {count} of the indexes, {:.0} % done: their queries wait",
+                    progress * 100.0
+                ));
+                self.index_notes = Some(IndexNotes {
+                    since: notes.map_or(now, |notes| notes.since),
+                    next: now + NOTE_PERIOD,
+                });
+            }
+            (None, Some(IndexNotes { since, .. })) => {
+                self.effects.notice(format!(
+                    "all indexes are restored: {:.3} seconds",
+                    now.since(since).as_micros() as f64 / 1e6
+                ));
+                self.index_notes = None;
+            }
+            _ => {}
+        }
     }
 }
 

@@ -86,7 +86,7 @@ impl Timer {
             Timer::Pause => engine.data.write_holds.pause = None,
             Timer::Cron => subsystems.cron(engine),
             Timer::LazyFree => subsystems.cron.free_slice(engine),
-            Timer::Indexing => engine.data.index_slice(),
+            Timer::Indexing => subsystems.index_slice(engine),
             Timer::Search => {
                 subsystems.shard_links.send_calls(engine, effects);
                 if let Some(id) = engine.run_task_slice() {

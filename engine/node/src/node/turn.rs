@@ -39,6 +39,7 @@ pub(crate) struct Subsystems {
     pub persistence: Persistence,
     pub replication: Replication,
     pub cron: Cron,
+    pub index_notes: Option<super::readiness::IndexNotes>,
     /// With `cluster-enabled`.
     pub cluster_state: ClusterPart,
     pub slot_migrator: SlotMigrator,
@@ -72,6 +73,7 @@ impl Subsystems {
             persistence: Persistence::new(engine),
             replication: Replication::new(engine),
             cron: Cron::new(engine),
+            index_notes: None,
             cluster_state: ClusterPart::Absent,
             slot_migrator: SlotMigrator::default(),
             group_state: GroupPart::Absent,

@@ -35,8 +35,9 @@ pub(crate) fn reload_snapshot(engine: &mut Engine, aux: &Aux) -> Result<(), Stri
         access_clock: access_clock::stored_recency(&engine.config, engine.data.now),
     });
     match loader.feed(&mut input, &mut fresh) {
-        Ok(Loading::Done(_)) => {
+        Ok(Loading::Done(loaded)) => {
             engine.replace_keyspace(fresh);
+            engine.data.restore_indexes(&loaded.aux.attachments.graphs);
             Ok(())
         }
         Ok(Loading::NeedMore) => Err("Error trying to load the RDB dump: it ends early".to_string()),

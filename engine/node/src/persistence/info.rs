@@ -51,6 +51,11 @@ impl Persistence {
         if engine.data.loading || incoming.is_some() {
             self.info_of_loading(engine, incoming, text);
         }
+        if let Some((count, progress)) = engine.data.index_restoration() {
+            let mut fields = InfoFields(text);
+            fields.add("loading_indexes", count);
+            fields.add("loading_indexes_perc", format!("{:.2}", progress * 100.0));
+        }
     }
 
     fn info_of_loading(&self, engine: &Engine, incoming: Option<IncomingSync>, text: &mut String) {

@@ -35,7 +35,7 @@ enum Stage {
 
 const CHUNK_BYTES: usize = 256 * 1024;
 /// Interval of the log lines about a long load.
-pub(super) const NOTE_PERIOD: Nanos = Nanos::from_secs(5);
+pub(crate) const NOTE_PERIOD: Nanos = Nanos::from_secs(5);
 
 impl Load {
     pub fn begin(engine: &Engine, effects: &mut Effects) -> Load {

@@ -27,6 +27,7 @@ use backup::Backup;
 pub(crate) use debug_reload::reload_snapshot;
 pub(crate) use info::IncomingSync;
 use load::Load;
+pub(crate) use load::NOTE_PERIOD;
 pub(crate) use save::SaveFor;
 use save::{Save, SaveTarget};
 use test_delays::DelayedLoad;

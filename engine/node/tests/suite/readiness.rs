@@ -99,3 +99,21 @@ fn functions_move_with_slots() {
     mesh.run(seconds(3));
     assert_eq!(mesh.text(B, &["FCALL", "count", "1", "b"]), "2");
 }
+
+#[test]
+fn the_log_tells_of_indexes_that_are_restored_after_a_restart_and_a_full_sync() {
+    let mut mesh = Mesh::of(2, &["--repl-diskless-sync-delay", "0"]);
+    mesh.call(A, &["FT.CREATE", "i", "SCHEMA", "t", "TAG"]);
+    for number in 0..40 {
+        mesh.call(A, &["HSET", &format!("d:{number}"), "t", &"x".repeat(10_000)]);
+    }
+    mesh.call(A, &["SAVE"]);
+    mesh.restart(A, &[]);
+    mesh.replica_of(B, A);
+    mesh.run(seconds(3));
+    for server in [A, B] {
+        assert!(mesh.has_logged(server, "restoring 1 of the indexes"));
+        assert!(mesh.has_logged(server, "all indexes are restored"));
+        assert_eq!(ready(&mut mesh, server), "OK");
+    }
+}

@@ -1,5 +1,8 @@
 //! What queries read of many documents, by document number: close together, and nothing else beside it.
 
+use squall_store::Defrag;
+use squall_store::allocation::{Buffer, allocation_bytes};
+
 use crate::shared::{CowHashMap, CowVec};
 
 /// A value with two patterns that never occur: for no value, and for several.
@@ -67,21 +70,26 @@ impl<T: Cell> Column<T> {
             return;
         }
         if self.get(document).len() > 1 {
-            self.many_bytes -= size_of_val(&*std::mem::take(&mut self.many[document]));
+            self.many_bytes -= std::mem::take(&mut self.many[document]).buffer_bytes();
         }
         *self.cells.reach(document, T::NONE) = match values {
             [] => T::NONE,
             [value] => *value,
             _ => {
                 *self.many.reach(document, Box::default()) = values.into();
-                self.many_bytes += size_of_val(values);
+                self.many_bytes += allocation_bytes(size_of_val(values));
                 T::MANY
             }
         };
     }
 
     pub fn heap_bytes(&self) -> usize {
-        self.cells.len() * size_of::<T>() + self.many.len() * size_of::<Box<[T]>>() + self.many_bytes
+        self.cells.heap_bytes() + self.many.heap_bytes() + self.many_bytes
+    }
+
+    pub(crate) fn defragment(&mut self, defrag: &mut Defrag) {
+        self.cells.defragment(defrag);
+        self.many.defragment_each(defrag, |values, defrag| defrag.boxed_slice(values));
     }
 
     pub(crate) fn free_part(&mut self) -> bool {
@@ -133,7 +141,7 @@ impl TextColumn {
         }
         let number = self.texts.place(self.free.pop(), CountedText { text: text.into(), documents: 1 });
         self.by_text.insert(number, |number| &self.texts[number].text);
-        self.text_bytes += text.len();
+        self.text_bytes += allocation_bytes(text.len());
         number
     }
 
@@ -141,15 +149,25 @@ impl TextColumn {
         self.texts[number].documents -= 1;
         if self.texts[number].documents == 0 {
             let CountedText { text, .. } = std::mem::take(&mut self.texts[number]);
-            self.by_text.remove(number, &text);
-            self.text_bytes -= text.len();
+            self.by_text.remove(number, &text, |number| &self.texts[number].text);
+            self.text_bytes -= text.buffer_bytes();
             self.free.push(number);
         }
     }
 
     pub fn heap_bytes(&self) -> usize {
-        let each = size_of::<CountedText>() + 2 * size_of::<u32>();
-        self.numbers.heap_bytes() + self.texts.len() * each + self.text_bytes
+        self.numbers.heap_bytes()
+            + self.texts.heap_bytes()
+            + self.by_text.heap_bytes()
+            + self.free.heap_bytes()
+            + self.text_bytes
+    }
+
+    pub(super) fn defragment(&mut self, defrag: &mut Defrag) {
+        self.numbers.defragment(defrag);
+        self.texts.defragment_each(defrag, |counted, defrag| defrag.boxed_slice(&mut counted.text));
+        self.by_text.defragment(defrag);
+        self.free.defragment(defrag);
     }
 
     pub(super) fn free_part(&mut self) -> bool {

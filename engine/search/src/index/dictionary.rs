@@ -2,13 +2,17 @@
 
 use std::sync::Arc;
 
+use squall_store::Defrag;
+use squall_store::allocation::{Buffer, allocation_bytes, arc_bytes};
+use squall_store::hnsw::prefetch;
+
 use crate::postings::Postings;
-use crate::shared::{CowHashMap, CowOrderedMap, CowVec};
+use crate::shared::{CowHashMap, CowOrderedMap, CowVec, vacate};
 use crate::text::{Language, Sound};
 
 const NO_SOUND: [u8; 8] = [0; 8];
 
-#[derive(Clone)]
+#[derive(Clone, Default)]
 pub struct Term {
     pub text: Box<[u8]>,
     pub stem: u32,
@@ -20,7 +24,7 @@ pub struct Term {
 }
 
 /// The words with one stem.
-#[derive(Clone)]
+#[derive(Clone, Default)]
 pub struct Stem {
     pub text: Box<[u8]>,
     pub terms: Vec<u32>,
@@ -50,9 +54,51 @@ impl Dictionary {
 
     /// Memory, without that of the lists of documents.
     pub fn heap_bytes(&self) -> usize {
-        self.terms.len() * (size_of::<Term>() + 4 * size_of::<usize>())
-            + self.stems.len() * (size_of::<Stem>() + 5 * size_of::<usize>())
+        let stems = self.stems.len() - self.free_stems.len();
+        self.len() * arc_bytes(size_of::<Term>())
+            // A stem lists its words.
+            + stems * arc_bytes(size_of::<Stem>()) + (stems + self.len()) * size_of::<u32>()
             + self.text_bytes
+            + self.by_text.heap_bytes() + self.by_stem.heap_bytes()
+            + self.terms.heap_bytes() + self.stems.heap_bytes()
+            + self.free_terms.heap_bytes() + self.free_stems.heap_bytes()
+            + self.ordered.heap_bytes() + self.by_sound.heap_bytes()
+    }
+
+    pub(super) fn defragment(&mut self, defrag: &mut Defrag) {
+        self.terms.defragment_each(defrag, |term, defrag| {
+            if let Some(term) = defrag.arc(term) {
+                defrag.boxed_slice(&mut term.text);
+                term.postings.defragment(defrag);
+            }
+        });
+        self.stems.defragment_each(defrag, |stem, defrag| {
+            let Some(stem) = defrag.arc(stem) else { return };
+            defrag.boxed_slice(&mut stem.text);
+            defrag.vec(&mut stem.terms);
+            if let Some(foreign) = &mut stem.foreign {
+                defrag.boxed(foreign);
+                foreign.defragment(defrag);
+            }
+        });
+        [&mut self.by_text, &mut self.by_stem].into_iter().for_each(|table| table.defragment(defrag));
+        [&mut self.free_terms, &mut self.free_stems].into_iter().for_each(|free| free.defragment(defrag));
+        [&mut self.ordered, &mut self.by_sound].into_iter().for_each(|order| order.defragment(defrag));
+    }
+
+    /// Begins to load what adding a document with these words touches. One word after the other, each step would be a wait for
+    /// memory.
+    pub(super) fn prefetch<'w>(&self, words: impl Iterator<Item = &'w [u8]>) {
+        let mut numbers = Vec::with_capacity(words.size_hint().0);
+        numbers.extend(words.filter_map(|word| self.by_text.guess(word)));
+        numbers.iter().for_each(|number| prefetch(self.term(*number)));
+        for term in numbers.iter().map(|number| self.term(*number)) {
+            term.text.first().into_iter().for_each(prefetch);
+            term.postings.prefetch_end();
+            if term.is_inflected {
+                prefetch(self.stem(term.stem));
+            }
+        }
     }
 
     #[inline]
@@ -91,7 +137,7 @@ impl Dictionary {
         let (is_inflected, postings) = (stem_text != word, Postings::default());
         let term = Term { text: word.into(), stem, is_inflected, sound_key: NO_SOUND, postings };
         let number = self.terms.place(self.free_terms.pop(), Arc::new(term));
-        self.text_bytes += word.len();
+        self.text_bytes += allocation_bytes(word.len());
         self.by_text.insert(number, |term| &self.terms[term].text);
         self.ordered.insert(number, |term| &self.terms[term].text);
         // Most stems have one word.
@@ -122,7 +168,7 @@ impl Dictionary {
         }
         let stem = Stem { text: text.into(), terms: Vec::new(), documents: 0, foreign: None };
         let number = self.stems.place(self.free_stems.pop(), Arc::new(stem));
-        self.text_bytes += text.len();
+        self.text_bytes += allocation_bytes(text.len());
         self.by_stem.insert(number, |stem| &self.stems[stem].text);
         number
     }
@@ -136,26 +182,22 @@ impl Dictionary {
         if self.term(number).sound_key != NO_SOUND {
             self.by_sound.remove(number, |term| &self.terms[term].sound_key);
         }
-        let term = self.term_mut(number);
-        let (text, stem) = (std::mem::take(&mut term.text), term.stem);
-        let postings = std::mem::take(&mut term.postings);
-        self.text_bytes -= text.len();
-        self.by_text.remove(number, &text);
-        self.free_terms.push(number);
-        self.stem_mut(stem).terms.retain(|term| *term != number);
-        self.reclaim_stem(stem);
-        postings.heap_bytes()
+        let term = vacate(&mut self.terms, &mut self.free_terms, number);
+        self.text_bytes -= term.text.buffer_bytes();
+        self.by_text.remove(number, &term.text, |term| &self.terms[term].text);
+        self.stem_mut(term.stem).terms.retain(|term| *term != number);
+        self.reclaim_stem(term.stem);
+        term.postings.heap_bytes()
     }
 
     pub fn reclaim_stem(&mut self, number: u32) {
-        let stem = self.stem_mut(number);
+        let stem = self.stem(number);
         if !stem.terms.is_empty() || stem.foreign.is_some() || stem.text.is_empty() {
             return;
         }
-        let text = std::mem::take(&mut stem.text);
-        self.text_bytes -= text.len();
-        self.by_stem.remove(number, &text);
-        self.free_stems.push(number);
+        let stem = vacate(&mut self.stems, &mut self.free_stems, number);
+        self.text_bytes -= stem.text.buffer_bytes();
+        self.by_stem.remove(number, &stem.text, |stem| &self.stems[stem].text);
     }
 
     /// All words in order.

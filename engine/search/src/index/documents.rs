@@ -1,5 +1,8 @@
 //! The documents of an index. Each has a number, which stays with its key until the key goes.
 
+use squall_store::Defrag;
+use squall_store::allocation::Buffer;
+
 use crate::postings::{put_varint, take_varint};
 use crate::shared::{CowHashMap, CowVec};
 use crate::text::Language;
@@ -59,8 +62,18 @@ impl Documents {
     }
 
     pub fn heap_bytes(&self) -> usize {
-        let each = size_of::<Document>() + size_of::<Weights>() + 2 * size_of::<u32>();
-        self.all.len() * each + self.bytes
+        self.by_key.heap_bytes()
+            + self.all.heap_bytes()
+            + self.weights.heap_bytes()
+            + self.free.heap_bytes()
+            + self.bytes
+    }
+
+    pub(super) fn defragment(&mut self, defrag: &mut Defrag) {
+        self.by_key.defragment(defrag);
+        self.all.defragment_each(defrag, |document, defrag| defrag.boxed_slice(&mut document.0));
+        self.weights.defragment(defrag);
+        self.free.defragment(defrag);
     }
 
     /// For each text that has words the number of its field and their count; a zero byte; the words' numbers in order.
@@ -133,7 +146,7 @@ impl Documents {
         let free = if is_sparse { self.free.pop() } else { None };
         let number = self.all.place(free, Document::new(key, &[], Language::ENGLISH));
         self.weights.place(free, Weights::default());
-        self.bytes += self.all[number].0.len();
+        self.bytes += self.all[number].0.buffer_bytes();
         self.by_key.insert(number, |number| self.all[number].key_and_words().0);
         number
     }
@@ -145,7 +158,7 @@ impl Documents {
 
     pub fn set_words(&mut self, number: u32, words: &[u8], language: Language) {
         let document = Document::new(self.key(number), words, language);
-        self.bytes = self.bytes + document.0.len() - self.all[number].0.len();
+        self.bytes = self.bytes + document.0.buffer_bytes() - self.all[number].0.buffer_bytes();
         self.all[number] = document;
     }
 
@@ -157,8 +170,8 @@ impl Documents {
     pub fn remove(&mut self, number: u32) {
         self.set_weights(number, Weights::default());
         let document = std::mem::take(&mut self.all[number]);
-        self.bytes -= document.0.len();
-        self.by_key.remove(number, document.key_and_words().0);
+        self.bytes -= document.0.buffer_bytes();
+        self.by_key.remove(number, document.key_and_words().0, |number| self.all[number].key_and_words().0);
         self.free.push(number);
         if self.len() == 0 {
             *self = Documents::default();

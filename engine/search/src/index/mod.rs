@@ -2,7 +2,8 @@
 //!
 //! - `content.rs`: what is taken from a document; `documents.rs`: their numbers;
 //! - `dictionary.rs` and `words.rs`: words with the documents that have them, and the words of each document in order;
-//! - `tags.rs`, `numbers.rs` and `column.rs`: the other fields. Vectors have a folder of their own.
+//! - `tags.rs`, `numbers.rs` and `column.rs`: the other fields. Vectors have a folder of their own, and `graphs.rs` saves
+//!   their graphs.
 //!
 //! A document keeps what is needed to take it out again, so an index has no garbage, and all its counts are exact.
 
@@ -11,6 +12,7 @@ mod content;
 mod contents;
 mod dictionary;
 mod documents;
+mod graphs;
 mod numbers;
 mod patterns;
 mod tags;
@@ -19,7 +21,8 @@ mod words;
 use std::sync::Arc;
 
 use squall_clock::UnixMs;
-use squall_store::Entry;
+use squall_store::allocation::{Buffer, allocation_bytes};
+use squall_store::{Defrag, Entry};
 
 pub use column::{Cell, Column, TextColumn};
 pub use content::{Content, DocumentView, FieldError, Values, bytes_of};
@@ -32,17 +35,21 @@ pub use words::PlacedWord;
 
 use crate::fields::JsonForm;
 use crate::postings::{PLAIN, Postings};
-use crate::schema::{Algorithm, Definition, Field, FieldKind};
+use crate::schema::{Definition, Field, FieldKind};
 use crate::shapes::Shapes;
 use crate::synonyms::Synonyms;
 use crate::text::{TextSettings, lowercase};
 use crate::value::Value;
 use crate::vectors::Vectors;
 
+/// What it takes to read a field of a document, beside its texts and vectors.
+const FIELD_STEPS: usize = 100;
+
 /// A clone shares all parts with the original until one of the two changes them.
 #[derive(Clone)]
 pub struct Index {
     pub definition: Definition,
+    definition_bytes: usize,
     pub settings: TextSettings,
     pub documents: Documents,
     pub dictionary: Dictionary,
@@ -64,6 +71,8 @@ pub struct FieldIndex {
     /// The documents without the field, and those with an empty text. Kept only where the schema says so.
     pub missing: Postings,
     pub empty: Postings,
+    /// Memory of these two.
+    marks_bytes: isize,
     /// Texts to sort by.
     pub sorted: Option<TextColumn>,
     /// Has an entry for each document of whose values a sortable column has only the first.
@@ -95,6 +104,10 @@ impl Failures {
         self.count += 1;
         self.last = Some((text.to_owned(), key.to_vec()));
     }
+
+    fn heap_bytes(&self) -> usize {
+        self.last.as_ref().map_or(0, |(text, key)| allocation_bytes(text.len()) + allocation_bytes(key.len()))
+    }
 }
 
 impl FieldIndex {
@@ -111,6 +124,7 @@ impl FieldIndex {
             values,
             missing: Postings::default(),
             empty: Postings::default(),
+            marks_bytes: 0,
             sorted: (field.is_sortable && has_texts).then(TextColumn::default),
             lists: Column::default(),
             failures: Failures::default(),
@@ -125,7 +139,27 @@ impl FieldIndex {
             FieldValues::Shape(shapes) => shapes.heap_bytes(),
             FieldValues::Vector(vectors) => vectors.heap_bytes(),
         };
-        values + self.lists.heap_bytes() + self.sorted.as_ref().map_or(0, TextColumn::heap_bytes)
+        values
+            + self.lists.heap_bytes()
+            + self.sorted.as_ref().map_or(0, TextColumn::heap_bytes)
+            + usize::try_from(self.marks_bytes).unwrap_or(0)
+            + self.failures.heap_bytes()
+    }
+
+    fn defragment(&mut self, defrag: &mut Defrag) {
+        match &mut self.values {
+            FieldValues::Text => {}
+            FieldValues::Tag(tags) => tags.defragment(defrag),
+            FieldValues::Numbers(numbers) => numbers.defragment(defrag),
+            FieldValues::Shape(shapes) => shapes.defragment(defrag),
+            FieldValues::Vector(vectors) => vectors.defragment(defrag),
+        }
+        self.missing.defragment(defrag);
+        self.empty.defragment(defrag);
+        self.lists.defragment(defrag);
+        if let Some(sorted) = &mut self.sorted {
+            sorted.defragment(defrag);
+        }
     }
 }
 
@@ -133,6 +167,7 @@ impl Index {
     pub fn new(definition: Definition, settings: TextSettings) -> Index {
         let fields = definition.fields.iter().map(FieldIndex::new).collect();
         Index {
+            definition_bytes: definition.heap_bytes(),
             definition,
             settings,
             documents: Documents::default(),
@@ -150,6 +185,7 @@ impl Index {
     pub fn set_definition(&mut self, definition: Definition) {
         let added = &definition.fields[self.fields.len()..];
         self.fields.extend(added.iter().map(FieldIndex::new));
+        self.definition_bytes = definition.heap_bytes();
         self.definition = definition;
     }
 
@@ -158,6 +194,16 @@ impl Index {
         self.documents.heap_bytes()
             + self.text_bytes()
             + self.fields.iter().map(FieldIndex::heap_bytes).sum::<usize>()
+            + self.fields.buffer_bytes()
+            + self.definition_bytes
+            + self.synonyms.heap_bytes()
+            + self.failures.heap_bytes()
+    }
+
+    pub(crate) fn defragment(&mut self, defrag: &mut Defrag) {
+        self.documents.defragment(defrag);
+        self.dictionary.defragment(defrag);
+        defrag.each(&mut self.fields, FieldIndex::defragment);
     }
 
     /// Memory of words.
@@ -182,32 +228,47 @@ impl Index {
         self.documents.free_part() || self.dictionary.free_part() || self.fields.iter_mut().any(of_field)
     }
 
-    /// About how many steps it takes to read one document.
-    pub(crate) fn update_steps(&self) -> usize {
-        let of_field = |field: &Field| match &field.kind {
-            FieldKind::Text(_) => 1_000,
-            FieldKind::Vector(options) if options.algorithm != Algorithm::Flat => 20_000,
-            _ => 100,
+    /// About how many steps it takes to add a document with these values.
+    fn adding_steps(&self, values: &[Values<'_>]) -> usize {
+        let of_field = |(values, index): (&Values<'_>, &FieldIndex)| match (values, &index.values) {
+            (Values::Texts(texts), _) => texts.iter().map(|text| 4 * text.len()).sum(),
+            (Values::Vectors(all), FieldValues::Vector(vectors)) => all.len() * vectors.adding_steps(),
+            _ => 0,
         };
-        self.definition.fields.iter().map(of_field).sum()
+        values.iter().zip(&self.fields).map(of_field).sum::<usize>() + (1 + values.len()) * FIELD_STEPS
     }
 
-    /// Takes over the present value of a key: adds the document, changes it, or removes it.
-    pub fn update(&mut self, key: &[u8], entry: Option<&Entry>, now: UnixMs) {
-        let live = entry.filter(|entry| !entry.is_expired(now));
-        let document = live.and_then(|entry| DocumentView::of(entry, self.definition.kind, now));
-        let Some(document) = document.filter(|document| self.accepts(key, document)) else {
-            return self.remove(key);
+    /// The value of a key, if it is a document of the right kind that the FILTER accepts.
+    fn document_of<'e>(&self, key: &[u8], entry: Option<&'e Entry>, now: UnixMs) -> Option<DocumentView<'e>> {
+        let live = entry.filter(|entry| !entry.is_expired(now))?;
+        DocumentView::of(live, self.definition.kind, now).filter(|document| self.accepts(key, document))
+    }
+
+    /// Whether the index has this entry once it has read it.
+    pub fn takes(&self, entry: &Entry, now: UnixMs) -> bool {
+        self.definition.has_prefix_of(entry.key())
+            && self
+                .document_of(entry.key(), Some(entry), now)
+                .is_some_and(|document| Content::read(document, &self.definition).is_ok())
+    }
+
+    /// Takes over the present value of a key: adds the document, changes it, or removes it. Returns about how many steps that took.
+    pub fn update(&mut self, key: &[u8], entry: Option<&Entry>, now: UnixMs) -> usize {
+        let Some(document) = self.document_of(key, entry, now) else {
+            self.remove(key);
+            return FIELD_STEPS;
         };
         match Content::read(document, &self.definition) {
             Ok(content) => {
                 let number = self.documents.number_or_added(key);
                 self.set(number, &content);
+                self.adding_steps(&content.values)
             }
             Err(error) => {
                 self.failures.add(&error.text, key);
                 self.fields[error.field].failures.add(&error.text, key);
                 self.remove(key);
+                (1 + error.field) * FIELD_STEPS
             }
         }
     }
@@ -248,8 +309,8 @@ impl FieldIndex {
         let content = values.unwrap_or(&Values::Missing);
         let is_missing = values.is_some() && matches!(content, Values::Missing);
         let is_empty = matches!((content, &field.kind), (Values::Texts(texts), FieldKind::Text(_)) if texts.iter().any(|text| text.is_empty()));
-        mark(&mut self.missing, number, is_missing && field.indexes_missing);
-        mark(&mut self.empty, number, is_empty && field.indexes_empty);
+        self.marks_bytes += mark(&mut self.missing, number, is_missing && field.indexes_missing);
+        self.marks_bytes += mark(&mut self.empty, number, is_empty && field.indexes_empty);
         if let Some(sorted) = &mut self.sorted {
             let text = match content {
                 Values::Texts(texts) => texts.first(),
@@ -288,17 +349,17 @@ impl FieldIndex {
     }
 }
 
-/// Puts a document on a list or takes it off.
-fn mark(list: &mut Postings, number: u32, is_marked: bool) {
+/// Puts a document on a list or takes it off. Returns by how many bytes the list has grown.
+fn mark(list: &mut Postings, number: u32, is_marked: bool) -> isize {
     // Nearly all fields keep no such list.
     if !is_marked && list.is_empty() {
-        return;
+        return 0;
     }
     let mut cursor = crate::postings::Cursor::new(list);
     cursor.seek(number);
     match (cursor.document() == number, is_marked) {
-        (false, true) => drop(list.insert(number, PLAIN)),
-        (true, false) => drop(list.remove(number)),
-        _ => {}
+        (false, true) => list.insert(number, PLAIN),
+        (true, false) => list.remove(number),
+        _ => 0,
     }
 }

@@ -4,11 +4,14 @@
 
 use std::sync::Arc;
 
+use squall_store::Defrag;
+use squall_store::allocation::{Buffer, allocation_bytes, arc_bytes};
+
 use super::column::Column;
 
 /// Entries that lie together.
 const BLOCK: usize = 512;
-/// A full block gets room for so many more.
+/// A block has room for a multiple of so many entries.
 const GROWTH: usize = 64;
 
 /// The integer with the same order among others.
@@ -28,6 +31,9 @@ pub fn number_of(key: u64) -> f64 {
 pub struct Numbers {
     pub values: Column<u64>,
     blocks: Vec<Arc<NumberBlock>>,
+    /// The last entry of each block, so that a search reads only the block that it finds.
+    lasts: Vec<(u64, u32)>,
+    block_bytes: usize,
     len: usize,
 }
 
@@ -48,6 +54,23 @@ impl NumberBlock {
     fn last(&self) -> Option<(u64, u32)> {
         self.keys.last().copied().zip(self.documents.last().copied())
     }
+
+    /// Its memory once it is fitted. An empty block is dropped.
+    fn heap_bytes(&self) -> usize {
+        let room = self.keys.len().next_multiple_of(GROWTH);
+        usize::from(room > 0) * arc_bytes(size_of::<NumberBlock>())
+            + allocation_bytes(room * size_of::<u64>())
+            + allocation_bytes(room * size_of::<u32>())
+    }
+
+    /// Gives it the room for so many entries.
+    fn fit(&mut self, len: usize) {
+        let room = len.next_multiple_of(GROWTH);
+        self.keys.reserve_exact(room - self.keys.len());
+        self.keys.shrink_to(room);
+        self.documents.reserve_exact(room - self.documents.len());
+        self.documents.shrink_to(room);
+    }
 }
 
 impl Numbers {
@@ -57,8 +80,17 @@ impl Numbers {
     }
 
     pub fn heap_bytes(&self) -> usize {
-        // Twelve bytes an entry, and the room that blocks have.
-        self.values.heap_bytes() + self.len * 14
+        self.values.heap_bytes() + self.blocks.buffer_bytes() + self.lasts.buffer_bytes() + self.block_bytes
+    }
+
+    pub(super) fn defragment(&mut self, defrag: &mut Defrag) {
+        self.values.defragment(defrag);
+        defrag.each(&mut self.blocks, |block, defrag| {
+            if let Some(block) = defrag.arc(block) {
+                defrag.vec(&mut block.keys);
+                defrag.vec(&mut block.documents);
+            }
+        });
     }
 
     /// Replaces the values of a document. `keys` are different.
@@ -77,43 +109,55 @@ impl Numbers {
     }
 
     fn block_of(&self, entry: (u64, u32)) -> usize {
-        self.blocks.partition_point(|block| block.last() < Some(entry))
+        self.lasts.partition_point(|last| *last < entry)
     }
 
     fn insert(&mut self, key: u64, document: u32) {
         if self.blocks.is_empty() {
             self.blocks.push(Arc::default());
+            self.lasts.push((key, document));
         }
         let number = self.block_of((key, document)).min(self.blocks.len() - 1);
-        let block = Arc::make_mut(&mut self.blocks[number]);
-        let at = block.place_of(key, document);
-        if block.keys.len() == block.keys.capacity() {
-            block.keys.reserve_exact(GROWTH);
-            block.documents.reserve_exact(GROWTH);
-        }
-        block.keys.insert(at, key);
-        block.documents.insert(at, document);
         self.len += 1;
-        if block.keys.len() == BLOCK {
-            let half = BLOCK / 2;
-            let rest =
-                NumberBlock { keys: block.keys.split_off(half), documents: block.documents.split_off(half) };
-            block.keys.shrink_to_fit();
-            block.documents.shrink_to_fit();
+        let rest = self.change(number, |block| {
+            squall_store::hnsw::prefetch(&block.keys[..]);
+            let at = block.place_of(key, document);
+            block.fit(block.keys.len() + 1);
+            block.keys.insert(at, key);
+            block.documents.insert(at, document);
+            (block.keys.len() == BLOCK).then(|| NumberBlock {
+                keys: block.keys.split_off(BLOCK / 2),
+                documents: block.documents.split_off(BLOCK / 2),
+            })
+        });
+        if let Some(rest) = rest {
+            self.block_bytes += rest.heap_bytes();
+            self.lasts.insert(number + 1, rest.last().expect("it has half of a block"));
             self.blocks.insert(number + 1, Arc::new(rest));
         }
     }
 
     fn remove(&mut self, key: u64, document: u32) {
-        let number = self.block_of((key, document));
-        let block = Arc::make_mut(&mut self.blocks[number]);
-        let at = block.place_of(key, document);
-        block.keys.remove(at);
-        block.documents.remove(at);
         self.len -= 1;
-        if block.keys.is_empty() {
-            self.blocks.remove(number);
+        self.change(self.block_of((key, document)), |block| {
+            let at = block.place_of(key, document);
+            block.keys.remove(at);
+            block.documents.remove(at);
+        });
+    }
+
+    /// Changes a block. It goes if it is empty then.
+    fn change<R>(&mut self, number: usize, change: impl FnOnce(&mut NumberBlock) -> R) -> R {
+        let block = Arc::make_mut(&mut self.blocks[number]);
+        self.block_bytes -= block.heap_bytes();
+        let result = change(block);
+        block.fit(block.keys.len());
+        self.block_bytes += block.heap_bytes();
+        match block.last() {
+            Some(last) => self.lasts[number] = last,
+            None => drop((self.blocks.remove(number), self.lasts.remove(number))),
         }
+        result
     }
 
     /// About how many entries lie between these keys, both included.

@@ -2,12 +2,16 @@
 
 use std::sync::Arc;
 
+use squall_store::Defrag;
+use squall_store::allocation::{Buffer, allocation_bytes, arc_bytes};
+
 use super::column::Column;
 use crate::postings::{PLAIN, Postings};
-use crate::shared::{CowOrderedMap, CowVec};
+use crate::shared::{CowHashMap, CowOrderedMap, CowVec, vacate};
 
-#[derive(Clone, Default, Debug)]
+#[derive(Clone, Default)]
 pub struct Tags {
+    by_text: CowHashMap,
     ordered: CowOrderedMap,
     all: CowVec<Arc<Tag>>,
     free: CowVec<u32>,
@@ -26,8 +30,25 @@ pub struct Tag {
 
 impl Tags {
     pub fn heap_bytes(&self) -> usize {
-        let tags = (self.all.len() - self.free.len()) * (size_of::<Tag>() + 4 * size_of::<usize>());
-        usize::try_from(self.bytes).unwrap_or(0) + tags + self.values.heap_bytes()
+        let tags = (self.all.len() - self.free.len()) * arc_bytes(size_of::<Tag>());
+        let tables = self.by_text.heap_bytes()
+            + self.ordered.heap_bytes()
+            + self.all.heap_bytes()
+            + self.free.heap_bytes();
+        usize::try_from(self.bytes).unwrap_or(0) + tags + tables + self.values.heap_bytes()
+    }
+
+    pub(super) fn defragment(&mut self, defrag: &mut Defrag) {
+        self.by_text.defragment(defrag);
+        self.ordered.defragment(defrag);
+        self.all.defragment_each(defrag, |tag, defrag| {
+            if let Some(tag) = defrag.arc(tag) {
+                defrag.boxed_slice(&mut tag.text);
+                tag.postings.defragment(defrag);
+            }
+        });
+        self.free.defragment(defrag);
+        self.values.defragment(defrag);
     }
 
     pub fn get(&self, number: u32) -> &Tag {
@@ -39,8 +60,7 @@ impl Tags {
     }
 
     fn number_of(&self, text: &[u8]) -> Option<u32> {
-        let from = self.ordered.place_of(text, |tag| &self.all[tag].text);
-        self.ordered.iter_from(from).next().filter(|tag| *self.all[*tag].text == *text)
+        self.by_text.find(text, |tag| &self.all[tag].text)
     }
 
     /// All tags in order.
@@ -81,17 +101,18 @@ impl Tags {
         }
         let tag = Tag { text: text.into(), postings: Postings::default() };
         let number = self.all.place(self.free.pop(), Arc::new(tag));
+        self.by_text.insert(number, |tag| &self.all[tag].text);
         self.ordered.insert(number, |tag| &self.all[tag].text);
-        self.bytes += text.len() as isize;
+        self.bytes += allocation_bytes(text.len()) as isize;
         number
     }
 
     fn reclaim(&mut self, number: u32) {
         if self.all[number].postings.is_empty() {
             self.ordered.remove(number, |tag| &self.all[tag].text);
-            let tag = std::mem::take(&mut self.all[number]);
-            self.bytes -= (tag.text.len() + tag.postings.heap_bytes()) as isize;
-            self.free.push(number);
+            let tag = vacate(&mut self.all, &mut self.free, number);
+            self.by_text.remove(number, &tag.text, |tag| &self.all[tag].text);
+            self.bytes -= (tag.text.buffer_bytes() + tag.postings.heap_bytes()) as isize;
         }
     }
 

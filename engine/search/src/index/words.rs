@@ -1,23 +1,46 @@
 //! The words of a document: which lists to change when its text changes.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
+
+use squall_store::allocation::box_bytes;
 
 use super::patterns::FieldCount;
 use super::{Index, Values, Weights};
-use crate::postings::{put_varint, take_varint};
+use crate::postings::{Postings, put_varint, take_varint};
 use crate::schema::FieldKind;
-use crate::text::{Language, STOP_WORDS, lowercase, tokens};
+use crate::text::{Language, is_stop_word, lowercase, tokens};
 
 /// A word of a document, with how often it is in which fields.
-type Counts = Vec<(u32, Vec<FieldCount>)>;
+type Counts = Vec<(u32, FieldCounts)>;
+
+/// Most words are in one field, which needs no allocation.
+#[derive(PartialEq)]
+enum FieldCounts {
+    One([FieldCount; 1]),
+    Many(Vec<FieldCount>),
+}
+
+impl std::ops::Deref for FieldCounts {
+    type Target = [FieldCount];
+
+    fn deref(&self) -> &[FieldCount] {
+        match self {
+            FieldCounts::One(one) => one,
+            FieldCounts::Many(many) => many,
+        }
+    }
+}
+
+/// Words whose entries in the dictionary are prefetched together.
+const PREFETCHED_WORDS: usize = 64;
 
 impl Index {
     /// Whether a word is not indexed.
     pub fn is_stop_word(&self, word: &[u8]) -> bool {
         match &self.definition.stop_words {
             Some(own) => own.contains(word),
-            None => std::str::from_utf8(word).is_ok_and(|word| STOP_WORDS.binary_search(&word).is_ok()),
+            None => is_stop_word(word),
         }
     }
 
@@ -71,7 +94,7 @@ impl Index {
 
     /// The words as a document keeps them. Unknown ones are added.
     fn words_of(&mut self, values: &[Values<'_>], language: Language) -> Vec<u8> {
-        let (mut head, mut body) = (Vec::new(), Vec::new());
+        let (mut head, mut body, mut batch) = (Vec::new(), Vec::new(), Vec::new());
         for (place, values) in values.iter().enumerate() {
             let field = &self.definition.fields[place];
             let (FieldKind::Text(options), Values::Texts(texts), false) =
@@ -80,18 +103,26 @@ impl Index {
                 continue;
             };
             for text in texts {
-                let mut count = 0;
-                for token in tokens(text, language) {
-                    if self.is_stop_word(&token.word) {
-                        continue;
+                let (mut count, mut tokens) = (0, tokens(text, language).map(|token| token.word));
+                body.reserve(text.len() / 2);
+                batch.reserve(PREFETCHED_WORDS);
+                loop {
+                    batch.extend(
+                        tokens.by_ref().filter(|word| !self.is_stop_word(word)).take(PREFETCHED_WORDS),
+                    );
+                    if batch.is_empty() {
+                        break;
                     }
-                    let (language, settings) = (self.definition.language, self.settings);
-                    let term = self.dictionary.term_or_added(&token.word, language, settings.stem_bytes_min);
-                    if options.phonetic.is_some() && token.word.len() >= settings.phonetic_bytes_min {
-                        self.dictionary.add_sound(term);
+                    self.dictionary.prefetch(batch.iter().map(|word| &**word));
+                    for word in batch.drain(..) {
+                        let (language, settings) = (self.definition.language, self.settings);
+                        let term = self.dictionary.term_or_added(&word, language, settings.stem_bytes_min);
+                        if options.phonetic.is_some() && word.len() >= settings.phonetic_bytes_min {
+                            self.dictionary.add_sound(term);
+                        }
+                        put_varint(&mut body, u64::from(term));
+                        count += 1;
                     }
-                    put_varint(&mut body, u64::from(term));
-                    count += 1;
                 }
                 if count > 0 {
                     put_varint(&mut head, u64::from(options.number) + 1);
@@ -115,7 +146,9 @@ impl Index {
         let inflected =
             counts.iter().filter(|(_, fields)| fields.iter().any(|(field, _)| stemmed & 1 << field != 0));
         let terms = inflected.map(|(term, _)| self.dictionary.term(*term)).filter(|term| term.is_inflected);
-        let stems: BTreeSet<u32> = terms.map(|term| term.stem).collect();
+        let mut stems: Vec<u32> = terms.map(|term| term.stem).collect();
+        stems.sort_unstable();
+        stems.dedup();
         for stem in stems {
             let documents = &mut self.dictionary.stem_mut(stem).documents;
             *documents = if is_added { *documents + 1 } else { *documents - 1 };
@@ -135,13 +168,16 @@ impl Index {
         }
         for (stem, fields) in stems {
             let code = self.code_of(&fields.into_iter().collect::<Vec<_>>());
-            let foreign = self.dictionary.stem_mut(stem).foreign.get_or_insert_default();
+            let foreign = self.dictionary.stem_mut(stem).foreign.get_or_insert_with(|| {
+                self.postings_bytes += box_bytes::<Postings>() as isize;
+                Box::default()
+            });
             if is_added {
                 self.postings_bytes += foreign.insert(number, code);
             } else {
                 self.postings_bytes += foreign.remove(number);
                 if foreign.is_empty() {
-                    self.postings_bytes -= foreign.heap_bytes() as isize;
+                    self.postings_bytes -= (box_bytes::<Postings>() + foreign.heap_bytes()) as isize;
                     self.dictionary.stem_mut(stem).foreign = None;
                 }
                 self.dictionary.reclaim_stem(stem);
@@ -201,18 +237,18 @@ fn placed_words(words: &[u8], value_gap: u32) -> Vec<PlacedWord> {
 
 /// By term number.
 fn counts(words: &[u8]) -> Counts {
-    let mut placed = placed_words(words, 1);
-    placed.sort_unstable_by_key(|word| (word.term, word.field));
-    let mut counts = Counts::new();
-    for PlacedWord { term, field, .. } in placed {
-        match counts.last_mut() {
-            Some((last, fields)) if *last == term => match fields.last_mut() {
-                Some((last, count)) if *last == field => *count += 1,
-                _ => fields.push((field, 1)),
-            },
-            _ => counts.push((term, vec![(field, 1)])),
-        }
-    }
+    let placed = placed_words(words, 1).into_iter();
+    let mut sorted: Vec<u64> = placed.map(|word| u64::from(word.term) << 8 | u64::from(word.field)).collect();
+    sorted.sort_unstable();
+    let count = |equal: &[u64]| (equal[0] as u8, equal.len() as u32);
+    let of_term = |all: &[u64]| match all[0] == all[all.len() - 1] {
+        true => FieldCounts::One([count(all)]),
+        false => FieldCounts::Many(all.chunk_by(u64::eq).map(count).collect()),
+    };
+    let mut counts = Counts::with_capacity(sorted.len());
+    counts.extend(
+        sorted.chunk_by(|one, other| one >> 8 == other >> 8).map(|all| ((all[0] >> 8) as u32, of_term(all))),
+    );
     counts
 }
 

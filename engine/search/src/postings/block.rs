@@ -3,6 +3,9 @@
 use std::ops::Range;
 use std::sync::Arc;
 
+use squall_store::Defrag;
+use squall_store::allocation::Buffer;
+
 pub const BLOCK: usize = 128;
 /// Bits are read as words of 64, so these many bytes follow the last of them.
 const PADDING_BYTES: usize = 8;
@@ -77,8 +80,16 @@ impl Entries {
 }
 
 impl Block {
+    pub fn len(&self) -> usize {
+        usize::from(self.count)
+    }
+
     pub fn heap_bytes(&self) -> usize {
-        self.bytes.len() + 2 * size_of::<usize>()
+        self.bytes.buffer_bytes()
+    }
+
+    pub fn defragment(&mut self, defrag: &mut Defrag) {
+        defrag.arc_slice(&mut self.bytes);
     }
 
     pub fn decode(&self, documents: &mut [u32], codes: &mut [u32]) -> usize {

@@ -8,6 +8,7 @@ mod vector;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use squall_store::allocation::{Buffer, btree_bytes};
 use squall_store::document::path::Path;
 
 use crate::aggregate::Expression;
@@ -181,5 +182,34 @@ impl Definition {
             FieldKind::Text(options) => Some((field, options)),
             _ => None,
         })
+    }
+}
+
+impl Definition {
+    /// Memory on the heap. It takes as long as the definition is.
+    pub(crate) fn heap_bytes(&self) -> usize {
+        /// The parsed form of a filter or a path is estimated from its text.
+        const PARSED_BYTES_PER_BYTE: usize = 24;
+        fn texts<'t>(texts: impl IntoIterator<Item = &'t Vec<u8>>) -> usize {
+            texts.into_iter().map(Buffer::buffer_bytes).sum()
+        }
+        let list = |words: &Vec<Vec<u8>>| words.buffer_bytes() + texts(words);
+        let of_field = |Field { source, name, .. }: &Field| {
+            texts([&source.text, name])
+                + source.path.as_ref().map_or(0, |_| source.text.len() * PARSED_BYTES_PER_BYTE)
+        };
+        self.name.buffer_bytes()
+            + list(&self.prefixes)
+            + self.filter.as_ref().map_or(0, |(text, _)| text.len() * PARSED_BYTES_PER_BYTE)
+            + texts([&self.language_field, &self.score_field, &self.payload_field].into_iter().flatten())
+            + self
+                .stop_words
+                .as_ref()
+                .map_or(0, |words| btree_bytes::<Vec<u8>, ()>(words.len()) + texts(words))
+            + self.options.buffer_bytes()
+            + self.fields.buffer_bytes()
+            + self.fields.iter().map(of_field).sum::<usize>()
+            + self.commands.buffer_bytes()
+            + self.commands.iter().map(list).sum::<usize>()
     }
 }

@@ -3,6 +3,9 @@
 //! Seen from the middle of the earth, such an edge is straight on any plane (the gnomonic projection). So two shapes are drawn on
 //! the plane that touches the earth at one of them, and compared there.
 
+use squall_store::Defrag;
+use squall_store::allocation::{Buffer, box_bytes};
+
 use super::{Relation, Shape};
 
 /// From the middle of the earth.
@@ -48,8 +51,13 @@ impl OnEarth {
     }
 
     pub fn heap_bytes(&self) -> usize {
-        size_of::<OnEarth>()
-            + self.rings.iter().map(|ring| size_of_val(ring) + size_of_val(&ring[..])).sum::<usize>()
+        box_bytes::<OnEarth>()
+            + self.rings.buffer_bytes()
+            + self.rings.iter().map(Buffer::buffer_bytes).sum::<usize>()
+    }
+
+    pub fn defragment(&mut self, defrag: &mut Defrag) {
+        super::defragment_rings(&mut self.rings, defrag);
     }
 
     /// Whether this shape has the relation to the other. One of them is a polygon.

@@ -7,6 +7,9 @@ mod relation;
 
 use std::sync::Arc;
 
+use squall_store::Defrag;
+use squall_store::allocation::{Buffer, arc_bytes};
+
 use earth::OnEarth;
 pub use relation::Relation;
 
@@ -84,10 +87,16 @@ impl Shape {
     }
 
     fn heap_bytes(&self) -> usize {
-        self.points() * size_of::<Point>()
-            + self.rings.len() * size_of::<Vec<Point>>()
+        arc_bytes(size_of::<Shape>())
+            + self.rings.buffer_bytes()
+            + self.rings.iter().map(Buffer::buffer_bytes).sum::<usize>()
             + self.on_earth.as_ref().map_or(0, |shape| shape.heap_bytes())
     }
+}
+
+fn defragment_rings<P>(rings: &mut Vec<Vec<P>>, defrag: &mut Defrag) {
+    defrag.vec(rings);
+    rings.iter_mut().for_each(|ring| defrag.vec(ring));
 }
 
 struct Reader<'t> {
@@ -171,7 +180,7 @@ impl Shapes {
 
     pub fn set(&mut self, document: u32, shape: Option<&Shape>) {
         let shape = shape.map(|shape| self.placed(shape));
-        let bytes = |shape: Option<&Shape>| shape.map_or(0, |shape| size_of::<Shape>() + shape.heap_bytes());
+        let bytes = |shape: Option<&Shape>| shape.map_or(0, Shape::heap_bytes);
         self.bytes = self.bytes + bytes(shape.as_ref()) - bytes(self.get(document));
         *self.by_document.reach(document, None) = shape.map(Arc::new);
     }
@@ -198,7 +207,18 @@ impl Shapes {
     }
 
     pub fn heap_bytes(&self) -> usize {
-        self.bytes + self.by_document.len() * size_of::<usize>()
+        self.bytes + self.by_document.heap_bytes()
+    }
+
+    pub(crate) fn defragment(&mut self, defrag: &mut Defrag) {
+        self.by_document.defragment_each(defrag, |shape, defrag| {
+            let Some(shape) = shape.as_mut().and_then(|shape| defrag.arc(shape)) else { return };
+            defragment_rings(&mut shape.rings, defrag);
+            if let Some(on_earth) = &mut shape.on_earth {
+                defrag.boxed(on_earth);
+                on_earth.defragment(defrag);
+            }
+        });
     }
 
     pub(crate) fn free_part(&mut self) -> bool {

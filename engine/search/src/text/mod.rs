@@ -29,6 +29,29 @@ impl Default for TextSettings {
     }
 }
 
+/// Whether a word is one of [`STOP_WORDS`]. They are compared as numbers, since this is asked of every word of every document.
+#[inline]
+pub fn is_stop_word(word: &[u8]) -> bool {
+    const BYTES_MAX: usize = 7;
+    const fn packed(word: &[u8]) -> u64 {
+        let (mut number, mut at) = (1, 0);
+        while at < word.len() {
+            number = number << 8 | word[at] as u64;
+            at += 1;
+        }
+        number
+    }
+    const PACKED: [u64; STOP_WORDS.len()] = {
+        let (mut all, mut at) = ([0; STOP_WORDS.len()], 0);
+        while at < all.len() {
+            all[at] = packed(STOP_WORDS[at].as_bytes());
+            at += 1;
+        }
+        all
+    };
+    word.len() <= BYTES_MAX && PACKED.contains(&packed(word))
+}
+
 /// Words that are not indexed, unless an index has its own.
 pub const STOP_WORDS: [&str; 33] = [
     "a", "an", "and", "are", "as", "at", "be", "but", "by", "for", "if", "in", "into", "is", "it", "no",

@@ -3,12 +3,20 @@
 //!
 //! A vector is kept as `f32` or `f64` with a number that counts up, which decides between equally near ones. Those
 //! that are compared by their angle are kept with the length one.
+//!
+//! `rows.rs` stores vectors, and `sketches.rs` has a shorter form of them. `saved.rs` and `restoration.rs` take a graph through a
+//! snapshot.
 
 mod blob;
+mod restoration;
 mod rows;
+mod saved;
+mod sketches;
 
 use std::collections::{BTreeSet, BinaryHeap};
 
+use squall_store::Defrag;
+use squall_store::allocation::box_bytes;
 use squall_store::hnsw::{Candidate, Graph, Query, Vectors as _};
 
 use crate::index::Column;
@@ -16,7 +24,14 @@ use crate::meter::Meter;
 use crate::schema::{Algorithm, VectorOptions};
 use crate::shared::CowVec;
 pub use blob::elements_of;
+use restoration::Restoration;
+pub use restoration::Restored;
 use rows::{MeteredRows, Rows};
+pub use saved::{graph_id, graph_id_of};
+use sketches::Sketched;
+
+/// In the place of a document, for a node of a saved graph that no vector has claimed.
+const NO_OWNER: u32 = u32::MAX;
 
 /// How many nodes a search with a filter visits for each one that it remembers.
 const VISITS_PER_KEPT: usize = 100;
@@ -38,6 +53,7 @@ pub struct Vectors {
     /// Its nodes have the numbers of the vectors.
     graph: Option<Graph<()>>,
     next_uid: u64,
+    restoration: Option<Box<Restoration>>,
 }
 
 /// A document, and how far it is from what was searched for.
@@ -60,6 +76,7 @@ impl Vectors {
             by_document: Column::default(),
             graph,
             next_uid: 0,
+            restoration: None,
         }
     }
 
@@ -68,14 +85,34 @@ impl Vectors {
     }
 
     pub fn heap_bytes(&self) -> usize {
-        self.rows.heap_bytes()
-            + self.owners.len() * size_of::<u32>()
+        box_bytes::<Vectors>()
+            + self.rows.heap_bytes()
+            + self.owners.heap_bytes()
             + self.by_document.heap_bytes()
             + self.graph.as_ref().map_or(0, Graph::heap_bytes)
+            + self.restoration.as_deref().map_or(0, Restoration::heap_bytes)
+    }
+
+    pub(crate) fn defragment(&mut self, defrag: &mut Defrag) {
+        self.rows.defragment(defrag);
+        self.owners.defragment(defrag);
+        self.by_document.defragment(defrag);
+        if let Some(graph) = &mut self.graph {
+            graph.defragment(defrag, |(), _| {});
+        }
     }
 
     pub(crate) fn free_part(&mut self) -> bool {
-        self.rows.free_part() || self.graph.as_mut().is_some_and(Graph::free_part)
+        self.rows.free_part()
+            || self.graph.as_mut().is_some_and(Graph::free_part)
+            || self.restoration.as_deref_mut().is_some_and(Restoration::free_part)
+    }
+
+    /// About how many steps it takes to add a vector.
+    pub(crate) fn adding_steps(&self) -> usize {
+        let VectorOptions { dimension, candidates, .. } = self.options;
+        100 + dimension
+            + if self.is_linking() { candidates.min(self.len()) * (100 + dimension / 4) } else { 0 }
     }
 
     /// Whether a document has a vector.
@@ -90,8 +127,11 @@ impl Vectors {
 
     /// Replaces the vectors of a document.
     pub fn set(&mut self, document: u32, vectors: &[Vec<f64>]) {
-        let before = self.by_document.get(document).to_vec();
         let rows: Vec<Vec<u8>> = vectors.iter().map(|vector| self.rows.encode(vector, 0)).collect();
+        if self.restoration.is_some() && !self.is_linking() {
+            return self.claim(document, &rows);
+        }
+        let before = self.by_document.get(document);
         let is_same = |(node, row): (&u32, &Vec<u8>)| self.rows.vector(*node)[8..] == row[8..];
         if before.len() == rows.len() && before.iter().zip(&rows).all(is_same) {
             return;
@@ -100,15 +140,18 @@ impl Vectors {
             self.remove(node);
         }
         let first = self.len() as u32;
-        for vector in vectors {
+        for row in rows {
             self.next_uid += 1;
             let node = self.len() as u32;
-            self.rows.push(self.rows.encode(vector, self.next_uid));
+            self.rows.push(self.next_uid, &row);
             self.owners.push(document);
             if let Some(graph) = &mut self.graph {
                 let level = graph.drawn_level(&self.next_uid.to_le_bytes());
                 graph.push((), level);
-                graph.link_new(&self.rows, node, self.options.candidates);
+                match Sketched::of(&self.rows) {
+                    Some(sketched) => graph.link_new(&sketched, node, self.options.candidates),
+                    None => graph.link_new(&self.rows, node, self.options.candidates),
+                }
             }
         }
         self.by_document.set(document, &(first..self.len() as u32).collect::<Vec<_>>());
@@ -118,10 +161,12 @@ impl Vectors {
     fn remove(&mut self, node: u32) {
         let others = |owned: &[u32]| owned.iter().copied().filter(|one| *one != node).collect::<Vec<_>>();
         let document = self.owners[node];
-        let rest = others(self.by_document.get(document));
-        self.by_document.set(document, &rest);
+        if document != NO_OWNER {
+            let rest = others(self.by_document.get(document));
+            self.by_document.set(document, &rest);
+        }
         let last = self.len() as u32 - 1;
-        if node != last {
+        if node != last && self.owners[last] != NO_OWNER {
             let moved = self.owners[last];
             let owned = self.by_document.get(moved).iter();
             let owned: Vec<u32> = owned.map(|one| if *one == last { node } else { *one }).collect();

@@ -110,3 +110,48 @@ fn a_filter_costs_no_recall_at_default_settings() {
         assert!(along_graph >= 95, "{along_graph} of 100 with {percent} %");
     }
 }
+
+/// Such graphs are built by sketches. Those cannot tell apart vectors that lie close together, far from the origin.
+#[test]
+fn a_graph_of_long_vectors_finds_the_nearest_wherever_they_lie() {
+    for (metric, offset) in [("L2", 0.0), ("L2", 1000.0), ("COSINE", 0.0), ("COSINE", 30.0), ("IP", 0.0)] {
+        let rng = &mut ChaCha8Rng::seed_from_u64(9);
+        let mut long = || {
+            (0..70)
+                .zip(draw(rng).repeat(9))
+                .map(|(at, one)| one + offset * (1 + at) as f32 / 70.0)
+                .collect::<Vec<_>>()
+        };
+        let (mut store, options) = (Store::new(), format!("TYPE FLOAT32 DIM 70 DISTANCE_METRIC {metric}"));
+        store.create(&format!(
+            "FT.CREATE i SCHEMA f VECTOR FLAT 6 {options} g VECTOR HNSW 10 {options} M 6 EF_CONSTRUCTION 20"
+        ));
+        for number in 0..500 {
+            let vector = blob(&long());
+            store.set_hash(&format!("d{}", number % 400), &[("f", &vector), ("g", &vector)]);
+            store.catch_up();
+        }
+        let mut found = 0;
+        for _ in 0..20 {
+            let vector = long();
+            let exact = nearest(&mut store, "*=>[KNN 5 @f $v]", &vector);
+            found += nearest(&mut store, "*=>[KNN 5 @g $v]", &vector)
+                .iter()
+                .filter(|one| exact.contains(one))
+                .count();
+        }
+        assert!(found >= 90, "{found} of 100 by {metric} at {offset}");
+    }
+}
+
+#[test]
+fn wide_instructions_multiply_bytes_exactly() {
+    let rng = &mut ChaCha8Rng::seed_from_u64(10);
+    for len in (0..100).chain([1 << 16, 70_000]) {
+        let mut bytes =
+            || (0..len).map(|_| if len > 100 { 128 } else { rng.next_u32() as u8 }).collect::<Vec<u8>>();
+        let (one, other) = (bytes(), bytes());
+        let sum: i64 = one.iter().zip(&other).map(|(a, b)| i64::from(*a as i8) * i64::from(*b as i8)).sum();
+        assert_eq!(squall_store::hnsw::integer_product(&one, &other), sum, "{len}");
+    }
+}

@@ -2,10 +2,13 @@
 
 use std::sync::Arc;
 
+use crate::Defrag;
+use crate::allocation::{Buffer, allocation_bytes, arc_bytes};
+
 /// A chunk is copied as a whole, while a client waits.
 const CHUNK_BYTES_MAX: usize = 64 * 1024;
-/// Memory of a chunk besides its cells: its reference counts, its `Vec`, and its pointer.
-const CHUNK_OVERHEAD_BYTES: usize = 6 * size_of::<usize>();
+/// A full chunk should leave at most this part of its size class unused.
+const UNUSED_DIVISOR: usize = 32;
 
 #[derive(Clone)]
 pub struct Chunked<T> {
@@ -13,51 +16,84 @@ pub struct Chunked<T> {
     chunks: Vec<Arc<Vec<T>>>,
     /// Cells of a row.
     width: usize,
-    /// The binary logarithm of the number of rows in a chunk.
-    shift: u32,
+    /// Rows of a full chunk.
+    rows: usize,
+    /// `u64::MAX / rows`. Multiplying is faster than dividing.
+    reciprocal: u64,
     len: usize,
 }
 
 impl<T: Clone> Chunked<T> {
     /// No rows of `width` cells, of which a chunk holds at most `rows_max`.
     pub fn of_width(width: usize, rows_max: usize) -> Chunked<T> {
-        let fitting = CHUNK_BYTES_MAX / (width * size_of::<T>()).max(1);
-        Chunked { chunks: Vec::new(), width, shift: fitting.clamp(1, rows_max).ilog2(), len: 0 }
+        let row_bytes = (width * size_of::<T>()).max(1);
+        let most = (CHUNK_BYTES_MAX / row_bytes).clamp(1, rows_max);
+        let fills = |rows: &usize| {
+            allocation_bytes(rows * row_bytes) - rows * row_bytes <= rows * row_bytes / UNUSED_DIVISOR
+        };
+        let rows = (most.div_ceil(2)..=most).rfind(fills).unwrap_or(most);
+        Chunked { chunks: Vec::new(), width, rows, reciprocal: u64::MAX / rows as u64, len: 0 }
     }
 
     pub fn len(&self) -> usize {
         self.len
     }
 
+    pub fn width(&self) -> usize {
+        self.width
+    }
+
     /// Memory on the heap; shared memory counts for each owner.
     pub fn heap_bytes(&self) -> usize {
-        self.len * self.width * size_of::<T>() + self.chunks.len() * CHUNK_OVERHEAD_BYTES
+        let Some(last) = self.chunks.last() else { return self.chunks.buffer_bytes() };
+        self.chunks.buffer_bytes()
+            + self.chunks.len() * arc_bytes(size_of::<Vec<T>>())
+            + (self.chunks.len() - 1) * allocation_bytes(self.rows * self.width * size_of::<T>())
+            + allocation_bytes(size_of_val::<[T]>(last))
+    }
+
+    /// Moves its allocations. `move_cells` moves those of a chunk's cells.
+    pub fn defragment(&mut self, defrag: &mut Defrag, mut move_cells: impl FnMut(&mut [T], &mut Defrag)) {
+        defrag.vec(&mut self.chunks);
+        defrag.each(&mut self.chunks, |chunk, defrag| {
+            if let Some(cells) = defrag.arc(chunk) {
+                defrag.vec(cells);
+                move_cells(cells, defrag);
+            }
+        });
+    }
+
+    /// The chunk of a row, and its cells there.
+    #[inline]
+    fn locate(&self, number: u32) -> (usize, std::ops::Range<usize>) {
+        let chunk = ((u128::from(number) + 1).wrapping_mul(u128::from(self.reciprocal)) >> 64) as usize;
+        let start = (number as usize).wrapping_sub(chunk.wrapping_mul(self.rows)).wrapping_mul(self.width);
+        (chunk, start..start.wrapping_add(self.width))
     }
 
     #[inline]
     pub fn row(&self, number: u32) -> &[T] {
-        let number = number as usize;
-        let start = (number & ((1 << self.shift) - 1)) * self.width;
-        &self.chunks[number >> self.shift][start..start + self.width]
+        let (chunk, cells) = self.locate(number);
+        &self.chunks[chunk][cells]
     }
 
     pub fn row_mut(&mut self, number: u32) -> &mut [T] {
-        let number = number as usize;
-        let start = (number & ((1 << self.shift) - 1)) * self.width;
-        &mut Arc::make_mut(&mut self.chunks[number >> self.shift])[start..start + self.width]
+        let (chunk, cells) = self.locate(number);
+        &mut Arc::make_mut(&mut self.chunks[chunk])[cells]
+    }
+
+    /// How many cells the size class of so many holds.
+    fn capacity_for(cells: usize) -> usize {
+        allocation_bytes(cells * size_of::<T>()) / size_of::<T>().max(1)
     }
 
     pub fn push(&mut self, row: Vec<T>) {
         assert_eq!(row.len(), self.width, "all rows have the same width");
-        if self.len & ((1 << self.shift) - 1) == 0 {
+        if self.len.is_multiple_of(self.rows) {
             self.chunks.push(Arc::default());
         }
         let chunk = Arc::make_mut(self.chunks.last_mut().expect("there is a chunk with room"));
-        if chunk.capacity() < chunk.len() + self.width {
-            let rows = chunk.len().checked_div(self.width).unwrap_or(0);
-            let room = (1 + rows / 8).min((1 << self.shift) - rows);
-            chunk.reserve_exact(room * self.width);
-        }
+        chunk.reserve_exact(Self::capacity_for(chunk.len() + self.width).saturating_sub(chunk.len()));
         chunk.extend(row);
         self.len += 1;
     }
@@ -66,8 +102,9 @@ impl<T: Clone> Chunked<T> {
     pub fn swap_remove(&mut self, number: u32) {
         let chunk = Arc::make_mut(self.chunks.last_mut().expect("the row exists"));
         let moved = chunk.split_off(chunk.len() - self.width);
+        chunk.shrink_to(Self::capacity_for(chunk.len()));
         self.len -= 1;
-        if self.len & ((1 << self.shift) - 1) == 0 {
+        if self.len.is_multiple_of(self.rows) {
             self.chunks.pop();
         }
         if (number as usize) < self.len {

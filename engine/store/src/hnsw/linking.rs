@@ -156,22 +156,20 @@ impl<T: Clone> Graph<T> {
 
     pub fn link(&mut self, one: u32, other: u32, level: usize) {
         for (node, linked) in [(one, other), (other, one)] {
-            match level.checked_sub(1) {
-                None => self.lowest_links.add(node, linked),
-                Some(upper) => self.node_mut(node).upper_links[upper].push(linked),
+            match level {
+                0 => self.lowest_links.add(node, linked),
+                _ => self.change_upper_links(node, level, |links| links.push(linked)),
             }
         }
-        self.upper_bytes += if level == 0 { 0 } else { 2 * size_of::<u32>() };
     }
 
     fn unlink(&mut self, one: u32, other: u32, level: usize) {
         for (node, linked) in [(one, other), (other, one)] {
-            match level.checked_sub(1) {
-                None => self.lowest_links.remove(node, linked),
-                Some(upper) => self.node_mut(node).upper_links[upper].retain(|link| *link != linked),
+            match level {
+                0 => self.lowest_links.remove(node, linked),
+                _ => self.change_upper_links(node, level, |links| links.retain(|link| *link != linked)),
             }
         }
-        self.upper_bytes -= if level == 0 { 0 } else { 2 * size_of::<u32>() };
     }
 
     /// Tells the neighbours of a node that its number changes. The node keeps its links under the old number.

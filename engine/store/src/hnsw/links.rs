@@ -2,7 +2,7 @@
 //! writes.
 //!
 //! ```text
-//! chunk := row*              of up to 64 nodes
+//! chunk := row*              of up to 62 nodes
 //! row   := links:u32 (node:u32)* unused:u32*
 //! ```
 //! The rows of a chunk are as wide as its longest one needs, so that memory follows the number of links that
@@ -10,11 +10,15 @@
 
 use std::sync::Arc;
 
-const CHUNK_ROWS: usize = 64;
+use crate::Defrag;
+use crate::allocation::{Buffer, arc_bytes};
+
+/// With the usual 32 links and their count, so many rows fill a size class.
+const CHUNK_ROWS: usize = 62;
 /// A row grows by at least this many links.
 const GROWTH_LINKS: usize = 8;
-/// Memory of a chunk besides its cells: its reference counts, itself, and its pointer.
-const CHUNK_OVERHEAD_BYTES: usize = size_of::<Chunk>() + 3 * size_of::<usize>();
+/// Memory of a chunk besides its cells.
+const CHUNK_OVERHEAD_BYTES: usize = arc_bytes(size_of::<Chunk>());
 
 #[derive(Clone, Default)]
 pub(super) struct Links {
@@ -34,13 +38,29 @@ struct Chunk {
 impl Links {
     /// Memory on the heap; shared memory counts for each owner.
     pub fn heap_bytes(&self) -> usize {
-        self.heap_bytes
+        self.heap_bytes + self.chunks.buffer_bytes()
+    }
+
+    pub fn defragment(&mut self, defrag: &mut Defrag) {
+        defrag.vec(&mut self.chunks);
+        defrag.each(&mut self.chunks, |chunk, defrag| {
+            if let Some(chunk) = defrag.arc(chunk) {
+                defrag.vec(&mut chunk.cells);
+            }
+        });
     }
 
     /// The nodes that a node is linked with.
     #[inline]
     pub fn of(&self, node: u32) -> &[u32] {
         self.chunks[node as usize / CHUNK_ROWS].row(node as usize % CHUNK_ROWS)
+    }
+
+    /// Begins to load the links of a node. Asking for them would wait for their count.
+    #[inline]
+    pub fn prefetch(&self, node: u32) {
+        let Chunk { width, cells } = &*self.chunks[node as usize / CHUNK_ROWS];
+        super::prefetch(&cells[node as usize % CHUNK_ROWS * width..][..*width]);
     }
 
     /// Adds a node without links.
@@ -124,7 +144,7 @@ impl Links {
 
 impl Chunk {
     fn heap_bytes(&self) -> usize {
-        self.cells.capacity() * size_of::<u32>()
+        self.cells.buffer_bytes()
     }
 
     #[inline]

@@ -13,10 +13,12 @@ mod search;
 
 use xxhash_rust::xxh3::xxh3_64;
 
+use crate::Defrag;
+use crate::allocation::allocation_bytes;
 use crate::cow_map::CowMap;
 pub use chunked::Chunked;
 use links::Links;
-pub use products::{differing_bits, float_product, integer_product, squared_distance};
+pub use products::{differing_bits, float_product, integer_product, prefetch, squared_distance};
 pub use search::{Candidate, Query};
 
 /// No graph needs more levels.
@@ -126,20 +128,21 @@ impl<T: Clone> Graph<T> {
         let node = u32::try_from(self.len()).expect("vectors fill the memory long before");
         self.lowest_links.push();
         self.nodes.push(vec![Node { data, upper_links: vec![Vec::new(); level].into() }]);
-        self.upper_bytes += level * size_of::<Vec<u32>>();
+        self.upper_bytes += allocation_bytes(level * size_of::<Vec<u32>>());
         node
     }
 
-    /// Lets searches begin at a node. Links have to lead from it, if there are others.
-    pub fn add_rank(&mut self, vectors: &impl Vectors, node: u32) {
-        self.ranks.insert(self.rank(vectors, node), node);
+    /// Lets searches begin at a node. Links have to lead from it, if there are others. False if another node of its level has
+    /// its uid, which makes the graph invalid.
+    pub fn add_rank(&mut self, vectors: &impl Vectors, node: u32) -> bool {
+        self.ranks.insert(self.rank(vectors, node), node).is_none()
     }
 
     /// Removes a node. The last one takes its number; `vectors` must still have both.
     pub fn swap_remove(&mut self, vectors: &impl Vectors, node: u32) {
         self.unlink_all(vectors, node);
         self.ranks.remove(self.rank(vectors, node));
-        self.upper_bytes -= self.level(node) * size_of::<Vec<u32>>();
+        self.upper_bytes -= allocation_bytes(self.level(node) * size_of::<Vec<u32>>());
         let last = self.len() as u32 - 1;
         if node != last {
             self.renumber(last, node);
@@ -152,6 +155,30 @@ impl<T: Clone> Graph<T> {
     /// Frees a part; returns false when the rest can be dropped.
     pub fn free_part(&mut self) -> bool {
         self.nodes.pop_chunk() || self.lowest_links.pop_chunk() || self.ranks.drop_chunk()
+    }
+
+    /// Moves its allocations. `move_data` moves those of a node's data.
+    pub fn defragment(&mut self, defrag: &mut Defrag, mut move_data: impl FnMut(&mut T, &mut Defrag)) {
+        self.lowest_links.defragment(defrag);
+        self.nodes.defragment(defrag, |nodes, defrag| {
+            for Node { data, upper_links } in nodes {
+                move_data(data, defrag);
+                defrag.boxed_slice(upper_links);
+                upper_links.iter_mut().for_each(|links| defrag.vec(links));
+            }
+        });
+        self.ranks.defragment(defrag, |_, _| {});
+    }
+
+    /// Changes the links of a node on a level above the lowest. They take the memory of their size class.
+    fn change_upper_links(&mut self, node: u32, level: usize, change: impl FnOnce(&mut Vec<u32>)) {
+        let bytes = |links: &[u32]| allocation_bytes(size_of_val(links));
+        let links = &mut self.node_mut(node).upper_links[level - 1];
+        let before = bytes(links);
+        change(links);
+        let after = bytes(links);
+        links.shrink_to(after / size_of::<u32>());
+        self.upper_bytes = self.upper_bytes + after - before;
     }
 
     fn rank(&self, vectors: &impl Vectors, node: u32) -> u64 {

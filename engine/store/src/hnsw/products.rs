@@ -16,6 +16,9 @@ const CACHE_LINE_BYTES: usize = 64;
 /// Defines a function that runs `$body`, compiled for wide instructions if the processor has them.
 macro_rules! for_each_processor {
     ($(#[$doc:meta])* $name:ident = $body:ident -> $result:ty) => {
+        for_each_processor! { $(#[$doc])* $name = $body or $body -> $result }
+    };
+    ($(#[$doc:meta])* $name:ident = $wide_body:ident or $body:ident -> $result:ty) => {
         $(#[$doc])*
         #[inline]
         pub fn $name(one: &[u8], other: &[u8]) -> $result {
@@ -23,7 +26,7 @@ macro_rules! for_each_processor {
             {
                 #[target_feature(enable = "avx2,popcnt")]
                 fn wide(one: &[u8], other: &[u8]) -> $result {
-                    $body(one, other)
+                    $wide_body(one, other)
                 }
                 if std::arch::is_x86_feature_detected!("avx2") && std::arch::is_x86_feature_detected!("popcnt") {
                     // SAFETY: the processor has both features.
@@ -37,7 +40,7 @@ macro_rules! for_each_processor {
 
 for_each_processor! {
     /// The product of two vectors of signed bytes.
-    integer_product = multiply_integers -> i64
+    integer_product = multiply_integers_wide or multiply_integers -> i64
 }
 for_each_processor! {
     /// The product of two vectors of `f32` in little-endian bytes.
@@ -52,17 +55,48 @@ for_each_processor! {
     differing_bits = count_differing_bits -> u32
 }
 
-/// Loads a vector into the processor's cache.
+/// Begins to load a value into the processor's cache.
 #[inline]
-pub(super) fn prefetch(vector: &[u8]) {
+pub fn prefetch<T: ?Sized>(value: &T) {
+    let (start, len) = (std::ptr::from_ref(value).cast::<i8>(), size_of_val(value));
     #[cfg(target_arch = "x86_64")]
-    for line in vector.chunks(CACHE_LINE_BYTES) {
+    {
         use std::arch::x86_64::{_MM_HINT_T0, _mm_prefetch};
-        // SAFETY: a prefetch is a hint, and valid for any address.
-        unsafe { _mm_prefetch::<_MM_HINT_T0>(line.as_ptr().cast()) };
+        let (mut line, end) =
+            (start.map_addr(|address| address & !(CACHE_LINE_BYTES - 1)), start.wrapping_add(len));
+        while line < end {
+            // SAFETY: a prefetch is a hint, and valid for any address.
+            unsafe { _mm_prefetch::<_MM_HINT_T0>(line) };
+            line = line.wrapping_add(CACHE_LINE_BYTES);
+        }
     }
     #[cfg(not(target_arch = "x86_64"))]
-    let _ = (vector, CACHE_LINE_BYTES);
+    let _ = (start, len, CACHE_LINE_BYTES);
+}
+
+/// Multiplies 32 pairs in a round. The compiler by itself takes eight.
+#[cfg(target_arch = "x86_64")]
+#[target_feature(enable = "avx2")]
+#[inline]
+fn multiply_integers_wide(one: &[u8], other: &[u8]) -> i64 {
+    use std::arch::x86_64::*;
+    if one.len() > INTEGER_BLOCK || one.len() != other.len() {
+        return multiply_integers(one, other);
+    }
+    // SAFETY: the load reads the sixteen bytes of the array, and needs no alignment.
+    let widened = |bytes: &[u8; 16]| _mm256_cvtepi8_epi16(unsafe { _mm_loadu_si128(bytes.as_ptr().cast()) });
+    let ((blocks, rest), (other_blocks, other_rest)) = (one.as_chunks::<32>(), other.as_chunks::<32>());
+    let mut sums = [_mm256_setzero_si256(); 2];
+    for (block, other) in blocks.iter().zip(other_blocks) {
+        for (sum, (half, other)) in sums.iter_mut().zip(block.as_chunks().0.iter().zip(other.as_chunks().0)) {
+            *sum = _mm256_add_epi32(*sum, _mm256_madd_epi16(widened(half), widened(other)));
+        }
+    }
+    let sums = _mm256_add_epi32(sums[0], sums[1]);
+    let sums = _mm_add_epi32(_mm256_castsi256_si128(sums), _mm256_extracti128_si256::<1>(sums));
+    let sums = _mm_add_epi32(sums, _mm_shuffle_epi32::<0b1110>(sums));
+    let sum = i64::from(_mm_cvtsi128_si32(_mm_add_epi32(sums, _mm_shuffle_epi32::<1>(sums))));
+    if rest.is_empty() { sum } else { sum + multiply_integers(rest, other_rest) }
 }
 
 // The profile checks arithmetic for overflow, which would keep the loops from using wide instructions.

@@ -167,7 +167,10 @@ impl<T: Clone> Graph<T> {
                 return (nearest.into_sorted_vec(), false);
             }
             visits += 1;
-            unseen.extend(self.links(next.node, level).iter().filter(|linked| visited.insert(**linked)));
+            visited.keep_unseen(self.links(next.node, level), &mut unseen);
+            if let Some(Reverse(after)) = frontier.peek().filter(|_| level == 0) {
+                self.lowest_links.prefetch(after.node);
+            }
             unseen.iter().for_each(|linked| prefetch(vectors.vector(*linked)));
             for linked in unseen.drain(..) {
                 let candidate = vectors.candidate(vector, linked);
@@ -179,10 +182,13 @@ impl<T: Clone> Graph<T> {
                 }
             }
         }
-        (nearest.into_sorted_vec(), true)
+        let mut nearest = nearest.into_vec();
+        nearest.sort_unstable();
+        (nearest, true)
     }
 }
 
+#[inline]
 fn keep_nearest(nearest: &mut BinaryHeap<Candidate>, candidate: Candidate, count: usize) {
     if nearest.len() < count {
         nearest.push(candidate);
@@ -201,6 +207,18 @@ impl Visited {
         let is_new = *word & bit == 0;
         *word |= bit;
         is_new
+    }
+
+    /// Marks the nodes, and gives those that were not seen before. It has no branch, since none could be predicted.
+    #[inline]
+    fn keep_unseen(&mut self, nodes: &[u32], unseen: &mut Vec<u32>) {
+        unseen.resize(nodes.len(), 0);
+        let mut count = 0;
+        for node in nodes {
+            unseen[count] = *node;
+            count += usize::from(self.insert(*node));
+        }
+        unseen.truncate(count);
     }
 }
 

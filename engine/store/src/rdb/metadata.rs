@@ -2,6 +2,7 @@
 
 use bytes::{Bytes, BytesMut};
 
+use super::graphs::{GRAPH_FIELD, Graphs};
 use super::write::{put_aux, put_string};
 use super::{opcode, put_plain_start};
 use crate::number::parse_i64;
@@ -46,6 +47,8 @@ pub struct Attachments {
     pub group_records: Vec<String>,
     /// The commands that define indexes, each as its words. Only Squall writes these fields, one for each command.
     pub indexes: Vec<Vec<Vec<u8>>>,
+    /// The vector graphs of these indexes. Only Squall writes these fields.
+    pub graphs: Graphs,
     /// What a site keeps beside its keys. Only Squall writes these fields.
     pub site: Vec<Bytes>,
 }
@@ -116,6 +119,7 @@ impl Aux {
             }
             b"squall-group" => self.attachments.group_records = text().lines().map(str::to_owned).collect(),
             b"squall-index" => self.attachments.indexes.extend(words_of(value)),
+            GRAPH_FIELD => self.attachments.graphs.loaded.push(Bytes::copy_from_slice(value)),
             SITE_FIELD => self.attachments.site.push(Bytes::copy_from_slice(value)),
             b"squall-lineage" => self.dataset_id = Some(text()),
             b"squall-hash-seed" => self.hash_seed = u64::from_str_radix(&text(), 16).ok(),

@@ -20,6 +20,7 @@
 //! a whole file as its bytes arrive, and `payload.rs` has DUMP and RESTORE. Whole files are written by `snapshot`.
 
 mod crc64;
+mod graphs;
 mod load;
 mod long_string;
 #[doc(hidden)]
@@ -36,6 +37,8 @@ pub(crate) mod ziplist;
 pub(crate) mod zipmap;
 
 pub use crc64::crc64;
+pub(crate) use graphs::GraphWriter;
+pub use graphs::{GraphSource, Graphs};
 pub use load::{LoadOptions, Loaded, Loader, Loading};
 pub(crate) use long_string::{Compressed, LongString};
 pub use metadata::{Attachments, Aux, NO_DATASET_ID, ReplicationAux};

@@ -73,6 +73,7 @@ pub(crate) struct Snapshot {
     long_string: Option<LongString>,
     /// The rest of a long string, which has to be written next.
     string_rest: VecDeque<Bytes>,
+    graphs: crate::rdb::GraphWriter,
     /// The rest of a large collection, from this piece on.
     collection_rest: Option<(Value, usize)>,
     /// Written collections, to be freed in steps.
@@ -101,6 +102,7 @@ impl Snapshot {
             announced: vec![false; dbs.len()],
             long_string: None,
             string_rest: aux.long_fields().collect(),
+            graphs: crate::rdb::GraphWriter::of(&aux.attachments.graphs),
             collection_rest: None,
             written_collections: LazyFreeQueue::default(),
             flushed: VecDeque::new(),
@@ -177,6 +179,10 @@ impl Snapshot {
         let mut captures = dbs.iter_mut().filter_map(Db::capture_mut);
         if let Some(waiting) = captures.find(|capture| capture.encoded.len() > WAITING_BYTES_MAX) {
             return self.write_captured(waiting);
+        }
+        if !self.graphs.is_done() {
+            self.graphs.step(self.stream.tail());
+            return SLICE_BYTES;
         }
         if let Some(db) = dbs.iter_mut().find(|db| db.has_capture()) {
             let visited = db.capture_step();

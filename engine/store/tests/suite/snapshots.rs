@@ -313,6 +313,7 @@ fn what_a_file_says_about_itself_comes_back() {
         dataset_id: Some("cd".repeat(20)),
         hash_seed: Some(0x0123_4567_89ab_cdef),
         attachments: Attachments {
+            graphs: Default::default(),
             site: vec!["versions".into(), vec![7; 100_000].into()],
             indexes: vec![vec![b"FT.CREATE".to_vec(), b"i".to_vec(), vec![0; 300]]],
             functions: vec!["#!lua name=lib\nreturn 1".into()],

@@ -86,7 +86,8 @@ fn put_position(position: &ReplicationAux, commands: &mut BytesMut) {
 
 /// What travels beside the keys. The records of a group are in `group.conf`. A site writes no such base.
 fn put_attachments(attachments: &Attachments, commands: &mut BytesMut) {
-    let Attachments { functions, slot_migrations, group_records: _, site: _, indexes } = attachments;
+    let Attachments { functions, slot_migrations, group_records: _, site: _, indexes, graphs: _ } =
+        attachments;
     for code in functions {
         put(commands, &[b"FUNCTION", b"LOAD", code]);
     }
@@ -117,6 +118,7 @@ mod tests {
             slot_migrations: vec!["job IMPORTING peer 1 2".to_owned()],
             group_records: Vec::new(),
             indexes: vec![vec![b"FT.CREATE".to_vec(), b"i".to_vec()]],
+            graphs: Default::default(),
         };
         let aux = Aux { attachments, ..Aux::default() };
         let mut encoder = CommandEncoder::beginning(Keyspace::new(1, 0, Partitioning::ByHash), &aux);

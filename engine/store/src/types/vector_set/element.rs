@@ -1,5 +1,8 @@
 //! What a vector set knows of an element besides its vector: name, attributes and length.
 
+use crate::Defrag;
+use crate::allocation::Buffer;
+
 #[derive(Clone)]
 pub(super) struct Element {
     /// The name, followed by the attributes.
@@ -32,6 +35,10 @@ impl Element {
     }
 
     pub fn heap_bytes(&self) -> usize {
-        self.text.len()
+        self.text.buffer_bytes()
+    }
+
+    pub fn defragment(&mut self, defrag: &mut Defrag) {
+        defrag.boxed_slice(&mut self.text);
     }
 }

@@ -16,6 +16,8 @@ use std::sync::Arc;
 use bytes::BytesMut;
 use rand_core::Rng;
 
+use crate::Defrag;
+use crate::allocation::{arc_bytes, box_bytes};
 use crate::digest::Mixer;
 use crate::hnsw::{Chunked, Graph, Vectors};
 use crate::limits::EncodingLimits;
@@ -278,9 +280,9 @@ impl ModuleValue for VectorSet {
     }
 
     fn heap_bytes(&self) -> usize {
-        size_of::<VectorSet>()
-            + size_of::<Rows>()
-            + size_of::<Graph<Element>>()
+        box_bytes::<VectorSet>()
+            + arc_bytes(size_of::<Rows>())
+            + arc_bytes(size_of::<Graph<Element>>())
             + self.projection.as_ref().map_or(0, Projection::heap_bytes)
             + self.rows.cells.heap_bytes()
             + self.graph.heap_bytes()
@@ -290,6 +292,16 @@ impl ModuleValue for VectorSet {
 
     fn is_empty(&self) -> bool {
         VectorSet::is_empty(self)
+    }
+
+    fn defragment(&mut self, defrag: &mut Defrag) {
+        if let Some(rows) = defrag.arc(&mut self.rows) {
+            rows.cells.defragment(defrag, |_, _| {});
+        }
+        if let Some(graph) = defrag.arc(&mut self.graph) {
+            graph.defragment(defrag, Element::defragment);
+        }
+        self.names.defragment(defrag);
     }
 
     fn free_part(&mut self) -> bool {

@@ -22,6 +22,11 @@ impl Names {
         self.numbers.heap_bytes() + self.sorted.heap_bytes()
     }
 
+    pub fn defragment(&mut self, defrag: &mut crate::Defrag) {
+        self.numbers.defragment(defrag);
+        self.sorted.defragment(defrag);
+    }
+
     #[inline]
     pub fn find(&self, name: &[u8]) -> Option<u32> {
         let number = self.numbers.get(name)?;

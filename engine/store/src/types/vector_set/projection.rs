@@ -74,7 +74,7 @@ impl Projection {
     }
 
     pub(super) fn heap_bytes(&self) -> usize {
-        self.matrix.as_ref().map_or(0, |cells| size_of_val(&**cells))
+        self.matrix.as_ref().map_or(0, crate::allocation::Buffer::buffer_bytes)
     }
 
     fn scale(&self) -> f32 {

@@ -14,12 +14,11 @@
 use std::sync::Arc;
 
 use bytes::{BufMut, Bytes, BytesMut};
-use foldhash::fast::FixedState;
-use hashbrown::HashMap;
 
 use super::format::{finite, uid};
 use super::{Element, Projection, Quantization, VectorSet, VectorSetOptions};
 use crate::collection::Collection;
+use crate::cow_map::CowMap;
 use crate::entry::Value;
 use crate::hnsw::{LEVEL_MAX, UID_BITS, Vectors};
 use crate::limits::EncodingLimits;
@@ -146,7 +145,7 @@ pub(crate) fn begin(
         set: VectorSet::empty(options, &limits.hasher),
         left: elements,
         has_attributes: parts & HAS_ATTRIBUTES != 0,
-        numbers: HashMap::default(),
+        numbers: CowMap::new(),
     })))
 }
 
@@ -155,8 +154,8 @@ struct VectorSetReader {
     set: VectorSet,
     left: u64,
     has_attributes: bool,
-    /// The elements by their uids in the file.
-    numbers: HashMap<u64, u32, FixedState>,
+    /// The elements by their uids in the file. A hash table would stop the server while it grows.
+    numbers: CowMap<u64, u32>,
 }
 
 impl ElementReader for VectorSetReader {
@@ -195,7 +194,7 @@ impl VectorSetReader {
         let (&level_and_flags, rest) = rest.split_first()?;
         let (&[last], mut rest) = rest.split_last_chunk::<1>().map(|(rest, last)| (last, rest))?;
         let level = (level_and_flags & 0xff) as usize;
-        let is_new = !set.contains(name) && !self.numbers.contains_key(&uid);
+        let is_new = !set.contains(name) && self.numbers.get(uid).is_none();
         if !is_new || uid >> UID_BITS != 0 || level > LEVEL_MAX || codes.len() != set.rows.format.code_bytes()
         {
             return None;
@@ -207,7 +206,7 @@ impl VectorSetReader {
         for level in 0..=level {
             let (&[links, _links_max], after) = rest.split_first_chunk::<2>()?;
             let (links, after) = after.split_at_checked(usize::try_from(links).ok()?)?;
-            for linked in links.iter().filter_map(|uid| self.numbers.get(uid)) {
+            for linked in links.iter().filter_map(|uid| self.numbers.get(*uid)) {
                 let has_room = |end: u32| set.graph.links(end, level).len() < set.graph.capacity(level);
                 let is_possible = *linked != element && set.graph.level(*linked) >= level;
                 if is_possible

@@ -1,28 +1,31 @@
 //! All indexes of a server, and how they follow its keys.
 //!
 //! A changed key is noted, and worked off before the next query: its document is read as it is then, and compared with
-//! what the indexes have. So no command needs code of its own for them. Documents that expire stand in a queue by time,
-//! since nothing changes their keys in time.
+//! what the indexes have. So no command needs code of its own for them.
+//!
+//! `expiring.rs` has the documents that change by themselves, and `walk.rs` reads those that are there already.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+mod expiring;
+mod walk;
+
+use std::cell::Cell;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use foldhash::fast::FixedState;
-use hashbrown::HashMap;
-use squall_clock::{Mono, UnixMs};
-use squall_store::{Cursor, Entry};
+use squall_clock::Mono;
+use squall_store::allocation::{allocation_bytes, arc_bytes, btree_bytes};
+use squall_store::{Cursor, Defrag};
 
 use crate::error::{Result, SearchError};
 use crate::fields::Snapshot;
-use crate::index::{DocumentView, Index};
+use crate::index::Index;
 use crate::meter::SLICE_STEPS;
 use crate::query::Dialect;
 use crate::schema::Definition;
 use crate::text::TextSettings;
-
-/// Keys that a walk takes from the database at once, and the steps for each.
-const WALKED_KEYS: usize = 128;
-const KEY_STEPS: usize = 10;
+use crate::word_sets::WordSets;
+use expiring::Expiring;
+use walk::Walk;
 
 #[derive(Clone, Default)]
 pub struct Indexes {
@@ -30,83 +33,32 @@ pub struct Indexes {
     pub settings: TextSettings,
     by_name: BTreeMap<Vec<u8>, HeldIndex>,
     aliases: BTreeMap<Vec<u8>, Vec<u8>>,
+    /// Memory of the names in `aliases`.
+    alias_bytes: usize,
     /// Lists of words for spell checks.
-    pub dictionaries: BTreeMap<Vec<u8>, BTreeSet<Vec<u8>>>,
+    pub dictionaries: WordSets,
     changed: Vec<Box<[u8]>>,
     expiring: Expiring,
     /// Indexes that are freed in slices, once no query reads them any more.
     dropped: Vec<Arc<Index>>,
+    dropped_queues: Vec<Expiring>,
+    /// The index whose walk had the last turn.
+    last_walked: Vec<u8>,
+    warnings: Vec<String>,
 }
 
 #[derive(Clone)]
 pub struct HeldIndex {
     /// A query holds a clone. A change then copies the parts that it touches.
     pub index: Arc<Index>,
+    /// Its memory, if it has not changed since that was asked. Every write under `maxmemory` asks.
+    bytes: Cell<Option<usize>>,
     walk: Option<Walk>,
     pub uses: u64,
     /// The dialects of its queries so far, one bit each.
     dialects: u8,
     /// The first call of [`Indexes::unused`] after its last use.
     idle_since: Option<Mono>,
-}
-
-/// The walk over all keys with which an index begins.
-#[derive(Clone, Default)]
-struct Walk {
-    next: Cursor,
-    /// Keys that it has visited, and whose documents are not read yet.
-    unread: VecDeque<Box<[u8]>>,
-    visited: usize,
-    has_visited_all: bool,
-    /// The index was complete before a restart, or on the primary.
-    restores: bool,
-}
-
-/// When documents change by themselves.
-#[derive(Clone, Default)]
-struct Expiring {
-    queue: BTreeSet<(u64, Arc<[u8]>)>,
-    by_key: HashMap<Arc<[u8]>, u64, FixedState>,
-    /// Keys that were read after a time of theirs had come, and the latest time at which that was. They are there until they are
-    /// deleted, and a clock that is set back shows them again.
-    overdue: BTreeSet<Box<[u8]>>,
-    latest: u64,
-}
-
-impl Expiring {
-    /// Notes when a key changes next without a command.
-    fn set(&mut self, key: &[u8], entry: Option<&Entry>, now: UnixMs) {
-        let times = || {
-            entry.into_iter().flat_map(|entry| entry.expire_at().into_iter().chain(entry.next_field_expiry()))
-        };
-        if times().any(|at| at <= now) {
-            self.overdue.insert(key.into());
-            self.latest = self.latest.max(now.0);
-        } else {
-            self.overdue.remove(key);
-        }
-        let at = entry.and_then(|entry| next_change(entry, now));
-        if at.is_none() && self.by_key.is_empty() {
-            return;
-        }
-        if let Some((known, before)) = self.by_key.remove_entry(key) {
-            self.queue.remove(&(before, known));
-        }
-        if let Some(UnixMs(at)) = at {
-            let key: Arc<[u8]> = key.into();
-            self.by_key.insert(Arc::clone(&key), at);
-            self.queue.insert((at, key));
-        }
-    }
-
-    fn take_due(&mut self, now: UnixMs) -> Option<Arc<[u8]>> {
-        if self.queue.first()?.0 > now.0 {
-            return None;
-        }
-        let (_, key) = self.queue.pop_first()?;
-        self.by_key.remove(&key);
-        Some(key)
-    }
 }
 
 impl Indexes {
@@ -171,7 +123,21 @@ impl Indexes {
 
     /// Memory on the heap.
     pub fn heap_bytes(&self) -> usize {
-        self.by_name.values().map(|held| held.index.heap_bytes()).sum()
+        self.by_name.values().map(HeldIndex::heap_bytes).sum::<usize>()
+            + btree_bytes::<Vec<u8>, HeldIndex>(self.by_name.len())
+            + btree_bytes::<Vec<u8>, Vec<u8>>(self.aliases.len())
+            + self.alias_bytes
+            + self.dictionaries.heap_bytes()
+            + self.expiring.heap_bytes()
+    }
+
+    /// Moves the allocations of the indexes that no query reads.
+    pub fn defragment(&mut self, defrag: &mut Defrag) {
+        defrag.each(self.by_name.values_mut(), |held, defrag| {
+            if let Some(index) = defrag.arc(&mut held.index) {
+                index.defragment(defrag);
+            }
+        });
     }
 
     pub fn create(&mut self, command: &[&[u8]]) -> Result<()> {
@@ -181,7 +147,7 @@ impl Indexes {
         let definition = Definition::parse(command)?;
         let walk = (!definition.skips_initial_scan).then(Walk::default);
         let index = Arc::new(Index::new(definition, self.settings));
-        let held = HeldIndex { index, walk, uses: 0, dialects: 0, idle_since: None };
+        let held = HeldIndex { index, bytes: Cell::new(None), walk, uses: 0, dialects: 0, idle_since: None };
         self.by_name.insert(held.index.definition.name.clone(), held);
         Ok(())
     }
@@ -197,7 +163,7 @@ impl Indexes {
         held.index_mut().set_definition(definition);
         let skips = command.get(2).is_some_and(|word| word.eq_ignore_ascii_case(b"SKIPINITIALSCAN"));
         if !skips {
-            held.walk = Some(Walk { restores: held.is_restoring(), ..Walk::default() });
+            held.walk = Some(Walk::new(held.is_restoring()));
         }
         Ok(())
     }
@@ -206,10 +172,11 @@ impl Indexes {
     pub fn remove(&mut self, name: &[u8]) -> Option<Arc<Index>> {
         let name = self.resolved(name).to_vec();
         let held = self.by_name.remove(&name)?;
-        self.aliases.retain(|_, index| *index != name);
+        for (alias, _) in self.aliases.extract_if(.., |_, index| *index == name) {
+            self.alias_bytes -= alias_bytes(&alias, &name);
+        }
         if self.by_name.is_empty() {
-            self.changed = Vec::new();
-            self.expiring = Expiring::default();
+            self.forget_changes();
         }
         self.dropped.push(Arc::clone(&held.index));
         Some(held.index)
@@ -217,9 +184,18 @@ impl Indexes {
 
     /// Removes all indexes and dictionaries, as FLUSHALL does.
     pub fn clear(&mut self) {
-        let Indexes { by_name, dropped, settings, .. } = std::mem::take(self);
-        (self.dropped, self.settings) = (dropped, settings);
+        self.forget_changes();
+        let Indexes { by_name, dropped, dropped_queues, settings, .. } = std::mem::take(self);
+        (self.dropped, self.dropped_queues, self.settings) = (dropped, dropped_queues, settings);
         self.dropped.extend(by_name.into_values().map(|held| held.index));
+    }
+
+    fn forget_changes(&mut self) {
+        self.changed = Vec::new();
+        let mut queue = std::mem::take(&mut self.expiring);
+        if queue.free_part() {
+            self.dropped_queues.push(queue);
+        }
     }
 
     /// Lets `alias` stand for an index. `replaces`: also if it stands for another one.
@@ -231,12 +207,17 @@ impl Indexes {
         if !replaces && self.aliases.contains_key(alias) {
             return Err(SearchError::new("Alias already exists"));
         }
-        self.aliases.insert(alias.to_vec(), name.to_vec());
+        self.alias_bytes += alias_bytes(alias, name);
+        if let Some(before) = self.aliases.insert(alias.to_vec(), name.to_vec()) {
+            self.alias_bytes -= alias_bytes(alias, &before);
+        }
         Ok(())
     }
 
     pub fn remove_alias(&mut self, alias: &[u8]) -> Result<()> {
-        self.aliases.remove(alias).map(drop).ok_or_else(|| SearchError::new("Alias does not exist"))
+        let name = self.aliases.remove(alias).ok_or_else(|| SearchError::new("Alias does not exist"))?;
+        self.alias_bytes -= alias_bytes(alias, &name);
+        Ok(())
     }
 
     /// The index that an alias stands for.
@@ -280,7 +261,7 @@ impl Indexes {
         }
         let aliases = self.aliases.iter();
         commands.extend(aliases.map(|(alias, name)| words(&[b"FT.ALIASADD", alias, name])));
-        for (name, members) in &self.dictionaries {
+        for (name, members) in self.dictionaries.iter() {
             let mut command = words(&[b"FT.DICTADD", name]);
             command.extend(members.iter().cloned());
             commands.push(command);
@@ -298,8 +279,7 @@ impl Indexes {
                 Ok(())
             }
             [b"FT.DICTADD", name, words @ ..] => {
-                let known = self.dictionaries.entry(name.to_vec()).or_default();
-                known.extend(words.iter().map(|word| word.to_vec()));
+                self.dictionaries.add(name, words);
                 Ok(())
             }
             [name, _, ..] if name.eq_ignore_ascii_case(b"FT.ALTER") => self.alter(command),
@@ -320,22 +300,19 @@ impl Indexes {
 
     /// All documents may have changed, for example because other keys have taken the place of all.
     pub fn note_all(&mut self) {
-        self.changed = Vec::new();
-        self.expiring = Expiring::default();
+        self.forget_changes();
         for held in self.by_name.values_mut() {
             let mut empty = Index::new(held.index.definition.clone(), self.settings);
             empty.synonyms = held.index.synonyms.clone();
             self.dropped.push(std::mem::replace(&mut held.index, Arc::new(empty)));
-            held.walk = Some(Walk { restores: true, ..Walk::default() });
+            held.bytes.set(None);
+            held.walk = Some(Walk::new(true));
         }
     }
 
     /// Brings all indexes up to date with what has changed or expired.
     pub fn catch_up(&mut self, snapshot: &Snapshot<'_>) {
-        if snapshot.now.0 < self.expiring.latest {
-            self.expiring.latest = 0;
-            self.changed.extend(std::mem::take(&mut self.expiring.overdue));
-        }
+        self.changed.extend(self.expiring.take_revived(snapshot.now));
         while let Some(key) = self.expiring.take_due(snapshot.now) {
             self.update(&key, snapshot);
         }
@@ -379,14 +356,11 @@ impl Indexes {
         })
     }
 
-    /// Whether an index has not visited all keys yet.
-    pub fn is_walking(&self) -> bool {
-        self.by_name.values().any(|held| held.walk.is_some())
-    }
-
     /// Whether [`Indexes::work_slice`] has something to do.
     pub fn has_work(&self) -> bool {
-        self.is_walking() || self.dropped.iter().any(|index| Arc::strong_count(index) == 1)
+        self.is_walking()
+            || !self.dropped_queues.is_empty()
+            || self.dropped.iter().any(|index| Arc::strong_count(index) == 1)
     }
 
     /// Frees a part of a dropped index, and lets a new one read some documents.
@@ -398,69 +372,32 @@ impl Indexes {
         {
             self.dropped.swap_remove(at);
         }
+        self.dropped_queues.pop_if(|queue| !queue.free_part());
         self.walk(snapshot, 2 * SLICE_STEPS);
-    }
-
-    /// Lets new indexes read documents for about so many steps.
-    pub fn walk(&mut self, snapshot: &Snapshot<'_>, mut steps: usize) {
-        for held in self.by_name.values_mut() {
-            while let Some(walk) = held.walk.as_mut().filter(|_| steps > 0) {
-                if let Some(key) = walk.unread.pop_front() {
-                    let entry = snapshot.db.lookup(&key);
-                    self.expiring.set(&key, entry, snapshot.now);
-                    held.index_mut().update(&key, entry, snapshot.now);
-                    steps = steps.saturating_sub(held.index.update_steps());
-                } else if walk.has_visited_all {
-                    held.walk = None;
-                } else {
-                    walk.visit(snapshot, &held.index.definition);
-                    steps = steps.saturating_sub(WALKED_KEYS * KEY_STEPS);
-                }
-            }
-        }
     }
 }
 
-impl Walk {
-    fn visit(&mut self, snapshot: &Snapshot<'_>, definition: &Definition) {
-        self.next = snapshot.db.scan(self.next, WALKED_KEYS, |entry| {
-            self.visited += 1;
-            let is_document = DocumentView::of(entry, definition.kind, snapshot.now).is_some();
-            if is_document && definition.has_prefix_of(entry.key()) {
-                self.unread.push_back(entry.key().into());
-            }
-        });
-        self.has_visited_all = self.next == Cursor::START;
-    }
+fn alias_bytes(alias: &[u8], name: &[u8]) -> usize {
+    allocation_bytes(alias.len()) + allocation_bytes(name.len())
 }
 
 impl HeldIndex {
     pub fn index_mut(&mut self) -> &mut Index {
+        self.bytes.set(None);
         Arc::make_mut(&mut self.index)
+    }
+
+    fn heap_bytes(&self) -> usize {
+        let bytes = self.bytes.get().unwrap_or_else(|| {
+            allocation_bytes(self.index.definition.name.len())
+                + arc_bytes(size_of::<Index>())
+                + self.index.heap_bytes()
+        });
+        self.bytes.set(Some(bytes));
+        bytes
     }
 
     pub fn has_dialect(&self, dialect: Dialect) -> bool {
         self.dialects & 1 << dialect != 0
     }
-
-    /// Which part of the keys a new index has visited.
-    pub fn progress(&self, keys: usize) -> f64 {
-        self.walk.as_ref().map_or(1.0, |walk| (walk.visited as f64 / keys.max(1) as f64).min(0.99))
-    }
-
-    /// Whether the index lacks documents that queries have found before.
-    pub fn is_restoring(&self) -> bool {
-        self.walk.as_ref().is_some_and(|walk| walk.restores)
-    }
-}
-
-/// When a document will change without a command.
-fn next_change(entry: &Entry, now: UnixMs) -> Option<UnixMs> {
-    // The first field to expire may have expired, and not be deleted yet.
-    let overdue = entry.hash().filter(|hash| hash.next_expiry().is_some_and(|at| at <= now));
-    let of_fields = overdue
-        .into_iter()
-        .flat_map(|hash| hash.iter().filter_map(move |(field, _)| hash.expiry(&field.to_vec())));
-    let times = entry.expire_at().into_iter().chain(entry.next_field_expiry()).chain(of_fields);
-    times.filter(|at| at.0 > now.0).min()
 }
