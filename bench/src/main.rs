@@ -86,7 +86,7 @@ pub struct CompareOptions {
     /// Commands to measure, by the names in their table [default: all]
     #[arg(long, value_name = "TEST,...", value_delimiter = ',')]
     tests: Vec<String>,
-    /// Elements of the vector set
+    /// Elements of the vector set; an index gets half as many vectors
     #[arg(long, value_name = "N", default_value_t = 100_000)]
     vectors: usize,
     /// Documents of the index

@@ -5,6 +5,7 @@ mod backup;
 mod commands;
 mod dataset;
 mod groups;
+mod index_restart;
 mod io_threads;
 mod large_dataset;
 mod maxmemory;
@@ -74,6 +75,8 @@ pub enum Part {
     Scripts,
     /// Queries, indexes and JSON documents. The peer needs the modules for them, as Redis Stack has
     Search,
+    /// Building an index, and restoring it after a restart and at a replica. The peer needs the same modules
+    IndexRestart,
     /// Time series and Bloom filters. The peer needs modules for them, too
     SeriesAndFilters,
     /// Real programs in the simulator. It needs `squall` beside this program, redis-py and ioredis
@@ -95,6 +98,7 @@ impl Part {
                 | Part::IoThreadsTls
                 | Part::Vectors
                 | Part::Search
+                | Part::IndexRestart
                 | Part::SeriesAndFilters
                 | Part::Programs
         )
@@ -105,7 +109,7 @@ impl Part {
         match self {
             Part::IoThreads | Part::IoThreadsTls | Part::LargeDataset => io_threads::CLIENTS,
             Part::Vectors | Part::Scripts | Part::Search | Part::SeriesAndFilters | Part::Programs => 1,
-            Part::Maxmemory | Part::Soak => 1,
+            Part::Maxmemory | Part::Soak | Part::IndexRestart => 1,
             _ => options.clients,
         }
     }
@@ -145,6 +149,7 @@ impl Part {
             Part::Groups => groups::measure(comparison),
             Part::Scripts => scripts::measure(comparison),
             Part::Search => search::measure(comparison),
+            Part::IndexRestart => index_restart::measure(comparison),
             Part::Tails => tails::measure(comparison),
             Part::LargeDataset => large_dataset::measure(comparison),
             Part::Programs => programs::measure(comparison),

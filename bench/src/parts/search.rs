@@ -16,7 +16,7 @@ use crate::launch::Server;
 use crate::{Failure, process};
 
 const HALF: Option<Goal> = Some(Goal::RatioAtMost(0.5));
-const CREATE: &str =
+pub(super) const CREATE: &str =
     "FT.CREATE|i|PREFIX|1|d:|SCHEMA|title|TEXT|body|TEXT|tag|TAG|SORTABLE|price|NUMERIC|SORTABLE|place|GEO";
 const GROUP_BY: &str = "FT.AGGREGATE|i|*|GROUPBY|1|@tag|REDUCE|COUNT|0|REDUCE|AVG|1|@price|TIMEOUT|0";
 /// The most frequent words of a language are not indexed.
@@ -24,7 +24,7 @@ const RANKS: (f64, f64) = (10.0, 30_000.0);
 const QUERIES: usize = 50;
 const JSON_REQUESTS: usize = 20_000;
 
-struct Products(ChaCha8Rng);
+pub(super) struct Products(pub ChaCha8Rng);
 
 fn word(rank: usize) -> String {
     let syllable = |number: usize| [b"bdfgklmnprtvz"[number % 13], b"aou"[number / 13 % 3]].map(char::from);
@@ -45,7 +45,7 @@ impl Products {
         (0..words).map(|_| word(self.between(RANKS) as usize)).collect::<Vec<_>>().join(" ")
     }
 
-    fn next(&mut self, number: usize) -> Vec<String> {
+    pub fn next(&mut self, number: usize) -> Vec<String> {
         let (title, body) = (self.text(4 + number % 5), self.text(16 + number % 21));
         let [brand, price, east, north] =
             [(1.0, 200.0), (5.0, 500.0), (1.0, 30.0), (36.0, 60.0)].map(|range| self.between(range));

@@ -27,7 +27,7 @@ const CPU_RATIO_MAX: f64 = 0.8;
 
 /// Vectors resemble those of texts: they form overlapping clusters, and vary in fewer directions than they have
 /// dimensions. Uniformly random ones would all be about equally far from each other.
-struct Vectors {
+pub(super) struct Vectors {
     rng: ChaCha8Rng,
     directions: Vec<Vec<f32>>,
     centres: Vec<Vec<f32>>,
@@ -41,19 +41,19 @@ impl Vectors {
     /// The same for what each component has of its own.
     const NOISE: f32 = 0.5;
 
-    fn new() -> Vectors {
+    pub fn new(dim: usize) -> Vectors {
         let mut rng = ChaCha8Rng::seed_from_u64(1);
         let mut random = |count, len| (0..count).map(|_| normal(&mut rng, len)).collect();
         let (directions, centres) =
-            (random(Vectors::DIRECTIONS, DIM), random(Vectors::CLUSTERS, Vectors::DIRECTIONS));
+            (random(Vectors::DIRECTIONS, dim), random(Vectors::CLUSTERS, Vectors::DIRECTIONS));
         Vectors { rng, directions, centres }
     }
 
     /// The next vector, as the bytes of its components.
-    fn next(&mut self) -> Vec<u8> {
+    pub fn next(&mut self) -> Vec<u8> {
         let centre = &self.centres[self.rng.next_u32() as usize % Vectors::CLUSTERS];
         let offset = normal(&mut self.rng, Vectors::DIRECTIONS);
-        let mut components = normal(&mut self.rng, DIM);
+        let mut components = normal(&mut self.rng, self.directions[0].len());
         components.iter_mut().for_each(|component| *component *= Vectors::NOISE);
         for ((centre, offset), direction) in centre.iter().zip(offset).zip(&self.directions) {
             let amount = centre + offset * Vectors::CLUSTER_SPREAD;
@@ -72,7 +72,7 @@ fn normal(rng: &mut ChaCha8Rng, len: usize) -> Vec<f32> {
 pub fn measure(comparison: &Comparison<'_>) -> Result<Vec<Table>, Failure> {
     let (options, interrupt) = (comparison.options, &comparison.interrupt);
     let (servers, mut clients) = comparison.start_all()?;
-    let mut vectors = Vectors::new();
+    let mut vectors = Vectors::new(DIM);
 
     let (mut adding, mut searching) = (comparison.empty_rounds(), comparison.empty_rounds());
     let mut added = 0;
