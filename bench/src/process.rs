@@ -66,6 +66,11 @@ pub fn resident_bytes(pid: u32) -> Result<u64, Failure> {
     kibibytes(&format!("/proc/{pid}/status"), "RssAnon:")
 }
 
+/// The most that was ever resident.
+pub fn peak_resident_bytes(pid: u32) -> Result<u64, Failure> {
+    kibibytes(&format!("/proc/{pid}/status"), "VmHWM:")
+}
+
 /// Memory of the process and its children; shared pages count once.
 pub fn process_tree_bytes(pid: u32) -> Result<u64, Failure> {
     let mut total = kibibytes(&format!("/proc/{pid}/smaps_rollup"), "Pss:")?;

@@ -33,7 +33,8 @@ fn heading(text: &mut String, table: &Table, servers: &[String], has_goals: bool
 
 fn line(text: &mut String, row: &Row, has_goals: bool) {
     let values = row.values.iter().map(|&value| rounded(value));
-    let ratios = row.ratios.iter().map(|ratio| format!("{ratio:.2}"));
+    let ratios =
+        row.ratios.iter().map(|ratio| if ratio.is_nan() { "-".to_owned() } else { format!("{ratio:.2}") });
     let goal = has_goals.then(|| goal_of(row));
     let cells: Vec<String> = row.labels.iter().cloned().chain(values).chain(ratios).chain(goal).collect();
     writeln!(text, "| {} |", cells.join(" | ")).expect("a string");
@@ -53,6 +54,9 @@ fn goal_of(row: &Row) -> String {
 
 /// The accuracy of such measurements allows no more than three significant digits.
 fn rounded(value: f64) -> String {
+    if value.is_nan() {
+        return "-".to_owned();
+    }
     match value.abs() {
         size if size >= 100.0 => format!("{value:.0}"),
         size if size >= 10.0 => format!("{value:.1}"),

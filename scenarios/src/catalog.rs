@@ -144,6 +144,7 @@ pub const BUILTIN_SCENARIOS: &[BuiltinScenario] = entries![
     "atomic-migration-stream-corrupt-under-writes",
     "source-fails-half-migrated",
     "source-fails-before-trimming",
+    "target-fails-within-a-large-key",
     "old-snapshot-against-newer-nodes-conf",
     "two-clusters-merge-by-address-reuse",
     "corrupt-node-id-spreads",

@@ -10,6 +10,7 @@ mod io_threads;
 mod large_dataset;
 mod maxmemory;
 mod memory;
+mod pauses;
 mod programs;
 mod scripts;
 mod search;
@@ -53,6 +54,8 @@ pub enum Part {
     Soak,
     /// Saving, loading and replicating a million keys
     Dataset,
+    /// The longest pause while one large value is set, synchronised, migrated or loaded
+    Pauses,
     /// Latency and memory while a snapshot is written under load
     Snapshot,
     /// The cost of the append-only file
@@ -109,7 +112,7 @@ impl Part {
         match self {
             Part::IoThreads | Part::IoThreadsTls | Part::LargeDataset => io_threads::CLIENTS,
             Part::Vectors | Part::Scripts | Part::Search | Part::SeriesAndFilters | Part::Programs => 1,
-            Part::Maxmemory | Part::Soak | Part::IndexRestart => 1,
+            Part::Maxmemory | Part::Soak | Part::Pauses | Part::IndexRestart => 1,
             _ => options.clients,
         }
     }
@@ -140,6 +143,7 @@ impl Part {
             Part::Maxmemory => maxmemory::measure(comparison),
             Part::Soak => soak::measure(comparison),
             Part::Dataset => dataset::measure(comparison),
+            Part::Pauses => pauses::measure(comparison),
             Part::Snapshot => snapshot::measure(comparison),
             Part::AppendLog => append_log::measure(comparison),
             Part::Backup => backup::measure(comparison),

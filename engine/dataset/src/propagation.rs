@@ -7,10 +7,11 @@
 //! [`Propagation::replace_for_replicas`] is for commands without data, which the append-only file does not
 //! need. The effects of one client request are applied together, and EXEC is one request.
 
+use std::collections::VecDeque;
 use std::ops::Range;
 
 use bytes::{Bytes, BytesMut};
-use squall_resp::{Args, encode_command};
+use squall_resp::{Args, encode_command, encode_command_with, long_input};
 
 /// Capacity of the buffer for one request that is kept for the next.
 const KEPT_BYTES_MAX: usize = 64 << 10;
@@ -29,6 +30,13 @@ pub struct Propagation {
     /// Encoded commands, ready to be taken, and their number.
     stream: BytesMut,
     stream_commands: u64,
+    /// Parts of the stream that precede `stream`: long arguments, and what lies before each. And their length.
+    earlier_parts: Vec<Bytes>,
+    earlier_bytes: usize,
+    /// The input that the current request lies in, if that is long.
+    long_input: Option<Bytes>,
+    /// Arguments of the current request that were not copied, each after its place in `encoded`.
+    long_args: VecDeque<(usize, Bytes)>,
     /// The database selected at the end of the stream. `None` if the next command is preceded by SELECT.
     stream_db: Option<usize>,
     /// The database that the latest SELECT has named.
@@ -51,6 +59,7 @@ pub struct Propagation {
 struct PausedRequest {
     effects: Vec<PropagatedCommand>,
     encoded: BytesMut,
+    long_args: VecDeque<(usize, Bytes)>,
     mode: PropagationMode,
     db: usize,
 }
@@ -92,7 +101,7 @@ impl Propagation {
     /// Propagates `command` in database `db`, before the current command.
     pub fn add(&mut self, db: usize, command: &[&[u8]]) {
         if self.has_consumers() {
-            encode_command(&mut self.encoded, command.iter().copied());
+            self.encode(command.iter().copied());
             self.effects.push(PropagatedCommand {
                 db,
                 end: self.encoded.len(),
@@ -100,6 +109,26 @@ impl Propagation {
                 is_apart: false,
             });
         }
+    }
+
+    /// The next requests lie in this input, if it is long.
+    pub(crate) fn set_long_input(&mut self, input: Option<Bytes>) {
+        self.long_input = input;
+    }
+
+    /// A long argument of the current request, without a copy.
+    #[inline]
+    pub(crate) fn keep_long(&self, arg: &[u8]) -> Option<Bytes> {
+        long_input::keep(self.long_input.as_ref()?, arg)
+    }
+
+    #[inline]
+    fn encode<'a>(&mut self, args: impl ExactSizeIterator<Item = &'a [u8]>) {
+        let Some(input) = &self.long_input else { return encode_command(&mut self.encoded, args) };
+        encode_command_with(&mut self.encoded, args, |out, arg| match long_input::keep(input, arg) {
+            Some(arg) => self.long_args.push_back((out.len(), arg)),
+            None => out.extend_from_slice(arg),
+        });
     }
 
     /// The command that was added last may be applied without the others of its request.
@@ -152,6 +181,7 @@ impl Propagation {
         let taken = BytesMut::from(&self.encoded[bytes..]);
         self.effects.truncate(effects);
         self.encoded.truncate(bytes);
+        self.long_args.retain(|(at, _)| *at < bytes);
         (self.mode == PropagationMode::Custom).then_some(taken)
     }
 
@@ -167,7 +197,19 @@ impl Propagation {
 
     /// Takes the encoded stream, if it is not empty.
     pub fn take(&mut self) -> Option<Bytes> {
-        (!self.stream.is_empty()).then(|| self.stream.split().freeze())
+        let mut parts = Vec::new();
+        self.take_parts(&mut parts);
+        if parts.len() > 1 { Some(parts.concat().into()) } else { parts.pop() }
+    }
+
+    /// The same without a copy of long arguments, each of which is a part of its own.
+    #[inline]
+    pub fn take_parts(&mut self, parts: &mut Vec<Bytes>) {
+        if !self.stream.is_empty() {
+            parts.append(&mut self.earlier_parts);
+            parts.push(self.stream.split().freeze());
+            self.earlier_bytes = 0;
+        }
     }
 
     /// Takes the ranges of the stream that the append-only file does not get. Call it together with
@@ -200,7 +242,7 @@ impl Propagation {
 
     /// The number of encoded bytes that wait to be taken.
     pub fn len(&self) -> usize {
-        self.stream.len()
+        self.earlier_bytes + self.stream.len()
     }
 
     pub fn is_empty(&self) -> bool {
@@ -219,6 +261,7 @@ impl Propagation {
         self.paused_request = Some(PausedRequest {
             effects: std::mem::take(&mut self.effects),
             encoded: std::mem::take(&mut self.encoded),
+            long_args: std::mem::take(&mut self.long_args),
             mode: self.mode,
             db: self.db,
         });
@@ -229,7 +272,7 @@ impl Propagation {
         let paused = self.paused_request.take().expect("a paused request");
         assert!(self.effects.is_empty(), "no other request is unfinished");
         self.effects = paused.effects;
-        self.encoded = paused.encoded;
+        (self.encoded, self.long_args) = (paused.encoded, paused.long_args);
         (self.mode, self.db) = (paused.mode, paused.db);
     }
 
@@ -259,7 +302,7 @@ impl Propagation {
     #[inline]
     pub fn end_command(&mut self, outer: (PropagationMode, usize), changed: bool, args: Args<'_>) {
         if changed && self.has_consumers() && self.mode == PropagationMode::Verbatim {
-            encode_command(&mut self.encoded, args.iter());
+            self.encode(args.iter());
             self.effects.push(PropagatedCommand {
                 db: self.db,
                 end: self.encoded.len(),
@@ -299,10 +342,16 @@ impl Propagation {
             if is_group && index == 0 {
                 encode_command(&mut self.stream, [b"MULTI".as_slice()].into_iter());
             }
-            let command_start = self.stream.len();
+            let command_start = self.len();
+            while let Some((at, arg)) = self.long_args.pop_front_if(|(at, _)| *at < end) {
+                self.stream.extend_from_slice(&self.encoded[start..at]);
+                self.earlier_bytes += self.stream.len() + arg.len();
+                self.earlier_parts.extend([self.stream.split().freeze(), arg]);
+                start = at;
+            }
             self.stream.extend_from_slice(&self.encoded[start..end]);
             if !for_aof {
-                self.replica_only_ranges.push(command_start..self.stream.len());
+                self.replica_only_ranges.push(command_start..self.len());
             }
             start = end;
         }

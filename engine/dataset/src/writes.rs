@@ -2,6 +2,7 @@
 //! What is propagated is decided by the command (see `propagation.rs`), and so is the keyspace event, for
 //! which the command calls [`Dataset::notify`] (`notifications.rs`).
 
+use bytes::Bytes;
 use squall_clock::UnixMs;
 use squall_store::{DataType, EntryMut, Inserted, LazyFreeQueue, Removed, Value};
 
@@ -9,6 +10,12 @@ use crate::removal::Removal;
 use crate::{CommandError, Dataset, access_clock, string_of};
 
 impl Dataset {
+    /// The next requests lie in this long input, whose arguments may be kept without a copy. `None` ends that.
+    pub fn share_input(&mut self, input: Option<&Bytes>) {
+        // A site reads back what its commands propagate.
+        self.propagation.set_long_input(input.filter(|_| self.site.is_none()).cloned());
+    }
+
     /// Stores a string under `key` and replaces any existing value.
     #[inline]
     pub fn set_string(&mut self, db: usize, key: &[u8], bytes: &[u8], expire_at: Option<UnixMs>) {
@@ -17,7 +24,10 @@ impl Dataset {
             self.expire_if_needed(db, key);
         }
         self.set_next_access(db, key);
-        let stored = self.keyspace.db_mut(db).set_string(key, bytes, expire_at);
+        let stored = match self.propagation.keep_long(bytes) {
+            None => self.keyspace.db_mut(db).set_string(key, bytes, expire_at),
+            Some(long) => self.keyspace.db_mut(db).insert(key, Value::from_bytes(long), expire_at),
+        };
         self.track_local_expiry(db, key, expire_at);
         self.record_change(db, key);
         self.notify_stored(DataType::String, &stored, db, key);

@@ -16,7 +16,7 @@ use std::task::{Context, Poll};
 use bytes::BytesMut;
 use squall_clock::Now;
 use squall_net::{Host, Stream};
-use squall_node::{ClientId, LinkId, Node};
+use squall_node::{ClientId, LinkId, Node, long_input};
 
 use crate::bus_watchdog::SharedWriter;
 use crate::driver::Driver;
@@ -190,7 +190,8 @@ impl<H: Host> Connection<H> {
 
     /// Keeps input that could not be used yet, in one allocation that also has room for the announced rest.
     fn buffer(&mut self, mut input: BytesMut) {
-        input.reserve(self.kind.bytes_wanted(&self.driver.node()));
+        let wanted = self.kind.bytes_wanted(&self.driver.node(), input.len());
+        input.reserve(long_input::room_for(input.len(), wanted, READ_BYTES_MAX));
         self.buffered_input = input;
     }
 
@@ -303,10 +304,10 @@ impl ConnectionKind {
         }
     }
 
-    fn bytes_wanted(self, node: &Node) -> usize {
+    fn bytes_wanted(self, node: &Node, input_len: usize) -> usize {
         match self {
             ConnectionKind::Client(id) => node.bytes_wanted(id),
-            ConnectionKind::Link(_) => 0,
+            ConnectionKind::Link(id) => node.link_bytes_wanted(id, input_len),
         }
     }
 

@@ -29,6 +29,7 @@ mod cluster;
 mod config_rewrite;
 mod effect;
 mod group;
+mod input;
 mod key_copy;
 mod links;
 mod listeners;
@@ -53,7 +54,7 @@ pub use squall_commands::node_control::{LogLevel, ProcessInfo};
 pub use squall_commands::slow_reads::{FinishedRead, SlowRead};
 pub use squall_commands::{CONFIG_READER, REDIS_VERSION, SQUALL_VERSION};
 pub use squall_commands::{ClientId, DefragProgress};
-pub use squall_resp::{Output, OutputBatch, OutputPosition};
+pub use squall_resp::{Output, OutputBatch, OutputPosition, long_input};
 pub use squall_store::{Defrag, SizeClasses};
 
 pub use acl_file::check_users;

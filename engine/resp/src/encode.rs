@@ -4,11 +4,23 @@ use bytes::{BufMut, BytesMut};
 
 /// Appends a request as an array of bulk strings.
 pub fn encode_command<'a>(out: &mut BytesMut, args: impl ExactSizeIterator<Item = &'a [u8]>) {
+    encode_command_with(out, args, |out, arg| {
+        out.reserve(arg.len() + 32);
+        out.put_slice(arg);
+    });
+}
+
+/// The same, where `put` appends the bytes of each argument, or notes where they belong.
+#[inline]
+pub fn encode_command_with<'a>(
+    out: &mut BytesMut,
+    args: impl ExactSizeIterator<Item = &'a [u8]>,
+    mut put: impl FnMut(&mut BytesMut, &[u8]),
+) {
     header(out, b'*', args.len());
     for arg in args {
-        out.reserve(arg.len() + 32);
         header(out, b'$', arg.len());
-        out.put_slice(arg);
+        put(out, arg);
         out.put_slice(b"\r\n");
     }
 }

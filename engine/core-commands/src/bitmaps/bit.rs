@@ -16,9 +16,11 @@ pub(super) fn setbit(context: &mut DataContext<'_>) -> CommandResult {
     let (at, mask) = ((offset / 8) as usize, 0x80u8 >> (offset % 8));
     let mut entry = context.data.edit_or_create_string(db, key)?;
     let grows = string_of(&entry)?.len() <= at;
-    let byte = &mut entry.string_bytes_mut(at + 1)[at];
-    let was_set = *byte & mask != 0;
-    *byte = if wanted { *byte | mask } else { *byte & !mask };
+    let was_set = entry.edit_string(std::slice::from_ref(&(at..at + 1)), |bytes| {
+        let old = bytes[at];
+        bytes[at] = if wanted { old | mask } else { old & !mask };
+        old & mask != 0
+    });
     drop(entry);
     if grows || was_set != wanted {
         context.data.record_change(db, key);

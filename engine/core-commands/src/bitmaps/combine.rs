@@ -59,7 +59,7 @@ pub(super) fn bitop(context: &mut DataContext<'_>) -> CommandResult {
             context.data.notify(EventClass::Generic, "del", db, target);
         }
     } else {
-        context.data.insert(db, target, Value::String(StringValue::Buffer(combined)), None);
+        context.data.insert(db, target, Value::String(StringValue::from_buffer(combined)), None);
         context.data.notify(EventClass::String, "set", db, target);
     }
     Ok(())

@@ -59,28 +59,34 @@ pub(super) fn bitfield(context: &mut DataContext<'_>) -> CommandResult {
     if operations.iter().all(|operation| operation.action == Action::Get) {
         return get_all(context, &operations);
     }
-    let ends = operations.iter().filter(|operation| operation.action != Action::Get).map(Operation::end);
-    let len = ends.max().map_or(0, |end| end.div_ceil(8) as usize);
+    let writes = operations.iter().filter(|operation| operation.action != Action::Get);
+    let ranges: Vec<_> =
+        writes.map(|write| (write.offset / 8) as usize..write.end().div_ceil(8) as usize).collect();
     let (db, key) = (context.db, context.arg(1));
     let mut entry = context.data.edit_or_create_string(db, key)?;
-    let bytes = entry.string_bytes_mut(0);
-    let grows = bytes.len() < len;
-    let bytes = entry.string_bytes_mut(len);
+    let len = squall_dataset::string_of(&entry)?.len();
+    let grows = ranges.iter().any(|range| range.end > len);
     context.reply.array(operations.len());
     let mut changes = 0;
-    for operation in &operations {
-        let old = operation.field.read(bytes, operation.offset);
-        match operation.compute(old) {
-            None => context.reply.null(),
-            Some(stored) => {
-                if operation.action != Action::Get {
-                    operation.field.write(bytes, operation.offset, stored);
-                    changes += u64::from(grows || stored != old);
+    entry.edit_string(&ranges, |bytes| {
+        for operation in &operations {
+            let old = operation.field.read(bytes, operation.offset);
+            match operation.compute(old) {
+                None => context.reply.null(),
+                Some(stored) => {
+                    if operation.action != Action::Get {
+                        operation.field.write(bytes, operation.offset, stored);
+                        changes += u64::from(grows || stored != old);
+                    }
+                    context.reply.integer(if matches!(operation.action, Action::Set(_)) {
+                        old
+                    } else {
+                        stored
+                    });
                 }
-                context.reply.integer(if matches!(operation.action, Action::Set(_)) { old } else { stored });
             }
         }
-    }
+    });
     drop(entry);
     // Growing the string is a change that must be propagated, even if no bit was set.
     if changes > 0 || grows {

@@ -36,6 +36,6 @@ pub(crate) fn reply_string(reply: &mut Reply<'_>, value: StringRef<'_>) {
     match value {
         StringRef::Bytes(bytes) => reply.bulk(bytes),
         StringRef::Int(number) => reply.bulk_integer(number),
-        StringRef::Shared(bytes) => reply.bulk_bytes(bytes.clone()),
+        StringRef::Shared(_) | StringRef::LongBuffer(_) => reply.bulk_bytes(value.to_bytes()),
     }
 }

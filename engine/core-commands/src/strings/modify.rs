@@ -53,7 +53,7 @@ pub(super) fn setrange(context: &mut DataContext<'_>) -> CommandResult {
             check_len(end, bytes_max)?;
             let mut bytes = vec![0; end];
             bytes[offset..].copy_from_slice(patch);
-            context.data.insert(db, key, Value::String(StringValue::Buffer(bytes)), None);
+            context.data.insert(db, key, Value::String(StringValue::from_buffer(bytes)), None);
             end
         }
     };

@@ -180,7 +180,9 @@ impl Store for Keys<'_> {
             (Kind::String, Step::SetBit(bit)) => {
                 if let Some(mut entry) = self.data.lookup_write(key.db, key.name) {
                     let byte = bit as usize / 8;
-                    entry.string_bytes_mut(byte + 1)[byte] |= 0x80 >> (bit % 8);
+                    entry.edit_string(std::slice::from_ref(&(byte..byte + 1)), |bytes| {
+                        bytes[byte] |= 0x80 >> (bit % 8)
+                    });
                 }
                 self.data.record_change(key.db, key.name);
             }

@@ -3,7 +3,7 @@
 
 use std::ops::Range;
 
-use bytes::BytesMut;
+use bytes::{Bytes, BytesMut};
 use squall_net::{CertifiedNames, DetachedStream};
 use squall_node::{ClientId, Exchange, OutputBatch, OutputPosition};
 
@@ -34,6 +34,8 @@ pub(crate) enum Input {
     Shared(Range<usize>),
     /// A long request, in a buffer that travels instead of being copied.
     Own(BytesMut),
+    /// The same, if it is so long that the node keeps it instead of copying it.
+    Long(Bytes),
 }
 
 /// Bytes that a batch keeps for its next use.
@@ -112,6 +114,7 @@ impl Input {
         match self {
             Input::Shared(range) => &shared[range.clone()],
             Input::Own(bytes) => bytes,
+            Input::Long(bytes) => bytes,
         }
     }
 }

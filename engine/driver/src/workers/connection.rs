@@ -8,7 +8,7 @@ use std::task::{Context, Waker};
 
 use bytes::{Buf, BytesMut};
 use squall_net::{DetachedStream, Stream};
-use squall_node::{ClientId, Output, OutputBatch};
+use squall_node::{ClientId, Output, OutputBatch, long_input};
 
 use super::batch::{Batch, Entry, Input, Transfer};
 use crate::socket::{self, BUFFERED_INPUT_BYTES_MAX, Sent};
@@ -124,10 +124,18 @@ impl<S: Stream> Connection<S> {
                     self.input = std::mem::take(bytes);
                 }
             }
+            Input::Long(bytes) => {
+                bytes.advance(exchange.consumed);
+                self.input = long_input::unshare(std::mem::take(bytes));
+            }
         }
         if exchange.bytes_wanted > 0 {
             // One allocation for the announced rest.
-            self.input.reserve(exchange.bytes_wanted);
+            self.input.reserve(long_input::room_for(
+                self.input.len(),
+                exchange.bytes_wanted,
+                SHARED_READ_BYTES_MAX,
+            ));
         }
         self.receive(entry, output)
     }
@@ -178,11 +186,11 @@ impl<S: Stream> Connection<S> {
             || self.reads_ahead && self.input.len() > buffered.max(BUFFERED_INPUT_BYTES_MAX);
         let is_due = self.is_input_due && offers_input || self.output.len() != self.reported_unsent;
         if is_due && !self.is_submitted {
-            let input = match offers_input {
+            let mut input = match offers_input {
                 true => std::mem::take(&mut self.input),
                 false => BytesMut::new(),
             };
-            self.submit(batch, Input::Own(input));
+            self.submit(batch, long_input::share(&mut input).map_or(Input::Own(input), Input::Long));
         }
         Ok(())
     }
@@ -231,6 +239,9 @@ impl<S: Stream> Connection<S> {
                 let outcome = self.read(&mut input, room);
                 self.input = input;
                 outcome
+            } else if self.input.len() >= long_input::LONG_BYTES && self.is_input_due && self.accepts_input {
+                // The node has to see it first: a buffer that grows is copied.
+                return Ok(());
             } else {
                 // A connection without input needs no buffer of its own.
                 let start = batch.input.len();

@@ -177,8 +177,10 @@ fn exchange(
     now: Now,
 ) {
     let start = output.end();
-    let input = entry.input.bytes(shared);
-    entry.exchange = node.exchange(entry.client, entry.unsent, input, output, now);
+    entry.exchange = match &entry.input {
+        Input::Long(input) => node.exchange_long(entry.client, entry.unsent, input, output, now),
+        input => node.exchange(entry.client, entry.unsent, input.bytes(shared), output, now),
+    };
     entry.output = start..output.end();
     if entry.exchange.is_replica {
         workers.recall(entry.client);

@@ -23,7 +23,7 @@ mod turn;
 
 use std::io::{self, IoSlice};
 
-use bytes::{Buf, Bytes, BytesMut};
+use bytes::{Bytes, BytesMut};
 use squall_clock::{Mono, Now};
 use squall_cluster::Cluster;
 use squall_commands::config::{CertificateUser, Config};
@@ -245,9 +245,11 @@ impl Node {
     /// `wants_input` is false.
     pub fn client_data(&mut self, id: ClientId, input: &mut BytesMut, now: Now) {
         self.turn(now, |engine, subsystems| {
-            let taken = requests::data(engine, subsystems, id, 0, input);
-            input.advance(taken.consumed);
-            if taken.closes {
+            let closes = crate::input::consume(engine, input, |engine, input| {
+                let taken = requests::data(engine, subsystems, id, 0, input);
+                (taken.consumed, taken.closes)
+            });
+            if closes {
                 subsystems.effects.push(Effect::CloseClient(id));
             }
         });
@@ -265,6 +267,21 @@ impl Node {
         now: Now,
     ) -> Exchange {
         self.turn(now, |engine, subsystems| requests::exchange(engine, subsystems, id, unsent, input, output))
+    }
+
+    /// The same for input from [`squall_resp::long_input::share`], whose long arguments are kept without a copy.
+    pub fn exchange_long(
+        &mut self,
+        id: ClientId,
+        unsent: Option<usize>,
+        input: &Bytes,
+        output: &mut OutputBatch,
+        now: Now,
+    ) -> Exchange {
+        self.engine.data.share_input(Some(input));
+        let exchange = self.exchange(id, unsent, input, output, now);
+        self.engine.data.share_input(None);
+        exchange
     }
 
     /// Clients will be served one after the other: reads ahead what their requests need.
@@ -383,6 +400,13 @@ impl Node {
 
     pub fn link_data(&mut self, id: LinkId, input: &mut BytesMut, now: Now) {
         self.turn(now, |engine, subsystems| subsystems.link_data(engine, id, input));
+    }
+
+    /// As [`Node::bytes_wanted`], for a link of which `input_len` bytes were left over.
+    pub fn link_bytes_wanted(&self, id: LinkId, input_len: usize) -> usize {
+        let wanted = self.subsystems.replication.bytes_wanted(id, input_len);
+        // The primary's arguments have no limit, so its word is taken only as far as a client's.
+        if wanted as u64 <= self.engine.config.proto_bulk_bytes_max + 2 { wanted } else { 0 }
     }
 
     pub fn link_output_slices<'a>(&'a self, id: LinkId, slices: &mut [IoSlice<'a>]) -> usize {

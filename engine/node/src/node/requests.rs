@@ -118,7 +118,9 @@ pub(crate) fn data(
     } else if limit.is_some_and(|limit| engine.clients.approximate_memory_bytes() > limit) {
         evict_clients(engine, subsystems);
     }
-    if engine.buffers_exceed_maxmemory() {
+    // What the source of a slot migration sends is not admitted command by command, so room is made afterwards.
+    let imports = || subsystems.slot_migrator.incoming.contains_key(&id) && engine.is_over_maxmemory();
+    if engine.buffers_exceed_maxmemory() || imports() {
         engine.evict_step(EVICTED_KEYS_PER_TURN);
         subsystems.flush_writes(engine, None);
     }

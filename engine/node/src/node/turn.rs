@@ -27,7 +27,7 @@ use crate::metrics::{self, Metrics};
 use crate::migrate::MigrateJobs;
 use crate::persistence::{Outcome, Persistence, Recorded, SaveFor};
 use crate::prefetch::Prefetcher;
-use crate::replication::Replication;
+use crate::replication::{Replication, StreamInput};
 use crate::shard_links::ShardLinks;
 use crate::site::SitePrimary;
 use crate::tls::{Certificates, TlsReload};
@@ -63,6 +63,8 @@ pub(crate) struct Subsystems {
     pub prefetcher: Prefetcher,
     pub slow_script: SlowScript,
     pub waiters: Waiters,
+    /// Room for the parts of the writes that are being flushed.
+    stream_parts: Vec<Bytes>,
 }
 
 impl Subsystems {
@@ -92,6 +94,7 @@ impl Subsystems {
             prefetcher: Prefetcher::default(),
             slow_script: SlowScript::default(),
             waiters: Waiters::default(),
+            stream_parts: Vec::new(),
         }
     }
 
@@ -163,15 +166,21 @@ impl Subsystems {
         if engine.data.site.is_some() {
             engine.data.seal_batch();
         }
-        let stream = engine.data.propagation.take();
-        let has_written = stream.is_some();
+        let mut stream = std::mem::take(&mut self.stream_parts);
+        engine.data.propagation.take_parts(&mut stream);
+        let has_written = !stream.is_empty();
         if engine.data.propagation.feeds_slot_migration {
-            self.forward_to_targets(engine, stream.as_deref().unwrap_or_default());
+            match &stream[..] {
+                [whole] => self.forward_to_targets(engine, whole),
+                parts => self.forward_to_targets(engine, &parts.concat()),
+            }
         }
-        if let Some(stream) = stream {
+        if has_written {
             let unlogged = engine.data.propagation.take_replica_only_ranges();
-            self.record_writes(engine, stream, &unlogged);
+            self.record_writes(engine, &stream, &unlogged);
+            stream.clear();
         }
+        self.stream_parts = stream;
         self.release_output(engine, session, has_written);
         self.wake_waiters(engine);
     }
@@ -186,13 +195,13 @@ impl Subsystems {
     }
 
     /// Writes of this server's own clients go to the replication stream and the append-only file.
-    fn record_writes(&mut self, engine: &mut Engine, stream: Bytes, unlogged: &[Range<usize>]) {
+    fn record_writes(&mut self, engine: &mut Engine, stream: &[Bytes], unlogged: &[Range<usize>]) {
         let follows = self.replication.is_following();
         if !follows {
-            self.replication.feed(engine, &mut self.effects, stream.clone());
+            self.replication.feed(engine, &mut self.effects, stream);
         }
         let (ends_in, position) = (engine.data.propagation.stream_database(), self.replication.position());
-        let recorded = Recorded { stream: &stream, unlogged, begins_in: None, ends_in, position };
+        let recorded = Recorded { stream, unlogged, begins_in: None, ends_in, position };
         self.persistence.record(engine, &mut self.effects, &recorded);
         if follows {
             // The primary's stream has another database selected.
@@ -406,14 +415,18 @@ impl Subsystems {
     fn apply_stream(&mut self, engine: &mut Engine, id: LinkId, input: &mut BytesMut) -> bool {
         let Some(mut applier) = self.replication.take_applier(id) else { return false };
         let (arrived, begin) = (input.len(), self.replication.offset());
-        let progress = applier.execute(engine, self, input);
+        let mut unapplied = StreamInput::of(input);
+        engine.data.share_input(unapplied.long.as_ref());
+        let progress = applier.execute(engine, self, unapplied.bytes());
+        engine.data.share_input(None);
         let record = progress.record().and_then(|text| text.parse::<Record>().ok());
         if let Some(record) = &record {
             let id = group::replication_id(record.group, record.term);
             self.replication.rename_stream(&mut self.effects, id);
         }
         let Subsystems { replication, persistence, effects, .. } = self;
-        replication.stream_applied(engine, persistence, effects, (applier, progress), input);
+        replication.stream_applied(engine, persistence, effects, (applier, progress), &mut unapplied);
+        drop(unapplied);
         if let Some(record) = record {
             self.record_applied(engine, record, begin, self.replication.offset());
         }

@@ -169,7 +169,7 @@ impl Backup {
         if let Some(db) = recorded.begins_in.filter(|db| self.selected != Some(*db)) {
             put_select(db, &mut self.unwritten);
         }
-        recorded.logged().for_each(|part| self.unwritten.extend_from_slice(part));
+        recorded.logged().for_each(|part| self.unwritten.extend_from_slice(&part));
         self.selected = recorded.ends_in;
         self.go_on(effects);
     }

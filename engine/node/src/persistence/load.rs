@@ -33,7 +33,6 @@ enum Stage {
     Reading { offset: u64, size: u64 },
 }
 
-const CHUNK_BYTES: usize = 256 * 1024;
 /// Interval of the log lines about a long load.
 pub(crate) const NOTE_PERIOD: Nanos = Nanos::from_secs(5);
 
@@ -135,7 +134,7 @@ impl Load {
 
     fn read_next(&mut self, effects: &mut Effects, offset: u64, size: u64) {
         self.stage = Stage::Reading { offset, size };
-        let read = DiskOp::Read { file: self.file, offset, len: CHUNK_BYTES };
+        let read = DiskOp::Read { file: self.file, offset, len: self.loader.chunk_bytes() };
         self.ticket = effects.disk(DiskOwner::DatasetLoad, DiskQueue::Load, read);
     }
 

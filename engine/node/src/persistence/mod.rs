@@ -276,8 +276,13 @@ impl Persistence {
 
     /// The dataset was deleted: a restart must not bring it back. The append-only file says so at once, and begins anew.
     pub fn dataset_dropped(&mut self, engine: &mut Engine, effects: &mut Effects) {
-        let recorded =
-            Recorded { stream: DROP_DATASET, unlogged: &[], begins_in: None, ends_in: None, position: None };
+        let recorded = Recorded {
+            stream: &[DROP_DATASET.into()],
+            unlogged: &[],
+            begins_in: None,
+            ends_in: None,
+            position: None,
+        };
         self.record(engine, effects, &recorded);
         self.log.dataset_replaced(effects);
         engine.snapshot_requested = !engine.config.save.is_empty();

@@ -48,6 +48,7 @@ use self::failover::Failover;
 use self::full_sync::FullSync;
 use self::primary_link::{FollowReason, PrimaryLink};
 use self::rewind::Rewind;
+pub(crate) use self::stream::StreamInput;
 use self::upstream::{UNKNOWN_PRIMARY, Upstream};
 use self::wait::WaitClients;
 use self::write_delay::WriteDelay;
@@ -264,10 +265,10 @@ impl Replication {
     }
 
     /// Writes of clients become the stream.
-    pub fn feed(&mut self, engine: &mut Engine, effects: &mut Effects, stream: Bytes) {
+    pub fn feed(&mut self, engine: &mut Engine, effects: &mut Effects, stream: &[Bytes]) {
         assert!(self.upstream.is_none(), "a replica's stream is its primary's");
         let commands = engine.data.propagation.take_count();
-        self.primary.feed(stream, commands, engine.data.now.mono);
+        self.primary.feed_parts(stream.iter().cloned(), commands, engine.data.now.mono);
         self.last_write = self.offset();
         self.serve(engine, effects);
     }

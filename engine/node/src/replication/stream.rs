@@ -15,7 +15,7 @@ use squall_clock::Mono;
 use squall_commands::table::CommandLookup;
 use squall_commands::{Engine, LogLevel, NodeControl, Session};
 use squall_replication::Position;
-use squall_resp::{Args, Limits, Output, Parsed, RequestParser};
+use squall_resp::{Args, Limits, Output, Parsed, RequestParser, long_input};
 
 use super::group::record_in;
 use super::primary_link::PrimaryLink;
@@ -42,6 +42,37 @@ pub(crate) struct StreamApplier {
     errors: u64,
     /// Whether this server belongs to a group, whose records divide the stream.
     is_member: bool,
+}
+
+/// The link's input while it is executed. If it is long, values and the backlog share it.
+pub(crate) struct StreamInput<'a> {
+    buffer: &'a mut BytesMut,
+    pub long: Option<Bytes>,
+}
+
+impl StreamInput<'_> {
+    pub fn of(buffer: &mut BytesMut) -> StreamInput<'_> {
+        StreamInput { long: long_input::share(buffer), buffer }
+    }
+
+    pub fn bytes(&self) -> &[u8] {
+        self.long.as_deref().unwrap_or(self.buffer)
+    }
+
+    fn split_to(&mut self, len: usize) -> Bytes {
+        match &mut self.long {
+            Some(long) => long.split_to(len),
+            None => self.buffer.split_to(len).freeze(),
+        }
+    }
+}
+
+impl Drop for StreamInput<'_> {
+    fn drop(&mut self) {
+        if let Some(rest) = self.long.take() {
+            *self.buffer = long_input::unshare(rest);
+        }
+    }
 }
 
 /// Result of `execute`.
@@ -88,7 +119,7 @@ impl PrimaryLink {
         &mut self,
         mut applier: StreamApplier,
         progress: Progress,
-        input: &mut BytesMut,
+        input: &mut StreamInput<'_>,
         now: Mono,
     ) -> (Option<AppliedUnit>, Option<String>) {
         let (applied, broken) = match progress {
@@ -102,7 +133,8 @@ impl PrimaryLink {
         if applied == 0 {
             return (None, broken);
         }
-        let stream = self.replica.applied(input, applied, now);
+        let stream = input.split_to(applied);
+        self.replica.note_applied(stream.len(), input.bytes().len(), now);
         let position = self.replica.position();
         (Some(AppliedUnit { stream, unlogged, commands, begins_in, ends_in, position }), broken)
     }
@@ -143,6 +175,11 @@ impl StreamApplier {
     /// The link is open, from this local address.
     pub fn connected_from(&mut self, local: &str) {
         self.session.local_address = local.to_owned();
+    }
+
+    /// How many more bytes the argument needs that the input ends in.
+    pub fn bytes_wanted(&self, input_len: usize) -> usize {
+        self.parser.bytes_wanted(input_len.saturating_sub(self.read))
     }
 
     /// The database that the stream has selected.

@@ -12,7 +12,7 @@ use super::dataset_id::{Guard, dataset_id_of};
 use super::incoming_dataset::ReceivedDataset;
 use super::primary_link::{LinkEvent, PrimaryLink};
 use super::rewind::Changes;
-use super::stream::{AppliedUnit, Progress, StreamApplier};
+use super::stream::{AppliedUnit, Progress, StreamApplier, StreamInput};
 use crate::effect::{Effects, LinkId};
 use crate::persistence::{Persistence, Recorded, warn_of_skipped_modules};
 use crate::probes::Probe;
@@ -266,6 +266,12 @@ impl Replication {
         self.upstream.link_with(id).filter(|link| link.is_streaming())?.applier.take()
     }
 
+    /// How many more bytes the primary's next command is known to need.
+    pub fn bytes_wanted(&self, id: LinkId, input_len: usize) -> usize {
+        let link = self.upstream.link().filter(|link| link.id() == Some(id) && link.is_streaming());
+        link.and_then(|link| link.applier.as_ref()).map_or(0, |applier| applier.bytes_wanted(input_len))
+    }
+
     /// The applier has executed a part of `input`, which becomes this server's history.
     pub fn stream_applied(
         &mut self,
@@ -273,7 +279,7 @@ impl Replication {
         persistence: &mut Persistence,
         effects: &mut Effects,
         (applier, progress): (StreamApplier, Progress),
-        input: &mut BytesMut,
+        input: &mut StreamInput<'_>,
     ) {
         let now = engine.data.now.mono;
         self.stream_db = applier.db();
@@ -283,7 +289,7 @@ impl Replication {
             self.primary.feed(stream.clone(), commands, now);
             assert_eq!(position, self.primary.position(), "what was applied is the history");
             let (begins_in, ends_in) = (Some(begins_in), Some(ends_in));
-            let recorded = Recorded { stream: &stream, unlogged: &unlogged, begins_in, ends_in, position };
+            let recorded = Recorded { stream: &[stream], unlogged: &unlogged, begins_in, ends_in, position };
             persistence.record(engine, effects, &recorded);
         }
         let is_broken = broken.is_some();

@@ -9,6 +9,7 @@ mod dataset_guard;
 mod failover;
 mod groups;
 mod hostile_primary;
+mod large_values;
 mod loading;
 mod log_policies;
 mod mesh;

@@ -277,11 +277,17 @@ impl Primary {
 
     /// Appends `commands` whole commands to the stream, in the order of execution.
     pub fn feed(&mut self, bytes: Bytes, commands: u64, now: Mono) {
+        self.feed_parts([bytes], commands, now);
+    }
+
+    /// The same for bytes that lie in several buffers.
+    pub fn feed_parts(&mut self, parts: impl IntoIterator<Item = Bytes>, commands: u64, now: Mono) {
         let Some(backlog) = &mut self.backlog else { return };
         self.now = now;
         self.lag_tracker.record(backlog.end(), commands, now);
-        let length = bytes.len() as u64;
-        backlog.append(bytes);
+        let start = backlog.end();
+        parts.into_iter().for_each(|part| backlog.append(part));
+        let length = backlog.end().bytes_since(start);
         self.history.offset = backlog.end();
         if length >= self.options.backlog_bytes {
             self.oversized_write = Some((self.history.offset, length));

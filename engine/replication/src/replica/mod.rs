@@ -358,14 +358,19 @@ impl Replica {
     /// The first `len` bytes of `input` have been applied: whole units, each a command or MULTI to EXEC.
     /// Returns them for this server's own backlog.
     pub fn applied(&mut self, input: &mut BytesMut, len: usize, now: Mono) -> Bytes {
+        let unit = input.split_to(len).freeze();
+        self.note_applied(len, input.len(), now);
+        unit
+    }
+
+    /// The same if the caller has taken the bytes off the input, of which `unparsed_bytes` are left.
+    pub fn note_applied(&mut self, len: usize, unparsed_bytes: usize, now: Mono) {
         assert!(self.is_streaming(), "the link is streaming");
         self.next_keepalive = self.next_keepalive.min(now + ACK_DELAY_MAX);
         self.applied_at = now;
         let position = self.position.as_mut().expect("a stream has a position");
         position.offset.0 += len as u64;
-        let unit = input.split_to(len).freeze();
-        self.unparsed_bytes = input.len();
-        unit
+        self.unparsed_bytes = unparsed_bytes;
     }
 
     /// Sends the applied offset: each second, and when the primary asks for it.

@@ -1,7 +1,7 @@
 //! One entry of a database, borrowed for a change in place. The database's statistics are updated when the
 //! borrow ends.
 
-use std::ops::Deref;
+use std::ops::{Deref, Range};
 
 use squall_clock::UnixMs;
 
@@ -12,6 +12,7 @@ use crate::dict::{NEVER, SegmentExpiry};
 use crate::entry::packed::{Packed, SMALL_BYTES_MAX};
 use crate::entry::{Content, Entry, StoredValue, Value, string_content, with_content};
 use crate::hash::Hash;
+use crate::snapshot::Capture;
 
 /// An [`Entry`] that can be changed.
 pub struct EntryMut<'a> {
@@ -22,6 +23,7 @@ pub struct EntryMut<'a> {
     earliest_expiry: &'a mut UnixMs,
     db_stats: &'a mut DbStats,
     edit_buffer: &'a mut Vec<u8>,
+    capture: Option<&'a mut Capture>,
     /// The entry's contribution before the first change that may alter it.
     stats_before: Option<EntryStats>,
 }
@@ -34,7 +36,8 @@ impl<'a> EntryMut<'a> {
         let (segment, earliest_expiry) = dict.segment_and_earliest_expiry(at.segment);
         let (entry, expiries) = segment.entry_and_expiries(at.index);
         let (db_stats, edit_buffer) = (&mut db.stats, &mut db.edit_buffer);
-        EntryMut { entry, expiries, earliest_expiry, db_stats, edit_buffer, stats_before: None }
+        let capture = db.capture.as_deref_mut();
+        EntryMut { entry, expiries, earliest_expiry, db_stats, edit_buffer, capture, stats_before: None }
     }
 
     /// Replaces the value by a string, and keeps key and expiry time.
@@ -55,15 +58,31 @@ impl<'a> EntryMut<'a> {
 
     /// Appends to a string.
     pub fn append(&mut self, tail: &[u8]) {
-        self.entry_mut().append(tail);
+        self.change_string(&[], |entry| entry.append(tail));
     }
 
     /// Overwrites a part of a string; a gap between its end and `offset` is filled with zeros.
     pub fn set_range(&mut self, offset: usize, patch: &[u8]) {
-        self.entry_mut().set_range(offset, patch);
+        let range = offset..offset.saturating_add(patch.len());
+        self.change_string(&[range], |entry| entry.set_range(offset, patch));
     }
 
-    /// The bytes of a string for a change in place; zeros are appended up to a length of `len_min`.
+    /// Changes a string in place, and only within `ranges`. Zeros are appended first, up to the end of the last range.
+    pub fn edit_string<R>(&mut self, ranges: &[Range<usize>], change: impl FnOnce(&mut [u8]) -> R) -> R {
+        let len_min = ranges.iter().map(|range| range.end).max().unwrap_or(0);
+        self.change_string(ranges, |entry| change(entry.string_slice_mut(len_min)))
+    }
+
+    /// A snapshot that shares the string keeps only what is overwritten.
+    fn change_string<R>(&mut self, ranges: &[Range<usize>], change: impl FnOnce(&mut Entry) -> R) -> R {
+        self.entry_mut();
+        match &mut self.capture {
+            Some(capture) => capture.loans.change(self.entry, ranges, change),
+            None => change(self.entry),
+        }
+    }
+
+    /// The bytes of a short string for any change; zeros are appended up to a length of `len_min`.
     pub fn string_bytes_mut(&mut self, len_min: usize) -> &mut Vec<u8> {
         self.entry_mut().string_bytes_mut(len_min)
     }

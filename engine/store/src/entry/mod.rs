@@ -13,9 +13,12 @@ pub use value::with_content;
 pub use value::{DataType, StringRef, StringValue, Value};
 
 use std::borrow::Cow;
+use std::sync::Arc;
 
+use bytes::BytesMut;
 use squall_clock::UnixMs;
 
+use self::value::BUFFER_BYTES_MAX;
 use crate::collection::Collection;
 use crate::hash::{Hash, HashView};
 use crate::rdb::RDB_VERSION;
@@ -130,8 +133,10 @@ impl Entry {
     }
 
     pub fn append(&mut self, tail: &[u8]) {
-        let buffer = self.buffer_mut(tail.len());
-        buffer.extend_from_slice(tail);
+        match self.string_len() + tail.len() > BUFFER_BYTES_MAX {
+            true => self.long_buffer_mut().extend_from_slice(tail),
+            false => self.buffer_mut(tail.len()).extend_from_slice(tail),
+        }
     }
 
     pub fn set_range(&mut self, offset: usize, patch: &[u8]) {
@@ -139,7 +144,43 @@ impl Entry {
             return;
         }
         let end = offset.checked_add(patch.len()).expect("the caller checked the resulting length");
-        self.string_bytes_mut(end)[offset..end].copy_from_slice(patch);
+        self.string_slice_mut(end)[offset..end].copy_from_slice(patch);
+    }
+
+    pub(crate) fn string_slice_mut(&mut self, len_min: usize) -> &mut [u8] {
+        let len = self.string_len().max(len_min);
+        if len <= BUFFER_BYTES_MAX {
+            return self.string_bytes_mut(len);
+        }
+        let buffer = self.long_buffer_mut();
+        if buffer.len() < len / 2 {
+            // The allocator has zeroed pages, which need not be touched.
+            let mut longer = BytesMut::zeroed(len);
+            longer[..buffer.len()].copy_from_slice(buffer);
+            *buffer = longer;
+        }
+        buffer.resize(len, 0);
+        buffer
+    }
+
+    fn string_len(&self) -> usize {
+        self.string().expect("the caller checked the type").len()
+    }
+
+    /// The string as a long buffer. It is copied only if a reply, a snapshot or another key shares it.
+    fn long_buffer_mut(&mut self) -> &mut BytesMut {
+        if !matches!(self.object(), Some(Value::String(StringValue::LongBuffer(_)))) {
+            let bytes = match self.object_mut() {
+                Some(Value::String(StringValue::Bytes(bytes))) => std::mem::take(&mut **bytes),
+                Some(Value::String(StringValue::Buffer(buffer))) => std::mem::take(buffer).into(),
+                _ => self.string().expect("the caller checked the type").to_bytes(),
+            };
+            self.set_content(Content::Object(Value::String(StringValue::LongBuffer(Arc::new(bytes.into())))));
+        }
+        match self.object_mut() {
+            Some(Value::String(StringValue::LongBuffer(buffer))) => Arc::make_mut(buffer),
+            _ => unreachable!("the value was just made a long buffer"),
+        }
     }
 
     pub(crate) fn string_bytes_mut(&mut self, len_min: usize) -> &mut Vec<u8> {

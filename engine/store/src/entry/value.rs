@@ -1,7 +1,9 @@
 //! Values without their keys: what a command stores, what RENAME moves, and what does not fit into an entry's
 //! block.
 
-use bytes::Bytes;
+use std::sync::Arc;
+
+use bytes::{Bytes, BytesMut};
 
 use super::block::{Content, INLINE_BYTES_MAX};
 use super::packed::{Packed, SMALL_BYTES_MAX};
@@ -85,7 +87,12 @@ pub enum StringValue {
     Bytes(Box<Bytes>),
     /// `raw`: changed in place by APPEND or SETRANGE, with spare capacity.
     Buffer(Vec<u8>),
+    /// `raw`: the same for a long one. Replies and snapshots share it, and it is copied if it changes meanwhile.
+    LongBuffer(Arc<BytesMut>),
 }
+
+/// A longer string that is changed in place is a [`StringValue::LongBuffer`].
+pub(super) const BUFFER_BYTES_MAX: usize = 256 * 1024;
 
 /// Longest string with the encoding `embstr`.
 pub(super) const EMBSTR_BYTES_MAX: usize = 44;
@@ -141,6 +148,9 @@ impl Value {
             Value::String(StringValue::Int(_)) => 0,
             Value::String(StringValue::Bytes(bytes)) => box_bytes::<Bytes>() + allocation_bytes(bytes.len()),
             Value::String(StringValue::Buffer(buffer)) => buffer.buffer_bytes(),
+            Value::String(StringValue::LongBuffer(buffer)) => {
+                box_bytes::<([usize; 2], BytesMut)>() + allocation_bytes(buffer.capacity())
+            }
             Value::List(list) => list.heap_bytes(),
             Value::Set(set) => set.heap_bytes(),
             Value::Hash(hash) => hash.heap_bytes(),
@@ -191,7 +201,7 @@ impl Value {
                 defrag.boxed(array);
                 array.defragment(defrag);
             }
-            Value::String(StringValue::Int(_)) => {}
+            Value::String(StringValue::Int(_) | StringValue::LongBuffer(_)) => {}
             Value::String(StringValue::Bytes(bytes)) => defrag.boxed(bytes),
             Value::String(StringValue::Buffer(buffer)) => defrag.vec(buffer),
             Value::List(list) => list.defragment(defrag),
@@ -226,12 +236,21 @@ impl StringValue {
         StringValue::Bytes(Box::new(bytes))
     }
 
+    /// A string that is going to be changed in place.
+    pub fn from_buffer(buffer: Vec<u8>) -> StringValue {
+        match buffer.len() > BUFFER_BYTES_MAX {
+            true => StringValue::LongBuffer(Arc::new(Bytes::from(buffer).into())),
+            false => StringValue::Buffer(buffer),
+        }
+    }
+
     pub fn as_ref(&self) -> StringRef<'_> {
         match self {
             StringValue::Int(n) => StringRef::Int(*n),
             StringValue::Bytes(bytes) if bytes.len() > INLINE_BYTES_MAX => StringRef::Shared(bytes),
             StringValue::Bytes(bytes) => StringRef::Bytes(bytes),
             StringValue::Buffer(buffer) => StringRef::Bytes(buffer),
+            StringValue::LongBuffer(buffer) => StringRef::LongBuffer(buffer),
         }
     }
 }
@@ -251,6 +270,17 @@ pub enum StringRef<'a> {
     Bytes(&'a [u8]),
     /// Longer than [`INLINE_BYTES_MAX`]; it can be shared without a copy.
     Shared(&'a Bytes),
+    /// It can be shared, too.
+    LongBuffer(&'a Arc<BytesMut>),
+}
+
+/// Keeps a long buffer for the [`Bytes`] that show it.
+struct BufferOwner(Arc<BytesMut>);
+
+impl AsRef<[u8]> for BufferOwner {
+    fn as_ref(&self) -> &[u8] {
+        &self.0
+    }
 }
 
 impl<'a> StringRef<'a> {
@@ -263,6 +293,7 @@ impl<'a> StringRef<'a> {
             StringRef::Int(n) => digits.format(n).as_bytes(),
             StringRef::Bytes(bytes) => bytes,
             StringRef::Shared(bytes) => bytes,
+            StringRef::LongBuffer(buffer) => buffer,
         }
     }
 
@@ -270,6 +301,7 @@ impl<'a> StringRef<'a> {
     pub fn to_bytes(&self) -> Bytes {
         match *self {
             StringRef::Shared(bytes) => bytes.clone(),
+            StringRef::LongBuffer(buffer) => Bytes::from_owner(BufferOwner(buffer.clone())),
             other => Bytes::copy_from_slice(other.as_bytes(&mut itoa::Buffer::new())),
         }
     }
@@ -281,6 +313,7 @@ impl<'a> StringRef<'a> {
             StringRef::Int(n) => itoa::Buffer::new().format(n).len(),
             StringRef::Bytes(bytes) => bytes.len(),
             StringRef::Shared(bytes) => bytes.len(),
+            StringRef::LongBuffer(buffer) => buffer.len(),
         }
     }
 
@@ -289,7 +322,7 @@ impl<'a> StringRef<'a> {
         match self {
             StringRef::Int(_) => "int",
             StringRef::Bytes(bytes) if bytes.len() <= EMBSTR_BYTES_MAX && !changed_in_place => "embstr",
-            StringRef::Bytes(_) | StringRef::Shared(_) => "raw",
+            StringRef::Bytes(_) | StringRef::Shared(_) | StringRef::LongBuffer(_) => "raw",
         }
     }
 }

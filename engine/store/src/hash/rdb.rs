@@ -134,8 +134,7 @@ pub(crate) fn begin(
         }
         TYPE_PLAIN => Ok(FieldsReader::begin(ExpiryEncoding::None, reader.length()?)),
         TYPE_LISTPACK => {
-            let bytes = reader.string()?.into_bytes();
-            let listpack = Listpack::from_listpack(&bytes).map_err(|_| MALFORMED)?;
+            let listpack = reader.listpack(MALFORMED)?;
             Ok(ValueRead::Complete(Value::Hash(from_listpack(listpack, limits)?)))
         }
         TYPE_ZIPLIST => {
@@ -164,7 +163,7 @@ pub(crate) fn begin(
             if type_byte == TYPE_TIMED_LISTPACK {
                 let _first = reader.array::<8>()?;
             }
-            let listpack = Listpack::from_listpack(&reader.string()?.into_bytes()).map_err(|_| MALFORMED)?;
+            let listpack = reader.listpack(MALFORMED)?;
             Ok(ValueRead::Complete(Value::Hash(from_triples(&listpack, limits)?)))
         }
         _ => unreachable!("the type byte belongs to a hash"),

@@ -110,21 +110,11 @@ impl ElementReader for ListReader {
                 self.list.push(End::Tail, element.as_bytes(&mut itoa::Buffer::new()), limits);
             }
             Encoding::Ziplists => push_ziplist(&mut self.list, &reader.string()?.into_bytes(), limits)?,
-            Encoding::Nodes => {
-                let container = reader.length()?;
-                let block = reader.string()?.into_bytes();
-                match container {
-                    CONTAINER_PLAIN => self.list.push(End::Tail, &block, limits),
-                    CONTAINER_PACKED => {
-                        push_block(
-                            &mut self.list,
-                            Listpack::from_listpack(&block).map_err(|_| MALFORMED)?,
-                            limits,
-                        );
-                    }
-                    _ => return Err(MALFORMED.into()),
-                }
-            }
+            Encoding::Nodes => match reader.length()? {
+                CONTAINER_PLAIN => self.list.push(End::Tail, &reader.string()?.into_slice(), limits),
+                CONTAINER_PACKED => push_block(&mut self.list, reader.listpack(MALFORMED)?, limits),
+                _ => return Err(MALFORMED.into()),
+            },
         }
         self.left -= 1;
         Ok(None)

@@ -21,7 +21,7 @@ use std::ops::Deref;
 use squall_base::allocation::{Buffer, allocation_bytes};
 
 use crate::defrag::Defrag;
-use item::{Encoded, backlen, backlen_bytes, encoded_len, head_and_text_len, read_backlen};
+use item::{Encoded, backlen, backlen_bytes, decode, encoded_len, head_and_text_len, read_backlen};
 
 /// Most elements whose number the header stores; with more, they are counted one by one. Only listpacks that
 /// are created at once may have more.
@@ -67,15 +67,13 @@ impl Listpack {
 
     /// Checks every byte of a listpack from another server, and makes it canonical if necessary.
     pub fn from_listpack(bytes: &[u8]) -> Result<Listpack, Malformed> {
-        let count = validate(bytes)?;
-        let mut listpack = Listpack { bytes: bytes.to_vec() };
-        let canonical = listpack.iter().zip(listpack.positions()).all(|(item, at)| {
-            let stored = match item {
-                Item::Bytes(text) => Item::of(text),
-                number => number,
-            };
-            stored == item && encoded_len(stored) == listpack.element_len(at.0)
-        });
+        Listpack::from_vec(bytes.to_vec())
+    }
+
+    /// The same, in the memory of `bytes`.
+    pub fn from_vec(bytes: Vec<u8>) -> Result<Listpack, Malformed> {
+        let (count, canonical) = validate(&bytes)?;
+        let mut listpack = Listpack { bytes };
         if !canonical {
             let mut rebuilt = Listpack::empty();
             let texts: Vec<Vec<u8>> = listpack.iter().map(|item| item.to_vec()).collect();
@@ -84,6 +82,16 @@ impl Listpack {
         }
         listpack.write_count(count);
         Ok(listpack)
+    }
+
+    /// A listpack of these elements, in one allocation.
+    pub(crate) fn of_items(items: &[Item<'_>]) -> Listpack {
+        let len = EMPTY_BYTES + items.iter().map(|item| encoded_len(*item)).sum::<usize>();
+        let mut bytes = Vec::with_capacity(allocation_bytes(len));
+        bytes.extend_from_slice(&[EMPTY_BYTES as u8, 0, 0, 0, 0, 0, END]);
+        let mut listpack = Listpack { bytes };
+        listpack.extend(items.iter().copied());
+        listpack
     }
 
     /// A copy of a listpack in a buffer, whose memory it takes over.
@@ -280,15 +288,15 @@ impl Default for Listpack {
     }
 }
 
-/// Checks every byte; returns the number of elements.
-fn validate(bytes: &[u8]) -> Result<usize, Malformed> {
+/// Checks every byte; returns the number of elements, and whether all of them are canonical.
+fn validate(bytes: &[u8]) -> Result<(usize, bool), Malformed> {
     let header = bytes.get(..HEADER_BYTES).ok_or(Malformed)?;
     let announced = u32::from_le_bytes(header[..4].try_into().expect("four bytes"));
     let announced_count = usize::from(u16::from_le_bytes([header[4], header[5]]));
     if announced as usize != bytes.len() || bytes.len() > LISTPACK_BYTES_MAX {
         return Err(Malformed);
     }
-    let (mut at, mut count) = (HEADER_BYTES, 0);
+    let (mut at, mut count, mut canonical) = (HEADER_BYTES, 0, true);
     loop {
         let rest = &bytes[at..];
         if rest == [END] {
@@ -301,8 +309,16 @@ fn validate(bytes: &[u8]) -> Result<usize, Malformed> {
         if end >= bytes.len() || read_backlen(&bytes[at..end]) != Some((len, backlen_bytes(len))) {
             return Err(Malformed);
         }
+        canonical &= match rest[0] {
+            0..0x80 => true,
+            0x80..0xc0 => matches!(Item::of(&rest[head..len]), Item::Bytes(_)),
+            _ => match decode(rest) {
+                Item::Bytes(text) if matches!(Item::of(text), Item::Int(_)) => false,
+                item => encoded_len(item) == end - at,
+            },
+        };
         (at, count) = (end, count + 1);
     }
     let is_count_valid = announced_count == count || announced_count == usize::from(u16::MAX);
-    if is_count_valid { Ok(count) } else { Err(Malformed) }
+    if is_count_valid { Ok((count, canonical)) } else { Err(Malformed) }
 }

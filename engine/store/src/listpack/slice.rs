@@ -52,10 +52,28 @@ impl ListpackBytes {
 
     /// Whether an element occurs twice among every `step`th one.
     pub fn has_duplicates(&self, step: usize) -> bool {
-        let mut items: Vec<Item<'_>> = self.iter().step_by(step).collect();
-        if items.len() <= COMPARED_ITEMS_MAX {
-            return items.iter().enumerate().any(|(index, item)| items[..index].contains(item));
+        if self.len() <= COMPARED_ITEMS_MAX * step {
+            // Equal elements have equal bytes. Most differ in their last ones, which are compared as a number.
+            let (mut ends, mut starts, mut len) = ([0; COMPARED_ITEMS_MAX], [0; COMPARED_ITEMS_MAX], 0);
+            let mut at = HEADER_BYTES;
+            while self.0[at] != END {
+                let element = &self.0[at..at + self.element_len(at)];
+                let end = element
+                    .last_chunk()
+                    .map_or(u64::from(element[element.len() - 2]), |end| u64::from_le_bytes(*end));
+                if (0..len).any(|seen| ends[seen] == end && self.0[starts[seen]..].starts_with(element)) {
+                    return true;
+                }
+                (ends[len], starts[len]) = (end, at);
+                len += 1;
+                at += element.len();
+                for _ in 1..step {
+                    at += self.element_at(at).map_or(0, |_| self.element_len(at));
+                }
+            }
+            return false;
         }
+        let mut items: Vec<Item<'_>> = self.iter().step_by(step).collect();
         items.sort_unstable();
         items.windows(2).any(|pair| pair[0] == pair[1])
     }

@@ -1,7 +1,8 @@
 //! Loading an RDB file while its bytes arrive, from disk or from a primary.
 //!
 //! An item is applied as soon as all its bytes are there. Until then only the input buffer grows. The loader
-//! remembers how many bytes the item needs, and parses it again only when they are there.
+//! remembers how many bytes the item needs, and parses it again only when they are there. Large collections and
+//! long strings are read piece by piece.
 
 use bytes::{Buf, BytesMut};
 use squall_clock::UnixMs;
@@ -15,6 +16,9 @@ use crate::db::Inserted;
 use crate::entry::Value;
 use crate::hash::template::{self, Templates};
 use crate::keyspace::Keyspace;
+
+const CHUNK_BYTES: usize = 256 * 1024;
+const VALUE_CHUNK_BYTES: usize = 32 * 1024;
 
 /// Options for loading an RDB file.
 #[derive(Clone, Debug)]
@@ -63,6 +67,8 @@ struct PartialPair {
     expire_at: Option<UnixMs>,
     access_info: Option<AccessInfo>,
     elements: Box<dyn ElementReader>,
+    /// Its offset in the file.
+    began: u64,
 }
 
 /// The part of the file that comes next.
@@ -172,6 +178,15 @@ impl Loader {
     /// How many bytes the input must have before [`Loader::feed`] can continue.
     pub fn bytes_needed(&self) -> usize {
         self.bytes_needed
+    }
+
+    /// How much to read from a file for the next [`Loader::feed`]. The elements of a large value take more time for each
+    /// byte than keys do, and may be compressed to a hundredth.
+    pub fn chunk_bytes(&self) -> usize {
+        let is_large = |partial: &PartialPair| {
+            self.offset - partial.began > VALUE_CHUNK_BYTES as u64 && !partial.elements.is_plain()
+        };
+        if self.partial_pair.as_ref().is_some_and(is_large) { VALUE_CHUNK_BYTES } else { CHUNK_BYTES }
     }
 
     /// What was loaded so far. Empty once the file is complete.
@@ -320,18 +335,29 @@ impl Loader {
         let kind = ValueKind::of(type_byte)?;
         let mut key_digits = itoa::Buffer::new();
         let key = key.as_bytes(&mut key_digits);
-        if !matches!(kind, ValueKind::String) {
-            let reading = match template::is_type(type_byte) {
-                true => template::begin(type_byte, reader, &self.templates, keyspace.limits())?,
-                false => reader.read_value_start(type_byte, keyspace.limits())?,
-            };
+        let reading = match kind {
+            ValueKind::String => reader.long_string()?.map(|mut string| {
+                string.reserve();
+                ValueRead::Partial(Box::new(string))
+            }),
+            _ if template::is_type(type_byte) => {
+                Some(template::begin(type_byte, reader, &self.templates, keyspace.limits())?)
+            }
+            _ => Some(reader.read_value_start(type_byte, keyspace.limits())?),
+        };
+        if let Some(reading) = reading {
             let expire_at = self.expire_at.take();
             match reading {
                 ValueRead::Complete(value) => return self.store(key, value, expire_at, keyspace),
                 ValueRead::Partial(elements) => {
                     let access_info = self.access_info.take();
-                    self.partial_pair =
-                        Some(PartialPair { key: key.to_vec(), expire_at, access_info, elements });
+                    self.partial_pair = Some(PartialPair {
+                        key: key.to_vec(),
+                        expire_at,
+                        access_info,
+                        elements,
+                        began: self.offset,
+                    });
                     return Ok(());
                 }
             }

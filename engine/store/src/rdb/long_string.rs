@@ -4,16 +4,17 @@ use std::collections::VecDeque;
 
 use bytes::{Bytes, BytesMut};
 
-use super::lzf::{LongTable, Position, compress_part};
+use super::lzf::compress_part;
+use crate::snapshot::Loan;
 
 /// If this much of a string gets no shorter, the rest is not tried.
 const TRIED_BYTES: usize = 256 * 1024;
 
 /// A string that is being compressed.
 pub(crate) struct LongString {
-    string: Bytes,
-    table: LongTable,
-    position: Position,
+    string: Loan,
+    /// How much of it has been compressed.
+    done: usize,
     compressed: VecDeque<Bytes>,
     compressed_len: usize,
 }
@@ -26,32 +27,27 @@ pub(crate) enum Compressed {
         len: usize,
     },
     /// Compression would not make it shorter.
-    Plain(Bytes),
+    Plain(Loan),
 }
 
 impl LongString {
-    pub fn new(string: Bytes) -> LongString {
-        LongString {
-            string,
-            table: LongTable::new(),
-            position: Position::default(),
-            compressed: VecDeque::new(),
-            compressed_len: 0,
-        }
+    pub fn new(string: Loan) -> LongString {
+        LongString { string, done: 0, compressed: VecDeque::new(), compressed_len: 0 }
     }
 
     pub fn len(&self) -> usize {
         self.string.len()
     }
 
-    /// Compresses about `bytes` more.
+    /// Compresses `bytes` more.
     pub fn step(mut self, bytes: usize) -> Compressed {
         let mut part = BytesMut::with_capacity(bytes);
-        let until = (self.position.at() + bytes).min(self.string.len());
-        compress_part(&self.string, &mut self.table, &mut self.position, until, &mut part);
+        let slice = self.string.read(self.done, bytes);
+        compress_part(&slice, &mut part);
+        self.done += slice.len();
         self.compressed_len += part.len();
-        self.compressed.push_back(part.freeze());
-        let done = self.position.at();
+        self.compressed.push_back(Bytes::copy_from_slice(&part));
+        let done = self.done;
         let is_done = done == self.string.len();
         if (is_done || done >= TRIED_BYTES) && self.compressed_len >= done {
             Compressed::Plain(self.string)

@@ -11,7 +11,7 @@ use bytes::{BufMut, BytesMut};
 const LITERALS_MAX: usize = 32;
 const COPY_BYTES_MIN: usize = 3;
 const COPY_BYTES_MAX: usize = 264;
-const DISTANCE_MAX: usize = 1 << 13;
+pub(super) const DISTANCE_MAX: usize = 1 << 13;
 
 /// Upper bound of the compression ratio: a copy of up to 264 bytes takes three.
 pub(super) const EXPANSION_MAX: usize = COPY_BYTES_MAX / 3;
@@ -41,54 +41,18 @@ pub fn compress(input: &[u8], gain: usize, out: &mut BytesMut) -> bool {
     done
 }
 
-/// The hash table for a long input, which is compressed in parts.
-pub(super) struct LongTable(Box<[u32; LONG_INPUT_SLOTS]>);
-
-/// How much of an input has been compressed.
-#[derive(Clone, Copy, Default)]
-pub(super) struct Position(usize);
-
-impl LongTable {
-    pub fn new() -> LongTable {
-        LongTable(Box::new([0; LONG_INPUT_SLOTS]))
-    }
+/// Compresses a part of a long input by itself. Compressed parts may simply follow each other.
+pub(super) fn compress_part(input: &[u8], out: &mut BytesMut) {
+    compress_with::<LONG_INPUT_SLOTS>(input, usize::MAX, out);
 }
 
-impl Position {
-    pub fn at(self) -> usize {
-        self.0
-    }
-}
-
-/// Compresses `input` from the position to `until` or a little further.
-pub(super) fn compress_part(
-    input: &[u8],
-    table: &mut LongTable,
-    position: &mut Position,
-    until: usize,
-    out: &mut BytesMut,
-) {
-    position.0 = compress_from(input, &mut table.0, position.0, until, usize::MAX, out);
-}
-
+/// Stops and returns false if `out` gets longer than `len_max`. `SLOTS` is a power of two.
 fn compress_with<const SLOTS: usize>(input: &[u8], len_max: usize, out: &mut BytesMut) -> bool {
-    compress_from(input, &mut [0; SLOTS], 0, input.len(), len_max, out);
-    out.len() <= len_max
-}
-
-/// Returns how far it came. If `out` gets longer than `len_max`, it stops. `seen` maps three bytes to the position where
-/// they last occurred, plus one; zero marks a free slot. `SLOTS` is a power of two.
-fn compress_from<const SLOTS: usize>(
-    input: &[u8],
-    seen: &mut [u32; SLOTS],
-    begin: usize,
-    until: usize,
-    len_max: usize,
-    out: &mut BytesMut,
-) -> usize {
+    // Maps three bytes to the position where they last occurred, plus one; zero marks a free slot.
+    let mut seen = [0_u32; SLOTS];
     let slot_of = |bytes: &[u8]| hash(bytes) >> (32 - SLOTS.ilog2());
-    let (mut at, mut literals_from) = (begin, begin);
-    while at < until && at + COPY_BYTES_MIN <= input.len() {
+    let (mut at, mut literals_from) = (0, 0);
+    while at + COPY_BYTES_MIN <= input.len() {
         let slot = &mut seen[slot_of(&input[at..])];
         let candidate = std::mem::replace(slot, at as u32 + 1) as usize;
         let matched = match candidate.checked_sub(1) {
@@ -102,7 +66,7 @@ fn compress_from<const SLOTS: usize>(
         put_literals(&input[literals_from..at], out);
         put_copy(at + 1 - candidate, matched, out);
         if out.len() > len_max {
-            return at;
+            return false;
         }
         // Only the start and the last position of a copy enter the table. The last one is what a repeating
         // sequence usually needs.
@@ -113,9 +77,8 @@ fn compress_from<const SLOTS: usize>(
         }
     }
     // The last bytes are too few for a copy.
-    let end = if until == input.len() { until } else { at };
-    put_literals(&input[literals_from..end], out);
-    end
+    put_literals(&input[literals_from..], out);
+    out.len() <= len_max
 }
 
 /// Expands `input`. Returns `None` if the result does not have exactly `len` bytes.
@@ -124,34 +87,62 @@ pub fn decompress(input: &[u8], len: usize) -> Option<Vec<u8>> {
         return None;
     }
     let mut out = Vec::with_capacity(len);
+    let read = decompress_part(input, &mut out, len)?;
+    (read == input.len() && out.len() == len).then_some(out)
+}
+
+/// Expands `input` up to its last complete instruction, and returns how much of it that is. `out` ends with what
+/// was expanded before. `None` if the input is invalid, or `out` would get longer than `len_max`.
+#[inline]
+pub(super) fn decompress_part(input: &[u8], out: &mut Vec<u8>, len_max: usize) -> Option<usize> {
     let mut rest = input;
-    while let Some((&control, tail)) = rest.split_first() {
-        if control < 32 {
-            let (literals, tail) = tail.split_at_checked(usize::from(control) + 1)?;
-            out.extend_from_slice(literals);
-            rest = tail;
-        } else {
-            let (mut copied, mut tail) = (usize::from(control >> 5), tail);
-            if copied == 7 {
-                let (&more, after) = tail.split_first()?;
-                (copied, tail) = (copied + usize::from(more), after);
+    loop {
+        let (control, more, low, tail) = match *rest {
+            [control @ 0..32, ref tail @ ..] => {
+                let Some((literals, tail)) = tail.split_at_checked(usize::from(control) + 1) else { break };
+                if out.len() + literals.len() > len_max {
+                    return None;
+                }
+                // A copy of constant length needs no call.
+                match rest[1..]
+                    .first_chunk::<LITERALS_MAX>()
+                    .filter(|_| out.capacity() - out.len() >= LITERALS_MAX)
+                {
+                    Some(longest) => {
+                        let end = out.len() + literals.len();
+                        out.extend_from_slice(longest);
+                        out.truncate(end);
+                    }
+                    None => out.extend_from_slice(literals),
+                }
+                rest = tail;
+                continue;
             }
-            let (&low, tail) = tail.split_first()?;
-            let distance = (usize::from(control & 0x1f) << 8 | usize::from(low)) + 1;
-            let from = out.len().checked_sub(distance)?;
-            copy_within(&mut out, from, copied + 2);
-            rest = tail;
-        }
-        if out.len() > len {
-            return None;
-        }
+            [control @ 32..0xe0, low, ref tail @ ..] => (control, 0, low, tail),
+            [control @ 0xe0..=0xff, more, low, ref tail @ ..] => (control, more, low, tail),
+            _ => break,
+        };
+        let count = usize::from(control >> 5) + usize::from(more) + 2;
+        let distance = (usize::from(control & 0x1f) << 8 | usize::from(low)) + 1;
+        let from = out.len().checked_sub(distance).filter(|_| out.len() + count <= len_max)?;
+        copy_within(out, from, count);
+        rest = tail;
     }
-    (out.len() == len).then_some(out)
+    Some(input.len() - rest.len())
 }
 
 /// Appends `count` bytes from position `from` on. The source may overlap the bytes being appended.
+#[inline]
 fn copy_within(out: &mut Vec<u8>, from: usize, count: usize) {
+    const STEP: usize = 16;
     let end = out.len() + count;
+    if count <= 2 * STEP && out.len() - from >= STEP && out.capacity() - out.len() >= 2 * STEP {
+        for from in [from, from + STEP] {
+            let step: [u8; STEP] = *out[from..].first_chunk().expect("the source is a step behind");
+            out.extend_from_slice(&step);
+        }
+        return out.truncate(end);
+    }
     while out.len() < end {
         let available = (out.len() - from).min(end - out.len());
         out.extend_from_within(from..from + available);

@@ -32,6 +32,7 @@ mod payload;
 pub mod prefetch;
 mod read;
 mod search_indexes;
+mod string_reader;
 mod write;
 pub(crate) mod ziplist;
 pub(crate) mod zipmap;
@@ -46,9 +47,10 @@ pub(crate) use module_data::{
     MODULE_VERSION_MASK, module_id, module_name, put_module_double, put_module_doubles, put_module_end,
     put_module_integer, put_module_integers, put_module_string, put_module_string_start,
 };
-pub use payload::{dump, dump_for, dump_functions, restore, restore_functions};
+pub use payload::{dump, dump_for, dump_functions, dump_value, restore, restore_functions};
 #[doc(hidden)]
 pub use read::{ElementReader, ReadError, Reader, ValueRead};
+pub(crate) use string_reader::StringReader;
 pub(crate) use write::{
     has_to_be_sliced, magic, put_compressed_start, put_entry_head, put_file_end, put_file_start, put_piece,
     put_plain_start, put_resize, put_select, put_value,

@@ -4,7 +4,7 @@ use bytes::{BufMut, Bytes, BytesMut};
 
 use super::read::{RdbString, ReadError, Reader};
 use super::write::{put_length, put_string};
-use super::{RdbErrorKind, opcode, search_indexes};
+use super::{RdbErrorKind, StringReader, opcode, search_indexes};
 
 const END: u64 = 0;
 const SIGNED: u64 = 1;
@@ -122,6 +122,16 @@ impl<'a> Reader<'a> {
     pub(crate) fn module_text(&mut self, malformed: RdbErrorKind) -> Result<RdbString<'a>, ReadError> {
         self.module_mark(STRING, malformed)?;
         self.string()
+    }
+
+    /// Begins to read the next string if it is long. Otherwise reads nothing.
+    pub(crate) fn long_module_string(
+        &mut self,
+        malformed: RdbErrorKind,
+    ) -> Result<Option<StringReader>, ReadError> {
+        let mut ahead = self.clone();
+        ahead.module_mark(STRING, malformed)?;
+        Ok(ahead.long_string()?.inspect(|_| *self = ahead))
     }
 
     pub(crate) fn module_end(&mut self, malformed: RdbErrorKind) -> Result<(), ReadError> {

@@ -8,7 +8,7 @@ use super::write::{put_string, put_value, type_byte};
 use super::{
     CHECKSUM_SINCE, RDB_VERSION, RdbError, RdbErrorKind, VALKEY_VERSION_MIN, VersionSeries, crc64, opcode,
 };
-use crate::entry::{Entry, Value};
+use crate::entry::{Entry, Value, with_content};
 use crate::limits::EncodingLimits;
 
 /// Length of the version and the checksum.
@@ -26,6 +26,11 @@ pub fn dump_for(entry: &Entry, series: VersionSeries) -> Vec<u8> {
     put_value(&mut out, entry, true, series);
     let is_valkeys_own = series == VersionSeries::Valkey && entry.next_field_expiry().is_some();
     with_footer(out, if is_valkeys_own { VALKEY_VERSION_MIN } else { entry.rdb_version() })
+}
+
+/// The payload of a value that has no key.
+pub fn dump_value(value: Value, series: VersionSeries) -> Vec<u8> {
+    with_content(value, |content| dump_for(&Entry::create(b"", content, None), series))
 }
 
 /// The payload that FUNCTION DUMP returns, from the code of each library.

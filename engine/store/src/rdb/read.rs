@@ -1,15 +1,20 @@
 //! Reading single items of RDB data from a slice that may end too early. The input is not trusted: memory is
-//! allocated for bytes that are there, never for an announced length.
+//! allocated for bytes that are there, never for an announced length. Only `string_reader.rs` reserves pages for one.
+
+use std::borrow::Cow;
 
 use bytes::Bytes;
 
 use super::lzf::decompress;
-use super::{RdbErrorKind, STRING_BYTES_MAX, TYPE_MODULE, TYPE_NAMES, TYPE_STRING};
+use super::{
+    RdbErrorKind, STRING_BYTES_MAX, StringReader, TYPE_MODULE, TYPE_NAMES, TYPE_STRING, has_to_be_sliced,
+};
 use crate::array;
 use crate::entry::{INLINE_BYTES_MAX, StringValue, Value};
 use crate::hash;
 use crate::limits::EncodingLimits;
 use crate::list;
+use crate::listpack::Listpack;
 use crate::set;
 use crate::stream;
 use crate::types;
@@ -53,6 +58,11 @@ pub trait ElementReader: Send {
         reader: &mut Reader<'_>,
         limits: &EncodingLimits,
     ) -> Result<Option<Value>, ReadError>;
+
+    /// Whether its bytes are only copied.
+    fn is_plain(&self) -> bool {
+        false
+    }
 }
 
 /// What a type byte stands for. Most kinds of values have several encodings.
@@ -119,6 +129,11 @@ impl<'a> Reader<'a> {
         self.at
     }
 
+    /// What has not been read.
+    pub(super) fn rest(&self) -> &'a [u8] {
+        &self.bytes[self.at..]
+    }
+
     pub fn take(&mut self, count: usize) -> Result<&'a [u8], ReadError> {
         let end = self.at.checked_add(count).ok_or(RdbErrorKind::Length)?;
         let taken = self.bytes.get(self.at..end).ok_or(ReadError::NeedBytes(end))?;
@@ -156,6 +171,30 @@ impl<'a> Reader<'a> {
             }
             Length::Encoded(other) => return Err(RdbErrorKind::StringEncoding(other).into()),
         })
+    }
+
+    /// A string that is a listpack. Any other is refused as `malformed`.
+    pub(crate) fn listpack(&mut self, malformed: RdbErrorKind) -> Result<Listpack, ReadError> {
+        Listpack::from_vec(self.string()?.into_slice().into_owned()).map_err(|_| malformed.into())
+    }
+
+    /// Begins to read the next string if it is long. Otherwise reads nothing.
+    #[inline]
+    pub(crate) fn long_string(&mut self) -> Result<Option<StringReader>, ReadError> {
+        let mut ahead = self.clone();
+        let (compressed_len, len) = match ahead.length_or_encoding()? {
+            Length::Plain(length) => (None, string_len(length)?),
+            Length::Encoded(3) => (Some(string_len(ahead.length()?)?), string_len(ahead.length()?)?),
+            Length::Encoded(_) => return Ok(None),
+        };
+        if !has_to_be_sliced(len) {
+            return Ok(None);
+        }
+        *self = ahead;
+        Ok(Some(match compressed_len {
+            Some(compressed_len) => StringReader::compressed(compressed_len, len)?,
+            None => StringReader::plain(len),
+        }))
     }
 
     /// Reads a string that is stored as plain text. Skips an integer or a compressed string and returns `None`.
@@ -232,13 +271,23 @@ impl<'a> Reader<'a> {
     }
 }
 
-impl RdbString<'_> {
+impl<'a> RdbString<'a> {
     /// The string's bytes. An integer is formatted into `digits`.
     pub fn as_bytes<'b>(&'b self, digits: &'b mut itoa::Buffer) -> &'b [u8] {
         match self {
             RdbString::Int(n) => digits.format(*n).as_bytes(),
             RdbString::Plain(bytes) => bytes,
             RdbString::Expanded(bytes) => bytes,
+        }
+    }
+
+    /// The string's bytes. A plain one is not copied.
+    #[inline]
+    pub fn into_slice(self) -> Cow<'a, [u8]> {
+        match self {
+            RdbString::Int(n) => Cow::Owned(n.to_string().into_bytes()),
+            RdbString::Plain(bytes) => Cow::Borrowed(bytes),
+            RdbString::Expanded(bytes) => Cow::Owned(bytes),
         }
     }
 

@@ -187,6 +187,7 @@ fn put_string_value(out: &mut BytesMut, string: StringRef<'_>, compress_strings:
         }
         StringRef::Bytes(bytes) => put_string(out, bytes, compress_strings),
         StringRef::Shared(bytes) => put_string(out, bytes, compress_strings),
+        StringRef::LongBuffer(bytes) => put_string(out, bytes, compress_strings),
     }
 }
 

@@ -15,7 +15,7 @@ use crate::collection::ExpiringCollection;
 use crate::entry::Value;
 use crate::hash::FIELD_EXPIRY_MAX;
 use crate::limits::EncodingLimits;
-use crate::listpack::Listpack;
+use crate::listpack::{Item, Listpack};
 use crate::rdb::{
     ElementReader, RdbErrorKind, ReadError, Reader, TYPE_MODULE, ValueRead, module_id, put_length,
     put_module_end, put_module_integer, put_module_string, put_string,
@@ -25,6 +25,10 @@ pub(crate) const TYPE_PLAIN: u8 = 2;
 pub(crate) const TYPE_INTSET: u8 = 11;
 const TYPE_LISTPACK: u8 = 20;
 pub(crate) const EXPIRING_ID: u64 = module_id("squallSet");
+
+/// Sets up to these sizes are made at once, not member by member.
+const SMALL_LEN_MAX: usize = 1_024;
+const SMALL_MEMBER_BYTES_MAX: usize = 1_024;
 
 const MALFORMED: RdbErrorKind = RdbErrorKind::Malformed("set");
 
@@ -95,23 +99,41 @@ pub(crate) fn begin(
 ) -> Result<ValueRead, ReadError> {
     let set = match type_byte {
         TYPE_PLAIN => {
-            return Ok(ValueRead::Partial(Box::new(SetReader {
-                left: reader.length()?,
-                set: Set::default(),
-                has_times: false,
-            })));
+            let left = reader.length()?;
+            match read_small(left, reader, limits) {
+                Some(listpack) => from_listpack(listpack, limits)?,
+                None => {
+                    let members = SetReader { left, set: Set::default(), has_times: false };
+                    return Ok(ValueRead::Partial(Box::new(members)));
+                }
+            }
         }
         TYPE_INTSET => {
             let integers = IntSet::from_block(&reader.string()?.into_bytes()).ok_or(MALFORMED)?;
             from_integers(integers, limits)
         }
-        TYPE_LISTPACK => {
-            let listpack = Listpack::from_listpack(&reader.string()?.into_bytes()).map_err(|_| MALFORMED)?;
-            from_listpack(&listpack, limits)?
-        }
+        TYPE_LISTPACK => from_listpack(reader.listpack(MALFORMED)?, limits)?,
         _ => unreachable!("the type byte belongs to a set"),
     };
     Ok(ValueRead::Complete(Value::Set(set)))
+}
+
+/// Reads all members at once if they are there, are stored as plain text, and make a small set that has no encoding for
+/// integers. Otherwise reads nothing.
+fn read_small(len: u64, reader: &mut Reader<'_>, limits: &EncodingLimits) -> Option<Listpack> {
+    let len =
+        usize::try_from(len).ok().filter(|len| *len <= limits.set_listpack_entries_max.min(SMALL_LEN_MAX))?;
+    let (mut ahead, mut members) = (reader.clone(), Vec::with_capacity(len));
+    for _ in 0..len {
+        let text = ahead.text().ok()??;
+        members.push(
+            Some(Item::of(text))
+                .filter(|_| text.len() <= limits.set_listpack_value_bytes_max.min(SMALL_MEMBER_BYTES_MAX))?,
+        );
+    }
+    members.iter().find(|member| matches!(member, Item::Bytes(_)))?;
+    *reader = ahead;
+    Some(Listpack::of_items(&members))
 }
 
 /// Reads members one by one.
@@ -162,8 +184,17 @@ fn from_integers(integers: IntSet, limits: &EncodingLimits) -> Set {
 }
 
 /// Makes a set from a listpack; fails if a member occurs twice.
-fn from_listpack(listpack: &Listpack, limits: &EncodingLimits) -> Result<Set, RdbErrorKind> {
+fn from_listpack(listpack: Listpack, limits: &EncodingLimits) -> Result<Set, RdbErrorKind> {
     // As in Redis, such a set does not get the encoding for integers.
+    if listpack.len() <= limits.set_listpack_entries_max.min(SMALL_LEN_MAX)
+        && listpack.iter().all(|member| member.text_len() <= limits.set_listpack_value_bytes_max)
+    {
+        return if listpack.has_duplicates(1) {
+            Err(MALFORMED)
+        } else {
+            Ok(Set { form: SetForm::Listpack(listpack) })
+        };
+    }
     let mut set = Set { form: SetForm::Listpack(Listpack::empty()) };
     let mut digits = itoa::Buffer::new();
     match listpack.iter().all(|member| set.add(member.as_bytes(&mut digits), limits)) {

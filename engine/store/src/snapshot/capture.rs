@@ -8,10 +8,10 @@ use std::collections::VecDeque;
 
 use bytes::{Bytes, BytesMut};
 
-use super::SnapshotOptions;
+use super::{Loan, Loans, SnapshotOptions};
 use crate::dict::{SEGMENT_ENTRIES_MAX, Segment};
 use crate::entry::{Entry, Value};
-use crate::rdb::{put_entry_head, put_value};
+use crate::rdb::{has_to_be_sliced, put_entry_head, put_value};
 
 /// Larger strings and collections are encoded later.
 const IMMEDIATE_BYTES_MAX: usize = 1024;
@@ -32,6 +32,7 @@ pub(crate) struct Capture {
     pub(super) encoded: Encoded,
     /// Entries whose values still have to be encoded.
     pub(super) deferred: Vec<DeferredEntry>,
+    pub loans: Loans,
     /// The cursor: all entries at lower positions are captured.
     position: u64,
 }
@@ -52,6 +53,7 @@ pub(super) struct DeferredEntry {
 
 pub(super) enum DeferredValue {
     String(Bytes),
+    LongString(Loan),
     /// A clone, which later writes do not change.
     Collection(Value),
 }
@@ -59,7 +61,17 @@ pub(super) enum DeferredValue {
 impl Capture {
     pub fn new(number: usize, keys: usize, volatile: usize, epoch: u32, options: SnapshotOptions) -> Capture {
         let (encoded, deferred) = (Encoded::default(), Vec::new());
-        Capture { number, keys, volatile, epoch, options, encoded, deferred, position: 0 }
+        Capture {
+            number,
+            keys,
+            volatile,
+            epoch,
+            options,
+            encoded,
+            deferred,
+            loans: Loans::default(),
+            position: 0,
+        }
     }
 
     pub fn position(&self) -> u64 {
@@ -102,6 +114,9 @@ impl Capture {
     fn capture_entry(&mut self, entry: &Entry, compress: bool) {
         let SnapshotOptions { access_clock, series, .. } = self.options;
         let value = match (entry.string(), entry.object()) {
+            (Some(string), _) if has_to_be_sliced(string.len()) => {
+                DeferredValue::LongString(self.loans.lend(string.to_bytes()))
+            }
             (Some(string), _) if string.len() > IMMEDIATE_BYTES_MAX => {
                 DeferredValue::String(string.to_bytes())
             }

@@ -8,9 +8,11 @@
 //! file.
 
 mod capture;
+mod loan;
 mod stream;
 
 pub(crate) use capture::Capture;
+pub(crate) use loan::{Loan, Loans};
 
 use std::collections::VecDeque;
 
@@ -21,8 +23,8 @@ use crate::db::Db;
 use crate::entry::Value;
 use crate::lazy_free::LazyFreeQueue;
 use crate::rdb::{
-    Aux, Compressed, LongString, RDB_VERSION, VersionSeries, has_to_be_sliced, magic, put_compressed_start,
-    put_file_end, put_file_start, put_piece, put_plain_start, put_resize, put_select, put_string,
+    Aux, Compressed, LongString, RDB_VERSION, VersionSeries, magic, put_compressed_start, put_file_end,
+    put_file_start, put_piece, put_plain_start, put_resize, put_select, put_string,
 };
 use capture::{DeferredEntry, DeferredValue};
 use stream::Stream;
@@ -73,6 +75,8 @@ pub(crate) struct Snapshot {
     long_string: Option<LongString>,
     /// The rest of a long string, which has to be written next.
     string_rest: VecDeque<Bytes>,
+    /// The same for one that is not compressed, from this offset on.
+    plain_rest: Option<(Loan, usize)>,
     graphs: crate::rdb::GraphWriter,
     /// The rest of a large collection, from this piece on.
     collection_rest: Option<(Value, usize)>,
@@ -102,6 +106,7 @@ impl Snapshot {
             announced: vec![false; dbs.len()],
             long_string: None,
             string_rest: aux.long_fields().collect(),
+            plain_rest: None,
             graphs: crate::rdb::GraphWriter::of(&aux.attachments.graphs),
             collection_rest: None,
             written_collections: LazyFreeQueue::default(),
@@ -152,6 +157,12 @@ impl Snapshot {
             let len = slice.len();
             self.stream.push(slice);
             return len;
+        }
+        if let Some((string, from)) = self.plain_rest.take() {
+            self.stream.push(string.read(from, SLICE_BYTES).into());
+            self.plain_rest =
+                Some((string, from + SLICE_BYTES)).filter(|(string, next)| *next < string.len());
+            return SLICE_BYTES;
         }
         if let Some(string) = self.long_string.take() {
             self.compress(string);
@@ -222,24 +233,23 @@ impl Snapshot {
             capture.deferred.pop().expect("nothing is encoded, so a value is deferred");
         let tail = self.stream.tail();
         tail.extend_from_slice(&head);
-        let string = match value {
-            DeferredValue::String(string) => string,
-            DeferredValue::Collection(value) => {
-                self.collection_rest = Some((value, 0));
-                return head.len();
+        match value {
+            DeferredValue::String(string) => {
+                put_string(tail, &string, self.options.compress);
+                return head.len() + string.len();
             }
-        };
-        if !has_to_be_sliced(string.len()) {
-            put_string(tail, &string, self.options.compress);
-            return head.len() + string.len();
-        }
-        if self.options.compress {
-            self.long_string = Some(LongString::new(string));
-        } else {
-            put_plain_start(tail, string.len());
-            self.string_rest.push_back(string);
+            DeferredValue::LongString(string) if self.options.compress => {
+                self.long_string = Some(LongString::new(string))
+            }
+            DeferredValue::LongString(string) => self.begin_plain(string),
+            DeferredValue::Collection(value) => self.collection_rest = Some((value, 0)),
         }
         head.len()
+    }
+
+    fn begin_plain(&mut self, string: Loan) {
+        put_plain_start(self.stream.tail(), string.len());
+        self.plain_rest = Some((string, 0));
     }
 
     fn compress(&mut self, string: LongString) {
@@ -250,10 +260,7 @@ impl Snapshot {
                 put_compressed_start(self.stream.tail(), compressed_len, len);
                 self.string_rest = parts;
             }
-            Compressed::Plain(string) => {
-                put_plain_start(self.stream.tail(), len);
-                self.string_rest.push_back(string);
-            }
+            Compressed::Plain(string) => self.begin_plain(string),
         }
     }
 

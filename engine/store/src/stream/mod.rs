@@ -89,6 +89,12 @@ impl Stream {
         self.entries.blocks_len()
     }
 
+    /// The same groups and producers, in a stream to which entries with any id can be added.
+    pub fn without_entries(&self) -> Stream {
+        let (last_id, max_deleted_id) = (StreamId::MIN, StreamId::MIN);
+        Stream { entries: Entries::default(), last_id, max_deleted_id, ..self.clone() }
+    }
+
     /// The id of the first entry; zero if there is none.
     pub fn first_id(&self) -> StreamId {
         self.first().map_or(StreamId::MIN, |entry| entry.id)

@@ -244,7 +244,7 @@ impl ElementReader for StreamReader {
         match &mut self.state {
             ReadState::Blocks { left: 0 } => self.read_facts(reader)?,
             ReadState::Blocks { left } => {
-                let (first, block) = (reader.string()?.into_bytes(), reader.string()?.into_bytes());
+                let (first, block) = (reader.string()?.into_slice(), reader.string()?.into_slice());
                 let first: [u8; 16] = first[..].try_into().map_err(|_| MALFORMED)?;
                 let entries = &mut self.stream.entries;
                 entries.push_block(StreamId::from_be_bytes(first), &block).map_err(|_| MALFORMED)?;

@@ -70,8 +70,7 @@ pub(crate) fn begin(
             Ok(ValueRead::Partial(Box::new(ZSetReader { left, scores_are_text, zset: ZSet::default() })))
         }
         TYPE_LISTPACK => {
-            let bytes = reader.string()?.into_bytes();
-            let listpack = Listpack::from_listpack(&bytes).map_err(|_| MALFORMED)?;
+            let listpack = reader.listpack(MALFORMED)?;
             Ok(ValueRead::Complete(Value::ZSet(from_listpack(listpack, limits)?)))
         }
         TYPE_ZIPLIST => {

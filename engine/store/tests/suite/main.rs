@@ -14,6 +14,7 @@ mod json_texts;
 mod key_tables;
 mod listpacks;
 mod lists;
+mod long_values;
 mod numbers;
 mod prefetch;
 mod probabilistic;

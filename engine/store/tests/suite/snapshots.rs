@@ -350,26 +350,23 @@ fn an_aborted_snapshot_leaves_nothing_behind() {
 
 /// A write may make a segment be captured, but not a large value be encoded.
 #[test]
-fn long_values_are_not_copied_into_the_stream() {
+fn long_values_enter_the_stream_slice_by_slice() {
     let mut keyspace = keyspace(false, 1);
     let long = Bytes::from(vec![7; 3_000_000]);
-    keyspace.db_mut(0).insert(b"long", Value::from_bytes(long.clone()), None);
+    keyspace.db_mut(0).insert(b"long", Value::from_bytes(long), None);
     keyspace.begin_snapshot(SnapshotOptions { compress: false, ..OPTIONS }, &Aux::default()).unwrap();
     keyspace.db_mut(0).remove(b"long");
-    while keyspace.snapshot_step(1000) == SnapshotState::Running {}
-    let mut shared = 0;
-    let mut taken = Vec::new();
-    loop {
-        let piece = keyspace.take_snapshot_bytes();
-        if piece.is_empty() {
-            break;
-        }
-        if long.as_ptr_range().contains(&piece.as_ptr()) {
-            shared += piece.len();
-        }
-        taken.extend_from_slice(&piece);
+    let (mut taken, mut state) = (Vec::new(), SnapshotState::Running);
+    while state == SnapshotState::Running {
+        state = keyspace.snapshot_step(1000);
+        let before = taken.len();
+        taken.extend(
+            std::iter::repeat_with(|| keyspace.take_snapshot_bytes())
+                .take_while(|piece| !piece.is_empty())
+                .flatten(),
+        );
+        assert!(taken.len() - before < 70_000);
     }
-    assert!(shared > 2_900_000, "{shared}");
     assert_eq!(load(&taken).0.db(0).lookup(b"long").unwrap().string().unwrap().len(), 3_000_000);
 }
 

@@ -6,19 +6,22 @@
 //!            remembered, and sent     will have it
 //!            when the slot is done
 //! ```
+//! The large keys of a slot are sent last, in parts, from clones that are all taken when its other keys are done. Writes to the
+//! slot wait behind them, and then are sent as they are. So a large key that keeps changing is sent once.
+//!
 //! The libraries of functions go first, because clients call them for these keys.
-//! A command's keys share a slot, so what is sent as it is finds at the target all that it reads. Nothing is
+//! A command's keys share a slot, so what is sent as it is finds at the target all that it reads. Nothing else is
 //! kept for long: what waits is bounded by the connection, not by how long the copy takes.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, VecDeque};
 
 use bytes::BytesMut;
 use squall_commands::{Change, Engine};
 use squall_resp::encode_command;
 use squall_store::rdb::VersionSeries;
-use squall_store::{Cursor, Slot, slot_of};
+use squall_store::{Cursor, LazyFreeQueue, Slot, slot_of};
 
-use crate::key_copy::{Form, put_entry, put_key, put_select};
+use crate::key_copy::{Form, LargeKey, put_entry, put_key, put_select};
 
 /// Nothing more is copied while this much waits to be sent.
 pub(crate) const WAITING_BYTES_MAX: usize = 1 << 20;
@@ -26,6 +29,8 @@ pub(crate) const WAITING_BYTES_MAX: usize = 1 << 20;
 const SLICE_BYTES: usize = 64 << 10;
 /// Keys copied in one step.
 const KEYS_PER_STEP: usize = 64;
+/// Entries of clones that are freed in one slice.
+const FREED_PER_SLICE: usize = 2_000;
 
 /// A batch of this server's writes.
 #[derive(Default)]
@@ -43,7 +48,9 @@ pub(crate) struct Copier {
     db: usize,
     cursor: Cursor,
     begun: bool,
-    /// Keys of that slot that have changed since its copy began.
+    /// Keys that the scan has found when the slice was full.
+    found: Vec<(usize, Vec<u8>)>,
+    /// Keys of that slot that have changed since its copy began, and its large ones.
     changed: BTreeSet<(usize, Vec<u8>)>,
     /// Slots whose commands were sent since the last changes came.
     forwarded: BTreeSet<Slot>,
@@ -51,6 +58,16 @@ pub(crate) struct Copier {
     /// The database that is selected at the target.
     target_db: usize,
     series: VersionSeries,
+    /// What is left to send of the slot before `at`, each after its database.
+    rest: VecDeque<(usize, Rest)>,
+    /// The length of the commands in `rest`.
+    delayed_bytes: usize,
+    sent_clones: LazyFreeQueue,
+}
+
+enum Rest {
+    Key(Box<LargeKey>),
+    Commands(BytesMut),
 }
 
 impl Copier {
@@ -61,17 +78,26 @@ impl Copier {
             db: 0,
             cursor: Cursor::START,
             begun: false,
+            found: Vec::new(),
             changed: BTreeSet::new(),
             forwarded: BTreeSet::new(),
             // Valkey moves none.
             has_sent_functions: series != VersionSeries::Redis,
             target_db: 0,
             series,
+            rest: VecDeque::new(),
+            delayed_bytes: 0,
+            sent_clones: LazyFreeQueue::default(),
         }
     }
 
     pub fn is_done(&self) -> bool {
-        self.at == self.slots.len()
+        self.at == self.slots.len() && self.rest.is_empty() && self.sent_clones.is_empty()
+    }
+
+    /// The length of the writes that wait behind large keys.
+    pub fn delayed_bytes(&self) -> usize {
+        self.delayed_bytes
     }
 
     /// Copies a slice of the keys into `out`.
@@ -82,9 +108,62 @@ impl Copier {
             }
         }
         let end = out.len() + SLICE_BYTES;
-        while !self.is_done() && out.len() < end {
-            self.step(engine, out);
+        if !self.sent_clones.free_step(FREED_PER_SLICE) {
+            return;
         }
+        while out.len() < end && (self.at < self.slots.len() || !self.rest.is_empty()) {
+            match self.rest.is_empty() {
+                true => self.step(engine, end, out),
+                false => self.send_rest(out),
+            }
+        }
+    }
+
+    /// Sends a part of the next large key, or the next writes that have waited.
+    fn send_rest(&mut self, out: &mut BytesMut) {
+        let Some((db, rest)) = self.rest.pop_front() else { return };
+        self.select(db, out);
+        match rest {
+            Rest::Key(mut key) => match key.put_next(out) {
+                true => self.rest.push_front((db, Rest::Key(key))),
+                false => self.sent_clones.push(key.into_value()),
+            },
+            Rest::Commands(commands) => {
+                self.delayed_bytes -= commands.len();
+                out.extend_from_slice(&commands);
+            }
+        }
+    }
+
+    /// Sends commands for a slot that has been copied, or lets them wait behind its large keys.
+    fn send(&mut self, db: usize, slot: Slot, commands: &[u8], out: &mut BytesMut) {
+        if self.rest.is_empty() || slot != self.slots[self.at - 1] {
+            self.select(db, out);
+            return out.extend_from_slice(commands);
+        }
+        self.delayed_bytes += commands.len();
+        match self.rest.back_mut() {
+            Some((last, Rest::Commands(earlier))) if *last == db && earlier.len() < SLICE_BYTES => {
+                earlier.extend_from_slice(commands)
+            }
+            _ => self.rest.push_back((db, Rest::Commands(commands.into()))),
+        }
+    }
+
+    /// Sends the changed and the large keys of the current slot, as they are now.
+    fn finish_slot(&mut self, engine: &Engine, out: &mut BytesMut) {
+        for (db, key) in std::mem::take(&mut self.changed) {
+            if let Some(entry) =
+                engine.data.keyspace.db(db).lookup(&key).filter(|entry| LargeKey::suits(entry))
+            {
+                let key = LargeKey::of(entry, self.series);
+                self.rest.push_back((db, Rest::Key(Box::new(key))));
+            } else {
+                self.select(db, out);
+                put_key(engine, db, &key, Form::Cheapest(self.series), out);
+            }
+        }
+        (self.at, self.db, self.cursor, self.begun) = (self.at + 1, 0, Cursor::START, false);
     }
 
     /// What follows goes over another connection, which has the first database selected.
@@ -92,15 +171,20 @@ impl Copier {
         self.target_db = 0;
     }
 
-    fn step(&mut self, engine: &Engine, out: &mut BytesMut) {
+    /// `end` is the length of `out` at which the slice is full.
+    fn step(&mut self, engine: &Engine, end: usize, out: &mut BytesMut) {
         let Some(slot) = self.slots.get(self.at).copied() else { return };
-        if self.db == engine.data.keyspace.databases() {
-            for (db, key) in std::mem::take(&mut self.changed) {
+        if let Some((db, key)) = self.found.pop() {
+            // One that has changed since is sent with the others that have.
+            if !self.changed.contains(&(db, key.clone())) {
                 self.select(db, out);
-                put_key(engine, db, &key, Form::Cheapest(self.series), out);
+                let entry = engine.data.keyspace.db(db).lookup(&key);
+                entry.into_iter().for_each(|entry| put_entry(entry, Form::Cheapest(self.series), out));
             }
-            (self.at, self.db, self.cursor, self.begun) = (self.at + 1, 0, Cursor::START, false);
             return;
+        }
+        if self.db == engine.data.keyspace.databases() {
+            return self.finish_slot(engine, out);
         }
         self.begun = true;
         let (db, series) = (engine.data.keyspace.db(self.db), self.series);
@@ -109,8 +193,10 @@ impl Copier {
         }
         self.cursor = match db.slot_len(slot) {
             0 => Cursor::START,
-            _ => db.scan_slot(slot, self.cursor, KEYS_PER_STEP, |entry| {
-                put_entry(entry, Form::Cheapest(series), out)
+            _ => db.scan_slot(slot, self.cursor, KEYS_PER_STEP, |entry| match LargeKey::suits(entry) {
+                true => _ = self.changed.insert((self.db, entry.key().to_vec())),
+                false if out.len() >= end => self.found.push((self.db, entry.key().to_vec())),
+                false => put_entry(entry, Form::Cheapest(series), out),
             }),
         };
         if self.cursor == Cursor::START {
@@ -121,12 +207,20 @@ impl Copier {
     /// Sends a batch of this server's writes, as far as they concern slots that have been copied, and remembers the keys
     /// that it has changed in the slot that is being copied.
     pub fn forward(&mut self, engine: &Engine, writes: &Writes<'_>, out: &mut BytesMut) {
+        let delayed_before = self.delayed_bytes;
         for (db, slot, command) in &writes.commands {
             if self.place_of(*slot).is_some_and(|place| place < self.at) {
-                self.select(*db, out);
-                out.extend_from_slice(command);
+                self.send(*db, *slot, command, out);
                 self.forwarded.insert(*slot);
             }
+        }
+        // Once the keys are sent, more writes leave than come, however many clients there are. The last ones are left to
+        // `copy`, whose caller notices the end.
+        while self.delayed_bytes > delayed_before.max(SLICE_BYTES)
+            && self.rest.len() > 1
+            && matches!(self.rest[0].1, Rest::Commands(_))
+        {
+            self.send_rest(out);
         }
         let Some(changes) = &writes.changes else { return };
         let mut forwarded = std::mem::take(&mut self.forwarded);
@@ -145,8 +239,9 @@ impl Copier {
             }
         }
         for (db, key) in missed {
-            self.select(db, out);
-            put_key(engine, db, key, Form::Cheapest(self.series), out);
+            let mut copy = BytesMut::new();
+            put_key(engine, db, key, Form::Cheapest(self.series), &mut copy);
+            self.send(db, slot_of(key), &copy, out);
         }
     }
 

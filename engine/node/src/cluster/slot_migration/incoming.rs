@@ -99,6 +99,11 @@ impl Applier {
         {
             return Ok(());
         }
+        // A source asks in this way whether the first parts of a large key are still there.
+        if args.at(0) == b"RENAME" && args.get(1) == args.get(2) && engine.config.maxmemory_bytes != 0 {
+            self.is_out_of_memory = true;
+            return Err(OUT_OF_MEMORY.to_owned());
+        }
         let shown = |word: &[u8]| word[..word.len().min(SHOWN_BYTES_MAX)].escape_ascii().to_string();
         let words: Vec<String> = args.iter().take(2).map(shown).collect();
         Err(format!("its command '{}' fails here", words.join(" ")))

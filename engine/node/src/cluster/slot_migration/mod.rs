@@ -8,7 +8,7 @@
 //! - `foreign`: the protocols of Redis and Valkey;
 //! - `commands`: CLUSTER MIGRATESLOTS and the like.
 //!
-//! A source sends SET or RESTORE for each key, and the commands that change keys which it has already sent, as arguments of
+//! A source sends SET or RESTORE for each key, many commands for a large one, and the commands that change keys which it has already sent, as arguments of
 //! `CLUSTER SYNCSLOTS APPLY`. The target executes them, so that its own replicas and its append-only file get ordinary
 //! commands.
 

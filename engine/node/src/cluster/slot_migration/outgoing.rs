@@ -125,7 +125,8 @@ impl SlotMigrator {
                 copier.forward(engine, &writes, &mut outgoing.commands);
             }
             outgoing.pack(cx.effects);
-            if cx.effects.links.waiting_bytes(*id) > CHANGES_BYTES_MAX {
+            let delayed = outgoing.copier.as_ref().map_or(0, Copier::delayed_bytes);
+            if cx.effects.links.waiting_bytes(*id) + delayed > CHANGES_BYTES_MAX {
                 slow.push(*id);
             }
         }

@@ -2,6 +2,7 @@
 
 use std::ops::Range;
 
+use bytes::Bytes;
 use squall_commands::config::AppendFsync;
 use squall_replication::Position;
 
@@ -22,7 +23,8 @@ impl SyncPolicy {
 
 /// Commands to record, and how they continue the previous ones.
 pub(crate) struct Recorded<'a> {
-    pub stream: &'a [u8],
+    /// The commands, in one part unless they have long arguments.
+    pub stream: &'a [Bytes],
     /// Ranges of `stream` that are only for replicas, in order.
     pub unlogged: &'a [Range<usize>],
     /// The database that must be selected at the start. None if the stream selects one.
@@ -35,13 +37,30 @@ pub(crate) struct Recorded<'a> {
 
 impl Recorded<'_> {
     /// The parts of the stream that are logged.
-    pub fn logged(&self) -> impl Iterator<Item = &[u8]> {
-        let ends = self.unlogged.iter().map(|part| part.start).chain([self.stream.len()]);
+    pub fn logged(&self) -> impl Iterator<Item = Bytes> {
+        self.logged_ranges().flat_map(|range| {
+            let mut end = 0;
+            self.stream.iter().filter_map(move |part| {
+                let start = end;
+                end += part.len();
+                let (from, to) = (range.start.max(start), range.end.min(end));
+                (from < to).then(|| part.slice(from - start..to - start))
+            })
+        })
+    }
+
+    pub fn logged_bytes(&self) -> usize {
+        self.logged_ranges().map(|range| range.len()).sum()
+    }
+
+    fn logged_ranges(&self) -> impl Iterator<Item = Range<usize>> {
+        let len = self.stream.iter().map(Bytes::len).sum();
+        let ends = self.unlogged.iter().map(|part| part.start).chain([len]);
         let begins = [0].into_iter().chain(self.unlogged.iter().map(|part| part.end));
-        begins.zip(ends).map(|(begin, end)| &self.stream[begin..end])
+        begins.zip(ends).map(|(begin, end)| begin..end)
     }
 
     pub fn is_for_replicas_alone(&self) -> bool {
-        self.logged().all(<[u8]>::is_empty)
+        self.logged_bytes() == 0
     }
 }

@@ -1,7 +1,7 @@
 //! Executes the commands of the append-only file in whole units: a command, or MULTI to EXEC. Keeps the position in the
 //! file and the replication offset of the dataset.
 
-use bytes::{Buf, BytesMut};
+use bytes::BytesMut;
 use squall_commands::stats::Stats;
 use squall_commands::table::CommandLookup;
 use squall_commands::{Engine, NodeControl, Session};
@@ -139,6 +139,16 @@ impl Replay {
         control: &mut dyn NodeControl,
         input: &mut BytesMut,
     ) -> Result<(), Replayed> {
+        crate::input::consume(engine, input, |engine, input| self.execute_all(engine, control, input))
+    }
+
+    /// Also returns how much of `input` has been executed.
+    fn execute_all(
+        &mut self,
+        engine: &mut Engine,
+        control: &mut dyn NodeControl,
+        input: &[u8],
+    ) -> (usize, Result<(), Replayed>) {
         std::mem::swap(&mut engine.stats, &mut self.stats);
         let mut passed = 0;
         let result = loop {
@@ -157,8 +167,7 @@ impl Replay {
         };
         std::mem::swap(&mut engine.stats, &mut self.stats);
         engine.data.journal.trim();
-        input.advance(passed);
-        result
+        (passed, result)
     }
 
     fn take(

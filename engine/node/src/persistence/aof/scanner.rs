@@ -21,6 +21,8 @@ pub(crate) struct Scanner {
     synced_bytes: Option<u64>,
     /// Commands outside of a group have followed it.
     others_follow: bool,
+    /// How much of an incomplete command has been checksummed, and the checksum of its group up to there.
+    begun: Option<(usize, u64)>,
 }
 
 /// The bytes that a checksum will cover.
@@ -29,6 +31,14 @@ struct Group {
     start: u64,
     checksum: u64,
     synced_bytes: u64,
+}
+
+impl Group {
+    /// The checksum with the next item, of which a part may have been checksummed.
+    fn checksum_with(self, begun: Option<(usize, u64)>, item: &[u8]) -> u64 {
+        let (len, checksum) = begun.unwrap_or((0, self.checksum));
+        crc64(checksum, &item[len..])
+    }
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -107,6 +117,7 @@ impl Scanner {
             whole_up_to: offset,
             synced_bytes: None,
             others_follow: false,
+            begun: None,
         }
     }
 
@@ -140,7 +151,12 @@ impl Scanner {
             None => Ok(Scanned::Incomplete),
             Some(b'#') => self.look_at_line(input),
             Some(b'*') => match self.parser.parse(input, &Limits::OF_SERVERS) {
-                Ok(Parsed::Incomplete) => Ok(Scanned::Incomplete),
+                Ok(Parsed::Incomplete) => {
+                    // A long command is not checksummed in one turn.
+                    self.begun =
+                        self.group.map(|group| (input.len(), group.checksum_with(self.begun, input)));
+                    Ok(Scanned::Incomplete)
+                }
                 Ok(Parsed::Command { consumed }) if is_well_formed(self.parser.args(input), input) => {
                     Ok(Scanned::Item { item: Item::Command, len: consumed })
                 }
@@ -168,7 +184,7 @@ impl Scanner {
                 self.whole_up_to = self.offset;
                 self.others_follow = false;
             }
-            (_, Some(group)) => group.checksum = crc64(group.checksum, bytes),
+            (_, Some(group)) => group.checksum = group.checksum_with(self.begun.take(), bytes),
             (_, None) => self.others_follow |= item == Item::Command,
         }
     }

@@ -11,14 +11,17 @@
 //! Positions count recorded bytes since the process began, over all files. Nothing is appended to a file
 //! before all of the file before it is durable: the log is a prefix of history wherever it ends.
 
+mod target;
+
 use std::collections::VecDeque;
 
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use squall_clock::{Mono, Nanos, Now, soonest};
 use squall_commands::config::AppendFsync;
-use squall_replication::{Position, ReplId};
+use squall_replication::Position;
+use squall_resp::long_input::LONG_BYTES;
 
-use super::annotation::{begin_group, end_group, put_history};
+use self::target::Target;
 use super::recorded::{Recorded, SyncPolicy};
 use super::time_notes::TimeNotes;
 use super::unsynced_note::FailedSync;
@@ -55,28 +58,6 @@ pub(crate) struct Writer {
     failed_sync: Option<FailedSync>,
     /// How often appends waited because a sync took too long.
     delayed_syncs: u64,
-}
-
-/// One file of the log.
-struct Target {
-    file: FileId,
-    path: String,
-    size_bytes: u64,
-    synced_bytes: u64,
-    /// The durable length that each group states. It does not grow after a failed sync.
-    durable_bytes: u64,
-    recorded: BytesMut,
-    /// Start of the open group in `recorded`.
-    group_start: usize,
-    /// End position of this file.
-    end: LogPosition,
-    /// The replication offset of the last group that was handed over.
-    handed_over: Option<Position>,
-    written_to: Option<Position>,
-    /// The replication id of the file's last `#ID` line. None before the first.
-    named: Option<Option<ReplId>>,
-    /// Another file follows.
-    sealed: bool,
 }
 
 /// Why appends fail.
@@ -161,7 +142,7 @@ impl Writer {
     /// The path and the size of the last file.
     pub fn last_file(&self) -> (&str, u64) {
         let last = self.files.back().expect("there is always a file");
-        (&last.path, last.size_bytes + last.recorded.len() as u64)
+        (&last.path, last.size_bytes + last.pending_bytes() as u64)
     }
 
     /// Later commands go to another file, which is open and empty.
@@ -214,15 +195,17 @@ impl Writer {
     pub fn close(self, effects: &mut Effects) {
         for mut target in self.files {
             target.end_group(self.position);
-            let (file, data) = (target.file, target.recorded.freeze());
-            effects.disk(DiskOwner::AppendLog, DiskQueue::Log, DiskOp::Append { file, data });
+            let (file, rest) = (target.file, target.recorded.split().freeze());
+            for data in std::iter::from_fn(|| target.next_long_slice()).chain([rest]) {
+                effects.disk(DiskOwner::AppendLog, DiskQueue::Log, DiskOp::Append { file, data });
+            }
             effects.disk(DiskOwner::AppendLog, DiskQueue::Log, DiskOp::Sync { file });
             effects.disk(DiskOwner::AppendLog, DiskQueue::Log, DiskOp::Close { file });
         }
     }
 
     /// The stream is copied, not shared with the backlog: the writes of many turns are appended at once, with lines
-    /// between them that only this file has.
+    /// between them that only this file has. Long commands are shared, and appended in slices.
     pub fn record(&mut self, recorded: &Recorded<'_>, timestamps: bool, now: Now) {
         if recorded.is_for_replicas_alone() {
             return;
@@ -230,15 +213,20 @@ impl Writer {
         let id = recorded.position.map(|position| position.id);
         let (position, db) = (self.position, self.db);
         let target = self.files.back_mut().expect("there is always a file");
+        let is_long = recorded.logged_bytes() >= LONG_BYTES;
+        if is_long {
+            target.end_group(position);
+        }
         target.begin_group(id, position);
         self.time_notes.put(&mut target.recorded, timestamps.then(|| now.unix_seconds()));
         if let Some(begins_in) = recorded.begins_in.filter(|_| recorded.begins_in != db) {
             put_select(begins_in, &mut target.recorded);
         }
-        for part in recorded.logged() {
-            target.recorded.extend_from_slice(part);
-            target.end.0 += part.len() as u64;
+        match is_long {
+            true => target.end_long_group(recorded.logged(), recorded.position),
+            false => recorded.logged().for_each(|part| target.recorded.extend_from_slice(&part)),
         }
+        target.end.0 += recorded.logged_bytes() as u64;
         self.end = self.last().end;
         self.db = recorded.ends_in;
         self.position = recorded.position;
@@ -320,7 +308,7 @@ impl Writer {
 
     /// Bytes that are recorded and not yet written.
     pub fn pending_bytes(&self) -> usize {
-        self.files.iter().map(|target| target.recorded.len()).sum()
+        self.files.iter().map(Target::pending_bytes).sum()
     }
 
     /// Syncs everything that is recorded as soon as possible.
@@ -442,6 +430,9 @@ impl Writer {
         if first.recorded.is_empty() {
             return;
         }
+        if let Some(slice) = first.next_long_slice() {
+            return self.promote_successor(effects, slice, self.written, now);
+        }
         if !first.sealed {
             first.end_group(position);
             first.handed_over = position;
@@ -462,7 +453,9 @@ impl Writer {
         self.written = end;
         let first = &mut self.files[0];
         first.size_bytes += bytes as u64;
-        first.written_to = first.handed_over;
+        if first.long_groups.is_empty() {
+            first.written_to = first.handed_over;
+        }
         self.written_position = first.written_to.or(self.written_position);
         if self.append_failure.take().is_some() {
             effects.warning("AOF write error looks solved. The server can write again.");
@@ -593,48 +586,6 @@ impl Writer {
 
     fn last(&mut self) -> &mut Target {
         self.files.back_mut().expect("there is always a file")
-    }
-}
-
-impl Target {
-    fn at(file: FileId, path: String, size_bytes: u64, end: LogPosition) -> Target {
-        Target {
-            file,
-            path,
-            size_bytes,
-            synced_bytes: size_bytes,
-            durable_bytes: size_bytes,
-            recorded: BytesMut::new(),
-            group_start: 0,
-            end,
-            handed_over: None,
-            written_to: None,
-            named: None,
-            sealed: false,
-        }
-    }
-
-    /// Opens a group in the history `id`. A group of another history ends at `before`.
-    fn begin_group(&mut self, id: Option<ReplId>, before: Option<Position>) {
-        if self.named != Some(id) {
-            self.end_group(before);
-        }
-        if self.group_start == self.recorded.len() {
-            begin_group(&mut self.recorded);
-        }
-        if self.named != Some(id) {
-            put_history(&mut self.recorded, id);
-            self.named = Some(id);
-        }
-    }
-
-    /// Ends the open group, if there is one.
-    fn end_group(&mut self, position: Option<Position>) {
-        if self.group_start < self.recorded.len() {
-            let offset = position.map(|position| position.offset.0);
-            end_group(&mut self.recorded, self.group_start, self.durable_bytes, offset);
-            self.group_start = self.recorded.len();
-        }
     }
 }
 

@@ -59,6 +59,11 @@ impl Rewind {
         while left > 0
             && let Some((db, key)) = self.changed.keys.pop_first()
         {
+            let entry = engine.data.keyspace.db(db).lookup(&key);
+            // Copies are made and executed whole. A snapshot sends such a key in slices.
+            if entry.is_some_and(|entry| entry.memory_bytes() > CHANGES_BYTES_MAX) {
+                return Err(format!("a key of more than {} MB differs", CHANGES_BYTES_MAX >> 20));
+            }
             let mut copy = BytesMut::new();
             put_key(engine, db, &key, Form::Dumps, &mut copy);
             left = left.saturating_sub(copy.len());

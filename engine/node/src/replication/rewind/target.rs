@@ -159,8 +159,13 @@ impl Replication {
         unit.extend_from_slice(b"*1\r\n$4\r\nEXEC\r\n");
         let (begins_in, ends_in) = (Some(0), Some(selected_db));
         persistence.log.went_back();
-        let recorded =
-            Recorded { stream: &unit, unlogged: &[], begins_in, ends_in, position: Some(position) };
+        let recorded = Recorded {
+            stream: &[unit.freeze()],
+            unlogged: &[],
+            begins_in,
+            ends_in,
+            position: Some(position),
+        };
         persistence.record(engine, effects, &recorded);
         effects
             .notice(format!("This server is at {position}, without the writes that the primary never got"));

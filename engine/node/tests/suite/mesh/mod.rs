@@ -322,6 +322,15 @@ impl Mesh {
         self.settle();
     }
 
+    /// One timeout of each server that is due within a millisecond, and then up to `count` bytes over each connection.
+    /// Returns the most that one has carried.
+    pub fn step(&mut self, count: usize) -> usize {
+        self.tick(self.now.mono + Nanos::from_millis(1));
+        let numbers: Vec<usize> = self.wires.keys().copied().collect();
+        let deliver = |number| self.deliver_up(number, count).max(self.deliver_down(number, count));
+        numbers.into_iter().map(deliver).max().unwrap_or(0)
+    }
+
     fn deliver_everything(&mut self) -> bool {
         let numbers: Vec<usize> = self.wires.keys().copied().collect();
         let mut moved = 0;

@@ -17,8 +17,8 @@ use crate::entry::Value;
 use crate::json::JsonReader;
 use crate::limits::EncodingLimits;
 use crate::rdb::{
-    ElementReader, RdbErrorKind, ReadError, Reader, ValueRead, put_module_end, put_module_string,
-    put_module_string_start,
+    ElementReader, RdbErrorKind, ReadError, Reader, StringReader, ValueRead, put_module_end,
+    put_module_string, put_module_string_start,
 };
 
 const MALFORMED: RdbErrorKind = RdbErrorKind::Malformed("JSON document");
@@ -141,6 +141,13 @@ pub(crate) fn begin(
     reader: &mut Reader<'_>,
     _limits: &EncodingLimits,
 ) -> Result<ValueRead, ReadError> {
+    if version < 4
+        && let Some(text) = reader.long_module_string(MALFORMED)?
+    {
+        let parser = Parser::new(usize::MAX, super::DEPTH_MAX);
+        let long = LongTextReader { text, parser, is_read: false, scanned: 0, quoting: Quoting::Outside };
+        return Ok(ValueRead::Partial(Box::new(long)));
+    }
     let text = reader.module_string(MALFORMED)?;
     if version >= 4 {
         return Ok(ValueRead::Partial(Box::new(BinaryReader {
@@ -174,6 +181,64 @@ impl ElementReader for DocumentReader {
         reader.module_end(MALFORMED)?;
         let parser = std::mem::replace(&mut self.parser, Parser::new(0, 0));
         Ok(Some(Document { root: parser.finish().node }.into_value()))
+    }
+}
+
+/// Reads a document while its long text arrives.
+struct LongTextReader {
+    text: StringReader,
+    parser: Parser,
+    is_read: bool,
+    /// How much of the untaken text has been searched for commas, and the state there.
+    scanned: usize,
+    quoting: Quoting,
+}
+
+#[derive(Clone, Copy)]
+enum Quoting {
+    Outside,
+    InString,
+    AfterBackslash,
+}
+
+impl LongTextReader {
+    /// The length of the untaken text up to its last comma between tokens. No token is cut in two there.
+    fn whole_tokens_len(&mut self) -> usize {
+        let mut len = 0;
+        for (at, byte) in self.text.untaken().iter().enumerate().skip(self.scanned) {
+            match (self.quoting, byte) {
+                (Quoting::Outside, b',') => len = at + 1,
+                (Quoting::Outside, b'"') | (Quoting::AfterBackslash, _) => self.quoting = Quoting::InString,
+                (Quoting::InString, b'"') => self.quoting = Quoting::Outside,
+                (Quoting::InString, b'\\') => self.quoting = Quoting::AfterBackslash,
+                _ => {}
+            }
+        }
+        self.scanned = self.text.untaken().len() - len;
+        len
+    }
+}
+
+impl ElementReader for LongTextReader {
+    fn read_next(&mut self, reader: &mut Reader<'_>, _: &EncodingLimits) -> Result<Option<Value>, ReadError> {
+        if self.text.is_complete() {
+            if !self.is_read {
+                return Err(MALFORMED.into());
+            }
+            reader.module_end(MALFORMED)?;
+            let parser = std::mem::replace(&mut self.parser, Parser::new(0, 0));
+            return Ok(Some(Document { root: parser.finish().node }.into_value()));
+        }
+        self.text.read(reader)?;
+        let len = if self.text.is_complete() { self.text.untaken().len() } else { self.whole_tokens_len() };
+        let text = &self.text.untaken()[..len];
+        std::str::from_utf8(text).map_err(|_| MALFORMED)?;
+        let mut tokens = JsonReader::of(text);
+        while !self.is_read && tokens.position() < len {
+            self.is_read = self.parser.read(&mut tokens, 1).map_err(|_| MALFORMED)?;
+        }
+        self.text.take(len);
+        Ok(None)
     }
 }
 

@@ -90,7 +90,7 @@ impl<'a> JsonValue<'a> {
     }
 
     /// About how much memory the value takes.
-    pub(super) fn stored_bytes(self) -> usize {
+    pub fn stored_bytes(self) -> usize {
         match self.0 {
             Form::Packed(run) => packed::size(run),
             Form::Text(text) => text.len(),
@@ -160,7 +160,12 @@ impl<'a> Children<'a> {
     }
 
     /// The child behind this many others.
-    pub fn nth_child(mut self, mut number: usize) -> Option<JsonValue<'a>> {
+    pub fn nth_child(self, number: usize) -> Option<JsonValue<'a>> {
+        self.behind(number).next().map(|(_, value)| value)
+    }
+
+    /// The children behind this many others.
+    pub fn behind(mut self, mut number: usize) -> std::iter::Skip<Children<'a>> {
         if self.run.is_empty() {
             while let Some((part, rest)) = self.parts.split_first()
                 && number >= part.len()
@@ -169,7 +174,7 @@ impl<'a> Children<'a> {
                 self.parts = rest;
             }
         }
-        self.nth(number).map(|(_, value)| value)
+        self.skip(number)
     }
 
     pub(super) fn of(branch: &'a Branch) -> Children<'a> {

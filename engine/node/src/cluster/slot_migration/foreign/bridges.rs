@@ -231,7 +231,8 @@ fn translator_for(cx: &Context<'_>, peer: NodeId, first: &MigrationMessage) -> O
 fn send_slice(cx: &mut Context<'_>, bridge: &mut Bridge) -> Translated {
     bridge.copy(cx.engine, &cx.effects.links);
     let bytes_max = (CHANGES_BYTES_MAX as u64).saturating_add(cx.engine.config.proto_bulk_bytes_max);
-    if bridge.waiting_bytes(cx.engine, &cx.effects.links) as u64 > bytes_max {
+    let delayed = bridge.copier.as_ref().map_or(0, |copier| copier.delayed_bytes());
+    if (bridge.waiting_bytes(cx.engine, &cx.effects.links) + delayed) as u64 > bytes_max {
         return Err(Failure::passing("the target does not keep up with the changes"));
     }
     for (connection, bytes) in bridge.connections.iter_mut().zip(&mut bridge.outbox.bytes) {

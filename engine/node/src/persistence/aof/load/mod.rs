@@ -12,6 +12,7 @@ use std::io::ErrorKind;
 use bytes::BytesMut;
 use squall_clock::Mono;
 use squall_commands::{Engine, NodeControl, access_clock};
+use squall_resp::long_input;
 use squall_store::rdb::{LoadOptions, Loaded, Loader, Loading};
 
 use super::cleanup::IncrementSizes;
@@ -340,11 +341,9 @@ impl LogLoad {
 
     fn ask_for_more(&self, effects: &mut Effects) -> DiskTicket {
         let file = self.sources[self.current].file;
-        effects.disk(
-            DiskOwner::LogLoad,
-            DiskQueue::Load,
-            DiskOp::Read { file, offset: self.offset, len: CHUNK_BYTES },
-        )
+        let len =
+            if let Content::Dataset(loader) = &self.content { loader.chunk_bytes() } else { CHUNK_BYTES };
+        effects.disk(DiskOwner::LogLoad, DiskQueue::Load, DiskOp::Read { file, offset: self.offset, len })
     }
 
     fn take_chunk(
@@ -409,7 +408,8 @@ impl LogLoad {
     /// reserved.
     fn make_room(&mut self) {
         let unread = self.sources[self.current].size_bytes.saturating_sub(self.offset);
-        let wanted = self.replay.bytes_wanted(self.input.len()) as u64;
+        let wanted = self.replay.bytes_wanted(self.input.len());
+        let wanted = long_input::room_for(self.input.len(), wanted, CHUNK_BYTES) as u64;
         self.input.reserve(wanted.min(unread) as usize);
     }
 

@@ -3,11 +3,13 @@
 use squall_commands::config::Config;
 use squall_replication::ReplOffset;
 
+use squall_replication::ReplId;
+
 use super::*;
 use crate::effect::{DiskResult, Effect};
 
 fn record(writer: &mut Writer, position: Position) {
-    let stream = b"*2\r\n$4\r\nINCR\r\n$1\r\nk\r\n";
+    let stream = &[Bytes::from_static(b"*2\r\n$4\r\nINCR\r\n$1\r\nk\r\n")];
     let (begins_in, ends_in, position) = (Some(0), Some(0), Some(position));
     let now = Now { mono: Mono(0), unix_us: 0 };
     writer.record(&Recorded { stream, unlogged: &[], begins_in, ends_in, position }, false, now);

@@ -1,10 +1,16 @@
-//! A key as the command that copies it to another server.
+//! A key as the command that copies it to another server. `large_key` copies a large one with many commands, and
+//! `document` has those for JSON.
+
+mod document;
+mod large_key;
 
 use bytes::BytesMut;
 use squall_commands::Engine;
 use squall_resp::encode_command;
 use squall_store::Entry;
 use squall_store::rdb::{self, VersionSeries};
+
+pub(crate) use self::large_key::LargeKey;
 
 /// How values are written.
 #[derive(Clone, Copy)]

@@ -1,0 +1,133 @@
+//! One file of the log, and what waits to be appended to it.
+
+use std::collections::VecDeque;
+
+use bytes::{Bytes, BytesMut};
+use squall_replication::{Position, ReplId};
+use squall_store::rdb::crc64;
+
+use super::super::annotation::{begin_group, end_group, put_group_end, put_history, state_synced};
+use super::LogPosition;
+use crate::effect::FileId;
+
+/// How much of a long group is checksummed and appended at a time.
+const SLICE_BYTES: usize = 1 << 20;
+
+/// One file of the log.
+pub(super) struct Target {
+    pub file: FileId,
+    pub path: String,
+    pub size_bytes: u64,
+    pub synced_bytes: u64,
+    /// The durable length that each group states. It does not grow after a failed sync.
+    pub durable_bytes: u64,
+    pub recorded: BytesMut,
+    /// What precedes `recorded`, which is not empty then.
+    pub long_groups: VecDeque<LongGroup>,
+    /// Start of the open group in `recorded`.
+    pub group_start: usize,
+    /// End position of this file.
+    pub end: LogPosition,
+    /// The replication offset of the last group that was handed over.
+    pub handed_over: Option<Position>,
+    pub written_to: Option<Position>,
+    /// The replication id of the file's last `#ID` line. None before the first.
+    pub named: Option<Option<ReplId>>,
+    /// Another file follows.
+    pub sealed: bool,
+}
+
+/// A group that is too long to be copied or checksummed in one turn.
+pub(super) struct LongGroup {
+    /// Complete groups before it.
+    earlier: Bytes,
+    /// Its bytes that have not been handed over, and the checksum of the others.
+    parts: VecDeque<Bytes>,
+    checksum: u64,
+    offset: Option<u64>,
+    has_ended: bool,
+}
+
+impl Target {
+    pub fn at(file: FileId, path: String, size_bytes: u64, end: LogPosition) -> Target {
+        Target {
+            file,
+            path,
+            size_bytes,
+            synced_bytes: size_bytes,
+            durable_bytes: size_bytes,
+            recorded: BytesMut::new(),
+            long_groups: VecDeque::new(),
+            group_start: 0,
+            end,
+            handed_over: None,
+            written_to: None,
+            named: None,
+            sealed: false,
+        }
+    }
+
+    /// Opens a group in the history `id`. A group of another history ends at `before`.
+    pub fn begin_group(&mut self, id: Option<ReplId>, before: Option<Position>) {
+        if self.named != Some(id) {
+            self.end_group(before);
+        }
+        if self.group_start == self.recorded.len() {
+            begin_group(&mut self.recorded);
+        }
+        if self.named != Some(id) {
+            put_history(&mut self.recorded, id);
+            self.named = Some(id);
+        }
+    }
+
+    /// Ends the open group, if there is one.
+    pub fn end_group(&mut self, position: Option<Position>) {
+        if self.group_start < self.recorded.len() {
+            let offset = position.map(|position| position.offset.0);
+            end_group(&mut self.recorded, self.group_start, self.durable_bytes, offset);
+            self.group_start = self.recorded.len();
+        }
+    }
+
+    /// Ends the open group with these commands. An empty one follows, whose append moves the positions of the log.
+    pub fn end_long_group(&mut self, commands: impl Iterator<Item = Bytes>, position: Option<Position>) {
+        state_synced(&mut self.recorded, self.group_start, self.durable_bytes);
+        let earlier = self.recorded.split_to(self.group_start).freeze();
+        let parts = [self.recorded.split().freeze()].into_iter().chain(commands).collect();
+        let offset = position.map(|position| position.offset.0);
+        self.long_groups.push_back(LongGroup { earlier, parts, checksum: 0, offset, has_ended: false });
+        self.group_start = 0;
+        begin_group(&mut self.recorded);
+    }
+
+    /// The next bytes of the long groups. A group is removed only by the call after its last bytes.
+    pub fn next_long_slice(&mut self) -> Option<Bytes> {
+        self.long_groups.pop_front_if(|group| group.has_ended);
+        self.long_groups.front_mut().map(LongGroup::next_slice)
+    }
+
+    /// Bytes that have not been handed over.
+    pub fn pending_bytes(&self) -> usize {
+        let long = self.long_groups.iter().flat_map(|group| group.parts.iter().chain([&group.earlier]));
+        long.map(Bytes::len).sum::<usize>() + self.recorded.len()
+    }
+}
+
+impl LongGroup {
+    fn next_slice(&mut self) -> Bytes {
+        if !self.earlier.is_empty() {
+            return std::mem::take(&mut self.earlier);
+        }
+        let Some(part) = self.parts.front_mut() else {
+            let mut line = BytesMut::new();
+            put_group_end(&mut line, self.checksum, self.offset);
+            self.has_ended = true;
+            return line.freeze();
+        };
+        let slice = part.split_to(part.len().min(SLICE_BYTES));
+        self.parts.pop_front_if(|part| part.is_empty());
+        self.checksum = crc64(self.checksum, &slice);
+        slice
+    }
+}
