@@ -4,6 +4,7 @@
 //! [`Preconditions`], the state of the server and of the session yields the set of unmet ones, and only if
 //! the two sets intersect are the checks made one by one.
 
+pub(crate) use squall_dataset::error::OUT_OF_MEMORY;
 use squall_dataset::error::READONLY;
 use squall_resp::Protocol;
 
@@ -12,8 +13,6 @@ use crate::eviction::EvictionOutcome;
 use crate::request::Request;
 use crate::table::{Flag, Preconditions, Row};
 use crate::{CommandError, CommandResult, Engine, Hold, Role, Session};
-
-pub(crate) const OUT_OF_MEMORY: &str = "OOM command not allowed when used memory > 'maxmemory'.";
 
 const MISCONF_SNAPSHOT: &str = "MISCONF Redis is configured to save RDB snapshots, but it's currently unable to persist to disk. \
 Commands that may modify the data set are disabled, because this instance is configured to report errors during \
@@ -148,7 +147,7 @@ impl Engine {
     fn check_server_state(&mut self, request: &Request<'_>, session: &Session) -> CommandResult {
         let row = request.call.row;
         let flags = row.command.flags;
-        self.check_memory(request)?;
+        self.check_memory(request, session.db)?;
         if flags.has(Flag::ReportsDisk) {
             self.check_disk()?;
         }
@@ -177,14 +176,14 @@ impl Engine {
         Ok(())
     }
 
-    fn check_memory(&mut self, request: &Request<'_>) -> CommandResult {
+    fn check_memory(&mut self, request: &Request<'_>, db: usize) -> CommandResult {
         if request.any(|call| call.has(Flag::DenyOom))
             && self.is_over_maxmemory()
             && self.evict_for_command() == EvictionOutcome::NothingToEvict
         {
             return Err(CommandError::line(OUT_OF_MEMORY));
         }
-        Ok(())
+        self.check_large_arguments(request.calls(), db)
     }
 
     /// Checks what may have changed while a client was blocked: its permissions, where its keys are, and the memory.
@@ -194,7 +193,7 @@ impl Engine {
         match self.route(request, session, session.db, true) {
             Err(Admission::Redirect(redirect)) => Err(self.redirect_error(redirect, session)),
             Err(Admission::Refuse(error)) => Err(error),
-            _ => self.check_memory(request),
+            _ => self.check_memory(request, session.db),
         }
     }
 

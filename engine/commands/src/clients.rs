@@ -46,7 +46,9 @@ impl Client {
 
     fn memory(&self) -> ClientMemory {
         let queued = self.session.transaction.as_ref().map_or(0, |transaction| transaction.queued_bytes());
-        let buffer_bytes = (self.output.held_bytes() + queued + self.session.pending_input_bytes) as u64;
+        let prepared = self.session.field_sets.heap_bytes();
+        let buffer_bytes =
+            (self.output.held_bytes() + queued + prepared + self.session.pending_input_bytes) as u64;
         let is_of_replication = self.session.is_replica() || self.session.is_primary_link();
         ClientMemory {
             memory_bytes: (size_of::<Client>() + self.session.other_bytes) as u64 + buffer_bytes,

@@ -239,10 +239,18 @@ impl Engine {
         node: &mut dyn NodeControl,
     ) {
         let running = self.begin_command(row, session, output);
+        if session.deny_blocking {
+            self.budget.carry_over();
+        } else {
+            self.budget = self.data.new_budget();
+        }
         let result = match self.data.site {
             None => self.run_handler(row, session, output, args, node),
             Some(_) => self.run_at_site(row, session, output, args, node),
         };
+        if let Err(CommandError::OverBudget(_)) = result {
+            output.truncate(running.output_len_before);
+        }
         if self.data.has_notifications() {
             self.deliver_notifications();
         }

@@ -9,6 +9,7 @@ use squall_dataset::Caller;
 use squall_dataset::notifications::Notification;
 use squall_resp::Output;
 use squall_store::Slot;
+use squall_store::budget::Budget;
 
 use crate::Dataset;
 use crate::acl::Acl;
@@ -31,6 +32,7 @@ use crate::stats::Stats;
 use crate::stopwatch::Stopwatch;
 use crate::table::CommandTable;
 use crate::tasks::Tasks;
+use crate::transactions::TransactionBudget;
 
 /// Everything that a command may read or change, except its own session and the node.
 pub struct Engine {
@@ -49,6 +51,9 @@ pub struct Engine {
     pub(crate) slow_reads: SlowReads,
     pub acl: Acl,
     pub(crate) eviction: EvictionState,
+    /// What the running request has left.
+    pub(crate) budget: Budget,
+    pub(crate) transaction_budget: TransactionBudget,
     pub table: &'static CommandTable,
     pub node_status: NodeStatus,
     /// The members of this server's group.
@@ -113,6 +118,8 @@ impl Engine {
             acl,
             command_renames,
             eviction: EvictionState::default(),
+            budget: Budget::unlimited(),
+            transaction_budget: TransactionBudget::default(),
             run_id,
             table: CommandTable::shared(),
             node_status: NodeStatus::default(),
@@ -163,6 +170,7 @@ impl Engine {
         if self.scripts.is_suspended() {
             return true;
         }
+        self.data.cursors.drop_expired(self.data.now.mono);
         let is_done = self.data.active_expire_step(budget);
         self.deliver_notifications();
         is_done

@@ -249,14 +249,7 @@ impl Engine {
     }
 
     fn is_volatile_policy(&self) -> bool {
-        matches!(
-            self.config.maxmemory_policy,
-            EvictionPolicy::VolatileLru
-                | EvictionPolicy::VolatileLfu
-                | EvictionPolicy::VolatileLrm
-                | EvictionPolicy::VolatileRandom
-                | EvictionPolicy::VolatileTtl
-        )
+        self.config.maxmemory_policy.is_volatile()
     }
 }
 

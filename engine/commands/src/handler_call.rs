@@ -25,7 +25,8 @@ impl Engine {
                 let may_block = !session.deny_blocking && !session.is_primary_link();
                 let blocking = if may_block { Blocking::Allowed } else { Blocking::Denied };
                 let (db, command) = (session.db, row.id);
-                let mut context = DataContext { data: &mut self.data, db, args, reply, command, blocking };
+                let (data, budget) = (&mut self.data, &self.budget);
+                let mut context = DataContext { data, db, args, reply, command, blocking, budget };
                 let result = run(&mut context);
                 match context.blocking {
                     Blocking::Denied | Blocking::Allowed => {}

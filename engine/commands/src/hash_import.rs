@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use squall_store::allocation::{Buffer, allocation_bytes, btree_bytes};
 use squall_store::{DataType, Hash, Value};
 
 use crate::config::EventClass;
@@ -52,10 +53,28 @@ pub const COMMANDS: &[Command] = &[Command::container(
 .summary("Creates hashes whose fields are named once.")];
 
 /// The lists of fields that a client has prepared, by their names.
-pub type FieldSets = BTreeMap<Vec<u8>, FieldSet>;
+#[derive(Default)]
+pub struct FieldSets {
+    by_name: BTreeMap<Vec<u8>, FieldSet>,
+    /// The memory of the lists and their names.
+    set_bytes: usize,
+}
+
+impl FieldSets {
+    #[inline]
+    pub fn heap_bytes(&self) -> usize {
+        self.set_bytes + btree_bytes::<Vec<u8>, FieldSet>(self.by_name.len())
+    }
+
+    fn remove(&mut self, name: &[u8]) -> bool {
+        self.by_name.remove(name).inspect(|set| self.set_bytes -= set.heap_bytes).is_some()
+    }
+}
 
 /// A list of fields.
-pub struct FieldSet {
+struct FieldSet {
+    /// With its name.
+    heap_bytes: usize,
     /// In the order of the hashes that are made of it: by their length, then by their bytes. Each has the place of its
     /// value in the client's order.
     fields: Vec<(Vec<u8>, usize)>,
@@ -69,7 +88,18 @@ fn prepare(context: &mut Context<'_>) -> CommandResult {
     if fields.windows(2).any(|pair| pair[0].0 == pair[1].0) {
         return Err(CommandError::line("ERR duplicate field name in fieldset"));
     }
-    context.session.field_sets.insert(context.arg(2).to_vec(), FieldSet { fields });
+    let (name, sets) = (context.args.at(2), &mut context.session.field_sets);
+    let texts: usize = fields.iter().map(|(field, _)| field.buffer_bytes()).sum();
+    let heap_bytes = allocation_bytes(name.len()) + fields.buffer_bytes() + texts;
+    // A script or a transaction could prepare any number before the client's memory is looked at.
+    context.engine.data.new_budget().check_bytes(sets.heap_bytes() + heap_bytes)?;
+    // Admission sees the buffers of the other clients only.
+    if sets.heap_bytes() + heap_bytes > context.engine.room_bytes() {
+        return Err(CommandError::line(squall_dataset::error::OUT_OF_MEMORY));
+    }
+    sets.remove(name);
+    sets.set_bytes += heap_bytes;
+    sets.by_name.insert(name.to_vec(), FieldSet { fields, heap_bytes });
     context.reply.ok();
     Ok(())
 }
@@ -81,7 +111,7 @@ fn set(context: &mut Context<'_>) -> CommandResult {
     if data.lookup_write(db, key).is_some_and(|entry| entry.data_type() != DataType::Hash) {
         return Err(CommandError::WrongType);
     }
-    let set = context.session.field_sets.get(context.args.at(3));
+    let set = context.session.field_sets.by_name.get(context.args.at(3));
     let set = set.ok_or(CommandError::line("ERR no such fieldset"))?;
     if set.fields.len() != values.len() {
         return Err(CommandError::line("ERR value count does not match fieldset field count"));
@@ -110,13 +140,13 @@ fn set(context: &mut Context<'_>) -> CommandResult {
 
 /// `HIMPORT DISCARD name`
 fn discard(context: &mut Context<'_>) -> CommandResult {
-    let was_there = context.session.field_sets.remove(context.arg(2)).is_some();
+    let was_there = context.session.field_sets.remove(context.args.at(2));
     context.reply.integer(i64::from(was_there));
     Ok(())
 }
 
 fn discard_all(context: &mut Context<'_>) -> CommandResult {
     let sets = std::mem::take(&mut context.session.field_sets);
-    context.reply.integer(sets.len() as i64);
+    context.reply.integer(sets.by_name.len() as i64);
     Ok(())
 }

@@ -26,6 +26,7 @@ mod eviction;
 mod functions;
 pub mod generic;
 pub mod group;
+mod growth;
 mod handler_call;
 pub mod hash_import;
 mod memory;

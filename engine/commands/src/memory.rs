@@ -21,7 +21,7 @@ impl Engine {
         let of_clients = self.data.watches.heap_bytes()
             + self.data.tracking.heap_bytes()
             + self.subscriptions.heap_bytes();
-        self.data.memory_bytes() + of_clients
+        self.data.memory_bytes() + of_clients + self.scripts.heap_bytes() + self.acl.heap_bytes()
     }
 
     /// Continues a pass of defragmentation while its slice lasts. True at the end of the pass.

@@ -181,7 +181,7 @@ impl Session {
             blocked: None,
             is_postponed: false,
             pending_replies: PendingReplies::default(),
-            field_sets: FieldSets::new(),
+            field_sets: FieldSets::default(),
             deny_blocking: false,
             peer: Peer::Client,
             reply_mode: ReplyMode::On,

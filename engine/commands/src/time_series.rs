@@ -93,7 +93,7 @@ fn find(context: &mut Context<'_>, name: &str) -> CommandResult {
         Restriction { user: context.session.user.clone(), sent: OwnedArgs::from_args(context.args) }
     });
     let Some(owners) = scatter::owners(context)? else {
-        let mut found = lookup.find(&mut context.engine.data, db, |_| true)?;
+        let mut found = lookup.find(&mut context.engine.data, db, &context.engine.budget, |_| true)?;
         if let Some(restriction) = restriction {
             found = restriction.apply(context.engine, command.as_args(), db, found)?;
         }
@@ -146,7 +146,8 @@ fn own_part(
     task.with_engine(move |engine| {
         let division = coverage.divide(engine, db)?;
         let is_covered = |key: &[u8]| division.filter.as_ref().is_none_or(|share| share.contains(key));
-        let found = Lookup::parse(command.as_args())?.find(&mut engine.data, db, is_covered)?;
+        let budget = engine.data.new_budget();
+        let found = Lookup::parse(command.as_args())?.find(&mut engine.data, db, &budget, is_covered)?;
         Ok((found, division.redirections))
     })
 }

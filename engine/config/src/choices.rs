@@ -121,3 +121,11 @@ impl Choice for LogLevel {
         ("nothing", LogLevel::Nothing),
     ];
 }
+
+impl EvictionPolicy {
+    /// Whether it evicts only keys that expire.
+    pub fn is_volatile(self) -> bool {
+        use EvictionPolicy::{VolatileLfu, VolatileLrm, VolatileLru, VolatileRandom, VolatileTtl};
+        matches!(self, VolatileLru | VolatileLfu | VolatileLrm | VolatileRandom | VolatileTtl)
+    }
+}

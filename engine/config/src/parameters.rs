@@ -176,6 +176,10 @@ parameters! {
     client_query_buffer_bytes_max: u64 = 1 << 30, "client-query-buffer-limit", Memory::from(1 << 20);
     /// Most bytes of one argument of a request, and of a string value.
     proto_bulk_bytes_max: u64 = 512 << 20, "proto-max-bulk-len", Memory::from(1 << 20);
+    /// Most bytes that one request may need beyond the data that it reads once.
+    request_bytes_max: u64 = 256 << 20, "request-max-bytes", Memory::from(1 << 20);
+    /// Most work that one request may need beyond reading its data once, in milliseconds of counted steps.
+    request_work_max_ms: u64 = 1000, "request-max-work", Integer::within(1, 1 << 32);
     /// For each class of clients: hard and soft limit of unsent bytes, and seconds allowed above the soft one.
     client_output_buffer_limit: OutputLimits = OutputLimits::DEFAULT, "client-output-buffer-limit", OutputLimitClasses;
     /// Most keys tracked for client-side caching; beyond it keys are invalidated early. 0 for no limit.

@@ -2,6 +2,7 @@
 //! dataset can be written to the reply without a copy.
 
 use squall_resp::{Args, Reply};
+use squall_store::budget::Budget;
 
 use crate::table::CommandId;
 use crate::{CommandError, Dataset};
@@ -16,6 +17,8 @@ pub struct DataContext<'a> {
     pub reply: Reply<'a>,
     pub command: CommandId,
     pub blocking: Blocking,
+    /// What the request has left.
+    pub budget: &'a Budget,
 }
 
 /// Whether a command that finds no data may wait for it, and whether it does.

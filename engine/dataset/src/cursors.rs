@@ -5,12 +5,17 @@ use std::collections::BTreeMap;
 use squall_clock::Mono;
 use squall_search::aggregate::Rows;
 use squall_search::{Result, SearchArgs};
+use squall_store::allocation::btree_bytes;
 
 const ROWS_DEFAULT: usize = 1000;
 
 /// The cursors of all indexes, by their ids.
 #[derive(Default)]
-pub struct Cursors(pub BTreeMap<u64, Cursor>);
+pub struct Cursors {
+    by_id: BTreeMap<u64, Cursor>,
+    /// The sum of their `bytes`.
+    bytes: usize,
+}
 
 pub struct Cursor {
     /// `None` once the index is dropped.
@@ -18,6 +23,8 @@ pub struct Cursor {
     pub rows: Rows,
     pub options: CursorOptions,
     pub expires: Mono,
+    /// The memory of its rows.
+    pub bytes: usize,
 }
 
 #[derive(Clone, Copy)]
@@ -45,25 +52,46 @@ impl CursorOptions {
 impl Cursors {
     #[allow(clippy::len_without_is_empty, reason = "only INFO asks")]
     pub fn len(&self) -> usize {
-        self.0.len()
+        self.by_id.len()
+    }
+
+    #[inline]
+    pub fn heap_bytes(&self) -> usize {
+        self.bytes + btree_bytes::<u64, Cursor>(self.by_id.len())
+    }
+
+    pub fn get(&self, id: u64) -> Option<&Cursor> {
+        self.by_id.get(&id)
+    }
+
+    /// `id` is not in use.
+    pub fn insert(&mut self, id: u64, cursor: Cursor) {
+        self.bytes += cursor.bytes;
+        self.by_id.insert(id, cursor);
+    }
+
+    pub fn remove(&mut self, id: u64) -> Option<Cursor> {
+        self.by_id.remove(&id).inspect(|cursor| self.bytes -= cursor.bytes)
     }
 
     /// How many cursors there are, and how many belong to this index.
     pub fn counts(&self, index: &[u8]) -> (usize, usize) {
-        (self.0.len(), self.0.values().filter(|cursor| cursor.index.as_deref() == Some(index)).count())
+        (self.len(), self.by_id.values().filter(|cursor| cursor.index.as_deref() == Some(index)).count())
     }
 
     pub fn clear(&mut self) {
-        self.0.clear();
+        *self = Cursors::default();
     }
 
     pub fn forget_index(&mut self, index: &[u8]) {
-        for cursor in self.0.values_mut().filter(|cursor| cursor.index.as_deref() == Some(index)) {
+        for cursor in self.by_id.values_mut().filter(|cursor| cursor.index.as_deref() == Some(index)) {
+            self.bytes -= std::mem::take(&mut cursor.bytes);
             (cursor.index, cursor.rows) = Default::default();
         }
     }
 
     pub fn drop_expired(&mut self, now: Mono) {
-        self.0.retain(|_, cursor| cursor.expires > now);
+        let expired = self.by_id.extract_if(.., |_, cursor| cursor.expires <= now);
+        self.bytes -= expired.map(|(_, cursor)| cursor.bytes).sum::<usize>();
     }
 }

@@ -5,6 +5,7 @@ use std::fmt;
 
 use squall_resp::MissingValue;
 use squall_search::SearchError;
+use squall_store::budget::OverBudget;
 
 pub type CommandResult = Result<(), CommandError>;
 
@@ -17,6 +18,8 @@ pub enum CommandError {
     NotAFloat,
     OutOfRange,
     NoSuchKey,
+    /// The dispatcher takes back what the handler has replied so far.
+    OverBudget(OverBudget),
     InvalidExpire {
         command: &'static str,
     },
@@ -52,6 +55,7 @@ impl CommandError {
     }
 }
 
+pub const OUT_OF_MEMORY: &str = "OOM command not allowed when used memory > 'maxmemory'.";
 pub const READONLY: &str = "READONLY You can't write against a read only replica.";
 const WRONG_TYPE: &str = "WRONGTYPE Operation against a key holding the wrong kind of value";
 
@@ -64,6 +68,7 @@ impl fmt::Display for CommandError {
             CommandError::NotAFloat => f.write_str("ERR value is not a valid float"),
             CommandError::OutOfRange => f.write_str("ERR index out of range"),
             CommandError::NoSuchKey => f.write_str("ERR no such key"),
+            CommandError::OverBudget(part) => part.fmt(f),
             CommandError::InvalidExpire { command } => {
                 write!(f, "ERR invalid expire time in '{command}' command")
             }
@@ -79,6 +84,12 @@ impl fmt::Display for CommandError {
 impl From<MissingValue> for CommandError {
     fn from(_: MissingValue) -> CommandError {
         CommandError::Syntax
+    }
+}
+
+impl From<OverBudget> for CommandError {
+    fn from(part: OverBudget) -> CommandError {
+        CommandError::OverBudget(part)
     }
 }
 

@@ -5,6 +5,7 @@
 //! clients have to be told waits in `notifications` until the engine delivers it.
 //!
 //! - `table`: what a command is; `context`: what the handler of a command on keys gets; `arguments`: shared parsers;
+//! - `budgets`: what a request may take, and whether a large write fits;
 //! - `lookup`: look-ups, and the one place that notices a changed key; `collections`: reading and editing
 //!   collections; `writes`: storing, moving and flushing; `removal`: the one way out for a key;
 //! - `expiry`, `element_expiry`: expired keys, fields and members; `holds`: when data may change;
@@ -17,6 +18,7 @@ pub mod access_clock;
 pub mod arguments;
 pub mod blocked_clients;
 mod blocking;
+pub mod budgets;
 mod client_id;
 pub mod collections;
 mod context;

@@ -181,6 +181,24 @@ impl Output {
         }
     }
 
+    /// Keeps the first `len` waiting bytes: takes back a reply that could not be finished.
+    pub fn truncate(&mut self, len: usize) {
+        assert!((self.unsent..=self.len()).contains(&len), "only waiting bytes are taken back");
+        self.queue_tail();
+        while let excess @ 1.. = self.len() - len {
+            let last = self.queue.back_mut().expect("the bytes are in blocks");
+            let dropped = excess.min(last.len());
+            last.truncate(last.len() - dropped);
+            self.queue_bytes -= dropped;
+            if last.is_empty() {
+                self.queue.pop_back();
+            }
+        }
+        if self.queue.is_empty() {
+            self.clear();
+        }
+    }
+
     /// Inserts `bytes` after the first `at` waiting bytes.
     pub(crate) fn insert(&mut self, at: usize, bytes: &[u8]) {
         assert!(at <= self.len(), "the position is within the waiting bytes");

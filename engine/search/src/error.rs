@@ -2,6 +2,8 @@
 
 use std::fmt;
 
+use squall_store::budget::OverBudget;
+
 /// The text that the client gets. Names in it are its own, which need not be UTF-8.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct SearchError(pub Vec<u8>);
@@ -22,5 +24,11 @@ impl SearchError {
 impl fmt::Display for SearchError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&String::from_utf8_lossy(&self.0))
+    }
+}
+
+impl From<OverBudget> for SearchError {
+    fn from(part: OverBudget) -> SearchError {
+        SearchError::new(part.to_string())
     }
 }

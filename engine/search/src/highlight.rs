@@ -2,12 +2,17 @@
 
 use std::collections::BTreeSet;
 
+use crate::error::Result;
 use crate::index::Index;
+use crate::meter::Meter;
 use crate::query::{Expander, Node, Pattern, Query, Tree};
 use crate::text::{Language, Sound, TextSettings, Token, tokens};
 
 /// Found words that are so near to each other are shown together.
 const JOINED_WORDS: usize = 10;
+
+/// The work of finding a word in a text, and of looking for its stem.
+const WORD_STEPS: usize = 50;
 
 /// The words that a query looks for.
 pub struct SoughtWords {
@@ -78,9 +83,16 @@ impl SoughtWords {
     }
 
     /// The text with marks around the words.
-    pub fn highlight(&self, text: &[u8], language: Language, marks: &Marks) -> Vec<u8> {
+    pub fn highlight(
+        &self,
+        text: &[u8],
+        language: Language,
+        marks: &Marks,
+        meter: &Meter<'_>,
+    ) -> Result<Vec<u8>> {
         let (mut marked, mut copied) = (Vec::with_capacity(text.len()), 0);
-        for token in tokens(text, language).filter(|token| self.has(&token.word)) {
+        for token in meter.each(WORD_STEPS, tokens(text, language)).filter(|token| self.has(&token.word)) {
+            meter.budget.check_bytes(marked.len())?;
             marked.extend(&text[copied..token.place.start]);
             marked.extend(&marks.0);
             marked.extend(&text[token.place.clone()]);
@@ -88,7 +100,7 @@ impl SoughtWords {
             copied = token.place.end;
         }
         marked.extend(&text[copied..]);
-        marked
+        Ok(marked)
     }
 
     /// The parts of a text that have the words, or its beginning if it has none.
@@ -98,12 +110,14 @@ impl SoughtWords {
         language: Language,
         summary: &Summary,
         marks: Option<&Marks>,
-    ) -> Vec<u8> {
-        let words: Vec<Token<'_>> = tokens(text, language).collect();
-        let found: Vec<usize> = (0..words.len()).filter(|place| self.has(&words[*place].word)).collect();
+        meter: &Meter<'_>,
+    ) -> Result<Vec<u8>> {
+        let words: Vec<Token<'_>> = meter.each(5, tokens(text, language)).collect();
+        let found: Vec<usize> =
+            meter.each(WORD_STEPS, 0..words.len()).filter(|place| self.has(&words[*place].word)).collect();
         if found.is_empty() {
             let len = summary.len.saturating_mul(summary.fragments_max).min(words.len());
-            return text[..words[..len].last().map_or(0, |last| last.place.end)].to_vec();
+            return Ok(text[..words[..len].last().map_or(0, |last| last.place.end)].to_vec());
         }
         // Those with most words, in the order of the text.
         let mut fragments: Vec<&[usize]> = found.chunk_by(|one, other| other - one <= JOINED_WORDS).collect();
@@ -123,11 +137,13 @@ impl SoughtWords {
             };
             let fragment = &text[words[from].place.start..end];
             match marks {
-                Some(marks) => shown.extend(self.highlight(fragment, language, marks)),
+                Some(marks) => shown.extend(self.highlight(fragment, language, marks, meter)?),
                 None => shown.extend(fragment),
             }
             shown.extend(&summary.separator);
+            meter.spend(fragment.len() / 64);
+            meter.budget.check_bytes(shown.len())?;
         }
-        shown
+        Ok(shown)
     }
 }

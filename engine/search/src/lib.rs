@@ -43,7 +43,7 @@ pub use highlight::{Marks, SoughtWords, Summary};
 pub use index::Index;
 pub use indexes::{HeldIndex, Indexes};
 pub use meter::{Meter, SLICE_STEPS, STEPS_PER_MS};
-pub use spelling::{NearWords, WordLists};
+pub use spelling::{NearWords, add_near_words};
 pub use value::{JsonMatches, Value, format_number};
 pub use vectors::Neighbour;
 pub use view::{IndexView, KeyFilter};

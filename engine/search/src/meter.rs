@@ -1,11 +1,13 @@
 //! Counts the work of a query, so that it pauses after each slice and ends at its timeout.
 //!
 //! Work is counted in steps and not in time, so a query pauses at the same places on every machine. A step is the visit of one
-//! entry of a list, and takes about ten nanoseconds.
+//! entry of a list, and takes about ten nanoseconds. The work of a query has no other limit, since it lets others run.
 
 use std::cell::Cell;
 
-pub const STEPS_PER_MS: usize = 100_000;
+use squall_store::budget::Budget;
+pub use squall_store::budget::STEPS_PER_MS;
+
 pub const SLICE_STEPS: usize = STEPS_PER_MS / 5;
 
 pub struct Meter<'m> {
@@ -13,6 +15,8 @@ pub struct Meter<'m> {
     left_until_timeout: Cell<usize>,
     spent_in_slices: Cell<usize>,
     pause: &'m dyn Fn(),
+    /// Pays for the memory of rows, groups and shown documents.
+    pub budget: Budget,
 }
 
 impl<'m> Meter<'m> {
@@ -27,7 +31,12 @@ impl<'m> Meter<'m> {
             left_until_timeout: Cell::new(steps),
             spent_in_slices: Cell::new(0),
             pause,
+            budget: Budget::unlimited(),
         }
+    }
+
+    pub fn with_budget(self, budget: Budget) -> Meter<'m> {
+        Meter { budget, ..self }
     }
 
     #[inline]

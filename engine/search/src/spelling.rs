@@ -1,20 +1,15 @@
 //! What a word may have been meant to be: words of the index and of dictionaries that differ in few letters.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
+use crate::error::Result;
+use crate::meter::Meter;
 use crate::query::{Node, Tree};
 use crate::text::{DISTANCE_STEPS, distance_within};
 use crate::view::IndexView;
 
 /// Words, each with the number of documents that have it.
 pub type NearWords = BTreeMap<Vec<u8>, usize>;
-
-/// Lists of words to look into, and to take for right.
-#[derive(Default)]
-pub struct WordLists<'a> {
-    pub included: Vec<&'a BTreeSet<Vec<u8>>>,
-    pub excluded: Vec<&'a BTreeSet<Vec<u8>>>,
-}
 
 impl Tree {
     /// Appends the words of a query, each with the text fields in which it counts.
@@ -31,7 +26,7 @@ impl Tree {
 
 impl IndexView<'_> {
     /// The words in these text fields that differ in few letters. Only the word itself, if the index has it.
-    pub fn near_words(&self, word: &[u8], fields: u128, distance_max: usize) -> NearWords {
+    pub fn near_words(&self, word: &[u8], fields: u128, distance_max: usize) -> Result<NearWords> {
         let dictionary = &self.index.dictionary;
         let counted = |term| {
             let postings = &dictionary.term(term).postings;
@@ -41,34 +36,36 @@ impl IndexView<'_> {
             is_wanted.then(|| (dictionary.term(term).text.to_vec(), postings.len()))
         };
         if dictionary.find(word).is_some() {
-            return NearWords::from([(word.to_vec(), 0)]);
+            return Ok(NearWords::from([(word.to_vec(), 0)]));
         }
         let is_near =
             |term: &u32| distance_within(&dictionary.term(*term).text, word, distance_max).is_some();
         let terms = self.meter.each(DISTANCE_STEPS, dictionary.iter());
-        terms.take_while(|_| !self.meter.has_timed_out()).filter(is_near).filter_map(counted).collect()
+        let near: NearWords =
+            terms.take_while(|_| !self.meter.has_timed_out()).filter(is_near).filter_map(counted).collect();
+        self.meter.budget.spend_bytes(near.keys().map(|word| near_word_bytes(word)).sum())?;
+        Ok(near)
     }
 }
 
-impl WordLists<'_> {
-    /// Suggestions for a word, the likeliest first, with the number of documents that have them. `None` if the
-    /// word is right.
-    pub fn suggest(
-        &self,
-        word: &[u8],
-        distance_max: usize,
-        mut near: NearWords,
-    ) -> Option<Vec<(Vec<u8>, usize)>> {
-        let is_excluded = |word: &[u8]| self.excluded.iter().any(|list| list.contains(word));
-        if near.contains_key(word) || is_excluded(word) {
-            return None;
+/// Adds the words of a dictionary that differ in few letters.
+pub fn add_near_words(
+    near: &mut NearWords,
+    word: &[u8],
+    distance_max: usize,
+    listed: &[Vec<u8>],
+    meter: &Meter<'_>,
+) -> Result<()> {
+    for other in meter.each(DISTANCE_STEPS + word.len(), listed) {
+        if distance_within(other, word, distance_max).is_some() && !near.contains_key(other) {
+            meter.budget.spend_bytes(near_word_bytes(other))?;
+            near.insert(other.clone(), 0);
         }
-        let listed = self.included.iter().flat_map(|list| list.iter());
-        for other in listed.filter(|other| distance_within(other, word, distance_max).is_some()) {
-            near.entry(other.clone()).or_insert(0);
-        }
-        let mut suggestions: Vec<_> = near.into_iter().collect();
-        suggestions.sort_by_key(|(_, having)| std::cmp::Reverse(*having));
-        Some(suggestions)
     }
+    Ok(())
+}
+
+/// The memory of a suggestion, and of its reply.
+fn near_word_bytes(word: &[u8]) -> usize {
+    96 + 2 * word.len()
 }

@@ -3,6 +3,7 @@
 use std::cmp::Ordering;
 
 use serde::{Deserialize, Deserializer, Serialize};
+use squall_store::allocation::{Buffer, box_bytes};
 
 use crate::arguments::parse_float;
 use crate::postings::put_varint;
@@ -113,15 +114,41 @@ impl Value {
     }
 
     /// About the memory that it takes.
+    #[inline]
     pub fn size(&self) -> usize {
+        match self {
+            Value::Missing | Value::Null | Value::Number(_) => size_of::<Value>(),
+            Value::Text(text) => size_of::<Value>() + text.len(),
+            _ => self.nested_size(),
+        }
+    }
+
+    fn nested_size(&self) -> usize {
         size_of::<Value>()
             + match self {
-                Value::Text(text) => text.len(),
                 Value::Json(matches) => matches.printed.len() + matches.first.size(),
                 Value::List(values) => values.iter().map(Value::size).sum(),
                 Value::Map(fields) => fields.iter().map(|(name, value)| name.len() + value.size()).sum(),
                 _ => 0,
             }
+    }
+
+    /// What it points to, by size class.
+    pub fn heap_bytes(&self) -> usize {
+        match self {
+            Value::Text(text) => text.buffer_bytes(),
+            Value::Json(matches) => {
+                box_bytes::<JsonMatches>() + matches.printed.buffer_bytes() + matches.first.heap_bytes()
+            }
+            Value::List(values) => {
+                values.buffer_bytes() + values.iter().map(Value::heap_bytes).sum::<usize>()
+            }
+            Value::Map(fields) => {
+                let each = fields.iter().map(|(name, value)| name.buffer_bytes() + value.heap_bytes());
+                fields.buffer_bytes() + each.sum::<usize>()
+            }
+            _ => 0,
+        }
     }
 
     /// Null comes before numbers, and these before texts. A text is compared with a number as one, if it is one.

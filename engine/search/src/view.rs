@@ -29,6 +29,16 @@ impl IndexView<'_> {
         (self.load)(self.index.documents.key(document))
     }
 
+    /// The same for a document that is read once: the budget grows by what it takes to show it.
+    pub fn stored_to_show(&self, document: u32) -> Option<StoredDocument> {
+        self.stored(document).inspect(|stored| {
+            self.meter.budget.allow_reading(match stored {
+                StoredDocument::Hash(hash) => squall_store::Collection::heap_bytes(hash),
+                StoredDocument::Json(document) => document.value().stored_bytes(),
+            })
+        })
+    }
+
     pub fn read<'d>(&self, stored: &'d StoredDocument) -> DocumentView<'d> {
         match stored {
             StoredDocument::Hash(hash) => DocumentView::Hash(hash.view(), self.now),

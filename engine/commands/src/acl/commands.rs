@@ -111,8 +111,8 @@ fn setuser(context: &mut Context<'_>) -> CommandResult {
             CommandError::Bytes([start, &rule, b"': ", reason.as_bytes()].concat())
         })?;
     }
-    context.engine.acl.users.insert(name.to_vec(), user);
-    context.engine.sync_config_users();
+    context.engine.acl.set_user(name, user);
+    context.engine.acl.note_change();
     close_forbidden_subscribers(context, name);
     context.reply.ok();
     Ok(())
@@ -124,12 +124,12 @@ fn deluser(context: &mut Context<'_>) -> CommandResult {
         if name == DEFAULT_USER {
             return Err(CommandError::line("ERR The 'default' user cannot be removed"));
         }
-        if context.engine.acl.users.remove(name).is_some() {
+        if context.engine.acl.remove_user(name) {
             deleted += 1;
             close_connections(context, name, |_, _| true);
         }
     }
-    context.engine.sync_config_users();
+    context.engine.acl.note_change();
     context.reply.integer(deleted);
     Ok(())
 }

@@ -3,6 +3,8 @@
 
 use std::collections::VecDeque;
 
+use squall_base::allocation::Buffer;
+
 use super::Denied;
 use crate::connection::client_info_line;
 use crate::engine::Engine;
@@ -11,6 +13,9 @@ use crate::table::Row;
 
 /// Maximum time between two denials in one entry.
 const SAME_WITHIN_MS: u64 = 60_000;
+
+/// Longer names are cut. The log counts as memory, and a user without rights must not be able to evict keys with it.
+const NAME_BYTES_MAX: usize = 1024;
 
 /// Where the denied command came from.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -38,10 +43,27 @@ const COMPARED_ENTRIES: usize = 10;
 #[derive(Default)]
 pub(super) struct AclLog {
     pub entries: VecDeque<AclLogEntry>,
+    /// What the entries point to.
+    text_bytes: usize,
     next_id: u64,
 }
 
+impl AclLogEntry {
+    fn text_bytes(&self) -> usize {
+        self.object.buffer_bytes() + self.user.buffer_bytes() + self.client.buffer_bytes()
+    }
+}
+
 impl AclLog {
+    #[inline]
+    pub fn heap_bytes(&self) -> usize {
+        self.entries.buffer_bytes() + self.text_bytes
+    }
+
+    pub fn clear(&mut self) {
+        (self.entries, self.text_bytes) = Default::default();
+    }
+
     fn add(&mut self, mut entry: AclLogEntry, len_max: usize) {
         let same = |known: &AclLogEntry| {
             known.reason == entry.reason
@@ -53,6 +75,7 @@ impl AclLog {
         match self.entries.iter().take(COMPARED_ENTRIES).position(same) {
             Some(index) => {
                 let mut known = self.entries.remove(index).expect("just found");
+                self.text_bytes -= known.text_bytes();
                 known.count += 1;
                 known.updated_ms = entry.updated_ms;
                 known.client = entry.client;
@@ -64,7 +87,9 @@ impl AclLog {
                 self.entries.push_front(entry);
             }
         }
-        self.entries.truncate(len_max);
+        self.text_bytes += self.entries[0].text_bytes();
+        let dropped = self.entries.drain(len_max.min(self.entries.len())..);
+        self.text_bytes -= dropped.map(|entry| entry.text_bytes()).sum::<usize>();
     }
 }
 
@@ -110,6 +135,8 @@ impl Engine {
     ) {
         let now = self.data.now.unix_ms().0;
         let client = client_info_line(self, session, None);
+        let client = client[..client.floor_char_boundary(4 * NAME_BYTES_MAX)].to_owned();
+        let [object, user] = [object, user].map(|name| name[..name.len().min(NAME_BYTES_MAX)].to_vec());
         let entry = AclLogEntry {
             id: 0,
             count: 1,

@@ -15,6 +15,7 @@ mod user;
 
 use std::collections::BTreeMap;
 
+use squall_base::allocation::{allocation_bytes, btree_bytes};
 use squall_resp::Args;
 
 use crate::config::Config;
@@ -34,21 +35,23 @@ pub(crate) use user::{Denied, User};
 pub(crate) const DEFAULT_USER: &[u8] = b"default";
 
 /// All users, and the log of denied requests.
+#[derive(Default)]
 pub struct Acl {
     users: BTreeMap<Vec<u8>, User>,
     log: AclLog,
     /// False if every request of every user is allowed.
     has_restrictions: bool,
+    /// The memory of the users beside the default user, which every server has.
+    user_bytes: usize,
+    /// A command has changed a user, so CONFIG REWRITE has to write them all.
+    is_changed: bool,
 }
 
 impl Acl {
     /// Creates the users of a configuration. Fails on an invalid `user` line.
     pub fn from_config(config: &Config) -> Result<Acl, String> {
-        let mut acl = Acl {
-            users: BTreeMap::from([(DEFAULT_USER.to_vec(), User::unrestricted())]),
-            log: AclLog::default(),
-            has_restrictions: false,
-        };
+        let mut acl = Acl::default();
+        acl.set_user(DEFAULT_USER, User::unrestricted());
         acl.set_default_password(&config.requirepass);
         for line in &config.users {
             acl.add_line(line, all_channels(config))?;
@@ -60,7 +63,29 @@ impl Acl {
     /// Nobody can log in.
     pub(crate) fn locked() -> Acl {
         let users = BTreeMap::from([(DEFAULT_USER.to_vec(), User::without_permissions(false))]);
-        Acl { users, log: AclLog::default(), has_restrictions: true }
+        Acl { users, has_restrictions: true, ..Acl::default() }
+    }
+
+    /// The memory of the users and of the log.
+    #[inline]
+    pub fn heap_bytes(&self) -> usize {
+        let table = if self.users.len() > 1 { btree_bytes::<Vec<u8>, User>(self.users.len()) } else { 0 };
+        table + self.user_bytes + self.log.heap_bytes()
+    }
+
+    fn set_user(&mut self, name: &[u8], user: User) {
+        self.user_bytes += counted_bytes(name, &user);
+        self.user_bytes -= self.users.insert(name.to_vec(), user).map_or(0, |old| counted_bytes(name, &old));
+    }
+
+    fn remove_user(&mut self, name: &[u8]) -> bool {
+        self.users.remove(name).inspect(|old| self.user_bytes -= counted_bytes(name, old)).is_some()
+    }
+
+    /// Follows ACL SETUSER and DELUSER.
+    fn note_change(&mut self) {
+        self.is_changed = true;
+        self.update_restrictions();
     }
 
     /// Adds the user described by `name rule rule ...`.
@@ -76,7 +101,7 @@ impl Acl {
                 format!("Error in user declaration '{}': {reason}", String::from_utf8_lossy(&rule))
             })?;
         }
-        self.users.insert(name.to_vec(), user);
+        self.set_user(name, user);
         Ok(())
     }
 
@@ -135,7 +160,7 @@ impl Acl {
     /// gets the password of `requirepass`.
     pub fn read_file(&mut self, path: &str, text: &[u8], config: &Config) -> Result<(), String> {
         let all_channels = all_channels(config);
-        let mut read = Acl { users: BTreeMap::new(), log: AclLog::default(), has_restrictions: false };
+        let mut read = Acl::default();
         for (number, line) in decoded(text).split(|&byte| byte == b'\n').enumerate() {
             let line = String::from_utf8_lossy(line.trim_ascii()).into_owned();
             let wrong = |reason: &str| format!("{path}:{}: {reason}.", number + 1);
@@ -152,7 +177,7 @@ impl Acl {
         }
         let names_default = read.users.contains_key(DEFAULT_USER);
         read.users.entry(DEFAULT_USER.to_vec()).or_insert_with(User::unrestricted);
-        self.users = read.users;
+        (self.users, self.user_bytes) = (read.users, read.user_bytes);
         if !names_default {
             self.set_default_password(&config.requirepass);
         }
@@ -298,15 +323,18 @@ impl Engine {
     }
 
     /// Copies the users to the configuration for CONFIG REWRITE, unless there is an ACL file.
-    fn sync_config_users(&mut self) {
-        self.acl.update_restrictions();
-        if !self.config.aclfile.is_empty() {
+    pub(crate) fn sync_config_users(&mut self) {
+        if !self.acl.is_changed || !self.config.aclfile.is_empty() {
             return;
         }
         let lines = self.acl.user_lines();
         let lines = lines.iter().map(|line| String::from_utf8_lossy(line).into_owned()).collect();
         self.configure(|config| config.users = lines);
     }
+}
+
+fn counted_bytes(name: &[u8], user: &User) -> usize {
+    if name == DEFAULT_USER { 0 } else { allocation_bytes(name.len()) + user.heap_bytes() }
 }
 
 /// The error for a command in EXEC that was allowed when it was queued and is denied now.

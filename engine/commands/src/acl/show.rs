@@ -68,7 +68,7 @@ pub(super) fn log(context: &mut Context<'_>) -> CommandResult {
             return Err(CommandError::unknown_subcommand("ACL", context.arg(1)));
         }
         Some(word) if word.eq_ignore_ascii_case(b"reset") => {
-            context.engine.acl.log.entries.clear();
+            context.engine.acl.log.clear();
             context.reply.ok();
             return Ok(());
         }

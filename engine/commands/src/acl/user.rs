@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use squall_base::allocation::{Buffer, btree_bytes};
 use squall_resp::Args;
 use squall_store::glob_match;
 
@@ -87,6 +88,11 @@ impl User {
         user
     }
 
+    pub fn heap_bytes(&self) -> usize {
+        let selectors: usize = self.selectors.iter().chain([&self.root]).map(Selector::heap_bytes).sum();
+        nested_bytes(&self.passwords) + self.selectors.buffer_bytes() + selectors
+    }
+
     /// Whether every request of the user is allowed.
     pub fn is_unrestricted(&self) -> bool {
         let root = &self.root;
@@ -161,7 +167,27 @@ fn denial_rank(denied: &Denied, args: Args<'_>) -> (u8, usize) {
     (kind, args.iter().position(|word| word == name).unwrap_or(0))
 }
 
+#[allow(clippy::ptr_arg, reason = "its capacity counts")]
+fn nested_bytes(list: &Vec<impl Buffer>) -> usize {
+    list.buffer_bytes() + list.iter().map(Buffer::buffer_bytes).sum::<usize>()
+}
+
 impl Selector {
+    fn heap_bytes(&self) -> usize {
+        let arguments = self.first_arguments.values().map(|arguments| {
+            btree_bytes::<Vec<u8>, ()>(arguments.len())
+                + arguments.iter().map(Buffer::buffer_bytes).sum::<usize>()
+        });
+        self.commands.buffer_bytes()
+            + btree_bytes::<u16, BTreeSet<Vec<u8>>>(self.first_arguments.len())
+            + arguments.sum::<usize>()
+            + nested_bytes(&self.rules)
+            + self.keys.buffer_bytes()
+            + self.keys.iter().map(|key| key.pattern.buffer_bytes()).sum::<usize>()
+            + nested_bytes(&self.channels)
+            + btree_bytes::<u32, ()>(self.databases.as_ref().map_or(0, BTreeSet::len))
+    }
+
     pub fn denying_all() -> Selector {
         let words = CommandTable::shared().rows().len().div_ceil(64);
         Selector { commands: vec![0; words], rules: vec!["-@all".into()], ..Selector::default() }

@@ -210,6 +210,7 @@ fn rewrite(context: &mut Context<'_>) -> CommandResult {
     if context.engine.config.config_file.is_empty() {
         return Err(CommandError::line("ERR The server is running without a config file"));
     }
+    context.engine.sync_config_users();
     context.node.config_rewrite(context.engine, context.session)
 }
 

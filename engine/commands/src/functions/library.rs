@@ -5,19 +5,23 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use mlua::Function;
+use squall_base::allocation::{Buffer, allocation_bytes, btree_bytes};
+use squall_base::budget::Budget;
 use squall_lua::errors::{self, LuaError};
-use squall_lua::{Item, KeptFunction, Stack};
+use squall_lua::{Item, KeptFunction, MEMORY_BYTES_MAX, Stack};
 use squall_resp::{Protocol, split_line};
 
 use crate::CommandError;
 use crate::engine::Engine;
 use crate::scripts::coroutine::Step;
-use crate::scripts::vm::{EngineResponse, ScriptChannel, ScriptRequest};
+use crate::scripts::vm::{EngineResponse, ScriptChannel, ScriptRequest, compiled_bytes};
 use crate::scripts::{ScriptCoroutine, ScriptFlags};
 
 pub(crate) struct Library {
     pub code: Bytes,
     pub functions: BTreeMap<Vec<u8>, LibraryFunction>,
+    /// Without the values that its code has made.
+    pub heap_bytes: usize,
 }
 
 pub(crate) struct LibraryFunction<Callback = Function> {
@@ -84,9 +88,12 @@ impl Library {
         let main = vm.compile_library(&code[code_at..]).map_err(|message| {
             CommandError::Bytes([b"ERR Error compiling function: ", message.as_slice()].concat())
         })?;
+        let code_bytes = allocation_bytes(code.len()) + compiled_bytes(&main);
         *vm.channel.loading_library.borrow_mut() = Some(LoadingLibrary::new());
         vm.set_loading(true);
         let mut coroutine = ScriptCoroutine::new(vm, main, None, Protocol::Resp2);
+        // The same limit on every server: a replica has to load what its primary has.
+        coroutine.set_budget(Budget::new(MEMORY_BYTES_MAX, usize::MAX));
         let (mut slices, mut answer) = (0, None);
         let ended = loop {
             match coroutine.resume_without_commands(answer.take()) {
@@ -121,7 +128,11 @@ impl Library {
         if functions.is_empty() {
             return Err(CommandError::line("ERR No functions registered"));
         }
-        Ok(Library { code: code.clone(), functions })
+        let texts = functions.iter().flat_map(|(name, function)| function.description.iter().chain([name]));
+        let heap_bytes = code_bytes
+            + btree_bytes::<Vec<u8>, LibraryFunction>(functions.len())
+            + texts.map(Buffer::buffer_bytes).sum::<usize>();
+        Ok(Library { code: code.clone(), functions, heap_bytes })
     }
 }
 
@@ -162,6 +173,13 @@ pub(crate) fn register(stack: &mut Stack<'_>, channel: &ScriptChannel) -> mlua::
     if loading_library.contains_key(&name) {
         return refused("ERR Function already exists in the library");
     }
+    // Each function has a copy of its description.
+    let copied = name.len() + description.as_ref().map_or(0, Vec::len) + size_of::<LibraryFunction>();
+    channel
+        .budget
+        .borrow()
+        .spend_bytes(copied)
+        .or_else(|_| refused("ERR the library has too many functions"))?;
     let callback = stack.keep_function(callback)?.expect("its type was checked");
     loading_library.insert(name, LibraryFunction { callback, flags, description });
     Ok(0)

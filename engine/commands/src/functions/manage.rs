@@ -16,7 +16,7 @@ pub(super) fn add(engine: &mut Engine, code: &Bytes, replace: bool) -> Result<Ve
     }
     let library = Library::load(engine, code, code_at)?;
     refuse_known_functions(engine, &name, &library)?;
-    engine.scripts.libraries.by_name.insert(name.clone(), library);
+    engine.scripts.libraries.insert(&name, library);
     Ok(name)
 }
 
@@ -49,7 +49,7 @@ pub(super) fn load(context: &mut Context<'_>) -> CommandResult {
 }
 
 pub(super) fn delete(context: &mut Context<'_>) -> CommandResult {
-    if context.engine.scripts.libraries.by_name.remove(context.arg(2)).is_none() {
+    if !context.engine.scripts.libraries.remove(context.arg(2)) {
         return Err(CommandError::line("ERR Library not found"));
     }
     context.engine.data.dirty += 1;

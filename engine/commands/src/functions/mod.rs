@@ -8,6 +8,8 @@ mod library;
 mod listing;
 mod manage;
 
+use squall_base::allocation::{allocation_bytes, btree_bytes};
+
 use crate::engine::Engine;
 use crate::scripts::vm::{Vm, VmKind};
 use crate::scripts::{self, ARGUMENTS_TAIL, ScriptSpec, keys_len, runs, runs_read_only};
@@ -111,6 +113,8 @@ const SUBCOMMANDS: &[Command] = &[
 pub(crate) struct Libraries {
     vm: Option<Vm>,
     by_name: std::collections::BTreeMap<Vec<u8>, Library>,
+    /// The memory of the libraries.
+    library_bytes: usize,
 }
 
 impl Libraries {
@@ -139,9 +143,27 @@ impl Libraries {
         self.by_name.values().find_map(|library| library.function(name))
     }
 
+    #[inline]
+    pub fn heap_bytes(&self) -> usize {
+        self.library_bytes + btree_bytes::<Vec<u8>, Library>(self.by_name.len())
+    }
+
+    fn insert(&mut self, name: &[u8], library: Library) {
+        self.remove(name);
+        self.library_bytes += allocation_bytes(name.len()) + library.heap_bytes;
+        self.by_name.insert(name.to_vec(), library);
+    }
+
+    fn remove(&mut self, name: &[u8]) -> bool {
+        let Some(library) = self.by_name.remove(name) else { return false };
+        self.library_bytes -= allocation_bytes(name.len()) + library.heap_bytes;
+        true
+    }
+
     /// Removes all libraries, and their VM.
     fn clear(&mut self) {
         self.by_name.clear();
+        self.library_bytes = 0;
         self.vm = None;
     }
 }

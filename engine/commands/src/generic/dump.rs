@@ -10,6 +10,7 @@ use crate::config::EventClass;
 use crate::{CommandError, CommandResult, DataContext};
 
 pub(super) fn dump(context: &mut DataContext<'_>) -> CommandResult {
+    context.charge_unwritten_bytes(context.arg(1))?;
     match context.data.lookup_read(context.db, context.args.at(1)) {
         Some(entry) => context.reply.bulk_bytes(rdb::dump(entry).into()),
         None => context.reply.null(),
@@ -46,6 +47,10 @@ pub(super) fn restore(context: &mut DataContext<'_>) -> CommandResult {
         }
         context.reply.ok();
         return Ok(());
+    }
+    if let squall_store::Value::Module(value) = &value {
+        // A filter without items has a short payload.
+        context.data.check_size(db, key, value.heap_bytes())?;
     }
     context.data.insert(db, key, value, expire_at);
     restore_access_word(context, options);

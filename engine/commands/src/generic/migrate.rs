@@ -119,7 +119,10 @@ fn migrate(context: &mut Context<'_>) -> CommandResult {
     let verb: &[u8] = if context.engine.config.cluster_enabled { b"RESTORE-ASKING" } else { b"RESTORE" };
     let (db, now) = (context.session.db, context.engine.data.now.unix_ms());
     let mut keys = Vec::new();
+    let mut seen = std::collections::BTreeSet::new();
     for key in options.keys {
+        let repeated = if seen.insert(key.clone()) { 0 } else { context.engine.data.key_bytes(db, &key) };
+        context.engine.budget.spend_bytes(repeated)?;
         let Some(entry) = context.engine.data.lookup_read(db, &key) else { continue };
         // Zero would mean no expiry, so a time to live is at least one millisecond.
         let ttl = entry.expire_at().map_or(0, |at| at.0.saturating_sub(now.0).max(1)).to_string();

@@ -1,6 +1,7 @@
 //! SORT and SORT_RO: sort the elements of a list, set or sorted set, by their value or by other keys.
 
 use std::cmp::Ordering;
+use std::collections::BTreeSet;
 
 use squall_dataset::arguments::counts::integer;
 use squall_dataset::arguments::float::{parse_bound, parse_float};
@@ -156,9 +157,9 @@ fn sort_elements(context: &mut Context<'_>, may_store: bool) -> CommandResult {
         true => {}
         false => texts = sort_texts(context, texts, &options)?,
     }
-    let results = apply_get_patterns(context, &texts[range], &options.get);
+    let results = apply_get_patterns(context, &texts[range], &options.get)?;
     match options.destination {
-        Some(destination) => store(context, destination, results),
+        Some(destination) => store(context, destination, results)?,
         None => {
             context.reply.array(results.len());
             for result in results {
@@ -197,7 +198,7 @@ fn sort_texts(
 ) -> Result<Vec<Vec<u8>>, CommandError> {
     let directed = |order: Ordering| if options.descending { order.reverse() } else { order };
     let weights: Vec<Option<Vec<u8>>> = match options.by {
-        Some(pattern) => texts.iter().map(|text| lookup_by_pattern(context, pattern, text)).collect(),
+        Some(pattern) => look_up_all(context, &texts, &[pattern])?,
         None => texts.iter().cloned().map(Some).collect(),
     };
     if options.as_text {
@@ -220,12 +221,48 @@ fn sort_texts(
 }
 
 /// Replaces each element by the values of the GET patterns.
-fn apply_get_patterns(context: &mut Context<'_>, texts: &[Vec<u8>], get: &[&[u8]]) -> Vec<Option<Vec<u8>>> {
+fn apply_get_patterns(
+    context: &mut Context<'_>,
+    texts: &[Vec<u8>],
+    get: &[&[u8]],
+) -> Result<Vec<Option<Vec<u8>>>, CommandError> {
     if get.is_empty() {
-        return texts.iter().cloned().map(Some).collect();
+        Ok(texts.iter().cloned().map(Some).collect())
+    } else {
+        look_up_all(context, texts, get)
     }
-    let wanted = texts.iter().flat_map(|text| get.iter().map(move |pattern| (text, pattern)));
-    wanted.map(|(text, pattern)| lookup_by_pattern(context, pattern, text)).collect()
+}
+
+/// The value of each pattern for each element. Equal elements and equal patterns copy a value again, which the budget pays for.
+fn look_up_all(
+    context: &mut Context<'_>,
+    texts: &[Vec<u8>],
+    patterns: &[&[u8]],
+) -> Result<Vec<Option<Vec<u8>>>, CommandError> {
+    /// So many short values for an element count as reading it once.
+    const FREE_PATTERNS: usize = 16;
+    const SHORT_BYTES: usize = 256;
+    const LOOKUP_STEPS: usize = 20;
+    let budget = &context.engine.budget;
+    let lookups = texts.len().saturating_mul(patterns.len().saturating_sub(FREE_PATTERNS));
+    budget.spend_bytes(lookups.saturating_mul(SHORT_BYTES))?;
+    let long_patterns: usize = patterns.iter().map(|pattern| pattern.len() / SHORT_BYTES).sum();
+    budget.spend_steps(
+        lookups.saturating_add(texts.len().saturating_mul(long_patterns)).saturating_mul(LOOKUP_STEPS),
+    )?;
+    let (mut values, mut seen) = (Vec::new(), BTreeSet::new());
+    for text in texts {
+        for pattern in patterns {
+            let value = lookup_by_pattern(context, pattern, text);
+            if let Some(value) = value.as_ref().filter(|value| value.len() > SHORT_BYTES)
+                && !seen.insert((text, pattern))
+            {
+                context.engine.budget.spend_bytes(value.len())?;
+            }
+            values.push(value);
+        }
+    }
+    Ok(values)
 }
 
 /// The value of the key that `pattern` yields for an element. `#` is the element itself, and `->` precedes
@@ -255,8 +292,9 @@ fn lookup_by_pattern(context: &mut Context<'_>, pattern: &[u8], element: &[u8]) 
     }
 }
 
-fn store(context: &mut Context<'_>, destination: &[u8], results: Vec<Option<Vec<u8>>>) {
+fn store(context: &mut Context<'_>, destination: &[u8], results: Vec<Option<Vec<u8>>>) -> CommandResult {
     let db = context.session.db;
+    context.engine.data.check_size(db, destination, results.iter().flatten().map(Vec::len).sum())?;
     let mut list = List::default();
     for result in &results {
         list.push(End::Tail, result.as_deref().unwrap_or_default(), context.engine.data.keyspace.limits());
@@ -264,4 +302,5 @@ fn store(context: &mut Context<'_>, destination: &[u8], results: Vec<Option<Vec<
     context.engine.data.store_result(db, destination, list, EventClass::List, "sortstore");
     context.engine.data.dirty += results.len().saturating_sub(1) as u64;
     context.reply.integer(results.len() as i64);
+    Ok(())
 }

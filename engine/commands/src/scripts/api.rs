@@ -3,12 +3,14 @@
 use std::rc::Rc;
 
 use mlua::{Lua, Table};
+use squall_base::budget::STEPS_PER_MS;
 use squall_base::number_format::with_argument;
 use squall_lua::errors::{self, LuaError};
 use squall_lua::{Item, Stack, function};
 use squall_resp::{OwnedArgs, Protocol};
 
 use super::from_reply;
+use super::to_reply::over_budget;
 use super::vm::{EngineResponse, ScriptChannel, ScriptRequest, VmKind, with_channel};
 use crate::node_control::LogLevel;
 use crate::{REDIS_VERSION, functions};
@@ -22,6 +24,8 @@ const LOG_LEVELS: [(&str, LogLevel); 4] = [
 ];
 /// The buffer of a larger request is not kept for the next one.
 pub(super) const SPARE_BYTES_MAX: usize = 64 << 10;
+/// Commands that have done so much counted work end the time slice, so that a loop of them can be killed.
+const SLICE_STEPS: usize = 10 * STEPS_PER_MS;
 const REPL_AOF: i64 = 1;
 const REPL_REPLICA: i64 = 2;
 const REPL_ALL: i64 = REPL_AOF | REPL_REPLICA;
@@ -90,6 +94,11 @@ fn version_number() -> u32 {
 
 /// `redis.call` and `redis.pcall`. The second returns an error instead of raising it.
 fn call(stack: &mut Stack<'_>, channel: &ScriptChannel, raises: bool) -> mlua::Result<usize> {
+    check_arguments(stack, channel)?;
+    if channel.call.borrow().steps > SLICE_STEPS {
+        channel.call.borrow_mut().steps = 0;
+        channel.pause()?;
+    }
     let mut call = channel.call.borrow_mut();
     let read = read_request(stack, &mut call.request);
     (call.protocol, call.recorded) = (channel.protocol.get(), channel.recorded.get());
@@ -113,6 +122,17 @@ fn call(stack: &mut Stack<'_>, channel: &ScriptChannel, raises: bool) -> mlua::R
         call.request = OwnedArgs::default();
     }
     pushed.map(|()| 1)
+}
+
+/// Fails if copies of all arguments would exceed the budget. A few cannot be much more than the VM holds.
+#[inline]
+fn check_arguments(stack: &Stack<'_>, channel: &ScriptChannel) -> mlua::Result<()> {
+    const FEW: usize = 3;
+    if stack.top() <= FEW {
+        return Ok(());
+    }
+    let len = |place| if let Item::String(text) = stack.get(place) { text.len() } else { 0 };
+    channel.budget.borrow().check_bytes((1..=stack.top()).map(len).sum()).map_err(over_budget)
 }
 
 /// Replaces `request` by the arguments. Only strings and numbers are allowed.
@@ -189,6 +209,7 @@ fn log(stack: &mut Stack<'_>, channel: &ScriptChannel) -> mlua::Result<usize> {
     let Some((_, level)) = level else {
         return Err(LuaError::line(b"ERR Invalid debug level.").into());
     };
+    check_arguments(stack, channel)?;
     let texts: Vec<Vec<u8>> =
         (2..=stack.top()).filter_map(|place| errors::string_at(stack, place, "log").ok()).collect();
     channel.ask(ScriptRequest::Log(*level, texts.join(&b' '))).map(|_| 0)
@@ -226,6 +247,7 @@ fn set_recording(stack: &mut Stack<'_>, channel: &ScriptChannel) -> mlua::Result
 
 /// `redis.acl_check_cmd(command, ...)`
 fn check_permission(stack: &mut Stack<'_>, channel: &ScriptChannel) -> mlua::Result<usize> {
+    check_arguments(stack, channel)?;
     let mut request = OwnedArgs::default();
     let read = match stack.top() == 0 {
         true => {

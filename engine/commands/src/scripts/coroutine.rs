@@ -7,8 +7,9 @@ use std::rc::Rc;
 use corosensei::stack::DefaultStack;
 use corosensei::{Coroutine, CoroutineResult, Yielder};
 use mlua::{Function, Lua, Value};
+use squall_base::budget::Budget;
 use squall_clock::Nanos;
-use squall_lua::errors::{self, Failure};
+use squall_lua::errors::{self, Failure, LuaError};
 use squall_lua::{Item, Stack};
 use squall_resp::{OwnedArgs, Protocol, Reply};
 
@@ -100,10 +101,15 @@ pub(super) fn push_arguments(stack: &mut Stack<'_>, channel: &ScriptChannel) -> 
 /// For `prelude.lua`: makes the reply of the script's result.
 pub(super) fn finish(stack: &mut Stack<'_>, channel: &ScriptChannel) -> mlua::Result<usize> {
     let client = channel.job.borrow().as_ref().map_or(Protocol::Resp2, |job| job.client);
-    let (mut output, reader) =
-        (channel.reply.borrow_mut(), Reader { client, script: channel.protocol.get() });
+    let (mut output, budget) = (channel.reply.borrow_mut(), channel.budget.borrow());
+    let reader = Reader { client, script: channel.protocol.get(), budget: &budget };
     output.clear();
-    to_reply::write(stack, &mut Reply::new(&mut output, client), 1, reader)?;
+    if let Err(error) = to_reply::write(stack, &mut Reply::new(&mut output, client), 1, reader) {
+        output.clear();
+        // No handler is left to turn a table into an error line.
+        let Some(LuaError::Line(line)) = error.downcast_ref() else { return Err(error) };
+        Reply::new(&mut output, client).error_bytes(line);
+    }
     *channel.ended.borrow_mut() = Some(Ok(()));
     Ok(0)
 }
@@ -141,6 +147,11 @@ impl ScriptCoroutine {
         let runner = vm.runner.borrow_mut().take();
         assert!(runner.is_some(), "a VM runs one script at a time");
         ScriptCoroutine { runner, home: vm.runner.clone(), channel }
+    }
+
+    pub fn set_budget(&self, budget: Budget) {
+        *self.channel.budget.borrow_mut() = budget;
+        self.channel.call.borrow_mut().steps = 0;
     }
 
     /// Sets the time that `os.clock` returns.

@@ -1,9 +1,13 @@
 //! EVAL, EVALSHA, their read-only variants, and SCRIPT: the cache of scripts by digest.
 
-use super::vm::VmKind;
+use squall_base::allocation::{allocation_bytes, arc_bytes};
+use squall_dataset::budgets::OVERSHOOT_BYTES_MIN;
+use squall_dataset::error::OUT_OF_MEMORY;
+
+use super::vm::{VmKind, compiled_bytes};
 use super::{EVALUATED_MAX, Script, ScriptDigest, ScriptSpec, Scripts, flags, keys_len};
 use crate::generic::databases::is_flush_mode;
-use crate::{CommandError, CommandResult, Context};
+use crate::{CommandError, CommandResult, Context, Engine};
 
 const NO_SCRIPT: CommandError =
     CommandError::Line(std::borrow::Cow::Borrowed("NOSCRIPT No matching script. Please use EVAL."));
@@ -12,10 +16,23 @@ pub(crate) const UNKILLABLE: &str = "UNKILLABLE Sorry the script already execute
 You can either wait the script termination or kill the server in a hard way using the SHUTDOWN NOSAVE command.";
 pub(crate) const NOT_BUSY: &str = "NOTBUSY No scripts in execution right now.";
 
-impl Scripts {
-    /// Compiles a script and adds it to the cache. Fails with the message of the compiler.
+impl Engine {
+    /// A full server still takes scripts as long as they are few, since clients need them to delete keys.
     fn cache_script(&mut self, text: &[u8], kept: bool) -> Result<ScriptDigest, CommandError> {
         let digest = ScriptDigest::of(text);
+        if self.scripts.cached_bytes + text.len() > OVERSHOOT_BYTES_MIN
+            && !self.scripts.cached.contains_key(&digest)
+            && text.len() > self.room_bytes()
+        {
+            return Err(CommandError::line(OUT_OF_MEMORY));
+        }
+        self.scripts.cache(digest, text, kept)
+    }
+}
+
+impl Scripts {
+    /// Compiles a script and adds it to the cache. Fails with the message of the compiler.
+    fn cache(&mut self, digest: ScriptDigest, text: &[u8], kept: bool) -> Result<ScriptDigest, CommandError> {
         if let Some(script) = self.cached.get_mut(&digest) {
             if kept && !script.is_loaded {
                 script.is_loaded = true;
@@ -28,15 +45,19 @@ impl Scripts {
             CommandError::Bytes([b"ERR Error compiling script (new function): ", message.as_slice()].concat())
         })?;
         let one_line = !text.contains(&b'\n');
-        let name = digest.to_string().into();
-        self.cached
-            .insert(digest, Script { name, text: text.to_vec(), function, flags, one_line, is_loaded: kept });
+        let name: std::rc::Rc<str> = digest.to_string().into();
+        let heap_bytes = arc_bytes(name.len()) + allocation_bytes(text.len()) + compiled_bytes(&function);
+        self.cached_bytes += heap_bytes;
+        self.cached.insert(
+            digest,
+            Script { name, text: text.to_vec(), function, flags, one_line, is_loaded: kept, heap_bytes },
+        );
         if !kept {
             self.eval_only.push_back(digest);
         }
         while self.eval_only.len() > EVALUATED_MAX {
             let oldest = self.eval_only.pop_front().expect("one at least");
-            self.cached.remove(&oldest);
+            self.cached_bytes -= self.cached.remove(&oldest).map_or(0, |script| script.heap_bytes);
             self.evicted += 1;
         }
         Ok(digest)
@@ -45,6 +66,7 @@ impl Scripts {
     /// Removes all scripts, and their VM.
     fn forget_all(&mut self) {
         self.cached.clear();
+        self.cached_bytes = 0;
         self.eval_only.clear();
         self.eval = None;
     }
@@ -53,7 +75,7 @@ impl Scripts {
 pub(super) fn eval(context: &mut Context<'_>) -> CommandResult {
     // A request with a wrong number of keys caches no script.
     keys_len(context, NO_NUMBER)?;
-    let digest = context.engine.scripts.cache_script(context.arg(1), false)?;
+    let digest = context.engine.cache_script(context.arg(1), false)?;
     run(context, digest)
 }
 
@@ -72,7 +94,7 @@ fn run(context: &mut Context<'_>, digest: ScriptDigest) -> CommandResult {
 }
 
 pub(super) fn load(context: &mut Context<'_>) -> CommandResult {
-    let digest = context.engine.scripts.cache_script(context.arg(2), true)?;
+    let digest = context.engine.cache_script(context.arg(2), true)?;
     context.reply.bulk_str(&digest.to_string());
     Ok(())
 }

@@ -25,6 +25,7 @@ use crate::clients::Client;
 use crate::dispatch::RunningCommand;
 use crate::engine::Engine;
 use crate::eviction::EvictionOutcome;
+use crate::growth::Ceiling;
 use crate::hash_import::FieldSets;
 use crate::request::{Call, Request};
 use crate::session::{BlockedOn, ClientId, Session};
@@ -33,6 +34,9 @@ use crate::{CommandError, CommandResult, Context, Hold, NodeControl, Role, trans
 
 /// The duration of a time slice in simulation, where computing takes no time: the next slice is due after it.
 const SLICE: Nanos = Nanos::from_millis(1);
+
+/// Copying so many bytes of a reply counts as a step.
+const BYTES_PER_STEP: usize = 32;
 
 /// The script that is running or suspended.
 pub(crate) struct ActiveScript {
@@ -47,6 +51,7 @@ pub(crate) struct ActiveScript {
     /// Whether the dataset exceeded `maxmemory` when the script started. Commands that add data are then
     /// rejected.
     pub out_of_memory: bool,
+    ceiling: Ceiling,
     /// The script has called a write command, so it can no longer be killed.
     pub wrote: bool,
     pub kill: Option<&'static str>,
@@ -149,7 +154,13 @@ impl Engine {
         // In a transaction, EXEC has already evicted keys.
         let is_full = self.is_over_maxmemory()
             && (session.deny_blocking || self.evict_for_command() == EvictionOutcome::NothingToEvict);
+        let ceiling = match spec.flags.has(flags::ALLOW_OOM) {
+            true => Ceiling::NONE,
+            false => self.ceiling(command.bytes_len()),
+        };
+        coroutine.set_budget(self.data.new_budget());
         self.scripts.active = Some(ActiveScript {
+            ceiling,
             client: session.id,
             vm_kind: spec.vm_kind,
             name: spec.name,
@@ -160,7 +171,7 @@ impl Engine {
             wrote: false,
             kill: None,
             db: session.db,
-            field_sets: FieldSets::new(),
+            field_sets: FieldSets::default(),
             slot: self.routed_slot,
             asking: self.data.caller.asking,
             last_slice: self.data.now,
@@ -193,6 +204,7 @@ impl Engine {
         let answer = script.kill.map_or(EngineResponse::GoOn, EngineResponse::Kill);
         let mut frames = std::mem::take(&mut script.frames).into_iter();
         let rest = script.transaction.take();
+        let start = output.len();
         let mut reply = Reply::new(output, session.protocol);
         let result = self.run_slice(session, &mut reply, node, Some(answer));
         if session.blocked == Some(BlockedOn::Script) {
@@ -203,7 +215,11 @@ impl Engine {
         }
         let (running_command, args) = frames.next().expect("a script is called by a command");
         self.finish_command(running_command, result, session, output, args.as_args());
-        if let Some((exec, args)) = frames.next() {
+        if let Some((exec, exec_args)) = frames.next() {
+            if let Some(call) = Call::find(self.table, args.as_args()) {
+                self.charge_queued_reply(&call, session, output, start);
+            }
+            let args = exec_args;
             let rest = rest.expect("a transaction contains the script");
             transactions::run_queued(self, session, output, node, rest);
             if session.blocked == Some(BlockedOn::Script) {
@@ -312,7 +328,12 @@ impl Engine {
                     self.data.now = script.last_slice;
                 }
                 std::mem::swap(&mut session.field_sets, &mut script.field_sets);
+                // A script may run for long, so each of its commands has a budget of its own.
+                let outer_budget = std::mem::replace(&mut self.budget, self.data.new_budget());
+                let steps_before = self.budget.steps_left();
                 self.call(row, session, output, args, node);
+                let steps_left = std::mem::replace(&mut self.budget, outer_budget).steps_left();
+                call.steps += steps_before.saturating_sub(steps_left) + output.len() / BYTES_PER_STEP;
                 std::mem::swap(&mut session.field_sets, &mut script.field_sets);
                 self.data.now = script.started;
                 self.data.caller.in_script = false;
@@ -379,6 +400,7 @@ impl Engine {
         {
             return Err(CommandError::line(OUT_OF_MEMORY));
         }
+        self.check_ceiling(script.ceiling, row)?;
         Ok(row)
     }
 

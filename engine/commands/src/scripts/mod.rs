@@ -30,6 +30,7 @@ use std::fmt;
 use std::rc::Rc;
 
 use mlua::Function;
+use squall_base::allocation::btree_bytes;
 use squall_resp::{Args, OwnedArgs};
 
 use crate::functions::Libraries;
@@ -205,6 +206,7 @@ pub(crate) struct Script {
     one_line: bool,
     /// Added by SCRIPT LOAD and therefore kept until SCRIPT FLUSH.
     is_loaded: bool,
+    heap_bytes: usize,
 }
 
 /// Maximum number of cached scripts that were only added by EVAL. The oldest ones are removed.
@@ -219,6 +221,8 @@ pub struct Scripts {
     /// Scripts that were only added by EVAL, oldest first.
     eval_only: VecDeque<ScriptDigest>,
     evicted: u64,
+    /// The memory of the cached scripts.
+    cached_bytes: usize,
     pub(crate) libraries: Libraries,
     pub(crate) active: Option<ActiveScript>,
     pub(crate) coroutine: Option<ScriptCoroutine>,
@@ -238,6 +242,14 @@ impl Scripts {
             VmKind::Eval => self.eval_vm(),
             VmKind::Functions => self.libraries.vm(),
         }
+    }
+
+    /// The memory of the cached scripts and of the libraries, without the values that they have made.
+    #[inline]
+    pub fn heap_bytes(&self) -> usize {
+        self.cached_bytes
+            + btree_bytes::<ScriptDigest, Script>(self.cached.len())
+            + self.libraries.heap_bytes()
     }
 
     /// The number of scripts removed because of the limit.

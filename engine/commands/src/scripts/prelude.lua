@@ -338,6 +338,14 @@ function string.find(...)
     return host.search(s, pattern, first_place(s, start), true)
 end
 
+-- Lua's own would go through billions of copies of nothing, without a pause.
+local rep = string.rep
+function string.rep(...)
+    local s, count = ...
+    if s == "" and raw_tonumber(count or "") then return "" end
+    return rep(...)
+end
+
 function string.match(...)
     local s, pattern, start = ...
     check_length(pattern, "match")

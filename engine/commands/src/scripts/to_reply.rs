@@ -1,5 +1,7 @@
 //! Converts the return value of a script to the reply for its client.
 
+use squall_base::budget::{Budget, OverBudget};
+use squall_lua::errors::LuaError;
 use squall_lua::table_order::Keys;
 use squall_lua::{Item, Stack};
 use squall_resp::{DoubleText, Protocol, Reply};
@@ -9,14 +11,20 @@ const PLACE_MAX: usize = 7_995;
 
 const RESERVED: [&str; 7] = ["err", "ok", "double", "map", "set", "big_number", "verbatim_string"];
 
+/// The work of writing a value, and a table without its values.
+const VALUE_STEPS: usize = 4;
+const TABLE_STEPS: usize = 20;
+
 const TOO_DEEP: &str = "ERR reached lua stack limit";
 
 /// The client's protocol, and the protocol that the script selected with `redis.setresp`, which determines
 /// how booleans are encoded.
 #[derive(Clone, Copy)]
-pub(crate) struct Reader {
+pub(crate) struct Reader<'b> {
     pub client: Protocol,
     pub script: Protocol,
+    /// A value may stand in the result any number of times.
+    pub budget: &'b Budget,
 }
 
 /// Encodes the reply for the value at a place, which may be an error.
@@ -24,9 +32,18 @@ pub(crate) fn write(
     stack: &mut Stack<'_>,
     reply: &mut Reply<'_>,
     place: usize,
-    reader: Reader,
+    reader: Reader<'_>,
 ) -> mlua::Result<()> {
-    match stack.get(place) {
+    let item = stack.get(place);
+    let steps = match item {
+        // The tables around it were no use either.
+        Item::Table if place > PLACE_MAX => PLACE_MAX * TABLE_STEPS,
+        Item::Table => TABLE_STEPS,
+        _ => VALUE_STEPS,
+    };
+    reader.budget.spend_steps(steps).map_err(over_budget)?;
+    reader.budget.check_bytes(reply.output().len()).map_err(over_budget)?;
+    match item {
         Item::String(text) => reply.bulk(text),
         Item::Number(number) => reply.integer(whole(number)),
         Item::Boolean(value) if reader.script == Protocol::Resp3 => reply.boolean(value),
@@ -38,13 +55,17 @@ pub(crate) fn write(
     Ok(())
 }
 
+pub(super) fn over_budget(part: OverBudget) -> mlua::Error {
+    LuaError::line(part.to_string().as_bytes()).into()
+}
+
 /// A table with one of the reserved fields is a reply of that type. Any other table is an array that ends at
 /// the first nil.
 fn write_table(
     stack: &mut Stack<'_>,
     reply: &mut Reply<'_>,
     table: usize,
-    reader: Reader,
+    reader: Reader<'_>,
 ) -> mlua::Result<()> {
     let top = stack.top();
     let names = if is_short_list(stack, table)? { &[] } else { &RESERVED[..] };
@@ -85,7 +106,7 @@ fn write_reserved(
     stack: &mut Stack<'_>,
     reply: &mut Reply<'_>,
     name: &str,
-    reader: Reader,
+    reader: Reader<'_>,
 ) -> mlua::Result<bool> {
     let field = stack.top();
     match (name, stack.last()) {

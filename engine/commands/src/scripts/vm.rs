@@ -12,6 +12,7 @@ use std::rc::Rc;
 use mlua::chunk::ChunkMode;
 use mlua::state::{GcIncParams, GcMode};
 use mlua::{Function, Lua, LuaOptions, StdLib, Table, Value};
+use squall_base::budget::Budget;
 use squall_lua::errors::{self, Failure, LuaError};
 use squall_lua::{Item, MEMORY_BYTES_MAX, ScopedFn, Stack, function, libraries, patterns, table_order};
 use squall_resp::{Output, OwnedArgs, Protocol};
@@ -53,6 +54,8 @@ pub(crate) struct ScriptCall {
     /// Whether the effects are propagated.
     pub recorded: bool,
     pub reply: Output,
+    /// The counted work of the script's commands since they last ended a time slice.
+    pub steps: usize,
 }
 
 /// The engine's response to a request.
@@ -72,6 +75,8 @@ pub(crate) struct ScriptChannel {
     pub ended: RefCell<Option<Ended>>,
     /// Its reply, if it has not failed.
     pub reply: RefCell<Output>,
+    /// Limits what leaves the VM at one time, where one string may stand many times: arguments, or the reply.
+    pub budget: RefCell<Budget>,
     /// The latest call. The next one uses its buffers.
     pub call: RefCell<ScriptCall>,
     /// The script is suspended until `call` has its reply.
@@ -186,6 +191,7 @@ impl Vm {
             job: RefCell::new(None),
             ended: RefCell::new(None),
             reply: RefCell::default(),
+            budget: RefCell::new(Budget::new(MEMORY_BYTES_MAX, usize::MAX)),
             call: RefCell::default(),
             is_calling: Cell::new(false),
             ask: RefCell::new(None),
@@ -279,6 +285,13 @@ impl Vm {
     pub fn used_bytes(&self) -> usize {
         self.lua.used_memory()
     }
+}
+
+/// The memory of a compiled function, estimated by its bytecode. What the VM reports depends on its garbage and on addresses.
+pub(crate) fn compiled_bytes(function: &Function) -> usize {
+    /// The closure, its prototype, and the handle.
+    const FUNCTION_BYTES: usize = 200;
+    FUNCTION_BYTES + function.dump(false).len() * 8 / 5
 }
 
 fn set_collector(lua: &Lua) {

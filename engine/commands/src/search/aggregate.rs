@@ -12,7 +12,7 @@ use super::query::{Replier, Shard, ShardedQuery, ask};
 use super::results::{begin_results, end_results, reply_fields, reply_sort_key};
 use super::{ARITY, no_such_index};
 use crate::config::Config;
-use crate::search::cursors::open_cursor;
+use crate::search::cursors::{measured, open_cursor};
 use crate::{CommandResult, Context};
 
 pub(super) struct Aggregation {
@@ -83,7 +83,7 @@ impl ShardedQuery for Aggregation {
             reply_rows(to.reply, &mut rows, usize::MAX, to.meter);
             return Ok(());
         };
-        let index = self.index.clone();
+        let (index, rows) = (self.index.clone(), measured(rows, to.meter));
         to.task.reply_with_engine(to.reply, move |engine, reply| {
             Ok(open_cursor(&mut engine.data, reply, index, rows, cursor)?)
         })

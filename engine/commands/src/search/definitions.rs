@@ -13,6 +13,7 @@ pub(super) fn create(context: &mut Context<'_>) -> CommandResult {
     if context.session.db != INDEXED_DB {
         return Err(CommandError::line("Cannot create index on db != 0"));
     }
+    super::query::charge_paths(context)?;
     if let Ok(definition) = Definition::parse(&arguments_of(context.args)) {
         if is_from_client(context) {
             definition.check_new()?;

@@ -381,8 +381,9 @@ impl ShardedQuery for Hybrid {
                 Metric::Cosine | Metric::InnerProduct => 1.0 - distance / 2.0,
             });
         }
-        let candidate = |(document, scores)| Candidate { scores, row: self.steps.row_of(view, document) };
-        let all = scores.into_iter().map(candidate).collect();
+        let candidate =
+            |(document, scores)| Ok(Candidate { scores, row: self.steps.row_of(view, document)? });
+        let all = scores.into_iter().map(candidate).collect::<Result<_>>()?;
         Ok(Candidates { all, warnings: [by_text.warnings, by_vector.warnings], steps: view.meter.spent() })
     }
 

@@ -6,9 +6,12 @@ use std::sync::Arc;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use squall_clock::{Nanos, UnixMs};
+use squall_dataset::budgets::request_budget;
 use squall_dataset::indexes::INDEXED_DB;
 use squall_resp::{OwnedArgs, Reply};
 use squall_search::{Index, IndexView, Meter, SearchError};
+use squall_store::budget::Budget;
+use squall_store::document::path::Path;
 
 use super::options::QueryOptions;
 use super::{index, shards};
@@ -103,6 +106,7 @@ impl IndexId {
 pub(super) fn ask<Q: ShardedQuery>(context: &mut Context<'_>, missing: SearchError) -> CommandResult {
     let index = index(context, context.arg(1), missing)?;
     let (args, config) = (context.args.skip(2), Arc::clone(&context.engine.config));
+    charge_paths(context)?;
     let query = Q::read(&index, &args.iter().collect::<Vec<_>>(), &config)?;
     if let Some(options) = query.options() {
         options.check_format(&index, context.reply.protocol())?;
@@ -118,8 +122,15 @@ pub(super) fn ask<Q: ShardedQuery>(context: &mut Context<'_>, missing: SearchErr
             None => vec![own_result(task, &query, &id, None)?.0],
         };
         let pause = || task.pause();
-        query.reply(parts, &mut Replier { task, meter: &Meter::new(0, &pause), config: &config, reply })
+        let meter = &Meter::new(0, &pause).with_budget(request_budget(&config));
+        query.reply(parts, &mut Replier { task, meter, config: &config, reply })
     })
+}
+
+/// Pays for the regular expressions in the JSON paths among the arguments, which are compiled without a pause.
+pub(super) fn charge_paths(context: &Context<'_>) -> CommandResult {
+    let mut paths = context.args.iter().filter(|arg| arg.starts_with(b"$") || arg.starts_with(b"@$"));
+    Ok(paths.try_for_each(|path| Path::charge_text(path, &context.engine.budget))?)
 }
 
 /// This node's result, and who has the slots that it was asked for and does not have.
@@ -130,7 +141,7 @@ pub(super) fn own_result<Q: ShardedQuery>(
     coverage: Option<&Coverage>,
 ) -> Result<(Q::ShardResult, Vec<Redirection>), CommandError> {
     let (reader, may_wait) = (task.id, task.may_wait);
-    let Moment { index, now, progress, division, is_slow } = loop {
+    let Moment { index, now, progress, division, is_slow, budget } = loop {
         let (id, coverage) = (id.clone(), coverage.cloned());
         match task.with_engine(move |engine| engine.begin_view::<Q>(reader, may_wait, &id, coverage))? {
             Some(moment) => break moment,
@@ -143,7 +154,7 @@ pub(super) fn own_result<Q: ShardedQuery>(
     };
     let pause = || task.pause();
     let timeout_ms = query.timeout_ms();
-    let meter = Meter::new(timeout_ms, &pause);
+    let meter = Meter::new(timeout_ms, &pause).with_budget(budget);
     let accepts = division.filter.as_ref().map(|coverage| |key: &[u8]| coverage.contains(key));
     let filter = accepts.as_ref().map(|accepts| accepts as _);
     let view = IndexView { index: &index, meter: &meter, now, load: &load, filter };
@@ -168,6 +179,7 @@ struct Moment {
     division: Division,
     /// A search counts as a slow read.
     is_slow: bool,
+    budget: Budget,
 }
 
 impl Engine {
@@ -197,6 +209,13 @@ impl Engine {
         db.begin_reading(reader);
         let (index, progress) = (Arc::clone(&held.index), held.progress(db.len()));
         let is_slow = index.documents.len() >= self.config.slow_read_threshold();
-        Ok(Some(Moment { index, now: self.data.now.unix_ms(), progress, division, is_slow }))
+        Ok(Some(Moment {
+            index,
+            now: self.data.now.unix_ms(),
+            progress,
+            division,
+            is_slow,
+            budget: request_budget(&self.config),
+        }))
     }
 }

@@ -7,13 +7,16 @@ use squall_search::query::Query;
 use squall_search::schema::FieldKind;
 use squall_search::text::Language;
 use squall_search::{
-    Fields, Index, IndexView, JsonForm, Property, Result, SoughtWords, Value, format_number,
+    Fields, Index, IndexView, JsonForm, Meter, Property, Result, SoughtWords, Value, format_number,
 };
 use squall_store::document::Document;
 
 use super::find::Best;
 use super::options::SearchOptions;
 use super::query::Replier;
+
+/// What the fields of a document may take beyond its own size, without paying.
+const FREE_DOCUMENT_BYTES: usize = 1024;
 
 /// All that the reply may say of a document.
 #[derive(Serialize, Deserialize)]
@@ -66,14 +69,14 @@ pub(super) fn shown_documents(
     let mut explanations = explanations.into_iter();
     let documents = hits.into_iter().map(|hit| {
         let number = hit.found.document;
-        let stored = (!shown.no_content || shown.payloads).then(|| view.stored(number)).flatten();
+        let stored = (!shown.no_content || shown.payloads).then(|| view.stored_to_show(number)).flatten();
         let content = stored.as_ref().map(|stored| view.read(stored));
         let fields =
             content.filter(|_| !shown.no_content).map(|content| results.fields(view, number, &content));
-        let fields = fields.unwrap_or_default();
+        let fields = fields.transpose()?.unwrap_or_default();
         let bytes: usize = fields.iter().map(|(_, value)| value.size()).sum();
-        view.meter.spend(20 * (1 + fields.len()) + if shown.marks_words() { 10 * bytes } else { bytes / 16 });
-        ShownDocument {
+        view.meter.spend(20 * (1 + fields.len()) + bytes / 16);
+        Ok(ShownDocument {
             key: index.documents.key(hit.found.document).to_vec(),
             score: hit.found.score,
             explanation: explanations.next().unwrap_or_default(),
@@ -82,10 +85,10 @@ pub(super) fn shown_documents(
             payload: content
                 .filter(|_| shown.payloads)
                 .and_then(|content| content.payload(&index.definition)),
-            fields: results.marked(fields, number),
-        }
+            fields: results.marked(fields, number, view.meter)?,
+        })
     });
-    Ok(documents.collect())
+    documents.collect()
 }
 
 pub(super) fn reply_found(to: &mut Replier<'_, '_>, best: Best, options: &SearchOptions) {
@@ -229,7 +232,7 @@ impl Results<'_> {
         view: &IndexView<'_>,
         number: u32,
         content: &squall_search::index::DocumentView<'_>,
-    ) -> Fields {
+    ) -> Result<Fields> {
         let (definition, form) = (&self.index.definition, self.options.common.form());
         let distance =
             |name: &[u8]| self.found.distances.get(name, number).map_or(Value::Missing, Value::Number);
@@ -240,7 +243,16 @@ impl Results<'_> {
                     ShownField::Distance(name) => distance(name),
                     ShownField::Key => Value::text(self.index.documents.key(number)),
                 };
-                sources.iter().map(|(name, field)| (name.clone(), value(field))).collect()
+                view.meter.budget.add_bytes(FREE_DOCUMENT_BYTES);
+                let paid = |(name, field): &(Vec<u8>, ShownField)| {
+                    let value = value(field);
+                    view.meter.spend(5 + value.size() / 64);
+                    if value != Value::Missing {
+                        view.meter.budget.spend_bytes(name.len() + value.size())?;
+                    }
+                    Ok((name.clone(), value))
+                };
+                sources.iter().map(paid).collect::<Result<_>>()?
             }
             None => {
                 // What the query has computed or sorted by comes first.
@@ -257,7 +269,7 @@ impl Results<'_> {
                 }
                 let mut all = content.all(definition, form);
                 if first.is_empty() {
-                    return all;
+                    return Ok(all);
                 }
                 for (name, value) in &mut first {
                     let own = all.iter().position(|(own, _)| own == name).map(|place| all.remove(place).1);
@@ -271,12 +283,12 @@ impl Results<'_> {
             }
         };
         fields.retain(|(_, value)| *value != Value::Missing);
-        fields
+        Ok(fields)
     }
 
     /// Marks the words of the query, and leaves out what is far from them.
-    fn marked(&self, mut fields: Fields, document: u32) -> Fields {
-        let Some(sought) = &self.sought else { return fields };
+    fn marked(&self, mut fields: Fields, document: u32, meter: &Meter<'_>) -> Result<Fields> {
+        let Some(sought) = &self.sought else { return Ok(fields) };
         let language: Language = self.index.documents.language(document);
         let definition = &self.index.definition;
         let is_text = |name: &[u8]| {
@@ -293,13 +305,15 @@ impl Results<'_> {
             let marks =
                 shown.highlight.as_ref().filter(|(wanted, _)| names(wanted, name)).map(|(_, marks)| marks);
             let summary = shown.summary.as_ref().filter(|(wanted, _)| names(wanted, name));
-            if let Some((_, summary)) = summary {
-                *value = sought.summarize(value, language, summary, marks);
-            } else if let Some(marks) = marks {
-                *value = sought.highlight(value, language, marks);
-            }
+            let marked = match (summary, marks) {
+                (Some((_, summary)), _) => sought.summarize(value, language, summary, marks, meter)?,
+                (None, Some(marks)) => sought.highlight(value, language, marks, meter)?,
+                (None, None) => continue,
+            };
+            meter.budget.spend_bytes(marked.len().saturating_sub(value.len()))?;
+            *value = marked;
         }
-        fields
+        Ok(fields)
     }
 }
 

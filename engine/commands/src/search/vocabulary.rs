@@ -1,15 +1,17 @@
 //! Words and tags: FT.TAGVALS, synonyms, dictionaries and spell checks.
 
 use std::collections::BTreeSet;
+use std::ops::Bound;
 
 use squall_resp::Reply;
 use squall_search::index::FieldValues;
-use squall_search::{Index, NearWords, SearchArgs, SearchError, WordLists};
+use squall_search::{Index, NearWords, SearchArgs, SearchError, add_near_words};
 
 use super::options::QueryOptions;
 use super::query::{Replier, Shard, ShardedQuery, ask};
 use super::{ARITY, all_arguments, check_named_index, index, unknown_index};
 use crate::config::Config;
+use crate::tasks::Task;
 use crate::{CommandError, CommandResult, Context};
 
 /// `FT.TAGVALS index field`.
@@ -169,16 +171,12 @@ impl ShardedQuery for SpellCheck {
     }
 
     fn run_on_shard(&self, Shard { view, .. }: &Shard<'_>) -> Result<Self::ShardResult, SearchError> {
-        Ok((
-            view.index.documents.len(),
-            self.words.iter().map(|(word, fields)| view.near_words(word, *fields, self.distance)).collect(),
-        ))
+        let near = self.words.iter().map(|(word, fields)| view.near_words(word, *fields, self.distance));
+        Ok((view.index.documents.len(), near.collect::<Result<_, _>>()?))
     }
 
     fn reply(&self, parts: Vec<Self::ShardResult>, to: &mut Replier<'_, '_>) -> CommandResult {
-        let (words, dictionaries) = (self.words.clone(), self.dictionaries.clone());
-        let (distance, shows_counts) = (self.distance, self.shows_counts);
-        let (mut documents, mut near) = (0, vec![NearWords::new(); words.len()]);
+        let (mut documents, mut near) = (0, vec![NearWords::new(); self.words.len()]);
         for (count, found) in parts {
             documents = count.saturating_add(documents);
             for (all, found) in near.iter_mut().zip(found) {
@@ -187,24 +185,57 @@ impl ShardedQuery for SpellCheck {
                 }
             }
         }
-        to.task.reply_with_engine(to.reply, move |engine, reply| {
-            let mut lists = WordLists::default();
-            for (name, is_included) in &dictionaries {
-                let list = if *is_included { &mut lists.included } else { &mut lists.excluded };
-                let known = engine.data.indexes.dictionaries.get(name);
-                list.push(
-                    known.ok_or_else(|| SearchError::about("the given dict ", name, " does not exist"))?,
-                );
+        let mut wrong: Vec<_> = self.words.iter().map(|(word, _)| word).zip(near).collect();
+        wrong.retain(|(word, near)| !near.contains_key(*word));
+        let mut seen = BTreeSet::new();
+        for (name, is_included) in self.dictionaries.iter().filter(|dictionary| seen.insert(*dictionary)) {
+            let mut after = None;
+            loop {
+                let mut listed = dictionary_part(to.task, name, after)?;
+                to.meter.spend(5 * listed.len());
+                match is_included {
+                    true => wrong.iter_mut().try_for_each(|(word, near)| {
+                        add_near_words(near, word, self.distance, &listed, to.meter)
+                    })?,
+                    false => wrong.retain(|(word, _)| {
+                        to.meter.spend(5);
+                        listed.binary_search(word).is_err()
+                    }),
+                }
+                after = listed.pop();
+                if after.is_none() {
+                    break;
+                }
             }
-            let divisor = if shows_counts { 1.0 } else { documents.max(1) as f64 };
-            let checked = words.into_iter().zip(near).filter_map(|((word, _), near)| {
-                let suggestions = lists.suggest(&word, distance, near)?.into_iter();
-                Some((word, suggestions.map(|(text, having)| (having as f64 / divisor, text)).collect()))
-            });
-            reply_suggestions(reply, checked.collect(), shows_counts.then_some(documents));
-            Ok(())
-        })
+        }
+        let divisor = if self.shows_counts { 1.0 } else { documents.max(1) as f64 };
+        let checked = wrong.into_iter().map(|(word, near)| {
+            let mut near: Vec<_> = near.into_iter().collect();
+            to.meter.sort(&mut near, &|one, other| other.1.cmp(&one.1));
+            (word.clone(), near.into_iter().map(|(text, having)| (having as f64 / divisor, text)).collect())
+        });
+        reply_suggestions(to.reply, checked.collect(), self.shows_counts.then_some(documents));
+        Ok(())
     }
+}
+
+/// The next words of a dictionary, in order. Other requests run between two parts.
+fn dictionary_part(
+    task: &Task<'_>,
+    name: &[u8],
+    after: Option<Vec<u8>>,
+) -> Result<Vec<Vec<u8>>, SearchError> {
+    const WORDS: usize = 1000;
+    let name = name.to_vec();
+    task.with_engine(move |engine| {
+        let known = engine.data.indexes.dictionaries.get(&name);
+        let known = known.ok_or_else(|| SearchError::about("the given dict ", &name, " does not exist"))?;
+        Ok(known
+            .range((after.map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded))
+            .take(WORDS)
+            .cloned()
+            .collect())
+    })
 }
 
 /// A word, and what may have been meant, with scores.

@@ -1,6 +1,8 @@
 //! The transactions family: MULTI queues commands, EXEC executes them without interruption, and WATCH makes
 //! EXEC fail if a key has changed.
 
+mod budget;
+
 use std::borrow::Cow;
 
 use squall_dataset::watches::WatchedKey;
@@ -12,6 +14,8 @@ use crate::request::Call;
 use crate::session::{BlockedOn, Session, Transaction};
 use crate::table::{Argument, Category, Command, CommandLookup, Flag, Group, KeyFlag, KeySpec};
 use crate::{CommandError, CommandResult, Context};
+
+pub(crate) use budget::TransactionBudget;
 
 pub const COMMANDS: &[Command] = &[
     Command::new("multi", 1, multi)
@@ -157,6 +161,8 @@ fn exec(context: &mut Context<'_>) -> CommandResult {
     context.session.deny_blocking = true;
     context.reply.array(transaction.queued.len());
     let Context { engine, session, reply, node, .. } = context;
+    engine.transaction_budget =
+        TransactionBudget::new(engine.data.new_budget(), engine.ceiling(transaction.queued_bytes()));
     run_queued(engine, session, reply.output(), *node, transaction.queued.into_iter());
     Ok(())
 }
@@ -178,10 +184,14 @@ pub(crate) fn run_queued(
         };
         // HELLO may have changed the protocol, and the permissions may have changed since the command was
         // queued.
-        if let Err(error) = engine.check_permission(session, &Call::new(row, args)) {
+        let (call, start) = (Call::new(row, args), output.len());
+        if let Err(error) =
+            engine.check_permission(session, &call).and_then(|()| engine.check_transaction_budget(row))
+        {
             Reply::new(output, session.protocol).error_bytes(&error.text());
         } else {
             engine.call(row, session, output, args, node);
+            engine.charge_queued_reply(&call, session, output, start);
         }
         session.pending_replies.defer(&mut deferred);
         // The command replies later. The transaction continues, and its further replies are sent after
@@ -196,6 +206,7 @@ pub(crate) fn run_queued(
         }
     }
     session.deny_blocking = false;
+    engine.transaction_budget = TransactionBudget::default();
     if !session.pending_replies.is_empty() {
         session.reply_later();
     }

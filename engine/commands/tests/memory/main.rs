@@ -1,8 +1,11 @@
 //! The engine beside the real allocator: what it counts, what comes back, and what one request can take.
 
+mod budgets;
 mod clients;
 mod collections;
+mod kept;
 mod measured;
+mod probabilistic;
 mod search;
 #[allow(dead_code, reason = "it serves the whole suite")]
 #[path = "../suite/world/mod.rs"]

@@ -55,8 +55,12 @@ impl Measured {
         let held = self.allocated();
         let fresh = tikv_jemalloc_ctl::thread::allocatedp::read().expect("statistics are on");
         let before = fresh.get();
-        let (dispatched, reply) = self.world.send_words(self.client, words);
+        let (dispatched, mut reply) = self.world.send_words(self.client, words);
         assert_eq!(dispatched, Dispatched::Done);
+        while self.world.engine.tasks.next_timeout().is_some() {
+            self.world.engine.run_task_slice();
+        }
+        reply += &self.world.received(self.client);
         let peak: u64 = "thread.peak.read\0".name().read().expect("statistics are on");
         // The peak is that of the thread's whole life, so the request's own allocations bound it, too.
         (reply, (peak as usize).saturating_sub(held).min((fresh.get() - before) as usize))

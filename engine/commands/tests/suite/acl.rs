@@ -384,6 +384,8 @@ fn rules_survive_config_rewrite() {
     ] {
         assert_eq!(world.ask(admin, &format!("ACL SETUSER {user}")), "+OK\r\n", "{user}");
     }
+    world.engine.configure(|config| config.config_file = "redis.conf".into());
+    world.ask(admin, "CONFIG REWRITE");
     let text = squall_commands::config::rewrite::rewrite(b"port 7000\nuser old on\n", &world.engine.config);
     let config = squall_commands::Config::from_text("redis.conf", &text).expect("its own lines are read");
     let mut again = World::with(config);

@@ -9,7 +9,7 @@ use squall_commands::config::{Config, Parameter};
 
 const FACTS: &str = include_str!("facts/config-redis-8.10.txt");
 /// Parameters that only Squall has.
-const OWN: [(&str, &str); 18] = [
+const OWN: [(&str, &str); 20] = [
     ("slow-read-min-elements", "5000"),
     ("repl-rewind", "yes"),
     ("cluster-accept-bus-secret", "no"),
@@ -19,6 +19,8 @@ const OWN: [(&str, &str); 18] = [
     ("group-name", "mymaster"),
     ("group-sentinel-port", "0"),
     ("group-timeout", "400"),
+    ("request-max-bytes", "268435456"),
+    ("request-max-work", "1000"),
     ("site-id", ""),
     ("site-log-max-size", "1073741824"),
     ("site-peers", ""),

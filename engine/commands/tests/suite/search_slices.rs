@@ -124,3 +124,47 @@ fn the_timeout_does_not_cut_a_cursor_short() {
     assert!(rows("") < DOCUMENTS);
     assert_eq!(rows(" WITHCURSOR COUNT 2000"), DOCUMENTS);
 }
+
+/// How many slices a query takes, and its reply.
+fn slices_of(world: &mut World, client: ClientId, query: &str) -> (usize, String) {
+    let (mut slices, reply) = (1, world.ask(client, query));
+    while world.session(client).blocked.is_some() {
+        world.engine.run_task_slice();
+        slices += 1;
+    }
+    (slices, reply + &world.received(client))
+}
+
+#[test]
+fn dictionaries_polygons_and_long_expressions_are_worked_on_in_slices() {
+    let (mut world, reader, writer) = world();
+    let words: String = (0..5_000).map(|n| format!(" word{n}")).collect();
+    world.ask(writer, &format!("FT.DICTADD d{words}"));
+    let (slices, reply) =
+        slices_of(&mut world, reader, "FT.SPELLCHECK i 'word4999x word4998' TERMS INCLUDE d TERMS EXCLUDE d");
+    assert!(
+        slices > 10 && reply.contains("\nword4999\r") && !reply.contains("word4998"),
+        "{slices}: {reply}"
+    );
+
+    let diamond = |radius: f64| {
+        let point = |n| format!("{} {}", radius * zigzag(n, 0), radius * zigzag(n, 100));
+        format!("POLYGON(({}))", (0..=400).map(point).collect::<Vec<_>>().join(","))
+    };
+    world.ask(writer, "FT.CREATE shapes PREFIX 1 s: SCHEMA g GEOSHAPE");
+    world.ask(writer, &format!("HSET s:1 g '{}'", diamond(1.0)));
+    let query =
+        format!("FT.SEARCH shapes '@g:[WITHIN $p]' NOCONTENT PARAMS 2 p '{}' DIALECT 3", diamond(2.0));
+    let (slices, reply) = slices_of(&mut world, reader, &query);
+    assert!(slices > 10 && reply.contains("s:1"), "{slices}: {reply}");
+
+    let filter = format!(" FILTER '@n{}>0'", "+1".repeat(90)).repeat(100);
+    let (slices, _) =
+        slices_of(&mut world, reader, &format!("FT.AGGREGATE i * LOAD 1 @n{filter} TIMEOUT 10"));
+    assert!((40..60).contains(&slices), "{slices} slices of 0.2 ms");
+}
+
+/// Goes from 1 to -1 and back in 400 steps.
+fn zigzag(step: i32, shift: i32) -> f64 {
+    f64::from(((step + shift) % 400 - 200).abs() - 100) / 100.0
+}

@@ -163,7 +163,7 @@ fn bad_input_changes_nothing() {
     world.ask(client, "TS.CREATE far");
     world.ask(client, "TS.MADD far 0 1 far 9223372036854775807 1");
     let reply = world.ask(client, "TS.RANGE far - + AGGREGATION sum 1 EMPTY");
-    assert_eq!(reply, "-ERR TSDB: too many empty buckets\r\n");
+    assert_eq!(reply, "-ERR the request needs more memory than 'request-max-bytes' allows\r\n");
 }
 
 #[test]

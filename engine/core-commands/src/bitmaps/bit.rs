@@ -14,6 +14,7 @@ pub(super) fn setbit(context: &mut DataContext<'_>) -> CommandResult {
     };
     let (db, key) = (context.db, context.arg(1));
     let (at, mask) = ((offset / 8) as usize, 0x80u8 >> (offset % 8));
+    context.data.check_size(db, key, at)?;
     let mut entry = context.data.edit_or_create_string(db, key)?;
     let grows = string_of(&entry)?.len() <= at;
     let was_set = entry.edit_string(std::slice::from_ref(&(at..at + 1)), |bytes| {

@@ -45,6 +45,7 @@ pub(super) fn bitop(context: &mut DataContext<'_>) -> CommandResult {
         return Err(CommandError::line(line));
     }
     let (db, target) = (context.db, context.arg(2));
+    context.charge_repeated_keys(sources, 64)?;
     let mut strings = Vec::with_capacity(sources.len());
     for key in sources {
         strings.push(match context.data.lookup_read(db, key) {
@@ -52,6 +53,7 @@ pub(super) fn bitop(context: &mut DataContext<'_>) -> CommandResult {
             None => Bytes::new(),
         });
     }
+    context.data.check_size(db, target, strings.iter().map(Bytes::len).max().unwrap_or(0))?;
     let combined = operation.combine(&strings);
     context.reply.integer(combined.len() as i64);
     if combined.is_empty() {

@@ -63,6 +63,7 @@ pub(super) fn bitfield(context: &mut DataContext<'_>) -> CommandResult {
     let ranges: Vec<_> =
         writes.map(|write| (write.offset / 8) as usize..write.end().div_ceil(8) as usize).collect();
     let (db, key) = (context.db, context.arg(1));
+    context.data.check_size(db, key, ranges.iter().map(|range| range.end).max().unwrap_or(0))?;
     let mut entry = context.data.edit_or_create_string(db, key)?;
     let len = squall_dataset::string_of(&entry)?.len();
     let grows = ranges.iter().any(|range| range.end > len);

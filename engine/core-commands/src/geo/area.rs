@@ -43,6 +43,15 @@ struct Cells {
 }
 
 impl Area {
+    /// The work of testing a position, beyond that for an ordinary polygon.
+    pub fn steps(&self) -> usize {
+        const FREE_CORNERS: usize = 1024;
+        match &self.shape {
+            Shape::Polygon { corners } => corners.len().saturating_sub(FREE_CORNERS) / 8,
+            _ => 0,
+        }
+    }
+
     /// Creates a polygon. Its centre is the mean of its corners on the globe.
     pub fn polygon(corners: Vec<Coordinates>) -> Area {
         let mut sum = [0.0; 3];

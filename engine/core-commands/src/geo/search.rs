@@ -1,7 +1,8 @@
 //! GEOSEARCH, GEOSEARCHSTORE, and the four forms of GEORADIUS.
 
-use squall_dataset::{CommandResult, DataContext};
+use squall_dataset::{CommandError, CommandResult, DataContext};
 use squall_store::ZSet;
+use squall_store::budget::Budget;
 
 use super::area::Area;
 use super::coordinates::Coordinates;
@@ -46,7 +47,9 @@ fn search(context: &mut DataContext<'_>, source: usize, command: SearchCommand) 
     let zset = zset.as_deref();
     let query = Query::parse(context.args.at(0), context.args.skip(source), command, zset)?;
     let mut found = match (zset, &query.area) {
-        (Some(zset), Some(area)) => find(zset, area, if query.any { query.count } else { 0 }),
+        (Some(zset), Some(area)) => {
+            find(zset, area, if query.any { query.count } else { 0 }, context.budget)?
+        }
         _ => Vec::new(),
     };
     if let Some(order) = query.order {
@@ -71,22 +74,23 @@ fn search(context: &mut DataContext<'_>, source: usize, command: SearchCommand) 
 }
 
 /// The members in an area. If `count` is not zero, the search ends after this many.
-fn find(zset: &ZSet, area: &Area, count: usize) -> Vec<Match> {
+fn find(zset: &ZSet, area: &Area, count: usize, budget: &Budget) -> Result<Vec<Match>, CommandError> {
     let mut found = Vec::new();
     for scores in area.scores() {
         let start = zset.partition_point(|score, _| score < *scores.start() as f64);
         let end = zset.partition_point(|score, _| score <= *scores.end() as f64);
         for (member, score) in zset.range(start..end.max(start), false) {
+            budget.spend_steps(area.steps())?;
             let position = Coordinates::from_score(score);
             if let Some(distance_m) = area.distance_m(position) {
                 found.push(Match { member: member.to_vec(), score, position, distance_m });
                 if found.len() == count {
-                    return found;
+                    return Ok(found);
                 }
             }
         }
     }
-    found
+    Ok(found)
 }
 
 fn reply_found(context: &mut DataContext<'_>, found: &[Match], query: &Query<'_>) {

@@ -163,12 +163,12 @@ pub(super) fn hgetdel(context: &mut DataContext<'_>) -> CommandResult {
     context.data.read_hash(context.db, context.args.at(1))?;
     let fields = Hash::NAMES.parse_only_list(context.args)?;
     let (db, key) = (context.db, context.arg(1));
-    let first_time = |at: usize| !fields.first(at).iter().any(|field| field == fields.at(at));
+    let mut seen = std::collections::BTreeSet::new();
     let hash = context.data.read_hash(db, context.args.at(1))?;
     context.reply.array(fields.len());
-    for (at, field) in fields.iter().enumerate() {
+    for field in fields {
         // A field named twice is already deleted the second time.
-        match hash.and_then(|hash| hash.get(field)).filter(|_| first_time(at)) {
+        match hash.and_then(|hash| hash.get(field)).filter(|_| seen.insert(field)) {
             Some(value) => reply_item(&mut context.reply, value),
             None => context.reply.null(),
         }

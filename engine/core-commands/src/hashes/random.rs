@@ -3,6 +3,7 @@
 use rand_chacha::ChaCha8Rng;
 use rand_core::Rng;
 use squall_dataset::arguments::counts::{RandomCount, parse_random_count};
+use squall_dataset::budgets::reply_draws;
 use squall_dataset::collections::reply_item;
 use squall_dataset::{CommandError, CommandResult, DataContext};
 use squall_resp::Reply;
@@ -43,15 +44,18 @@ pub(super) fn hrandfield(context: &mut DataContext<'_>) -> CommandResult {
         },
         Some(RandomCount::Repeated(count)) => {
             let count = if draw(&mut rng).is_some() { count } else { 0 };
-            let fields = (0..count).map(|_| draw(&mut rng).expect("the set is not empty"));
-            reply_pairs(reply, fields, with_values);
+            begin_pairs(reply, count, with_values);
+            reply_draws(context.budget, reply, count, |reply| {
+                reply_pair(reply, draw(&mut rng).expect("the set is not empty"), with_values)
+            })?;
         }
         Some(RandomCount::Distinct(count)) => {
             let sample = match live {
                 None => hash.hash.sample(count, &mut rng),
                 Some(live) => choose(live, count, &mut rng),
             };
-            reply_pairs(reply, sample.into_iter(), with_values);
+            begin_pairs(reply, sample.len(), with_values);
+            sample.into_iter().for_each(|pair| reply_pair(reply, pair, with_values));
         }
     }
     context.data.rng = rng;
@@ -69,21 +73,17 @@ fn choose<T>(mut items: Vec<T>, count: usize, rng: &mut impl Rng) -> Vec<T> {
     items
 }
 
-/// Replies with fields, or with pairs of fields and values: nested in RESP3, flat in RESP2.
-fn reply_pairs<'h>(
-    reply: &mut Reply<'_>,
-    pairs: impl ExactSizeIterator<Item = (Item<'h>, Item<'h>)>,
-    with_values: bool,
-) {
-    let nested = with_values && reply.is_resp3();
-    reply.array(if with_values && !nested { pairs.len() * 2 } else { pairs.len() });
-    for (field, value) in pairs {
-        if nested {
-            reply.array(2);
-        }
-        reply_item(reply, field);
-        if with_values {
-            reply_item(reply, value);
-        }
+/// Begins a reply with fields, or with pairs of fields and values: nested in RESP3, flat in RESP2.
+fn begin_pairs(reply: &mut Reply<'_>, len: usize, with_values: bool) {
+    reply.array(if with_values && !reply.is_resp3() { len * 2 } else { len });
+}
+
+fn reply_pair(reply: &mut Reply<'_>, (field, value): (Item<'_>, Item<'_>), with_values: bool) {
+    if with_values && reply.is_resp3() {
+        reply.array(2);
+    }
+    reply_item(reply, field);
+    if with_values {
+        reply_item(reply, value);
     }
 }

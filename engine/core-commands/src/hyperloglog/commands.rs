@@ -166,6 +166,7 @@ fn raise_by_all(
     first: usize,
 ) -> Result<bool, CommandError> {
     let mut any_dense = false;
+    context.charge_repeated_keys(context.args.skip(first), 4)?;
     for key in context.args.skip(first) {
         let Some(entry) = context.data.lookup_read(context.db, key) else { continue };
         let mut digits = itoa::Buffer::new();

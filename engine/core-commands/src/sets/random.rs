@@ -2,6 +2,7 @@
 
 use squall_config::EventClass;
 use squall_dataset::arguments::counts::{RandomCount, parse_count, parse_random_count};
+use squall_dataset::budgets::reply_draws;
 use squall_dataset::collections::reply_item;
 use squall_dataset::{CommandError, CommandResult, DataContext};
 use squall_store::Set;
@@ -101,9 +102,9 @@ pub(super) fn srandmember(context: &mut DataContext<'_>) -> CommandResult {
         None => reply_item(&mut context.reply, set.random(&mut rng).expect("no set is empty")),
         Some(RandomCount::Repeated(count)) => {
             context.reply.array(count);
-            for _ in 0..count {
-                reply_item(&mut context.reply, set.random(&mut rng).expect("no set is empty"));
-            }
+            reply_draws(context.budget, &mut context.reply, count, |reply| {
+                reply_item(reply, set.random(&mut rng).expect("no set is empty"))
+            })?;
         }
         Some(RandomCount::Distinct(count)) => {
             let sample = set.sample(count, &mut rng);

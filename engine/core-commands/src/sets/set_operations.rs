@@ -4,7 +4,7 @@ use squall_config::EventClass;
 use squall_dataset::arguments::counts::count_or;
 use squall_dataset::{CommandError, CommandResult, DataContext};
 use squall_store::listpack::Item;
-use squall_store::{EncodingLimits, Set, parse_i64};
+use squall_store::{Collection, EncodingLimits, Set, parse_i64};
 
 use super::members::reply_set;
 
@@ -61,6 +61,7 @@ fn store_result(context: &mut DataContext<'_>, operation: Operation, event: &'st
     let sets = frozen_sets(context, 2..context.args.len())?;
     let result = compute(&sets, operation, context.data.keyspace.limits());
     let (db, key, len) = (context.db, context.arg(1), result.len());
+    context.data.check_size(db, key, Collection::heap_bytes(&result))?;
     context.data.store_result(db, key, result, EventClass::Set, event);
     context.reply.integer(len as i64);
     Ok(())
@@ -85,6 +86,13 @@ fn compute(sets: &[Set], operation: Operation, limits: &EncodingLimits) -> Set {
             intersection
         }
         Operation::Difference => {
+            // Looking each member up in each of many small sets would multiply their numbers.
+            let (small, large): (Vec<&Set>, Vec<&Set>) =
+                others.iter().partition(|set| others.len() > 4 && set.len() < first.len() / 4);
+            let mut joined = Set::default();
+            small.into_iter().for_each(|set| add_all(&mut joined, set, limits));
+            let others: Vec<&Set> =
+                large.into_iter().chain([&joined]).filter(|set| !set.is_empty()).collect();
             let mut difference = Set::default();
             let mut digits = itoa::Buffer::new();
             for member in first.iter() {
@@ -104,6 +112,7 @@ fn frozen_sets(
     keys: std::ops::Range<usize>,
 ) -> Result<Vec<Set>, CommandError> {
     let db = context.db;
+    context.charge_repeated_keys(context.args.skip(keys.start).first(keys.len()), 4)?;
     keys.map(|index| {
         Ok(context
             .data

@@ -109,6 +109,7 @@ fn store_combined(context: &mut DataContext<'_>, operation: Operation, event: &'
     let (sources, options) = read_sources(context, 2, operation, Purpose::Store)?;
     let limits = context.data.keyspace.limits();
     let result = with_encoding(operation.combine(sources, options.aggregate, limits), limits);
+    context.data.check_size(context.db, context.arg(1), squall_store::Collection::heap_bytes(&result))?;
     if options.aggregate == Aggregate::Count {
         propagate_members(context, context.arg(1), &result);
     }
@@ -153,6 +154,7 @@ fn read_sources(
     let args = context.args.skip(first + 1);
     let count =
         usize::try_from(count).ok().filter(|count| *count <= args.len()).ok_or(CommandError::Syntax)?;
+    context.charge_repeated_keys(args.first(count), 4)?;
     let mut sources = Vec::with_capacity(count);
     for key in args.first(count) {
         let now = context.data.expire_elements_for_read(context.db, key);
@@ -245,9 +247,14 @@ impl Operation {
             }
             Operation::Difference => {
                 let (first, others) = sources.split_first().expect("at least one key");
+                // Looking each member up in each of many small sets would multiply their numbers.
+                let (small, others): (Vec<&Source>, Vec<&Source>) =
+                    others.iter().partition(|other| others.len() > 4 && other.len() < first.len() / 4);
+                let joined: std::collections::BTreeSet<Vec<u8>> =
+                    small.into_iter().flat_map(Source::iter).map(|(member, _)| member.to_vec()).collect();
                 for (member, score) in first.iter() {
                     let member = member.as_bytes(&mut digits);
-                    if others.iter().all(|other| other.score(member).is_none()) {
+                    if !joined.contains(member) && others.iter().all(|other| other.score(member).is_none()) {
                         result.insert(member, score, limits);
                     }
                 }

@@ -34,16 +34,23 @@ fn reply_members<'a>(
     members: impl ExactSizeIterator<Item = (Item<'a>, f64)>,
     with_scores: bool,
 ) {
-    let in_pairs = with_scores && reply.is_resp3();
-    reply.array(if with_scores && !in_pairs { 2 * members.len() } else { members.len() });
-    for (member, score) in members {
-        if in_pairs {
-            reply.array(2);
-        }
-        reply_item(reply, member);
-        if with_scores {
-            reply.double(score);
-        }
+    begin_members(reply, members.len(), with_scores);
+    members.for_each(|member| reply_member(reply, member, with_scores));
+}
+
+#[inline]
+fn begin_members(reply: &mut Reply<'_>, len: usize, with_scores: bool) {
+    reply.array(if with_scores && !reply.is_resp3() { 2 * len } else { len });
+}
+
+#[inline]
+fn reply_member(reply: &mut Reply<'_>, (member, score): (Item<'_>, f64), with_scores: bool) {
+    if with_scores && reply.is_resp3() {
+        reply.array(2);
+    }
+    reply_item(reply, member);
+    if with_scores {
+        reply.double(score);
     }
 }
 

@@ -3,11 +3,12 @@
 use std::borrow::Cow;
 
 use squall_dataset::arguments::counts::integer;
+use squall_dataset::budgets::reply_draws;
 use squall_dataset::collections::reply_item;
 use squall_dataset::{CommandError, CommandResult, DataContext};
 use squall_store::ZSet;
 
-use super::reply_members;
+use super::{begin_members, reply_member, reply_members};
 
 /// Maximum count with repetition.
 const DRAWS_MAX: u64 = 1 << 27;
@@ -50,9 +51,11 @@ pub(super) fn zrandmember(context: &mut DataContext<'_>) -> CommandResult {
             reply_members(&mut context.reply, members.into_iter(), with_scores);
         }
         Err(_) => {
-            let draws = 0..count.unsigned_abs() as usize;
-            let members = draws.map(|_| zset.random(&mut context.data.rng).expect("it is not empty"));
-            reply_members(&mut context.reply, members, with_scores);
+            let count = count.unsigned_abs() as usize;
+            begin_members(&mut context.reply, count, with_scores);
+            reply_draws(context.budget, &mut context.reply, count, |reply| {
+                reply_member(reply, zset.random(&mut context.data.rng).expect("it is not empty"), with_scores)
+            })?;
         }
     }
     Ok(())

@@ -10,7 +10,7 @@ use squall_resp::Args;
 use squall_store::parse_i64;
 use squall_store::stream::{ConsumerId, Group, Pending, Stream, StreamId};
 
-use super::{find_group, reply_entry_or_null, reply_id};
+use super::{find_group, reply_entry, reply_entry_or_null, reply_id};
 use crate::streams::now_ms;
 
 /// Entries that XAUTOCLAIM claims by default, and how many it examines for each.
@@ -47,6 +47,10 @@ pub(super) fn xclaim(context: &mut DataContext<'_>) -> CommandResult {
         .and_then(|at| u64::try_from(at).ok())
         .filter(|at| *at <= now_ms)
         .unwrap_or(now_ms);
+    super::charge_names(context, [key, name, context.arg(3)], || wanted.len())?;
+    if !options.ids_only {
+        charge_repeated_ids(context, &wanted)?;
+    }
     let consumer_name = context.arg(3);
     let claimed = context.data.edit(db, key, |stream: &mut Stream, _| {
         let advanced = stream.edit_group(name, |group| group.advance_to(options.last_id));
@@ -86,6 +90,21 @@ pub(super) fn xclaim(context: &mut DataContext<'_>) -> CommandResult {
     reply_claimed(context, &claimed.collect::<Vec<_>>(), options.ids_only)
 }
 
+/// An entry is shown as often as it is named.
+fn charge_repeated_ids(context: &DataContext<'_>, ids: &[StreamId]) -> CommandResult {
+    if ids.is_sorted_by(|one, next| one < next) {
+        return Ok(());
+    }
+    let stream = super::read_group::stream_of(context.data, context.db, context.arg(1));
+    let mut seen = std::collections::BTreeSet::new();
+    for entry in ids.iter().filter(|id| !seen.insert(**id)).filter_map(|id| stream.find(*id)) {
+        let mut shown = squall_resp::Output::new();
+        reply_entry(&mut squall_resp::Reply::new(&mut shown, context.reply.protocol()), &entry);
+        context.budget.spend_bytes(shown.len())?;
+    }
+    Ok(())
+}
+
 pub(super) fn xautoclaim(context: &mut DataContext<'_>) -> CommandResult {
     let idle_ms_min = idle_ms(context.arg(4), "XAUTOCLAIM")?;
     let start = ids::parse_start(context.arg(5))?;
@@ -93,6 +112,8 @@ pub(super) fn xautoclaim(context: &mut DataContext<'_>) -> CommandResult {
     let (db, key, name) = (context.db, context.arg(1), context.arg(2));
     find_group(context.data, db, key, name)?;
     let (now_ms, consumer_name) = (now_ms(context), context.arg(3));
+    let len = || super::read_group::stream_of(context.data, db, key).len() as usize;
+    super::charge_names(context, [key, name, consumer_name], || count.min(len()))?;
     let claimed = context.data.edit(db, key, |stream: &mut Stream, _| {
         let (consumer, created) =
             stream.edit_group(name, |group| touch_consumer(group, consumer_name, now_ms))?;

@@ -82,3 +82,16 @@ fn find_group<'e>(
 fn now_ms(context: &DataContext<'_>) -> u64 {
     context.data.now.unix_ms().0
 }
+
+/// Each delivered entry is propagated with the names of its stream, group and consumer. Pays for very long ones.
+fn charge_names(
+    context: &DataContext<'_>,
+    names: [&[u8]; 3],
+    entries_max: impl FnOnce() -> usize,
+) -> squall_dataset::CommandResult {
+    const FREE_BYTES: usize = 1024;
+    match names.iter().map(|name| name.len()).sum::<usize>().saturating_sub(FREE_BYTES) {
+        0 => Ok(()),
+        bytes => Ok(context.budget.spend_bytes(bytes.saturating_mul(entries_max()))?),
+    }
+}

@@ -34,6 +34,12 @@ pub(super) fn xreadgroup(context: &mut DataContext<'_>) -> CommandResult {
     let mut positions = Vec::with_capacity(options.keys.len());
     for (key, id) in options.keys.iter().zip(options.ids.iter()) {
         positions.push(resolve(context, key, id, reader.name)?);
+        let len = || stream_of(context.data, context.db, key).len() as usize;
+        super::charge_names(context, [key, reader.name, reader.consumer], || options.count.min(len()))?;
+    }
+    if options.keys.len() > 2 {
+        // Reading changes the group, so the most that it could show is paid first.
+        context.budget.spend_bytes(context.repeated_bytes(options.keys, 2))?;
     }
     let mut room = options.room(context);
     let deferred = begin_reply(context);
@@ -272,7 +278,7 @@ fn redeliver(
     });
 }
 
-fn stream_of<'e>(data: &'e Dataset, db: usize, key: &[u8]) -> &'e Stream {
+pub(super) fn stream_of<'e>(data: &'e Dataset, db: usize, key: &[u8]) -> &'e Stream {
     let entry = data.keyspace.db(db).lookup(key).and_then(|entry| entry.collection::<Stream>());
     entry.expect("the stream was looked up")
 }

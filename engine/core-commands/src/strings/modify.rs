@@ -35,6 +35,9 @@ pub(super) fn setrange(context: &mut DataContext<'_>) -> CommandResult {
     let offset =
         usize::try_from(context.integer(2)?).map_err(|_| CommandError::line("ERR offset is out of range"))?;
     let end = offset.saturating_add(patch.len());
+    if !patch.is_empty() && end as u64 <= bytes_max {
+        context.data.check_size(db, key, end)?;
+    }
     let old_len = context.data.lookup_write(db, key).map(|mut entry| {
         let len = string_of(&entry)?.len();
         if !patch.is_empty() {

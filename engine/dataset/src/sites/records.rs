@@ -146,6 +146,7 @@ impl Dataset {
             if let Some((command, run)) = find(args) {
                 let reply = Reply::new(&mut discarded, Protocol::Resp2);
                 _ = run(&mut DataContext {
+                    budget: &squall_store::budget::Budget::unlimited(),
                     data: self,
                     db,
                     args,

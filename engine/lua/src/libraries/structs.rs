@@ -8,7 +8,7 @@ use crate::errors::{self, LuaError};
 use crate::{Item as Value, Stack, function};
 
 /// Maximum size of a structure.
-const BYTES_MAX: usize = 512 << 20;
+const BYTES_MAX: usize = crate::MEMORY_BYTES_MAX;
 
 pub fn structs(lua: &Lua) -> mlua::Result<Table> {
     let table = lua.create_table()?;

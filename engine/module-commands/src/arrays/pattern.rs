@@ -12,7 +12,7 @@ use squall_dataset::CommandError;
 /// Most repetitions in braces.
 const REPETITIONS_MAX: u32 = 255;
 /// Most memory of a compiled expression.
-const COMPILED_BYTES_MAX: usize = 1 << 20;
+pub(super) const COMPILED_BYTES_MAX: usize = 1 << 20;
 
 type Parsed<T> = Result<T, &'static str>;
 

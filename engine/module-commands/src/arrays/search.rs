@@ -8,6 +8,9 @@ use squall_store::{Array, glob_match};
 
 use super::{parse_index, parse_limit, pattern, reply_index, reply_pair};
 
+/// So many predicates count as reading the array once.
+const FREE_PREDICATES: usize = 16;
+
 /// What an element is compared with.
 enum Predicate {
     Exact(Vec<u8>),
@@ -38,7 +41,10 @@ struct Search<'a> {
 pub(super) fn argrep(context: &mut DataContext<'_>) -> CommandResult {
     let (start, end) = (bound(context.args.at(2))?, bound(context.args.at(3))?);
     let search = Search::parse(context.args.skip(4))?;
+    let expressions = search.predicates.iter().filter(|(kind, _)| matches!(kind, Kind::Regex)).count();
+    context.budget.spend_bytes(expressions.saturating_sub(FREE_PREDICATES) * pattern::COMPILED_BYTES_MAX)?;
     let predicates = search.predicates()?;
+    let charged_predicates = predicates.len().saturating_sub(FREE_PREDICATES);
     let array = context.data.read::<Array>(context.db, context.args.at(1))?;
     let reply = &mut context.reply;
     let Some(array) = array else {
@@ -58,6 +64,7 @@ pub(super) fn argrep(context: &mut DataContext<'_>) -> CommandResult {
             folded.extend(text.iter().map(u8::to_ascii_lowercase));
             text = &folded;
         }
+        context.budget.spend_steps(charged_predicates * (1 + text.len() / 16))?;
         let matches = |predicate: &Predicate| predicate.matches(text);
         let is_match =
             if search.all { predicates.iter().all(matches) } else { predicates.iter().any(matches) };

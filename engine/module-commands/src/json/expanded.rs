@@ -4,6 +4,7 @@ use squall_dataset::{CommandError, CommandResult, DataContext};
 use squall_resp::Reply;
 use squall_store::document::{JsonValue, Number, View};
 
+use super::get::reply_matches;
 use super::{ARITY, Query, read, text_of};
 
 /// How values are returned in RESP3.
@@ -73,27 +74,21 @@ pub fn reply_expanded(reply: &mut Reply<'_>, value: JsonValue<'_>) {
 /// JSON.RESP: the form of the first RedisJSON. Arrays and objects are arrays that begin with their bracket.
 pub(super) fn resp(context: &mut DataContext<'_>) -> CommandResult {
     ARITY.check(context.args, 2..)?;
-    let reply = &mut context.reply;
+    let (reply, budget) = (&mut context.reply, context.budget);
     let Some(document) = read(context.data, context.db, context.args.at(1))? else {
         reply.null();
         return Ok(());
     };
-    let query = Query::parse(context.args.get(2).unwrap_or(b"."))?;
+    let query = Query::parse(context.args.get(2).unwrap_or(b"."), budget)?;
+    budget.allow_reading(document.value().stored_bytes());
     let path = &query.path;
-    query.run(document.value(), |root| {
+    query.run(document.value(), budget, |root| {
         if path.path.is_legacy {
             reply_with_brackets(reply, path.path.first(root).ok_or_else(|| path.error("does not exist"))?);
             return Ok(());
         }
-        let matches = reply.deferred_array();
-        let mut len = 0;
-        path.path.for_each(root, &mut |_, value| {
-            reply_with_brackets(reply, value);
-            len += 1;
-            true
-        });
-        reply.set_length(matches, len);
-        Ok(())
+        let start = reply.output().len();
+        reply_matches(reply, root, &path.path, (budget, start), reply_with_brackets)
     })
 }
 

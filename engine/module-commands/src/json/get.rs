@@ -1,12 +1,17 @@
 //! JSON.GET and JSON.MGET.
 
+use std::collections::BTreeSet;
+
 use bytes::Bytes;
+use squall_dataset::budgets::Repeats;
 use squall_dataset::{CommandError, CommandResult, DataContext};
 use squall_resp::{Args, Reply};
-use squall_store::document::{Document, JsonValue, Layout, print, print_string};
+use squall_store::budget::{Budget, STEPS_PER_MS};
+use squall_store::document::path::Path;
+use squall_store::document::{JsonValue, Layout, print_string, print_up_to};
 
 use super::expanded::Format;
-use super::{ARITY, PathArgument, Query, read};
+use super::{ARITY, PathArgument, Query, TOO_COSTLY, read};
 
 #[derive(Default)]
 struct GetOptions<'a> {
@@ -22,37 +27,19 @@ pub(super) fn get(context: &mut DataContext<'_>) -> CommandResult {
         context.reply.null();
         return Ok(());
     };
-    let root = document.value();
+    let (root, budget) = (document.value(), context.budget);
+    budget.allow_reading(root.stored_bytes());
     if options.format != Format::Text {
-        return get_expanded(&mut context.reply, root, &options);
+        return get_expanded(&mut context.reply, root, &options, budget);
     }
-    let mut text = Vec::new();
+    let mut printer = Printer { layout: options.layout, budget, text: Vec::new() };
     match options.paths[..] {
-        [] => print(root, &options.layout, 0, &mut text),
-        [path] => print_query(root, &Query::parse(path)?, &options.layout, &mut text)?,
-        _ => print_several(root, &options, &mut text)?,
+        [] => printer.value(root, 0)?,
+        [path] => printer.query(root, &Query::parse(path, budget)?)?,
+        _ => printer.several(root, &options.paths)?,
     }
-    reply_text(&mut context.reply, text);
+    reply_text(&mut context.reply, printer.text);
     Ok(())
-}
-
-/// The first match of a legacy path, or all results as an array.
-fn print_query(
-    root: JsonValue<'_>,
-    query: &Query<'_>,
-    layout: &Layout<'_>,
-    text: &mut Vec<u8>,
-) -> CommandResult {
-    let path = &query.path;
-    query.run(root, |root| {
-        match path.path.is_legacy {
-            true => {
-                print(path.path.first(root).ok_or_else(|| path.error("does not exist"))?, layout, 0, text)
-            }
-            false => print_matches(root, path, layout, 0, text),
-        }
-        Ok(())
-    })
 }
 
 /// A long text is not copied.
@@ -64,90 +51,117 @@ fn reply_text(reply: &mut Reply<'_>, text: Vec<u8>) {
     }
 }
 
-/// All matches as an array.
-fn print_matches(
-    root: JsonValue<'_>,
-    path: &PathArgument<'_>,
-    layout: &Layout<'_>,
-    depth: usize,
-    text: &mut Vec<u8>,
-) {
-    text.push(b'[');
-    let mut is_empty = true;
-    path.path.for_each(root, &mut |_, value| {
-        if !is_empty {
-            text.push(b',');
-        }
-        is_empty = false;
-        layout.start_line(text, depth + 1);
-        print(value, layout, depth + 1, text);
-        true
-    });
-    if !is_empty {
-        layout.start_line(text, depth);
-    }
-    text.push(b']');
+/// Makes a text that keeps within the budget.
+struct Printer<'a> {
+    layout: Layout<'a>,
+    budget: &'a Budget,
+    text: Vec<u8>,
 }
 
-/// An object with a member for each path. One path with `$` makes all results arrays.
-fn print_several(root: JsonValue<'_>, options: &GetOptions<'_>, text: &mut Vec<u8>) -> CommandResult {
-    let queries = options.paths.iter().map(|path| Query::parse(path)).collect::<Result<Vec<_>, _>>()?;
-    let is_legacy = |query: &Query<'_>| {
-        query.path.path.is_legacy || query.projection.is_some() && !query.path.text.contains('$')
-    };
-    let are_legacy = queries.iter().all(is_legacy);
-    let layout = &options.layout;
-    text.push(b'{');
-    for (index, query @ Query { path, .. }) in queries.iter().enumerate() {
-        if queries[..index].iter().any(|other| other.path.text == path.text) {
-            continue;
-        }
-        if index > 0 {
-            text.push(b',');
-        }
-        layout.start_line(text, 1);
-        print_string(path.text.as_bytes(), text);
-        text.push(b':');
-        text.extend_from_slice(layout.space);
-        query.run(root, |root| {
-            match are_legacy && path.path.is_legacy {
-                true => print(
-                    path.path.first(root).ok_or_else(|| path.plain_error("does not exist"))?,
-                    layout,
-                    1,
-                    text,
-                ),
-                false => print_matches(root, path, layout, 1, text),
-            }
-            Ok(())
-        })?;
+impl Printer<'_> {
+    fn value(&mut self, value: JsonValue<'_>, depth: usize) -> CommandResult {
+        print_up_to(value, &self.layout, depth, &mut self.text, self.budget.bytes_left());
+        Ok(self.budget.check_bytes(self.text.len())?)
     }
-    layout.start_line(text, 0);
-    text.push(b'}');
-    Ok(())
+
+    /// The first match of a legacy path, or all results as an array.
+    fn query(&mut self, root: JsonValue<'_>, query: &Query<'_>) -> CommandResult {
+        let path = &query.path;
+        query.run(root, self.budget, |root| match path.path.is_legacy {
+            true => self.value(path.path.first(root).ok_or_else(|| path.error("does not exist"))?, 0),
+            false => self.matches(root, path, 0),
+        })
+    }
+
+    /// All matches as an array.
+    fn matches(&mut self, root: JsonValue<'_>, path: &PathArgument<'_>, depth: usize) -> CommandResult {
+        self.text.push(b'[');
+        let (mut is_empty, mut printed) = (true, Ok(()));
+        path.path.for_each(root, &mut |_, value| {
+            if !is_empty {
+                self.text.push(b',');
+            }
+            is_empty = false;
+            self.layout.start_line(&mut self.text, depth + 1);
+            printed = self.value(value, depth + 1);
+            printed.is_ok()
+        });
+        if !is_empty {
+            self.layout.start_line(&mut self.text, depth);
+        }
+        self.text.push(b']');
+        printed
+    }
+
+    /// An object with a member for each path. One path with `$` makes all results arrays.
+    fn several(&mut self, root: JsonValue<'_>, paths: &[&[u8]]) -> CommandResult {
+        let queries = Query::parse_all(paths, self.budget)?;
+        let is_legacy = |query: &Query<'_>| {
+            query.path.path.is_legacy || query.projection.is_some() && !query.path.text.contains('$')
+        };
+        let (are_legacy, mut seen) = (queries.iter().all(is_legacy), BTreeSet::new());
+        self.text.push(b'{');
+        for (index, query @ Query { path, .. }) in queries.iter().enumerate() {
+            if !seen.insert(path.text) {
+                continue;
+            }
+            if index > 0 {
+                self.text.push(b',');
+            }
+            self.layout.start_line(&mut self.text, 1);
+            print_string(path.text.as_bytes(), &mut self.text);
+            self.text.push(b':');
+            self.text.extend_from_slice(self.layout.space);
+            query.run(root, self.budget, |root| match are_legacy && path.path.is_legacy {
+                true => {
+                    self.value(path.path.first(root).ok_or_else(|| path.plain_error("does not exist"))?, 1)
+                }
+                false => self.matches(root, path, 1),
+            })?;
+        }
+        self.layout.start_line(&mut self.text, 0);
+        self.text.push(b'}');
+        Ok(())
+    }
 }
 
 /// For each path an array of its matches, as replies of their own kinds.
-fn get_expanded(reply: &mut Reply<'_>, root: JsonValue<'_>, options: &GetOptions<'_>) -> CommandResult {
+fn get_expanded(
+    reply: &mut Reply<'_>,
+    root: JsonValue<'_>,
+    options: &GetOptions<'_>,
+    budget: &Budget,
+) -> CommandResult {
     let paths: &[&[u8]] = if options.paths.is_empty() { &[b"$"] } else { &options.paths };
-    let queries = paths.iter().map(|path| Query::parse(path)).collect::<Result<Vec<_>, _>>()?;
-    // An error has to come before the reply begins.
-    queries.iter().try_for_each(|query| query.run(root, |_| Ok(())))?;
+    let (queries, start) = (Query::parse_all(paths, budget)?, reply.output().len());
     reply.array(queries.len());
-    for query @ Query { path: PathArgument { path, .. }, .. } in &queries {
-        let matches = reply.deferred_array();
-        let mut len = 0;
-        query.run(root, |root| {
-            path.for_each(root, &mut |_, value| {
-                options.format.reply(reply, value);
-                len += 1;
-                !path.is_legacy
-            });
-            Ok(())
-        })?;
-        reply.set_length(matches, len);
-    }
-    Ok(())
+    let written = queries.iter().try_for_each(|query| {
+        query.run(root, budget, |root| {
+            reply_matches(reply, root, &query.path.path, (budget, start), |reply, value| {
+                options.format.reply(reply, value)
+            })
+        })
+    });
+    written.inspect_err(|_| reply.output().truncate(start))
+}
+
+/// An array of the matches; of a legacy path, the first one. `start`: where the reply that the budget pays for begins.
+pub(super) fn reply_matches(
+    reply: &mut Reply<'_>,
+    root: JsonValue<'_>,
+    path: &Path,
+    (budget, start): (&Budget, usize),
+    write: impl Fn(&mut Reply<'_>, JsonValue<'_>),
+) -> CommandResult {
+    let (matches, mut len, mut fits) = (reply.deferred_array(), 0, Ok(()));
+    path.for_each(root, &mut |_, value| {
+        write(reply, value);
+        len += 1;
+        fits = budget.check_bytes(reply.output().len() - start);
+        fits.is_ok() && !path.is_legacy
+    });
+    reply.set_length(matches, len);
+    Ok(fits?)
 }
 
 impl<'a> GetOptions<'a> {
@@ -184,17 +198,39 @@ pub(super) fn mget(context: &mut DataContext<'_>) -> CommandResult {
     ARITY.check(context.args, 3..)?;
     let path_at = context.args.len() - 1;
     let keys: Args<'_> = context.args.skip(1).first(path_at - 1);
-    let query = Query::parse(context.arg(path_at)).ok();
+    let budget = context.budget;
+    Path::charge_text(context.arg(path_at), budget)?;
+    let query = Query::of(context.arg(path_at)).ok();
+    context.charge_repeated_keys(keys, 4)?;
     context.reply.array(keys.len());
+    let mut repeats = Repeats::new(budget, &mut context.reply);
     for key in keys.iter() {
-        let (document, mut text) = (read(context.data, context.db, key).ok().flatten(), Vec::new());
-        let print = |(document, query): (&Document, _)| {
-            print_query(document.value(), query, &Layout::default(), &mut text).ok()
+        let document = read(context.data, context.db, key).ok().flatten();
+        let Some((document, query)) = document.zip(query.as_ref()) else {
+            context.reply.null();
+            continue;
         };
-        match document.zip(query.as_ref()).and_then(print) {
-            Some(()) => reply_text(&mut context.reply, text),
-            None => context.reply.null(),
+        // Each document brings what it takes to read it, and only more than that is the request's.
+        let own = budget.clone();
+        own.allow_reading(document.value().stored_bytes());
+        let mut printer = Printer { layout: Layout::default(), budget: &own, text: Vec::new() };
+        match printer.query(document.value(), query) {
+            Ok(()) => {
+                budget.spend_steps(budget.steps_left().saturating_sub(own.steps_left()))?;
+                budget
+                    .spend_bytes(printer.text.len().saturating_sub(own.bytes_left() - budget.bytes_left()))?;
+                reply_text(&mut context.reply, printer.text);
+            }
+            Err(error @ CommandError::OverBudget(_)) => return Err(error),
+            Err(error) => {
+                if error == TOO_COSTLY {
+                    // It has worked up to the limit of a path.
+                    budget.spend_steps(80 * STEPS_PER_MS)?;
+                }
+                context.reply.null();
+            }
         }
+        repeats.note(key, &mut context.reply)?;
     }
     Ok(())
 }

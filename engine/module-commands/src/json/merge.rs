@@ -19,7 +19,7 @@ pub(super) fn merge(context: &mut DataContext<'_>) -> CommandResult {
         context.reply.ok();
         return Ok(());
     }
-    let path = PathArgument::of(path.as_bytes())?.checked(context, key, context.arg(3).len())?;
+    let path = PathArgument::for_change(context, key, path, context.arg(3).len())?;
     let is_merged = edit(context, "json.merge", |document| {
         let locations = path.path.locations(document.value());
         if locations.is_empty() {
@@ -49,24 +49,27 @@ fn merge_at(document: &mut Document, location: &mut Vec<u32>, patch: JsonValue<'
     if !matches!(value_at(document, location).view(), View::Object(_)) {
         document.replace(location, Document::empty(true));
     }
+    // New members are added together: each search for one would pass all those before it.
+    let mut added = Vec::new();
     for (key, patch) in members {
-        let target = value_at(document, location);
         let is_removed = matches!(patch.view(), View::Null);
-        let number = match target.member(key) {
-            Some((number, _)) if is_removed => {
-                document.splice(location, number..number + 1, Vec::new());
-                continue;
+        match value_at(document, location).member(key) {
+            Some((number, _)) if is_removed => document.splice(location, number..number + 1, Vec::new()),
+            Some((number, _)) => {
+                location.push(number as u32);
+                merge_at(document, location, patch);
+                location.pop();
             }
-            Some((number, _)) => number,
-            None if is_removed => continue,
+            None if is_removed => {}
             None => {
-                let len = target.children().len();
-                document.splice(location, len..len, vec![(key, Document::default())]);
-                len
+                let mut member = Document::default();
+                merge_at(&mut member, &mut Vec::new(), patch);
+                added.push((key, member));
             }
-        };
-        location.push(number as u32);
-        merge_at(document, location, patch);
-        location.pop();
+        }
+    }
+    if !added.is_empty() {
+        let len = value_at(document, location).children().len();
+        document.splice(location, len..len, added);
     }
 }

@@ -24,8 +24,10 @@ pub use command_table::COMMANDS;
 pub use expanded::reply_expanded;
 
 use squall_dataset::arguments::arity::ArityCheck;
+use squall_dataset::budgets::SMALL_WRITE_BYTES;
 use squall_dataset::{CommandError, DataContext, Dataset};
-use squall_store::document::path::{Path, Projection};
+use squall_store::budget::Budget;
+use squall_store::document::path::{Missing, Path, Projection};
 use squall_store::document::{Document, JsonError, JsonValue, View, print};
 
 const NO_KEY: CommandError = CommandError::Line(std::borrow::Cow::Borrowed(
@@ -89,6 +91,7 @@ impl<'a> PathArgument<'a> {
         added_bytes: usize,
     ) -> Result<PathArgument<'a>, CommandError> {
         let key = context.arg(key_at);
+        Path::charge_text(text, context.budget)?;
         match PathArgument::of(text) {
             Err(_) if !exists(context.data, context.db, key)? => {
                 let root = PathArgument::of(if text.starts_with(b"$") { b"$" } else { b"." })?;
@@ -96,6 +99,17 @@ impl<'a> PathArgument<'a> {
             }
             path => path?.checked(context, key, added_bytes),
         }
+    }
+
+    /// The path of a change of the document under a key.
+    fn for_change(
+        context: &mut DataContext<'_>,
+        key: &[u8],
+        text: &'a str,
+        added_bytes: usize,
+    ) -> Result<Self, CommandError> {
+        Path::charge_text(text.as_bytes(), context.budget)?;
+        PathArgument::of(text.as_bytes())?.checked(context, key, added_bytes)
     }
 
     /// Refuses a path that costs too much in the document under a key. `added_bytes`: what each match gets. A replica does what
@@ -114,13 +128,19 @@ impl<'a> PathArgument<'a> {
         {
             return Err(NO_PLACE);
         }
-        if self.path.may_be_costly(added_bytes)
-            && !context.data.caller.is_primary_link
+        let may_multiply = self.path.may_be_costly(added_bytes);
+        if (may_multiply || added_bytes > 0 && self.path.missing() == Missing::Several)
+            && !context.data.is_replaying()
             && let Some(entry) = context.data.lookup_no_notify(context.db, key)
             && let Some(document) = entry.collection::<Document>()
-            && !self.path.is_affordable(document.value(), added_bytes)
+            && (may_multiply || added_bytes * document.value().stored_bytes() > SMALL_WRITE_BYTES)
         {
-            return Err(TOO_COSTLY);
+            let root = document.value();
+            let cost = self.path.cost(root, added_bytes).ok_or(TOO_COSTLY)?;
+            context.budget.allow_reading(root.stored_bytes() + added_bytes);
+            context.budget.spend_steps(cost.steps)?;
+            context.budget.spend_bytes(cost.matches * added_bytes)?;
+            context.data.check_growth(context.db, key, cost.matches * added_bytes)?;
         }
         Ok(self)
     }
@@ -160,15 +180,34 @@ struct Query<'a> {
     /// For a projection, the path to the elements of its result.
     path: PathArgument<'a>,
     projection: Option<Projection>,
+    /// Its work counts even if it visits no value twice.
+    is_one_of_many: bool,
 }
 
 impl<'a> Query<'a> {
-    fn parse(text: &'a [u8]) -> Result<Query<'a>, CommandError> {
+    /// Parses the paths of a command, after all have been paid for.
+    fn parse_all(texts: &[&'a [u8]], budget: &Budget) -> Result<Vec<Query<'a>>, CommandError> {
+        const FEW: usize = 8;
+        texts.iter().try_for_each(|text| Path::charge_text(text, budget))?;
+        let query = |text: &&'a [u8]| Ok(Query { is_one_of_many: texts.len() > FEW, ..Query::of(text)? });
+        texts.iter().map(query).collect()
+    }
+
+    fn parse(text: &'a [u8], budget: &Budget) -> Result<Query<'a>, CommandError> {
+        Path::charge_text(text, budget)?;
+        Query::of(text)
+    }
+
+    fn of(text: &'a [u8]) -> Result<Query<'a>, CommandError> {
         let (path, text) = (PathArgument::of(text), utf8(text)?);
         let may_compute = path.is_err() || Projection::is_possible(text);
         match may_compute.then(|| Projection::parse(text)).flatten() {
-            None => Ok(Query { path: path?, projection: None }),
-            projection => Ok(Query { path: PathArgument { text, path: Path::children() }, projection }),
+            None => Ok(Query { path: path?, projection: None, is_one_of_many: false }),
+            projection => Ok(Query {
+                path: PathArgument { text, path: Path::children() },
+                projection,
+                is_one_of_many: false,
+            }),
         }
     }
 
@@ -176,13 +215,18 @@ impl<'a> Query<'a> {
     fn run<R>(
         &self,
         root: JsonValue<'_>,
+        budget: &Budget,
         read: impl FnOnce(JsonValue<'_>) -> Result<R, CommandError>,
     ) -> Result<R, CommandError> {
-        match &self.projection {
-            Some(projection) => read(projection.evaluate(root).ok_or(TOO_COSTLY)?.value()),
-            None if self.path.path.is_affordable(root, 0) => read(root),
-            None => Err(TOO_COSTLY),
+        if let Some(projection) = &self.projection {
+            let (values, steps) = projection.evaluate(root).ok_or(TOO_COSTLY)?;
+            budget.spend_steps(steps)?;
+            return read(values.value());
         }
+        if self.is_one_of_many || self.path.path.may_be_costly(0) {
+            budget.spend_steps(self.path.path.cost(root, 0).ok_or(TOO_COSTLY)?.steps)?;
+        }
+        read(root)
     }
 }
 

@@ -42,7 +42,7 @@ pub(super) fn set(context: &mut DataContext<'_>) -> CommandResult {
             true
         }
         true => {
-            let path = PathArgument::of(path.as_bytes())?.checked(context, key, context.arg(3).len())?;
+            let path = PathArgument::for_change(context, key, path, context.arg(3).len())?;
             let replaced = edit(context, "json.set", |document| {
                 set_at(document, &path.path, parsed, condition).map(|replaced| {
                     let is_set = replaced.is_some();
@@ -180,6 +180,7 @@ pub(super) fn mset(context: &mut DataContext<'_>) -> CommandResult {
     }
     let db = context.db;
     let mut named = std::collections::BTreeSet::new();
+    let mut named_values = std::collections::BTreeMap::new();
     let mut writes = Vec::with_capacity(args.len() / 3);
     for at in (0..args.len()).step_by(3) {
         let (key, path) = (args.at(at), utf8(args.at(at + 1))?);
@@ -187,7 +188,7 @@ pub(super) fn mset(context: &mut DataContext<'_>) -> CommandResult {
         if !is_there && !is_root(path) {
             return Err(CommandError::line(NOT_ROOT));
         }
-        let path = PathArgument::of(path.as_bytes())?.checked(context, key, args.at(at + 2).len())?;
+        let path = PathArgument::for_change(context, key, path, args.at(at + 2).len())?;
         // An earlier part may create the place, and logs of earlier releases have such commands.
         let is_checked = named.insert(key) && !context.data.caller.is_primary_link;
         if is_checked
@@ -195,6 +196,14 @@ pub(super) fn mset(context: &mut DataContext<'_>) -> CommandResult {
             && path.path.first(document.value()).is_none()
         {
             missing_member(&path.path)?;
+        }
+        if !context.data.is_replaying() {
+            named_values.entry(key).or_insert_with(EarlierParts::default).charge(
+                context,
+                key,
+                &path.path,
+                args.at(at + 2),
+            )?;
         }
         writes.push((key, path.path, parse_value(context.data, args.at(at + 2))?));
     }
@@ -219,6 +228,32 @@ pub(super) fn mset(context: &mut DataContext<'_>) -> CommandResult {
         false => context.reply.null(),
     }
     Ok(())
+}
+
+/// What the earlier parts of a JSON.MSET add to one document, at most. A later path may match all of it.
+#[derive(Default)]
+struct EarlierParts {
+    /// The values that they add within their matches.
+    values: usize,
+}
+
+impl EarlierParts {
+    fn charge(&mut self, context: &DataContext<'_>, key: &[u8], path: &Path, value: &[u8]) -> CommandResult {
+        let inner = value.iter().filter(|byte| matches!(byte, b',' | b'[' | b'{')).count();
+        if path.missing() != Missing::Several {
+            self.values = self.values.saturating_add(inner + 1);
+            return Ok(());
+        }
+        let added = self.values.saturating_mul(value.len());
+        context.budget.spend_bytes(added)?;
+        context.data.check_growth(context.db, key, added)?;
+        let entry = context.data.keyspace.db(context.db).lookup(key).filter(|_| inner > 0);
+        let document = entry.and_then(|entry| entry.collection::<Document>());
+        let matches =
+            document.and_then(|document| path.cost(document.value(), 0)).map_or(0, |cost| cost.matches);
+        self.values = self.values.saturating_add((self.values + matches).saturating_mul(inner));
+        Ok(())
+    }
 }
 
 /// JSON.DEL and JSON.FORGET. The root takes its key with it, and so does its last member.

@@ -3,12 +3,16 @@
 use squall_base::number_format::format_g;
 use squall_config::Config;
 use squall_dataset::arguments::float::parse_float;
+use squall_dataset::error::OUT_OF_MEMORY;
 use squall_dataset::{CommandError, CommandResult, DataContext};
 use squall_resp::{Args, Reply};
 use squall_store::probabilistic::{BadChunk, BloomFilter, BloomFull, Growth, TooLarge};
 use squall_store::{Collection, ModuleType, parse_i64};
 
-use super::{ARITY, Reserved, edit_or_insert, is_share, is_there, propagate_verbatim};
+use super::{
+    ARITY, Reserved, bytes_max, charge_rows, check_room, edit_or_insert, is_share, is_there,
+    propagate_verbatim,
+};
 
 const NOT_FOUND: CommandError = CommandError::Line(std::borrow::Cow::Borrowed("ERR not found"));
 const EXISTS: CommandError = CommandError::Line(std::borrow::Cow::Borrowed("ERR item exists"));
@@ -72,6 +76,7 @@ pub(super) fn reserve(context: &mut DataContext<'_>) -> CommandResult {
         return Err(EXISTS);
     }
     let reserved = Promise { error, capacity: capacity as u64, growth }.reserve()?;
+    check_room(context, &reserved.filter)?;
     reserved.propagate(context);
     context.data.insert(context.db, context.arg(1), reserved.filter.into_value(), None);
     context.reply.ok();
@@ -146,7 +151,15 @@ fn add_items(
     creates: bool,
 ) -> Result<Vec<Result<bool, BloomFull>>, CommandError> {
     let create = || if creates { promise.reserve() } else { Err(NOT_FOUND) };
+    let (budget, bytes_max) = (context.budget, bytes_max(context));
     let (results, is_new) = edit_or_insert(context, create, |filter: &mut BloomFilter| {
+        let (layers, bytes) = filter.growth_for(items.len() as u64);
+        charge_rows(budget, items.len(), filter.layers().len() + layers)?;
+        let fits = |bytes: u64| bytes == 0 || filter.heap_bytes() + bytes as usize <= bytes_max;
+        let new_items = || items.iter().filter(|item| !filter.contains(item)).count() as u64;
+        if !fits(bytes) && !fits(filter.growth_for(new_items()).1) {
+            return Err(CommandError::line(OUT_OF_MEMORY));
+        }
         let mut results = Vec::with_capacity(items.len());
         for item in items.iter() {
             results.push(filter.add(item));
@@ -155,7 +168,7 @@ fn add_items(
             }
         }
         // RedisBloom replicates also what was refused.
-        (results, true)
+        Ok((results, true))
     })?;
     if is_new {
         propagate_verbatim(context);
@@ -192,6 +205,7 @@ pub(super) fn mexists(context: &mut DataContext<'_>) -> CommandResult {
     ARITY.check(context.args, 3..)?;
     let items = context.args.skip(2);
     let filter = context.data.read::<BloomFilter>(context.db, context.args.at(1)).ok().flatten();
+    charge_rows(context.budget, items.len(), filter.map_or(0, |filter| filter.layers().len()))?;
     context.reply.array(items.len());
     for item in items.iter() {
         context.reply.boolean(filter.is_some_and(|filter| filter.contains(item)));
@@ -295,6 +309,7 @@ pub(super) fn loadchunk(context: &mut DataContext<'_>) -> CommandResult {
     let is_there = filter_exists(context)?;
     if !is_there && position == 1 {
         let filter = BloomFilter::from_header(chunk).ok_or(BAD)?;
+        check_room(context, &filter)?;
         context.data.insert(db, key, filter.into_value(), None);
         context.reply.ok();
         return Ok(());

@@ -8,7 +8,7 @@ use squall_resp::Args;
 use squall_store::probabilistic::{CountMinSketch, MergeOverflow, TooLarge};
 use squall_store::{Collection, ModuleType, parse_i64};
 
-use super::{ARITY, is_share, is_there};
+use super::{ARITY, charge_rows, check_room, is_share, is_there};
 
 const NO_KEY: CommandError = CommandError::Line(Cow::Borrowed("CMS: key does not exist"));
 
@@ -48,6 +48,7 @@ fn create(context: &mut DataContext<'_>, width: u64, depth: u64) -> CommandResul
     }
     let sketch = CountMinSketch::new(width, depth)
         .map_err(|TooLarge| CommandError::line("CMS: Insufficient memory to create the key"))?;
+    check_room(context, &sketch)?;
     context.data.insert(context.db, context.arg(1), sketch.into_value(), None);
     context.reply.ok();
     Ok(())
@@ -71,9 +72,11 @@ pub(super) fn incrby(context: &mut DataContext<'_>) -> CommandResult {
         increments.push((pairs.at(at), by));
     }
     let increment = |sketch: &mut CountMinSketch, _: &_| {
-        increments.into_iter().map(|(item, by)| sketch.increment(item, by)).collect::<Vec<u32>>()
+        charge_rows(context.budget, increments.len(), sketch.depth() as usize).map(|()| {
+            increments.into_iter().map(|(item, by)| sketch.increment(item, by)).collect::<Vec<u32>>()
+        })
     };
-    let estimates = context.data.edit(db, key, increment)?.expect("the key exists");
+    let estimates = context.data.edit(db, key, increment)?.expect("the key exists")?;
     context.data.record_change(db, key);
     context.reply.array(estimates.len());
     for estimate in estimates {
@@ -89,6 +92,7 @@ pub(super) fn query(context: &mut DataContext<'_>) -> CommandResult {
     ARITY.check(context.args, 3..)?;
     let items = context.args.skip(2);
     let sketch = context.data.read::<CountMinSketch>(context.db, context.args.at(1))?.ok_or(NO_KEY)?;
+    charge_rows(context.budget, items.len(), sketch.depth() as usize)?;
     context.reply.array(items.len());
     items.iter().for_each(|item| context.reply.integer(sketch.estimate(item).into()));
     Ok(())
@@ -125,6 +129,7 @@ pub(super) fn merge(context: &mut DataContext<'_>) -> CommandResult {
         Some(at) if at == count && args.len() - at - 1 == count => Some(args.skip(at + 1)),
         Some(_) => return Err(CommandError::line("CMS: wrong number of keys/weights")),
     };
+    context.charge_repeated_keys(args.first(count), 16)?;
     let mut sources = Vec::with_capacity(count);
     for source in args.first(count).iter() {
         let source = sketch(context, source)?;

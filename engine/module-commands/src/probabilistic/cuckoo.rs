@@ -9,7 +9,7 @@ use squall_resp::Args;
 use squall_store::probabilistic::{CuckooFilter, CuckooFull, CuckooOptions, TooLarge};
 use squall_store::{Collection, ModuleType, parse_i64};
 
-use super::{ARITY, Reserved, edit_or_insert, is_there, propagate_verbatim};
+use super::{ARITY, Reserved, bytes_max, check_room, edit_or_insert, is_there, propagate_verbatim};
 
 const NOT_FOUND: CommandError = CommandError::Line(Cow::Borrowed("ERR not found"));
 const EXISTS: CommandError = CommandError::Line(Cow::Borrowed("ERR item exists"));
@@ -64,6 +64,7 @@ pub(super) fn reserve(context: &mut DataContext<'_>) -> CommandResult {
         return Err(EXISTS);
     }
     let reserved = new_filter(options)?;
+    check_room(context, &reserved.filter)?;
     reserved.propagate(context);
     context.data.insert(context.db, context.arg(1), reserved.filter.into_value(), None);
     context.reply.ok();
@@ -187,16 +188,17 @@ fn add_items(
     // What the primary or the append-only file has added is taken at any number of layers.
     let layers_max =
         if context.data.is_replaying() { usize::MAX } else { context.data.config.cf_layers_max as usize };
+    let bytes_max = bytes_max(context);
     let (results, is_new) = edit_or_insert(context, create, |filter: &mut CuckooFilter| {
         let add_one = |item| match addition.is_only_new && filter.contains(item) {
             true => Ok(false),
-            false => filter.add(item, layers_max).map(|()| true),
+            false => filter.add(item, layers_max, bytes_max).map(|()| true),
         };
         let results = items.iter().map(add_one).collect::<Vec<_>>();
         let is_changed = addition.is_insert || results.iter().any(Result::is_ok);
-        (results, is_changed)
+        Ok((results, is_changed))
     })?;
-    if results.contains(&Err(CuckooFull::TooLarge)) {
+    if results.iter().any(|result| matches!(result, Err(CuckooFull::TooLarge | CuckooFull::NoRoom))) {
         let added = items.iter().zip(&results).filter(|(_, result)| **result == Ok(true));
         let mut command = vec![b"CF.INSERT", context.arg(1), b"ITEMS"];
         command.extend(added.map(|(item, _)| item));
@@ -214,6 +216,7 @@ fn full_error(full: CuckooFull) -> CommandError {
     CommandError::line(match full {
         CuckooFull::Fixed => "Filter is full",
         CuckooFull::TooLarge => "Maximum expansions reached",
+        CuckooFull::NoRoom => squall_dataset::error::OUT_OF_MEMORY,
     })
 }
 
@@ -343,6 +346,7 @@ pub(super) fn loadchunk(context: &mut DataContext<'_>) -> CommandResult {
             let problem =
                 if chunk.len() == HEADER_BYTES { "Couldn't create filter!" } else { "Invalid header" };
             let filter = CuckooFilter::from_header(chunk).ok_or(CommandError::line(problem))?;
+            check_room(context, &filter)?;
             context.data.insert(db, key, filter.into_value(), None);
         }
         position => {

@@ -15,8 +15,10 @@ mod top_k;
 pub use command_table::COMMANDS;
 
 use squall_dataset::arguments::arity::ArityCheck;
-use squall_dataset::{CommandError, DataContext};
-use squall_store::{DataType, ModuleType, ReadableCollection};
+use squall_dataset::budgets::SMALL_WRITE_BYTES;
+use squall_dataset::{CommandError, CommandResult, DataContext};
+use squall_store::budget::Budget;
+use squall_store::{Collection, DataType, ModuleType, ReadableCollection};
 
 const ARITY: ArityCheck = ArityCheck::LowerCaseName;
 
@@ -51,22 +53,45 @@ impl<T> Reserved<T> {
 fn edit_or_insert<T: ReadableCollection, R>(
     context: &mut DataContext<'_>,
     create: impl FnOnce() -> Result<Reserved<T>, CommandError>,
-    change: impl FnOnce(&mut T) -> (R, bool),
+    change: impl FnOnce(&mut T) -> Result<(R, bool), CommandError>,
 ) -> Result<(R, bool), CommandError> {
     let (db, key) = (context.db, context.arg(1));
     if context.data.lookup_no_notify(db, key).is_none() {
         let mut reserved = create()?;
+        check_room(context, &reserved.filter)?;
+        let (result, _) = change(&mut reserved.filter)?;
         reserved.propagate(context);
-        let (result, _) = change(&mut reserved.filter);
         context.data.insert(db, key, reserved.filter.into_value(), None);
         return Ok((result, true));
     }
     let edited = context.data.edit(db, key, |value: &mut T, _| change(value))?;
-    let (result, is_changed) = edited.expect("the key exists");
+    let (result, is_changed) = edited.expect("the key exists")?;
     if is_changed {
         context.data.record_change(db, key);
     }
     Ok((result, false))
+}
+
+/// Refuses a new value that reserves far more than `maxmemory` has left.
+fn check_room(context: &DataContext<'_>, value: &impl Collection) -> CommandResult {
+    context.data.check_growth(context.db, context.arg(1), value.heap_bytes())
+}
+
+/// Pays for items that each visit so many rows or layers. As many as are of any use are free.
+fn charge_rows(budget: &Budget, items: usize, rows: usize) -> CommandResult {
+    const FREE_ROWS: usize = 128;
+    const ROW_STEPS: usize = 4;
+    Ok(budget.spend_steps(items.saturating_mul(rows.saturating_sub(FREE_ROWS) * ROW_STEPS))?)
+}
+
+/// How large the filter under the command's key may get.
+fn bytes_max(context: &DataContext<'_>) -> usize {
+    if context.data.config.maxmemory_bytes == 0 {
+        return usize::MAX;
+    }
+    let held = context.data.key_bytes(context.db, context.arg(1));
+    // A small filter grows as other keys do, until the server is full.
+    held.saturating_add(context.data.room_bytes(held).max(SMALL_WRITE_BYTES))
 }
 
 /// Propagates the current command after others that it has propagated.

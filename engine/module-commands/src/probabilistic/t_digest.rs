@@ -97,6 +97,7 @@ pub(super) fn merge(context: &mut DataContext<'_>) -> CommandResult {
     let count = count.ok_or(CommandError::line("ERR T-Digest: numkeys needs to be a positive integer"))?;
     let mut args = context.args.reader_at(3);
     let keys = args.values(count).map_err(|_| ARITY.error(context.args))?;
+    context.charge_repeated_keys(context.args.skip(3).first(count), 2)?;
     let mut sources = Vec::with_capacity(count + 1);
     for source in keys {
         sources.push(digest(context, source)?.ok_or(NO_KEY)?);

@@ -8,7 +8,7 @@ use squall_dataset::{CommandError, CommandResult, DataContext};
 use squall_store::probabilistic::{TooLarge, TopK};
 use squall_store::{Collection, ModuleType, parse_i64};
 
-use super::{ARITY, is_there};
+use super::{ARITY, charge_rows, check_room, is_there};
 
 const NO_KEY: CommandError = CommandError::Line(Cow::Borrowed("TopK: key does not exist"));
 const INCREMENT_MAX: u32 = 100_000;
@@ -37,6 +37,7 @@ pub(super) fn reserve(context: &mut DataContext<'_>) -> CommandResult {
     let decay = decay.ok_or(CommandError::line("TopK: invalid decay value. must be '<= 1' & '> 0'"))?;
     let top = TopK::new(k, width, depth, decay)
         .map_err(|TooLarge| CommandError::line("ERR Insufficient memory to create topk data structure"))?;
+    check_room(context, &top)?;
     context.data.insert(context.db, context.arg(1), top.into_value(), None);
     context.reply.ok();
     Ok(())
@@ -65,10 +66,11 @@ pub(super) fn incrby(context: &mut DataContext<'_>) -> CommandResult {
 fn count_items(context: &mut DataContext<'_>, items: Vec<(&[u8], Option<u32>)>) -> CommandResult {
     let (db, key) = (context.db, context.arg(1));
     let count = |top: &mut TopK, _: &_| {
+        charge_rows(context.budget, items.len(), top.depth() as usize)?;
         let count = |(item, by): (&[u8], Option<u32>)| by.map(|by| top.add(item, by));
-        items.into_iter().map(count).collect::<Vec<Option<Option<Arc<[u8]>>>>>()
+        Ok::<Vec<Option<Option<Arc<[u8]>>>>, CommandError>(items.into_iter().map(count).collect())
     };
-    let expelled = context.data.edit(db, key, count)?.ok_or(NO_KEY)?;
+    let expelled = context.data.edit(db, key, count)?.ok_or(NO_KEY)??;
     context.data.record_change(db, key);
     context.reply.array(expelled.len());
     for expelled in expelled {
@@ -98,6 +100,7 @@ pub(super) fn count(context: &mut DataContext<'_>) -> CommandResult {
     ARITY.check(context.args, 3..)?;
     let items = context.args.skip(2);
     let top = context.data.read::<TopK>(context.db, context.args.at(1))?.ok_or(NO_KEY)?;
+    charge_rows(context.budget, items.len(), top.depth() as usize)?;
     context.reply.array(items.len());
     items.iter().for_each(|item| context.reply.integer(top.count(item).into()));
     Ok(())

@@ -32,6 +32,12 @@ impl<'a> Filters<'a> {
         wanted.filter_map(|filter| Some((filter.label, filter.values.as_deref()?)))
     }
 
+    /// The most work that finding the keys takes, beyond that for a usual number of filters.
+    pub fn steps_max(&self, data: &Dataset, db: usize) -> usize {
+        const FREE_FILTERS: usize = 256;
+        self.0.len().saturating_sub(FREE_FILTERS).saturating_mul(data.keyspace.db(db).len())
+    }
+
     /// The keys of the series in a database, in order.
     pub fn keys(&self, data: &Dataset, db: usize) -> Vec<Vec<u8>> {
         let now = data.now.unix_ms();
@@ -73,16 +79,21 @@ impl<'a> Filter<'a> {
     }
 
     fn accepts(&self, labels: &Labels) -> bool {
-        let is_value = |value: &[u8]| self.values.as_ref().is_none_or(|values| values.contains(&value));
+        let is_value =
+            |value: &[u8]| self.values.as_ref().is_none_or(|values| values.binary_search(&value).is_ok());
         labels.get(self.label).is_some_and(is_value) == self.is_wanted
     }
 }
 
-/// The values between parentheses. Spaces before them do not count.
+/// The values between parentheses, sorted. Spaces before them do not count.
 fn parse_list(list: &[u8]) -> Option<Vec<&[u8]>> {
     if list.is_empty() {
         return Some(Vec::new());
     }
     let values = list.split(|byte| *byte == b',').map(<[u8]>::trim_ascii_start);
-    values.map(|value| (!value.is_empty()).then_some(value)).collect()
+    let mut values: Vec<&[u8]> =
+        values.map(|value| (!value.is_empty()).then_some(value)).collect::<Option<_>>()?;
+    values.sort_unstable();
+    values.dedup();
+    Some(values)
 }

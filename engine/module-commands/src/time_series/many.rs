@@ -5,7 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 use squall_dataset::{CommandError, Dataset};
 use squall_resp::{Args, Reply};
-use squall_store::time_series::Sample;
+use squall_store::budget::Budget;
+use squall_store::time_series::{Sample, TimeSeries};
 
 use super::filter::Filters;
 use super::groups::Groups;
@@ -249,14 +250,31 @@ impl<'a> Lookup<'a> {
         &self,
         data: &mut Dataset,
         db: usize,
+        budget: &Budget,
         is_wanted: impl Fn(&[u8]) -> bool,
     ) -> Result<Vec<Found>, CommandError> {
-        let keys = self.filters.keys(data, db).into_iter();
-        let keys = keys.filter(|key| is_wanted(key));
-        keys.map(|key| self.read(data, db, key)).collect()
+        budget.spend_steps(self.filters.steps_max(data, db))?;
+        let mut keys = self.filters.keys(data, db);
+        keys.retain(|key| is_wanted(key));
+        if let Wanted::Ranges { query, .. } | Wanted::Groups { query, .. } = &self.wanted
+            && query.fills_gaps()
+        {
+            let found =
+                keys.iter().filter_map(|key| data.keyspace.db(db).lookup(key)?.collection::<TimeSeries>());
+            budget.check_bytes(
+                found.map(|series| query.empty_bytes_min(series)).fold(0, usize::saturating_add),
+            )?;
+        }
+        keys.into_iter().map(|key| self.read(data, db, key, budget)).collect()
     }
 
-    fn read(&self, data: &mut Dataset, db: usize, key: Vec<u8>) -> Result<Found, CommandError> {
+    fn read(
+        &self,
+        data: &mut Dataset,
+        db: usize,
+        key: Vec<u8>,
+        budget: &Budget,
+    ) -> Result<Found, CommandError> {
         let latest = latest_bucket(data, db, &key);
         let found = match self.wanted {
             Wanted::Keys => return Ok(Found { key, labels: Vec::new(), rows: Vec::new() }),
@@ -267,16 +285,37 @@ impl<'a> Lookup<'a> {
             _ => self.shown.contains(name),
         };
         let labels = found.labels().iter().filter(|(name, _)| is_needed(name));
-        let labels = labels.map(|(name, value)| (name.to_vec(), value.to_vec())).collect();
+        let labels: Vec<_> = labels.map(|(name, value)| (name.to_vec(), value.to_vec())).collect();
+        budget.spend_bytes(self.repeated_bytes(&labels))?;
         let rows = match &self.wanted {
             Wanted::Keys | Wanted::Labels => Vec::new(),
             Wanted::LastSamples { with_latest } => {
                 let last = latest.filter(|_| *with_latest).or(found.last());
                 last.into_iter().map(|sample| (sample.time, vec![sample.value])).collect()
             }
-            Wanted::Ranges { query, .. } | Wanted::Groups { query, .. } => query.rows(found, latest, 0)?,
+            Wanted::Ranges { query, .. } | Wanted::Groups { query, .. } => {
+                query.rows(found, latest, 0, budget)?
+            }
         };
         Ok(Found { key, labels, rows })
+    }
+
+    /// What the reply repeats of the request for a series with these labels, beyond what a usual request does.
+    fn repeated_bytes(&self, labels: &[(Vec<u8>, Vec<u8>)]) -> usize {
+        const FREE_BYTES: usize = 2048;
+        const NAME_BYTES: usize = 16;
+        let mut bytes = 0;
+        if let ShownLabels::Some(names) = &self.shown {
+            let value_len =
+                |name| labels.iter().find(|(own, _)| own == name).map_or(0, |(_, value)| value.len());
+            bytes += names.iter().map(|name| NAME_BYTES + name.len() + value_len(name)).sum::<usize>();
+        }
+        if let Wanted::Ranges { query, .. } = &self.wanted {
+            bytes += NAME_BYTES * query.aggregation_names().len();
+        }
+        bytes.saturating_sub(
+            FREE_BYTES + labels.iter().map(|(name, value)| name.len() + value.len()).sum::<usize>(),
+        )
     }
 
     /// What a user with limited rights gets. As in RedisTimeSeries, anybody may find keys.

@@ -1,20 +1,16 @@
 //! The options of a range of samples: `from to [LATEST] [FILTER_BY_TS time …] [FILTER_BY_VALUE min max] [COUNT n]
 //! [[ALIGN time] AGGREGATION aggregation,… duration [BUCKETTIMESTAMP which] [EMPTY]]`, and its samples.
 
-use std::cell::Cell;
-
 use squall_dataset::CommandError;
 use squall_dataset::arguments::float::parse_float;
 use squall_resp::{Args, Reply};
+use squall_store::budget::Budget;
 use squall_store::parse_i64;
 use squall_store::time_series::{
-    Aggregated, Aggregation, Buckets, Grouping, Sample, Selection, TimeSeries, TooManyBuckets,
+    Aggregated, Aggregation, Buckets, Grouping, Sample, Selection, TimeSeries, row_bytes,
 };
 
 use super::{ARITY, parse_time, reply_value};
-
-/// How many values of empty buckets one command may return.
-const EMPTY_VALUES_MAX: usize = 1 << 22;
 
 pub(super) struct Query {
     pub from: u64,
@@ -26,7 +22,6 @@ pub(super) struct Query {
     pub count: usize,
     pub grouping: Option<GroupingOptions>,
     pub is_reverse: bool,
-    empty_values_left: Cell<usize>,
 }
 
 pub(super) struct GroupingOptions {
@@ -85,7 +80,6 @@ impl Query {
             count,
             grouping,
             is_reverse,
-            empty_values_left: Cell::new(EMPTY_VALUES_MAX),
         })
     }
 
@@ -95,6 +89,7 @@ impl Query {
         series: &TimeSeries,
         latest: Option<Sample>,
         number: usize,
+        budget: &Budget,
     ) -> Result<Vec<Row>, CommandError> {
         let selection =
             Selection { from: self.from, to: self.to, times: self.times.as_deref(), values: self.values };
@@ -127,7 +122,7 @@ impl Query {
             aggregations: &grouping.aggregations[number.min(grouping.aggregations.len() - 1)],
             with_empty: grouping.with_empty,
             count: self.count,
-            empty_values_left: &self.empty_values_left,
+            budget,
         };
         let (selection, wanted) = match self.is_reverse {
             true => (
@@ -136,14 +131,27 @@ impl Query {
             ),
             false => (selection, wanted),
         };
-        let buckets = series
-            .aggregate(&selection, &wanted)
-            .map_err(|TooManyBuckets| CommandError::line("ERR TSDB: too many empty buckets"))?;
+        let buckets = series.aggregate(&selection, &wanted)?;
         let rows = buckets.into_iter().map(|(start, values): Aggregated| (grouping.time_of(start), values));
         Ok(match self.is_reverse {
             true => rows.rev().take(self.count).collect(),
             false => rows.collect(),
         })
+    }
+
+    /// Whether it shows all empty buckets between the samples.
+    pub fn fills_gaps(&self) -> bool {
+        self.times.is_none()
+            && self.values.is_none()
+            && self.grouping.as_ref().is_some_and(|grouping| grouping.with_empty)
+    }
+
+    /// What the empty buckets of such a query take at least.
+    pub fn empty_bytes_min(&self, series: &TimeSeries) -> usize {
+        let Some(grouping) = &self.grouping else { return 0 };
+        let all = series.empty_buckets_min(self.from, self.to, grouping.buckets);
+        let len = if all <= self.count { all } else { self.count.saturating_sub(series.visible_len()) };
+        len.saturating_mul(row_bytes(grouping.aggregations[0].len()))
     }
 
     /// The names of the aggregations.

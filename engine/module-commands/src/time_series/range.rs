@@ -1,10 +1,10 @@
 //! TS.RANGE and REVRANGE, and TS.NRANGE and NREVRANGE, which put the values of several series beside each other.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use squall_dataset::{CommandError, CommandResult, DataContext, Dataset};
 use squall_store::parse_i64;
-use squall_store::time_series::{Sample, TimeSeries};
+use squall_store::time_series::{Sample, TimeSeries, row_bytes};
 
 use super::query::{Query, Row, reply_rows};
 use super::{ARITY, compaction, reply_value, series};
@@ -24,7 +24,7 @@ fn one_series(context: &mut DataContext<'_>, is_reverse: bool) -> CommandResult 
     series(context.data, context.db, args.at(1))?;
     let query = Query::parse(args.skip(2), is_reverse, 1)?;
     let latest = latest_bucket(context.data, context.db, args.at(1));
-    let rows = query.rows(series(context.data, context.db, args.at(1))?, latest, 0)?;
+    let rows = query.rows(series(context.data, context.db, args.at(1))?, latest, 0, context.budget)?;
     reply_rows(&mut context.reply, &rows);
     Ok(())
 }
@@ -60,13 +60,22 @@ fn several_series(context: &mut DataContext<'_>, is_reverse: bool) -> CommandRes
         (0..len).map(|at| query.grouping.as_ref().map_or(1, |grouping| grouping.aggregations[at].len()));
     let widths: Vec<usize> = widths.collect();
     let mut times: BTreeMap<u64, Vec<f64>> = BTreeMap::new();
-    let mut first = 0;
+    let (mut first, width): (usize, usize) = (0, widths.iter().sum());
+    context.charge_repeated_keys(keys, 1)?;
+    let mut seen = BTreeSet::new();
     for (at, key) in keys.iter().enumerate() {
         let latest = latest_bucket(context.data, context.db, key);
         let found: &TimeSeries = series(context.data, context.db, key)?;
-        for (time, values) in query.rows(found, latest, at)? {
+        if seen.insert(key) {
+            // A sample pays for its own place in the table, and for a few gaps.
+            context.budget.add_bytes(found.visible_len() * row_bytes(16));
+        }
+        for (time, values) in query.rows(found, latest, at, context.budget)? {
+            if !times.contains_key(&time) {
+                context.budget.spend_bytes(row_bytes(width))?;
+            }
             // A series without a sample at this time has no number there.
-            let row = times.entry(time).or_insert_with(|| vec![f64::NAN; widths.iter().sum()]);
+            let row = times.entry(time).or_insert_with(|| vec![f64::NAN; width]);
             row[first..first + values.len()].copy_from_slice(&values);
         }
         first += widths[at];

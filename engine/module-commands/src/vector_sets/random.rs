@@ -1,6 +1,7 @@
 //! VRANDMEMBER.
 
 use squall_dataset::arguments::counts::{RandomCount, parse_random_count};
+use squall_dataset::budgets::reply_draws;
 use squall_dataset::{CommandError, CommandResult, DataContext};
 use squall_store::VectorSet;
 
@@ -33,7 +34,9 @@ pub(super) fn vrandmember(context: &mut DataContext<'_>) -> CommandResult {
         None => reply.bulk(set.random(&mut rng).expect("no vector set is empty")),
         Some(RandomCount::Repeated(count)) => {
             reply.array(count);
-            (0..count).for_each(|_| reply.bulk(set.random(&mut rng).expect("no vector set is empty")));
+            reply_draws(context.budget, reply, count, |reply| {
+                reply.bulk(set.random(&mut rng).expect("no vector set is empty"))
+            })?;
         }
         Some(RandomCount::Distinct(count)) => {
             let names = set.sample(count, &mut rng);

@@ -17,6 +17,9 @@ const CANDIDATES_DEFAULT: usize = 100;
 /// FILTER-EF for each wanted element, if the client does not choose it.
 const VISITS_PER_RESULT: usize = 100;
 
+/// A longer filter pays for each element that it may test.
+const FREE_FILTER_BYTES: usize = 4096;
+
 struct SimilarOptions {
     with_scores: bool,
     with_attributes: bool,
@@ -39,6 +42,14 @@ pub(super) fn vsim(context: &mut DataContext<'_>) -> CommandResult {
     };
     let (vector, next) = wanted_vector(set, args)?;
     let options = SimilarOptions::parse(args.skip(next))?;
+    if options.filter.is_some() {
+        let longest = args.skip(next).iter().map(<[u8]>::len).max().unwrap_or(0);
+        let visits = match options.visits_max.unwrap_or(options.count.saturating_mul(VISITS_PER_RESULT)) {
+            visits @ 1.. if !options.exhaustive => visits.max(options.candidates).min(set.len()),
+            _ => set.len(),
+        };
+        context.budget.spend_steps(visits.saturating_mul(longest.saturating_sub(FREE_FILTER_BYTES) / 8))?;
+    }
     let (cost, set) = (options.cost(set), set.searchable());
     if options.may_use_thread && slow_from.is_slow(cost, cost) {
         context.reply_slowly(move |reply| reply_similar(reply, &set, &vector, &options));

@@ -5,7 +5,7 @@ use hashbrown::HashMap;
 use serde::{Deserialize, Serialize};
 
 use super::reducers::{Reducer, State};
-use super::rows::Row;
+use super::rows::{FREE_ROW_BYTES, Row};
 use crate::error::{Result, SearchError};
 use crate::meter::Meter;
 use crate::value::Value;
@@ -14,8 +14,6 @@ use crate::value::Value;
 const GROUP_STEPS: usize = 40;
 /// A row with lists joins at most so many groups.
 const COMBINATIONS_MAX: usize = 1 << 16;
-/// What the COLLECT reducers of one step may hold. Each further GROUPBY could multiply it.
-const COLLECTED_BYTES_MAX: usize = 512 << 20;
 
 #[derive(Serialize, Deserialize)]
 pub struct Group {
@@ -33,7 +31,8 @@ pub struct Groups<'g> {
     /// Room for the key of one group.
     key: Vec<u8>,
     groups_max: usize,
-    collected_bytes: isize,
+    /// What the groups hold and have not paid for yet.
+    unpaid_bytes: isize,
 }
 
 impl<'g> Groups<'g> {
@@ -44,27 +43,34 @@ impl<'g> Groups<'g> {
         meter: &'g Meter<'g>,
     ) -> Groups<'g> {
         let (all, places, key) = Default::default();
-        Groups { by, reducers, meter, all, places, key, groups_max, collected_bytes: 0 }
+        Groups { by, reducers, meter, all, places, key, groups_max, unpaid_bytes: 0 }
     }
 
     #[inline]
-    pub fn check_size(&self) -> Result<()> {
+    pub fn check_size(&mut self) -> Result<()> {
         if self.all.len() > self.groups_max {
             let limit = self.groups_max;
             return Err(SearchError::new(format!(
                 "GROUPBY exceeds the MAX_AGGREGATE_GROUPS limit of {limit} groups"
             )));
         }
-        match self.collected_bytes > COLLECTED_BYTES_MAX as isize {
-            true => Err(SearchError::new("The result of COLLECT is too large")),
-            false => Ok(()),
+        match std::mem::take(&mut self.unpaid_bytes) {
+            0 => {}
+            bytes @ 1.. => self.meter.budget.spend_bytes(bytes as usize)?,
+            bytes => self.meter.budget.add_bytes(bytes.unsigned_abs()),
         }
+        Ok(())
     }
 
     #[inline]
     pub fn add(&mut self, row: &Row) -> Result<()> {
         self.meter.spend(2);
+        self.meter.budget.add_bytes(FREE_ROW_BYTES);
         let values = self.by.iter().map(|column| row.value(*column));
+        // The key of the group copies them.
+        if self.by.len() > 1 {
+            self.meter.budget.check_bytes(values.clone().map(Value::size).sum())?;
+        }
         if values.clone().any(|value| matches!(value, Value::List(_))) {
             return self.add_to_each(row);
         }
@@ -100,7 +106,7 @@ impl<'g> Groups<'g> {
     #[inline]
     fn add_to(&mut self, place: usize, row: &Row) -> Result<()> {
         for number in 0..self.reducers.len() {
-            self.collected_bytes +=
+            self.unpaid_bytes +=
                 self.reducers[number].add(&mut self.all[place].states[number], row, self.meter);
             self.check_size()?;
         }
@@ -149,6 +155,8 @@ impl<'g> Groups<'g> {
             return *place;
         }
         self.meter.spend(GROUP_STEPS);
+        let bytes = 2 * self.key.len() + self.reducers.len() * size_of::<State>();
+        self.unpaid_bytes += bytes.saturating_sub(FREE_ROW_BYTES) as isize;
         let values =
             values.map(|value| if value.is_absent() { Value::Null } else { value.clone() }).collect();
         self.places.insert(self.key.clone(), self.all.len());

@@ -62,6 +62,19 @@ pub enum State {
     Rows(CollectedRows),
 }
 
+impl State {
+    /// How many values it keeps.
+    fn len(&self) -> usize {
+        match self {
+            State::Distinct(seen) | State::List(_, seen) => seen.len(),
+            State::Numbers(numbers) => numbers.len(),
+            State::First(first) => usize::from(first.is_some()),
+            State::Sample(sample, _) => sample.len(),
+            _ => 0,
+        }
+    }
+}
+
 impl Reducer {
     /// The reducer, and what its column is called if nothing else is said.
     pub fn parse(
@@ -175,7 +188,12 @@ impl Reducer {
                 meter.spend(20);
                 let by =
                     if let Kind::FirstValue(Some((column, _))) = self.kind { column } else { self.column };
+                let before = state.len();
                 self.add_value(state, value, row.value(by));
+                let bytes =
+                    if matches!(state, State::Numbers(_)) { size_of::<f64>() } else { 2 * value.size() };
+                meter.spend(bytes / 128);
+                return ((state.len() - before) * bytes) as isize;
             }
         }
         0

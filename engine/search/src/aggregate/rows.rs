@@ -4,9 +4,12 @@ use std::cell::OnceCell;
 
 use serde::{Deserialize, Serialize};
 use squall_store::StoredDocument;
+use squall_store::allocation::Buffer;
+use squall_store::budget::Budget;
 
 use super::expression::MATCHED_TERMS;
 use super::steps::{Loaded, Step};
+use crate::error::Result;
 use crate::execute::{Distances, Match, Warnings};
 use crate::fields::{Fields, JsonForm, Property};
 use crate::highlight::SoughtWords;
@@ -35,7 +38,33 @@ pub struct Rows {
     pub rows: std::vec::IntoIter<Row>,
 }
 
+/// What a row or a group may take without paying, so that the number of documents alone uses up no budget.
+pub(super) const FREE_ROW_BYTES: usize = 1024;
+
 impl Row {
+    /// What it points to, by size class.
+    pub fn heap_bytes(&self) -> usize {
+        let fields = self.fields.iter().map(|(name, value)| name.buffer_bytes() + value.heap_bytes());
+        self.values.buffer_bytes()
+            + self.fields.buffer_bytes()
+            + self.values.iter().map(Value::heap_bytes).chain(fields).sum::<usize>()
+    }
+
+    /// Changes a column, and pays for what the row gains. A row that is used again gets back what it had paid.
+    #[inline]
+    pub(super) fn change(
+        &mut self,
+        column: usize,
+        budget: &Budget,
+        change: impl FnOnce(&mut Value),
+    ) -> Result<()> {
+        let added = (column + 1).saturating_sub(self.values.len()) * size_of::<Value>();
+        let value = self.value_mut(column);
+        budget.add_bytes(value.size());
+        change(value);
+        Ok(budget.spend_bytes(added + value.size())?)
+    }
+
     /// The names and values, as they are shown.
     pub fn shown(self, columns: &[Vec<u8>]) -> Fields {
         let values = columns.iter().cloned().zip(self.values);
@@ -71,9 +100,11 @@ pub(super) struct Loader<'l> {
 impl Loader<'_> {
     /// Executes a step if it is one that loads.
     #[inline]
-    pub fn load(&self, step: &Step, row: &mut Row) {
+    pub fn load(&self, step: &Step, row: &mut Row) -> Result<()> {
         match step {
-            Step::Load { loaded, into } => self.load_value(loaded, row.value_mut(*into)),
+            Step::Load { loaded, into } => {
+                row.change(*into, &self.view.meter.budget, |value| self.load_value(loaded, value))?
+            }
             Step::LoadAll => {
                 let all = |document: DocumentView<'_>| document.all(&self.view.index.definition, self.form);
                 row.fields = self.document().map(all).unwrap_or_default();
@@ -81,6 +112,7 @@ impl Loader<'_> {
             }
             _ => {}
         }
+        Ok(())
     }
 
     #[inline]
@@ -114,7 +146,9 @@ impl Loader<'_> {
 
     fn named(&self, property: &Property) -> Value {
         let value = |content| self.view.named_value(self.found.document, &content, property, self.form);
-        self.document().map(value).unwrap_or_default()
+        let value: Value = self.document().map(value).unwrap_or_default();
+        self.view.meter.spend(value.size() / 64);
+        value
     }
 
     /// The document's words that the query looks for, each once. Null if there are none.
@@ -134,7 +168,7 @@ impl Loader<'_> {
     }
 
     fn document(&self) -> Option<DocumentView<'_>> {
-        let stored = self.stored.get_or_init(|| self.view.stored(self.found.document));
+        let stored = self.stored.get_or_init(|| self.view.stored_to_show(self.found.document));
         stored.as_ref().map(|stored| self.view.read(stored))
     }
 }

@@ -7,10 +7,11 @@ use std::cell::OnceCell;
 use std::cmp::Ordering;
 
 use serde::{Deserialize, Serialize};
+use squall_store::budget::Budget;
 
 use super::columns::ColumnGroups;
 use super::groups::{Group, Groups};
-use super::rows::{Loader, Row, Rows};
+use super::rows::{FREE_ROW_BYTES, Loader, Row, Rows};
 use super::steps::{Loaded, Step, Steps};
 use crate::error::Result;
 use crate::execute::{Distances, Match, Matches, Warnings};
@@ -39,6 +40,19 @@ impl ShardRows {
     /// How many rows or groups it has.
     pub fn len(&self) -> usize {
         self.rows.len() + self.groups.len()
+    }
+}
+
+/// A copy of a row that a sort keeps for the time being. It gives back what it has paid when the sort drops it.
+struct Candidate<'b> {
+    row: (Match, Row),
+    paid: usize,
+    budget: &'b Budget,
+}
+
+impl Drop for Candidate<'_> {
+    fn drop(&mut self) {
+        self.budget.add_bytes(self.paid);
     }
 }
 
@@ -72,17 +86,25 @@ impl Steps {
                 part.groups = groups.all;
             }
             Some(Step::Sort { by, max }) => {
-                let order = |one: &(Match, Row), other: &(Match, Row)| compare(by, &one.1, &other.1);
+                let order =
+                    |one: &Candidate<'_>, other: &Candidate<'_>| compare(by, &one.row.1, &other.row.1);
                 let (mut first, mut offered) = (FirstItems::new(*max, view.meter, order), 0);
+                let budget = &view.meter.budget;
                 part.found = self.each_row(view, &mut matches, early, usize::MAX, |row| {
                     offered += 1;
-                    if first.wants(row) {
+                    if *max > 0 && first.last().is_none_or(|last| compare(by, &row.1, &last.row.1).is_lt()) {
                         view.meter.spend(ROW_STEPS);
-                        first.push(row.clone());
+                        let paid = row.1.heap_bytes().saturating_sub(FREE_ROW_BYTES);
+                        budget.spend_bytes(paid)?;
+                        first.push(Candidate { row: row.clone(), paid, budget });
                     }
                     Ok(())
                 })?;
-                kept = first.finish();
+                for mut candidate in first.finish() {
+                    candidate.paid = 0;
+                    budget.add_bytes(FREE_ROW_BYTES);
+                    kept.push((candidate.row.0, std::mem::take(&mut candidate.row.1)));
+                }
                 part.dropped = offered - kept.len();
             }
             step => {
@@ -92,6 +114,7 @@ impl Steps {
                 };
                 part.found = self.each_row(view, &mut matches, early, wanted, |(found, row)| {
                     view.meter.spend(ROW_STEPS);
+                    view.meter.budget.add_bytes(FREE_ROW_BYTES);
                     kept.push((*found, std::mem::take(row)));
                     Ok(())
                 })?;
@@ -100,7 +123,7 @@ impl Steps {
         // A row leaves its document here, so it takes along what later steps load.
         for (found, mut row) in view.meter.each(2, kept) {
             let loader = self.loader(view, &matches.distances, found);
-            before_groups(late).for_each(|step| loader.load(step, &mut row));
+            before_groups(late).try_for_each(|step| loader.load(step, &mut row))?;
             part.rows.push((found.distance, row));
         }
         Ok(ShardRows { warnings: matches.warnings, ..part })
@@ -125,7 +148,7 @@ impl Steps {
             row.0 = found;
             let loader = self.loader(view, &matches.distances, found);
             for step in steps {
-                loader.load(step, &mut row.1);
+                loader.load(step, &mut row.1)?;
                 if matches!(step, Step::Apply { .. } | Step::Filter { .. })
                     && !compute(step, &mut row.1, view.meter)?
                 {
@@ -171,11 +194,12 @@ impl Steps {
     }
 
     /// A row with all that the steps load, for a caller that chooses the documents itself.
-    pub fn row_of(&self, view: &IndexView<'_>, document: u32) -> Row {
+    pub fn row_of(&self, view: &IndexView<'_>, document: u32) -> Result<Row> {
         let (mut row, distances) = (Row::default(), Distances::default());
         let loader = self.loader(view, &distances, Match { document, score: 0.0, distance: 0.0 });
-        before_groups(&self.steps).for_each(|step| loader.load(step, &mut row));
-        row
+        view.meter.budget.add_bytes(FREE_ROW_BYTES);
+        before_groups(&self.steps).try_for_each(|step| loader.load(step, &mut row))?;
+        Ok(row)
     }
 
     /// Gives such a row its score, and the scores that have names.
@@ -199,6 +223,11 @@ impl Steps {
     fn run(&self, steps: &[Step], mut all: ShardRows, meter: &Meter<'_>) -> Result<Rows> {
         let mut rows: Vec<Row> = meter.each(1, all.rows).map(|(_, row)| row).collect();
         let mut total = all.found;
+        if steps.iter().any(|step| matches!(step, Step::Apply { .. } | Step::Group { .. })) {
+            // The shards have paid for their rows, and the steps may make as much again of them.
+            let rows = meter.each(2, &rows).map(|row| FREE_ROW_BYTES + row.heap_bytes());
+            meter.budget.add_bytes(rows.sum::<usize>() + all.groups.len() * FREE_ROW_BYTES);
+        }
         for step in steps {
             match step {
                 Step::Load { .. } | Step::LoadAll => {}
@@ -232,6 +261,9 @@ impl Steps {
             }
         }
         rows.truncate(self.bounds.rows_max);
+        // The reply has the names of the columns in each row.
+        let names: usize = self.columns.iter().map(Vec::len).sum();
+        meter.budget.spend_bytes(rows.len().saturating_mul(names.saturating_sub(FREE_ROW_BYTES)))?;
         Ok(Rows {
             total,
             warnings: all.warnings,
@@ -254,12 +286,9 @@ fn compute(step: &Step, row: &mut Row, meter: &Meter<'_>) -> Result<bool> {
         return Ok(true);
     };
     meter.spend(ROW_STEPS);
-    let value = expression.evaluate(&|place| row.value(columns[place]).clone())?;
-    if let Value::Text(text) = &value {
-        meter.spend(text.len() / 16);
-    }
+    let value = expression.evaluate(&|place| row.value(columns[place]).clone(), meter)?;
     let Step::Apply { into, .. } = step else { return Ok(value.is_true()) };
-    *row.value_mut(*into) = value;
+    row.change(*into, &meter.budget, |old| *old = value)?;
     Ok(true)
 }
 

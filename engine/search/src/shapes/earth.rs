@@ -61,7 +61,7 @@ impl OnEarth {
     }
 
     /// Whether this shape has the relation to the other. One of them is a polygon.
-    pub fn has(&self, relation: Relation, other: &OnEarth) -> bool {
+    pub fn has(&self, relation: Relation, other: &OnEarth, meter: &crate::Meter<'_>) -> bool {
         let sine = |shape: &OnEarth| (1.0 - shape.reach * shape.reach).sqrt();
         let are_apart =
             dot(self.middle, other.middle) < self.reach * other.reach - sine(self) * sine(other) - 1e-9;
@@ -70,7 +70,7 @@ impl OnEarth {
             1 => self.drawn_with(other),
             _ => other.drawn_with(self).map(|(other, own)| (own, other)),
         };
-        drawn.map_or(relation == Relation::Disjoint, |(own, other)| relation.holds(&own, &other))
+        drawn.map_or(relation == Relation::Disjoint, |(own, other)| relation.holds(&own, &other, meter))
     }
 
     /// This polygon on its plane, and what the other shape has in a box around it. `None` if it has nothing there.

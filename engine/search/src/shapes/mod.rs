@@ -193,12 +193,12 @@ impl Shapes {
     pub fn find(&self, relation: Relation, other: &Shape, meter: &Meter<'_>) -> Vec<u32> {
         let other = self.placed(other);
         let holds = |shape: &Shape| {
-            meter.spend(shape.points() * other.points());
+            meter.spend(shape.points() + other.points());
             match (&shape.on_earth, &other.on_earth) {
                 (Some(one), Some(another)) if shape.points() + other.points() > 2 => {
-                    one.has(relation, another)
+                    one.has(relation, another, meter)
                 }
-                _ => relation.holds(shape, &other),
+                _ => relation.holds(shape, &other, meter),
             }
         };
         let documents =

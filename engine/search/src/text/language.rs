@@ -6,6 +6,9 @@ use snowball_stemmers_rs::{Algorithm, Stemmer};
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Language(pub u8);
 
+/// No language has longer words, and the time of a stemmer grows with the square of the length.
+const STEMMED_BYTES_MAX: usize = 256;
+
 const LANGUAGES: [(&str, Option<Algorithm>); 31] = [
     ("english", Some(Algorithm::English)),
     ("chinese", None),
@@ -56,10 +59,12 @@ impl Language {
         LANGUAGES[usize::from(self.0)].0
     }
 
-    /// Words of fewer than `bytes_min` bytes are their own stems. No stem is empty.
+    /// Words of fewer than `bytes_min` bytes are their own stems, and so are very long ones. No stem is empty.
     pub fn stem(self, word: &[u8], bytes_min: usize) -> Vec<u8> {
         let stem = match (std::str::from_utf8(word), LANGUAGES[usize::from(self.0)].1) {
-            (Ok(text), Some(algorithm)) if word.len() >= bytes_min => Stemmer::create(algorithm).stem(text),
+            (Ok(text), Some(algorithm)) if (bytes_min..=STEMMED_BYTES_MAX).contains(&word.len()) => {
+                Stemmer::create(algorithm).stem(text)
+            }
             _ => "".into(),
         };
         if stem.is_empty() { word.to_vec() } else { stem.into_owned().into_bytes() }

@@ -32,6 +32,11 @@ pub trait ModuleValue: CloneEq + Debug + Send + Sync {
     /// Memory on the heap, which includes the value itself. Takes constant time.
     fn heap_bytes(&self) -> usize;
 
+    /// The part of that memory which is reserved and not taken yet. DUMP writes it out.
+    fn unwritten_bytes(&self) -> usize {
+        0
+    }
+
     /// Whether its key has to be deleted. Always false for a type that may be empty.
     fn is_empty(&self) -> bool;
 

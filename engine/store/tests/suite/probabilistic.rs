@@ -71,7 +71,7 @@ fn filters_and_sketches_have_the_bits_of_redis_bloom() {
 
     let options = CuckooOptions { capacity: 20, bucket_size: 2, iterations_max: 20, expansion: 2 };
     let mut filter = CuckooFilter::new(options).unwrap();
-    (0..50).for_each(|number| filter.add(&item(number), 32).unwrap());
+    (0..50).for_each(|number| filter.add(&item(number), 32, usize::MAX).unwrap());
     (0..7).for_each(|number| assert!(filter.delete(&item(number))));
     let theirs = "07813016e5a28982140402020210022b02020202021402020210052009ec14e6771e6134ad8fe987df00a6aa06392a009ca29c0004748838b9006874022005c3364040010000400003fd00004b4007e003000039200c04820060004d2007027000e92005029a0024200502000025200302783c622005012800000c004e50beaeca5c6d6a";
     assert_eq!(restored::<CuckooFilter>(&bytes(theirs)), filter);
@@ -183,7 +183,7 @@ impl Sample for CuckooFilter {
     fn change(&mut self, number: usize) {
         match number % 3 {
             0 => drop(self.delete(&item(number / 2))),
-            _ => drop(self.add(&item(number), 32)),
+            _ => drop(self.add(&item(number), 32, usize::MAX)),
         }
     }
 }

@@ -138,7 +138,7 @@ proptest! {
             }
         }
         target.extend(series.rules()[0].latest().map(|latest| (latest.time, latest.value)));
-        let grouping = Grouping { buckets, aggregations: &[aggregation], with_empty: false, count: usize::MAX, empty_values_left: &0.into() };
+        let grouping = Grouping { buckets, aggregations: &[aggregation], with_empty: false, count: usize::MAX, budget: &squall_store::budget::Budget::new(0, 0) };
         let found = series.aggregate(&Selection::all(0, u64::MAX), &grouping).unwrap();
         prop_assert_eq!(target.keys().copied().collect::<Vec<_>>(), found.iter().map(|(time, _)| *time).collect::<Vec<_>>());
         for ((_, one), (time, other)) in target.iter().zip(&found) {

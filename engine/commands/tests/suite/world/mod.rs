@@ -107,9 +107,8 @@ impl World {
 }
 
 fn drain(output: &mut Output) -> String {
-    let mut slices = [std::io::IoSlice::new(&[]); 64];
-    let count = output.slices(&mut slices);
-    let bytes: Vec<u8> = slices[..count].iter().flat_map(|slice| slice.iter().copied()).collect();
+    let mut bytes = Vec::new();
+    output.copy_to(&mut bytes);
     output.clear();
     String::from_utf8_lossy(&bytes).into_owned()
 }

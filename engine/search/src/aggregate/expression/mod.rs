@@ -10,7 +10,10 @@ mod time;
 
 use std::cmp::Ordering;
 
+use squall_store::budget::Budget;
+
 use crate::error::{Result, SearchError};
+use crate::meter::Meter;
 use crate::value::Value;
 use functions::Function;
 
@@ -54,32 +57,55 @@ enum Operator {
     Power,
 }
 
+/// What an expression is computed with.
+struct Scope<'s> {
+    value_of: &'s dyn Fn(usize) -> Value,
+    meter: &'s Meter<'s>,
+}
+
+impl Scope<'_> {
+    fn value(&self, place: usize) -> Value {
+        self.copied((self.value_of)(place))
+    }
+
+    /// Counts the work of making a value.
+    #[inline]
+    fn copied(&self, value: Value) -> Value {
+        self.meter.spend(value.size() / 64);
+        value
+    }
+}
+
 impl Expression {
     /// `value_of` gives the value of a property by its place.
-    pub fn evaluate(&self, value_of: &dyn Fn(usize) -> Value) -> Result<Value> {
-        self.value(&self.root, value_of)
+    pub fn evaluate(&self, value_of: &dyn Fn(usize) -> Value, meter: &Meter<'_>) -> Result<Value> {
+        self.value(&self.root, &Scope { value_of, meter })
     }
 
     /// Whether it is true as a condition on a document. A part that cannot be computed, such as a comparison with a missing
     /// field, is false.
     pub fn holds(&self, value_of: &dyn Fn(usize) -> Value) -> bool {
-        self.term_holds(&self.root, value_of)
+        // The same on every server, so that all index the same documents.
+        const BYTES_MAX: usize = 1 << 30;
+        let meter = &Meter::new(0, &|| {}).with_budget(Budget::new(BYTES_MAX, 0));
+        self.term_holds(&self.root, &Scope { value_of, meter })
     }
 
-    fn term_holds(&self, term: &Term, value_of: &dyn Fn(usize) -> Value) -> bool {
-        let holds = |term| self.term_holds(term, value_of);
+    fn term_holds(&self, term: &Term, scope: &Scope<'_>) -> bool {
+        let holds = |term| self.term_holds(term, scope);
         match term {
             Term::Binary(Operator::And, one, other) => holds(one) && holds(other),
             Term::Binary(Operator::Or, one, other) => holds(one) || holds(other),
             Term::Not(inner) => !holds(inner),
-            _ => self.value(term, value_of).is_ok_and(|value| value.is_true()),
+            _ => self.value(term, scope).is_ok_and(|value| value.is_true()),
         }
     }
 
-    fn value(&self, term: &Term, value_of: &dyn Fn(usize) -> Value) -> Result<Value> {
+    fn value(&self, term: &Term, scope: &Scope<'_>) -> Result<Value> {
+        scope.meter.spend(2);
         Ok(match term {
-            Term::Literal(value) => value.clone(),
-            Term::Property(place) => match value_of(*place) {
+            Term::Literal(value) => scope.copied(value.clone()),
+            Term::Property(place) => match scope.value(*place) {
                 Value::Missing => {
                     let name = &self.properties[*place];
                     return Err(SearchError::about(
@@ -90,29 +116,36 @@ impl Expression {
                 }
                 value => value,
             },
-            Term::Not(inner) => Value::boolean(!self.value(inner, value_of)?.is_true()),
+            Term::Not(inner) => Value::boolean(!self.value(inner, scope)?.is_true()),
             Term::Exists(inner) => match &**inner {
-                Term::Property(place) => Value::boolean(!value_of(*place).is_absent()),
-                other => Value::boolean(!self.value(other, value_of)?.is_absent()),
+                Term::Property(place) => Value::boolean(!scope.value(*place).is_absent()),
+                other => Value::boolean(!self.value(other, scope)?.is_absent()),
             },
             Term::Case(parts) => {
                 let [condition, one, other] = &**parts;
-                let chosen = if self.value(condition, value_of)?.is_true() { one } else { other };
-                self.value(chosen, value_of)?
+                let chosen = if self.value(condition, scope)?.is_true() { one } else { other };
+                self.value(chosen, scope)?
             }
             Term::Binary(Operator::And, one, other) => {
-                Value::boolean(self.value(one, value_of)?.is_true() && self.value(other, value_of)?.is_true())
+                Value::boolean(self.value(one, scope)?.is_true() && self.value(other, scope)?.is_true())
             }
             Term::Binary(Operator::Or, one, other) => {
-                Value::boolean(self.value(one, value_of)?.is_true() || self.value(other, value_of)?.is_true())
+                Value::boolean(self.value(one, scope)?.is_true() || self.value(other, scope)?.is_true())
             }
             Term::Binary(operator, one, other) => {
-                operator.apply(&self.value(one, value_of)?, &self.value(other, value_of)?)?
+                operator.apply(&self.value(one, scope)?, &self.value(other, scope)?)?
             }
             Term::Call(function, arguments) => {
-                let values =
-                    arguments.iter().map(|argument| self.value(argument, value_of).map(Value::into_plain));
-                (function.call)(&values.collect::<Result<Vec<_>>>()?)?
+                let (mut values, mut bytes) = (Vec::with_capacity(arguments.len()), 0);
+                for argument in arguments {
+                    let value = self.value(argument, scope)?.into_plain();
+                    bytes += value.size();
+                    scope.meter.budget.spend_bytes(value.size())?;
+                    values.push(value);
+                }
+                let result = (function.call)(&values)?;
+                scope.meter.budget.add_bytes(bytes);
+                scope.copied(result)
             }
         })
     }

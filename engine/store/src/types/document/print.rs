@@ -27,6 +27,17 @@ impl Layout<'_> {
 
 /// Appends a value. `depth`: how many containers are around it already.
 pub fn print(value: JsonValue<'_>, layout: &Layout<'_>, depth: usize, out: &mut Vec<u8>) {
+    print_up_to(value, layout, depth, out, usize::MAX);
+}
+
+/// The same, but it stops once `out` is longer than `len_max`: indentation multiplies the depth by the number of values.
+pub fn print_up_to(
+    value: JsonValue<'_>,
+    layout: &Layout<'_>,
+    depth: usize,
+    out: &mut Vec<u8>,
+    len_max: usize,
+) {
     if layout.is_compact() {
         // The text is about as long as the packed value.
         out.reserve(value.run().map_or(0, <[u8]>::len));
@@ -50,7 +61,10 @@ pub fn print(value: JsonValue<'_>, layout: &Layout<'_>, depth: usize, out: &mut 
             out.push(b':');
             out.extend_from_slice(layout.space);
         }
-        print(value, layout, depth + 1, out);
+        print_up_to(value, layout, depth + 1, out, len_max);
+        if out.len() > len_max {
+            return;
+        }
     }
     if !is_empty {
         layout.start_line(out, depth);

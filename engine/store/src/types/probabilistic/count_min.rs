@@ -6,6 +6,8 @@ use bytes::BytesMut;
 use super::murmur::murmur32;
 use super::pages::Pages;
 use super::{BYTES_MAX, TooLarge};
+use crate::Defrag;
+use crate::allocation::box_bytes;
 use crate::collection::Collection;
 use crate::digest::Mixer;
 use crate::limits::EncodingLimits;
@@ -71,15 +73,22 @@ impl CountMinSketch {
     pub fn merged(sources: &[(CountMinSketch, i64)]) -> Result<CountMinSketch, MergeOverflow> {
         let (first, _) = sources.first().expect("there is a source");
         let mut merged = CountMinSketch { counters: Pages::empty(first.counters.len()), total: 0, ..*first };
-        for counter in 0..first.counters.len() / 4 {
-            let weighted = |(sketch, weight): &(CountMinSketch, i64)| {
-                i128::from(sketch.counters.word(counter)) * i128::from(*weight)
-            };
-            let sum: i128 = sources.iter().map(weighted).sum();
-            match u32::try_from(sum) {
-                Ok(0) => {}
-                Ok(sum) => merged.counters.set_word(counter, sum),
-                Err(_) => return Err(MergeOverflow),
+        let bytes = first.counters.len();
+        for start in (0..bytes).step_by(<Pages>::PAGE_LEN) {
+            let written: Vec<_> =
+                sources.iter().filter(|(sketch, _)| sketch.counters.get(start).is_some()).collect();
+            if written.is_empty() {
+                continue;
+            }
+            for counter in start / 4..bytes.min(start + <Pages>::PAGE_LEN) / 4 {
+                let weighted = |(sketch, weight): &&(CountMinSketch, i64)| {
+                    i128::from(sketch.counters.word(counter)) * i128::from(*weight)
+                };
+                match u32::try_from(written.iter().map(weighted).sum::<i128>()) {
+                    Ok(0) => {}
+                    Ok(sum) => merged.counters.set_word(counter, sum),
+                    Err(_) => return Err(MergeOverflow),
+                }
             }
         }
         let mut totals =
@@ -100,7 +109,15 @@ impl ModuleValue for CountMinSketch {
     }
 
     fn heap_bytes(&self) -> usize {
-        size_of::<CountMinSketch>() + self.counters.heap_bytes()
+        box_bytes::<CountMinSketch>() + self.counters.heap_bytes()
+    }
+
+    fn unwritten_bytes(&self) -> usize {
+        self.counters.unwritten_bytes()
+    }
+
+    fn defragment(&mut self, defrag: &mut Defrag) {
+        self.counters.defragment(defrag, |_, _| {});
     }
 
     fn is_empty(&self) -> bool {

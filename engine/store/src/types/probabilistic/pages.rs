@@ -1,17 +1,22 @@
 //! A fixed number of cells, all of them zero or empty at first, in pages that clones share until one of them writes. A page
-//! to which nothing was written takes no memory.
+//! to which nothing was written takes no memory yet, but is counted: a few items can write to all pages.
 
 use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::BytesMut;
 
+use crate::Defrag;
+use crate::allocation::{Buffer, arc_bytes};
 use crate::digest::Mixer;
 use crate::rdb::{put_module_string, put_module_string_start};
 
-const PAGE_BYTES: usize = 16 * 1024;
+/// With the counters of its `Arc`, a page fills a size class.
+const PAGE_BYTES: usize = 8 * 1024 - 16;
+/// So much is written to a file, and mixed into a digest, at a time.
+const PIECE_BYTES: usize = 16 * 1024;
 /// Pages that are freed at a time.
-const FREED_PAGES: usize = 64;
+const FREED_PAGES: usize = 128;
 
 type Page<T> = Option<Arc<[T]>>;
 
@@ -19,37 +24,52 @@ type Page<T> = Option<Arc<[T]>>;
 pub struct Pages<T = u8> {
     pages: Vec<Page<T>>,
     len: usize,
-    /// Memory of the pages that were written to.
-    allocated: usize,
 }
 
 impl<T: Clone + Default> Pages<T> {
-    /// The binary logarithm of the number of cells in a page.
-    const SHIFT: u32 = (PAGE_BYTES / size_of::<T>()).ilog2();
-    pub const PAGE_LEN: usize = 1 << Self::SHIFT;
+    pub const PAGE_LEN: usize = PAGE_BYTES / size_of::<T>();
+    const PIECE_LEN: usize = 1 << (PIECE_BYTES / size_of::<T>()).ilog2();
 
     pub fn empty(len: usize) -> Pages<T> {
-        Pages { pages: vec![None; len.div_ceil(Self::PAGE_LEN)], len, allocated: 0 }
+        Pages { pages: vec![None; len.div_ceil(Self::PAGE_LEN)], len }
     }
 
     pub fn len(&self) -> usize {
         self.len
     }
 
-    /// Memory on the heap, without what cells point to; shared memory counts for each owner.
+    /// Memory on the heap once all pages are written to, without what cells point to. Shared memory counts for each owner.
     pub fn heap_bytes(&self) -> usize {
-        self.pages.len() * size_of::<Page<T>>() + self.allocated
+        let page_bytes = |len: usize| if len == 0 { 0 } else { arc_bytes(len * size_of::<T>()) };
+        self.pages.buffer_bytes()
+            + self.len / Self::PAGE_LEN * page_bytes(Self::PAGE_LEN)
+            + page_bytes(self.len % Self::PAGE_LEN)
+    }
+
+    /// The size of the pages that take no memory yet.
+    pub fn unwritten_bytes(&self) -> usize {
+        self.pages.iter().filter(|page| page.is_none()).count() * PAGE_BYTES
+    }
+
+    /// `visit` gets the cells of each page that no clone shares.
+    pub fn defragment(&mut self, defrag: &mut Defrag, mut visit: impl FnMut(&mut [T], &mut Defrag)) {
+        defrag.vec(&mut self.pages);
+        defrag.each(&mut self.pages, |page, defrag| {
+            let Some(page) = page else { return };
+            defrag.arc_slice(page);
+            Arc::get_mut(page).into_iter().for_each(|cells| visit(cells, defrag));
+        });
     }
 
     /// The cell, if anything was written to its page.
     #[inline]
     pub fn get(&self, at: usize) -> Option<&T> {
-        self.pages[at >> Self::SHIFT].as_ref().map(|page| &page[at % Self::PAGE_LEN])
+        self.pages[at / Self::PAGE_LEN].as_ref().map(|page| &page[at % Self::PAGE_LEN])
     }
 
     #[inline]
     pub fn get_mut(&mut self, at: usize) -> &mut T {
-        &mut self.page_mut(at >> Self::SHIFT)[at % Self::PAGE_LEN]
+        &mut self.page_mut(at / Self::PAGE_LEN)[at % Self::PAGE_LEN]
     }
 
     /// All cells of the pages that were written to, with their numbers.
@@ -68,12 +88,12 @@ impl<T: Clone + Default> Pages<T> {
 
     /// How many pieces all cells are written in.
     pub fn pieces(&self) -> usize {
-        self.pages.len().max(1)
+        self.len.div_ceil(Self::PIECE_LEN).max(1)
     }
 
     /// The cells of a piece.
     pub fn piece(&self, number: usize) -> Range<usize> {
-        number * Self::PAGE_LEN..((number + 1) * Self::PAGE_LEN).min(self.len)
+        number * Self::PIECE_LEN..((number + 1) * Self::PIECE_LEN).min(self.len)
     }
 
     #[inline]
@@ -81,7 +101,6 @@ impl<T: Clone + Default> Pages<T> {
         let page = &mut self.pages[number];
         if page.is_none() {
             let len = Self::PAGE_LEN.min(self.len - number * Self::PAGE_LEN);
-            self.allocated += len * size_of::<T>();
             *page = Some(vec![T::default(); len].into());
         }
         Arc::make_mut(page.as_mut().expect("it was just created"))
@@ -104,7 +123,7 @@ impl Pages {
     #[inline]
     pub fn word(&self, index: usize) -> u32 {
         let at = index * 4;
-        self.pages[at >> Self::SHIFT].as_ref().map_or(0, |page| {
+        self.pages[at / Self::PAGE_LEN].as_ref().map_or(0, |page| {
             u32::from_le_bytes(
                 *page[at % Self::PAGE_LEN..].first_chunk().expect("no page ends within a word"),
             )
@@ -114,7 +133,7 @@ impl Pages {
     #[inline]
     pub fn set_word(&mut self, index: usize, word: u32) {
         let at = index * 4;
-        self.page_mut(at >> Self::SHIFT)[at % Self::PAGE_LEN..][..4].copy_from_slice(&word.to_le_bytes());
+        self.page_mut(at / Self::PAGE_LEN)[at % Self::PAGE_LEN..][..4].copy_from_slice(&word.to_le_bytes());
     }
 
     /// Appends a part to `out`.
@@ -122,7 +141,7 @@ impl Pages {
         let mut at = range.start;
         while at < range.end {
             let end = range.end.min((at / Self::PAGE_LEN + 1) * Self::PAGE_LEN);
-            match &self.pages[at >> Self::SHIFT] {
+            match &self.pages[at / Self::PAGE_LEN] {
                 Some(page) => out.extend_from_slice(&page[at % Self::PAGE_LEN..][..end - at]),
                 None => out.resize(out.len() + end - at, 0),
             }
@@ -135,8 +154,8 @@ impl Pages {
         while !bytes.is_empty() {
             let within = at % Self::PAGE_LEN;
             let (part, rest) = bytes.split_at(bytes.len().min(Self::PAGE_LEN - within));
-            if self.pages[at >> Self::SHIFT].is_some() || part.iter().any(|byte| *byte != 0) {
-                self.page_mut(at >> Self::SHIFT)[within..][..part.len()].copy_from_slice(part);
+            if self.pages[at / Self::PAGE_LEN].is_some() || part.iter().any(|byte| *byte != 0) {
+                self.page_mut(at / Self::PAGE_LEN)[within..][..part.len()].copy_from_slice(part);
             }
             (at, bytes) = (at + part.len(), rest);
         }
@@ -151,7 +170,7 @@ impl Pages {
 
     pub fn mix_into(&self, digest: &mut Mixer) {
         let mut bytes = Vec::new();
-        for number in 0..self.pages.len() {
+        for number in 0..self.len.div_ceil(Self::PIECE_LEN) {
             bytes.clear();
             self.read(self.piece(number), &mut bytes);
             digest.mix(&bytes);

@@ -1,10 +1,9 @@
 //! Buckets: equal spans of time, of which a query or a compaction aggregates the samples.
 
-use std::cell::Cell;
-
 use super::TimeSeries;
 use super::aggregation::{Aggregation, Aggregator, between};
 use super::chunk::{Sample, is_number};
+use crate::budget::{Budget, OverBudget};
 
 /// How time is divided.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -66,16 +65,20 @@ pub struct Grouping<'a> {
     pub with_empty: bool,
     /// How many buckets are wanted.
     pub count: usize,
-    /// How many values of empty buckets the command may still make.
-    pub empty_values_left: &'a Cell<usize>,
+    /// Pays for empty buckets, and for repeated aggregations.
+    pub budget: &'a Budget,
 }
 
 /// A bucket's start, with a result for each aggregation.
 pub type Aggregated = (u64, Vec<f64>);
 
-/// There would be more results than memory.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct TooManyBuckets;
+/// So many aggregations count as reading a series once: more than there are kinds.
+const FREE_AGGREGATIONS: usize = 16;
+
+/// The memory of a result with so many values, and of its reply.
+pub fn row_bytes(values: usize) -> usize {
+    40 + 24 * values
+}
 
 impl TimeSeries {
     /// Aggregates the selected samples in buckets, from the first one on.
@@ -83,7 +86,7 @@ impl TimeSeries {
         &self,
         selection: &Selection<'_>,
         grouping: &Grouping<'_>,
-    ) -> Result<Vec<Aggregated>, TooManyBuckets> {
+    ) -> Result<Vec<Aggregated>, OverBudget> {
         if selection.from > selection.to {
             return Ok(Vec::new());
         }
@@ -98,6 +101,14 @@ impl TimeSeries {
         run.finish()?;
         run.results.truncate(grouping.count);
         Ok(run.results)
+    }
+
+    /// How many empty buckets there are at least between two times, if no sample is filtered out. Reads no sample between them.
+    pub fn empty_buckets_min(&self, from: u64, to: u64, buckets: Buckets) -> usize {
+        let Some((first, last)) = self.first_visible().zip(self.last()) else { return 0 };
+        let span = last.time.min(to).saturating_sub(first.max(from));
+        let samples: usize = self.chunks().map(|chunk| chunk.len()).sum();
+        ((span / buckets.duration) as usize).saturating_sub(samples)
     }
 
     /// From which time on the last `grouping.count` buckets of a selection lie.
@@ -191,8 +202,16 @@ impl<'a> Run<'a> {
         }
     }
 
-    fn push(&mut self, sample: Sample) -> Result<(), TooManyBuckets> {
+    fn push(&mut self, sample: Sample) -> Result<(), OverBudget> {
         let start = self.grouping.buckets.start_of(sample.time);
+        if let charged @ 1.. = self.states.len().saturating_sub(FREE_AGGREGATIONS) {
+            self.grouping.budget.spend_steps(charged)?;
+            self.grouping.budget.spend_bytes(if self.start == Some(start) {
+                0
+            } else {
+                row_bytes(charged)
+            })?;
+        }
         if self.start != Some(start) {
             if is_number(&sample) {
                 self.next_number = Some(Some(sample));
@@ -211,7 +230,7 @@ impl<'a> Run<'a> {
         Ok(())
     }
 
-    fn finish(&mut self) -> Result<(), TooManyBuckets> {
+    fn finish(&mut self) -> Result<(), OverBudget> {
         self.close();
         let end = self.selection.to.saturating_add(1);
         if self.grouping.with_empty && self.selected_from(end).next().is_some() {
@@ -234,12 +253,12 @@ impl<'a> Run<'a> {
     }
 
     /// Adds the buckets without samples that begin before `end`.
-    fn fill(&mut self, end: u64) -> Result<(), TooManyBuckets> {
-        let Grouping { buckets, aggregations, with_empty, count, empty_values_left } = *self.grouping;
+    fn fill(&mut self, end: u64) -> Result<(), OverBudget> {
+        let Grouping { buckets, aggregations, with_empty, count, budget } = *self.grouping;
         let Some(mut start) = self.gap.filter(|_| with_empty) else { return Ok(()) };
         let len = end.saturating_sub(start).div_ceil(buckets.duration) as usize;
-        let values = len.min(count.saturating_sub(self.results.len())).saturating_mul(aggregations.len());
-        empty_values_left.set(empty_values_left.get().checked_sub(values).ok_or(TooManyBuckets)?);
+        let len = len.min(count.saturating_sub(self.results.len()));
+        budget.spend_bytes(len.saturating_mul(row_bytes(aggregations.len())))?;
         while start < end && self.results.len() < count {
             self.report(start);
             start = buckets.next(start);

@@ -25,7 +25,7 @@ use crate::defrag::Defrag;
 use crate::digest::Mixer;
 use crate::types::{ModuleType, ModuleValue};
 pub use aggregation::{Aggregation, Aggregator};
-pub use buckets::{Aggregated, Buckets, Grouping, Selection, TooManyBuckets};
+pub use buckets::{Aggregated, Buckets, Grouping, Selection, row_bytes};
 pub use chunk::{Chunk, Sample};
 pub use labels::Labels;
 pub use rdb::CHUNK_BYTES;

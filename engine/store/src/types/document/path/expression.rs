@@ -52,7 +52,7 @@ impl Expression {
     pub fn is_true(&self, scope: Scope<'_, '_>) -> bool {
         let budget = scope.budget;
         match self {
-            _ if !budget.spend(1) => false,
+            _ if !budget.work(1) => false,
             Expression::Current(_) | Expression::Root(_) => {
                 let mut exists = false;
                 self.visit_matches(scope, &mut |_, _| {
@@ -71,7 +71,7 @@ impl Expression {
             Expression::MatchesComputed(both, is_whole) => match (both[0].value(scope), both[1].value(scope))
             {
                 (Some(Operand::String(text)), Some(Operand::String(pattern))) => {
-                    budget.spend(COMPILE_STEPS + pattern.len())
+                    budget.work(COMPILE_STEPS + pattern.len())
                         && Pattern::compile(&pattern, *is_whole)
                             .is_some_and(|pattern| pattern.matches(&text, budget))
                 }
@@ -88,7 +88,7 @@ impl Expression {
     pub fn value<'a>(&'a self, scope: Scope<'_, 'a>) -> Option<Operand<'a>> {
         let number = |expression: &Expression| expression.value(scope)?.number();
         match self {
-            _ if !scope.budget.spend(1) => None,
+            _ if !scope.budget.work(1) => None,
             Expression::Literal(literal) => Some(Operand::of(literal.value())),
             Expression::List(elements) => {
                 elements.iter().map(|element| element.value(scope)).collect::<Option<_>>().map(Operand::List)
@@ -101,7 +101,7 @@ impl Expression {
                     len < 2
                 });
                 found
-                    .filter(|found| len == 1 && scope.budget.spend(found.stored_bytes() / 256))
+                    .filter(|found| len == 1 && scope.budget.work(found.stored_bytes() / 256))
                     .map(Operand::of)
             }
             Expression::Negative(inner) => {
@@ -128,7 +128,7 @@ impl Expression {
         let mut values = Vec::new();
         self.visit_matches(scope, &mut |_, value| {
             values.push(Operand::of(value));
-            scope.budget.spend(value.stored_bytes() / 256)
+            scope.budget.work(value.stored_bytes() / 256)
         });
         values
     }

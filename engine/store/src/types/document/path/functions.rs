@@ -115,14 +115,14 @@ impl Function {
                 });
                 let keys = members
                     .flatten()
-                    .map(|(key, _)| scope.budget.spend(1).then(|| Operand::String(key.into())));
+                    .map(|(key, _)| scope.budget.work(1).then(|| Operand::String(key.into())));
                 keys.collect::<Option<_>>().map(Operand::List)
             }
             (Function::Concat, [_, ..]) => {
                 let mut joined = Vec::new();
                 for argument in arguments {
                     let Operand::String(text) = argument.value(scope)? else { return None };
-                    scope.budget.spend(text.len() / 16).then(|| joined.extend_from_slice(&text))?;
+                    scope.budget.work(text.len() / 16).then(|| joined.extend_from_slice(&text))?;
                 }
                 Some(Operand::String(joined.into()))
             }

@@ -25,7 +25,8 @@ mod pattern;
 mod select;
 
 use super::value::JsonValue;
-use cost::Budget;
+use crate::budget::Budget;
+pub use cost::Cost;
 use expression::Expression;
 pub use parse::PathError;
 

@@ -72,7 +72,7 @@ impl<'a> Operand<'a> {
         match self {
             Operand::List(elements) => Some(elements.into()),
             Operand::Container(value) if let View::Array(elements) = value.view() => budget
-                .spend(elements.len())
+                .work(elements.len())
                 .then(|| elements.map(|(_, element)| Operand::of(element)).collect()),
             _ => None,
         }
@@ -91,7 +91,7 @@ impl<'a> Operand<'a> {
     /// Numbers are equal by value, and the order of members does not matter.
     fn equals(&self, other: &Operand<'_>, budget: &Budget) -> bool {
         match (self, other) {
-            _ if !budget.spend(1) => false,
+            _ if !budget.work(1) => false,
             (Operand::Null, Operand::Null) => true,
             (Operand::Container(one), Operand::Container(other))
                 if let (View::Object(members), View::Object(others)) = (one.view(), other.view()) =>
@@ -114,7 +114,7 @@ impl<'a> Operand<'a> {
                     && one.iter().zip(&*other).all(|(one, other)| one.equals(other, budget))
             }
             (Operand::String(one), Operand::String(other)) => {
-                one.len() == other.len() && budget.spend(one.len() / 256) && one == other
+                one.len() == other.len() && budget.work(one.len() / 256) && one == other
             }
             _ => self.order(other) == Some(Ordering::Equal),
         }
@@ -162,7 +162,7 @@ impl Comparison {
             return matches!(self, Comparison::Unequal | Comparison::NotIn | Comparison::NoneOf);
         };
         let has = |set: &[Operand<'_>], wanted: &Operand<'_>| {
-            set.iter().take_while(|_| budget.spend(0)).any(|element| element.equals(wanted, budget))
+            set.iter().take_while(|_| budget.work(0)).any(|element| element.equals(wanted, budget))
         };
         let sets = || one.elements(budget).zip(other.elements(budget));
         match self {

@@ -31,7 +31,7 @@ impl Pattern {
     }
 
     pub fn matches(&self, text: &[u8], budget: &Budget) -> bool {
-        budget.spend(text.len() * self.steps_per_byte)
+        budget.work(text.len() * self.steps_per_byte)
             && std::str::from_utf8(text).is_ok_and(|text| self.regex.is_match(text))
     }
 }

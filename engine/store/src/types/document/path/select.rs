@@ -17,7 +17,7 @@ pub(super) struct Selection<'s, 'a> {
 impl<'a> Selection<'_, 'a> {
     /// Follows the steps from a value.
     pub fn select(&mut self, value: JsonValue<'a>, steps: &[Step]) -> bool {
-        if !self.budget.spend(1) {
+        if !self.budget.work(1) {
             return false;
         }
         let Some((step, rest)) = steps.split_first() else { return (self.visit)(&self.location, value) };
@@ -38,8 +38,8 @@ impl<'a> Selection<'_, 'a> {
 
     fn select_here(&mut self, value: JsonValue<'a>, step: &Step, rest: &[Step]) -> bool {
         match &step.selector {
-            Selector::Names(names) if !self.budget.spend(names.len()) => false,
-            Selector::Indexes(indexes) if !self.budget.spend(indexes.len()) => false,
+            Selector::Names(names) if !self.budget.work(names.len()) => false,
+            Selector::Indexes(indexes) if !self.budget.work(indexes.len()) => false,
             Selector::Name(name) => self.member(value, name, rest),
             Selector::Names(names) => names.iter().all(|name| self.member(value, name, rest)),
             Selector::All => {
@@ -52,7 +52,7 @@ impl<'a> Selection<'_, 'a> {
             Selector::Filter(filter) => {
                 value.children().enumerate().all(|(number, (_, child))| match self.accepts(filter, child) {
                     true => self.enter(number, child, rest),
-                    false => self.budget.spend(1),
+                    false => self.budget.work(1),
                 })
             }
             Selector::Indexes(indexes) => {

@@ -8,6 +8,8 @@ use super::logarithm::ln;
 use super::murmur::murmur64;
 use super::pages::Pages;
 use super::{BYTES_MAX, TooLarge};
+use crate::Defrag;
+use crate::allocation::{Buffer, box_bytes};
 use crate::digest::Mixer;
 use crate::types::{ModuleType, ModuleValue};
 
@@ -81,7 +83,7 @@ impl BloomFilter {
     fn push(&mut self, mut layer: BloomLayer) {
         layer.first_byte = self.data_bytes();
         layer.first_piece = self.layers.last().map_or(0, |last| last.first_piece + last.bits.pieces());
-        self.layer_bytes += layer.heap_bytes();
+        self.layer_bytes += layer.bits.heap_bytes();
         self.layers.push(layer);
     }
 
@@ -119,12 +121,24 @@ impl BloomFilter {
             let layer = capacity.ok_or(TooLarge).and_then(|capacity| BloomLayer::new(error, capacity, room));
             self.push(layer.map_err(|TooLarge| BloomFull::TooLarge)?);
         }
-        let last = self.layers.last_mut().expect("a filter has a layer");
-        self.layer_bytes -= last.heap_bytes();
-        last.insert(hash);
-        self.layer_bytes += last.heap_bytes();
+        self.layers.last_mut().expect("a filter has a layer").insert(hash);
         self.items = items;
         Ok(true)
+    }
+
+    /// How many layers, and about how many bytes, so many new items add.
+    pub fn growth_for(&self, items: u64) -> (usize, u64) {
+        let last = self.layers.last().expect("a filter has a layer");
+        let mut left = items.saturating_sub(last.capacity.saturating_sub(last.items));
+        let (mut error, mut capacity, mut layers, mut bytes) = (last.error, last.capacity, 0, 0);
+        while let (Growth::By(factor), 1..) = (self.growth, left) {
+            (error, capacity) = (error * TIGHTENING, capacity.saturating_mul(factor.into()));
+            let room = BYTES_MAX.saturating_sub(self.data_bytes() + bytes);
+            let Ok((_, bits)) = BloomLayer::size(error, capacity, room) else { break };
+            (layers, bytes) = (layers + 1, bytes + bits / 8 + size_of::<BloomLayer>() as u64);
+            left = left.saturating_sub(capacity.max(1));
+        }
+        (layers, bytes)
     }
 
     /// The length of all bits in bytes, whether they take memory or not.
@@ -134,17 +148,20 @@ impl BloomFilter {
 }
 
 impl BloomLayer {
-    fn new(error: f64, capacity: u64, bytes_max: u64) -> Result<BloomLayer, TooLarge> {
-        let error = error.max(ERROR_MIN);
-        let bits_per_item = -(ln(error) / LN2_SQUARED);
+    /// The bits for an item, and for all.
+    fn size(error: f64, capacity: u64, bytes_max: u64) -> Result<(f64, u64), TooLarge> {
+        let bits_per_item = -(ln(error.max(ERROR_MIN)) / LN2_SQUARED);
         let bits = capacity as f64 * bits_per_item;
         if !bits.is_finite() || bits / 8.0 > bytes_max as f64 {
             return Err(TooLarge);
         }
         let bits = (bits as u64).max(1).next_multiple_of(BITS_STEP);
-        if bits / 8 > bytes_max {
-            return Err(TooLarge);
-        }
+        if bits / 8 > bytes_max { Err(TooLarge) } else { Ok((bits_per_item, bits)) }
+    }
+
+    fn new(error: f64, capacity: u64, bytes_max: u64) -> Result<BloomLayer, TooLarge> {
+        let error = error.max(ERROR_MIN);
+        let (bits_per_item, bits) = BloomLayer::size(error, capacity, bytes_max)?;
         let hashes = libm::ceil(std::f64::consts::LN_2 * bits_per_item).max(1.0) as u32;
         let bits = Pages::empty((bits / 8) as usize);
         Ok(BloomLayer {
@@ -162,10 +179,6 @@ impl BloomLayer {
     /// Its length in bytes, whether it takes memory or not.
     pub fn data_bytes(&self) -> usize {
         self.bits.len()
-    }
-
-    fn heap_bytes(&self) -> usize {
-        size_of::<BloomLayer>() + self.bits.heap_bytes()
     }
 
     fn contains(&self, hash: ItemHash) -> bool {
@@ -204,7 +217,16 @@ impl ModuleValue for BloomFilter {
     }
 
     fn heap_bytes(&self) -> usize {
-        size_of::<BloomFilter>() + self.layer_bytes
+        box_bytes::<BloomFilter>() + self.layers.buffer_bytes() + self.layer_bytes
+    }
+
+    fn unwritten_bytes(&self) -> usize {
+        self.layers.iter().map(|layer| layer.bits.unwritten_bytes()).sum()
+    }
+
+    fn defragment(&mut self, defrag: &mut Defrag) {
+        defrag.vec(&mut self.layers);
+        defrag.each(&mut self.layers, |layer, defrag| layer.bits.defragment(defrag, |_, _| {}));
     }
 
     fn is_empty(&self) -> bool {

@@ -59,9 +59,7 @@ impl BloomFilter {
 
     /// Writes a chunk that ends before a position.
     pub fn load_chunk(&mut self, position: u64, chunk: &[u8]) -> Result<(), BadChunk> {
-        let written = chunks::write(self.layers.iter_mut().map(|layer| &mut layer.bits), position, chunk);
-        self.layer_bytes = self.layers.iter().map(BloomLayer::heap_bytes).sum();
-        written
+        chunks::write(self.layers.iter_mut().map(|layer| &mut layer.bits), position, chunk)
     }
 
     /// A filter without set bits from its header. `None` if that is invalid.

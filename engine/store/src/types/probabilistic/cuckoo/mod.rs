@@ -8,6 +8,8 @@ use bytes::BytesMut;
 use super::murmur::murmur64;
 use super::pages::Pages;
 use super::{BYTES_MAX, TooLarge};
+use crate::Defrag;
+use crate::allocation::{Buffer, box_bytes};
 use crate::digest::Mixer;
 use crate::types::{ModuleType, ModuleValue};
 
@@ -49,6 +51,8 @@ pub enum CuckooFull {
     Fixed,
     /// It cannot grow further.
     TooLarge,
+    /// There is no memory for another layer.
+    NoRoom,
 }
 
 /// A fingerprint, and a number that leads to the first of its two buckets.
@@ -146,8 +150,8 @@ impl CuckooFilter {
         self.layers.iter().map(in_layer).sum()
     }
 
-    /// Adds an item. The filter grows to at most `layers_max` layers.
-    pub fn add(&mut self, item: &[u8], layers_max: usize) -> Result<(), CuckooFull> {
+    /// Adds an item. The filter grows to at most `layers_max` layers, and to about `bytes_max` on the heap.
+    pub fn add(&mut self, item: &[u8], layers_max: usize, bytes_max: usize) -> Result<(), CuckooFull> {
         let print = Print::of(item);
         while !self.place_in_free_slot(print) && !self.place_by_moving(print) {
             if self.expansion == 0 {
@@ -155,6 +159,10 @@ impl CuckooFilter {
             }
             if self.layers.len() >= layers_max {
                 return Err(CuckooFull::TooLarge);
+            }
+            let bytes = self.next_layer_bytes().map_err(|TooLarge| CuckooFull::TooLarge)?;
+            if self.heap_bytes() + bytes > bytes_max {
+                return Err(CuckooFull::NoRoom);
             }
             self.grow().map_err(|TooLarge| CuckooFull::TooLarge)?;
         }
@@ -188,7 +196,7 @@ impl CuckooFilter {
             let is_emptied = self.empty_layer(number);
             if is_emptied && number + 1 == self.layers.len() {
                 let layer = self.layers.pop().expect("it has this number");
-                self.layer_bytes -= layer_heap_bytes(&layer);
+                self.layer_bytes -= layer.heap_bytes();
             }
             if !is_emptied && !all {
                 break;
@@ -220,16 +228,20 @@ impl CuckooFilter {
         is_emptied
     }
 
-    /// Adds a layer.
-    fn grow(&mut self) -> Result<(), TooLarge> {
+    fn next_layer_bytes(&self) -> Result<usize, TooLarge> {
         let factor = u64::from(self.expansion).checked_pow(self.layers.len() as u32);
         let buckets = factor.and_then(|factor| self.buckets.checked_mul(factor)).ok_or(TooLarge)?;
         let bytes = buckets.checked_mul(self.bucket_size.into()).ok_or(TooLarge)?;
         if bytes == 0 || self.layers.len() == LAYERS_MAX || bytes > BYTES_MAX - self.data_bytes() {
             return Err(TooLarge);
         }
-        let layer = Pages::empty(bytes as usize);
-        self.layer_bytes += layer_heap_bytes(&layer);
+        Ok(bytes as usize)
+    }
+
+    /// Adds a layer.
+    fn grow(&mut self) -> Result<(), TooLarge> {
+        let layer = Pages::empty(self.next_layer_bytes()?);
+        self.layer_bytes += layer.heap_bytes();
         self.layers.push(layer);
         Ok(())
     }
@@ -285,15 +297,8 @@ impl CuckooFilter {
     }
 
     fn set(&mut self, layer: usize, slot: usize, byte: u8) {
-        let layer = &mut self.layers[layer];
-        let before = layer.heap_bytes();
-        *layer.get_mut(slot) = byte;
-        self.layer_bytes += layer.heap_bytes() - before;
+        *self.layers[layer].get_mut(slot) = byte;
     }
-}
-
-fn layer_heap_bytes(layer: &Pages) -> usize {
-    size_of::<Pages>() + layer.heap_bytes()
 }
 
 impl ModuleValue for CuckooFilter {
@@ -302,7 +307,16 @@ impl ModuleValue for CuckooFilter {
     }
 
     fn heap_bytes(&self) -> usize {
-        size_of::<CuckooFilter>() + self.layer_bytes
+        box_bytes::<CuckooFilter>() + self.layers.buffer_bytes() + self.layer_bytes
+    }
+
+    fn unwritten_bytes(&self) -> usize {
+        self.layers.iter().map(Pages::unwritten_bytes).sum()
+    }
+
+    fn defragment(&mut self, defrag: &mut Defrag) {
+        defrag.vec(&mut self.layers);
+        defrag.each(&mut self.layers, |layer, defrag| layer.defragment(defrag, |_, _| {}));
     }
 
     fn is_empty(&self) -> bool {

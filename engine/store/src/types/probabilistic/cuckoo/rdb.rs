@@ -8,7 +8,7 @@
 
 use bytes::{Buf, BufMut, BytesMut};
 
-use super::{CuckooFilter, CuckooOptions, layer_heap_bytes};
+use super::{CuckooFilter, CuckooOptions};
 use crate::collection::Collection;
 use crate::entry::Value;
 use crate::limits::EncodingLimits;
@@ -37,9 +37,7 @@ impl CuckooFilter {
 
     /// Writes a chunk that ends before a position.
     pub fn load_chunk(&mut self, position: u64, chunk: &[u8]) -> Result<(), BadChunk> {
-        let written = chunks::write(self.layers.iter_mut(), position, chunk);
-        self.layer_bytes = self.layers.iter().map(layer_heap_bytes).sum();
-        written
+        chunks::write(self.layers.iter_mut(), position, chunk)
     }
 
     /// A filter with empty buckets from its header. `None` if that is invalid.
@@ -136,9 +134,7 @@ impl ElementReader for LayerReader {
         if layer.len() != data.len() {
             return Err(MALFORMED.into());
         }
-        self.filter.layer_bytes -= layer_heap_bytes(layer);
         *layer = Pages::from_bytes(&data);
-        self.filter.layer_bytes += layer_heap_bytes(layer);
         self.read += 1;
         Ok(None)
     }

@@ -10,6 +10,8 @@ use bytes::BytesMut;
 
 use super::TooLarge;
 use super::logarithm::ln;
+use crate::Defrag;
+use crate::allocation::{Buffer, arc_bytes, box_bytes};
 use crate::digest::Mixer;
 use crate::types::{ModuleType, ModuleValue};
 
@@ -170,8 +172,16 @@ impl ModuleValue for TDigest {
     }
 
     fn heap_bytes(&self) -> usize {
-        let centroids = self.merged.capacity() + self.unmerged.capacity();
-        size_of::<TDigest>() + centroids * size_of::<Centroid>()
+        let lists = 2 * arc_bytes(size_of::<Vec<Centroid>>());
+        box_bytes::<TDigest>() + lists + self.merged.buffer_bytes() + self.unmerged.buffer_bytes()
+    }
+
+    fn defragment(&mut self, defrag: &mut Defrag) {
+        for centroids in [&mut self.merged, &mut self.unmerged] {
+            if let Some(centroids) = defrag.arc(centroids) {
+                defrag.vec(centroids);
+            }
+        }
     }
 
     fn is_empty(&self) -> bool {

@@ -13,6 +13,8 @@ use bytes::BytesMut;
 use super::murmur::murmur32;
 use super::pages::Pages;
 use super::{BYTES_MAX, TooLarge};
+use crate::Defrag;
+use crate::allocation::{arc_bytes, box_bytes};
 use crate::digest::Mixer;
 use crate::types::{ModuleType, ModuleValue};
 
@@ -212,7 +214,7 @@ impl TopK {
 
 /// Memory of an item in the heap.
 fn item_bytes(len: usize) -> usize {
-    2 * size_of::<usize>() + len
+    arc_bytes(len)
 }
 
 impl ModuleValue for TopK {
@@ -221,7 +223,21 @@ impl ModuleValue for TopK {
     }
 
     fn heap_bytes(&self) -> usize {
-        size_of::<TopK>() + self.cells.heap_bytes() + self.heap.heap_bytes() + self.item_bytes
+        box_bytes::<TopK>() + self.cells.heap_bytes() + self.heap.heap_bytes() + self.item_bytes
+    }
+
+    fn unwritten_bytes(&self) -> usize {
+        self.cells.unwritten_bytes() + self.heap.unwritten_bytes()
+    }
+
+    fn defragment(&mut self, defrag: &mut Defrag) {
+        self.cells.defragment(defrag, |_, _| {});
+        self.heap.defragment(defrag, |places, defrag| {
+            places
+                .iter_mut()
+                .filter_map(|ranked| ranked.item.as_mut())
+                .for_each(|item| defrag.arc_slice(item))
+        });
     }
 
     fn is_empty(&self) -> bool {

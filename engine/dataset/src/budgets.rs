@@ -1,0 +1,158 @@
+//! How commands keep within the [`Budget`] of their request, and how a large write keeps within `maxmemory`.
+//!
+//! Neither limits what the primary or the append-only file has accepted before.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use squall_config::{Config, EvictionPolicy};
+use squall_resp::{Args, Reply};
+use squall_store::budget::{Budget, STEPS_PER_MS};
+use squall_store::{DataType, Value};
+
+use crate::error::OUT_OF_MEMORY;
+use crate::{CommandError, CommandResult, DataContext, Dataset, Role};
+
+/// Smaller writes are only refused when the server is full.
+pub const SMALL_WRITE_BYTES: usize = 1 << 20;
+/// A write may pass `maxmemory` by a sixteenth of it, and at least by this.
+pub const OVERSHOOT_BYTES_MIN: usize = 4 << 20;
+/// A key may be named so often before that counts as work.
+const FREE_NAMINGS: usize = 4;
+
+/// The budget of a client's request.
+#[inline]
+pub fn request_budget(config: &Config) -> Budget {
+    Budget::new(config.request_bytes_max as usize, config.request_work_max_ms as usize * STEPS_PER_MS)
+}
+
+/// Pays for the parts of a reply that repeat an earlier one. A short reply is not looked at.
+pub struct Repeats<'b, Name> {
+    budget: &'b Budget,
+    /// The length of the output from which on names are remembered.
+    watched_from: usize,
+    /// Its length behind the last part.
+    len: usize,
+    seen: BTreeSet<Name>,
+}
+
+impl<'b, Name: Ord> Repeats<'b, Name> {
+    #[inline]
+    pub fn new(budget: &'b Budget, reply: &mut Reply<'_>) -> Repeats<'b, Name> {
+        let len = reply.output().len();
+        Repeats { budget, watched_from: len + budget.bytes_left() / 8, len, seen: BTreeSet::new() }
+    }
+
+    /// To be called behind each part, with the name that has asked for it. The dispatcher takes the reply back after an error.
+    #[inline]
+    pub fn note(&mut self, name: Name, reply: &mut Reply<'_>) -> CommandResult {
+        let before = std::mem::replace(&mut self.len, reply.output().len());
+        if self.len <= self.watched_from { Ok(()) } else { self.charge(name, self.len - before) }
+    }
+
+    #[cold]
+    fn charge(&mut self, name: Name, bytes: usize) -> CommandResult {
+        if self.seen.insert(name) { Ok(()) } else { Ok(self.budget.spend_bytes(bytes)?) }
+    }
+}
+
+/// Writes `count` random draws from one collection.
+pub fn reply_draws(
+    budget: &Budget,
+    reply: &mut Reply<'_>,
+    count: usize,
+    mut draw: impl FnMut(&mut Reply<'_>),
+) -> CommandResult {
+    const DRAW_STEPS: usize = 4;
+    budget.spend_steps(count.saturating_mul(DRAW_STEPS))?;
+    let mut repeats = Repeats::new(budget, reply);
+    (0..count).try_for_each(|_| {
+        draw(reply);
+        repeats.note((), reply)
+    })
+}
+
+impl DataContext<'_> {
+    /// Pays for going through the same keys again and again, with a step for so many of their bytes.
+    #[inline]
+    pub fn charge_repeated_keys(&self, keys: Args<'_>, bytes_per_step: usize) -> CommandResult {
+        if keys.len() <= 4 * FREE_NAMINGS {
+            return Ok(());
+        }
+        Ok(self.budget.spend_steps(self.repeated_bytes(keys, FREE_NAMINGS) / bytes_per_step)?)
+    }
+
+    /// Pays for writing out what a key has only reserved.
+    pub fn charge_unwritten_bytes(&self, key: &[u8]) -> CommandResult {
+        let entry = self.data.keyspace.db(self.db).lookup(key);
+        let large = entry.filter(|entry| {
+            matches!(entry.data_type(), DataType::Module(_)) && entry.memory_bytes() > SMALL_WRITE_BYTES
+        });
+        match large.map(|entry| entry.clone_value()) {
+            Some(Value::Module(value)) => Ok(self.budget.spend_bytes(value.unwritten_bytes())?),
+            _ => Ok(()),
+        }
+    }
+
+    /// The memory of the keys, for each time that one is named more than `free` times.
+    pub fn repeated_bytes(&self, keys: Args<'_>, free: usize) -> usize {
+        let mut namings: BTreeMap<&[u8], usize> = BTreeMap::new();
+        keys.iter().for_each(|key| *namings.entry(key).or_default() += 1);
+        let repeated = namings.into_iter().filter(|(_, count)| *count > free);
+        let bytes = |(key, count): (_, usize)| self.data.key_bytes(self.db, key).saturating_mul(count - free);
+        repeated.map(bytes).fold(0, usize::saturating_add)
+    }
+}
+
+impl Dataset {
+    #[inline]
+    pub fn new_budget(&self) -> Budget {
+        if self.is_replaying() { Budget::unlimited() } else { request_budget(&self.config) }
+    }
+
+    /// The memory of a key; zero if there is none.
+    pub fn key_bytes(&self, db: usize, key: &[u8]) -> usize {
+        self.keyspace.db(db).lookup(key).map_or(0, |entry| entry.memory_bytes())
+    }
+
+    /// Refuses a write that adds so many bytes to a key, if they would take the server far beyond `maxmemory`.
+    #[inline]
+    pub fn check_growth(&self, db: usize, key: &[u8], added_bytes: usize) -> CommandResult {
+        if added_bytes <= SMALL_WRITE_BYTES || added_bytes <= self.room_bytes(self.key_bytes(db, key)) {
+            return Ok(());
+        }
+        Err(CommandError::line(OUT_OF_MEMORY))
+    }
+
+    /// The same for a write after which the key has this size.
+    #[inline]
+    pub fn check_size(&self, db: usize, key: &[u8], bytes: usize) -> CommandResult {
+        if bytes <= SMALL_WRITE_BYTES || self.config.maxmemory_bytes == 0 {
+            return Ok(());
+        }
+        self.check_growth(db, key, bytes.saturating_sub(self.key_bytes(db, key)))
+    }
+
+    /// How much a value may grow, if the policy evicts all that it can. `kept_bytes`: its size, since evicting it is no help.
+    pub fn room_bytes(&self, kept_bytes: usize) -> usize {
+        let limit = self.config.maxmemory_bytes as usize;
+        let ignores_limit = self.role == Role::Replica && self.config.replica_ignore_maxmemory;
+        if limit == 0 || ignores_limit || self.is_replaying() {
+            return usize::MAX;
+        }
+        let staying = self.memory_bytes().saturating_sub(self.evictable_bytes()).max(kept_bytes);
+        limit.saturating_add((limit / 16).max(OVERSHOOT_BYTES_MIN)).saturating_sub(staying)
+    }
+
+    /// An estimate: the keys that may be evicted count as keys of the average size, with their share of the indexes.
+    fn evictable_bytes(&self) -> usize {
+        if self.config.maxmemory_policy == EvictionPolicy::NoEviction || self.config.import_mode {
+            return 0;
+        }
+        let databases = || (0..self.keyspace.databases()).map(|db| self.keyspace.db(db));
+        let is_volatile = self.config.maxmemory_policy.is_volatile();
+        let evictable: usize = databases().map(|db| db.evictable_len(is_volatile)).sum();
+        let all: usize = databases().map(|db| db.len()).sum();
+        let bytes = self.memory_bytes() - self.cursors.heap_bytes();
+        (bytes as u128 * evictable as u128).checked_div(all as u128).unwrap_or(0) as usize
+    }
+}
