@@ -192,6 +192,7 @@ pub const BUILTIN_SCENARIOS: &[BuiltinScenario] = entries![
     "site-away-longer-than-memory",
     "site-copy-beside-a-far-site",
     "site-restored-from-a-backup",
+    "site-old-primary-returns",
     "site-session-is-prolonged-elsewhere",
     "site-dataset-with-gaps",
     "site-three-wait-in-a-circle",

@@ -6,6 +6,7 @@
 
 pub(crate) use squall_dataset::error::OUT_OF_MEMORY;
 use squall_dataset::error::READONLY;
+use squall_dataset::sites::Sending;
 use squall_resp::Protocol;
 
 use crate::cluster::Redirect;
@@ -139,6 +140,7 @@ impl Engine {
             Preconditions::WRITE,
         );
         require(self.data.is_held(Hold::Failover) || self.has_paused_slots(), Preconditions::WRITE);
+        require(self.data.site.as_ref().is_some_and(|site| !site.is_serving()), Preconditions::ANY);
         require(self.node_status.primary_link_down, Preconditions::NOT_WHILE_STALE);
         Preconditions(bits)
     }
@@ -173,7 +175,22 @@ impl Engine {
         if self.data.loading && request.any_flags(|flags| !flags.has(Flag::Loading)) {
             return Err(CommandError::line("LOADING Redis is loading the dataset in memory"));
         }
-        Ok(())
+        self.check_site(request)
+    }
+
+    /// A site that takes no writes refuses them when they are queued. Without a dataset it refuses reads, too: it would
+    /// deny keys that exist.
+    fn check_site(&self, request: &Request<'_>) -> CommandResult {
+        let Some(site) = self.data.site.as_ref().filter(|site| !site.is_serving()) else { return Ok(()) };
+        let writes = request.any(|call| call.has(Flag::Write) && call.row.sending != Sending::NotAtAll);
+        let reads = request.any(|call| call.has(Flag::ReadOnly) && call.row.full_name != "dbsize");
+        match &site.refusal {
+            Some(refusal) if writes => Err(CommandError::line(refusal.clone())),
+            _ if reads && site.state().is_none() => {
+                Err(CommandError::line("MASTERDOWN This site has no dataset yet: SITES says why."))
+            }
+            _ => Ok(()),
+        }
     }
 
     fn check_memory(&mut self, request: &Request<'_>, db: usize) -> CommandResult {

@@ -22,6 +22,8 @@ const POOL_LEN_MAX: usize = 16;
 /// Keys evicted for one command. If that is not enough, the command is executed anyway and `evict_step`
 /// continues.
 const EVICTIONS_PER_COMMAND: usize = 1_000;
+/// About so many expired keys of a site are evicted at once.
+const EXPIRED_KEYS_PER_ROUND: usize = 32;
 /// Random draws per wanted volatile key, before the database is scanned in order.
 const DRAWS_PER_SAMPLE: usize = 8;
 /// Entries scanned in order to find a key that is not blessed.
@@ -124,6 +126,17 @@ impl Engine {
     }
 
     fn try_to_evict(&mut self, budget: usize) -> EvictionOutcome {
+        // While another site is away, expired keys stay. They go first, with any policy.
+        if self.data.site.is_some() && self.may_change(Writer::Eviction).is_ok() {
+            let mut rounds = 0;
+            while self.is_over_maxmemory() && self.data.evict_expired() {
+                self.deliver_notifications();
+                rounds += 1;
+                if rounds * EXPIRED_KEYS_PER_ROUND >= budget {
+                    return EvictionOutcome::InProgress;
+                }
+            }
+        }
         if self.config.maxmemory_policy == EvictionPolicy::NoEviction
             || self.may_change(Writer::Eviction).is_err()
         {
@@ -205,7 +218,6 @@ impl Engine {
         let database = keyspace.db(db);
         let count = database.evictable_len(volatile_only);
         let score = |entry: &Entry| match config.maxmemory_policy {
-            _ if !config.site_id.is_empty() && entry.is_expired(now.unix_ms()) => u64::MAX,
             EvictionPolicy::VolatileTtl => entry.expire_at().map_or(0, |at| u64::MAX - at.0),
             EvictionPolicy::AllKeysLfu | EvictionPolicy::VolatileLfu => {
                 255 - u64::from(access_clock::frequency(entry.access(), config, *now))

@@ -191,12 +191,17 @@ impl Config {
         conflicts
     }
 
+    /// `site-peers` without this server's own site, which it may name so that all sites can use one list.
+    pub fn other_sites(&self) -> impl Iterator<Item = &SitePeer> {
+        self.site_peers.iter().filter(|peer| peer.site != self.site_id)
+    }
+
     /// Why this server cannot be a site as it is configured.
     fn site_conflict(&self) -> Option<&'static str> {
         if self.site_id.is_empty() {
             (!self.site_peers.is_empty()).then_some("'site-peers' needs 'site-id', the name of this site")
-        } else if self.site_peers.iter().any(|peer| peer.site == self.site_id) {
-            Some("'site-peers' names the other sites, and not that of 'site-id'")
+        } else if self.other_sites().count() >= sites::SITES_MAX {
+            Some("there are at most 8 sites, with that of 'site-id'")
         } else if !self.appendonly || !self.aof_use_rdb_preamble {
             Some(
                 "'site-id' needs 'appendonly yes' and 'aof-use-rdb-preamble yes': a site must not forget what it has",

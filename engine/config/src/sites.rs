@@ -3,7 +3,7 @@
 use crate::kinds::{Kind, Words};
 use crate::values::{GroupMembers, member_address};
 
-const SITES_MAX: usize = 8;
+pub(crate) const SITES_MAX: usize = 8;
 const NAME_BYTES_MAX: usize = 32;
 
 /// Another site, and the servers that may be its primary.
@@ -58,7 +58,7 @@ impl Kind<Vec<SitePeer>> for SitePeers {
                 ));
             }
             peers.push(peer);
-            if peers.len() >= SITES_MAX {
+            if peers.len() > SITES_MAX {
                 return Err(format!("there are at most {SITES_MAX} sites"));
             }
         }

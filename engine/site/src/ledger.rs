@@ -10,6 +10,7 @@ use bytes::Bytes;
 
 use crate::codec::{Put, Reader};
 use crate::effect::{Effect, Effects};
+use crate::rebase::Rebase;
 use crate::version_vector::{Version, VersionVector, Writer};
 
 /// What a batch takes in the log besides its bytes.
@@ -38,6 +39,12 @@ impl Batch {
             Effect::read(&mut from)?;
         }
         Some(Batch { version, site, learned, effects_at, bytes })
+    }
+
+    pub(crate) fn write_head(out: &mut Vec<u8>, version: Version, site: &str, learned: &VersionVector) {
+        version.write(out);
+        out.string(site.as_bytes());
+        learned.write(out);
     }
 
     pub fn effects(&self) -> Effects<'_> {
@@ -119,6 +126,11 @@ impl Ledger {
         &account.knew
     }
 
+    /// What a writer had seen at its last batch.
+    pub(crate) fn knew(&self, writer: Writer) -> VersionVector {
+        self.accounts.get(&writer).map(|account| account.knew.clone()).unwrap_or_default()
+    }
+
     /// What has been applied here since the last batch of `writer`.
     pub(crate) fn news_for(&self, writer: Writer) -> VersionVector {
         self.accounts
@@ -182,12 +194,17 @@ impl Ledger {
     }
 
     /// The batches that `source` lacks, in an order in which it can take them. `None` if it cannot take all.
-    pub fn batches_for(&self, source: &Ledger) -> Option<Vec<Batch>> {
+    /// With `rebase` they include late ones, and all have to go through a [`crate::Rebaser`].
+    pub fn batches_for(&self, source: &Ledger, rebase: Option<&Rebase>) -> Option<Vec<Batch>> {
+        if rebase.is_some_and(|it| !source.seen.covers(&it.onto) || !source.seen.covers(&it.delivered)) {
+            return None;
+        }
+        let is_next = |fit| fit == Fit::Next || fit == Fit::Late && rebase.is_some();
         let (mut trial, mut batches) = (source.clone(), Vec::new());
         while !trial.seen.covers(&self.seen) {
             let heads =
                 self.seen.iter().filter_map(|(writer, _)| self.batch(writer, trial.seen.of(writer) + 1));
-            let batch = { heads }.find(|batch| trial.fit(batch) == Fit::Next)?;
+            let batch = { heads }.find(|batch| is_next(trial.fit(batch)))?;
             trial.enter(&batch);
             batches.push(batch);
         }

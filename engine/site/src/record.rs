@@ -5,6 +5,7 @@ use bytes::Bytes;
 
 use crate::codec::{Put, Reader};
 use crate::ledger::Batch;
+use crate::rebase::Rebase;
 use crate::version_vector::VersionVector;
 
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
@@ -21,9 +22,11 @@ pub enum Record {
     FullSyncPart(Bytes),
     /// The parts so far are of no use.
     FullSyncBroken,
-    /// The received dataset replaces this one. With `keeps_own`, the batches that it lacks are applied to it.
+    /// The received dataset replaces this one. With `keeps_own`, the batches that it lacks are applied to it:
+    /// as they are, or rebased.
     FullSyncEnd {
         keeps_own: bool,
+        rebase: Option<Rebase>,
     },
     /// The dataset is that of a plain server again.
     Leave,
@@ -46,7 +49,12 @@ impl Record {
                 b"settle"
             }
             Record::FullSyncBroken => b"copy-broken",
-            Record::FullSyncEnd { keeps_own } => {
+            Record::FullSyncEnd { rebase: Some(Rebase { onto, delivered }), .. } => {
+                onto.write(&mut out);
+                delivered.write(&mut out);
+                b"copy-rebase"
+            }
+            Record::FullSyncEnd { keeps_own, rebase: None } => {
                 out.flag(*keeps_own);
                 b"copy-end"
             }
@@ -65,7 +73,12 @@ impl Record {
                 Record::Stable { stable: VersionVector::read(from)?, dropped: VersionVector::read(from)? }
             }
             b"copy-broken" => Record::FullSyncBroken,
-            b"copy-end" => Record::FullSyncEnd { keeps_own: from.flag()? },
+            b"copy-end" => Record::FullSyncEnd { keeps_own: from.flag()?, rebase: None },
+            b"copy-rebase" => {
+                let rebase =
+                    Rebase { onto: VersionVector::read(from)?, delivered: VersionVector::read(from)? };
+                Record::FullSyncEnd { keeps_own: true, rebase: Some(rebase) }
+            }
             b"leave" => Record::Leave,
             _ => return None,
         })

@@ -44,9 +44,7 @@ impl State {
         let version = Version { unix_ms, writer, number: self.ledger.seen.of(writer) + 1 };
         let site = if version.number == 1 { site.to_owned() } else { String::new() };
         let learned = self.ledger.news_for(writer);
-        version.write(&mut self.written);
-        self.written.string(site.as_bytes());
-        learned.write(&mut self.written);
+        Batch::write_head(&mut self.written, version, &site, &learned);
         self.open =
             Some(Batch { version, site, learned, effects_at: self.written.len(), bytes: Bytes::new() });
     }

@@ -23,6 +23,8 @@ enum Story {
     LostWrites,
     /// Its replica, which is behind, replaces its primary.
     Failover,
+    /// Its primary restarts and goes on, while its replica is promoted beside it. Then they may change places again.
+    TwoPrimaries,
     LostDisk,
     /// It is lost, and the others give it up one after the other.
     LostSite,
@@ -43,6 +45,8 @@ pub fn draw(seed: u64) -> Scenario {
     );
     let story = if chance(&mut seeded_rng(family_of(seed), "site swarm rule", 0), 0.2) {
         Story::OneWrite
+    } else if chance(&mut seeded_rng(family_of(seed), "site swarm primaries", 0), 0.2) {
+        Story::TwoPrimaries
     } else {
         story
     };
@@ -74,7 +78,7 @@ pub fn draw(seed: u64) -> Scenario {
     scenario.faults.sort_by_key(|step| step.get_ref().at);
     let mut zeros = vec!["diverging-nodes"];
     zeros.extend(matches!(story, Story::None | FullLog).then_some("lost-writes"));
-    zeros.extend((!matches!(story, Backup | FullLog)).then_some("site-copies"));
+    zeros.extend((!matches!(story, Backup | FullLog | Story::TwoPrimaries)).then_some("site-copies"));
     scenario.expectations = zeros.into_iter().map(expect_zero).map(unspanned).collect();
     if matches!(story, Story::None | FullLog) { lasting::vary(seed, scenario) } else { scenario }
 }
@@ -87,7 +91,7 @@ fn sites(rng: &mut ChaCha8Rng, story: Story) -> Vec<SiteSpec> {
             _ if at + 1 < count || matches!(story, Story::None | Story::FullLog) => {
                 *pick(rng, &[1, 1, 1, 1, 2, 3])
             }
-            Story::Failover => 2,
+            Story::Failover | Story::TwoPrimaries => 2,
             _ => 1,
         };
         let nodes = (1..=size).map(|number| format!("{letter}{number}")).collect();
@@ -133,7 +137,7 @@ fn faults(rng: &mut ChaCha8Rng, seed: u64, sites: &[SiteSpec], story: Story) -> 
     let mut faults =
         FaultPlan::random(seed, &RandomPlanOptions { nodes: nodes.clone(), within, steps }).steps;
     // A restart would undo an order.
-    let has_orders = matches!(story, Story::Failover | Story::LostSite | Story::Backup);
+    let has_orders = matches!(story, Story::Failover | Story::TwoPrimaries | Story::LostSite | Story::Backup);
     faults.retain(|step| match &step.fault {
         Fault::Crash { .. } | Fault::PowerLoss { .. } | Fault::ChangeAddress { .. } | Fault::Disk { .. } => {
             !has_orders
@@ -190,6 +194,14 @@ fn tell(rng: &mut ChaCha8Rng, story: Story, scenario: &mut Scenario) {
             let config = line("replicaof", &format!("{} 6379", last.nodes[1]));
             orders.push((at + *pick(rng, &[0, 0, 900]), Order::Restart { node, config }));
         }
+        Story::TwoPrimaries => {
+            faults.push(step(
+                at - before - 500,
+                before + after + 500,
+                cut(&last.nodes[..1], &last.nodes[1..]),
+            ));
+            orders = two_primaries(rng, &last.nodes, [at - before, at, at + after]);
+        }
         Story::LostDisk => faults.push(step(at, 50, Fault::PowerLoss { node, empty_disk: true })),
         Story::LostSite => {
             faults.push(step(at, LASTING_MS - at, Fault::Crash { node }));
@@ -202,7 +214,6 @@ fn tell(rng: &mut ChaCha8Rng, story: Story, scenario: &mut Scenario) {
             orders.push((500, send(&node, "SAVE")));
             orders
                 .push((at, Order::Restart { node: node.clone(), config: line("appenddirname", "restored") }));
-            orders.push((LASTING_MS - 500, send(&node, &format!("SITES JOIN {}", others[0].name))));
         }
         Story::FullLog => {
             config = line("site-log-max-size", "32kb");
@@ -216,6 +227,22 @@ fn tell(rng: &mut ChaCha8Rng, story: Story, scenario: &mut Scenario) {
     scenario.operator.extend(
         orders.into_iter().map(|(at, order)| unspanned(OperatorStep { at: Span::from_millis(at), order })),
     );
+}
+
+/// The times are those of the old primary's restart, of the promotion, and of the old primary's demotion.
+fn two_primaries(rng: &mut ChaCha8Rng, nodes: &[String], times: [u64; 3]) -> Vec<(u64, Order)> {
+    let node = |at: usize| nodes[at].clone();
+    let mut orders = vec![
+        (times[0], Order::Restart { node: node(0), config: BTreeMap::new() }),
+        (times[1], Order::Promote { node: node(1) }),
+        (times[2], Order::Replicate { node: node(0), of: node(1) }),
+    ];
+    if chance(rng, 0.4) {
+        let again = times[2] + 100 + below(rng, 1_500);
+        orders.push((again, Order::Promote { node: node(0) }));
+        orders.push((again + below(rng, 400), Order::Replicate { node: node(1), of: node(0) }));
+    }
+    orders
 }
 
 /// The third site writes without values that the first or the second is about to count as known to all.

@@ -76,7 +76,7 @@ fn ask(context: &mut Context<'_>, request: SitesRequest<'_>) -> CommandResult {
 
 fn named_peer(context: &Context<'_>) -> Result<String, CommandError> {
     check_site(context)?;
-    let peer = context.engine.config.site_peers.iter().find(|peer| peer.site.as_bytes() == context.arg(2));
+    let peer = context.engine.config.other_sites().find(|peer| peer.site.as_bytes() == context.arg(2));
     peer.map(|peer| peer.site.clone()).ok_or(CommandError::line("ERR site-peers names no such site"))
 }
 

@@ -81,6 +81,8 @@ pub fn run_at_site<S: AsMut<Dataset>, H: Copy>(
             ));
         }
         Sending::NotAtAll | Sending::Snapshot | Sending::SnapshotIfReload => return run(server),
+        // Sentinels find each other by it, and each site has its own.
+        Sending::Publish if args.at(1) == b"__sentinel__:hello" => return run(server),
         Sending::Publish => {
             site.published.extend(site.writer.map(|_| (args.at(1).to_vec(), args.at(2).to_vec())));
             return run(server);

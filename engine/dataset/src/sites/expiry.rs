@@ -3,10 +3,13 @@
 
 use squall_clock::UnixMs;
 use squall_site::{Change, Key};
+use squall_store::{Entry, SweepProgress};
 
 use super::elements::kind_of;
 use crate::Dataset;
 use crate::removal::Removal;
+
+const EVICTION_SWEEP_ENTRIES: usize = 64;
 
 impl Dataset {
     /// Deletes what had expired at `horizon`, examining about `budget` entries in each database.
@@ -23,12 +26,8 @@ impl Dataset {
                 .sweep_expired_step(horizon, budget, |entry| expired.push(entry.key().to_vec()));
             for name in &expired {
                 let key = Key { db, name };
-                if let Some(mut author) =
-                    self.author().filter(|author| !author.shared.state.versions.has(key))
-                {
-                    author.note(key, Change::Delete { has_expired: true });
-                    self.remove(db, name, Removal::Expired);
-                    self.stats.expired_keys_active += 1;
+                if self.site_mut().state().is_some_and(|state| !state.versions.has(key)) {
+                    self.delete_expired(key);
                 }
             }
             self.site_mut().changed.clear();
@@ -40,6 +39,40 @@ impl Dataset {
                 self.stats.expired_fields_active += count as u64;
                 left -= count.max(1);
             }
+        }
+    }
+
+    /// Deletes some keys that have expired here, although another site may have prolonged them: memory is short. False if
+    /// there are none.
+    pub fn evict_expired(&mut self) -> bool {
+        if !self.site.as_ref().is_some_and(|site| site.may_write()) {
+            return false;
+        }
+        self.send_changes();
+        let (now, mut expired) = (self.now.unix_ms(), Vec::new());
+        for db in 0..self.keyspace.databases() {
+            // A sweep that began earlier may end before it has seen any.
+            let mut ends = 0;
+            while expired.is_empty() && ends < 2 {
+                let found = |entry: &Entry| expired.push(entry.key().to_vec());
+                let progress =
+                    self.keyspace.db_mut(db).sweep_expired_step(now, EVICTION_SWEEP_ENTRIES, found);
+                ends += usize::from(progress == SweepProgress::Complete);
+            }
+            expired.iter().for_each(|name| self.delete_expired(Key { db, name }));
+            if !expired.is_empty() {
+                self.site_mut().changed.clear();
+                return true;
+            }
+        }
+        false
+    }
+
+    fn delete_expired(&mut self, key: Key<'_>) {
+        if let Some(mut author) = self.author() {
+            author.note(key, Change::Delete { has_expired: true });
+            self.remove(key.db, key.name, Removal::Expired);
+            self.stats.expired_keys_active += 1;
         }
     }
 

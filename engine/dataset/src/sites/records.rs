@@ -3,7 +3,7 @@
 
 use bytes::{Bytes, BytesMut};
 use squall_resp::{Args, Output, Protocol, Reply};
-use squall_site::{Batch, Change, Fit, Record, State};
+use squall_site::{Batch, Change, Fit, Rebase, Rebaser, Record, State};
 use squall_store::rdb::{LoadOptions, Loader, Loading};
 
 use super::capture::for_each_command;
@@ -102,7 +102,9 @@ impl Dataset {
                     self.free_later(decoded.keyspace.flush_all());
                 }
             }
-            Record::FullSyncEnd { keeps_own } => self.install_copy(site, *keeps_own, home, find)?,
+            Record::FullSyncEnd { keeps_own, rebase } => {
+                self.install_copy(site, *keeps_own, rebase.as_ref(), home, find)?
+            }
             Record::Leave => *site = Site::default(),
         }
         Ok(())
@@ -186,6 +188,7 @@ impl Dataset {
         &mut self,
         site: &mut Site,
         keeps_own: bool,
+        rebase: Option<&Rebase>,
         home: &str,
         find: FindLocalCommand,
     ) -> Result<(), String> {
@@ -198,9 +201,9 @@ impl Dataset {
         let mut shared =
             Shared { home: home.to_owned(), ..given.and_then(|site| site.shared).ok_or(UNREADABLE)? };
         let batches = match site.ledger().filter(|_| keeps_own) {
-            Some(own) => {
-                own.batches_for(&shared.state.ledger).ok_or("it lacks writes that cannot be added to it")?
-            }
+            Some(own) => own
+                .batches_for(&shared.state.ledger, rebase)
+                .ok_or("it lacks writes that cannot be added to it")?,
             None => Vec::new(),
         };
         let old = self.keyspace.take_keys_of(keyspace);
@@ -208,7 +211,14 @@ impl Dataset {
         self.dirty += loaded.keys;
         self.note_replaced_keys();
         self.follow_definitions(&shared.beside.definitions);
-        let merged = batches.iter().try_for_each(|batch| self.merge(&mut shared, batch, find));
+        let mut rebaser = rebase.map(|rebase| Rebaser::new(rebase, &shared.state));
+        let merged = batches.into_iter().try_for_each(|mut batch| {
+            if let Some(rebaser) = &mut rebaser {
+                let keys = Keys { data: self, beside: &mut shared.beside, list_event: "rpush" };
+                batch = rebaser.rebase(&batch, &shared.state, &keys);
+            }
+            self.merge(&mut shared, &batch, find)
+        });
         site.copies += u64::from(site.shared.replace(shared).is_some());
         merged
     }

@@ -84,8 +84,14 @@ impl Site {
         !self.copy.parts.is_empty()
     }
 
+    /// Whether it has a dataset, and is not outdated.
+    #[inline]
+    pub fn is_serving(&self) -> bool {
+        self.shared.is_some() && self.refusal.is_none()
+    }
+
     pub fn may_write(&self) -> bool {
-        self.writer.is_some() && self.shared.is_some() && self.refusal.is_none()
+        self.writer.is_some() && self.is_serving()
     }
 
     #[inline(never)]

@@ -81,6 +81,13 @@ impl ReplicationControl for Subsystems {
         if args.get(1).is_some_and(|word| word.eq_ignore_ascii_case(b"group")) {
             return self.group_state.receive(engine, session, args, reply);
         }
+        // Without its capabilities the replica is refused at PSYNC, and keeps its data.
+        let own = engine.config.site_id.as_bytes();
+        if !own.is_empty()
+            && args.iter().filter_map(|word| word.strip_prefix(b"site:")).any(|site| site != own)
+        {
+            return Err(CommandError::line("ERR This server belongs to another site"));
+        }
         self.replication.replconf(engine, &mut self.effects, session, args, reply)
     }
 

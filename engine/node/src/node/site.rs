@@ -58,6 +58,7 @@ impl Subsystems {
             self.end_writer(engine);
             return self.follow_role_in_site(engine);
         }
+        site.deliver_messages(engine);
         if !engine.data.propagation.is_empty() {
             self.flush_writes(engine, None);
         }

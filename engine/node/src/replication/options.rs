@@ -65,7 +65,7 @@ pub(super) fn replica_options(config: &Config, host: String, port: u16) -> Repli
         handshake_timeout: within_group(group_timeout, timeout),
         retry_delay: within_group(GROUP_RETRY_DELAY, Nanos::from_secs(1)),
         renamed_by_stream: in_group,
-        in_site: !config.site_id.is_empty(),
+        site: Some(config.site_id.clone()).filter(|site| !site.is_empty()),
     }
 }
 

@@ -79,7 +79,7 @@ impl SiteLinks {
             closed.extend((client.silent_ticks > silent_ticks_max).then_some(Connection::Accepted(id.0)));
         }
         closed.iter().for_each(|connection| self.close(engine, effects, *connection));
-        for SitePeer { site, addresses } in &config.site_peers {
+        for SitePeer { site, addresses } in config.other_sites() {
             if self.dialed.values().all(|link| link.site != *site) {
                 let ((host, port), backoff) = self.retries.entry(site.clone()).or_default().next(addresses);
                 let peer = PeerLink::connect(engine, effects, Purpose::Site, Address::new(host, *port));

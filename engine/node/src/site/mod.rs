@@ -33,8 +33,8 @@ const RECORD_BYTES_PER_TURN: usize = 128 << 10;
 /// The others are told after so many bytes, so that their windows stay open.
 const UNTOLD_BYTES_MAX: usize = 1 << 20;
 const EXPIRE_ENTRIES_PER_TICK: usize = 20_000;
-/// Messages of PUBLISH are dropped while more than this waits for a site.
-const PUBLISH_BACKLOG_BYTES_MAX: usize = 32 << 20;
+/// Messages of PUBLISH wait while more than this is on its way to a site.
+const PUBLISH_BACKLOG_BYTES_MAX: usize = 16 << 20;
 
 /// Exists while this server is the primary of a site.
 pub(crate) struct SitePrimary {
@@ -56,7 +56,7 @@ pub(crate) fn ledger(engine: &Engine) -> Option<&Ledger> {
 fn options(config: &Config, databases: usize) -> Options {
     Options {
         site: config.site_id.clone(),
-        peers: config.site_peers.iter().map(|peer| peer.site.clone()).collect(),
+        peers: config.other_sites().map(|peer| peer.site.clone()).collect(),
         databases,
         log_bytes_max: config.site_log_bytes_max,
         sends_only_safe: !config.group_members.is_empty(),
@@ -155,6 +155,7 @@ impl SitePrimary {
         while !self.has_records
             && let Some(record) = self.exchange.next_record(ledger(engine))
         {
+            self.deliver_messages(engine);
             match (engine.write_site_record(&record), record) {
                 (Ok(()), Record::Found(_)) => return true,
                 (Ok(()), Record::FullSyncEnd { .. }) => {
@@ -176,9 +177,19 @@ impl SitePrimary {
         false
     }
 
+    /// Gives subscribers the messages of other sites whose writes are here.
+    pub fn deliver_messages(&mut self, engine: &mut Engine) {
+        while let Some((channel, message)) = self.exchange.next_message(ledger(engine)) {
+            engine.publish_from_site(&channel, &message);
+        }
+    }
+
     /// Sends all that is ready.
     pub fn send(&mut self, engine: &mut Engine, effects: &mut Effects) {
         self.exchange.send_batches(ledger(engine));
+        let published = engine.data.site.as_mut().map(|site| std::mem::take(&mut site.published));
+        published.iter().flatten().for_each(|message| self.exchange.publish(message, ledger(engine)));
+        self.exchange.send_messages(|to| links::waiting_bytes(effects, to) < PUBLISH_BACKLOG_BYTES_MAX);
         if self.untold_bytes > UNTOLD_BYTES_MAX {
             self.untold_bytes = 0;
             self.exchange.send_statuses(ledger(engine), engine.data.now);
@@ -188,15 +199,6 @@ impl SitePrimary {
                 Action::Send(connection, message) => self.links.send(engine, effects, connection, &message),
                 Action::Close(connection) => self.links.close(engine, effects, connection),
                 Action::Log { level, message } => effects.log(level, message),
-            }
-        }
-        let published = engine.data.site.as_mut().map(|site| std::mem::take(&mut site.published));
-        for (channel, message) in published.unwrap_or_default() {
-            let message = Message::Publish { channel, message };
-            for (_, connection) in self.exchange.outlets() {
-                if links::waiting_bytes(effects, connection) < PUBLISH_BACKLOG_BYTES_MAX {
-                    self.links.send(engine, effects, connection, &message);
-                }
             }
         }
         let mut messages = self.requests.messages(engine, &self.exchange);
@@ -271,7 +273,6 @@ impl SitePrimary {
     fn receive(&mut self, engine: &mut Engine, connection: Connection, message: Message) {
         let is_status = matches!(message, Message::Status(_));
         match self.exchange.receive(connection, message, ledger(engine), engine.data.now) {
-            Some((_, Message::Publish { channel, message })) => engine.publish_from_site(&channel, &message),
             Some((site, other)) => self.requests.receive(engine, site, other),
             None if is_status => self.inform(engine),
             None => {}

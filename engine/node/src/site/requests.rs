@@ -45,7 +45,7 @@ impl Requests {
         let check = Check {
             request: Message::Check { number: client.0, seen, digests: engine.data.slot_digests() },
             awaited: exchange.outlets().map(|(site, _)| (site.to_owned(), None)).collect(),
-            lines: engine.config.site_peers.iter().map(|peer| silent(&peer.site)).collect(),
+            lines: engine.config.other_sites().map(|peer| silent(&peer.site)).collect(),
             deadline: engine.data.now.mono + CHECK_TIMEOUT,
         };
         self.checks.insert(client, check);

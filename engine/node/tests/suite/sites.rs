@@ -127,22 +127,103 @@ fn a_second_server_with_the_same_name_is_refused() {
 }
 
 #[test]
-fn a_restored_backup_that_has_written_waits_for_the_operator() {
+fn a_restored_backup_that_has_written_keeps_its_writes() {
     let mesh = &mut sites(2);
-    say(mesh, A, "SET gone 1");
+    say(mesh, A, "SET gone 1; SET n 10; RPUSH l a");
+    heal(mesh);
     let backup = mesh.servers[B].disk.clone();
-    say(mesh, A, "DEL gone");
+    say(mesh, A, "DEL gone; INCR n; INCRBY new 5; HSET h a 1; SADD s x; SET k old");
     heal(mesh);
     mesh.isolate(A);
     mesh.servers[B].disk = backup;
     start(mesh, B, 2);
-    say(mesh, B, "INCR gone");
+    say(mesh, B, "INCR gone; INCRBY n 100; INCR new; INCR new; HSET h b 2; SADD s y; SET k new; RPUSH l b");
+    say(mesh, A, "INCRBY new 10");
     heal(mesh);
-    assert!([A, B].iter().all(|at| mesh.has_logged(*at, "has less than it once reported")));
-    assert_says(mesh, B, "SET k v", "SITES JOIN");
-    assert_eq!([say(mesh, A, "GET gone"), say(mesh, B, "GET gone")], ["nil", "2"]);
-    say(mesh, B, "SITES JOIN fra");
     heal(mesh);
+    assert!(mesh.has_logged(B, "has less than it once reported"));
+    // The append-only file has the same.
+    start(mesh, B, 2);
+    heal(mesh);
+    for at in [A, B] {
+        let reads = ["MGET gone n new k", "HMGET h a b", "SCARD s", "LRANGE l 0 -1", "SET after 1"];
+        assert_eq!(reads.map(|read| say(mesh, at, read)), ["nil 111 17 new", "1 2", "2", "a b", "OK"]);
+    }
+    heal(mesh);
+    assert_at_rest(mesh, &[A, B]);
+}
+
+#[test]
+fn a_site_without_a_dataset_refuses_reads_and_transactions() {
+    let mesh = &mut sites(0);
+    start(mesh, A, 2);
+    mesh.run(seconds(1));
+    assert_says(mesh, A, "GET k", "MASTERDOWN This site has no dataset yet");
+    assert_says(mesh, A, "MULTI; SET k v; EXEC", "EXECABORT");
+    assert_eq!(say(mesh, A, "PING"), "PONG");
+}
+
+#[test]
+fn all_sites_can_have_one_list_of_peers() {
+    let mesh = &mut sites(0);
+    [A, B].into_iter().for_each(|at| start_as(mesh, at, NAMES[at], &[A, B]));
+    heal(mesh);
+    assert_eq!(say(mesh, A, "SET k v"), "OK");
+    heal(mesh);
+    assert_eq!(
+        [say(mesh, B, "GET k"), say(mesh, B, "SITES JOIN nyc")],
+        ["v", "ERR site-peers names no such site"]
+    );
+    assert_at_rest(mesh, &[A, B]);
+}
+
+#[test]
+fn a_server_does_not_replicate_another_site() {
+    let mesh = &mut sites(2);
+    say(mesh, B, &format!("REPLICAOF host {}", port(A)));
+    heal(mesh);
+    assert_eq!(mesh.info(B, "master_link_status"), "down");
+    assert!(mesh.has_logged(B, "Its replicas need the same site-id"));
+}
+
+#[test]
+fn expired_keys_make_room_while_a_site_is_away() {
+    let mesh = &mut sites(2);
+    mesh.isolate(B);
+    say(mesh, A, "CONFIG SET maxmemory 100kb");
+    for n in 0..400 {
+        assert_eq!(say(mesh, A, &format!("SET session:{n} {} PX 100", "x".repeat(1_000))), "OK");
+        mesh.run(Nanos::from_millis(10));
+    }
+    heal(mesh);
+    assert_eq!(say(mesh, B, "DBSIZE"), "0");
+    assert_at_rest(mesh, &[A, B]);
+}
+
+#[test]
+fn a_message_waits_for_the_write_before_it_and_sentinels_stay_among_themselves() {
+    let mesh = &mut sites(2);
+    say(mesh, B, "CLIENT PAUSE 1000 WRITE; PSUBSCRIBE *");
+    say(mesh, A, "PUBLISH __sentinel__:hello hello; MULTI; SET price 1; PUBLISH changed price; EXEC");
+    mesh.run(Nanos::from_millis(500));
+    assert_eq!(mesh.reply(B), None);
+    heal(mesh);
+    let heard: Vec<String> = std::iter::from_fn(|| mesh.reply(B)).map(|it| flat(&it)).collect();
+    assert_eq!(heard, ["pmessage * changed price"]);
+}
+
+#[test]
+fn a_key_of_two_types_takes_one_change_for_each_effect() {
+    const MEMBERS: u64 = 300;
+    let mesh = &mut sites(2);
+    mesh.isolate(A);
+    say(mesh, B, "SADD users late");
+    mesh.run(Nanos::from_millis(5));
+    (0..MEMBERS).for_each(|n| _ = say(mesh, A, &format!("ZADD users {n} user{n}")));
+    heal(mesh);
+    assert_eq!(say(mesh, B, "ZCARD users"), MEMBERS.to_string());
+    let changes: u64 = mesh.info(B, "rdb_changes_since_last_save").parse().expect("a number");
+    assert!(changes < 5 * MEMBERS, "{changes}");
     assert_at_rest(mesh, &[A, B]);
 }
 
@@ -282,7 +363,6 @@ fn what_a_site_cannot_do_is_refused() {
         ("INCRBY n 1000000000000000000", "2^59"),
         ("CONFIG SET appendonly no", "needs 'appendonly yes'"),
         ("CONFIG SET site-peers nyc", "is no site like"),
-        ("CONFIG SET site-peers fra=host:1", "names the other sites"),
         ("MULTI; SET k v; BGSAVE; EXEC", "middle of a transaction"),
         ("SITES RECORD leave x", "replication stream only"),
         ("SITES JOIN rio", "no such site"),

@@ -96,8 +96,9 @@ impl Handshake {
         if options.renamed_by_stream {
             capabilities.extend([&b"capa"[..], b"group"]);
         }
-        if options.in_site {
-            capabilities.extend([&b"capa"[..], b"site"]);
+        let site = options.site.as_ref().map(|site| format!("site:{site}"));
+        if let Some(site) = &site {
+            capabilities.extend([&b"capa"[..], b"site", b"capa", site.as_bytes()]);
         }
         add(PendingReply::Replconf("capa"), &capabilities);
         add(PendingReply::Replconf("version"), &[b"REPLCONF", b"version", options.version.as_bytes()]);
@@ -237,7 +238,7 @@ mod tests {
             handshake_timeout: Nanos::from_secs(60),
             retry_delay: Nanos::from_secs(1),
             renamed_by_stream: false,
-            in_site: false,
+            site: None,
         }
     }
 

@@ -79,8 +79,8 @@ pub struct ReplicaOptions {
     /// The replication id changes with a unit of the stream, and the server says when ([`Replica::rename`]). Otherwise
     /// it changes as soon as the primary lets this replica continue.
     pub renamed_by_stream: bool,
-    /// Whether this server belongs to a site.
-    pub in_site: bool,
+    /// The site that this server belongs to.
+    pub site: Option<String>,
 }
 
 /// What the server has to do, in order.

@@ -57,7 +57,7 @@ fn replica(position: Option<Position>) -> Replica {
         handshake_timeout: Nanos::from_secs(60),
         retry_delay: Nanos::from_secs(1),
         renamed_by_stream: false,
-        in_site: false,
+        site: None,
     };
     Replica::new(options, position, Mono(0))
 }

@@ -14,6 +14,10 @@ const WINDOW_BYTES: u64 = 16 << 20;
 impl Exchange {
     pub fn send_batches(&mut self, ledger: Option<&Ledger>) {
         let Some(ledger) = self.shared(ledger) else { return };
+        self.update_fence(ledger);
+        if self.is_fenced {
+            return;
+        }
         let leaving = if self.options.sends_only_safe { self.safe.as_ref() } else { Some(&ledger.seen) };
         let Some(leaving) = leaving else { return };
         for peer in self.peers.values_mut().filter(|peer| peer.is_answering) {

@@ -9,7 +9,9 @@ use squall_clock::{Mono, Nanos};
 use super::{Action, Connection, Exchange, Peer};
 use crate::ledger::Ledger;
 use crate::message::{Message, Status};
+use crate::rebase::Rebase;
 use crate::record::Record;
+use crate::version_vector::VersionVector;
 
 /// How long a site may take to connect, before its log is given up on.
 const CONNECTING_TIME: Nanos = Nanos::from_secs(5);
@@ -20,6 +22,7 @@ pub(super) struct IncomingSync {
     parts: VecDeque<Bytes>,
     is_complete: bool,
     pub recorded_bytes: u64,
+    rebase: Option<Rebase>,
 }
 
 impl IncomingSync {
@@ -35,6 +38,27 @@ impl Exchange {
     /// Whether the site has all values whose versions others have dropped. A write without them could not be merged.
     pub fn may_write(&self, ledger: Option<&Ledger>) -> bool {
         self.shared(ledger).is_some_and(|ledger| ledger.seen.covers(&self.stable_elsewhere))
+    }
+
+    /// An outdated site sends no batch, since it may have to rebase them. It dials all sites again, so that their
+    /// statuses tell for good which of its batches they have.
+    pub(super) fn update_fence(&mut self, ledger: &Ledger) {
+        let rebases = self.sync.as_ref().is_some_and(|sync| sync.rebase.is_some());
+        let was_fenced =
+            std::mem::replace(&mut self.is_fenced, rebases || !ledger.seen.covers(&self.stable_elsewhere));
+        if self.is_fenced && !was_fenced {
+            let dialed: Vec<Connection> = self.peers.values().filter_map(|peer| peer.dialed).collect();
+            dialed.into_iter().for_each(|connection| self.close(connection));
+        }
+    }
+
+    /// What a dataset must have so that this site's other batches can be rebased on it. `None` if there are no others.
+    fn plan_rebase(&self, ledger: &Ledger) -> Option<Rebase> {
+        let mut delivered = VersionVector::default();
+        self.peers.values().filter_map(Peer::connected).for_each(|status| delivered.unite(&status.seen));
+        delivered.intersect(&ledger.seen);
+        let has_others = self.is_fenced && !delivered.covers(&ledger.seen);
+        has_others.then(|| Rebase { onto: self.stable_elsewhere.clone(), delivered })
     }
 
     /// The sites that may still drop versions without this writer's word.
@@ -71,11 +95,13 @@ impl Exchange {
     }
 
     pub(super) fn request_full_sync(&mut self, ledger: Option<&Ledger>, now: Mono) {
+        self.shared(ledger).into_iter().for_each(|ledger| self.update_fence(ledger));
         let waits =
             if self.may_write(ledger) { self.awaits_a_log(now) } else { !self.unaware_sites().is_empty() };
         if self.sync.is_some() || waits {
             return;
         }
+        let rebase = self.shared(ledger).and_then(|ledger| self.plan_rebase(ledger));
         for site in self.options.peers.clone() {
             let ledger = self.shared(ledger);
             let needs = ledger.is_some_and(|ledger| self.needs_full_sync_from(&self.peers[&site], ledger));
@@ -86,12 +112,15 @@ impl Exchange {
             let (Some(status), Some(connection)) = (peer.connected(), peer.accepted) else { continue };
             let is_source = match (ledger, &peer.owed) {
                 (None, _) => self.joins.as_ref().is_none_or(|named| *named == site),
-                (Some(ledger), Some(owed)) => status.seen.covers(owed) && status.seen.covers(&ledger.dropped),
+                (Some(ledger), Some(owed)) => {
+                    let owed = rebase.as_ref().map_or(owed, |rebase| &rebase.delivered);
+                    status.seen.covers(owed) && status.seen.covers(&ledger.dropped)
+                }
                 (Some(_), None) => false,
             };
             if is_source && status.origin.is_some() && status.seen.covers(&self.stable_elsewhere) {
                 self.actions.push_back(Action::Send(connection, Message::FullSyncWanted));
-                self.sync = Some(IncomingSync { from: site, ..IncomingSync::default() });
+                self.sync = Some(IncomingSync { from: site, rebase, ..IncomingSync::default() });
                 return;
             }
         }
@@ -110,7 +139,8 @@ impl Exchange {
                 sync.recorded_bytes += part.len() as u64;
                 Some(Record::FullSyncPart(part))
             }
-            None => std::mem::take(&mut sync.is_complete).then_some(Record::FullSyncEnd { keeps_own }),
+            None => std::mem::take(&mut sync.is_complete)
+                .then(|| Record::FullSyncEnd { keeps_own, rebase: sync.rebase.clone() }),
         }
     }
 

@@ -3,7 +3,7 @@
 //!
 //! - `admission`: whose connections count; `batches`: which batches leave, and when one that came is applied;
 //! - `stability`: when versions are dropped; `full_sync`: founding, joining, and sites that the log does not reach;
-//! - `view`: what an operator is told.
+//! - `messages`: PUBLISH; `view`: what an operator is told.
 //!
 //! The calling contract: after any call, apply each [`Exchange::next_record`] while the dataset may change, call
 //! [`Exchange::send_batches`], and carry out each [`Exchange::next_action`]. A record that founds or replaces the dataset
@@ -12,6 +12,7 @@
 mod admission;
 mod batches;
 mod full_sync;
+mod messages;
 mod stability;
 mod view;
 
@@ -21,6 +22,8 @@ use squall_base::LogLevel;
 use squall_clock::{Mono, Now};
 
 use self::full_sync::IncomingSync;
+use self::messages::MessageQueue;
+pub use self::messages::Published;
 use self::stability::Report;
 pub use self::view::{PeerState, PeerView, Standing};
 use crate::ledger::{Batch, Ledger};
@@ -70,6 +73,8 @@ pub struct Exchange {
     joins: Option<String>,
     /// What is stable at other sites. A site that lacks some of it has lost data.
     stable_elsewhere: VersionVector,
+    /// No batch leaves, since this site is outdated.
+    is_fenced: bool,
     sync: Option<IncomingSync>,
     /// Parts of a full sync were recorded whose end will not come.
     has_broken_sync: bool,
@@ -93,6 +98,8 @@ struct Peer {
     sent: VersionVector,
     /// Batches that came over `accepted` and wait for their causes.
     waiting: BTreeMap<Writer, VecDeque<Batch>>,
+    outgoing: MessageQueue,
+    incoming: MessageQueue,
     /// It has sent a batch that cannot be merged any more.
     has_late_batch: bool,
     /// What it had when it began to hear this writer in place of earlier ones.
@@ -131,6 +138,7 @@ impl Exchange {
             is_whole: false,
             joins,
             stable_elsewhere: VersionVector::default(),
+            is_fenced: false,
             sync: None,
             has_broken_sync: false,
             may_stabilize: false,
@@ -176,8 +184,10 @@ impl Exchange {
         if peer.dialed == Some(connection) {
             (peer.dialed, peer.is_answering, peer.sent, peer.wants_full_sync) =
                 (None, false, VersionVector::default(), false);
+            peer.outgoing = MessageQueue::default();
         } else {
             (peer.accepted, peer.waiting, peer.has_late_batch) = (None, BTreeMap::new(), false);
+            peer.incoming = MessageQueue::default();
             self.has_broken_sync |= self.sync.take_if(|sync| sync.from == site).is_some();
         }
         if was_connected {
@@ -185,7 +195,7 @@ impl Exchange {
         }
     }
 
-    /// Returns a message that is not about batches and datasets, with the name of its sender.
+    /// Returns a message that is not about batches, datasets and channels, with the name of its sender.
     pub fn receive(
         &mut self,
         connection: Connection,
@@ -210,6 +220,12 @@ impl Exchange {
                 Some(batch) => peer.waiting.entry(batch.version.writer).or_default().push_back(batch),
                 None => self.fail(connection, "a batch is not understood"),
             },
+            (Message::Publish { channel, message }, _) => {
+                let mut after = VersionVector::default();
+                let last = peer.waiting.values().filter_map(|batches| Some(batches.back()?.version));
+                last.for_each(|version| after.raise(version.writer, version.number));
+                peer.incoming.push(after, (channel, message));
+            }
             (part @ (Message::FullSyncPart(_) | Message::FullSyncEnd), _) => {
                 match self.sync.as_mut().filter(|sync| sync.from == *site) {
                     Some(sync) => sync.take(part),

@@ -68,9 +68,8 @@ impl fmt::Display for Standing {
             Standing::Joining(sites) => write!(f, "takes no writes before it has met {}", sites.join(", ")),
             Standing::Syncing(site) => write!(f, "receives the dataset of {site}"),
             Standing::Outdated => f.write_str(
-                "has less than it once reported, as after a restored backup, and takes no writes. It takes the \
-                 dataset of another site when all are connected. If it has written since, that needs SITES JOIN, \
-                 which gives up those writes",
+                "has less than it once reported, as after a restored backup, and takes no writes. When all sites are \
+                 connected it takes the dataset of one, and keeps what it has written",
             ),
         }
     }
@@ -100,7 +99,7 @@ impl fmt::Display for PeerState {
             },
             PeerState::Refused(reason) => write!(f, "is not connected: {reason}"),
             PeerState::Joining => f.write_str("needs a whole dataset"),
-            PeerState::Outdated => f.write_str("has less than it once reported, as after a restored backup, and has to join anew"),
+            PeerState::Outdated => f.write_str("has less than it once reported, as after a restored backup, and needs a whole dataset"),
             PeerState::Parted => f.write_str(
                 "has parted from this site: each has writes that the other cannot take any more. SITES JOIN at one \
                  of them gives up those that only it has",

@@ -7,11 +7,15 @@ use std::collections::BTreeMap;
 
 use super::Author;
 use super::element::{Element, Value};
+use super::kinds::KindSummary;
 use super::name::Name;
 use crate::codec::{Put, Reader};
 use crate::effect::{Change, Kind, Merging};
 use crate::store::{Content, Key, Store};
 use crate::version_vector::Version;
+
+/// Unpacking more elements for each write would take too long.
+const PLAIN_ELEMENTS_MAX: usize = 8;
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct KeyVersions {
@@ -19,6 +23,8 @@ pub(super) struct KeyVersions {
     /// Concurrent expiry times. They outlast the key, since an element may be on its way.
     times: Vec<(Version, Option<u64>)>,
     times_period: u64,
+    /// Only while there are several kinds, and not always then.
+    summary: Option<Box<KindSummary>>,
 }
 
 impl KeyVersions {
@@ -31,8 +37,21 @@ impl KeyVersions {
         kinds.next().zip(kinds.next_back()).is_some_and(|(first, last)| first != last)
     }
 
+    /// Whether it is small, and the store has the content of each of its values.
+    pub fn is_plain(&self) -> bool {
+        let is_stored = |element: &Element| matches!(element.values[..], [Value { content: None, .. }]);
+        self.elements.len() <= PLAIN_ELEMENTS_MAX && self.elements.values().all(is_stored)
+    }
+
+    /// The first period whose end drops something.
+    pub fn oldest_period(&self) -> u64 {
+        let of_times = (!self.times.is_empty()).then_some(self.times_period);
+        self.elements.values().map(|element| element.period).chain(of_times).min().unwrap_or(0)
+    }
+
     /// A change of this site, which has seen everything here. The store shows it already.
     pub fn note(&mut self, change: Change<'_>, version: Version, period: u64) {
+        self.summary = None;
         if let Change::Put { kind, .. } | Change::Step { kind, .. } | Change::Remove { kind, .. } = change
             && (self.has_several_kinds() || self.elements.keys().next().is_some_and(|first| first.0 != kind))
         {
@@ -62,6 +81,7 @@ impl KeyVersions {
     pub fn drop_until(&mut self, period: u64) {
         if !self.has_several_kinds() || self.elements.values().all(|element| element.period <= period) {
             self.elements.retain(|_, element| element.period > period);
+            self.summary = None;
         }
         if self.times_period <= period {
             self.times.clear();
@@ -87,6 +107,7 @@ impl KeyVersions {
                 .list(|from| Some(((Kind::read(from)?, from.string()?.into()), Element::read(from)?)))?,
             times: from.list(|from| Some((Version::read(from)?, from.time()?)))?,
             times_period: from.number()?,
+            summary: None,
         })
     }
 }
@@ -117,10 +138,8 @@ impl<S: Store> Merge<'_, S> {
             | Change::Step { kind, element, .. }
             | Change::Remove { kind, element } => {
                 if self.versions.has_several_kinds() || head.is_some_and(|(shown, _)| shown != kind) {
-                    self.take_out(Some(kind));
-                    self.change_element(kind, element, change, false);
+                    self.change_among_kinds(kind, element, change);
                     *self.conflicts += u64::from(self.versions.has_several_kinds());
-                    self.put_back();
                 } else {
                     self.change_element(kind, element, change, true);
                 }
@@ -138,6 +157,52 @@ impl<S: Store> Merge<'_, S> {
             }
         }
         self.show_time();
+    }
+
+    /// Takes the whole key out of the store and puts it back only if another kind may have to be shown.
+    fn change_among_kinds(&mut self, kind: Kind, name: &[u8], change: Change<'_>) {
+        let summary =
+            self.versions.summary.take().filter(|it| !it.may_know_other_kinds(kind, self.author.knew));
+        if summary.is_none() {
+            self.take_out(Some(kind));
+        }
+        self.change_element(kind, name, change, false);
+        if let Some(summary) = summary {
+            if self.show_element(summary, kind, name) {
+                return;
+            }
+            self.take_out(Some(kind));
+        }
+        self.put_back();
+    }
+
+    /// Shows the change of one element. False, and nothing is done, unless the kind that is shown stays the same.
+    fn show_element(&mut self, mut summary: Box<KindSummary>, kind: Kind, name: &[u8]) -> bool {
+        let (newest, shown) = (summary.newest.0, summary.newest.1);
+        let element = self.versions.elements.get(&(kind, name.into()));
+        let main = element.and_then(Element::main).map(|value| value.version);
+        let stays = match kind == shown {
+            true => *summary.newest.2 != *name || main >= Some(newest),
+            false => main < Some(newest),
+        };
+        if !stays || !self.versions.has_several_kinds() {
+            return false;
+        }
+        summary.add_value(kind, self.author.version);
+        if kind == shown {
+            match element.and_then(|element| element.shown(self.store)) {
+                Some(content) => self.store.put(self.key, kind, name, &content),
+                None => self.store.remove(self.key, name),
+            }
+            if let Some(main) = main.filter(|main| *main > newest) {
+                summary.newest = (main, kind, name.into());
+            }
+        }
+        // The versions of several kinds go together, when the last change of any is stable.
+        let witness = self.versions.elements.get_mut(&(shown, summary.newest.2.clone()));
+        witness.expect("the newest value is there").period = self.period;
+        self.versions.summary = Some(summary);
+        true
     }
 
     pub fn remove_seen_times(&mut self) {
@@ -161,6 +226,7 @@ impl<S: Store> Merge<'_, S> {
 
     /// Removes what the author had seen, unless it is of the kind `spared`, and takes the rest out of the store.
     pub fn take_out(&mut self, spared: Option<Kind>) {
+        self.versions.summary = None;
         self.versions.elements.retain(|(kind, name), element| {
             if Some(*kind) != spared {
                 element.remove_seen(self.author);
@@ -175,12 +241,19 @@ impl<S: Store> Merge<'_, S> {
     /// Shows the elements of the kind of the newest value.
     pub fn put_back(&mut self) {
         let elements = &self.versions.elements;
-        let mains = elements.iter().filter_map(|((kind, _), element)| Some((element.main()?.version, *kind)));
-        let Some((_, newest)) = mains.max() else { return };
+        let mains = elements.iter().filter_map(|((kind, name), it)| Some((it.main()?.version, *kind, name)));
+        let Some((version, newest, name)) = mains.max() else { return };
         for ((_, name), element) in elements.iter().filter(|((kind, _), _)| *kind == newest) {
             if let Some(content) = element.shown(self.store) {
                 self.store.put(self.key, newest, name, &content);
             }
+        }
+        if self.versions.has_several_kinds() {
+            let mut summary = KindSummary::new((version, newest, name.clone()));
+            for ((kind, _), element) in elements {
+                element.values.iter().for_each(|value| summary.add_value(*kind, value.version));
+            }
+            self.versions.summary = Some(Box::new(summary));
         }
     }
 
@@ -190,7 +263,10 @@ impl<S: Store> Merge<'_, S> {
         let mut element = self.versions.elements.remove(&place).unwrap_or_default();
         if let Change::Step { on, step, .. } = change {
             if element.values.is_empty() {
-                return self.store.step(self.key, kind, name, step);
+                if is_shown {
+                    self.store.step(self.key, kind, name, step);
+                }
+                return;
             }
             let on =
                 if on == Version::STABLE { element.fold_seen(self.author, self.store) } else { Some(on) };
@@ -217,7 +293,10 @@ impl<S: Store> Merge<'_, S> {
             element.values.push(Value { version: self.author.version, merging, content });
         }
         if element.values.is_empty() {
-            return self.store.remove(self.key, name);
+            if is_shown {
+                self.store.remove(self.key, name);
+            }
+            return;
         }
         if is_shown {
             let shown = match &mut element.values[..] {

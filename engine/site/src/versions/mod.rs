@@ -9,6 +9,7 @@
 
 mod element;
 mod key;
+mod kinds;
 mod name;
 
 use std::hash::BuildHasher;
@@ -22,7 +23,7 @@ pub use self::element::Value;
 use self::key::{KeyVersions, Merge};
 use self::name::Name;
 use crate::codec::{Put, Reader};
-use crate::effect::{Change, Effect, Kind, Step};
+use crate::effect::{Change, Effect, Kind, Merging, Step};
 use crate::store::{Key, Store};
 use crate::version_vector::{Version, VersionVector};
 
@@ -38,6 +39,9 @@ pub struct Versions {
     keys: HashTable<Row>,
     hasher: FixedState,
     period: u64,
+    /// With so many rows, small ones are packed.
+    #[doc(hidden)]
+    pub packs_from: usize,
     /// How often a write has met another one that hides it or that it hides, since this process has had the dataset.
     pub conflicts: u64,
 }
@@ -57,6 +61,11 @@ enum Form {
         expires: Option<u64>,
         period: u64,
     },
+    /// A small key without conflicts, as [`KeyVersions::write`] writes it. That takes a tenth of the memory.
+    Packed {
+        bytes: Box<[u8]>,
+        oldest_period: u64,
+    },
     General(Box<KeyVersions>),
 }
 
@@ -71,6 +80,7 @@ impl Form {
     fn into_general(self) -> Box<KeyVersions> {
         match self {
             Form::General(versions) => versions,
+            Form::Packed { bytes, .. } => Box::new(unpack(&bytes)),
             Form::Set { version, expires, period } => {
                 let mut versions = Box::<KeyVersions>::default();
                 versions.note(Change::Set { bytes: b"", expires }, version, period);
@@ -78,11 +88,43 @@ impl Form {
             }
         }
     }
+
+    /// `packs`: the table is so large that its memory matters more than the time of a write.
+    fn of(versions: Box<KeyVersions>, packs: bool) -> Form {
+        if !packs || !versions.is_plain() {
+            return Form::General(versions);
+        }
+        let mut bytes = Vec::with_capacity(128);
+        versions.write(&mut bytes);
+        Form::Packed { bytes: bytes[..].into(), oldest_period: versions.oldest_period() }
+    }
+
+    /// Looks at an element. `None` if it has no versions.
+    fn with_element<R>(&self, kind: Kind, name: &[u8], look: impl FnOnce(&Element) -> R) -> Option<R> {
+        let place = (kind, name.into());
+        match self {
+            Form::Set { version, period, .. } => {
+                (kind == Kind::String).then(|| look(&Element::of(*version, Merging::Newest, *period)))
+            }
+            Form::Packed { bytes, .. } => unpack(bytes).elements.get(&place).map(look),
+            Form::General(versions) => versions.elements.get(&place).map(look),
+        }
+    }
+}
+
+fn unpack(bytes: &[u8]) -> KeyVersions {
+    KeyVersions::read(&mut Reader(bytes)).expect("it was written here")
 }
 
 impl Versions {
     pub(crate) fn new(seed: u64) -> Versions {
-        Versions { keys: HashTable::new(), hasher: FixedState::with_seed(seed), period: 1, conflicts: 0 }
+        Versions {
+            keys: HashTable::new(),
+            hasher: FixedState::with_seed(seed),
+            period: 1,
+            packs_from: 4_096,
+            conflicts: 0,
+        }
     }
 
     /// How many keys have versions.
@@ -99,11 +141,22 @@ impl Versions {
         match self.find(key) {
             None => Some(Version::STABLE),
             Some(Form::Set { version, .. }) => Some(*version),
-            Some(Form::General(versions)) => match versions.elements.get(&(kind, element.into())) {
-                None => Some(Version::STABLE),
-                Some(element) => element.base_of(step),
-            },
+            Some(form) => {
+                form.with_element(kind, element, |it| it.base_of(step)).unwrap_or(Some(Version::STABLE))
+            }
         }
+    }
+
+    /// Whether an author has seen any value of an element that the store has.
+    pub(crate) fn has_seen_a_value(
+        &self,
+        key: Key<'_>,
+        kind: Kind,
+        name: &[u8],
+        knew: &VersionVector,
+    ) -> bool {
+        let is_seen = |element: &Element| element.values.iter().any(|value| knew.has(value.version));
+        self.find(key).and_then(|form| form.with_element(kind, name, is_seen)).unwrap_or(true)
     }
 
     /// The values of a key that have versions, each with its kind and the name of its element.
@@ -137,7 +190,7 @@ impl Versions {
         let has_seen_all = || match self.find(key) {
             None => true,
             Some(Form::Set { version, .. }) => author.knew.has(*version),
-            Some(Form::General(_)) => false,
+            Some(_) => false,
         };
         match effect.change {
             Change::Flush => self.flush(key.db, author, store),
@@ -192,6 +245,16 @@ impl Versions {
         let before = self.keys.len();
         self.keys.retain(|row| match &mut row.form {
             Form::Set { period, .. } => *period > last,
+            Form::Packed { oldest_period, .. } if *oldest_period > last => true,
+            Form::Packed { bytes, .. } => {
+                let mut versions = Box::new(unpack(bytes));
+                versions.drop_until(last);
+                let is_left = !versions.is_empty();
+                if is_left {
+                    row.form = Form::of(versions, true);
+                }
+                is_left
+            }
             Form::General(versions) => {
                 versions.drop_until(last);
                 !versions.is_empty()
@@ -211,7 +274,7 @@ impl Versions {
 
     fn keep(&mut self, key: Key<'_>, versions: Box<KeyVersions>) {
         if !versions.is_empty() {
-            self.insert(key, Form::General(versions));
+            self.insert(key, Form::of(versions, self.keys.len() >= self.packs_from));
         }
     }
 
@@ -232,9 +295,10 @@ impl Versions {
         out.list(rows, |out, row| {
             out.number(row.db as u64);
             out.string(&row.name);
-            out.flag(matches!(row.form, Form::General(_)));
+            out.flag(!matches!(row.form, Form::Set { .. }));
             match &row.form {
                 Form::General(versions) => versions.write(out),
+                Form::Packed { bytes, .. } => out.extend_from_slice(bytes),
                 Form::Set { version, expires, period } => {
                     version.write(out);
                     out.time(*expires);
@@ -250,7 +314,9 @@ impl Versions {
         for _ in 0..from.number()? {
             let key = Key { db: from.index()?, name: from.string()? };
             let form = match from.flag()? {
-                true => Form::General(Box::new(KeyVersions::read(from)?)),
+                true => {
+                    Form::of(Box::new(KeyVersions::read(from)?), versions.keys.len() >= versions.packs_from)
+                }
                 false => {
                     Form::Set { version: Version::read(from)?, expires: from.time()?, period: from.number()? }
                 }

@@ -69,7 +69,9 @@ impl Store for OneKey {
 
 impl Data {
     pub fn new(origin: u64) -> Data {
-        Data { state: State::new(origin, 0), store: OneKey::default() }
+        let mut state = State::new(origin, 0);
+        state.versions.packs_from = 0;
+        Data { state, store: OneKey::default() }
     }
 
     /// Runs a command as a server does, and adds it to `writes`. `None` if it fails or changes nothing.

@@ -9,8 +9,7 @@ use rand_core::{Rng, SeedableRng};
 use squall_clock::{Mono, Now};
 use squall_site::codec::Reader;
 use squall_site::{
-    Action, Connection, Exchange, Ledger, Message, Options, PeerState, Record, Standing, State,
-    VersionVector, Writer,
+    Action, Connection, Exchange, Ledger, Message, Options, Rebaser, Record, State, VersionVector, Writer,
 };
 
 use crate::meaning::Command::{Delete, Expire, Flush, Increment, Put, Remove};
@@ -67,6 +66,8 @@ struct World {
     writes: Vec<Write>,
     /// What has been safe at a site that keeps its data.
     promised: VersionVector,
+    /// From then on writes mean something else than when they were made.
+    has_rebased: bool,
     ms: u64,
 }
 
@@ -101,7 +102,7 @@ impl World {
         };
         let sites = (0..count).map(site).collect();
         let (wires, copies, writes, promised) = Default::default();
-        World { rng, story, sites, wires, stalled: 0, copies, writes, promised, ms: 1 }
+        World { rng, story, sites, wires, stalled: 0, copies, writes, promised, has_rebased: false, ms: 1 }
     }
 
     fn below(&mut self, bound: usize) -> usize {
@@ -117,7 +118,9 @@ impl World {
     }
 
     fn changed(&mut self, at: usize, data: Data) {
-        data.check(&self.writes);
+        if !self.has_rebased {
+            data.check(&self.writes);
+        }
         self.sites[at].past.push(Some(data));
     }
 
@@ -131,11 +134,11 @@ impl World {
         self.wires.iter().filter(|(_, wire)| wire.ends.contains(&at)).map(|(number, _)| *number).collect()
     }
 
-    fn begin_writer(&mut self, at: usize, joins: Option<String>) {
+    fn begin_writer(&mut self, at: usize) {
         self.wires_of(at).into_iter().for_each(|number| self.cut(number));
         let site = &mut self.sites[at];
         let era = ledger(&site.past).map_or(0, |ledger| ledger.next_era(NAMES[at]));
-        site.exchange = Exchange::new(site.options.clone(), Writer::new(era, self.rng.next_u64()), joins);
+        site.exchange = Exchange::new(site.options.clone(), Writer::new(era, self.rng.next_u64()), None);
     }
 
     /// The site goes on with the dataset as it was after `changes` changes, read from a snapshot.
@@ -146,7 +149,7 @@ impl World {
         if let Some(data) = &mut site.past[changes] {
             data.state = State::read(&mut Reader(&data.encoded()), 1).expect("it was written here");
         }
-        self.begin_writer(at, None);
+        self.begin_writer(at);
     }
 
     fn apply(&mut self, at: usize, record: &Record) {
@@ -157,14 +160,21 @@ impl World {
             Record::Stable { stable, dropped } => assert!(data.state.mark_stable(stable, dropped)),
             Record::FullSyncPart(bytes) => return self.sites[at].copy = usize::from(bytes[0]),
             Record::FullSyncBroken | Record::Leave => return,
-            Record::FullSyncEnd { keeps_own } => {
+            Record::FullSyncEnd { keeps_own, rebase } => {
                 assert!(
                     !keeps_own || matches!(self.story, Story::Backup | Story::FullLog),
                     "a copy without need"
                 );
                 let own = std::mem::replace(&mut data, self.copies[self.sites[at].copy].clone());
-                match own.state.ledger.batches_for(&data.state.ledger) {
+                match own.state.ledger.batches_for(&data.state.ledger, rebase.as_ref()) {
                     _ if !keeps_own => {}
+                    Some(batches) if let Some(rebase) = rebase => {
+                        self.has_rebased = true;
+                        let mut rebaser = Rebaser::new(rebase, &data.state);
+                        for batch in batches {
+                            data.merge(&rebaser.rebase(&batch, &data.state, &data.store));
+                        }
+                    }
                     Some(batches) => batches.iter().for_each(|batch| data.merge(batch)),
                     None => return self.sites[at].exchange.refuse_full_sync("it lacks writes"),
                 }
@@ -172,7 +182,7 @@ impl World {
         }
         self.changed(at, data);
         if matches!(record, Record::Found(_) | Record::FullSyncEnd { .. }) {
-            self.begin_writer(at, None);
+            self.begin_writer(at);
         }
     }
 
@@ -267,7 +277,7 @@ impl World {
             Story::Join | Story::Leave => {
                 self.sites[last].is_up = self.story == Story::Join;
                 if self.story == Story::Leave {
-                    self.begin_writer(last, None);
+                    self.begin_writer(last);
                 }
                 let site = &mut self.sites[at];
                 site.options.peers.retain(|peer| peer != NAMES[last]);
@@ -328,14 +338,6 @@ impl World {
             })
         })
     }
-
-    /// A site that needs an operator says so.
-    fn calls_for_operator(&self, at: usize) -> bool {
-        let Site { past, exchange, .. } = &self.sites[at];
-        let peers = exchange.peers(ledger(past), self.now(at));
-        exchange.standing(ledger(past)) == Standing::Outdated
-            || peers.iter().any(|it| it.state == PeerState::Parted)
-    }
 }
 
 fn run(seed: u64) {
@@ -346,13 +348,14 @@ fn run(seed: u64) {
     if matches!(world.story, Story::Join | Story::Leave) {
         (0..world.sites.len()).for_each(|at| world.turn_of_story(at));
     }
-    if !world.comes_to_rest() {
-        assert_eq!(world.story, Story::Backup, "the sites do not come to rest");
-        let callers: Vec<usize> =
-            world.up().into_iter().filter(|at| *at > 0 && world.calls_for_operator(*at)).collect();
-        callers.into_iter().for_each(|at| world.begin_writer(at, Some(NAMES[0].to_owned())));
-        assert!(world.comes_to_rest(), "SITES JOIN does not help");
-    }
+    // No story needs an operator, and no site gives up what it has.
+    let held: Vec<VersionVector> =
+        world.up().into_iter().filter_map(|at| Some(ledger(&world.sites[at].past)?.seen.clone())).collect();
+    held.iter().for_each(|seen| world.promised.unite(seen));
+    assert!(world.comes_to_rest(), "the sites do not come to rest");
+    let shown: Vec<_> =
+        world.up().into_iter().filter_map(|at| world.data(at)).map(|data| data.store.0).collect();
+    assert!(shown.iter().all(|one| *one == shown[0]), "the sites differ: {shown:?}");
     for state in world.up().into_iter().filter_map(|at| world.data(at)).map(|data| data.state) {
         assert!(state.ledger.seen.covers(&world.promised), "a safe write is lost");
         assert_eq!((state.versions.keys_len(), state.ledger.log_bytes()), (0, 0));

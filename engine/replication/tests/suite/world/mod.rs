@@ -160,7 +160,7 @@ impl World {
             handshake_timeout: Nanos::from_secs(60),
             retry_delay: Nanos::from_secs(1),
             renamed_by_stream: false,
-            in_site: false,
+            site: None,
         };
         self.hang_up_uplink(at);
         let node = &mut self.nodes[at];

@@ -1,0 +1,73 @@
+//! Messages of PUBLISH. Each keeps its place among its author's batches, so a subscriber that hears of a write can read it.
+//! They are sent at most once, to the sites that are connected.
+
+use std::collections::VecDeque;
+
+use super::{Action, Connection, Exchange};
+use crate::ledger::Ledger;
+use crate::message::Message;
+use crate::version_vector::VersionVector;
+
+/// Further messages for or from one site are dropped while so many bytes wait.
+const WAITING_BYTES_MAX: usize = 32 << 20;
+const MESSAGE_OVERHEAD_BYTES: usize = 128;
+
+/// A channel, and what is published there.
+pub type Published = (Vec<u8>, Vec<u8>);
+
+/// Messages, each with the batches that come before it.
+#[derive(Clone, Debug, Default)]
+pub(super) struct MessageQueue {
+    messages: VecDeque<(VersionVector, Published)>,
+    bytes: usize,
+}
+
+impl MessageQueue {
+    pub fn push(&mut self, after: VersionVector, message: Published) {
+        if self.bytes < WAITING_BYTES_MAX {
+            self.bytes += size(&message);
+            self.messages.push_back((after, message));
+        }
+    }
+
+    fn pop(&mut self, is_due: impl FnOnce(&VersionVector) -> bool) -> Option<Published> {
+        let (_, message) = self.messages.pop_front_if(|(after, _)| is_due(after))?;
+        self.bytes -= size(&message);
+        Some(message)
+    }
+}
+
+fn size((channel, message): &Published) -> usize {
+    channel.len() + message.len() + MESSAGE_OVERHEAD_BYTES
+}
+
+impl Exchange {
+    /// Queues a message behind all that this writer has written.
+    pub fn publish(&mut self, message: &Published, ledger: Option<&Ledger>) {
+        let mut after = VersionVector::default();
+        after.raise(self.writer, ledger.map_or(0, |ledger| ledger.seen.of(self.writer)));
+        for peer in self.peers.values_mut().filter(|peer| peer.is_answering) {
+            peer.outgoing.push(after.clone(), message.clone());
+        }
+    }
+
+    /// To be called after `send_batches`. Messages wait while `has_room` is false for their connection.
+    pub fn send_messages(&mut self, has_room: impl Fn(Connection) -> bool) {
+        for peer in self.peers.values_mut() {
+            let (Some(connection), Some(status)) = (peer.dialed.filter(|it| has_room(*it)), &peer.status)
+            else {
+                continue;
+            };
+            let is_sent = |(writer, number)| peer.sent.of(writer).max(status.seen.of(writer)) >= number;
+            while let Some((channel, message)) = peer.outgoing.pop(|after| after.iter().all(is_sent)) {
+                self.actions.push_back(Action::Send(connection, Message::Publish { channel, message }));
+            }
+        }
+    }
+
+    /// A message of another site, once the batches that came before it are applied.
+    pub fn next_message(&mut self, ledger: Option<&Ledger>) -> Option<Published> {
+        let is_due = |after: &VersionVector| ledger.is_none_or(|ledger| ledger.seen.covers(after));
+        self.peers.values_mut().find_map(|peer| peer.incoming.pop(is_due))
+    }
+}
