@@ -5,3 +5,4 @@ mod commands;
 mod execution;
 
 pub use commands::COMMANDS;
+pub use squall_dataset::sites::{SlotScan, different_keys};

@@ -1,9 +1,10 @@
-//! SITES CHECK: compares two sites by a digest for each slot. Slots that were written between the two looks are left out.
+//! SITES CHECK: compares two sites by a digest for each slot. Both read their keys in slices, and leave out the slots that
+//! are written meanwhile.
 
 use std::collections::BTreeSet;
 
 use squall_site::{Change, Comparison, VersionVector};
-use squall_store::{Entry, SLOT_COUNT, slot_of};
+use squall_store::{Cursor, Entry, SLOT_COUNT, slot_of};
 use xxhash_rust::xxh3::Xxh3;
 
 use super::elements::expiry_of;
@@ -11,6 +12,12 @@ use crate::Dataset;
 
 /// The keys of so many different slots are compared.
 const LISTED_SLOTS_MAX: usize = 64;
+/// A slice ends after so many keys or bytes: a millisecond or two.
+const SLICE_KEYS: usize = 1_000;
+const SLICE_BYTES: usize = 256 << 10;
+const KEYS_PER_SCAN: usize = 50;
+/// In place of the digest of a slot that was written.
+const WRITTEN: u64 = u64::MAX;
 
 fn slot(key: &[u8]) -> usize {
     slot_of(key).index()
@@ -24,46 +31,118 @@ fn digest(db: usize, entry: &Entry) -> u64 {
     hasher.digest()
 }
 
-impl Dataset {
-    fn all_entries(&self) -> impl Iterator<Item = (usize, &Entry)> {
-        (0..self.keyspace.databases())
-            .flat_map(|db| self.keyspace.db(db).iter().map(move |entry| (db, entry)))
+/// One site's part in a check: a pass over its keys for the digests, and one more for the keys of slots that differ.
+#[derive(Clone)]
+pub struct SlotScan {
+    /// The batches whose slots are noted in `is_written`.
+    seen: VersionVector,
+    is_written: Vec<bool>,
+    digests: Vec<u64>,
+    /// In the second pass: the slots that differ, and the keys of the first of them.
+    different: Option<Vec<usize>>,
+    keys: Vec<(usize, Vec<u8>, u64)>,
+    db: usize,
+    cursor: Cursor,
+}
+
+impl SlotScan {
+    /// Slots count as written from the batches after `seen` on.
+    pub fn begin(seen: VersionVector) -> SlotScan {
+        let (is_written, digests) = (vec![false; SLOT_COUNT], vec![0; SLOT_COUNT]);
+        SlotScan {
+            seen,
+            is_written,
+            digests,
+            different: None,
+            keys: Vec::new(),
+            db: 0,
+            cursor: Cursor::START,
+        }
     }
 
-    pub fn slot_digests(&self) -> Vec<u64> {
-        let mut digests = vec![0; SLOT_COUNT];
-        self.all_entries().for_each(|(db, entry)| digests[slot(entry.key())] ^= digest(db, entry));
-        digests
-    }
-
-    /// Compares with the digests of a dataset that had `seen`. This one has all of that.
-    pub fn compare_slots(&self, seen: &VersionVector, digests: &[u64]) -> Comparison {
-        let batches = self.site.as_ref().and_then(|site| site.ledger()?.batches_beyond(seen));
-        let mut is_written = vec![batches.is_none(); SLOT_COUNT];
-        for batch in batches.into_iter().flatten() {
+    /// To be called in every turn, before batches leave the log.
+    pub fn note_writes(&mut self, data: &Dataset) {
+        let Some(ledger) = data.site.as_ref().and_then(|site| site.ledger()) else { return };
+        let Some(batches) = ledger.batches_beyond(&self.seen) else { return self.is_written.fill(true) };
+        for batch in batches {
             batch.effects().for_each(|effect| match effect.change {
-                Change::Flush => is_written.fill(true),
-                _ => is_written[slot(effect.key.name)] = true,
+                Change::Flush => self.is_written.fill(true),
+                _ => self.is_written[slot(effect.key.name)] = true,
             });
         }
-        let own = self.slot_digests();
-        let different_slots: Vec<usize> =
-            (0..SLOT_COUNT).filter(|at| !is_written[*at] && digests.get(*at) != Some(&own[*at])).collect();
-        let skipped_slots = is_written.iter().filter(|is_written| **is_written).count();
-        Comparison { keys: self.keys_in_first(&different_slots), different_slots, skipped_slots }
+        self.seen.unite(&ledger.seen);
     }
 
-    /// The keys in which this dataset differs from the other one, as far as they are listed.
-    pub fn different_keys(&self, other: &Comparison) -> BTreeSet<(usize, Vec<u8>)> {
-        let own = BTreeSet::from_iter(self.keys_in_first(&other.different_slots));
-        let others = other.keys.iter().cloned().collect();
-        own.symmetric_difference(&others).map(|(db, key, _)| (*db, key.clone())).collect()
+    /// Reads a slice of the keys. True at the end of the pass.
+    pub fn step(&mut self, data: &Dataset) -> bool {
+        let listed = self.different.as_ref().map(|slots| &slots[..slots.len().min(LISTED_SLOTS_MAX)]);
+        let (mut keys, mut bytes) = (0, 0);
+        while self.db < data.keyspace.databases() && listed.is_none_or(|slots| !slots.is_empty()) {
+            if keys >= SLICE_KEYS || bytes >= SLICE_BYTES {
+                return false;
+            }
+            self.cursor = data.keyspace.db(self.db).scan(self.cursor, KEYS_PER_SCAN, |entry| {
+                let slot = slot(entry.key());
+                keys += 1;
+                match listed {
+                    _ if self.is_written[slot] => return,
+                    None => self.digests[slot] ^= digest(self.db, entry),
+                    Some(slots) if !slots.contains(&slot) => return,
+                    Some(_) => self.keys.push((self.db, entry.key().to_vec(), digest(self.db, entry))),
+                }
+                bytes += entry.memory_bytes();
+            });
+            self.db += usize::from(self.cursor == Cursor::START);
+        }
+        true
     }
 
-    fn keys_in_first(&self, slots: &[usize]) -> Vec<(usize, Vec<u8>, u64)> {
-        let slots = &slots[..slots.len().min(LISTED_SLOTS_MAX)];
-        let entries = self.all_entries().take_while(|_| !slots.is_empty());
-        let listed = entries.filter(|(_, entry)| slots.contains(&slot(entry.key())));
-        listed.map(|(db, entry)| (db, entry.key().to_vec(), digest(db, entry))).collect()
+    /// After the first pass: what the other site must have, and the digests to compare with.
+    pub fn digests(&self) -> (VersionVector, Vec<u64>) {
+        let digests = self.digests.iter().zip(&self.is_written);
+        (
+            self.seen.clone(),
+            digests.map(|(digest, is_written)| if *is_written { WRITTEN } else { *digest }).collect(),
+        )
     }
+
+    pub fn is_listing(&self) -> bool {
+        self.different.is_some()
+    }
+
+    /// After the first pass: compares with another site's digests, and begins the second.
+    pub fn compare(&mut self, other: &[u64]) {
+        self.is_written
+            .iter_mut()
+            .zip(other)
+            .for_each(|(is_written, digest)| *is_written |= *digest == WRITTEN);
+        self.list((0..SLOT_COUNT).filter(|at| other.get(*at) != Some(&self.digests[*at])).collect());
+    }
+
+    /// Begins the second pass.
+    pub fn list(&mut self, mut different: Vec<usize>) {
+        different.retain(|slot| self.is_written.get(*slot) == Some(&false));
+        (self.different, self.db, self.cursor) = (Some(different), 0, Cursor::START);
+    }
+
+    /// After the second pass.
+    pub fn into_comparison(self) -> Comparison {
+        let is_compared = |slot: usize| !self.is_written[slot];
+        Comparison {
+            different_slots: self.different.into_iter().flatten().filter(|slot| is_compared(*slot)).collect(),
+            keys: self.keys.into_iter().filter(|(_, key, _)| is_compared(slot(key))).collect(),
+            skipped_slots: self.is_written.iter().filter(|is_written| **is_written).count(),
+        }
+    }
+}
+
+/// The keys in which two sites differ, in the slots that both have listed.
+pub fn different_keys(one: &Comparison, other: &Comparison) -> BTreeSet<(usize, Vec<u8>)> {
+    let is_listed = |(_, key, _): &&(usize, Vec<u8>, u64)| {
+        [one, other]
+            .iter()
+            .all(|it| it.different_slots.iter().take(LISTED_SLOTS_MAX).any(|at| *at == slot(key)))
+    };
+    let [one, other] = [one, other].map(|it| it.keys.iter().filter(is_listed).collect::<BTreeSet<_>>());
+    one.symmetric_difference(&other).map(|(db, key, _)| (*db, key.clone())).collect()
 }

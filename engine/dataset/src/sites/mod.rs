@@ -24,6 +24,7 @@ mod stream_effects;
 mod values;
 
 pub use capture::{SiteCommand, run_at_site};
+pub use check::{SlotScan, different_keys};
 pub use records::FindLocalCommand;
 pub use sending::{Part, Sending};
 pub use site::Site;

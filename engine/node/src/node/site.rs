@@ -145,7 +145,7 @@ impl Subsystems {
                 session.reply_later();
             }
             (SitesRequest::Check, Some(site)) => {
-                site.requests.check(engine, &site.exchange, session.id, seen(engine));
+                site.requests.checks.begin(engine, &site.exchange, session.id, seen(engine));
                 session.reply_later();
             }
             (SitesRequest::Join(source), Some(_)) => {

@@ -1,8 +1,9 @@
 //! The primary of a site among the other sites. `squall-site` decides, and this folder carries it out.
 //!
 //! - `links`: the connections; `safety`: what no failover can take; `full_sync`: the dataset, sent to another site;
-//! - `requests`: SITES WAIT and SITES CHECK; `status`: SITES and INFO.
+//! - `requests`: SITES WAIT; `checks`: SITES CHECK; `status`: SITES and INFO.
 
+mod checks;
 mod full_sync;
 mod links;
 mod requests;
@@ -126,7 +127,7 @@ impl SitePrimary {
     pub fn next_timeout(&self, now: Mono) -> Mono {
         let has_slice =
             self.full_sync.as_ref().is_some_and(|full_sync| full_sync.wants_slice(&self.exchange));
-        if self.has_records || has_slice { now } else { self.next_tick }
+        if self.has_records || has_slice || self.requests.checks.has_slices() { now } else { self.next_tick }
     }
 
     pub fn is_tick_due(&self, now: Mono) -> bool {
@@ -201,7 +202,7 @@ impl SitePrimary {
                 Action::Log { level, message } => effects.log(level, message),
             }
         }
-        let mut messages = self.requests.messages(engine, &self.exchange);
+        let mut messages = self.requests.checks.advance(engine, &self.exchange);
         self.full_sync = self
             .full_sync
             .take()
@@ -273,7 +274,7 @@ impl SitePrimary {
     fn receive(&mut self, engine: &mut Engine, connection: Connection, message: Message) {
         let is_status = matches!(message, Message::Status(_));
         match self.exchange.receive(connection, message, ledger(engine), engine.data.now) {
-            Some((site, other)) => self.requests.receive(engine, site, other),
+            Some((site, other)) => self.requests.checks.receive(site, other),
             None if is_status => self.inform(engine),
             None => {}
         }

@@ -228,6 +228,22 @@ fn a_key_of_two_types_takes_one_change_for_each_effect() {
 }
 
 #[test]
+fn a_check_of_many_keys_takes_many_turns_and_skips_what_is_written_meanwhile() {
+    let mesh = &mut sites(2);
+    mesh.call(A, &["EVAL", "for n = 1, 5000 do redis.call('SET', n, n) end", "0"]);
+    heal(mesh);
+    assert_eq!(say(mesh, A, "SITES CHECK"), "nyc has the same data");
+    // The other site begins when it has this write, and makes one of its own before.
+    say(mesh, B, "CLIENT PAUSE 500 WRITE");
+    say(mesh, A, "SET 7 other");
+    assert_eq!(mesh.try_call(B, &["SET", "8", "other"]), None);
+    assert_eq!(mesh.try_call(A, &["SITES", "CHECK"]), None);
+    heal(mesh);
+    let reply = flat(&mesh.reply(A).expect("the check has ended"));
+    assert_eq!(reply, "nyc differs in 0 of 16384 slots; 1 were being written, and are not compared");
+}
+
+#[test]
 fn a_site_that_the_log_does_not_reach_keeps_its_writes() {
     let mesh = &mut sites(2);
     let fill = |mesh: &mut Mesh, at| say(mesh, at, &["INCR n"; 500].join("; "));

@@ -1,0 +1,179 @@
+//! SITES CHECK: the checks that clients of this site wait for, and this site's part in those of others.
+
+use std::collections::BTreeMap;
+
+use squall_clock::{Mono, Nanos};
+use squall_commands::sites::{SlotScan, different_keys};
+use squall_commands::{ClientId, Engine};
+use squall_site::{Comparison, Connection, Exchange, Message, VersionVector};
+
+use super::ledger;
+
+/// From the moment at which this site has its digests. A site reads about a million small keys in a second.
+const ANSWER_TIMEOUT: Nanos = Nanos::from_secs(60);
+const ANSWER_TIME_PER_KEY: Nanos = Nanos(10_000);
+const KEYS_SHOWN_MAX: usize = 100;
+
+#[derive(Default)]
+pub(crate) struct Checks {
+    own: BTreeMap<ClientId, Check>,
+    /// By site and number.
+    asked: BTreeMap<(String, u64), Question>,
+    has_slices: bool,
+}
+
+struct Check {
+    scan: SlotScan,
+    /// Once the digests are there.
+    request: Option<(Message, Mono)>,
+    /// The sites that have not answered, and the connection over which each was asked.
+    awaited: BTreeMap<String, Option<Connection>>,
+    /// The answers whose keys are being compared.
+    answers: BTreeMap<String, (Comparison, SlotScan)>,
+    lines: BTreeMap<String, Vec<String>>,
+}
+
+struct Question {
+    /// The pass begins when all is here that the other site had.
+    seen: VersionVector,
+    digests: Vec<u64>,
+    scan: SlotScan,
+}
+
+impl Checks {
+    pub fn begin(&mut self, engine: &Engine, exchange: &Exchange, client: ClientId, seen: VersionVector) {
+        let silent =
+            |site: &String| (site.clone(), vec![format!("{site} is not compared: it does not answer")]);
+        let check = Check {
+            scan: SlotScan::begin(seen),
+            request: None,
+            awaited: exchange.outlets().map(|(site, _)| (site.to_owned(), None)).collect(),
+            answers: BTreeMap::new(),
+            lines: engine.config.other_sites().map(|peer| silent(&peer.site)).collect(),
+        };
+        self.own.insert(client, check);
+    }
+
+    pub fn forget(&mut self, client: ClientId) {
+        self.own.remove(&client);
+    }
+
+    pub fn clients(&self) -> impl Iterator<Item = ClientId> {
+        self.own.keys().copied()
+    }
+
+    /// Whether the last turn has left keys for the next.
+    pub fn has_slices(&self) -> bool {
+        self.has_slices
+    }
+
+    pub fn receive(&mut self, site: String, message: Message) {
+        match message {
+            // A question is repeated over each new connection. The work on it goes on.
+            Message::Check { number, seen, digests } => {
+                let question = || Question { scan: SlotScan::begin(seen.clone()), seen, digests };
+                self.asked.entry((site, number)).or_insert_with(question);
+            }
+            Message::Checked { number, comparison } => {
+                let Some(check) = self.own.get_mut(&ClientId(number)) else { return };
+                if check.awaited.remove(&site).is_some() {
+                    let mut scan = check.scan.clone();
+                    scan.list(comparison.different_slots.clone());
+                    check.answers.insert(site, (comparison, scan));
+                }
+            }
+            _ => {}
+        }
+    }
+
+    /// Reads a slice for each check. Returns the requests and replies that can leave now.
+    pub fn advance(&mut self, engine: &Engine, exchange: &Exchange) -> Vec<(Connection, Message)> {
+        let mut messages = Vec::new();
+        self.has_slices = false;
+        if engine.scripts.is_suspended() {
+            return messages;
+        }
+        for (client, check) in &mut self.own {
+            self.has_slices |= check.advance(engine, exchange, *client, &mut messages);
+        }
+        let mut answered = Vec::new();
+        for (id, question) in &mut self.asked {
+            question.scan.note_writes(&engine.data);
+            if !ledger(engine).is_some_and(|ledger| ledger.seen.covers(&question.seen)) {
+                continue;
+            }
+            if !question.scan.step(&engine.data) {
+                self.has_slices = true;
+            } else if !question.scan.is_listing() {
+                question.scan.compare(&question.digests);
+                self.has_slices = true;
+            } else if let Some((_, connection)) = exchange.outlets().find(|(site, _)| *site == id.0) {
+                answered.push((id.clone(), connection));
+            }
+        }
+        for (id, connection) in answered {
+            let comparison = self.asked.remove(&id).expect("it was just there").scan.into_comparison();
+            messages.push((connection, Message::Checked { number: id.1, comparison }));
+        }
+        messages
+    }
+
+    /// The checks that are complete or overdue, with their replies.
+    pub fn take_finished(&mut self, now: Mono) -> impl Iterator<Item = (ClientId, Vec<String>)> {
+        let finished = self.own.extract_if(.., move |_, check| {
+            let is_overdue = check.request.as_ref().is_some_and(|(_, deadline)| *deadline <= now);
+            check.answers.is_empty() && (check.awaited.is_empty() || is_overdue)
+        });
+        finished.map(|(client, check)| (client, check.lines.into_values().flatten().collect()))
+    }
+}
+
+impl Check {
+    /// True if keys are left to read.
+    fn advance(
+        &mut self,
+        engine: &Engine,
+        exchange: &Exchange,
+        client: ClientId,
+        messages: &mut Vec<(Connection, Message)>,
+    ) -> bool {
+        let data = &engine.data;
+        self.scan.note_writes(data);
+        if !self.scan.step(data) {
+            return true;
+        }
+        let (request, _) = self.request.get_or_insert_with(|| {
+            let (seen, digests) = self.scan.digests();
+            let time = Nanos(ANSWER_TIMEOUT.0 + ANSWER_TIME_PER_KEY.0 * data.keyspace.len() as u64);
+            (Message::Check { number: client.0, seen, digests }, data.now.mono + time)
+        });
+        for (site, connection) in exchange.outlets() {
+            if self.awaited.get_mut(site).is_some_and(|asked| asked.replace(connection) != Some(connection)) {
+                messages.push((connection, request.clone()));
+            }
+        }
+        let compared = self.answers.extract_if(.., |_, (_, scan)| {
+            scan.note_writes(data);
+            scan.step(data)
+        });
+        for (site, (theirs, scan)) in compared {
+            self.lines.insert(site.clone(), describe(&site, &scan.into_comparison(), &theirs));
+        }
+        !self.answers.is_empty()
+    }
+}
+
+fn describe(site: &str, own: &Comparison, theirs: &Comparison) -> Vec<String> {
+    let verdict = match (theirs.different_slots.len(), theirs.skipped_slots) {
+        (0, 0) => format!("{site} has the same data"),
+        (different, 0) => format!("{site} differs in {different} of 16384 slots"),
+        (different, skipped) => format!(
+            "{site} differs in {different} of 16384 slots; {skipped} were being written, and are not compared"
+        ),
+    };
+    let keys = different_keys(own, theirs).into_iter().take(KEYS_SHOWN_MAX);
+    [verdict]
+        .into_iter()
+        .chain(keys.map(|(db, key)| format!("{site} differs in database {db} at {}", key.escape_ascii())))
+        .collect()
+}
