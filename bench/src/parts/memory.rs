@@ -21,7 +21,8 @@ const ENTRIES: usize = 1_000_000;
 const SETTLING_TIME: Duration = Duration::from_secs(12);
 
 /// Fills a server; returns the connections that must stay open during the measurement.
-type Fill = Box<dyn Fn(&Server, &Interrupt) -> Result<Vec<TcpStream>, Failure>>;
+type Fill = FillWith<Vec<TcpStream>>;
+type FillWith<T> = Box<dyn Fn(&Server, &Interrupt) -> Result<T, Failure>>;
 
 pub fn measure(comparison: &Comparison<'_>) -> Result<Vec<Table>, Failure> {
     let mut rows = Vec::new();
@@ -47,7 +48,7 @@ fn cases() -> Vec<(String, Fill, Option<Goal>)> {
     let connections: Fill = Box::new(|server, _| connect(server));
     let mut cases =
         vec![(format!("{IDLE_CONNECTIONS} idle connections"), connections, Some(Goal::AtMost(20.0)))];
-    let mut add = |what, goal, fill: Box<dyn Fn(&Server, &Interrupt) -> Result<(), Failure>>| {
+    let mut add = |what, goal, fill: FillWith<()>| {
         cases.push((
             what,
             Box::new(move |server, interrupt| fill(server, interrupt).map(|()| Vec::new())),

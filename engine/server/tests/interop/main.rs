@@ -25,6 +25,7 @@ mod cluster;
 mod cluster_clients;
 mod cluster_tools;
 mod connections;
+mod embedded;
 mod encryption;
 mod examples;
 mod failover;
