@@ -251,7 +251,7 @@ parameters! {
     /// Wasted memory, in percent of what is allocated, at which defragmentation starts.
     active_defrag_threshold_lower: u32 = 8, "active-defrag-threshold-lower", Integer::within(0, 1000);
     /// The same, at which it works hardest.
-    active_defrag_threshold_upper: u32 = 100, "active-defrag-threshold-upper", Integer::within(0, 1000);
+    active_defrag_threshold_upper: u32 = 30, "active-defrag-threshold-upper", Integer::within(0, 1000);
     /// Percent of a busy command thread that defragmentation takes at the lower threshold.
     active_defrag_cycle_min: u32 = 1, "active-defrag-cycle-min", Integer::within(1, 99);
     /// The same at the upper threshold, and whenever the thread is idle.

@@ -124,6 +124,7 @@ fn parameters_and_defaults_equal_those_of_redis() {
         ("activedefrag", "yes"),
         ("active-defrag-ignore-bytes", "8388608"),
         ("active-defrag-threshold-lower", "8"),
+        ("active-defrag-threshold-upper", "30"),
     ];
     facts.retain(|(name, _)| sooner.iter().all(|(other, _)| other != name));
     facts.extend(sooner);

@@ -17,8 +17,11 @@ const CHECK_PERIOD: Nanos = Nanos::from_millis(500);
 const FUTILE_CHECKS_MAX: u32 = 600;
 /// Units of work between two looks at the clock: some tens of microseconds.
 const WORK_PER_STEP: usize = 256;
-/// Timers are no finer than this, so a slice is at least long enough to earn such a pause.
-const PAUSE_MIN: Nanos = Nanos::from_millis(2);
+/// During a pass, the fragmentation and the load of the thread are measured this often.
+const MEASURING_PERIOD: Nanos = Nanos::from_millis(200);
+/// Timers are too coarse for shorter pauses, so a slice is made long enough to earn such a pause, up to a limit.
+const PAUSE_MIN: Nanos = Nanos::from_millis(3);
+const SLICE_STRETCH_MAX: Nanos = Nanos::from_millis(2);
 /// jemalloc's number for the sum of all arenas.
 const ALL_ARENAS: u32 = 4096;
 /// A size class is left alone if its slabs are this full.
@@ -63,7 +66,16 @@ impl Fragmentation {
             && self.percent() >= config.active_defrag_threshold_lower.into()
     }
 
-    /// The share of the thread in percent: from the least at the lower threshold to the most at the upper one.
+    /// The share of the thread in percent, and the length of a slice. `None` if defragmentation is off.
+    fn pace(self, config: &Config, is_idle: bool) -> Option<(u64, Nanos)> {
+        // Time that no client wants costs nothing.
+        let effort = self.effort(config).max(if is_idle { config.active_defrag_cycle_max.into() } else { 0 });
+        let earning_a_pause = (PAUSE_MIN.0 * effort / (100 - effort)).min(SLICE_STRETCH_MAX.0);
+        let slice = Nanos(earning_a_pause.max(u64::from(config.active_defrag_cycle_us) * 1_000));
+        config.active_defrag.then_some((effort, slice))
+    }
+
+    /// From the least at the lower threshold to the most at the upper one.
     fn effort(self, config: &Config) -> u64 {
         let [least, most, lower, upper] = [
             config.active_defrag_cycle_min,
@@ -102,18 +114,11 @@ pub async fn keep_defragmenting(host: RealHost, running: RunningServer<RealHost>
 async fn pass(host: &RealHost, running: &RunningServer<RealHost>, mut fragmentation: Fragmentation) {
     let mut defrag = Defrag::of(fragmentation.classes);
     let began = host.now().mono;
-    let (mut measured, mut reported, mut was_idle) = (began, began, false);
-    loop {
-        let settings = running.inspect(|node| {
-            let config = node.config();
-            // Time that no client wants costs nothing.
-            let idle_effort = if was_idle { config.active_defrag_cycle_max.into() } else { 0 };
-            let effort = fragmentation.effort(config).max(idle_effort);
-            config.active_defrag.then_some((effort, u64::from(config.active_defrag_cycle_us) * 1_000))
-        });
-        let Some((effort, slice_nanos)) = settings else { break };
-        let slice = Nanos((PAUSE_MIN.0 * effort / (100 - effort)).min(PAUSE_MIN.0).max(slice_nanos));
-        let slice_began = host.now().mono;
+    // Since the last measurement: when it was, the thread's CPU time then, and what the slices have taken.
+    let (mut measured, mut cpu_then, mut own_cpu) = (began, thread_cpu_nanos(), 0);
+    let (mut reported, mut is_idle) = (began, false);
+    while let Some((effort, slice)) = running.inspect(|node| fragmentation.pace(node.config(), is_idle)) {
+        let (slice_began, cpu_before) = (host.now().mono, thread_cpu_nanos());
         let is_done = without_thread_cache(|| {
             loop {
                 defrag.grant(WORK_PER_STEP);
@@ -123,25 +128,23 @@ async fn pass(host: &RealHost, running: &RunningServer<RealHost>, mut fragmentat
                 }
             }
         });
-        let now = host.now().mono;
+        let (now, cpu) = (host.now().mono, thread_cpu_nanos());
         let progress = DefragProgress { effort_percent: effort, running_for: now.since(began) };
         running.report_defrag(progress, now.since(std::mem::replace(&mut reported, now)));
         if is_done {
             break;
         }
-        // A slice that the system has interrupted earns no longer pause.
-        let pause = Nanos(now.since(slice_began).0.min(2 * slice.0) * (100 - effort) / effort);
-        let cpu_before = thread_cpu_nanos();
-        host.sleep_until(now + pause).await;
-        was_idle = (thread_cpu_nanos() - cpu_before) * 2 < pause.0;
-        if now.since(measured) >= CHECK_PERIOD {
+        own_cpu += cpu - cpu_before;
+        if now.since(measured) >= MEASURING_PERIOD {
+            is_idle = (cpu - cpu_then - own_cpu) * 2 < now.since(measured).0;
             // The effort may rise during a pass, but does not fall: the pass has to end.
             let current = Fragmentation::measure();
             if current.percent() > fragmentation.percent() {
                 fragmentation = current;
             }
-            measured = now;
+            (measured, cpu_then, own_cpu) = (now, cpu, 0);
         }
+        host.sleep_until(now + Nanos((cpu - cpu_before) * (100 - effort) / effort)).await;
     }
     running.report_defrag(DefragProgress::default(), Nanos::ZERO);
 }

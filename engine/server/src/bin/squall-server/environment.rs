@@ -8,7 +8,7 @@ use quanta::Clock;
 use rustix::time::{ClockId, clock_gettime};
 use squall_clock::Mono;
 use squall_node::{Config, ProcessInfo};
-use tikv_jemalloc_ctl::{background_thread, epoch, stats, version};
+use tikv_jemalloc_ctl::{Access, AsName, background_thread, epoch, stats, version};
 
 use crate::open_files;
 
@@ -21,6 +21,9 @@ pub struct Observer {
     last_backup_unix_seconds: u64,
     last_backup_read: Option<Instant>,
 }
+
+/// jemalloc's ten seconds would let resident memory grow by all that is freed in that time.
+const FREE_PAGES_KEPT_MS: isize = 2_000;
 
 /// The time of the last backup is a file's, and no figure that changes often.
 const READ_LAST_BACKUP_EVERY: Duration = Duration::from_secs(5);
@@ -36,6 +39,10 @@ impl Observer {
     pub fn new(config: &Config) -> Observer {
         // Freed memory goes back to the system even if the server is idle.
         let _ = background_thread::write(true);
+        // For the arenas that are made later, and for that of this thread.
+        for name in ["arenas.dirty_decay_ms\0", "arena.0.dirty_decay_ms\0"] {
+            let _ = name.name().write(FREE_PAGES_KEPT_MS);
+        }
         let executable = std::env::current_exe().unwrap_or_default();
         let system = rustix::system::uname();
         let constant = ProcessInfo {
