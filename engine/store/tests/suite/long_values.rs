@@ -3,6 +3,7 @@
 use bytes::BytesMut;
 use squall_store::access_clock::AccessClock;
 use squall_store::document::Document;
+use squall_store::probabilistic::{BloomFilter, CountMinSketch, CuckooFilter, CuckooOptions, Growth};
 use squall_store::rdb::{self, Aux, LoadOptions, Loader, Loading, RdbError, VersionSeries, put_string};
 use squall_store::{Collection, Keyspace, Partitioning, SnapshotOptions, SnapshotState, Value};
 
@@ -58,6 +59,25 @@ fn long_values_are_the_same_from_pieces_of_any_size() {
             load(0, &encoded(text.as_bytes(), compress), piece_bytes) == Ok(Value::string(text.as_bytes()))
         );
         assert!(load(7, &as_document(text.as_bytes(), compress), piece_bytes).as_ref() == Ok(&document));
+    }
+}
+
+#[test]
+fn large_filters_and_sketches_load_as_they_arrive() {
+    let mut bloom = BloomFilter::new(0.01, 400_000, Growth::By(2)).unwrap();
+    let options = CuckooOptions { capacity: 500_000, bucket_size: 2, iterations_max: 20, expansion: 1 };
+    let (mut cuckoo, mut sketch) =
+        (CuckooFilter::new(options).unwrap(), CountMinSketch::new(50_001, 3).unwrap());
+    // One stretch of bits, with empty pages before and behind it.
+    let chunk = vec![0x55; 20_001];
+    bloom.load_chunk(100_000, &chunk).unwrap();
+    cuckoo.load_chunk(100_000, &chunk).unwrap();
+    sketch.increment(b"item", 7);
+    for value in [bloom.into_value(), cuckoo.into_value(), sketch.into_value()] {
+        let payload = rdb::dump_value(value.clone(), VersionSeries::Redis);
+        for piece_bytes in [7, 4_099, 1 << 20] {
+            assert!(load(7, &payload[1..payload.len() - 10], piece_bytes).as_ref() == Ok(&value));
+        }
     }
 }
 

@@ -5,13 +5,17 @@ use bytes::BytesMut;
 
 use super::murmur::murmur32;
 use super::pages::Pages;
+use super::pages_reader::PagesReader;
 use super::{BYTES_MAX, TooLarge};
 use crate::Defrag;
 use crate::allocation::box_bytes;
 use crate::collection::Collection;
 use crate::digest::Mixer;
+use crate::entry::Value;
 use crate::limits::EncodingLimits;
-use crate::rdb::{RdbErrorKind, ReadError, Reader, ValueRead, put_module_end, put_module_integers};
+use crate::rdb::{
+    ElementReader, RdbErrorKind, ReadError, Reader, ValueRead, put_module_end, put_module_integers,
+};
 use crate::types::{ModuleType, ModuleValue};
 
 const MALFORMED: RdbErrorKind = RdbErrorKind::Malformed("count-min sketch");
@@ -167,12 +171,28 @@ pub(crate) fn begin(
 ) -> Result<ValueRead, ReadError> {
     let (width, depth) = (reader.module_integer(MALFORMED)?, reader.module_integer(MALFORMED)?);
     let total = reader.module_integer(MALFORMED)? as i64;
-    let counters = reader.module_string(MALFORMED)?;
-    reader.module_end(MALFORMED)?;
-    let bytes = width.checked_mul(depth).and_then(|counters| counters.checked_mul(4));
-    if bytes != Some(counters.len() as u64) || counters.is_empty() {
-        return Err(MALFORMED.into());
+    let string = PagesReader::default();
+    Ok(ValueRead::Partial(Box::new(CounterReader { width, depth, total, string, counters: None })))
+}
+
+struct CounterReader {
+    width: u64,
+    depth: u64,
+    total: i64,
+    string: PagesReader,
+    counters: Option<Pages>,
+}
+
+impl ElementReader for CounterReader {
+    fn read_next(&mut self, reader: &mut Reader<'_>, _: &EncodingLimits) -> Result<Option<Value>, ReadError> {
+        if self.counters.is_none() {
+            self.counters = self.string.read(reader, MALFORMED)?;
+            return Ok(None);
+        }
+        reader.module_end(MALFORMED)?;
+        let CounterReader { width, depth, total, .. } = *self;
+        let bytes = width.checked_mul(depth).and_then(|counters| counters.checked_mul(4));
+        let counters = self.counters.take().filter(|it| it.len() > 0 && bytes == Some(it.len() as u64));
+        Ok(Some(CountMinSketch { width, depth, total, counters: counters.ok_or(MALFORMED)? }.into_value()))
     }
-    let sketch = CountMinSketch { width, depth, total, counters: Pages::from_bytes(&counters) };
-    Ok(ValueRead::Complete(sketch.into_value()))
 }

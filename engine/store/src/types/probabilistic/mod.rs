@@ -13,6 +13,7 @@ pub(crate) mod cuckoo;
 mod logarithm;
 mod murmur;
 mod pages;
+mod pages_reader;
 mod quantiles;
 pub(crate) mod t_digest;
 pub(crate) mod top_k;

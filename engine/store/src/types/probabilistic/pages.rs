@@ -114,6 +114,19 @@ impl Pages {
         pages
     }
 
+    /// Adds bytes behind the last page, which has to be whole.
+    pub(super) fn append(&mut self, bytes: &[u8]) {
+        let at = self.len;
+        self.len += bytes.len();
+        self.pages.resize(self.len.div_ceil(Self::PAGE_LEN), None);
+        self.write(at, bytes);
+    }
+
+    pub(super) fn shrunk(mut self) -> Pages {
+        self.pages.shrink_to_fit();
+        self
+    }
+
     #[inline]
     pub fn byte(&self, at: usize) -> u8 {
         self.get(at).copied().unwrap_or(0)

@@ -7,7 +7,7 @@
 //!           (bytes:u64 bits:u64 items:u64 error:f64 bits_per_item:f64 hashes:u32 capacity:u64 0:u8)*
 //! ```
 
-use bytes::{Buf, BufMut, Bytes, BytesMut};
+use bytes::{Buf, BufMut, BytesMut};
 
 use super::{BloomFilter, BloomLayer, Growth};
 use crate::collection::Collection;
@@ -15,6 +15,7 @@ use crate::entry::Value;
 use crate::limits::EncodingLimits;
 use crate::probabilistic::chunks::{self, BadChunk};
 use crate::probabilistic::pages::Pages;
+use crate::probabilistic::pages_reader::PagesReader;
 use crate::probabilistic::{BYTES_MAX, TooLarge};
 use crate::rdb::{
     ElementReader, RdbErrorKind, ReadError, Reader, ValueRead, put_module_double, put_module_end,
@@ -146,13 +147,23 @@ pub(crate) fn begin(
     let (items, left) = (reader.module_integer(MALFORMED)?, reader.module_integer(MALFORMED)?);
     let (options, growth) = (reader.module_integer(MALFORMED)?, reader.module_integer(MALFORMED)?);
     let filter = begun(items, options, growth).ok_or(MALFORMED)?;
-    Ok(ValueRead::Partial(Box::new(LayerReader { filter, left })))
+    Ok(ValueRead::Partial(Box::new(LayerReader {
+        filter,
+        left,
+        head: None,
+        bits: None,
+        string: PagesReader::default(),
+    })))
 }
 
 /// Reads one layer after the other.
 struct LayerReader {
     filter: BloomFilter,
     left: u64,
+    /// What has been read of the next layer: its numbers but for the items, with its number of bits; then those.
+    head: Option<(LayerNumbers, u64)>,
+    bits: Option<Pages>,
+    string: PagesReader,
 }
 
 impl ElementReader for LayerReader {
@@ -162,21 +173,34 @@ impl ElementReader for LayerReader {
             let filter = std::mem::take(&mut self.filter);
             return if is_complete(&filter) { Ok(Some(filter.into_value())) } else { Err(MALFORMED.into()) };
         }
-        let capacity = reader.module_integer(MALFORMED)?;
-        let error = reader.module_double(MALFORMED)?;
-        let hashes = reader.module_integer(MALFORMED)?;
-        let bits_per_item = reader.module_double(MALFORMED)?;
-        let (bits, exponent) = (reader.module_integer(MALFORMED)?, reader.module_integer(MALFORMED)?);
-        let data: Bytes = reader.module_string(MALFORMED)?;
+        if self.head.is_none() {
+            self.head = Some(read_head(reader)?);
+            return Ok(None);
+        }
+        if self.bits.is_none() {
+            self.bits = self.string.read(reader, MALFORMED)?;
+            return Ok(None);
+        }
         let items = reader.module_integer(MALFORMED)?;
-        if exponent != 0 || bits != data.len() as u64 * 8 {
+        let ((numbers, len), bits) = self.head.take().zip(self.bits.take()).expect("both have been read");
+        if len != bits.len() as u64 * 8 {
             return Err(MALFORMED.into());
         }
-        let numbers = LayerNumbers { capacity, items, error, bits_per_item, hashes };
-        push_layer(&mut self.filter, numbers, data.len(), || Pages::from_bytes(&data))
+        push_layer(&mut self.filter, LayerNumbers { items, ..numbers }, bits.len(), || bits)
             .map_err(|TooLarge| MALFORMED)?;
         self.left -= 1;
         Ok(None)
+    }
+}
+
+fn read_head(reader: &mut Reader<'_>) -> Result<(LayerNumbers, u64), ReadError> {
+    let capacity = reader.module_integer(MALFORMED)?;
+    let error = reader.module_double(MALFORMED)?;
+    let hashes = reader.module_integer(MALFORMED)?;
+    let bits_per_item = reader.module_double(MALFORMED)?;
+    match (reader.module_integer(MALFORMED)?, reader.module_integer(MALFORMED)?) {
+        (bits, 0) => Ok((LayerNumbers { capacity, items: 0, error, bits_per_item, hashes }, bits)),
+        _ => Err(MALFORMED.into()),
     }
 }
 

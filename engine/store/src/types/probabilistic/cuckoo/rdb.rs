@@ -14,7 +14,7 @@ use crate::entry::Value;
 use crate::limits::EncodingLimits;
 use crate::probabilistic::TooLarge;
 use crate::probabilistic::chunks::{self, BadChunk};
-use crate::probabilistic::pages::Pages;
+use crate::probabilistic::pages_reader::PagesReader;
 use crate::rdb::{
     ElementReader, RdbErrorKind, ReadError, Reader, ValueRead, put_module_end, put_module_integer,
     put_module_integers,
@@ -109,7 +109,7 @@ pub(crate) fn begin(
         *number = reader.module_integer(MALFORMED)?;
     }
     let filter = begun(buckets, numbers).filter(|_| layers > 0).ok_or(MALFORMED)?;
-    Ok(ValueRead::Partial(Box::new(LayerReader { filter, layers, read: 0 })))
+    Ok(ValueRead::Partial(Box::new(LayerReader { filter, layers, read: 0, string: None })))
 }
 
 /// Reads one layer after the other.
@@ -117,6 +117,8 @@ struct LayerReader {
     filter: CuckooFilter,
     layers: u64,
     read: u64,
+    /// Once the head of the next layer has been read.
+    string: Option<PagesReader>,
 }
 
 impl ElementReader for LayerReader {
@@ -125,8 +127,13 @@ impl ElementReader for LayerReader {
             reader.module_end(MALFORMED)?;
             return Ok(Some(std::mem::take(&mut self.filter).into_value()));
         }
-        let _buckets = reader.module_integer(MALFORMED)?;
-        let data = reader.module_string(MALFORMED)?;
+        let Some(string) = &mut self.string else {
+            let _buckets = reader.module_integer(MALFORMED)?;
+            self.string = Some(PagesReader::default());
+            return Ok(None);
+        };
+        let Some(data) = string.read(reader, MALFORMED)? else { return Ok(None) };
+        self.string = None;
         if self.read > 0 {
             self.filter.grow().map_err(|TooLarge| MALFORMED)?;
         }
@@ -134,7 +141,7 @@ impl ElementReader for LayerReader {
         if layer.len() != data.len() {
             return Err(MALFORMED.into());
         }
-        *layer = Pages::from_bytes(&data);
+        *layer = data;
         self.read += 1;
         Ok(None)
     }
