@@ -139,6 +139,16 @@ impl Cluster {
         source: NodeId,
         slots: SlotSet,
     ) {
+        // A source has one migration for a slot. So it has cancelled an earlier one for which this node still waits.
+        let given_up = self.slot_migrations.imports.iter().filter(|(other, import)| {
+            **other != name
+                && import.source == source
+                && matches!(import.state, State::AwaitingSource { .. })
+                && slots.iter().any(|slot| import.slots.contains(slot))
+        });
+        for other in given_up.map(|(other, _)| *other).collect::<Vec<_>>() {
+            self.end_import(other, JobState::Cancelled, "the source has begun another one");
+        }
         if let Some(reason) = self.refusal_reason(name, source, &slots) {
             return self.send_migration_message(link, MigrationMessage::Refused(format!("ERR {reason}")));
         }

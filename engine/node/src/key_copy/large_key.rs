@@ -6,6 +6,7 @@
 
 use bytes::{Bytes, BytesMut};
 use squall_clock::UnixMs;
+use squall_commands::Engine;
 use squall_resp::{DoubleText, OwnedArgs, encode_command};
 use squall_store::document::Document;
 use squall_store::listpack::Item;
@@ -50,10 +51,12 @@ pub(super) struct Part(OwnedArgs);
 
 impl LargeKey {
     /// Whether the entry is large, and of a type that can be sent in parts.
-    pub fn suits(entry: &Entry) -> bool {
+    pub fn suits(engine: &Engine, entry: &Entry) -> bool {
         entry.memory_bytes() > SMALL_BYTES_MAX
             && match entry.data_type() {
-                DataType::Module(module) => matches!(module, ModuleType::Json | ModuleType::TimeSeries),
+                // The target would index the whole document again after each part.
+                DataType::Module(ModuleType::Json) => !engine.data.indexes.may_have(entry.key()),
+                DataType::Module(module) => module == ModuleType::TimeSeries,
                 _ => true,
             }
     }

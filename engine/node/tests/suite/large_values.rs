@@ -159,6 +159,20 @@ fn half_a_key_is_not_served_and_does_not_outlast_a_crash() {
 }
 
 #[test]
+fn a_cancelled_migration_does_not_hold_up_the_next() {
+    let mut mesh = cluster();
+    fill(&mut mesh, LIST);
+    begin_migration(&mut mesh);
+    while mesh.ask(B, &["DBSIZE"]) == Some(Value::Integer(0)) {
+        mesh.step(usize::MAX);
+    }
+    mesh.ask(A, &["CLUSTER", "CANCELSLOTMIGRATIONS"]);
+    begin_migration(&mut mesh);
+    mesh.run(seconds(5));
+    assert_eq!(mesh.text(B, &["LLEN", "b"]), "3000");
+}
+
+#[test]
 fn a_migration_fails_if_the_target_evicts_half_a_key() {
     let mut mesh = cluster();
     fill(&mut mesh, LIST);

@@ -288,10 +288,16 @@ impl Indexes {
         }
     }
 
+    /// Whether the key has a prefix of some index.
+    #[inline]
+    pub fn may_have(&self, key: &[u8]) -> bool {
+        self.by_name.values().any(|held| held.index.definition.has_prefix_of(key))
+    }
+
     /// Notes that a key has changed. Returns whether an index may have it.
     #[inline]
     pub fn note(&mut self, key: &[u8]) -> bool {
-        let is_wanted = self.by_name.values().any(|held| held.index.definition.has_prefix_of(key));
+        let is_wanted = self.may_have(key);
         if is_wanted && self.changed.last().is_none_or(|last| **last != *key) {
             self.changed.push(key.into());
         }

@@ -62,6 +62,8 @@ pub(crate) struct Copier {
     rest: VecDeque<(usize, Rest)>,
     /// The length of the commands in `rest`.
     delayed_bytes: usize,
+    /// The longest slice so far. Beyond `SLICE_BYTES`, it is a key that moves in one piece.
+    longest_slice_bytes: usize,
     sent_clones: LazyFreeQueue,
 }
 
@@ -87,6 +89,7 @@ impl Copier {
             series,
             rest: VecDeque::new(),
             delayed_bytes: 0,
+            longest_slice_bytes: 0,
             sent_clones: LazyFreeQueue::default(),
         }
     }
@@ -98,6 +101,11 @@ impl Copier {
     /// The length of the writes that wait behind large keys.
     pub fn delayed_bytes(&self) -> usize {
         self.delayed_bytes
+    }
+
+    /// How far the target is behind the changes, if `waiting_bytes` wait for it. One large key is no change.
+    pub fn lag_bytes(&self, waiting_bytes: usize) -> usize {
+        waiting_bytes.saturating_sub(self.longest_slice_bytes) + self.delayed_bytes
     }
 
     /// Copies a slice of the keys into `out`.
@@ -117,6 +125,7 @@ impl Copier {
                 false => self.send_rest(out),
             }
         }
+        self.longest_slice_bytes = self.longest_slice_bytes.max(out.len() + SLICE_BYTES - end);
     }
 
     /// Sends a part of the next large key, or the next writes that have waited.
@@ -154,7 +163,7 @@ impl Copier {
     fn finish_slot(&mut self, engine: &Engine, out: &mut BytesMut) {
         for (db, key) in std::mem::take(&mut self.changed) {
             if let Some(entry) =
-                engine.data.keyspace.db(db).lookup(&key).filter(|entry| LargeKey::suits(entry))
+                engine.data.keyspace.db(db).lookup(&key).filter(|entry| LargeKey::suits(engine, entry))
             {
                 let key = LargeKey::of(entry, self.series);
                 self.rest.push_back((db, Rest::Key(Box::new(key))));
@@ -193,11 +202,13 @@ impl Copier {
         }
         self.cursor = match db.slot_len(slot) {
             0 => Cursor::START,
-            _ => db.scan_slot(slot, self.cursor, KEYS_PER_STEP, |entry| match LargeKey::suits(entry) {
-                true => _ = self.changed.insert((self.db, entry.key().to_vec())),
-                false if out.len() >= end => self.found.push((self.db, entry.key().to_vec())),
-                false => put_entry(entry, Form::Cheapest(series), out),
-            }),
+            _ => {
+                db.scan_slot(slot, self.cursor, KEYS_PER_STEP, |entry| match LargeKey::suits(engine, entry) {
+                    true => _ = self.changed.insert((self.db, entry.key().to_vec())),
+                    false if out.len() >= end => self.found.push((self.db, entry.key().to_vec())),
+                    false => put_entry(entry, Form::Cheapest(series), out),
+                })
+            }
         };
         if self.cursor == Cursor::START {
             self.db += 1;

@@ -125,8 +125,10 @@ impl SlotMigrator {
                 copier.forward(engine, &writes, &mut outgoing.commands);
             }
             outgoing.pack(cx.effects);
-            let delayed = outgoing.copier.as_ref().map_or(0, Copier::delayed_bytes);
-            if cx.effects.links.waiting_bytes(*id) + delayed > CHANGES_BYTES_MAX {
+            let waiting = cx.effects.links.waiting_bytes(*id);
+            if outgoing.copier.as_ref().map_or(waiting, |copier| copier.lag_bytes(waiting))
+                > CHANGES_BYTES_MAX
+            {
                 slow.push(*id);
             }
         }
