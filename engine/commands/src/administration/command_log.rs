@@ -13,6 +13,9 @@ use crate::session::Session;
 use crate::table::{Argument, Command, Flag, Group, Row};
 use crate::{CommandError, CommandResult, Context, command_info};
 
+/// Of a client's name. The log does not count for `maxmemory`.
+const NAME_BYTES_MAX: usize = 1_024;
+
 /// One logged command.
 pub struct LoggedCommand {
     pub id: u64,
@@ -130,7 +133,11 @@ impl Log {
             arguments: truncated_arguments(finished.row, finished.args, config),
             words: finished.args.len(),
             peer: if finished.in_script { String::new() } else { session.peer_address.clone() },
-            client_name: if finished.in_script { Vec::new() } else { session.name.clone() },
+            client_name: if finished.in_script {
+                Vec::new()
+            } else {
+                session.name.iter().take(NAME_BYTES_MAX).copied().collect()
+            },
         });
         self.next_id += 1;
         self.total_amount += amount;

@@ -34,6 +34,9 @@ pub(super) fn sunsubscribe(context: &mut Context<'_>) -> CommandResult {
 }
 
 fn subscribe_to(context: &mut Context<'_>, kind: SubscriptionKind, verb: &str) -> CommandResult {
+    if context.engine.is_table_too_large(context.engine.subscriptions.heap_bytes()) {
+        return Err(crate::CommandError::line(squall_dataset::error::OUT_OF_MEMORY));
+    }
     context.session.is_subscribed = true;
     for name in context.args.skip(1) {
         context.engine.subscriptions.add(context.session.id, kind, name);

@@ -39,10 +39,12 @@ impl Engine {
         self.limit_tracked_keys();
     }
 
-    /// `tracking-table-max-keys`: clients are told to forget the keys that exceed it.
+    /// Clients are told to forget the keys that exceed `tracking-table-max-keys`, or for which there is no memory.
     pub(crate) fn limit_tracked_keys(&mut self) {
         let keys_max = self.config.tracking_table_max_keys;
-        while keys_max > 0 && self.data.tracking.keys_len() as u64 > keys_max {
+        while keys_max > 0 && self.data.tracking.keys_len() as u64 > keys_max
+            || self.is_table_too_large(self.data.tracking.heap_bytes())
+        {
             let Some((key, clients)) = self.data.tracking.pop_key() else { break };
             self.send_invalidations(&clients, &[key]);
         }

@@ -121,6 +121,9 @@ fn watch(context: &mut Context<'_>) -> CommandResult {
         return Err(CommandError::line("ERR WATCH inside MULTI is not allowed"));
     }
     let (engine, session) = (&mut *context.engine, &mut *context.session);
+    if engine.is_table_too_large(engine.data.watches.heap_bytes()) {
+        return Err(CommandError::line(squall_dataset::error::OUT_OF_MEMORY));
+    }
     for key in context.args.iter().skip(1) {
         let db = session.db;
         let now = engine.data.now.unix_ms();

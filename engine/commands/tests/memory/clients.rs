@@ -29,3 +29,13 @@ fn subscriptions() {
 fn tracked_keys() {
     check("CLIENT TRACKING ON", "GET", "CLIENT TRACKING OFF");
 }
+
+#[test]
+fn none_of_them_grows_far_beyond_maxmemory() {
+    for (begin, command) in [("PING", "WATCH"), ("PING", "PSUBSCRIBE"), ("CLIENT TRACKING ON", "GET")] {
+        let mut server = Measured::start();
+        server.run(["CONFIG SET maxmemory 5mb".to_owned(), begin.to_owned()]);
+        (0..1_000).for_each(|n| drop(server.ask(&format!("{command} {n}{}", "x".repeat(10_000)))));
+        assert!(server.world.engine.counted_bytes() < 6 << 20, "{command}");
+    }
+}
