@@ -11,7 +11,7 @@ use crate::launch::{Server, ServerProgram, StartOptions};
 use crate::{Failure, process};
 
 const SIZES_MB: [usize; 2] = [200, 2_000];
-const DEFRAG: [&str; 8] = [
+const DEFRAG: [&str; 10] = [
     "--activedefrag",
     "yes",
     "--active-defrag-ignore-bytes",
@@ -20,6 +20,8 @@ const DEFRAG: [&str; 8] = [
     "8",
     "--active-defrag-threshold-upper",
     "30",
+    "--active-defrag-cycle-max",
+    "50",
 ];
 /// The goal for resident memory: so many times `used_memory`, plus so many bytes, after so long.
 const RESIDENT_MAX: (f64, f64, Duration) = (1.15, 20e6, Duration::from_secs(60));

@@ -255,7 +255,7 @@ parameters! {
     /// Percent of a busy command thread that defragmentation takes at the lower threshold.
     active_defrag_cycle_min: u32 = 1, "active-defrag-cycle-min", Integer::within(1, 99);
     /// The same at the upper threshold, and whenever the thread is idle.
-    active_defrag_cycle_max: u32 = 25, "active-defrag-cycle-max", Integer::within(1, 99);
+    active_defrag_cycle_max: u32 = 50, "active-defrag-cycle-max", Integer::within(1, 99);
     /// Microseconds of one slice of defragmentation. With a high share of the thread it may take up to 2 ms.
     active_defrag_cycle_us: u32 = 500, "active-defrag-cycle-us", Integer::within(0, 100_000);
     /// How slowly a key's LFU counter grows: a higher factor needs more accesses for each step.

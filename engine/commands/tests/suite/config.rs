@@ -125,6 +125,7 @@ fn parameters_and_defaults_equal_those_of_redis() {
         ("active-defrag-ignore-bytes", "8388608"),
         ("active-defrag-threshold-lower", "8"),
         ("active-defrag-threshold-upper", "30"),
+        ("active-defrag-cycle-max", "50"),
     ];
     facts.retain(|(name, _)| sooner.iter().all(|(other, _)| other != name));
     facts.extend(sooner);

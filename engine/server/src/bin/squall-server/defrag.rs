@@ -11,14 +11,12 @@ use squall_node::{Config, Defrag, DefragProgress, SizeClasses};
 use squall_server::RunningServer;
 use tikv_jemalloc_ctl::{Access, AsName, epoch, stats};
 
-/// How often the fragmentation is measured.
-const CHECK_PERIOD: Nanos = Nanos::from_millis(500);
+/// How often the fragmentation is measured, and during a pass the load of the thread.
+const CHECK_PERIOD: Nanos = Nanos::from_millis(100);
 /// After passes that gain nothing, the next one waits twice as many checks, up to this number.
-const FUTILE_CHECKS_MAX: u32 = 600;
+const FUTILE_CHECKS_MAX: u32 = 3_000;
 /// Units of work between two looks at the clock: some tens of microseconds.
 const WORK_PER_STEP: usize = 256;
-/// During a pass, the fragmentation and the load of the thread are measured this often.
-const MEASURING_PERIOD: Nanos = Nanos::from_millis(200);
 /// Timers are too coarse for shorter pauses, so a slice is made long enough to earn such a pause, up to a limit.
 const PAUSE_MIN: Nanos = Nanos::from_millis(3);
 const SLICE_STRETCH_MAX: Nanos = Nanos::from_millis(2);
@@ -97,7 +95,13 @@ pub async fn keep_defragmenting(host: RealHost, running: RunningServer<RealHost>
         host.sleep_until(host.now().mono + CHECK_PERIOD).await;
         let (is_on, ignored_bytes) =
             running.inspect(|node| (node.config().active_defrag, node.config().active_defrag_ignore_bytes));
-        let before = if is_on { Fragmentation::measure() } else { Fragmentation::default() };
+        // These two figures are cheap, and are renewed for INFO as often.
+        let unused =
+            || stats::active::read().unwrap_or(0).saturating_sub(stats::allocated::read().unwrap_or(0));
+        if !is_on || (unused() as u64) < ignored_bytes {
+            continue;
+        }
+        let before = Fragmentation::measure();
         waited += 1;
         let is_futile = waited < patience && before.unused_bytes < left_bytes + ignored_bytes;
         if is_futile || !running.inspect(|node| before.needs_pass(node.config())) {
@@ -106,7 +110,7 @@ pub async fn keep_defragmenting(host: RealHost, running: RunningServer<RealHost>
         pass(&host, &running, before).await;
         left_bytes = Fragmentation::measure().unused_bytes;
         let has_gained = left_bytes < before.unused_bytes / 8 * 7;
-        (patience, waited) = (if has_gained { 0 } else { (2 * patience).clamp(2, FUTILE_CHECKS_MAX) }, 0);
+        (patience, waited) = (if has_gained { 0 } else { (2 * patience).clamp(10, FUTILE_CHECKS_MAX) }, 0);
     }
 }
 
@@ -135,7 +139,7 @@ async fn pass(host: &RealHost, running: &RunningServer<RealHost>, mut fragmentat
             break;
         }
         own_cpu += cpu - cpu_before;
-        if now.since(measured) >= MEASURING_PERIOD {
+        if now.since(measured) >= CHECK_PERIOD {
             is_idle = (cpu - cpu_then - own_cpu) * 2 < now.since(measured).0;
             // The effort may rise during a pass, but does not fall: the pass has to end.
             let current = Fragmentation::measure();
