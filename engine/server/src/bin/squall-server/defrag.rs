@@ -14,7 +14,7 @@ use tikv_jemalloc_ctl::{Access, AsName, epoch, stats};
 /// How often the fragmentation is measured, and during a pass the load of the thread.
 const CHECK_PERIOD: Nanos = Nanos::from_millis(100);
 /// After passes that gain nothing, the next one waits twice as many checks, up to this number.
-const FUTILE_CHECKS_MAX: u32 = 3_000;
+const FUTILE_CHECKS_MAX: u32 = 300;
 /// Units of work between two looks at the clock: some tens of microseconds.
 const WORK_PER_STEP: usize = 256;
 /// Timers are too coarse for shorter pauses, so a slice is made long enough to earn such a pause, up to a limit.
@@ -107,23 +107,27 @@ pub async fn keep_defragmenting(host: RealHost, running: RunningServer<RealHost>
         if is_futile || !running.inspect(|node| before.needs_pass(node.config())) {
             continue;
         }
-        pass(&host, &running, before).await;
-        left_bytes = Fragmentation::measure().unused_bytes;
-        let has_gained = left_bytes < before.unused_bytes / 8 * 7;
-        (patience, waited) = (if has_gained { 0 } else { (2 * patience).clamp(10, FUTILE_CHECKS_MAX) }, 0);
+        let is_complete = pass(&host, &running, before).await;
+        let after = Fragmentation::measure();
+        // A pass that was cut short, or during which much was deleted, says nothing of what the next one can gain.
+        let was_futile = is_complete
+            && after.unused_bytes >= before.unused_bytes / 8 * 7
+            && after.allocated_bytes >= before.allocated_bytes / 64 * 63;
+        patience = if was_futile { (2 * patience).clamp(10, FUTILE_CHECKS_MAX) } else { 0 };
+        (left_bytes, waited) = (after.unused_bytes, 0);
     }
 }
 
-/// Moves all data once, in slices with pauses between them.
-async fn pass(host: &RealHost, running: &RunningServer<RealHost>, mut fragmentation: Fragmentation) {
+/// Moves all data once, in slices with pauses between them. False if defragmentation was switched off meanwhile.
+async fn pass(host: &RealHost, running: &RunningServer<RealHost>, mut fragmentation: Fragmentation) -> bool {
     let mut defrag = Defrag::of(fragmentation.classes);
     let began = host.now().mono;
     // Since the last measurement: when it was, the thread's CPU time then, and what the slices have taken.
     let (mut measured, mut cpu_then, mut own_cpu) = (began, thread_cpu_nanos(), 0);
-    let (mut reported, mut is_idle) = (began, false);
+    let (mut reported, mut is_idle, mut is_done) = (began, false, false);
     while let Some((effort, slice)) = running.inspect(|node| fragmentation.pace(node.config(), is_idle)) {
         let (slice_began, cpu_before) = (host.now().mono, thread_cpu_nanos());
-        let is_done = without_thread_cache(|| {
+        is_done = without_thread_cache(|| {
             loop {
                 defrag.grant(WORK_PER_STEP);
                 let is_done = running.defragment(&mut defrag);
@@ -151,6 +155,7 @@ async fn pass(host: &RealHost, running: &RunningServer<RealHost>, mut fragmentat
         host.sleep_until(now + Nanos((cpu - cpu_before) * (100 - effort) / effort)).await;
     }
     running.report_defrag(DefragProgress::default(), Nanos::ZERO);
+    is_done
 }
 
 /// The cache would hand out again what was just freed, wherever that lies.
