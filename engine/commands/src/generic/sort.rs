@@ -245,17 +245,17 @@ fn look_up_all(
     const LOOKUP_STEPS: usize = 20;
     let budget = &context.engine.budget;
     let lookups = texts.len().saturating_mul(patterns.len().saturating_sub(FREE_PATTERNS));
-    budget.spend_bytes(lookups.saturating_mul(SHORT_BYTES))?;
+    budget.spend_bytes(lookups.saturating_mul(size_of::<Option<Vec<u8>>>()))?;
     let long_patterns: usize = patterns.iter().map(|pattern| pattern.len() / SHORT_BYTES).sum();
     budget.spend_steps(
         lookups.saturating_add(texts.len().saturating_mul(long_patterns)).saturating_mul(LOOKUP_STEPS),
     )?;
     let (mut values, mut seen) = (Vec::new(), BTreeSet::new());
     for text in texts {
-        for pattern in patterns {
+        for (number, pattern) in patterns.iter().enumerate() {
             let value = lookup_by_pattern(context, pattern, text);
-            if let Some(value) = value.as_ref().filter(|value| value.len() > SHORT_BYTES)
-                && !seen.insert((text, pattern))
+            if let Some(value) = &value
+                && (number >= FREE_PATTERNS || value.len() > SHORT_BYTES && !seen.insert((text, pattern)))
             {
                 context.engine.budget.spend_bytes(value.len())?;
             }
