@@ -170,6 +170,7 @@ def stretches(numbers: set[int]) -> list[tuple[int, int]]:
 SERVERS = {
     "squall": ("Squall", "primary"),
     "redis-server-8.10": ("Redis 8.10", "apart"),
+    "redis-8.2": ("Redis 8.2", "apart"),
     "valkey-server": ("Valkey 9.1", "acknowledged"),
     "redis-stack-7.4": ("Redis Stack 7.4", "apart"),
 }

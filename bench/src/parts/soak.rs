@@ -78,7 +78,7 @@ pub fn measure(comparison: &Comparison<'_>) -> Result<Vec<Table>, Failure> {
         }
         interrupt.sleep(BATCH_INTERVAL)?;
     }
-    let goal = Some(Goal::AtMost((1.25 * MAXMEMORY_BYTES as f64 + 50e6) / 1e6));
+    let goal = Some(Goal::AtMost((1.25 * MAXMEMORY_BYTES as f64 / 1e6 + 50.0).floor()));
     let row = |name, value: f64| Row::new(&[name], &[vec![value]]);
     let mut stat = |field| Ok::<f64, Failure>(client.info("stats", field)?.parse()?);
     let rows = vec![
