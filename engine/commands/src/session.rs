@@ -44,6 +44,17 @@ pub enum Peer {
     ForeignNode,
 }
 
+/// How the requests of a connection reach this server.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Via {
+    /// At an ordinary port: they run here, or are redirected.
+    Direct,
+    /// At `proxy-port`: they run here, or are forwarded to the server that has their keys.
+    Proxy,
+    /// From the `proxy-port` of another server. They are never forwarded again.
+    Forwarded,
+}
+
 /// The state of one connection. Its fields are public because commands of several families use them.
 pub struct Session {
     pub id: ClientId,
@@ -78,6 +89,7 @@ pub struct Session {
     /// True while EXEC runs. Commands that would block reply at once.
     pub deny_blocking: bool,
     pub peer: Peer,
+    pub via: Via,
     pub reply_mode: ReplyMode,
     pub no_evict: bool,
     pub no_touch: bool,
@@ -184,6 +196,7 @@ impl Session {
             field_sets: FieldSets::default(),
             deny_blocking: false,
             peer: Peer::Client,
+            via: Via::Direct,
             reply_mode: ReplyMode::On,
             no_evict: false,
             no_touch: false,
