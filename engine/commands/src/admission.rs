@@ -78,18 +78,23 @@ impl Engine {
         if self.data.is_held(Hold::Failover) && !session.is_replica() && self.may_write(request) {
             return Err(Admission::Wait(Hold::Failover));
         }
-        if let Some(slot) = self.awaited_slot(request, session.db) {
+        let queued = session.transaction.as_ref().filter(|_| !call.has(Flag::NeverQueued));
+        let db = queued.and_then(|transaction| transaction.selected).unwrap_or(session.db);
+        if let Some(slot) = self.awaited_slot(request, db) {
             return Err(Admission::Wait(Hold::Slot(slot)));
         }
         if self.writes_to_migrating_keys(request, session.db) {
             return Err(Admission::Wait(Hold::KeysInTransit));
         }
         if call.row.is_routed() {
-            self.routed_slot = self.route(request, session, session.db, session.asking)?;
+            self.routed_slot = self.route(request, session, db, session.asking)?;
         }
         self.check_server_state(request, session)?;
         if self.data.is_held(Hold::Pause) && !session.is_replica() && self.is_paused(request) {
             return Err(Admission::Wait(Hold::Pause));
+        }
+        if self.routing.is_some() && self.may_write(request) {
+            self.note_whole_databases();
         }
         Ok(())
     }

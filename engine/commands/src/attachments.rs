@@ -5,6 +5,7 @@ use squall_store::Keyspace;
 use squall_store::rdb::Attachments;
 
 use crate::Engine;
+use crate::cluster::WHOLE_DATABASES_NOTE;
 
 impl Engine {
     /// Replaces the keys. The old ones are freed in slices. All watched keys count as changed.
@@ -40,6 +41,9 @@ impl Engine {
         self.data.adopt_site(&attachments.site)?;
         self.data.adopt_indexes(&attachments.indexes, &attachments.graphs)?;
         self.slot_migration_notes = migrations.map(|(job, note)| (job.to_owned(), note.to_owned())).collect();
+        if !self.config.cluster_enabled {
+            self.slot_migration_notes.remove(WHOLE_DATABASES_NOTE);
+        }
         self.replace_function_libraries(&attachments.functions)
     }
 }

@@ -106,7 +106,7 @@ fn scan(context: &mut DataContext<'_>) -> CommandResult {
     let (database, now) = (context.data.keyspace.db(context.db), context.data.now.unix_ms());
     let (mut keys, next) = database.scan_blessed(cursor, count);
     keys.retain(|key| {
-        !context.data.is_in_hidden_slot(key)
+        !context.data.is_in_hidden_slot(context.db, key)
             && database.lookup(key).is_some_and(|entry| !entry.is_expired(now))
     });
     reply_page(&mut context.reply, next, &keys);

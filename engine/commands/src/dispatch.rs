@@ -166,6 +166,9 @@ impl Engine {
             Admission::Wait(hold) => return Some(Dispatched::Postponed(hold)),
             Admission::Queue => match transactions::queue(self, session, args) {
                 Ok(()) => {
+                    if let Some(transaction) = &mut session.transaction {
+                        transaction.selected = self.database_selected_by(args).or(transaction.selected);
+                    }
                     self.record_slot_usage(args, SlotUsage::default());
                     Reply::new(output, session.protocol).queued();
                     return Some(Dispatched::Done);
@@ -317,7 +320,7 @@ impl Engine {
             FinishedCommand { row, args, duration, reply_bytes, in_script: self.data.caller.in_script };
         self.command_log.record_if_notable(&finished, session, &self.config, self.data.now);
         if self.hot_keys.is_some() {
-            self.count_hot_keys(&finished);
+            self.count_hot_keys(&finished, session.db);
         }
     }
 

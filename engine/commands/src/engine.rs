@@ -17,7 +17,7 @@ use crate::administration::command_log::CommandLog;
 use crate::administration::hot_keys::HotKeys;
 use crate::administration::latency::LatencyMonitor;
 use crate::clients::Clients;
-use crate::cluster::{Routing, SlotStats};
+use crate::cluster::{Routing, SlotStats, WholeDatabases};
 use crate::command_renames::CommandRenames;
 use crate::config::Config;
 use crate::eviction::EvictionState;
@@ -65,8 +65,9 @@ pub struct Engine {
     /// In a cluster: the owner of each slot.
     pub routing: Option<Box<Routing>>,
     /// The records about slot migrations in the replication stream, by job name. Only the node interprets
-    /// them.
+    /// them. One more note tells the whole databases.
     pub slot_migration_notes: BTreeMap<String, String>,
+    pub(crate) whole_databases: WholeDatabases,
     /// The slot of the current request's keys.
     pub(crate) routed_slot: Option<Slot>,
     /// Keys that MIGRATE has sent but not deleted yet, with their database. Writes to them are postponed.
@@ -104,6 +105,7 @@ impl Engine {
         let run_id = random_hex_id(&mut data.rng);
         Engine {
             data,
+            whole_databases: WholeDatabases::of(&config),
             config,
             stats: Stats::new(),
             slot_stats: SlotStats::default(),

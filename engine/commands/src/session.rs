@@ -258,6 +258,8 @@ pub struct Transaction {
     queued_bytes: usize,
     /// A command was rejected while queueing. EXEC replies EXECABORT.
     pub is_aborted: bool,
+    /// The database of the last queued SELECT.
+    pub selected: Option<usize>,
 }
 
 impl Transaction {

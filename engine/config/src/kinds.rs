@@ -1,5 +1,6 @@
 //! The value types of parameters: how each is parsed and shown.
 
+use std::collections::BTreeSet;
 use std::net::{Ipv4Addr, Ipv6Addr};
 
 use crate::choices::Choice;
@@ -88,6 +89,22 @@ impl<T: TryFrom<i64> + TryInto<i64> + Copy> Kind<T> for Integer {
     fn show(&self, value: &T) -> String {
         let number: i64 = (*value).try_into().unwrap_or(i64::MAX);
         number.to_string()
+    }
+}
+
+/// Numbers of databases. The first one has the indexes, and is always spread over all slots.
+pub struct WholeDatabases;
+
+impl Kind<BTreeSet<usize>> for WholeDatabases {
+    const HAS_SEVERAL_WORDS: bool = true;
+
+    fn parse(&self, words: Words<'_>) -> Result<BTreeSet<usize>, String> {
+        let numbers = words.iter().flat_map(|word| word.split(|byte| *byte == b' '));
+        numbers.filter(|word| !word.is_empty()).map(|word| Integer::within(1, 255).parse(&[word])).collect()
+    }
+
+    fn show(&self, numbers: &BTreeSet<usize>) -> String {
+        numbers.iter().map(usize::to_string).collect::<Vec<_>>().join(" ")
     }
 }
 

@@ -146,6 +146,15 @@ impl Config {
         if self.io_threads > 1 { self.slow_read_elements_min as usize } else { usize::MAX }
     }
 
+    /// The number of databases. In a cluster, the whole ones exist in any case.
+    pub fn database_count(&self) -> usize {
+        let last_whole = self.cluster_whole_databases.last().copied().unwrap_or(0);
+        match self.cluster_enabled {
+            true => (self.cluster_databases as usize).max(last_whole + 1),
+            false => self.databases as usize,
+        }
+    }
+
     /// Whether a protected command is allowed. `local` is true for clients on the same host.
     pub fn is_permitted(protection: choices::Protection, local: bool) -> bool {
         match protection {

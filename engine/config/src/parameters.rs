@@ -423,6 +423,10 @@ parameters! {
     cluster_config_file: String = "nodes.conf".into(), "cluster-config-file", Text, Immutable;
     /// Number of databases in a cluster.
     cluster_databases: u32 = 1, "cluster-databases", Integer::from(1), Immutable;
+    /// Databases that each lie in one slot, so that any keys of them can be used together. Squall only.
+    cluster_whole_databases: BTreeSet<usize> = BTreeSet::new(), "cluster-whole-databases", WholeDatabases, Immutable;
+    /// File in which a server with `proxy-port` keeps the users, parameters and code that were set there. Squall only.
+    shared_settings_file: String = "shared-settings.dat".into(), "shared-settings-file", Text, Immutable;
     /// Number of finished atomic slot migrations that stay listed.
     cluster_slot_migration_log_max: u32 = 1_000, "cluster-slot-migration-log-max-len", COUNT;
     /// Accept logins with the secret that Redis nodes announce on the bus, to give them slots. Squall only.

@@ -181,9 +181,10 @@ impl BlockedClients {
         assert!(before.is_none(), "a client is blocked by one request");
     }
 
-    /// A key that the client is blocked on. In a cluster, all its keys have the same slot.
-    pub fn first_key_of(&self, client: ClientId) -> Option<&[u8]> {
-        self.by_client.get(&client)?.keys.first().map(|key| &key[..])
+    /// A key that the client is blocked on, after its database. In a cluster, all its keys have the same slot.
+    pub fn first_key_of(&self, client: ClientId) -> Option<(usize, &[u8])> {
+        let blocked = self.by_client.get(&client)?;
+        Some((blocked.db, blocked.keys.first()?))
     }
 
     /// Removes a client that is no longer blocked.

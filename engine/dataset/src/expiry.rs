@@ -94,7 +94,7 @@ impl Dataset {
                 .sweep_expired_step(now, budget, |entry| expired.push(entry.key().to_vec()));
             complete &= sweep == SweepProgress::Complete;
             // The source of a slot that is being imported may have extended these times.
-            expired.retain(|key| !self.is_in_hidden_slot(key));
+            expired.retain(|key| !self.is_in_hidden_slot(db, key));
             total_expired += expired.len();
             for key in expired {
                 self.remove(db, &key, Removal::Expired);

@@ -133,7 +133,7 @@ impl Dataset {
     }
 
     fn delete_document(&mut self, key: &[u8]) {
-        if !self.is_in_hidden_slot(key) && self.remove(INDEXED_DB, key, Removal::Command) {
+        if !self.is_in_hidden_slot(INDEXED_DB, key) && self.remove(INDEXED_DB, key, Removal::Command) {
             self.propagation.add(INDEXED_DB, &[b"DEL", key]);
             self.notify(squall_config::EventClass::Generic, "del", INDEXED_DB, key);
         }

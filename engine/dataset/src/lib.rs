@@ -49,7 +49,7 @@ use rand_core::{Rng, SeedableRng};
 use squall_clock::Now;
 use squall_config::{Config, EvictionPolicy};
 use squall_search::Indexes;
-use squall_store::{Keyspace, LazyFreeQueue, Partitioning, Slot};
+use squall_store::{Keyspace, LazyFreeQueue, Partitioning, Slot, slot_of};
 
 use crate::blocked_clients::BlockedClients;
 use crate::cursors::Cursors;
@@ -160,8 +160,7 @@ impl Dataset {
     /// Creates a dataset without keys. All randomness derives from `seed`.
     pub fn new(config: Arc<Config>, seed: [u8; 32], now: Now) -> Dataset {
         let mut rng = ChaCha8Rng::from_seed(seed);
-        let databases = if config.cluster_enabled { config.cluster_databases } else { config.databases };
-        let databases = databases as usize;
+        let databases = config.database_count();
         Dataset {
             keyspace: new_keyspace(&config, databases, rng.next_u64(), now),
             site: (!config.site_id.is_empty()).then(Box::default),
@@ -220,9 +219,20 @@ impl Dataset {
         matches!(self.config.maxmemory_policy, EvictionPolicy::AllKeysLfu | EvictionPolicy::VolatileLfu)
     }
 
+    /// The slot of all keys of a database, if `cluster-whole-databases` names it.
+    #[inline]
+    pub fn slot_of_database(&self, db: usize) -> Option<Slot> {
+        if db < self.keyspace.databases() { self.keyspace.db(db).only_slot() } else { None }
+    }
+
+    #[inline]
+    pub fn slot_of_key(&self, db: usize, key: &[u8]) -> Slot {
+        self.slot_of_database(db).unwrap_or_else(|| slot_of(key))
+    }
+
     /// Whether the key belongs to a slot that an atomic slot migration is importing.
-    pub fn is_in_hidden_slot(&self, key: &[u8]) -> bool {
-        !self.hidden_slots.is_empty() && self.hidden_slots.contains(&squall_store::slot_of(key))
+    pub fn is_in_hidden_slot(&self, db: usize, key: &[u8]) -> bool {
+        !self.hidden_slots.is_empty() && self.hidden_slots.contains(&self.slot_of_key(db, key))
     }
 
     /// The number of keys in a slot that clients can see.
@@ -252,6 +262,9 @@ fn new_keyspace(config: &Config, databases: usize, random_seed: u64, now: Now) -
             keyspace
         }
     };
+    for db in config.cluster_whole_databases.iter().filter(|_| config.cluster_enabled) {
+        keyspace.keep_in_slot(*db, slot_of(db.to_string().as_bytes()));
+    }
     keyspace.set_new_entry_access(access_clock::initial_access(config, now));
     set_encoding_limits(config, keyspace.limits_mut());
     keyspace

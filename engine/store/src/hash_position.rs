@@ -15,7 +15,7 @@ use std::hash::Hasher;
 use foldhash::SharedSeed;
 use foldhash::quality::FoldHasher;
 
-use crate::{SLOT_COUNT, slot_of};
+use crate::{SLOT_COUNT, Slot, slot_of};
 
 /// One past the last position, for keys in a database and for members in a collection.
 pub const POSITION_END: u64 = 1 << POSITION_BITS;
@@ -36,12 +36,14 @@ pub enum Partitioning {
     ByHash,
     /// One partition per hash slot, so that the keys of a slot can be counted, listed, moved or deleted.
     BySlot,
+    /// As `ByHash`, and all keys belong to this slot, whatever their names are.
+    InSlot(Slot),
 }
 
 impl Partitioning {
     pub fn bits(self) -> u32 {
         match self {
-            Partitioning::ByHash => 8,
+            Partitioning::ByHash | Partitioning::InSlot(_) => 8,
             Partitioning::BySlot => SLOT_COUNT.ilog2(),
         }
     }
@@ -93,7 +95,7 @@ impl KeyLocator {
         hasher.write(key);
         let hash = hasher.finish();
         match self.partitioning {
-            Partitioning::ByHash => {
+            Partitioning::ByHash | Partitioning::InSlot(_) => {
                 KeyLocation { partition: (hash >> 56) as usize, hash: hash.rotate_left(8) }
             }
             Partitioning::BySlot => KeyLocation { partition: slot_of(key).index(), hash },

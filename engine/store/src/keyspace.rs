@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 
+use crate::Slot;
 use crate::db::Db;
 use crate::defrag::Defrag;
 use crate::hash_position::{KeyLocator, Partitioning};
@@ -35,6 +36,12 @@ impl Keyspace {
             snapshot: None,
             snapshot_epoch: 0,
         }
+    }
+
+    /// Puts all keys of a database, which has to be empty, into one slot.
+    pub fn keep_in_slot(&mut self, number: usize, slot: Slot) {
+        assert!(self.dbs[number].is_empty(), "keys keep their partitions");
+        self.dbs[number] = Db::empty(KeyLocator::seeded(Partitioning::InSlot(slot), self.hash_seed));
     }
 
     pub fn hash_seed(&self) -> u64 {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use squall_clock::{Mono, Nanos};
 use squall_resp::ArgReader;
-use squall_store::{SLOT_COUNT, Slot, parse_i64, slot_of};
+use squall_store::{SLOT_COUNT, Slot, parse_i64};
 
 use super::command_log::FinishedCommand;
 use super::{PLAIN, server};
@@ -119,7 +119,7 @@ impl HotKeys {
 impl Engine {
     /// Counts a command, if HOTKEYS wants that.
     #[cold]
-    pub(crate) fn count_hot_keys(&mut self, finished: &FinishedCommand<'_>) {
+    pub(crate) fn count_hot_keys(&mut self, finished: &FinishedCommand<'_>, db: usize) {
         let now = self.data.now.mono;
         let Some(hot) = self.hot_keys.as_mut().filter(|hot| hot.is_active(now)) else { return };
         let bytes = encoded_len(finished.args) + finished.reply_bytes as u64;
@@ -127,7 +127,9 @@ impl Engine {
         add(&mut hot.total, cost);
         let found = finished.row.command.find_keys(finished.args).unwrap_or_default();
         let keys: Vec<&[u8]> = found.iter().filter_map(|key| finished.args.get(key.index)).collect();
-        let is_counted = |key: &&[u8]| hot.slots.is_empty() || hot.slots.binary_search(&slot_of(key)).is_ok();
+        let is_counted = |key: &&[u8]| {
+            hot.slots.is_empty() || hot.slots.binary_search(&self.data.slot_of_key(db, key)).is_ok()
+        };
         let keys: Vec<&[u8]> = keys.into_iter().filter(is_counted).collect();
         if keys.is_empty() {
             return;

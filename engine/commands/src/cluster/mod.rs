@@ -1,6 +1,6 @@
 //! The cluster family. The node executes most subcommands of CLUSTER. `routing` decides which node serves the
 //! keys of a command, using a table that the node updates. Commands that need only the keys are answered
-//! here: `scan` iterates over them, `slot_stats` reports on them.
+//! here: `scan` iterates over them, `slot_stats` reports on them. `whole_databases` guards databases that lie in one slot.
 
 mod endpoint_kind;
 mod routing;
@@ -9,6 +9,7 @@ pub mod scan;
 mod slot_loss;
 #[doc(hidden)]
 pub mod slot_stats;
+mod whole_databases;
 
 pub use endpoint_kind::EndpointKind;
 pub(crate) use routing::Redirect;
@@ -16,6 +17,8 @@ pub use routing::{NodeAddress, Routing, SlotOwner};
 pub use slot_stats::SlotStats;
 pub(crate) use slot_stats::{SlotUsage, encoded_len};
 pub use squall_dataset::arguments::slot::parse_slot;
+pub use whole_databases::WHOLE_DATABASES_NOTE;
+pub(crate) use whole_databases::WholeDatabases;
 
 use squall_dataset::removal::Removal;
 use squall_resp::OwnedArgs;
@@ -386,7 +389,7 @@ fn keyslot(context: &mut Context<'_>) -> CommandResult {
     if !context.engine.config.cluster_enabled {
         return Err(DISABLED);
     }
-    context.reply.integer(i64::from(squall_store::slot_of(context.arg(2)).number()));
+    context.reply.integer(i64::from(context.engine.slot_of_key(context.session.db, context.arg(2)).number()));
     Ok(())
 }
 

@@ -4,7 +4,8 @@
 
 use std::collections::BTreeSet;
 
-use squall_store::{SLOT_COUNT, Slot, slot_of};
+use squall_resp::Args;
+use squall_store::{SLOT_COUNT, Slot, parse_i64, slot_of};
 
 use super::EndpointKind;
 use crate::admission::Admission;
@@ -171,6 +172,8 @@ enum RedirectKind {
 /// What the routing decision needs to know of a request's keys.
 struct RoutedKeys {
     slot: Slot,
+    /// The database of the first key.
+    db: usize,
     /// The slot's keys are moving to or from this node.
     is_open: bool,
     /// Counts duplicates, too.
@@ -208,6 +211,9 @@ impl Engine {
         if owner == SlotOwner::ThisNode && !self.leads_shard() {
             // Another member of the group is about to take the slots.
             return Err(CommandError::line("CLUSTERDOWN Hash slot not served").into());
+        }
+        if owner == SlotOwner::ThisNode && !row.command.flags.has(Flag::PubSub) {
+            self.check_undisputed(keys.db)?;
         }
         let redirect = |kind, to| Err(Admission::Redirect(Redirect { kind, slot, to }));
         // Every node of a shard serves its shard channels.
@@ -282,20 +288,22 @@ impl Engine {
         }
     }
 
-    /// The common slot of a request's keys. For EXEC, that of all queued requests. `None` without keys.
-    fn routed_keys(&self, request: &Request<'_>, db: usize) -> Result<Option<RoutedKeys>, CommandError> {
+    /// The common slot of a request's keys. For EXEC, that of all queued requests. `None` without keys. A script belongs
+    /// to the slot of a whole database even if it names none.
+    fn routed_keys(&self, request: &Request<'_>, mut db: usize) -> Result<Option<RoutedKeys>, CommandError> {
         let mut keys = None;
         let starts_scan = |call: &Call<'_>| call.has(Flag::ScansCluster) && call.args.at(1) == b"0";
         for call in request.calls().iter().filter(|call| !starts_scan(call)) {
+            db = self.database_selected_by(call.args).unwrap_or(db);
+            // Shard channels and cursors are no keys of a database.
+            let whole = self
+                .slot_of_database(db)
+                .filter(|_| !call.has(Flag::PubSub) && !call.has(Flag::ScansCluster));
+            if let Some(slot) = whole.filter(|_| call.has(Flag::NoMandatoryKeys)) {
+                self.add_slot(&mut keys, slot, db)?;
+            }
             for key in call.key_names() {
-                let slot = slot_of(key);
-                let keys = keys.get_or_insert_with(|| {
-                    let is_open = self.routing.as_ref().is_some_and(|routing| routing.is_open(slot));
-                    RoutedKeys { slot, is_open, count: 0, missing: 0 }
-                });
-                if keys.slot != slot {
-                    return Err(CommandError::line("CROSSSLOT Keys in request don't hash to the same slot"));
-                }
+                let keys = self.add_slot(&mut keys, whole.unwrap_or_else(|| slot_of(key)), db)?;
                 keys.count += 1;
                 if keys.is_open && !call.has(Flag::PubSub) {
                     let entry = self.data.keyspace.db(db).lookup(key);
@@ -305,5 +313,31 @@ impl Engine {
             }
         }
         Ok(keys)
+    }
+
+    #[inline]
+    fn add_slot<'k>(
+        &self,
+        keys: &'k mut Option<RoutedKeys>,
+        slot: Slot,
+        db: usize,
+    ) -> Result<&'k mut RoutedKeys, CommandError> {
+        let keys = keys.get_or_insert_with(|| {
+            let is_open = self.routing.as_ref().is_some_and(|routing| routing.is_open(slot));
+            RoutedKeys { slot, db, is_open, count: 0, missing: 0 }
+        });
+        if keys.slot != slot {
+            return Err(CommandError::line("CROSSSLOT Keys in request don't hash to the same slot"));
+        }
+        Ok(keys)
+    }
+
+    /// The database that is selected after this request, if it is a SELECT that succeeds.
+    #[inline]
+    pub fn database_selected_by(&self, args: Args<'_>) -> Option<usize> {
+        if args.len() != 2 || !args.at(0).eq_ignore_ascii_case(b"select") {
+            return None;
+        }
+        usize::try_from(parse_i64(args.at(1))?).ok().filter(|db| *db < self.data.keyspace.databases())
     }
 }

@@ -1,7 +1,7 @@
 //! Handles clients that use a slot which another node has taken over: subscribers of its shard channels are
 //! unsubscribed, and clients blocked on its keys are redirected.
 
-use squall_store::{Slot, slot_of};
+use squall_store::Slot;
 
 use super::{EndpointKind, Routing, SlotOwner};
 use crate::Engine;
@@ -13,6 +13,7 @@ impl Engine {
         let (lost, lost_by_shard) =
             (routing.slots_lost_since(before), routing.shard_slots_lost_since(before));
         self.offer_indexes(before);
+        self.compare_whole_databases();
         for slot in &lost {
             self.unsubscribe_slot(*slot);
             self.slot_stats.forget(*slot);
@@ -29,7 +30,8 @@ impl Engine {
         let Some(routing) = self.routing.as_deref() else { return };
         let mut errors = Vec::new();
         for client in self.data.blocked_clients.clients() {
-            let Some(slot) = self.data.blocked_clients.first_key_of(client).map(slot_of) else { continue };
+            let Some((db, key)) = self.data.blocked_clients.first_key_of(client) else { continue };
+            let slot = self.slot_of_key(db, key);
             let Some(blocked) = self.clients.get(client) else { continue };
             let endpoint_kind = EndpointKind::of(&blocked.session, &self.config);
             match routing.redirect_error(slot, blocked.session.read_only, endpoint_kind) {

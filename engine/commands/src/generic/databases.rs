@@ -9,6 +9,9 @@ use crate::{CommandError, CommandResult, Context, DataContext, Dataset};
 
 pub(super) fn select(context: &mut Context<'_>) -> CommandResult {
     let number = database_number(context.arg(1))?;
+    if context.session.is_primary_link() && database(&context.engine.data, number).is_err() {
+        context.engine.whole_databases.missing = usize::try_from(number).ok();
+    }
     let has_one = context.engine.config.cluster_enabled && context.engine.data.keyspace.databases() == 1;
     if has_one && number != 0 {
         return Err(CommandError::line("ERR SELECT is not allowed in cluster mode"));

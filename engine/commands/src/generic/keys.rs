@@ -55,7 +55,7 @@ pub(super) fn keys(context: &mut DataContext<'_>) -> CommandResult {
     let deferred = context.reply.deferred_array();
     let mut count = 0;
     for entry in context.data.keyspace.db(context.db).iter() {
-        let is_shown = !entry.is_expired(now) && !context.data.is_in_hidden_slot(entry.key());
+        let is_shown = !entry.is_expired(now) && !context.data.is_in_hidden_slot(context.db, entry.key());
         if is_shown && (pattern == b"*" || glob_match(pattern, entry.key())) {
             context.reply.bulk(entry.key());
             count += 1;
@@ -73,7 +73,7 @@ pub(super) fn randomkey(context: &mut DataContext<'_>) -> CommandResult {
     let mut draw = 0;
     while visible > 0 {
         let Some(entry) = data.keyspace.db(db).random(&mut data.rng) else { break };
-        if data.is_in_hidden_slot(entry.key()) {
+        if data.is_in_hidden_slot(db, entry.key()) {
             continue;
         }
         if !entry.is_expired(now) || draw >= EXPIRED_DRAWS_MAX {
@@ -105,7 +105,7 @@ pub(super) fn scan(context: &mut DataContext<'_>) -> CommandResult {
     let (mut found, mut expired) = (Vec::new(), Vec::new());
     let next = context.data.keyspace.db(db).scan(Cursor(cursor), options.count, |entry| {
         let key = entry.key();
-        if context.data.is_in_hidden_slot(key) {
+        if context.data.is_in_hidden_slot(db, key) {
             return;
         }
         // An expired key is deleted even if it does not match.

@@ -48,6 +48,7 @@ pub(super) fn move_key(context: &mut DataContext<'_>) -> CommandResult {
     if from == to {
         return Err(same_object());
     }
+    check_one_slot(context, to)?;
     let data = &mut *context.data;
     let moves = data.lookup_write(from, key).is_some() && data.lookup_write(to, key).is_none();
     if moves {
@@ -71,6 +72,7 @@ pub(super) fn copy(context: &mut DataContext<'_>) -> CommandResult {
     if from_db == to_db && from == to {
         return Err(same_object());
     }
+    check_one_slot(context, to_db)?;
     let data = &mut *context.data;
     let source = data.lookup_read(from_db, from).map(|entry| (entry.clone_value(), entry.expire_at()));
     let copied = match source {
@@ -102,6 +104,17 @@ impl CopyOptions {
         }
         Ok(options)
     }
+}
+
+/// A key changes its slot when it enters or leaves a whole database.
+fn check_one_slot(context: &DataContext<'_>, to: usize) -> CommandResult {
+    let is_whole = |db| context.data.slot_of_database(db).is_some();
+    if to != context.db && (is_whole(context.db) || is_whole(to)) && !context.data.caller.is_primary_link {
+        return Err(CommandError::line(
+            "CROSSSLOT A whole database has a slot of its own. Use DUMP and RESTORE",
+        ));
+    }
+    Ok(())
 }
 
 fn same_object() -> CommandError {

@@ -121,10 +121,11 @@ fn reply_document(context: &mut Context<'_>, name: &[u8], key: &[u8]) {
         true => db.lookup(key).is_some_and(|entry| index.takes(entry, now)),
         false => index.documents.find(key).is_some(),
     };
-    let document = Some(key).filter(|key| is_indexed && !data.is_in_hidden_slot(key)).and_then(|key| {
-        let view = data.indexed_snapshot().document(key, index.definition.kind)?;
-        Some(view.all(&index.definition, JsonForm::First))
-    });
+    let document =
+        Some(key).filter(|key| is_indexed && !data.is_in_hidden_slot(INDEXED_DB, key)).and_then(|key| {
+            let view = data.indexed_snapshot().document(key, index.definition.kind)?;
+            Some(view.all(&index.definition, JsonForm::First))
+        });
     match document {
         Some(fields) => {
             context.reply.array(2 * fields.len());
@@ -168,7 +169,7 @@ pub(super) fn delete(context: &mut Context<'_>) -> CommandResult {
     drop(index);
     let data = &mut context.engine.data;
     let is_deleted = is_there
-        && !data.is_in_hidden_slot(arguments[2])
+        && !data.is_in_hidden_slot(INDEXED_DB, arguments[2])
         && data.remove(INDEXED_DB, arguments[2], Removal::Command);
     if is_deleted {
         data.propagation.suppress();

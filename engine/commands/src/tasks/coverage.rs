@@ -18,6 +18,9 @@ pub(crate) struct Coverage {
     ranges: Vec<(u16, u16)>,
     /// Slots whose source has answered, with the keys that it had.
     answered: BTreeMap<u16, BTreeSet<Vec<u8>>>,
+    /// In a node's own share of a whole database: the slot of all keys.
+    #[serde(skip)]
+    only_slot: Option<Slot>,
 }
 
 /// Slots for which another node has to be asked.
@@ -51,7 +54,7 @@ impl Coverage {
     }
 
     pub fn contains(&self, key: &[u8]) -> bool {
-        let slot = slot_of(key).number();
+        let slot = self.only_slot.unwrap_or_else(|| slot_of(key)).number();
         self.has_slot(slot) && self.answered.get(&slot).is_none_or(|keys| !keys.contains(key))
     }
 
@@ -93,6 +96,7 @@ impl Coverage {
             share.take_range(self, first, last);
         }
         let db = engine.data.keyspace.db(db);
+        own.only_slot = db.only_slot();
         let mut asked = BTreeMap::<u16, Coverage>::new();
         for (slot, target) in routing.migrating.iter().filter(|(slot, _)| own.has_slot(slot.number())) {
             let rest = asked.entry(*target).or_default();

@@ -4,8 +4,8 @@
 use squall_config::{Config, DefaultRule, SeriesEncoding};
 use squall_dataset::{CommandError, CommandResult, DataContext, Dataset};
 use squall_resp::Args;
+use squall_store::Collection;
 use squall_store::time_series::{Labels, Rule, SeriesOptions, TimeSeries};
-use squall_store::{Collection, slot_of};
 
 use super::options::{parse_labels, parse_options};
 
@@ -65,7 +65,8 @@ fn add_default_rule(data: &mut Dataset, db: usize, key: &[u8], labels: &Labels, 
     let mut name = vec![key, aggregation.as_bytes(), duration.as_bytes()];
     name.extend((rule.buckets.align != 0).then_some(align.as_bytes()));
     let target = name.join(&b'_');
-    let is_elsewhere = data.config.cluster_enabled && slot_of(&target) != slot_of(key);
+    let is_elsewhere =
+        data.config.cluster_enabled && data.slot_of_key(db, &target) != data.slot_of_key(db, key);
     if is_elsewhere || data.lookup_no_notify(db, &target).is_some() {
         return;
     }

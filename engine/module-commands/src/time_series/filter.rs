@@ -47,7 +47,7 @@ impl<'a> Filters<'a> {
         };
         let is_found = |key: &&[u8]| {
             let entry =
-                series.lookup(key).filter(|entry| !entry.is_expired(now) && !data.is_in_hidden_slot(key));
+                series.lookup(key).filter(|entry| !entry.is_expired(now) && !data.is_in_hidden_slot(db, key));
             let found = entry.and_then(|entry| entry.collection::<TimeSeries>());
             found.is_some_and(|found| self.0.iter().all(|filter| filter.accepts(found.labels())))
         };

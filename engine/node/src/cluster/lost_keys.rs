@@ -1,6 +1,6 @@
 //! Keys in slots that this node does not own: found after a load, and deleted in slices.
 
-use squall_cluster::SlotSet;
+use squall_cluster::{Member, SlotSet};
 use squall_commands::Engine;
 use squall_store::Slot;
 
@@ -11,9 +11,23 @@ use crate::effect::Effects;
 const KEYS_PER_SLICE: usize = 2_000;
 
 impl ClusterPart {
+    /// Ends the process if keys would be deleted or hidden because `cluster-whole-databases` has changed.
+    pub fn check_whole_databases(&self, engine: &Engine, effects: &mut Effects) -> bool {
+        let Some(cluster) = self.protocol().filter(|_| !engine.data.loading) else { return true };
+        let is_foreign = |slot| {
+            let is_not_my_primary = |owner: &Member| Some(owner.id) != cluster.myself().primary;
+            cluster.belongs_to_another_shard(slot) && cluster.owner(slot).is_some_and(is_not_my_primary)
+        };
+        let conflict = engine.whole_databases_conflict(is_foreign);
+        conflict.map(|reason| effects.fatal(reason)).is_none()
+    }
+
     /// Compares the loaded keys with nodes.conf. Keys in slots of other nodes are outdated. Slots that have keys and no owner
     /// are taken, as after a restore from a backup.
     pub fn reconcile_slots(&mut self, engine: &Engine, effects: &mut Effects) {
+        if !self.check_whole_databases(engine, effects) {
+            return;
+        }
         let Some(state) = self.running_mut() else { return };
         let cluster = &mut state.cluster;
         if !cluster.myself().is_primary() {

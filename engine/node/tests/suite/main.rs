@@ -28,3 +28,4 @@ mod sites;
 mod slot_migration;
 mod slot_orders;
 mod slow_reads;
+mod whole_databases;

@@ -4,13 +4,15 @@
 //! that position on, in order. So a key that exists during the whole scan is returned exactly once: its
 //! position never changes, whatever is split, merged, added or removed meanwhile.
 
+use std::ops::Range;
+
 use rand_core::Rng;
 
 use super::Db;
 use crate::Slot;
 use crate::dict::{Dict, NEVER, SEGMENT_ENTRIES_MAX, Segment};
 use crate::entry::Entry;
-use crate::hash_position::{POSITION_END, position_of_cursor};
+use crate::hash_position::{POSITION_END, Partitioning, position_of_cursor};
 use crate::sampling::below;
 
 /// Where a scan continues. Zero starts a scan, and is returned when it is complete. Always below 2^46.
@@ -39,12 +41,11 @@ impl Db {
         Cursor(if position < POSITION_END { position } else { 0 })
     }
 
-    /// As [`Db::scan`], within one slot; the cursor counts from the slot's beginning. Only for a database
-    /// partitioned by slot.
+    /// As [`Db::scan`], within one slot; the cursor counts from the slot's beginning. Only in a cluster.
     pub fn scan_slot(&self, slot: Slot, cursor: Cursor, count: usize, visit: impl FnMut(&Entry)) -> Cursor {
-        self.assert_by_slot();
+        let partitions = self.partitions_of(slot);
         let (start, end) =
-            (self.locator.position(slot.index(), 0), self.locator.position(slot.index() + 1, 0));
+            (self.locator.position(partitions.start, 0), self.locator.position(partitions.end, 0));
         let position = self.scan_between(start.saturating_add(cursor.0).min(end), end, count, visit);
         Cursor(if position < end { position - start } else { 0 })
     }
@@ -94,16 +95,24 @@ impl Db {
         self.partitions.iter().flat_map(Dict::segments).flat_map(Segment::entries)
     }
 
-    /// Number of keys in a slot. Only for a database partitioned by slot.
-    pub fn slot_len(&self, slot: Slot) -> usize {
-        self.assert_by_slot();
-        self.partition_lens.get(slot.index()).map_or(0, |&len| len as usize)
+    /// The slot of all keys, if they are kept in one.
+    #[inline]
+    pub fn only_slot(&self) -> Option<Slot> {
+        match self.locator.partitioning() {
+            Partitioning::InSlot(slot) => Some(slot),
+            Partitioning::ByHash | Partitioning::BySlot => None,
+        }
     }
 
-    /// The entries of a slot in an arbitrary order. Only for a database partitioned by slot.
+    /// Number of keys in a slot. Only in a cluster.
+    pub fn slot_len(&self, slot: Slot) -> usize {
+        self.partition_lens.get(self.partitions_of(slot)).into_iter().flatten().map(|&len| len as usize).sum()
+    }
+
+    /// The entries of a slot in an arbitrary order. Only in a cluster.
     pub fn slot_iter(&self, slot: Slot) -> impl Iterator<Item = &Entry> {
-        self.assert_by_slot();
-        self.partitions.get(slot.index()).into_iter().flat_map(Dict::segments).flat_map(Segment::entries)
+        let partitions = self.partitions_of(slot).filter_map(|partition| self.partitions.get(partition));
+        partitions.flat_map(Dict::segments).flat_map(Segment::entries)
     }
 
     /// A random entry; all are equally likely.
@@ -118,12 +127,13 @@ impl Db {
         unreachable!("the partitions' lengths add up to the database's")
     }
 
-    fn assert_by_slot(&self) {
-        assert_eq!(
-            self.locator.partitioning(),
-            crate::Partitioning::BySlot,
-            "the database is partitioned by slot"
-        );
+    fn partitions_of(&self, slot: Slot) -> Range<usize> {
+        match self.locator.partitioning() {
+            Partitioning::BySlot => slot.index()..slot.index() + 1,
+            whole @ Partitioning::InSlot(only) if only == slot => 0..whole.count(),
+            Partitioning::InSlot(_) => 0..0,
+            Partitioning::ByHash => panic!("only the databases of a cluster have slots"),
+        }
     }
 
     /// The first segment at or after `position`, the hash to start from, and the segment's partition.

@@ -19,10 +19,12 @@ use bytes::BytesMut;
 use squall_commands::{Change, Engine};
 use squall_resp::encode_command;
 use squall_store::rdb::VersionSeries;
-use squall_store::{Cursor, LazyFreeQueue, Slot, slot_of};
+use squall_store::{Cursor, LazyFreeQueue, Slot};
 
 use crate::key_copy::{Form, LargeKey, put_entry, put_key, put_select};
 
+/// Stands for the SELECT of a whole database. A target that would put its keys into other slots fails at it.
+pub(super) const SELECT_WHOLE: &[u8] = b"SELECT-WHOLE-DATABASE";
 /// Nothing more is copied while this much waits to be sent.
 pub(crate) const WAITING_BYTES_MAX: usize = 1 << 20;
 /// Clients are served whenever this much has been copied.
@@ -58,6 +60,7 @@ pub(crate) struct Copier {
     /// The database that is selected at the target.
     target_db: usize,
     series: VersionSeries,
+    whole_databases: BTreeSet<usize>,
     /// What is left to send of the slot before `at`, each after its database.
     rest: VecDeque<(usize, Rest)>,
     /// The length of the commands in `rest`.
@@ -73,7 +76,7 @@ enum Rest {
 }
 
 impl Copier {
-    pub fn of(slots: Vec<Slot>, series: VersionSeries) -> Copier {
+    pub fn of(engine: &Engine, slots: Vec<Slot>, series: VersionSeries) -> Copier {
         Copier {
             slots,
             at: 0,
@@ -87,6 +90,7 @@ impl Copier {
             has_sent_functions: series != VersionSeries::Redis,
             target_db: 0,
             series,
+            whole_databases: engine.config.cluster_whole_databases.clone(),
             rest: VecDeque::new(),
             delayed_bytes: 0,
             longest_slice_bytes: 0,
@@ -242,7 +246,7 @@ impl Copier {
         let mut missed = BTreeSet::new();
         for change in changes {
             let Change::Key(db, key) = *change else { continue };
-            let slot = slot_of(key);
+            let slot = engine.slot_of_key(db, key);
             match self.place_of(slot) {
                 Some(place) if place == self.at && self.begun => _ = self.changed.insert((db, key.to_vec())),
                 Some(place) if place < self.at && !forwarded.contains(&slot) => _ = missed.insert((db, key)),
@@ -252,7 +256,7 @@ impl Copier {
         for (db, key) in missed {
             let mut copy = BytesMut::new();
             put_key(engine, db, key, Form::Cheapest(self.series), &mut copy);
-            self.send(db, slot_of(key), &copy, out);
+            self.send(db, engine.slot_of_key(db, key), &copy, out);
         }
     }
 
@@ -263,7 +267,10 @@ impl Copier {
     fn select(&mut self, db: usize, out: &mut BytesMut) {
         if self.target_db != db {
             self.target_db = db;
-            put_select(db, out);
+            match self.whole_databases.contains(&db) {
+                true => encode_command(out, [SELECT_WHOLE, db.to_string().as_bytes()].into_iter()),
+                false => put_select(db, out),
+            }
         }
     }
 }

@@ -99,7 +99,7 @@ impl SlotMigrator {
             }
             MigrationOrder::Close { link } => self.close(cx, link),
             MigrationOrder::Send { link, message } => self.send(cx, link, message),
-            MigrationOrder::CopyKeys { link, slots } => self.begin_copy(cx.engine, link, &slots),
+            MigrationOrder::CopyKeys { link, slots } => self.begin_copy(cx, link, &slots),
             MigrationOrder::DeleteKeys { job, slots } => {
                 self.clearing.push_back((job, slots.iter().collect()))
             }
@@ -143,9 +143,16 @@ impl SlotMigrator {
         }
     }
 
-    fn begin_copy(&mut self, engine: &Engine, link: MigrationLink, slots: &SlotSet) {
+    fn begin_copy(&mut self, cx: &mut Context<'_>, link: MigrationLink, slots: &SlotSet) {
+        let engine = &*cx.engine;
+        let mut whole =
+            engine.config.cluster_whole_databases.iter().filter_map(|db| engine.slot_of_database(*db));
+        if self.bridges.contains_key(&link) && whole.any(|slot| slots.contains(slot)) {
+            self.close_bridge(cx.effects, link);
+            return cx.cluster.migration_failed(link, "only Squall takes a whole database", true, cx.now);
+        }
         self.stream_db = engine.data.propagation.stream_database().unwrap_or(0);
-        let copier = |series| Some(Copier::of(slots.iter().collect(), series));
+        let copier = |series| Some(Copier::of(engine, slots.iter().collect(), series));
         if let Some(bridge) = self.bridges.get_mut(&link) {
             bridge.copier = copier(bridge.translator.series());
         } else if let Some(LinkEnd::Dialed(id)) = self.link_ends.get(&link) {

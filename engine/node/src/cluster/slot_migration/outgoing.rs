@@ -111,8 +111,8 @@ impl SlotMigrator {
                 }
                 b"flushall" | b"flushdb" | b"swapdb" => flushed = true,
                 _ => {
-                    let command =
-                        slot_of_command(engine, args).map(|slot| (self.stream_db, slot, &rest[..consumed]));
+                    let command = slot_of_command(engine, self.stream_db, args)
+                        .map(|slot| (self.stream_db, slot, &rest[..consumed]));
                     writes.commands.extend(command);
                 }
             }
@@ -171,7 +171,7 @@ impl Outgoing {
     }
 }
 
-fn slot_of_command(engine: &Engine, args: Args<'_>) -> Option<Slot> {
+fn slot_of_command(engine: &Engine, db: usize, args: Args<'_>) -> Option<Slot> {
     let CommandLookup::Row(row) = engine.table.find(args) else { return None };
-    row.command.find_keys(args)?.first().map(|key| squall_store::slot_of(args.at(key.index)))
+    row.command.find_keys(args)?.first().map(|key| engine.slot_of_key(db, args.at(key.index)))
 }

@@ -67,8 +67,9 @@ impl Subsystems {
             self.introduce_members(engine);
         }
         self.poll_cluster(engine);
+        let may_delete = self.cluster_state.check_whole_databases(engine, &mut self.effects);
         // Keys are deleted through the shard's replication stream, which only its primary writes.
-        if engine.data.role == Role::Primary {
+        if engine.data.role == Role::Primary && may_delete {
             self.cluster_state.drop_lost_keys(engine);
             // A copy would hold the first writes of a suspended script, and they are forwarded when it ends.
             if !engine.scripts.is_suspended() {

@@ -49,6 +49,7 @@ impl Subsystems {
             // The member that leads the group has the records, and continues.
             return;
         }
+        engine.note_whole_databases();
         records::write(engine, job, record);
         self.flush_writes(engine, None);
         let (offset, log) = (self.replication.offset(), self.persistence.log.position());
