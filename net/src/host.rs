@@ -41,6 +41,12 @@ pub trait Host: Clone + 'static {
         source: Option<&str>,
     ) -> impl Future<Output = io::Result<Self::Stream>> + 'static;
 
+    /// The IP addresses that a name stands for now. A host that cannot list them returns the name itself, which
+    /// `connect` resolves.
+    fn resolve(&self, name: &str) -> impl Future<Output = io::Result<Vec<String>>> + 'static {
+        std::future::ready(Ok(vec![name.to_owned()]))
+    }
+
     /// Reads certificates and keys. New connections in both directions use them; existing connections keep their
     /// settings. After a failure the previous settings stay in force; the error names the file or the setting. A host
     /// without TLS returns an error.

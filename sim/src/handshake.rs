@@ -127,6 +127,17 @@ impl WorldState {
         );
     }
 
+    /// The addresses of a name. One that ends in `*` stands for all machines with power whose names begin like it, as a
+    /// headless Service of Kubernetes stands for its pods.
+    pub(crate) fn addresses_of(&self, from: MachineId, name: &str) -> io::Result<Vec<String>> {
+        let Some(start) = name.strip_suffix('*') else {
+            return Ok(vec![self.resolve(from, name)?.1.to_string()]);
+        };
+        let listed =
+            self.machines.iter().filter(|machine| machine.name.starts_with(start) && machine.has_power());
+        Ok(listed.map(|machine| machine.ip.to_string()).collect())
+    }
+
     /// Resolves a host name or IP literal to a machine and an address. Packets to an unused address get no answer.
     fn resolve(&self, from: MachineId, host: &str) -> io::Result<(Option<MachineId>, Ipv4Addr)> {
         if host == "localhost" || host == "127.0.0.1" {

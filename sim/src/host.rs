@@ -107,6 +107,10 @@ impl Host for SimHost {
         self.dial(address, true)
     }
 
+    fn resolve(&self, name: &str) -> impl Future<Output = io::Result<Vec<String>>> + 'static {
+        std::future::ready(self.world.state().addresses_of(self.machine, name))
+    }
+
     fn spawn(&self, task: impl Future<Output = ()> + 'static) {
         madsim::task::spawn_local(task);
         self.spawned.set(self.spawned.get() + 1);

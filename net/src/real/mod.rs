@@ -123,6 +123,11 @@ impl Host for RealHost {
         network::connect(address.clone(), source.map(str::to_owned))
     }
 
+    fn resolve(&self, name: &str) -> impl Future<Output = io::Result<Vec<String>>> + 'static {
+        let found = tokio::net::lookup_host((name.to_owned(), 0));
+        async move { Ok(found.await?.map(|address| address.ip().to_string()).collect()) }
+    }
+
     fn configure_tls(&self, settings: TlsSettings) -> impl Future<Output = io::Result<()>> + 'static {
         let (encryption, disk) = (self.shared.tls.clone(), self.shared.disk.clone());
         async move {
