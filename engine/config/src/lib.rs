@@ -196,8 +196,24 @@ impl Config {
                 u16::MAX - BUS_PORT_OFFSET
             ));
         }
+        conflicts.extend(self.seeds_conflict().map(str::to_owned));
         conflicts.extend(self.site_conflict().map(str::to_owned));
         conflicts
+    }
+
+    /// Why this node cannot be part of a cluster that runs itself.
+    fn seeds_conflict(&self) -> Option<&'static str> {
+        if !self.cluster_enabled && (self.cluster_groups || !self.cluster_seeds.is_empty()) {
+            Some("'cluster-seeds' and 'cluster-groups' need 'cluster-enabled yes'")
+        } else if self.cluster_groups && ![2, 4, 6].contains(&self.cluster_replicas) {
+            Some(
+                "'cluster-groups yes' needs 'cluster-replicas' 2, 4 or 6: a group has three, five or seven members",
+            )
+        } else if self.cluster_groups && !self.preload_file.is_empty() {
+            Some("'preload-file' with 'cluster-groups': a member would forget what it has acknowledged")
+        } else {
+            None
+        }
     }
 
     /// `site-peers` without this server's own site, which it may name so that all sites can use one list.

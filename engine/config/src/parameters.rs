@@ -226,7 +226,7 @@ parameters! {
     enable_debug_command: Protection = Protection::No, "enable-debug-command", OneOf, Immutable;
     /// Only selects the error that MODULE LOAD gets: modules are never loaded.
     enable_module_command: Protection = Protection::No, "enable-module-command", OneOf, Immutable;
-    /// Name of the server's zone, which INFO and HELLO report to clients.
+    /// Name of the server's zone, which INFO and HELLO report. With `cluster-seeds`, copies go to different zones.
     availability_zone: String = String::new(), "availability-zone", Text;
 
     // Keyspace.
@@ -419,6 +419,22 @@ parameters! {
     // Cluster.
     /// Run as a node of a Redis Cluster.
     cluster_enabled: bool = false, "cluster-enabled", YesNo, Immutable;
+    /// `host:port` of nodes through which the cluster forms and runs itself; a name may stand for many. Squall only.
+    cluster_seeds: Vec<(String, u16)> = Vec::new(), "cluster-seeds", Addresses;
+    /// Number of nodes that found the cluster of `cluster-seeds`; with 0 the node only joins one. Squall only.
+    cluster_expect: u32 = 0, "cluster-expect", Integer::within(0, 16_384);
+    /// Replicas of each shard in a cluster that runs itself. Squall only.
+    cluster_replicas: u32 = 1, "cluster-replicas", Integer::within(0, 8);
+    /// Make each shard of such a cluster a group, which loses no write; needs 2, 4 or 6 replicas. Squall only.
+    cluster_groups: bool = false, "cluster-groups", YesNo, Immutable;
+    /// How long a failed node keeps its place, as in `30s`, `10m` or `2h`. Squall only.
+    cluster_replace_after_seconds: u64 = 600, "cluster-replace-after", Duration;
+    /// Bytes per second that a shard takes from others, on average, when the manager moves slots. Squall only.
+    cluster_rebalance_rate: u64 = 64 << 20, "cluster-rebalance-rate", Memory::from(1_024);
+    /// Serve slots empty when all their copies are lost, as suits a cache. Squall only.
+    cluster_discard_lost_slots: bool = false, "cluster-discard-lost-slots", YesNo;
+    /// While any node has this set, the cluster's manager takes no step. Failovers go on. Squall only.
+    cluster_manager_paused: bool = false, "cluster-manager-paused", YesNo;
     /// File in which the node saves its view of the cluster and its votes.
     cluster_config_file: String = "nodes.conf".into(), "cluster-config-file", Text, Immutable;
     /// Number of databases in a cluster.

@@ -66,6 +66,8 @@ fn write_parameter(out: &mut Vec<u8>, parameter: &Parameter, config: &Config) {
     match parameter.name {
         // Without a primary, the line is removed.
         "replicaof" if value.is_empty() => {}
+        // The cluster's manager assigns the group, and group.conf remembers it.
+        "group-members" if config.cluster_groups => {}
         "save" if !config.save.is_empty() => {
             for point in &config.save {
                 push_line(out, format!("save {} {}", point.seconds, point.changes).as_bytes());

@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use crate::kinds::{Kind, Words, parse_memory};
+use crate::kinds::{Kind, Text, Words, parse_memory};
 
 /// `save <seconds> <changes>`: save after this time if there were at least this many changes.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -154,6 +154,31 @@ impl Kind<Option<(String, u16)>> for PrimaryAddress {
     }
 }
 
+/// A time in seconds, or with one of the units `s`, `m`, `h` and `d`.
+pub struct Duration;
+
+const UNITS: [(char, u64); 4] = [('d', 86_400), ('h', 3_600), ('m', 60), ('s', 1)];
+
+impl Kind<u64> for Duration {
+    fn parse(&self, words: Words<'_>) -> Result<u64, String> {
+        let text = Text.parse(words)?;
+        let with_unit = UNITS.iter().find_map(|(unit, seconds)| Some((text.strip_suffix(*unit)?, *seconds)));
+        let (number, unit) = with_unit.unwrap_or((&text, 1));
+        let seconds = number.parse::<u32>().ok().map(|number| u64::from(number) * unit);
+        let seconds = seconds.filter(|seconds| (1..=u64::from(u32::MAX)).contains(seconds));
+        seconds.ok_or_else(|| format!("'{text}' is no time like 30s, 10m or 2h"))
+    }
+
+    fn show(&self, seconds: &u64) -> String {
+        let (unit, length) =
+            UNITS.iter().find(|(_, length)| seconds.is_multiple_of(*length)).expect("1 divides");
+        format!("{}{unit}", seconds / length)
+    }
+}
+
+/// Addresses, each as `host:port`.
+pub struct Addresses;
+
 /// The addresses of the members of a group, as `host:port`.
 pub struct GroupMembers;
 
@@ -165,18 +190,29 @@ pub fn member_address(word: &[u8]) -> Option<(String, u16)> {
     (!host.is_empty() && !host.contains(',')).then(|| (host.to_owned(), port))
 }
 
+impl Kind<Vec<(String, u16)>> for Addresses {
+    const HAS_SEVERAL_WORDS: bool = true;
+
+    fn parse(&self, words: Words<'_>) -> Result<Vec<(String, u16)>, String> {
+        let address = |word: &&[u8]| {
+            member_address(word).ok_or_else(|| {
+                format!("'{}' is no address like 10.0.0.1:6379", String::from_utf8_lossy(word))
+            })
+        };
+        words.iter().filter(|word| !word.is_empty()).map(address).collect()
+    }
+
+    fn show(&self, addresses: &Vec<(String, u16)>) -> String {
+        let shown = addresses.iter().map(|(host, port)| squall_base::Address::new(host, *port).to_string());
+        shown.collect::<Vec<_>>().join(" ")
+    }
+}
+
 impl Kind<Vec<(String, u16)>> for GroupMembers {
     const HAS_SEVERAL_WORDS: bool = true;
 
     fn parse(&self, words: Words<'_>) -> Result<Vec<(String, u16)>, String> {
-        let members: Vec<(String, u16)> = words
-            .iter()
-            .map(|word| {
-                let written =
-                    || format!("'{}' is no address like 10.0.0.1:6379", String::from_utf8_lossy(word));
-                member_address(word).ok_or_else(written)
-            })
-            .collect::<Result<_, String>>()?;
+        let members = Addresses.parse(words)?;
         match members.len() {
             // Two addresses are a member's and this server's own: GROUP ADD takes it in.
             0 | 2 | 3 | 5 | 7 => Ok(members),
@@ -187,11 +223,7 @@ impl Kind<Vec<(String, u16)>> for GroupMembers {
     }
 
     fn show(&self, members: &Vec<(String, u16)>) -> String {
-        let shown = members.iter().map(|(host, port)| match host.contains(':') {
-            true => format!("[{host}]:{port}"),
-            false => format!("{host}:{port}"),
-        });
-        shown.collect::<Vec<_>>().join(" ")
+        Addresses.show(members)
     }
 }
 

@@ -113,6 +113,9 @@ const CLUSTER: &[Command] = &[
     subcommand("delslotsrange", -4, ADMIN, "Removes the owners of ranges of slots, in this node's view.")
         .arguments(RANGES)
         .since("7.0.0"),
+    subcommand("drain", -2, ADMIN, "Gives this node's work to the others, after which it is forgotten.")
+        .since("8.4.0")
+        .arguments(&[Argument::keyword("CANCEL").optional()]),
     subcommand("failover", -2, ADMIN, "Promotes this replica.").arguments(&[Argument::one_of(
         "options",
         &[Argument::keyword("FORCE"), Argument::keyword("TAKEOVER")],
@@ -188,6 +191,9 @@ const CLUSTER: &[Command] = &[
         .tips(NONDETERMINISTIC)
         .since("7.2.0"),
     subcommand("nodes", 2, ALWAYS, "Returns all nodes that this node knows.").tips(NONDETERMINISTIC),
+    subcommand("plan", 2, ALWAYS, "Returns what the cluster's manager does next, or why it cannot.")
+        .tips(NONDETERMINISTIC)
+        .since("8.4.0"),
     subcommand("replicas", 3, ADMIN_QUERY, "Returns the replicas of a primary.")
         .tips(NONDETERMINISTIC)
         .since("5.0.0")

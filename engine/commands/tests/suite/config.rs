@@ -9,7 +9,7 @@ use squall_commands::config::{Config, Parameter};
 
 const FACTS: &str = include_str!("facts/config-redis-8.10.txt");
 /// Parameters that only Squall has.
-const OWN: [(&str, &str); 20] = [
+const OWN: [(&str, &str); 28] = [
     ("slow-read-min-elements", "5000"),
     ("repl-rewind", "yes"),
     ("cluster-accept-bus-secret", "no"),
@@ -19,6 +19,14 @@ const OWN: [(&str, &str); 20] = [
     ("group-name", "mymaster"),
     ("group-sentinel-port", "0"),
     ("group-timeout", "400"),
+    ("cluster-seeds", ""),
+    ("cluster-expect", "0"),
+    ("cluster-replicas", "1"),
+    ("cluster-groups", "no"),
+    ("cluster-replace-after", "10m"),
+    ("cluster-rebalance-rate", "67108864"),
+    ("cluster-discard-lost-slots", "no"),
+    ("cluster-manager-paused", "no"),
     ("request-max-bytes", "268435456"),
     ("request-max-work", "1000"),
     ("site-id", ""),

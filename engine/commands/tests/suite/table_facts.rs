@@ -19,6 +19,7 @@ const FACTS_OF_VALKEY: &str = include_str!("facts/commands-valkey-9.1.tsv");
 
 /// Commands that neither server has, and SENTINEL, which only Sentinels have.
 const OWN_FAMILIES: [&str; 4] = ["group", "ready", "sentinel", "sites"];
+const OWN_SUBCOMMANDS: [&str; 2] = ["cluster|drain", "cluster|plan"];
 /// Nothing is recorded of this version.
 const UNRECORDED: &str = "8.12.0";
 
@@ -38,7 +39,7 @@ fn the_command_table_equals_that_of_redis() {
         // Redis shows the commands of its modules without categories and without what they do to their keys.
         let family = name.split('|').next().unwrap_or_default();
         let is_own = row.command.since == UNRECORDED || OWN_FAMILIES.contains(&family);
-        if is_own || row.command.group == Group::Module {
+        if is_own || OWN_SUBCOMMANDS.contains(&name) || row.command.group == Group::Module {
             continue;
         }
         match facts.get(name) {
