@@ -12,6 +12,7 @@ use squall_resp::Protocol;
 use crate::cluster::Redirect;
 use crate::eviction::EvictionOutcome;
 use crate::request::Request;
+use crate::session::Via;
 use crate::table::{Flag, Preconditions, Row};
 use crate::{CommandError, CommandResult, Engine, Hold, Role, Session};
 
@@ -19,6 +20,16 @@ const MISCONF_SNAPSHOT: &str = "MISCONF Redis is configured to save RDB snapshot
 Commands that may modify the data set are disabled, because this instance is configured to report errors during \
 writes if RDB snapshotting fails (stop-writes-on-bgsave-error option). Please check the Redis logs for details about \
 the RDB error.";
+
+pub(crate) const NO_AUTH: &str = "NOAUTH Authentication required.";
+pub(crate) const NOT_IN_TRANSACTION: &str = "ERR Command not allowed inside a transaction";
+
+pub(crate) fn not_while_subscribed(row: &Row) -> CommandError {
+    CommandError::line(format!(
+        "ERR Can't execute '{}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context",
+        row.full_name
+    ))
+}
 
 pub(crate) enum Admission {
     Run,
@@ -61,14 +72,14 @@ impl Engine {
             }
         }
         if !session.authenticated && !call.has(Flag::NoAuth) {
-            return Err(CommandError::line("NOAUTH Authentication required.").into());
+            return Err(CommandError::line(NO_AUTH).into());
         }
         self.check_permission(session, call)?;
         if self.scripts.is_suspended() && !call.has(Flag::AllowBusy) {
             return Err(self.busy_error().into());
         }
         if session.transaction.is_some() && call.has(Flag::NoMulti) {
-            return Err(CommandError::line("ERR Command not allowed inside a transaction").into());
+            return Err(CommandError::line(NOT_IN_TRANSACTION).into());
         }
         if session.is_primary_link() {
             return Ok(());
@@ -86,7 +97,7 @@ impl Engine {
         if self.writes_to_migrating_keys(request, session.db) {
             return Err(Admission::Wait(Hold::KeysInTransit));
         }
-        if call.row.is_routed() {
+        if call.row.is_routed() && (session.via != Via::Proxy || !call.row.placement.is_routed_by_proxy()) {
             self.routed_slot = self.route(request, session, db, session.asking)?;
         }
         self.check_server_state(request, session)?;
@@ -165,11 +176,11 @@ impl Engine {
             }
         }
         if session.is_subscribed && session.protocol == Protocol::Resp2 && !flags.has(Flag::WhileSubscribed) {
-            return Err(CommandError::line(format!(
-                "ERR Can't execute '{}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in \
-                 this context",
-                row.full_name
-            )));
+            return Err(not_while_subscribed(row));
+        }
+        if session.via == Via::Proxy && !self.serves_as_primary() {
+            // The request needs no data, or it would have been forwarded.
+            return Ok(());
         }
         let stale = self.node_status.primary_link_down && !self.config.replica_serve_stale_data;
         if stale && request.any_flags(|flags| !flags.has(Flag::Stale)) {

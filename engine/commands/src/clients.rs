@@ -47,8 +47,11 @@ impl Client {
     fn memory(&self) -> ClientMemory {
         let queued = self.session.transaction.as_ref().map_or(0, |transaction| transaction.queued_bytes());
         let prepared = self.session.field_sets.heap_bytes();
-        let buffer_bytes =
-            (self.output.held_bytes() + queued + prepared + self.session.pending_input_bytes) as u64;
+        let buffer_bytes = (self.output.held_bytes()
+            + queued
+            + prepared
+            + self.session.pending_input_bytes
+            + self.session.proxy_bytes) as u64;
         let is_of_replication = self.session.is_replica() || self.session.is_primary_link();
         ClientMemory {
             memory_bytes: (size_of::<Client>() + self.session.other_bytes) as u64 + buffer_bytes,
@@ -187,7 +190,7 @@ impl Clients {
                 self.pending_messages.push(PendingMessage { client: id, message, about_eviction });
             }
             Some(Some(client)) => {
-                let protocol = client.session.protocol;
+                let protocol = client.session.push_protocol();
                 let output = self.output_of(id).expect("the client is not being served");
                 let before = output.len();
                 message.write(output, protocol);
@@ -212,7 +215,7 @@ impl Clients {
     fn deliver_pending_messages(&mut self, session: &Session, output: &mut Output) {
         for pending in self.pending_messages.extract_if(.., |pending| pending.client == session.id) {
             let before = output.len();
-            pending.message.write(output, session.protocol);
+            pending.message.write(output, session.push_protocol());
             if pending.about_eviction {
                 self.eviction_message_bytes += (output.len() - before) as u64;
             }

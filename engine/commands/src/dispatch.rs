@@ -10,8 +10,9 @@ use crate::admission::Admission;
 use crate::cluster::{SlotUsage, encoded_len};
 use crate::engine::Engine;
 use crate::node_control::{LogLevel, NodeControl};
+use crate::proxy::forwarded::is_about_routing;
 use crate::request::{Call, Request};
-use crate::session::{BlockedOn, ReplyMode, Session};
+use crate::session::{BlockedOn, ReplyMode, Session, Via};
 use crate::table::{CommandLookup, Flag, Row};
 use crate::{CommandError, CommandResult, Hold, transactions};
 
@@ -23,6 +24,9 @@ pub enum Dispatched {
     Done,
     /// The request had no effect, and has to be dispatched again when this hold is over.
     Postponed(Hold),
+    /// The request had no effect, because its keys are not here. Only for sessions that are not [`Via::Direct`], in place of
+    /// a redirection. `ask` is the number of the node to which the keys have moved ahead of their slot.
+    Misrouted { ask: Option<u16> },
 }
 
 /// A command between `begin_command` and `finish_command`.
@@ -52,7 +56,7 @@ impl Engine {
 
     /// [`Engine::dispatch`] for a request that uses the original name of its command.
     #[inline]
-    pub(crate) fn dispatch_by_original_name(
+    pub fn dispatch_by_original_name(
         &mut self,
         session: &mut Session,
         output: &mut Output,
@@ -66,7 +70,7 @@ impl Engine {
         if self.slept != Nanos::ZERO {
             self.end_sleep();
         }
-        if session.is_tracking {
+        if session.is_tracking && dispatched == Dispatched::Done {
             self.reset_caching_choice(session);
         }
         self.notify_clients(node);
@@ -175,6 +179,12 @@ impl Engine {
                 }
                 Err(error) => error,
             },
+            Admission::Redirect(redirect) if session.via != Via::Direct => {
+                return Some(Dispatched::Misrouted { ask: redirect.ask_target() });
+            }
+            Admission::Refuse(error) if session.via != Via::Direct && is_about_routing(&error.text()) => {
+                return Some(Dispatched::Misrouted { ask: None });
+            }
             Admission::Redirect(redirect) => self.redirect_error(redirect, session),
             Admission::Refuse(error) => error,
         };
@@ -208,7 +218,7 @@ impl Engine {
         self.unread_replies = discarded;
         match (session.reply_mode, dispatched) {
             (ReplyMode::SkipCurrent, Dispatched::Done) => session.reply_mode = ReplyMode::On,
-            (ReplyMode::SkipCurrent, Dispatched::Postponed(_)) => session.reply_mode = ReplyMode::SkipNext,
+            (ReplyMode::SkipCurrent, _) => session.reply_mode = ReplyMode::SkipNext,
             (ReplyMode::On, _) if !session.is_primary_link() => Reply::new(output, session.protocol).ok(),
             _ => {}
         }

@@ -26,7 +26,7 @@ use crate::node_status::{GroupService, NodeStatus};
 use crate::process_info::ProcessInfo;
 use crate::pubsub::Subscriptions;
 use crate::scripts::Scripts;
-use crate::session::{ClientId, Session};
+use crate::session::{ClientId, Session, Via};
 use crate::slow_reads::SlowReads;
 use crate::stats::Stats;
 use crate::stopwatch::Stopwatch;
@@ -46,6 +46,8 @@ pub struct Engine {
     pub hot_keys: Option<Box<HotKeys>>,
     pub clients: Clients,
     pub subscriptions: Subscriptions,
+    /// The clients with subscriptions or tracking that are not [`Via::Direct`].
+    pub(crate) proxied_listeners: BTreeMap<ClientId, Via>,
     pub scripts: Scripts,
     pub tasks: Tasks,
     pub(crate) slow_reads: SlowReads,
@@ -64,6 +66,8 @@ pub struct Engine {
     pub must_await_commit: bool,
     /// In a cluster: the owner of each slot.
     pub routing: Option<Box<Routing>>,
+    /// Counts the changes of `routing`.
+    pub routing_version: u64,
     /// The records about slot migrations in the replication stream, by job name. Only the node interprets
     /// them. One more note tells the whole databases.
     pub slot_migration_notes: BTreeMap<String, String>,
@@ -114,6 +118,8 @@ impl Engine {
             slot_migration_notes: BTreeMap::new(),
             clients: Clients::default(),
             subscriptions: Subscriptions::default(),
+            proxied_listeners: BTreeMap::new(),
+            routing_version: 0,
             scripts: Scripts::default(),
             tasks: Tasks::default(),
             slow_reads: SlowReads::default(),
@@ -238,6 +244,7 @@ impl Engine {
     pub fn forget_client(&mut self, id: ClientId) {
         self.data.watches.forget(id);
         self.subscriptions.forget(id);
+        self.proxied_listeners.remove(&id);
         self.data.blocked_clients.forget(id);
         self.data.tracking.forget(id);
         self.cancel_task(id);

@@ -34,6 +34,7 @@ pub mod node_control;
 pub mod node_status;
 mod pending;
 mod process_info;
+pub mod proxy;
 pub mod pubsub;
 mod registry;
 mod request;

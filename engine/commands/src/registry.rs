@@ -31,6 +31,7 @@ fn all_commands() -> Vec<Command> {
         on_data(squall_module_commands::json::COMMANDS),
         on_data(squall_core_commands::lists::COMMANDS),
         on_data(squall_module_commands::probabilistic::COMMANDS),
+        on_server(crate::proxy::COMMANDS),
         on_server(crate::pubsub::COMMANDS),
         on_server(crate::scripts::COMMANDS),
         on_server(crate::search::COMMANDS),

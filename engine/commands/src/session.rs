@@ -5,6 +5,7 @@ use squall_resp::{ArgRange, Args, OwnedArgs, Protocol};
 
 use crate::PendingReplies;
 use crate::hash_import::FieldSets;
+use crate::proxy::forwarded::LinkState;
 use crate::table::CommandId;
 
 pub use squall_dataset::ClientId;
@@ -18,6 +19,8 @@ pub enum BlockedOn {
     Script,
     /// BLPOP, XREAD BLOCK and the like. [`squall_dataset::blocked_clients::BlockedClients`] has the keys.
     Keys,
+    /// Replies to its earlier requests at `proxy-port`.
+    Proxy,
 }
 
 /// What is at the other end of a connection.
@@ -90,6 +93,12 @@ pub struct Session {
     pub deny_blocking: bool,
     pub peer: Peer,
     pub via: Via,
+    /// With [`Via::Forwarded`].
+    pub link: LinkState,
+    /// With [`Via::Proxy`]: bytes of requests that have no reply yet, and of replies that wait for earlier ones.
+    pub proxy_bytes: usize,
+    /// The reply to the running command is put in line behind forwarded ones, so no other thread may write it.
+    pub replies_at_once: bool,
     pub reply_mode: ReplyMode,
     pub no_evict: bool,
     pub no_touch: bool,
@@ -155,7 +164,7 @@ impl Session {
 
     /// Whether its requests are served although the server ends.
     pub fn is_served_to_the_end(&self) -> bool {
-        matches!(self.peer, Peer::Replica | Peer::Member | Peer::Site)
+        matches!(self.peer, Peer::Replica | Peer::Member | Peer::Site) || self.via == Via::Forwarded
     }
 
     pub fn is_monitor(&self) -> bool {
@@ -197,6 +206,9 @@ impl Session {
             deny_blocking: false,
             peer: Peer::Client,
             via: Via::Direct,
+            link: LinkState::default(),
+            proxy_bytes: 0,
+            replies_at_once: false,
             reply_mode: ReplyMode::On,
             no_evict: false,
             no_touch: false,
@@ -231,7 +243,17 @@ impl Session {
 
     /// Whether the client is on the same host: a loopback address or a Unix socket.
     pub fn is_local(&self) -> bool {
-        squall_base::is_local(&self.peer_address)
+        self.via != Via::Forwarded && squall_base::is_local(&self.peer_address)
+    }
+
+    /// The TCP port at which the client has come in.
+    pub fn local_port(&self) -> Option<u16> {
+        self.local_address.rsplit_once(':')?.1.parse().ok().filter(|port| *port != 0)
+    }
+
+    /// The protocol of push messages. On a link they have to differ from replies.
+    pub fn push_protocol(&self) -> Protocol {
+        if self.via == Via::Forwarded { Protocol::Resp3 } else { self.protocol }
     }
 
     /// Whether replies are discarded.

@@ -91,7 +91,7 @@ impl Engine {
     pub(crate) fn start_slow_read(&mut self, session: &mut Session, output: &mut Output, write: SlowReply) {
         let (client, protocol) = (session.id, session.protocol);
         // An invalidation could overtake the reply, and the client would cache what has changed since.
-        if session.is_tracking || session.suppresses_replies() {
+        if session.is_tracking || session.suppresses_replies() || session.replies_at_once {
             return write(&mut Reply::new(output, protocol));
         }
         let work = Box::new(move || {

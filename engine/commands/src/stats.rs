@@ -19,6 +19,18 @@ pub struct CommandStats {
     pub failed: u64,
 }
 
+/// What has become of requests at `proxy-port`.
+#[derive(Default)]
+pub struct ProxyStats {
+    pub forwarded: u64,
+    /// Sent again after a refusal or the loss of a link.
+    pub retried: u64,
+    /// Answered with an error after `proxy-timeout`.
+    pub timed_out: u64,
+    /// Connections that were closed for a write of unknown outcome, or for state at a lost primary.
+    pub closed: u64,
+}
+
 pub struct Stats {
     commands: Box<[CommandStats]>,
     errors: BTreeMap<Vec<u8>, u64>,
@@ -44,6 +56,7 @@ pub struct Stats {
     pub io_threads: Vec<IoThreadStats>,
     /// Reads whose reply another thread has written.
     pub slow_reads: u64,
+    pub proxy: ProxyStats,
     pub evicted_clients: u64,
     pub expire_cycle_time_caps: u64,
     pub query_buffer_disconnections: u64,
@@ -88,6 +101,7 @@ impl Stats {
             writes_processed: 0,
             io_threads: Vec::new(),
             slow_reads: 0,
+            proxy: ProxyStats::default(),
             evicted_clients: 0,
             expire_cycle_time_caps: 0,
             query_buffer_disconnections: 0,

@@ -5,8 +5,9 @@ use squall_resp::{Output, Reply};
 use squall_store::DataType;
 
 use crate::administration::command_log::FinishedCommand;
+use crate::proxy::forwarded::{UNBLOCKED, is_about_routing};
 use crate::request::Request;
-use crate::session::{BlockedOn, ClientId};
+use crate::session::{BlockedOn, ClientId, Via};
 use crate::{Engine, Hold, NodeControl, Writer};
 
 const ROLE_CHANGED: &str =
@@ -70,6 +71,7 @@ impl Engine {
     /// Disconnects blocked clients after this server has become a replica. The data may never arrive here,
     /// and the clients have to find the new primary.
     pub fn disconnect_blocked_clients(&mut self) {
+        self.reroute_blocked_requests();
         for id in self.data.blocked_clients.clients() {
             self.unblock_with(id, Some(ROLE_CHANGED));
             if let Some(client) = self.clients.get_mut(id) {
@@ -99,6 +101,9 @@ impl Engine {
         let row = self.table.row(row);
         match self.readmit(&Request::single(row, request.as_args()), session) {
             Ok(()) => self.execute(row, session, output, request.as_args(), node),
+            Err(error) if session.via == Via::Forwarded && is_about_routing(&error.text()) => {
+                session.refuse(output, UNBLOCKED)
+            }
             Err(error) => {
                 self.stats.command_mut(row.id).rejected += 1;
                 self.reject(error, Some(row), session, output);
@@ -129,7 +134,11 @@ impl Engine {
         assert_eq!(client.session.blocked, Some(BlockedOn::Keys), "the client is blocked on keys");
         client.session.blocked = None;
         let output_len_before = client.output.len();
-        if !client.session.suppresses_replies() {
+        if client.session.via == Via::Forwarded
+            && error.is_some_and(|error| is_about_routing(error.as_bytes()))
+        {
+            client.session.refuse(&mut client.output, UNBLOCKED);
+        } else if !client.session.suppresses_replies() {
             let mut reply = Reply::new(&mut client.output, client.session.protocol);
             match error {
                 Some(error) => reply.error(error),

@@ -383,6 +383,12 @@ parameters! {
     group_name: String = "mymaster".into(), "group-name", Text, Immutable;
     /// Additional port on which a member of a group presents itself as a Sentinel; 0 for none. Squall only.
     group_sentinel_port: u16 = 0, "group-sentinel-port", PORT, Immutable;
+    /// TCP port at which this server answers as one standalone server with all data; 0 for none. Squall only.
+    proxy_port: u16 = 0, "proxy-port", PORT, Immutable;
+    /// The same with TLS. Squall only.
+    tls_proxy_port: u16 = 0, "tls-proxy-port", PORT, Immutable;
+    /// How long a request at `proxy-port` waits for a primary, or for its reply, in milliseconds. Squall only.
+    proxy_timeout_ms: u64 = 30_000, "proxy-timeout", Integer::within(100, 3_600_000);
     /// Name of this server's site. Setting it turns on active-active replication. Squall only.
     site_id: String = String::new(), "site-id", SiteName, Immutable;
     /// The other sites, each as `name=host:port`, with further addresses after commas. Squall only.

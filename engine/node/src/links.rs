@@ -15,8 +15,10 @@ pub enum LinkId {
     Bus(BusLink),
     /// To this replica's primary.
     Primary(u64),
-    /// To another node of the cluster, for queries.
+    /// To another server, for queries and forwarded requests.
     Shard(u64),
+    /// The same to this server. The node serves both ends, and the driver never sees it.
+    Loopback(u64),
     /// To the target of a MIGRATE.
     Migrate(u64),
     /// To the other side of a slot migration.
@@ -72,6 +74,15 @@ impl Links {
     pub fn waiting_on_bus(&self) -> impl Iterator<Item = u64> {
         let of_bus = self.outputs.iter().filter(|(id, _)| matches!(id, LinkId::Bus(_)));
         of_bus.map(|(_, output)| output.len() as u64)
+    }
+
+    /// Moves all output of a link to `bytes`.
+    pub fn move_output(&mut self, id: LinkId, bytes: &mut BytesMut) {
+        let Some(output) = self.outputs.get_mut(&id) else { return };
+        output.blocks.drain(..).for_each(|block| bytes.extend_from_slice(&block));
+        bytes.extend_from_slice(&output.tail);
+        output.tail.clear();
+        output.blocks_bytes = 0;
     }
 
     /// Fills `slices` with the next output; returns how many it used.

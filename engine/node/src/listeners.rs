@@ -137,6 +137,8 @@ pub fn requests(config: &Config) -> Vec<ListenRequest> {
     let places = [
         (&config.bind, config.port, false, ListenFor::Clients),
         (&config.bind, config.tls_port, true, ListenFor::Clients),
+        (&config.bind, config.proxy_port, false, ListenFor::Clients),
+        (&config.bind, config.tls_proxy_port, true, ListenFor::Clients),
         (&config.bind, sentinel_port, false, ListenFor::Clients),
         (&config.bind, bus_port, config.tls_cluster, ListenFor::Bus),
         (&config.metrics_bind, config.metrics_port, false, ListenFor::Metrics),

@@ -72,6 +72,7 @@ pub use defrag::{Defrag, Moves, SizeClasses};
 pub use digest::{Digest, Mixer};
 pub use entry::{DataType, Entry, INLINE_BYTES_MAX, Removed, StringRef, StringValue, Value};
 pub use hash::{FIELD_EXPIRY_MAX, Hash, HashView};
+pub use hash_position::POSITION_END;
 pub use hash_position::Partitioning;
 pub use keyspace::Keyspace;
 pub use lazy_free::LazyFreeQueue;

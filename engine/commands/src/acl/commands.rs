@@ -6,6 +6,7 @@ use super::{DEFAULT_USER, Denied, User, all_channels, rules, show};
 use crate::engine::Engine;
 use crate::request::Call;
 use crate::session::ClientId;
+use crate::session::{Session, Via};
 use crate::table::{Argument, Category, Command, CommandLookup, Flag, Group};
 use crate::{CommandError, CommandResult, Context, command_info};
 
@@ -146,13 +147,15 @@ fn close_forbidden_subscribers(context: &mut Context<'_>, name: &[u8]) {
 /// its reply.
 fn close_connections(context: &mut Context<'_>, name: &[u8], ends: impl Fn(&Engine, ClientId) -> bool) {
     let engine = &mut *context.engine;
+    // A link has the user of its last request. The proxy closes the connections of that user.
+    let is_of_user = |session: &Session| session.user == name && session.via != Via::Forwarded;
     let of_user =
-        engine.clients.iter().filter(|client| client.session.authenticated && client.session.user == name);
+        engine.clients.iter().filter(|client| client.session.authenticated && is_of_user(&client.session));
     let ids: Vec<ClientId> = of_user.map(|client| client.session.id).collect();
     for id in ids.into_iter().filter(|&id| ends(engine, id)).collect::<Vec<_>>() {
         context.node.close_client(engine, id);
     }
-    if context.session.user == name && ends(engine, context.session.id) {
+    if is_of_user(context.session) && ends(engine, context.session.id) {
         context.session.close_after_reply = true;
     }
 }

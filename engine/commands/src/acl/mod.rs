@@ -24,6 +24,7 @@ use crate::config::encoding::decoded;
 use crate::engine::Engine;
 use crate::pubsub::SubscriptionKind;
 use crate::request::Call;
+use crate::session::Via;
 use crate::session::{ClientId, Session};
 use crate::table::Row;
 use crate::{CommandError, CommandResult};
@@ -199,7 +200,7 @@ impl Engine {
     /// Checks the permissions of the session's user. A denied request is logged.
     pub(crate) fn check_permission(&mut self, session: &Session, call: &Call<'_>) -> CommandResult {
         let row = call.row;
-        if !self.acl.has_restrictions() || session.is_primary_link() {
+        if !self.acl.has_restrictions() || session.is_primary_link() || session.is_trusted() {
             return Ok(());
         }
         let denied = match self.acl.user(&session.user) {
@@ -304,7 +305,8 @@ impl Engine {
             Some(user) => !self.has_forbidden_subscription(session.id, user),
             None => !session.authenticated,
         };
-        let sessions = self.clients.iter().map(|client| &client.session);
+        let sessions =
+            self.clients.iter().map(|client| &client.session).filter(|session| session.via != Via::Forwarded);
         Ok(sessions.filter(|session| !may_stay(session)).map(|session| session.id).collect())
     }
 

@@ -6,7 +6,7 @@ use std::fmt::Write as _;
 use super::modules::modules_section;
 use super::{info_memory, info_stats, server};
 use crate::config::{Choice, Config};
-use crate::connection::mode_name;
+use crate::connection::{mode_name, shows_cluster};
 use crate::engine::Engine;
 use crate::node_control::{NodeControl, NodeSection};
 use crate::search::statistics::describe_indexes;
@@ -81,7 +81,7 @@ const SECTIONS: &[Section] = &[
     section("errorstats", "Errorstats", true, info_stats::error_section),
     section("latencystats", "Latencystats", false, info_stats::latency_section),
     section("cluster", "Cluster", true, |source, text| {
-        InfoFields(text).add("cluster_enabled", source.engine.config.cluster_enabled);
+        InfoFields(text).add("cluster_enabled", shows_cluster(source.engine, source.caller));
     }),
     section("keyspace", "Keyspace", true, keyspace_section),
 ];

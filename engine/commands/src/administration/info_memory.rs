@@ -127,7 +127,7 @@ pub(super) fn memory_section(source: &InfoSource<'_>, text: &mut String) {
 }
 
 /// Formats bytes as `1.50M`.
-fn human(bytes: u64) -> String {
+pub fn human(bytes: u64) -> String {
     const UNITS: [(u64, &str); 4] = [(1 << 40, "T"), (1 << 30, "G"), (1 << 20, "M"), (1 << 10, "K")];
     match UNITS.iter().find(|(size, _)| bytes >= *size) {
         Some((size, unit)) => format!("{:.2}{unit}", bytes as f64 / *size as f64),

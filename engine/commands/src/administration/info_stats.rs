@@ -97,6 +97,10 @@ pub(super) fn stats_section(source: &InfoSource<'_>, text: &mut String) {
     fields.add("reply_buffer_expands", 0);
     slow_command_fields(source, &mut fields);
     pipeline_fields(stats, &mut fields);
+    fields.add("proxy_forwarded_requests", stats.proxy.forwarded);
+    fields.add("proxy_retried_requests", stats.proxy.retried);
+    fields.add("proxy_timed_out_requests", stats.proxy.timed_out);
+    fields.add("proxy_closed_connections", stats.proxy.closed);
     fields.add("acl_access_denied_auth", stats.auth_denied);
     fields.add("acl_access_denied_cmd", stats.commands_denied);
     fields.add("acl_access_denied_key", stats.keys_denied);

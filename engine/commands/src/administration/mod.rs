@@ -7,7 +7,7 @@ mod debug_protocol;
 pub mod hot_keys;
 pub mod info;
 mod info_fields;
-mod info_memory;
+pub mod info_memory;
 mod info_stats;
 pub mod latency;
 mod lolwut;

@@ -1,9 +1,9 @@
 //! MONITOR: shows every executed command to the clients that called it, without secrets.
 
-use squall_resp::{Args, Output, Reply};
+use squall_resp::{Args, Output, Protocol, Reply};
 
 use crate::engine::Engine;
-use crate::session::{Peer, Session};
+use crate::session::{Peer, Session, Via};
 use crate::table::{Flag, Row};
 use crate::{CommandResult, Context};
 
@@ -42,14 +42,24 @@ pub(crate) fn feed_monitors(
     }
     for id in engine.monitors.clone() {
         if id == session.id {
-            Reply::new(output, session.protocol).simple(&line);
-        } else if let Some(client) = engine.clients.get(id) {
-            let protocol = client.session.protocol;
-            if let Some(output) = engine.clients.output_of(id) {
-                Reply::new(output, protocol).simple(&line);
-            }
+            show(output, session.via, &line);
+        } else if let Some(via) = engine.clients.get(id).map(|client| client.session.via)
+            && let Some(output) = engine.clients.output_of(id)
+        {
+            show(output, via, &line);
         }
     }
+}
+
+/// A client of `proxy-port` gets its lines over links, as push messages.
+fn show(output: &mut Output, via: Via, line: &str) {
+    let mut reply = Reply::new(output, Protocol::Resp3);
+    match via {
+        Via::Direct => {}
+        Via::Proxy => return,
+        Via::Forwarded => reply.push(1),
+    }
+    reply.simple(line);
 }
 
 /// Whether the argument at `index` may be a password or the name of its user.

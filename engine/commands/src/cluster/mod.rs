@@ -388,7 +388,7 @@ fn cluster(context: &mut Context<'_>) -> CommandResult {
     context.node.cluster(context.engine, context.session, context.args, &mut context.reply)
 }
 
-const DISABLED: CommandError =
+pub(crate) const DISABLED: CommandError =
     CommandError::Line(std::borrow::Cow::Borrowed("ERR This instance has cluster support disabled"));
 
 fn keyslot(context: &mut Context<'_>) -> CommandResult {

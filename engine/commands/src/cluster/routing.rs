@@ -29,6 +29,8 @@ pub struct Routing {
     pub addresses: Vec<NodeAddress>,
     /// Each with whether it has slots.
     pub other_primaries: Vec<(NodeAddress, bool)>,
+    /// The other nodes that have joined and have not failed.
+    pub other_nodes: Vec<NodeAddress>,
     /// The number of this replica's primary.
     pub my_primary: Option<u16>,
     /// Migrating slots, and the number of the destination node.
@@ -57,6 +59,7 @@ impl Default for Routing {
             endpoints: Vec::new(),
             addresses: Vec::new(),
             other_primaries: Vec::new(),
+            other_nodes: Vec::new(),
             my_primary: None,
             migrating: Vec::new(),
             importing: BTreeSet::new(),
@@ -122,7 +125,7 @@ impl Routing {
     }
 
     /// The ranges of slots with one owner, from `first` to `last`: the first slot of each, its last one, and the owner.
-    pub(crate) fn ranges_within(&self, first: u16, last: u16) -> impl Iterator<Item = (u16, u16, SlotOwner)> {
+    pub fn ranges_within(&self, first: u16, last: u16) -> impl Iterator<Item = (u16, u16, SlotOwner)> {
         let runs = self.owners[first.into()..=last.into()].chunk_by(u16::eq);
         runs.scan(first, |next, run| {
             let first = std::mem::replace(next, *next + run.len() as u16);
@@ -130,7 +133,19 @@ impl Routing {
         })
     }
 
-    pub(crate) fn address(&self, node: u16) -> NodeAddress {
+    /// Equal at two nodes if they agree on the slots of this owner.
+    pub fn digest_of(&self, owner: SlotOwner) -> i64 {
+        let ranges = self.ranges_within(0, SLOT_COUNT as u16 - 1).filter(|range| range.2 == owner);
+        ranges.fold(0, |digest, (first, last, _)| Routing::digest_with(digest, first, last))
+    }
+
+    /// The digest with one more range of slots.
+    pub fn digest_with(digest: i64, first: u16, last: u16) -> i64 {
+        (digest.rotate_left(23) ^ (i64::from(first) << 16 | i64::from(last) | 1 << 32))
+            .wrapping_mul(0x2545_f491_4f6c_dd1d)
+    }
+
+    pub fn address(&self, node: u16) -> NodeAddress {
         self.addresses[usize::from(node)].clone()
     }
 
@@ -139,7 +154,7 @@ impl Routing {
     }
 
     /// Whether the slot's keys are moving to or from this node.
-    fn is_open(&self, slot: Slot) -> bool {
+    pub(crate) fn is_open(&self, slot: Slot) -> bool {
         self.migrating_to(slot).is_some() || self.importing.contains(&slot)
     }
 
@@ -167,6 +182,13 @@ enum RedirectKind {
     Moved,
     /// Only this request, because the slot is on its way.
     Ask,
+}
+
+impl Redirect {
+    /// The number of the node to ask, if the slot is on its way there.
+    pub fn ask_target(&self) -> Option<u16> {
+        matches!(self.kind, RedirectKind::Ask).then_some(self.to)
+    }
 }
 
 /// What the routing decision needs to know of a request's keys.

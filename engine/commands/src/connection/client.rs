@@ -7,6 +7,7 @@ use squall_resp::one_of;
 use super::CONNECTION;
 use super::client_filter::Filter;
 use super::client_info::client_info_line;
+use crate::session::Via;
 use crate::session::{ClientId, Peer, ReplyMode};
 use crate::table::{Argument, Command, Flag, Group};
 use crate::tracking::{caching, getredir, tracking, trackinginfo};
@@ -249,7 +250,17 @@ fn kill(context: &mut Context<'_>) -> CommandResult {
     } else {
         Filter::parse_kill(context.args, context.engine)?
     };
-    let victims = filter.matching(context.engine, context.session, context.node.primary_session());
+    let mut victims = filter.matching(context.engine, context.session, context.node.primary_session());
+    // Sentinel kills clients by type so that they look for the new primary, which those of `proxy-port` need not do. A
+    // link carries the requests of many clients.
+    let is_by_type = context.session.via == Via::Direct
+        && context.args.len() == 4
+        && context.args.position("TYPE") == Some(2);
+    victims.retain(|victim| match context.engine.clients.get(*victim).map(|client| client.session.via) {
+        Some(Via::Forwarded) => context.args.position("ID").is_some(),
+        Some(Via::Proxy) => !is_by_type,
+        Some(Via::Direct) | None => true,
+    });
     for &victim in &victims {
         if victim == context.session.id {
             context.session.close_after_reply = true;

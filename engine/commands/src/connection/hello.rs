@@ -5,6 +5,7 @@ use squall_resp::{Args, Protocol};
 use super::{CONNECTION, client};
 use crate::administration::modules::reply_modules;
 use crate::engine::Engine;
+use crate::session::Via;
 use crate::table::{Argument, Command, Flag, Group};
 use crate::{CommandError, CommandResult, Context, REDIS_VERSION, Role, Session, cluster, group};
 
@@ -38,11 +39,16 @@ pub(super) const AUTH: Command = Command::new("auth", -2, auth)
     .history(&[("6.0.0", "Added the user name.")])
     .arguments(&[Argument::string("username").since("6.0.0").optional(), Argument::string("password")]);
 
+/// To a client of `proxy-port` a cluster is one standalone server.
+pub(crate) fn shows_cluster(engine: &Engine, session: Option<&Session>) -> bool {
+    engine.config.cluster_enabled && session.is_none_or(|session| session.via == Via::Direct)
+}
+
 /// The server mode that HELLO and INFO report. Some libraries use a server as a Sentinel only if it says that it is one.
 pub(crate) fn mode_name(engine: &Engine, session: Option<&Session>) -> &'static str {
     match session {
         Some(session) if group::is_sentinel_connection(engine, session) => "sentinel",
-        _ if engine.config.cluster_enabled => "cluster",
+        _ if shows_cluster(engine, session) => "cluster",
         _ => "standalone",
     }
 }
@@ -124,7 +130,11 @@ fn reply_server_info(context: &mut Context<'_>, protocol: Protocol) {
     reply.bulk_str("mode");
     reply.bulk_str(mode_name(engine, Some(context.session)));
     reply.bulk_str("role");
-    reply.bulk_str(if engine.data.role == Role::Primary { "master" } else { "replica" });
+    reply.bulk_str(if engine.data.role == Role::Primary || context.session.via == Via::Proxy {
+        "master"
+    } else {
+        "replica"
+    });
     reply.bulk_str("modules");
     reply_modules(reply);
     if !zone.is_empty() {

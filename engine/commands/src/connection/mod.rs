@@ -6,7 +6,7 @@ mod client_info;
 mod hello;
 
 pub(crate) use client_info::client_info_line;
-pub(crate) use hello::mode_name;
+pub(crate) use hello::{mode_name, shows_cluster};
 
 use crate::session::{ReplyMode, Session};
 use crate::table::{Argument, Category, Command, Flag, Group};
@@ -112,6 +112,7 @@ fn reset(context: &mut Context<'_>) -> CommandResult {
     session.peer_address = before.peer_address;
     session.local_address = before.local_address;
     session.created = before.created;
+    session.via = before.via;
     session.last_write_replication_offset = before.last_write_replication_offset;
     session.last_write_aof_offset = before.last_write_aof_offset;
     session.reply_wait = before.reply_wait;

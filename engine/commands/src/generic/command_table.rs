@@ -223,7 +223,9 @@ pub const COMMANDS: &[Command] = &[
         .complexity("O(N) with N the size of the value")
         .summary("RESTORE for keys of slots that are being imported.")
         .arguments(RESTORE_ARGUMENTS),
-    generic("scan", -2, scan)
+    Command::new("scan", -2, scan)
+        .group(Group::Generic)
+        .acl(&[Category::Keyspace])
         .flags(&[Flag::ReadOnly])
         .tips(&["nondeterministic_output", "request_policy:special", "response_policy:special"])
         .since("2.8.0")

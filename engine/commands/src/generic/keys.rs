@@ -2,10 +2,11 @@
 
 use squall_core_commands::scan::{ScanOptions, ScanTarget, parse_cursor, reply_page};
 use squall_dataset::removal::Removal;
-use squall_store::{Cursor, glob_match};
+use squall_store::{Cursor, Entry, glob_match};
 
 use crate::config::EventClass;
-use crate::{CommandResult, DataContext};
+use crate::session::Via;
+use crate::{CommandResult, Context, DataContext};
 
 /// Attempts of RANDOMKEY to find a live key on a replica, which must not delete expired ones.
 const EXPIRED_DRAWS_MAX: usize = 100;
@@ -98,28 +99,33 @@ pub(super) fn dbsize(context: &mut DataContext<'_>) -> CommandResult {
     Ok(())
 }
 
-pub(super) fn scan(context: &mut DataContext<'_>) -> CommandResult {
+pub(super) fn scan(context: &mut Context<'_>) -> CommandResult {
     let cursor = parse_cursor(context.arg(1))?;
     let options = ScanOptions::parse(context.args.skip(2), ScanTarget::Keys)?;
-    let (db, now) = (context.db, context.data.now.unix_ms());
+    let (data, db) = (&context.engine.data, context.session.db);
     let (mut found, mut expired) = (Vec::new(), Vec::new());
-    let next = context.data.keyspace.db(db).scan(Cursor(cursor), options.count, |entry| {
+    let visit = |entry: &Entry| {
         let key = entry.key();
-        if context.data.is_in_hidden_slot(db, key) {
+        if data.is_in_hidden_slot(db, key) {
             return;
         }
         // An expired key is deleted even if it does not match.
-        if entry.is_expired(now) {
+        if entry.is_expired(data.now.unix_ms()) {
             expired.push(key.to_vec());
         } else if options.matches(entry) {
             found.push(key.to_vec());
         }
-    });
-    if context.data.may_delete_expired() {
+    };
+    let next = match context.session.via {
+        Via::Direct => data.keyspace.db(db).scan(Cursor(cursor), options.count, visit).0,
+        Via::Proxy | Via::Forwarded => context.engine.scan_for_proxy(db, cursor, options.count, visit),
+    };
+    let data = &mut context.engine.data;
+    if data.may_delete_expired() {
         for key in &expired {
-            context.data.remove(db, key, Removal::ExpiredInPassing);
+            data.remove(db, key, Removal::ExpiredInPassing);
         }
     }
-    reply_page(&mut context.reply, next.0, &found);
+    reply_page(&mut context.reply, next, &found);
     Ok(())
 }

@@ -126,9 +126,7 @@ fn remove(context: &mut Context<'_>) -> CommandResult {
 
 /// Whether the client came to `group-sentinel-port`. Some libraries use a server as a Sentinel only if ROLE says so.
 pub(crate) fn is_sentinel_connection(engine: &Engine, session: &Session) -> bool {
-    let port = engine.config.group_sentinel_port;
-    let own = session.local_address.rsplit_once(':').and_then(|(_, port)| port.parse().ok());
-    port != 0 && own == Some(port)
+    session.local_port() == Some(engine.config.group_sentinel_port)
 }
 
 fn change(context: &mut Context<'_>, kind: fn(String, u16) -> GroupChange) -> CommandResult {

@@ -4,7 +4,7 @@ use bytes::Bytes;
 
 use super::{Message, SubscriptionKind};
 use crate::config::EventClass;
-use crate::{CommandError, CommandResult, Context, Engine};
+use crate::{ClientId, CommandError, CommandResult, Context, Engine};
 
 /// Messages are propagated to replicas, because clients may be subscribed there.
 pub(super) fn publish(context: &mut Context<'_>) -> CommandResult {
@@ -58,7 +58,7 @@ fn active(context: &mut Context<'_>, kind: SubscriptionKind) -> CommandResult {
     if context.args.len() > 3 {
         return Err(CommandError::unknown_subcommand("PUBSUB", context.arg(1)));
     }
-    let names = context.engine.subscriptions.active(kind, context.args.get(2).unwrap_or(b"*"));
+    let names = context.engine.active_names(kind, context.args.get(2).unwrap_or(b"*"));
     context.reply.array(names.len());
     names.into_iter().for_each(|name| context.reply.bulk_bytes(name));
     Ok(())
@@ -69,7 +69,7 @@ fn listeners(context: &mut Context<'_>, kind: SubscriptionKind) -> CommandResult
     context.reply.array(names.len() * 2);
     for name in names {
         context.reply.bulk(name);
-        context.reply.integer(context.engine.subscriptions.listeners(kind, name).count() as i64);
+        context.reply.integer(context.engine.subscribers(kind, name).count() as i64);
     }
     Ok(())
 }
@@ -80,10 +80,10 @@ impl Engine {
         let classes = self.config.notify_keyspace_events;
         if classes.has(EventClass::Keyspace) {
             let channel = [format!("__keyspace@{db}__:").as_bytes(), key].concat();
-            self.publish(&channel, event.as_bytes());
+            self.publish_here(&channel, event.as_bytes());
         }
         if classes.has(EventClass::Keyevent) {
-            self.publish(format!("__keyevent@{db}__:{event}").as_bytes(), key);
+            self.publish_here(format!("__keyevent@{db}__:{event}").as_bytes(), key);
         }
     }
 
@@ -94,60 +94,89 @@ impl Engine {
         let list = subkeys.iter().map(|name| named(name)).collect::<Vec<_>>().join(&b',');
         if classes.has(EventClass::SubkeySpace) {
             let channel = [format!("__subkeyspace@{db}__:").as_bytes(), key].concat();
-            self.publish(&channel, &[event.as_bytes(), b"|", &list].concat());
+            self.publish_here(&channel, &[event.as_bytes(), b"|", &list].concat());
         }
         if classes.has(EventClass::SubkeyEvent) {
             let channel = format!("__subkeyevent@{db}__:{event}");
-            self.publish(channel.as_bytes(), &[&named(key)[..], b"|", &list].concat());
+            self.publish_here(channel.as_bytes(), &[&named(key)[..], b"|", &list].concat());
         }
         if classes.has(EventClass::SubkeySpaceItem) {
             for name in subkeys {
                 let channel = [format!("__subkeyspaceitem@{db}__:").as_bytes(), key, b"\n", name].concat();
-                self.publish(&channel, event.as_bytes());
+                self.publish_here(&channel, event.as_bytes());
             }
         }
         if classes.has(EventClass::SubkeySpaceEvent) {
             let channel = [format!("__subkeyspaceevent@{db}__:{event}|").as_bytes(), key].concat();
-            self.publish(&channel, &list);
+            self.publish_here(&channel, &list);
         }
     }
 
     /// Sends `message` to the subscribers of `channel` and of matching patterns. Returns the number of
     /// messages sent. A client with several matching subscriptions gets several.
     pub fn publish(&mut self, channel: &[u8], message: &[u8]) -> usize {
+        self.send_to_subscribers(channel, message, self.config.cluster_enabled)
+    }
+
+    /// The same for a message that other nodes of a cluster do not get.
+    fn publish_here(&mut self, channel: &[u8], message: &[u8]) {
+        self.send_to_subscribers(channel, message, false);
+    }
+
+    fn send_to_subscribers(&mut self, channel: &[u8], message: &[u8], travels_on_bus: bool) -> usize {
         if self.subscriptions.is_empty() {
             return 0;
         }
-        let mut receivers = self.send_to_listeners(SubscriptionKind::Channel, b"message", channel, message);
-        for (pattern, listeners) in self.subscriptions.matching(channel) {
-            let message = Message::of(&[b"pmessage", pattern, channel, message]);
-            receivers += listeners.len();
-            listeners.iter().for_each(|&id| self.clients.push_message(id, &message));
+        let listeners = self.hearers(SubscriptionKind::Channel, channel, travels_on_bus).collect();
+        let mut receivers = self.send_to(listeners, &[b"message", channel, message]);
+        let patterns: Vec<Bytes> =
+            self.subscriptions.matching(channel).map(|(pattern, _)| pattern.clone()).collect();
+        for pattern in patterns {
+            let listeners = self.hearers(SubscriptionKind::Pattern, &pattern, travels_on_bus).collect();
+            receivers += self.send_to(listeners, &[b"pmessage", &pattern, channel, message]);
         }
         receivers
     }
 
     pub fn publish_to_shard(&mut self, channel: &[u8], message: &[u8]) -> usize {
-        self.send_to_listeners(SubscriptionKind::ShardChannel, b"smessage", channel, message)
+        let listeners = self.hearers(SubscriptionKind::ShardChannel, channel, false).collect();
+        self.send_to(listeners, &[b"smessage", channel, message])
     }
 
-    fn send_to_listeners(
-        &mut self,
+    fn send_to(&mut self, listeners: Vec<ClientId>, parts: &[&[u8]]) -> usize {
+        if !listeners.is_empty() {
+            let message = Message::of(parts);
+            listeners.iter().for_each(|id| self.clients.push_message(*id, &message));
+        }
+        listeners.len()
+    }
+
+    fn hearers(
+        &self,
         kind: SubscriptionKind,
-        verb: &[u8],
-        channel: &[u8],
-        message: &[u8],
-    ) -> usize {
-        let mut listeners = self.subscriptions.listeners(kind, channel).peekable();
-        if listeners.peek().is_none() {
-            return 0;
-        }
-        let message = Message::of(&[verb, channel, message]);
-        let mut receivers = 0;
-        for id in listeners {
-            self.clients.push_message(id, &message);
-            receivers += 1;
-        }
-        receivers
+        name: &[u8],
+        travels_on_bus: bool,
+    ) -> impl Iterator<Item = ClientId> {
+        self.subscriptions.listeners(kind, name).filter(move |id| self.hears(*id, travels_on_bus))
+    }
+
+    /// The subscribers that get here what PUBLISH or SPUBLISH sends.
+    fn subscribers(&self, kind: SubscriptionKind, name: &[u8]) -> impl Iterator<Item = ClientId> {
+        self.hearers(kind, name, self.config.cluster_enabled && kind != SubscriptionKind::ShardChannel)
+    }
+
+    /// The channels or patterns that have such subscribers, and match `pattern`.
+    pub(crate) fn active_names(&self, kind: SubscriptionKind, pattern: &[u8]) -> Vec<Bytes> {
+        let mut names = self.subscriptions.active(kind, pattern);
+        names.retain(|name| self.subscribers(kind, name).next().is_some());
+        names
+    }
+
+    /// What [`Engine::publish`] would return.
+    pub(crate) fn count_receivers(&self, channel: &[u8]) -> usize {
+        let of_pattern =
+            |(pattern, _): (&Bytes, _)| self.subscribers(SubscriptionKind::Pattern, pattern).count();
+        self.subscribers(SubscriptionKind::Channel, channel).count()
+            + self.subscriptions.matching(channel).map(of_pattern).sum::<usize>()
     }
 }

@@ -38,6 +38,7 @@ fn subscribe_to(context: &mut Context<'_>, kind: SubscriptionKind, verb: &str) -
         return Err(crate::CommandError::line(squall_dataset::error::OUT_OF_MEMORY));
     }
     context.session.is_subscribed = true;
+    context.engine.note_listener(context.session);
     for name in context.args.skip(1) {
         context.engine.subscriptions.add(context.session.id, kind, name);
         confirm(context, kind, verb, Some(name));
@@ -85,6 +86,11 @@ impl Engine {
     /// them.
     pub fn unsubscribe_slot(&mut self, slot: Slot) {
         for (id, name) in self.subscriptions.remove_slot(slot) {
+            if self.proxied_listeners.contains_key(&id) {
+                // It has subscribed at every shard.
+                self.subscriptions.add(id, SubscriptionKind::ShardChannel, &name);
+                continue;
+            }
             let counts = self.subscriptions.counts_of(id);
             let Some(client) = self.clients.get_mut(id) else { continue };
             client.session.is_subscribed = counts.total() > 0;

@@ -149,6 +149,10 @@ impl Subscriptions {
         self.listeners_of(kind, name).into_iter().flatten().copied()
     }
 
+    pub fn has(&self, client: ClientId, kind: SubscriptionKind, name: &[u8]) -> bool {
+        self.listeners_of(kind, name).is_some_and(|listeners| listeners.contains(&client))
+    }
+
     fn listeners_of(&self, kind: SubscriptionKind, name: &[u8]) -> Option<&BTreeSet<ClientId>> {
         match kind {
             SubscriptionKind::Channel => self.channels.get(name),

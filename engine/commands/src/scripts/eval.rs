@@ -18,7 +18,7 @@ pub(crate) const NOT_BUSY: &str = "NOTBUSY No scripts in execution right now.";
 
 impl Engine {
     /// A full server still takes scripts as long as they are few, since clients need them to delete keys.
-    fn cache_script(&mut self, text: &[u8], kept: bool) -> Result<ScriptDigest, CommandError> {
+    pub(crate) fn cache_script(&mut self, text: &[u8], kept: bool) -> Result<ScriptDigest, CommandError> {
         let digest = ScriptDigest::of(text);
         if self.scripts.cached_bytes + text.len() > OVERSHOOT_BYTES_MIN
             && !self.scripts.cached.contains_key(&digest)

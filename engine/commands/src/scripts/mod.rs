@@ -168,7 +168,7 @@ const SUBCOMMANDS: &[Command] = &[
 
 /// The SHA-1 digest of a script, by which EVALSHA names it.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub(crate) struct ScriptDigest([u8; 20]);
+pub struct ScriptDigest([u8; 20]);
 
 impl ScriptDigest {
     pub fn of(text: &[u8]) -> ScriptDigest {
@@ -233,6 +233,10 @@ pub struct Scripts {
 }
 
 impl Scripts {
+    pub fn text_of(&self, digest: ScriptDigest) -> Option<&[u8]> {
+        self.cached.get(&digest).map(|script| script.text.as_slice())
+    }
+
     fn eval_vm(&mut self) -> &mut Vm {
         self.eval.get_or_insert_with(|| Vm::new(VmKind::Eval))
     }

@@ -17,6 +17,7 @@ pub use squall_dataset::table::{
 use squall_resp::Args;
 
 use crate::context::ServerHandler;
+use crate::proxy::Placement;
 
 /// A command that may need the whole server.
 pub type Command = squall_dataset::table::Command<ServerHandler>;
@@ -31,6 +32,8 @@ pub struct Row {
     pub preconditions: Preconditions,
     /// How other sites learn of it.
     pub sending: Sending,
+    /// Where it runs for a client of `proxy-port`.
+    pub placement: Placement,
     /// The rows of its subcommands, which are consecutive.
     subcommands: std::ops::Range<usize>,
     pub parent: Option<CommandId>,
@@ -194,6 +197,7 @@ impl Row {
         };
         Row {
             id: CommandId(u16::try_from(index).expect("fewer than 65536 commands")),
+            placement: Placement::of(&full_name, command),
             full_name,
             command,
             preconditions: Preconditions::of(command),

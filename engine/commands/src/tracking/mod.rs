@@ -17,7 +17,7 @@ use squall_dataset::tracking::TrackingOptions;
 
 use crate::Engine;
 use crate::pubsub::{Message, SubscriptionKind};
-use crate::session::{ClientId, Session};
+use crate::session::{ClientId, Session, Via};
 use crate::table::{Flag, Group, Row};
 
 /// The channel of invalidation messages in RESP2.
@@ -77,6 +77,13 @@ impl Engine {
 
     /// Notifies a client or its redirection target. `None` invalidates all keys.
     pub(crate) fn send_invalidation(&mut self, client: ClientId, keys: Option<&[Bytes]>) {
+        if self.hears(client, false) {
+            self.deliver_invalidation(client, keys);
+        }
+    }
+
+    /// The same, also for a client of `proxy-port`, whose keys are tracked where they are.
+    pub fn deliver_invalidation(&mut self, client: ClientId, keys: Option<&[Bytes]>) {
         let Some(options) = self.data.tracking.options(client) else { return };
         let target = options.redirect.unwrap_or(client);
         if !self.clients.contains(target) {
@@ -87,8 +94,7 @@ impl Engine {
             }
             return;
         }
-        let is_subscribed =
-            || self.subscriptions.listeners(SubscriptionKind::Channel, CHANNEL).any(|id| id == target);
+        let is_subscribed = || self.subscriptions.has(target, SubscriptionKind::Channel, CHANNEL);
         match self.protocol_of(target) {
             Some(Protocol::Resp3) => self.clients.push_message(target, &Message::invalidation(None, keys)),
             Some(Protocol::Resp2) if options.redirect.is_some() && is_subscribed() => {
@@ -101,6 +107,7 @@ impl Engine {
     /// The client's protocol. The client being served is not in the table.
     fn protocol_of(&self, client: ClientId) -> Option<Protocol> {
         match self.clients.get(client) {
+            _ if self.proxied_listeners.get(&client) == Some(&Via::Forwarded) => Some(Protocol::Resp3),
             Some(client) => Some(client.session.protocol),
             None => (self.data.caller.id == Some(client)).then_some(self.data.caller.protocol),
         }

@@ -10,6 +10,7 @@ use squall_resp::{Args, Output, OwnedArgs, Reply};
 
 use crate::engine::Engine;
 use crate::node_control::NodeControl;
+use crate::proxy::forwarded::is_about_routing;
 use crate::request::Call;
 use crate::session::{BlockedOn, Session, Transaction};
 use crate::table::{Argument, Category, Command, CommandLookup, Flag, Group, KeyFlag, KeySpec};
@@ -82,7 +83,7 @@ pub(crate) fn queue(engine: &mut Engine, session: &mut Session, args: Args<'_>) 
 }
 
 /// Ends the transaction, if there is one, and unwatches all keys.
-pub(crate) fn discard_transaction(engine: &mut Engine, session: &mut Session) {
+pub fn discard_transaction(engine: &mut Engine, session: &mut Session) {
     session.transaction = None;
     forget_watch(engine, session);
 }
@@ -90,8 +91,7 @@ pub(crate) fn discard_transaction(engine: &mut Engine, session: &mut Session) {
 /// The error if EXEC is rejected before it begins. Redirections are returned unchanged, so that cluster
 /// clients can follow them.
 pub(crate) fn exec_abort_error(reason: Cow<'_, [u8]>) -> Cow<'_, [u8]> {
-    const ABOUT_SLOTS: [&[u8]; 5] = [b"MOVED ", b"ASK ", b"TRYAGAIN ", b"CROSSSLOT ", b"CLUSTERDOWN "];
-    if ABOUT_SLOTS.iter().any(|code| reason.starts_with(code)) {
+    if is_about_routing(&reason) || reason.starts_with(b"CROSSSLOT ") {
         return reason;
     }
     let reason = reason.strip_prefix(b"ERR ").unwrap_or(&reason);

@@ -27,6 +27,9 @@ pub(crate) fn routing(cluster: &Cluster, config: &Config) -> Routing {
         if node.id != me.id && (has_slots || node.is_primary() && node.has_joined() && !node.is_failed()) {
             routing.other_primaries.push(((node.host.clone(), node.ports.client), has_slots));
         }
+        if node.id != me.id && node.has_joined() && !node.is_failed() {
+            routing.other_nodes.push((node.host.clone(), node.ports.client));
+        }
         for (first, last) in node.slots.ranges() {
             routing.set_owner_of_range(*first, *last, owner);
         }

@@ -24,6 +24,7 @@ use crate::config_rewrite::ConfigRewrite;
 use crate::effect::Effect;
 use crate::persistence::SaveFor;
 use crate::{group, persistence, replication, site};
+use squall_commands::session::Via;
 
 impl ReplicationControl for Subsystems {
     fn replica_of(
@@ -113,7 +114,7 @@ impl ReplicationControl for Subsystems {
         timeout: Option<Nanos>,
         reply: &mut Reply<'_>,
     ) -> CommandResult {
-        self.flush_writes(engine, Some(session));
+        self.flush_before_wait(engine, session);
         self.replication.wait(engine, session, replicas, timeout, reply)
     }
 
@@ -125,7 +126,7 @@ impl ReplicationControl for Subsystems {
         timeout: Option<Nanos>,
         reply: &mut Reply<'_>,
     ) -> CommandResult {
-        self.flush_writes(engine, Some(session));
+        self.flush_before_wait(engine, session);
         self.replication.wait_for_disks(engine, session, wanted, timeout, reply)
     }
 
@@ -135,6 +136,16 @@ impl ReplicationControl for Subsystems {
 
     fn debug_change_replication_id(&mut self, engine: &mut Engine) {
         self.replication.change_id(engine);
+    }
+}
+
+impl Subsystems {
+    /// The writes of a proxy's client have come over other links, so it waits for all writes so far.
+    fn flush_before_wait(&mut self, engine: &mut Engine, session: &mut Session) {
+        self.flush_writes(engine, Some(session));
+        if session.via == Via::Forwarded {
+            session.wrote(self.replication.offset(), self.persistence.log.position().0);
+        }
     }
 }
 
@@ -323,6 +334,7 @@ impl ClientControl for Subsystems {
 
     fn unblock_client(&mut self, engine: &mut Engine, client: ClientId, with_error: bool) -> bool {
         self.replication.unblock(engine, &mut self.effects, client, with_error)
+            || self.proxy.unblock(engine, &mut self.effects, client, with_error)
             || self.site.as_deref_mut().is_some_and(|site| {
                 site.requests.unblock(engine, &mut self.effects, &site.exchange, client, with_error)
             })

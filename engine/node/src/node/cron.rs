@@ -7,6 +7,7 @@ use squall_commands::{Engine, Role};
 use super::requests;
 use super::turn::Subsystems;
 use crate::effect::Effect;
+use squall_commands::session::Via;
 
 /// Entries checked for expiry in one round: about a millisecond of work.
 const EXPIRE_ENTRIES_PER_ROUND: usize = 20_000;
@@ -53,7 +54,8 @@ impl Subsystems {
         self.close_idle_clients(engine);
         self.log_index_restoration(engine);
         self.metrics.close_overdue_readers(&mut self.effects, engine.data.now.mono);
-        self.shard_links.close_overdue(engine, &mut self.effects);
+        self.proxy.check_deadlines(engine, &mut self.effects);
+        self.release_proxied(engine);
         self.certificates.renew_if_due(engine, &mut self.effects);
         requests::evict_clients(engine, self);
         if engine.scripts.is_suspended() {
@@ -76,13 +78,18 @@ impl Subsystems {
         for id in ids {
             let Some(mut client) = engine.clients.take(id) else { continue };
             let session = &mut client.session;
-            if session.blocked.is_some() || session.is_postponed || self.effects.gate.holds(session) {
+            if session.blocked.is_some()
+                || session.is_postponed
+                || session.proxy_bytes > 0
+                || self.effects.gate.holds(session)
+            {
                 session.last_seen_waiting = engine.data.now.mono;
             }
             let idle = engine.data.now.mono.since(session.last_interaction.max(session.last_seen_waiting));
             let spared = session.is_replica()
                 || session.is_primary_link()
                 || session.is_subscribed
+                || session.via == Via::Forwarded
                 // A request may have arrived that the node has not taken.
                 || engine.scripts.is_suspended();
             if idle_max > Nanos::ZERO && idle > idle_max && !spared {

@@ -1,7 +1,7 @@
 //! [`Node`]: the calls of the driver, each of which is one turn.
 //!
 //! - `turn`: the subsystems, and in which order a turn serves them; `timers`: what is due when;
-//! - `requests`: the requests of clients; `control`: what commands ask of the node;
+//! - `requests`: the requests of clients; `loopback`: links of this node to itself; `control`: what commands ask of the node;
 //! - `cluster`, `group`, `site`: what these protocols decide, carried out;
 //! - `config_set`, `cron`, `log_reload`, `readiness`, `scripts`, `shutdown`: work that concerns several subsystems.
 //!
@@ -13,6 +13,7 @@ mod control;
 mod cron;
 mod group;
 mod log_reload;
+mod loopback;
 mod readiness;
 mod requests;
 mod scripts;
@@ -65,7 +66,8 @@ impl Node {
 
     /// The next effect.
     pub fn poll_effect(&mut self) -> Option<Effect> {
-        self.subsystems.effects.pop()
+        let Subsystems { effects, loopbacks, .. } = &mut self.subsystems;
+        std::iter::from_fn(|| effects.pop()).find(|effect| !loopbacks.absorb(effect))
     }
 
     /// When `timeout` has to be called at the latest.

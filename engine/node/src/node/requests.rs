@@ -3,14 +3,15 @@
 use std::io::IoSlice;
 
 use squall_commands::config::OutputLimit;
-use squall_commands::session::Peer;
+use squall_commands::session::{Peer, Via};
 use squall_commands::{BlockedOn, Client, ClientId, Dispatched, Engine, Flag, LogLevel, Session};
-use squall_resp::{Limits, OutputBatch, Parsed, Reply};
+use squall_resp::{Args, Limits, Output, OutputBatch, Parsed, Reply};
 
 use super::turn::Subsystems;
 use crate::admission;
 use crate::cluster::slot_migration::LinkEnd;
-use crate::effect::Effect;
+use crate::effect::{Effect, Effects};
+use crate::proxy::{self, Proxy, Surroundings, Wait};
 
 /// Writes of one turn that are sent to the replicas before the turn ends, because later requests may have to wait for
 /// them.
@@ -62,7 +63,10 @@ pub(crate) fn opened(
     local: String,
 ) -> ClientId {
     let refusal = admission::refusal(engine, &peer);
-    let session = engine.open_session(peer, local);
+    let mut session = engine.open_session(peer, local);
+    if [engine.config.proxy_port, engine.config.tls_proxy_port].map(Some).contains(&session.local_port()) {
+        session.via = Via::Proxy;
+    }
     let id = session.id;
     engine.clients.insert(session);
     if let Some(line) = refusal {
@@ -97,6 +101,9 @@ pub(crate) fn data(
         close_for_unread_output(engine, subsystems, &mut client);
     }
     let mut taken = execute_requests(engine, subsystems, &mut client, input);
+    if client.session.via == Via::Proxy {
+        subsystems.proxy.end_batch(&mut client);
+    }
     engine.stats.reads_processed += 1;
     engine.stats.input_bytes += taken.consumed as u64;
     client.session.input_bytes += taken.consumed as u64;
@@ -183,6 +190,7 @@ pub(crate) fn exchange(
 
 pub(crate) fn closed(engine: &mut Engine, subsystems: &mut Subsystems, id: ClientId) {
     subsystems.waiters.forget(id);
+    subsystems.proxy.forget(&mut subsystems.effects, id);
     subsystems.replication.client_closed(engine, &mut subsystems.effects, id);
     if subsystems.slot_migrator.watches_stream() {
         subsystems.with_migrator(engine, |migrator, cx| migrator.client_closed(cx, id));
@@ -273,7 +281,9 @@ pub(crate) fn output_written(engine: &mut Engine, subsystems: &mut Subsystems, i
 /// `client-output-buffer-limit`: closes clients that do not read their replies or messages. Output for replicas is
 /// limited by replication.
 pub(crate) fn close_if_over_limit(engine: &mut Engine, subsystems: &mut Subsystems, client: &mut Client) {
-    if client.session.is_replica() || client.session.close_after_reply {
+    // The limits apply to the clients at the other end of a link, which reads whatever it gets.
+    let is_shared_link = client.session.via == Via::Forwarded && !client.session.is_subscribed;
+    if client.session.is_replica() || client.session.close_after_reply || is_shared_link {
         return;
     }
     let limits = engine.config.client_output_buffer_limit;
@@ -283,7 +293,7 @@ pub(crate) fn close_if_over_limit(engine: &mut Engine, subsystems: &mut Subsyste
         soft_bytes_max: soft_bytes,
         soft_seconds_max: soft_seconds,
     } = limit;
-    let pending = client.output.len() as u64;
+    let pending = (client.output.len() + client.session.proxy_bytes) as u64;
     let session = &mut client.session;
     let (now, since) = (engine.data.now.mono, session.over_soft_limit_since);
     let over_soft = soft_bytes > 0 && pending > soft_bytes;
@@ -349,7 +359,7 @@ pub(crate) fn evict_clients(engine: &mut Engine, subsystems: &mut Subsystems) {
 }
 
 fn may_be_evicted(session: &Session) -> bool {
-    !session.is_replica() && !session.is_primary_link() && !session.no_evict
+    !session.is_replica() && !session.is_primary_link() && !session.no_evict && session.via != Via::Forwarded
 }
 
 fn evict_client(engine: &mut Engine, subsystems: &mut Subsystems, id: ClientId, bytes: u64) {
@@ -391,15 +401,8 @@ fn execute_requests(
                 }
                 let Client { session, parser, output, .. } = client;
                 let (was_replica, unsent) = (session.is_replica(), output.len());
-                match engine.dispatch(session, output, parser.args(rest), subsystems) {
-                    Dispatched::Done => {
-                        consumed_total += consumed;
-                        session.is_postponed = false;
-                    }
-                    Dispatched::Postponed(hold) => {
-                        session.is_postponed = true;
-                        subsystems.waiters.park(client.session.id, hold);
-                    }
+                if dispatch(engine, subsystems, session, output, parser.args(rest)) {
+                    consumed_total += consumed;
                 }
                 if was_replica && client.output.len() > unsent {
                     refuse_reply_to_replica(subsystems, client);
@@ -415,6 +418,7 @@ fn execute_requests(
                     close_for_unread_output(engine, subsystems, client);
                 }
             }
+            Err(_) if client.session.via == Via::Proxy && !subsystems.proxy.is_drained(client) => {}
             Err(error) => {
                 let text = [b"ERR Protocol error: ", &error.text()[..]].concat();
                 Reply::new(&mut client.output, client.session.protocol).error_bytes(&text);
@@ -439,6 +443,41 @@ fn execute_requests(
     Taken { consumed: consumed_total, has_to_wait, closes: false }
 }
 
+/// Executes or forwards one request. False if it has to be offered again when the client is woken.
+#[inline]
+pub(super) fn dispatch(
+    engine: &mut Engine,
+    subsystems: &mut Subsystems,
+    session: &mut Session,
+    output: &mut Output,
+    args: Args<'_>,
+) -> bool {
+    let postponed = |dispatched| match dispatched {
+        Dispatched::Postponed(hold) => Err(Wait::Hold(hold)),
+        Dispatched::Done | Dispatched::Misrouted { .. } => Ok(()),
+    };
+    let outcome = match session.via {
+        Via::Direct => postponed(engine.dispatch(session, output, args, subsystems)),
+        Via::Proxy => proxy::dispatch(engine, subsystems, session, args),
+        Via::Forwarded => {
+            let is_ending = subsystems.shutdown.is_some();
+            postponed(engine.dispatch_forwarded(session, output, args, subsystems, is_ending))
+        }
+    };
+    session.is_postponed = matches!(outcome, Err(Wait::Hold(_)));
+    if let Err(Wait::Hold(hold)) = outcome {
+        subsystems.waiters.park(session.id, hold);
+    }
+    outcome.is_ok()
+}
+
+impl Surroundings for Subsystems {
+    #[inline]
+    fn proxy(&mut self) -> (&mut Proxy, &mut Effects) {
+        (&mut self.proxy, &mut self.effects)
+    }
+}
+
 /// `client-query-buffer-limit`: closes a client whose request is too long, or that sends too much while it is blocked.
 fn close_over_query_limit(
     engine: &mut Engine,
@@ -459,6 +498,8 @@ fn limits_of(engine: &Engine, subsystems: &Subsystems, session: &Session) -> Lim
     match session.authenticated {
         // The source of a slot migration sends many keys in one argument, and a collection of any size as one payload.
         true if subsystems.slot_migrator.incoming.contains_key(&session.id) => Limits::OF_SERVERS,
+        // The proxy has applied its own limits.
+        true if session.via == Via::Forwarded => Limits::OF_SERVERS,
         true => Limits {
             bulk_bytes_max: engine.config.proto_bulk_bytes_max,
             query_buffer_bytes_max: engine.config.client_query_buffer_bytes_max,

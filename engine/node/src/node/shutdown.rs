@@ -82,6 +82,7 @@ pub(crate) fn begin(
     client: Option<ClientId>,
 ) {
     subsystems.effects.warning("User requested shutdown...");
+    engine.reroute_blocked_requests();
     let earlier = subsystems.shutdown.take().into_iter().flat_map(|shutdown| shutdown.clients);
     let clients = earlier.chain(client).collect();
     subsystems.shutdown =

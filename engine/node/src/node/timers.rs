@@ -41,6 +41,8 @@ timers! {
     Shutdown,
     Group,
     Site,
+    Proxy,
+    Loopback,
 }
 
 pub(super) fn timeout(engine: &mut Engine, subsystems: &mut Subsystems) {
@@ -72,6 +74,8 @@ impl Timer {
             Timer::Shutdown => subsystems.shutdown.as_ref()?.deadline(now),
             Timer::Group => subsystems.group_state.next_timeout(engine),
             Timer::Site => subsystems.site.as_ref().map(|site| site.next_timeout(now)),
+            Timer::Proxy => subsystems.proxy.next_timeout(),
+            Timer::Loopback => subsystems.loopbacks.have_work().then_some(Mono(0)),
         }
     }
 
@@ -88,7 +92,7 @@ impl Timer {
             Timer::LazyFree => subsystems.cron.free_slice(engine),
             Timer::Indexing => subsystems.index_slice(engine),
             Timer::Search => {
-                subsystems.shard_links.send_calls(engine, effects);
+                subsystems.proxy.send_calls(engine, effects);
                 if let Some(id) = engine.run_task_slice() {
                     subsystems.release_late_reply(engine, id);
                 }
@@ -103,6 +107,11 @@ impl Timer {
             }
             Timer::Persistence => subsystems.persistence_timeout(engine),
             Timer::Shutdown => shutdown::advance(engine, subsystems),
+            Timer::Proxy => {
+                subsystems.proxy.retry_due(engine, effects);
+                subsystems.release_proxied(engine);
+            }
+            Timer::Loopback => subsystems.serve_loopbacks(engine),
             // They are served at the end of every turn.
             Timer::Group | Timer::Site => {}
         }

@@ -13,6 +13,7 @@ use squall_group::Record;
 
 use super::cron::Cron;
 use super::log_reload::LogReload;
+use super::loopback::Loopbacks;
 use super::requests;
 use super::scripts::SlowScript;
 use super::shutdown::{self, Restart, Shutdown};
@@ -27,8 +28,8 @@ use crate::metrics::{self, Metrics};
 use crate::migrate::MigrateJobs;
 use crate::persistence::{Outcome, Persistence, Recorded, SaveFor};
 use crate::prefetch::Prefetcher;
+use crate::proxy::Proxy;
 use crate::replication::{Replication, StreamInput};
-use crate::shard_links::ShardLinks;
 use crate::site::SitePrimary;
 use crate::tls::{Certificates, TlsReload};
 
@@ -59,7 +60,8 @@ pub(crate) struct Subsystems {
     pub certificates: Certificates,
     /// Clients whose CONFIG SET has started the append-only file.
     pub appendonly_clients: Vec<ClientId>,
-    pub shard_links: ShardLinks,
+    pub proxy: Proxy,
+    pub loopbacks: Loopbacks,
     pub prefetcher: Prefetcher,
     pub slow_script: SlowScript,
     pub waiters: Waiters,
@@ -90,7 +92,8 @@ impl Subsystems {
             listeners: Listeners::default(),
             certificates: Certificates::new(engine.data.now.mono),
             appendonly_clients: Vec::new(),
-            shard_links: ShardLinks::default(),
+            proxy: Proxy::default(),
+            loopbacks: Loopbacks::default(),
             prefetcher: Prefetcher::default(),
             slow_script: SlowScript::default(),
             waiters: Waiters::default(),
@@ -239,6 +242,11 @@ impl Subsystems {
         }
     }
 
+    /// Lets the replies and messages leave that the proxy has delivered.
+    pub fn release_proxied(&mut self, engine: &mut Engine) {
+        self.release_output(engine, None, false);
+    }
+
     /// Does what the append-only file allows now.
     pub fn poll_log(&mut self, engine: &mut Engine) {
         let replication = &self.replication;
@@ -292,7 +300,7 @@ impl Subsystems {
     pub fn link_opened(&mut self, engine: &mut Engine, id: LinkId, local: &str) {
         match id {
             LinkId::Bus(link) => self.bus_link_opened(engine, link),
-            LinkId::Shard(_) => self.shard_links.opened(&mut self.effects, id),
+            LinkId::Shard(_) => self.proxy.link_opened(&mut self.effects, id),
             LinkId::Migrate(_) => self.migrate_jobs.opened(&mut self.effects, id),
             LinkId::SlotMigration(_) => {
                 _ = self.with_migrator(engine, |migrator, cx| migrator.link_opened(cx, id))
@@ -315,7 +323,7 @@ impl Subsystems {
                     site.link_opened(engine, &mut self.effects, number);
                 }
             }
-            LinkId::Metrics(_) | LinkId::Refused => {}
+            LinkId::Loopback(_) | LinkId::Metrics(_) | LinkId::Refused => {}
         }
     }
 
@@ -327,8 +335,8 @@ impl Subsystems {
     fn note_closed_link(&mut self, engine: &mut Engine, id: LinkId, reason: &io::Error) {
         match id {
             LinkId::Bus(link) => self.bus_link_closed(engine, link, reason.kind()),
-            LinkId::Shard(_) => {
-                self.shard_links.fail(engine, &mut self.effects, id, format!("CLUSTERDOWN {reason}"))
+            LinkId::Shard(_) | LinkId::Loopback(_) => {
+                self.proxy.link_closed(engine, &mut self.effects, id, reason)
             }
             LinkId::Migrate(_) => self.migrate_jobs.finish(engine, &mut self.effects, id),
             LinkId::SlotMigration(_) => {
@@ -357,7 +365,10 @@ impl Subsystems {
     pub fn link_data(&mut self, engine: &mut Engine, id: LinkId, input: &mut BytesMut) {
         match id {
             LinkId::Bus(link) => self.bus_link_data(engine, link, input),
-            LinkId::Shard(_) => return self.shard_links.data(engine, &mut self.effects, id, input),
+            LinkId::Shard(_) | LinkId::Loopback(_) => {
+                self.proxy.link_data(engine, &mut self.effects, id, input);
+                return self.release_proxied(engine);
+            }
             LinkId::Migrate(_) => self.migrate_jobs.data(engine, &mut self.effects, id, input),
             LinkId::SlotMigration(_) => self.slot_migration_data(engine, id, input),
             LinkId::Member(_) => return self.group_state.link_data(engine, &mut self.effects, id, input),

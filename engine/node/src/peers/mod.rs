@@ -21,6 +21,7 @@ use squall_resp::{Value, decode, encode_command};
 
 pub(crate) use self::retries::Retries;
 use crate::effect::{Effect, Effects, LinkId};
+use squall_commands::proxy::LINK_VERSION;
 
 /// The longest reply on a link that expects only acknowledgements and statuses.
 const SHORT_REPLY_BYTES_MAX: usize = 1 << 20;
@@ -29,6 +30,8 @@ const SHORT_REPLY_BYTES_MAX: usize = 1 << 20;
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Purpose {
     Query,
+    /// Requests of clients of `proxy-port`.
+    Forward,
     Migrate,
     SlotMigration,
     /// With a node of Redis, which has a secret, or of Valkey.
@@ -43,8 +46,8 @@ pub(crate) struct PeerLink {
     pub to: Address,
     purpose: Purpose,
     connecting_since: Option<Mono>,
-    /// The reply to the login is still to come.
-    is_logging_in: bool,
+    /// How many replies to the login are still to come.
+    login_replies: u8,
     /// Requests that wait for that reply.
     held: BytesMut,
     /// When each request was made whose reply is expected, oldest first.
@@ -71,7 +74,7 @@ impl Purpose {
     /// Such a link may begin with a long request. It waits for the login and has no limit on replies. An
     /// unauthenticated client that sends a long request is disconnected, and may never read why.
     fn carries_long_messages(self) -> bool {
-        matches!(self, Purpose::Query | Purpose::ForeignSlotMigration(_))
+        matches!(self, Purpose::Query | Purpose::Forward | Purpose::ForeignSlotMigration(_))
     }
 
     fn follows_tls_replication(self) -> bool {
@@ -84,14 +87,19 @@ impl PeerLink {
     pub fn connect(engine: &Engine, effects: &mut Effects, purpose: Purpose, to: Address) -> PeerLink {
         let config = &engine.config;
         let id = effects.next_link(match purpose {
-            Purpose::Query => LinkId::Shard,
+            Purpose::Query | Purpose::Forward => LinkId::Shard,
             Purpose::Migrate => LinkId::Migrate,
             Purpose::SlotMigration | Purpose::ForeignSlotMigration(_) => LinkId::SlotMigration,
             Purpose::Group => LinkId::Member,
             Purpose::Site => LinkId::Site,
         });
         let source = if purpose == Purpose::Migrate { "" } else { &config.bind_source_addr };
-        let tls = if purpose.follows_tls_replication() { config.tls_replication } else { config.tls_cluster };
+        let is_to_primary = purpose == Purpose::Forward && !config.cluster_enabled;
+        let tls = if purpose.follows_tls_replication() || is_to_primary {
+            config.tls_replication
+        } else {
+            config.tls_cluster
+        };
         effects.connect(id, to.host.clone(), to.port, source, tls);
         let login = effects.links.output_mut(id).expect("the link was just added").tail();
         let mut put = |args: &[&[u8]]| encode_command(login, args.iter().copied());
@@ -101,18 +109,41 @@ impl PeerLink {
             (Purpose::ForeignSlotMigration(Some(secret)), ..) => {
                 put(&[b"AUTH", INTERNAL_USER, &secret.text()])
             }
+            (Purpose::Forward, _, []) => {}
             // Finds out whether a password is needed.
             (_, _, []) if purpose.carries_long_messages() => login.extend_from_slice(b"SELECT 0\r\n"),
             (_, _, []) => {}
             (_, [], password) => put(&[b"AUTH", password]),
             (_, user, password) => put(&[b"AUTH", user, password]),
         }
+        let mut login_replies = u8::from(!login.is_empty());
+        if purpose == Purpose::Forward {
+            let version = LINK_VERSION.to_string();
+            encode_command(login, [&b"PROXY"[..], b"LINK", version.as_bytes()].into_iter());
+            login_replies += 1;
+        }
+        let connecting_since = Some(engine.data.now.mono);
         PeerLink {
             id,
             to,
             purpose,
-            connecting_since: Some(engine.data.now.mono),
-            is_logging_in: !login.is_empty(),
+            connecting_since,
+            login_replies,
+            held: BytesMut::new(),
+            unanswered: VecDeque::new(),
+        }
+    }
+
+    /// A link over which this server forwards requests to itself. It needs no login.
+    pub fn loopback(effects: &mut Effects) -> PeerLink {
+        let id = effects.next_link(LinkId::Loopback);
+        effects.links.add(id);
+        PeerLink {
+            id,
+            to: Address { host: "loopback".to_owned(), port: 0 },
+            purpose: Purpose::Forward,
+            connecting_since: None,
+            login_replies: 0,
             held: BytesMut::new(),
             unanswered: VecDeque::new(),
         }
@@ -136,6 +167,25 @@ impl PeerLink {
             output.push_bytes(requests);
             self.wake(effects);
         }
+    }
+
+    /// Sends what `write` appends. The link is woken once for all that is written before it sends.
+    #[inline]
+    pub fn write(&mut self, effects: &mut Effects, write: impl FnOnce(&mut BytesMut)) {
+        if self.holds_requests() {
+            write(&mut self.held);
+        } else if let Some(output) = effects.links.output_mut(self.id) {
+            let was_empty = output.len() == 0;
+            write(output.tail());
+            if was_empty {
+                self.wake(effects);
+            }
+        }
+    }
+
+    /// Bytes of requests that have not left.
+    pub fn waiting_bytes(&self, effects: &Effects) -> usize {
+        self.held.len() + effects.links.waiting_bytes(self.id)
     }
 
     pub fn command<'a>(&mut self, effects: &mut Effects, args: impl ExactSizeIterator<Item = &'a [u8]>) {
@@ -169,17 +219,27 @@ impl PeerLink {
     /// Takes the next complete reply from `input`. The reply to the login is left out, unless it is an error. The
     /// requests behind a failed login may still succeed, at a server that needs no password.
     pub fn next_reply(&mut self, input: &mut BytesMut) -> Result<Option<PeerReply>, PeerError> {
-        while let Some(reply) = self.read(input).inspect_err(|_| input.clear())? {
-            if !self.is_logging_in {
-                self.unanswered.pop_front();
-                return Ok(Some(reply));
-            }
+        if let Some(error) = self.log_in(input)? {
+            return Ok(Some(error));
+        }
+        if self.login_replies > 0 {
+            return Ok(None);
+        }
+        let reply = self.read(input).inspect_err(|_| input.clear())?;
+        Ok(reply.inspect(|_| _ = self.unanswered.pop_front()))
+    }
+
+    /// Takes the replies to the login from `input`. Returns an error that no request has waited for.
+    pub fn log_in(&mut self, input: &mut BytesMut) -> Result<Option<PeerReply>, PeerError> {
+        while self.login_replies > 0
+            && let Some(reply) = self.read(input).inspect_err(|_| input.clear())?
+        {
             if let Value::Error(error) = &reply.value
                 && self.holds_requests()
             {
                 return Err(PeerError::Login(error.clone()));
             }
-            self.is_logging_in = false;
+            self.login_replies -= 1;
             if matches!(reply.value, Value::Error(_)) {
                 return Ok(Some(reply));
             }
@@ -200,8 +260,9 @@ impl PeerLink {
         }
     }
 
-    fn holds_requests(&self) -> bool {
-        self.is_logging_in && self.purpose.carries_long_messages()
+    /// Whether requests wait for the login, so that none has left yet.
+    pub fn holds_requests(&self) -> bool {
+        self.login_replies > 0 && self.purpose.carries_long_messages()
     }
 
     fn wake(&self, effects: &mut Effects) {

@@ -1,0 +1,54 @@
+//! Reads that combine keys of several slots, such as SUNION. The proxy fetches the keys with DUMP, and the command's
+//! own handler runs on a dataset that has only these copies.
+
+use std::sync::Arc;
+
+use squall_dataset::{Blocking, DataContext};
+use squall_resp::{Args, Output, Reply};
+use squall_store::rdb;
+
+use crate::{CommandError, CommandResult, Dataset, Engine, Handler, Session};
+
+impl Engine {
+    /// `copies` has the keys that exist, with their payloads.
+    pub fn run_on_copies<'c>(
+        &mut self,
+        session: &Session,
+        output: &mut Output,
+        args: Args<'_>,
+        copies: impl Iterator<Item = (&'c [u8], &'c [u8])>,
+    ) {
+        let start = output.len();
+        if let Err(error) = self.try_on_copies(Reply::new(output, session.protocol), args, copies) {
+            output.truncate(start);
+            self.stats.count_error(&error.text());
+            Reply::new(output, session.protocol).error_bytes(&error.text());
+        }
+    }
+
+    fn try_on_copies<'c>(
+        &self,
+        reply: Reply<'_>,
+        args: Args<'_>,
+        copies: impl Iterator<Item = (&'c [u8], &'c [u8])>,
+    ) -> CommandResult {
+        let row = self.row_of(args).expect("the request has been screened");
+        let Handler::Data(run) = row.command.handler else { unreachable!("these commands need only keys") };
+        let mut config = crate::Config::clone(&self.config);
+        (config.cluster_enabled, config.databases, config.site_id) = (false, 1, String::new());
+        config.cluster_whole_databases.clear();
+        let mut data = Dataset::new(Arc::new(config), [0; 32], self.data.now);
+        data.caller.protocol = reply.protocol();
+        let (budget, mut bytes) = (self.data.new_budget(), 0);
+        for (key, payload) in copies {
+            bytes += payload.len();
+            budget.check_bytes(bytes)?;
+            let value = rdb::restore(payload, data.keyspace.limits()).map_err(|_| {
+                CommandError::line("ERR Another shard has sent a value that this server cannot read")
+            })?;
+            data.insert(0, key, value, None);
+        }
+        let (command, blocking) = (row.id, Blocking::Denied);
+        run(&mut DataContext { data: &mut data, db: 0, args, reply, command, blocking, budget: &budget })
+    }
+}

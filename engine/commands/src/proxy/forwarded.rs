@@ -1,0 +1,247 @@
+//! Runs the requests that another server forwards over a link.
+//!
+//! A link carries requests, and directives between them. Each request gets exactly one reply. The name of a directive
+//! begins with `@`, and only those that are named as requests below get a reply. Pushes are always in RESP3.
+//!
+//! A request that this server is not the right one for gets a *refusal*, a blob error, which no command can produce. It has had
+//! no effect. So that it cannot be overtaken when it is sent again, all later requests of the link are refused too, until
+//! [`RESUME`].
+
+use squall_resp::{Args, Output, Protocol, Reply};
+use squall_store::{Slot, parse_i64};
+
+use crate::cluster::SlotOwner;
+use crate::pubsub::SubscriptionKind;
+use crate::session::{Transaction, Via};
+use crate::{BlockedOn, ClientId, Dispatched, Engine, NodeControl, Session};
+
+/// `@as db protocol no-touch user address name`: the client whose requests follow.
+pub const AS: &[u8] = b"@as";
+/// `@do command ...`: changes the state of the link. The proxy has checked the client's rights.
+pub const DO: &[u8] = b"@do";
+/// `@queue command ...`: a command of the transaction that the next EXEC runs.
+pub const QUEUE: &[u8] = b"@queue";
+/// `@script text`: caches a script.
+pub const SCRIPT: &[u8] = b"@script";
+/// `@unblock address with-error`: CLIENT UNBLOCK for the client at that address.
+pub const UNBLOCK: &[u8] = b"@unblock";
+pub const RESUME: &[u8] = b"@resume";
+
+/// The next request needs no primary.
+pub const ANYWHERE: &[u8] = b"@anywhere";
+/// The next request is a part of one that the proxy has checked the client's rights for.
+pub const TRUSTED: &[u8] = b"@trusted";
+/// `@slot number`: the next request needs all keys of this slot, although it names none.
+pub const SLOT: &[u8] = b"@slot";
+/// `@owns digest`: the next request needs this node to own exactly the slots with that digest.
+pub const OWNS: &[u8] = b"@owns";
+
+/// A request that does nothing.
+pub const SYNC: &[u8] = b"@sync";
+/// A request: `@receivers channel` counts who gets a message on the channel here.
+pub const RECEIVERS: &[u8] = b"@receivers";
+/// A request for the patterns with subscribers.
+pub const PATTERNS: &[u8] = b"@patterns";
+
+/// The first word of a refusal: an earlier request was refused.
+pub const BEHIND: &str = "BEHIND";
+/// `ASK host port`: the key has moved to that node, and its slot has not yet.
+pub const ASK: &str = "ASK";
+/// `PRIMARY host port`: this replica follows that server.
+pub const PRIMARY: &str = "PRIMARY";
+/// The request had blocked, and its keys are elsewhere now.
+pub const UNBLOCKED: &str = "UNBLOCKED";
+const NOT_HERE: &str = "NOTHERE";
+
+/// What the directives of a link have said.
+#[derive(Default)]
+pub struct LinkState {
+    is_refusing: bool,
+    next: NextRequest,
+}
+
+#[derive(Clone, Copy, Default)]
+struct NextRequest {
+    runs_anywhere: bool,
+    is_trusted: bool,
+    slot: Option<Slot>,
+    owns: Option<i64>,
+}
+
+impl Engine {
+    /// Takes a directive or a request of a link. `is_ending`: the server is shutting down.
+    pub fn dispatch_forwarded(
+        &mut self,
+        session: &mut Session,
+        output: &mut Output,
+        args: Args<'_>,
+        node: &mut dyn NodeControl,
+        is_ending: bool,
+    ) -> Dispatched {
+        let name = args.at(0);
+        let is_internal = name.starts_with(b"@");
+        if is_internal && !matches!(name, SYNC | RECEIVERS | PATTERNS) {
+            if self.follow_directive(session, args, node).is_none() {
+                // The link does not have the state that the proxy relies on.
+                session.close_after_reply = true;
+            }
+            return Dispatched::Done;
+        }
+        if session.link.is_refusing {
+            self.refuse_forwarded(session, output, BEHIND);
+        } else if is_ending || !self.may_run_forwarded(session.link.next) {
+            let primary =
+                self.config.replicaof.as_ref().map(|(host, port)| format!("{PRIMARY} {host} {port}"));
+            self.refuse_forwarded(session, output, primary.as_deref().unwrap_or(NOT_HERE));
+        } else if is_internal {
+            self.answer_internal(args, &mut Reply::new(output, session.protocol));
+        } else if session.user != b"default" && self.acl.user(&session.user).is_none() {
+            session.transaction = None;
+            Reply::new(output, session.protocol)
+                .error("NOPERM The server that has the keys does not know this user");
+        } else {
+            match self.dispatch_by_original_name(session, output, args, node) {
+                Dispatched::Done => {}
+                postponed @ Dispatched::Postponed(_) => return postponed,
+                Dispatched::Misrouted { ask } => {
+                    let target = ask.zip(self.routing.as_ref()).map(|(to, routing)| routing.address(to));
+                    let ask = target.map(|(host, port)| format!("{ASK} {host} {port}"));
+                    self.refuse_forwarded(session, output, ask.as_deref().unwrap_or(NOT_HERE));
+                }
+            }
+        }
+        session.link.next = NextRequest::default();
+        Dispatched::Done
+    }
+
+    fn may_run_forwarded(&self, next: NextRequest) -> bool {
+        let owns = |digest| {
+            self.routing.as_ref().is_some_and(|routing| routing.digest_of(SlotOwner::ThisNode) == digest)
+        };
+        next.runs_anywhere
+            || self.serves_as_primary()
+                && next.slot.is_none_or(|slot| self.has_all_of(slot))
+                && next.owns.is_none_or(owns)
+    }
+
+    /// Whether this node owns the slot, and none of its keys is on its way.
+    pub fn has_all_of(&self, slot: Slot) -> bool {
+        self.routing.as_ref().is_none_or(|routing| {
+            routing.owner(slot) == SlotOwner::ThisNode
+                && (routing.cluster_is_up || self.config.cluster_allow_reads_when_down)
+                && !routing.is_open(slot)
+                && !routing.paused_slots.contains(&slot)
+        })
+    }
+
+    fn refuse_forwarded(&mut self, session: &mut Session, output: &mut Output, reason: &str) {
+        (session.transaction, session.asking) = (None, false);
+        if let Some(options) = self.data.tracking.options_mut(session.id) {
+            options.caching = None;
+        }
+        session.refuse(output, reason);
+    }
+
+    fn answer_internal(&self, args: Args<'_>, reply: &mut Reply<'_>) {
+        match (args.at(0), args.get(1)) {
+            (RECEIVERS, Some(channel)) => reply.integer(self.count_receivers(channel) as i64),
+            (PATTERNS, _) => {
+                let patterns = self.active_names(SubscriptionKind::Pattern, b"*");
+                reply.array(patterns.len());
+                patterns.into_iter().for_each(|pattern| reply.bulk_bytes(pattern));
+            }
+            _ => reply.ok(),
+        }
+    }
+
+    /// `None` if the directive is malformed, or has failed.
+    fn follow_directive(
+        &mut self,
+        session: &mut Session,
+        args: Args<'_>,
+        node: &mut dyn NodeControl,
+    ) -> Option<()> {
+        let number = |index| parse_i64(args.get(index)?);
+        match args.at(0) {
+            AS => {
+                let replace = |text: &mut Vec<u8>, index| args.get(index).map(|new| new.clone_into(text));
+                session.db =
+                    usize::try_from(number(1)?).ok().filter(|db| *db < self.data.keyspace.databases())?;
+                session.protocol = if number(2)? == 3 { Protocol::Resp3 } else { Protocol::Resp2 };
+                session.no_touch = number(3)? == 1;
+                replace(&mut session.user, 4)?;
+                std::str::from_utf8(args.get(5)?).ok()?.clone_into(&mut session.peer_address);
+                replace(&mut session.name, 6)?;
+            }
+            DO => {
+                let (row, errors) = (self.row_of(args.skip(1))?, self.stats.total_errors);
+                self.set_caller(session);
+                self.execute(row, session, &mut Output::new(), args.skip(1), node);
+                return (self.stats.total_errors == errors).then_some(());
+            }
+            QUEUE => {
+                let is_known = self.row_of(args.skip(1)).is_some();
+                let transaction = session.transaction.get_or_insert_with(Transaction::default);
+                transaction.is_aborted |= !is_known;
+                transaction.push(args.skip(1));
+            }
+            // EVALSHA reports a script that could not be cached. A busy script has the interpreter.
+            SCRIPT if self.scripts.is_suspended() => {}
+            SCRIPT => _ = self.cache_script(args.get(1)?, false),
+            UNBLOCK => {
+                let (id, with_error) = (self.blocked_link_of(args.get(1)?), number(2)? == 1);
+                _ = id.is_some_and(|id| {
+                    self.unblock(id, with_error) || node.unblock_client(self, id, with_error)
+                });
+            }
+            RESUME => session.link.is_refusing = false,
+            ANYWHERE => session.link.next.runs_anywhere = true,
+            TRUSTED => session.link.next.is_trusted = true,
+            SLOT => session.link.next.slot = Some(Slot::checked(u64::try_from(number(1)?).ok()?)?),
+            OWNS => session.link.next.owns = Some(number(1)?),
+            _ => return None,
+        }
+        Some(())
+    }
+
+    fn blocked_link_of(&self, address: &[u8]) -> Option<ClientId> {
+        let mut links =
+            self.clients.iter().map(|client| &client.session).filter(|session| session.via == Via::Forwarded);
+        links
+            .find(|link| link.blocked.is_some() && link.peer_address.as_bytes() == address)
+            .map(|link| link.id)
+    }
+
+    /// Refuses the forwarded requests that are blocked on keys, so that they go to the next primary.
+    pub fn reroute_blocked_requests(&mut self) {
+        for id in self.data.blocked_clients.clients() {
+            let session = self.clients.get(id).map(|client| &client.session);
+            if session.is_some_and(|link| link.via == Via::Forwarded && link.blocked == Some(BlockedOn::Keys))
+            {
+                self.data.blocked_clients.remove(id);
+                let client = self.clients.get_mut(id).expect("found above");
+                client.session.blocked = None;
+                client.session.refuse(&mut client.output, UNBLOCKED);
+                self.clients.mark_unflushed(id);
+            }
+        }
+    }
+}
+
+impl Session {
+    pub(crate) fn refuse(&mut self, output: &mut Output, reason: &str) {
+        self.link.is_refusing = true;
+        output.extend(format!("!{}\r\n{reason}\r\n", reason.len()).as_bytes());
+    }
+
+    /// Whether the user's rights were checked at the proxy instead.
+    #[inline]
+    pub(crate) fn is_trusted(&self) -> bool {
+        self.link.next.is_trusted
+    }
+}
+
+/// Whether an error of admission says that the request may succeed at another node, or a moment later.
+pub(crate) fn is_about_routing(error: &[u8]) -> bool {
+    [&b"MOVED "[..], b"ASK ", b"TRYAGAIN ", b"CLUSTERDOWN "].iter().any(|code| error.starts_with(code))
+}

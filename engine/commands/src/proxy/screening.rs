@@ -1,0 +1,147 @@
+//! What the server that a client of `proxy-port` is connected to checks itself: the command's name and arity, the
+//! user's rights, and the state of the connection. It also queues transactions. Everything that depends on data or on
+//! a role is left to the server that runs the request.
+
+use squall_resp::{Args, Output, OwnedArgs, Protocol, Reply};
+
+use super::Placement;
+use crate::admission::{NO_AUTH, NOT_IN_TRANSACTION, not_while_subscribed};
+use crate::request::Call;
+use crate::scripts::ScriptDigest;
+use crate::table::{CommandLookup, Flag, Row};
+use crate::{CommandError, CommandResult, Engine, ReplyMode, Session, transactions};
+
+impl Engine {
+    /// With `rename-command`: the request under the original name of its command, or `None` if that is disabled.
+    #[inline]
+    pub fn renamed_request(&self, args: Args<'_>) -> Option<Option<OwnedArgs>> {
+        let renames = &self.command_renames;
+        (!renames.is_empty()).then(|| renames.with_original_name(OwnedArgs::from_args(args)))
+    }
+
+    /// The row of a well-formed request.
+    #[inline]
+    pub fn row_of(&self, args: Args<'_>) -> Option<&'static Row> {
+        match self.table.find(args) {
+            CommandLookup::Row(row) if row.command.accepts(args.len()) => Some(row),
+            _ => None,
+        }
+    }
+
+    /// False if the request has been answered: it was refused, or queued in a transaction.
+    #[inline]
+    pub fn screen(
+        &mut self,
+        session: &mut Session,
+        output: &mut Output,
+        row: &'static Row,
+        args: Args<'_>,
+    ) -> bool {
+        session.last_command = Some(row.id);
+        let is_plain = session.authenticated
+            && session.transaction.is_none()
+            && !session.is_subscribed
+            && !self.acl.has_restrictions()
+            && !matches!(row.placement, Placement::Cluster | Placement::Direct);
+        is_plain || self.screen_closely(session, output, row, args)
+    }
+
+    fn screen_closely(
+        &mut self,
+        session: &mut Session,
+        output: &mut Output,
+        row: &'static Row,
+        args: Args<'_>,
+    ) -> bool {
+        self.set_caller(session);
+        let is_queued = session.transaction.is_some() && !row.command.flags.has(Flag::NeverQueued);
+        let checked = self.check_for_proxy(session, &Call::new(row, args));
+        match checked.and_then(|()| if is_queued { transactions::queue(self, session, args) } else { Ok(()) })
+        {
+            Ok(()) if !is_queued => return true,
+            Ok(()) => {
+                if !session.skips_reply() {
+                    Reply::new(output, session.protocol).queued();
+                }
+            }
+            Err(error) => self.refuse_at_proxy(session, output, row, error),
+        }
+        false
+    }
+
+    fn check_for_proxy(&mut self, session: &Session, call: &Call<'_>) -> CommandResult {
+        if !session.authenticated && !call.has(Flag::NoAuth) {
+            return Err(CommandError::line(NO_AUTH));
+        }
+        self.check_permission(session, call)?;
+        let needs_links =
+            matches!(call.row.placement, Placement::Subscribe | Placement::Unsubscribe | Placement::Listen);
+        if session.transaction.is_some() && (call.has(Flag::NoMulti) || needs_links) {
+            return Err(CommandError::line(NOT_IN_TRANSACTION));
+        }
+        if session.is_subscribed && session.protocol == Protocol::Resp2 && !call.has(Flag::WhileSubscribed) {
+            return Err(not_while_subscribed(call.row));
+        }
+        match call.row.placement {
+            Placement::Cluster => Err(crate::cluster::DISABLED),
+            Placement::Direct => Err(CommandError::line(format!(
+                "ERR '{}' is about one server. Send it to the ordinary port of that server",
+                call.row.full_name
+            ))),
+            _ => Ok(()),
+        }
+    }
+
+    /// Answers a request that is neither run nor forwarded.
+    pub fn refuse_at_proxy(
+        &mut self,
+        session: &mut Session,
+        output: &mut Output,
+        row: &Row,
+        error: CommandError,
+    ) {
+        self.stats.command_mut(row.id).rejected += 1;
+        let mut discarded = Output::new();
+        let output = if session.skips_reply() { &mut discarded } else { output };
+        self.reject(error, Some(row), session, output);
+    }
+
+    /// Does to the session what running the request here would have done. False if the client wants no reply.
+    #[inline]
+    pub fn note_forwarded(&mut self, session: &mut Session) -> bool {
+        self.stats.proxy.forwarded += 1;
+        session.commands_processed += 1;
+        if session.is_tracking {
+            self.reset_caching_choice(session);
+        }
+        !session.skips_reply()
+    }
+
+    /// The script that an EVALSHA names, if this server has it. The script of an EVAL is kept, since a later EVALSHA
+    /// may go to a shard that has not seen it.
+    pub fn script_to_forward(&mut self, row: &Row, args: Args<'_>) -> Option<ScriptDigest> {
+        match row.command.name {
+            "evalsha" | "evalsha_ro" => {
+                ScriptDigest::parse(args.at(1)).filter(|digest| self.scripts.text_of(*digest).is_some())
+            }
+            "eval" | "eval_ro" if !self.scripts.is_suspended() => {
+                // The owner reports a script that does not compile.
+                _ = self.cache_script(args.at(1), false);
+                None
+            }
+            _ => None,
+        }
+    }
+}
+
+impl Session {
+    /// Whether the reply to the current request is discarded. That ends `CLIENT REPLY SKIP`.
+    #[inline]
+    fn skips_reply(&mut self) -> bool {
+        let skips = self.reply_mode != ReplyMode::On;
+        if self.reply_mode == ReplyMode::SkipNext {
+            self.reply_mode = ReplyMode::On;
+        }
+        skips
+    }
+}

@@ -1,0 +1,105 @@
+//! Links over which the proxy forwards requests to this very node: those that block or keep state, and so cannot run
+//! in the client's own session. No socket is involved. The effects for both ends are absorbed here, and a timer moves
+//! the bytes.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io::{self, IoSlice};
+
+use bytes::BytesMut;
+use squall_commands::session::Via;
+use squall_commands::{ClientId, Engine};
+
+use super::requests;
+use super::turn::Subsystems;
+use crate::effect::{Effect, LinkId};
+
+#[derive(Default)]
+pub(crate) struct Loopbacks {
+    by_link: BTreeMap<LinkId, Loopback>,
+    by_client: BTreeMap<ClientId, LinkId>,
+    woken: BTreeSet<LinkId>,
+    closed: BTreeSet<LinkId>,
+}
+
+struct Loopback {
+    /// The session that runs the requests.
+    client: ClientId,
+    requests: BytesMut,
+    replies: BytesMut,
+}
+
+impl Loopbacks {
+    /// True if the effect is about one end of a loopback link.
+    #[inline]
+    pub fn absorb(&mut self, effect: &Effect) -> bool {
+        let (set, link) = match effect {
+            Effect::WakeLink(link @ LinkId::Loopback(_)) => (&mut self.woken, Some(link)),
+            Effect::CloseLink(link @ LinkId::Loopback(_)) => (&mut self.closed, Some(link)),
+            Effect::WakeClient(client) => (&mut self.woken, self.by_client.get(client)),
+            Effect::CloseClient(client) => (&mut self.closed, self.by_client.get(client)),
+            _ => return false,
+        };
+        link.inspect(|link| _ = set.insert(**link)).is_some()
+    }
+
+    #[inline]
+    pub fn have_work(&self) -> bool {
+        !self.woken.is_empty() || !self.closed.is_empty()
+    }
+
+    /// Takes a link out to serve it. Its session begins with its first use.
+    fn take(&mut self, engine: &mut Engine, id: LinkId) -> Loopback {
+        self.by_link.remove(&id).unwrap_or_else(|| {
+            let mut session = engine.open_session("loopback:0".to_owned(), "loopback:0".to_owned());
+            (session.authenticated, session.via) = (true, Via::Forwarded);
+            let client = session.id;
+            engine.clients.insert(session);
+            self.by_client.insert(client, id);
+            Loopback { client, requests: BytesMut::new(), replies: BytesMut::new() }
+        })
+    }
+}
+
+impl Subsystems {
+    pub(super) fn serve_loopbacks(&mut self, engine: &mut Engine) {
+        for id in std::mem::take(&mut self.loopbacks.closed) {
+            if let Some(loopback) = self.loopbacks.by_link.remove(&id) {
+                self.loopbacks.by_client.remove(&loopback.client);
+                requests::closed(engine, self, loopback.client);
+            }
+            self.link_closed(engine, id, &io::Error::other("closed by this server"));
+        }
+        for id in std::mem::take(&mut self.loopbacks.woken) {
+            if self.effects.links.has(id) {
+                let mut loopback = self.loopbacks.take(engine, id);
+                self.serve_loopback(engine, id, &mut loopback);
+                self.loopbacks.by_link.insert(id, loopback);
+            }
+        }
+    }
+
+    fn serve_loopback(&mut self, engine: &mut Engine, id: LinkId, loopback: &mut Loopback) {
+        let Loopback { client, requests: input, replies } = loopback;
+        self.effects.links.move_output(id, input);
+        if !input.is_empty() {
+            let taken = crate::input::consume(engine, input, |engine, input| {
+                let taken = requests::data(engine, self, *client, 0, input);
+                (taken.consumed, taken)
+            });
+            self.effects.extend(taken.closes.then_some(Effect::CloseClient(*client)));
+        }
+        loop {
+            let (mut slices, before) = ([IoSlice::new(&[]); 16], replies.len());
+            let filled = requests::output_slices(engine, self, *client, &mut slices);
+            if filled == 0 {
+                break;
+            }
+            slices[..filled].iter().for_each(|slice| replies.extend_from_slice(slice));
+            requests::output_written(engine, self, *client, replies.len() - before);
+        }
+        self.link_data(engine, id, replies);
+        for buffer in [input, replies].into_iter().filter(|buffer| buffer.is_empty()) {
+            *buffer = BytesMut::new();
+        }
+    }
+}

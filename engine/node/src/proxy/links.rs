@@ -1,0 +1,218 @@
+//! The connections over which requests reach other servers.
+//!
+//! Clients share one link to each server for requests that are answered at once. A request that may block, a client with
+//! state, and a query each have a link of their own, so that they delay nobody. Such a link is used again afterwards.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+use squall_base::Address;
+use squall_clock::{Mono, Nanos};
+use squall_commands::scripts::ScriptDigest;
+use squall_commands::tasks::CallId;
+use squall_commands::{ClientId, Engine};
+
+use super::frames::Framer;
+use super::routes::{Routes, ServerId, THIS_SERVER};
+use crate::effect::{Effects, LinkId};
+use crate::peers::{PeerLink, Purpose};
+
+/// A link that nobody uses is closed after this time.
+pub(super) const IDLE_MAX: Nanos = Nanos::from_secs(10);
+/// How long a server that could not be reached is left alone.
+const RECONNECT_DELAY: Nanos = Nanos::from_millis(50);
+/// A link takes no further request beyond these.
+const WAITING_BYTES_MAX: usize = 4 << 20;
+const UNANSWERED_MAX: usize = 1 << 16;
+
+#[derive(Default)]
+pub(super) struct ShardLinks {
+    links: BTreeMap<LinkId, ShardLink>,
+    shared: BTreeMap<ServerId, LinkId>,
+    /// By server; `None` for links of queries.
+    idle: BTreeSet<(Option<ServerId>, LinkId)>,
+    unreachable_until: BTreeMap<ServerId, Mono>,
+}
+
+pub(super) struct ShardLink {
+    pub peer: PeerLink,
+    /// The server that it forwards to. `None` for a link of queries, which run with the rights of `masteruser`.
+    pub server: Option<ServerId>,
+    /// The client whose own link it is.
+    pub holder: Option<ClientId>,
+    pub framer: Framer,
+    /// The requests without a reply, oldest first.
+    pub awaited: VecDeque<Awaited>,
+    /// When the server was last heard, or was given work after it had none.
+    pub last_active: Mono,
+    /// The client that the server takes requests for, and the version of its context.
+    pub context: Option<(ClientId, u32)>,
+    /// The scripts that have been sent.
+    pub scripts: BTreeSet<ScriptDigest>,
+    /// The server refuses requests until it is told to resume.
+    pub is_refusing: bool,
+    /// The server pushes messages that the holder must not miss.
+    pub is_listening: bool,
+    /// The server tracks the keys that the holder has read.
+    pub is_tracking: bool,
+    pub is_watching: bool,
+    /// The server has been a primary while this link was open.
+    pub was_primary: bool,
+}
+
+#[derive(Clone, Copy)]
+pub(super) enum Awaited {
+    Call(CallId),
+    Part { ticket: Ticket, may_block: bool },
+    Heartbeat,
+}
+
+/// Names a part of an entry in a client's queue.
+#[derive(Clone, Copy)]
+pub(super) struct Ticket {
+    pub client: ClientId,
+    pub entry: u64,
+    pub part: usize,
+}
+
+impl ShardLink {
+    pub fn expect(&mut self, awaited: Awaited, now: Mono) {
+        if self.awaited.is_empty() {
+            self.last_active = now;
+        }
+        self.awaited.push_back(awaited);
+    }
+
+    /// A link that refuses has to answer all its requests first: their clients must learn of the refusal before they
+    /// send more.
+    #[inline]
+    pub fn has_room(&self, effects: &Effects) -> bool {
+        self.awaited.is_empty()
+            || !self.is_refusing
+                && self.awaited.len() < UNANSWERED_MAX
+                && self.peer.waiting_bytes(effects) < WAITING_BYTES_MAX
+    }
+
+    /// How long the server has owed a reply without a word.
+    pub fn silence(&self, now: Mono) -> Nanos {
+        if self.awaited.is_empty() { Nanos::ZERO } else { now.since(self.last_active) }
+    }
+}
+
+impl ShardLinks {
+    #[inline]
+    pub fn get_mut(&mut self, id: LinkId) -> Option<&mut ShardLink> {
+        self.links.get_mut(&id)
+    }
+
+    pub fn get(&self, id: LinkId) -> Option<&ShardLink> {
+        self.links.get(&id)
+    }
+
+    pub fn iter_mut(&mut self) -> impl Iterator<Item = &mut ShardLink> {
+        self.links.values_mut()
+    }
+
+    #[inline]
+    pub fn shared(
+        &mut self,
+        engine: &Engine,
+        effects: &mut Effects,
+        routes: &Routes,
+        server: ServerId,
+    ) -> Option<LinkId> {
+        if let Some(id) = self.shared.get(&server) {
+            return Some(*id);
+        }
+        let id = self.borrow(engine, effects, routes, server, None)?;
+        self.shared.insert(server, id);
+        Some(id)
+    }
+
+    /// An idle link or a new one. `None` if the server cannot be reached now.
+    pub fn borrow(
+        &mut self,
+        engine: &Engine,
+        effects: &mut Effects,
+        routes: &Routes,
+        server: ServerId,
+        holder: Option<ClientId>,
+    ) -> Option<LinkId> {
+        let now = engine.data.now.mono;
+        let id = match self.take_idle(Some(server), |_| true) {
+            Some(id) => id,
+            None if server == THIS_SERVER => self.add(PeerLink::loopback(effects), Some(server), now),
+            None if self.unreachable_until.get(&server).is_some_and(|until| *until > now) => return None,
+            None => {
+                let peer = PeerLink::connect(engine, effects, Purpose::Forward, routes.address(server)?);
+                self.add(peer, Some(server), now)
+            }
+        };
+        let link = self.links.get_mut(&id)?;
+        (link.holder, link.was_primary) = (holder, routes.primaries.contains_key(&server));
+        Some(id)
+    }
+
+    pub fn borrow_for_query(
+        &mut self,
+        engine: &Engine,
+        effects: &mut Effects,
+        to: Address,
+    ) -> &mut ShardLink {
+        let id = self.take_idle(None, |link| link.peer.to == to).unwrap_or_else(|| {
+            self.add(PeerLink::connect(engine, effects, Purpose::Query, to), None, engine.data.now.mono)
+        });
+        self.links.get_mut(&id).expect("idle links are open")
+    }
+
+    fn take_idle(&mut self, server: Option<ServerId>, fits: impl Fn(&ShardLink) -> bool) -> Option<LinkId> {
+        let of_server = (server, LinkId::Shard(0))..=(server, LinkId::Loopback(u64::MAX));
+        self.idle.extract_if(of_server, |(_, id)| fits(&self.links[id])).next().map(|(_, id)| id)
+    }
+
+    fn add(&mut self, peer: PeerLink, server: Option<ServerId>, now: Mono) -> LinkId {
+        let id = peer.id;
+        let link = ShardLink {
+            peer,
+            server,
+            holder: None,
+            framer: Framer::default(),
+            awaited: VecDeque::new(),
+            last_active: now,
+            context: None,
+            scripts: BTreeSet::new(),
+            is_refusing: false,
+            is_listening: false,
+            is_tracking: false,
+            is_watching: false,
+            was_primary: false,
+        };
+        self.links.insert(id, link);
+        id
+    }
+
+    /// Its user is done with a link. One that has had lasting state at the server is closed.
+    pub fn give_back(&mut self, effects: &mut Effects, id: LinkId) {
+        match self.links.get_mut(&id) {
+            Some(link) if link.awaited.is_empty() && !link.is_listening && !link.is_tracking => {
+                link.holder = None;
+                self.idle.insert((link.server, id));
+            }
+            _ => _ = self.close(effects, id),
+        }
+    }
+
+    pub fn close(&mut self, effects: &mut Effects, id: LinkId) -> Option<ShardLink> {
+        effects.close_link(id);
+        let link = self.links.remove(&id)?;
+        self.idle.remove(&(link.server, id));
+        if let Some(server) = link.server.filter(|server| self.shared.get(server) == Some(&id)) {
+            self.shared.remove(&server);
+        }
+        Some(link)
+    }
+
+    pub fn note_unreachable(&mut self, server: ServerId, now: Mono) {
+        self.unreachable_until.retain(|_, until| *until > now);
+        self.unreachable_until.insert(server, now + RECONNECT_DELAY);
+    }
+}

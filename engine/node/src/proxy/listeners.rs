@@ -1,0 +1,197 @@
+//! Clients with state beyond a request: subscriptions, client-side caching, MONITOR.
+//!
+//! The client's own session has the state and gives the replies. The primaries get the same state on links of the client's
+//! own, and push their messages over them. In a cluster, the bus brings ordinary messages to every node, so only keyspace
+//! events and shard channels need links.
+
+use bytes::{Bytes, BytesMut};
+use squall_commands::proxy::Placement;
+use squall_commands::proxy::forwarded::{DO, SYNC};
+use squall_commands::pubsub::SubscriptionKind;
+use squall_commands::table::Row;
+use squall_commands::{Dispatched, Engine, Session};
+use squall_resp::{Args, Protocol};
+
+use super::queue::{Finish, Kind, Lane, Part, ProxyClient, Repeat, State, Target};
+use super::requests::{Request, Taken, round};
+use super::sending::put;
+use super::{Proxy, Surroundings, Wait, frames};
+use crate::effect::Effects;
+
+/// What the channels of keyspace events begin with.
+const EVENT_PREFIXES: [&[u8]; 2] = [b"__key", b"__subkey"];
+const TRACKING: [&[u8]; 3] = [DO, b"CLIENT", b"TRACKING"];
+
+impl<N: Surroundings> Request<'_, N> {
+    /// Runs a request here that may change what other servers have to know about the client.
+    pub fn change_connection(&mut self, row: &'static Row, args: Args<'_>) -> Taken {
+        self.drain()?;
+        let was_in_transaction = self.session.transaction.is_some();
+        self.run_here(args)?;
+        self.client.context = Bytes::new();
+        let has_ended_transaction = was_in_transaction && self.session.transaction.is_none();
+        if has_ended_transaction || matches!(row.command.name, "unwatch" | "reset") {
+            self.end_watch();
+        }
+        Ok(())
+    }
+
+    pub fn release_links(&mut self) {
+        if self.client.queue.entries.is_empty() {
+            let (proxy, effects) = self.node.proxy();
+            proxy.release_links(self.engine, effects, self.client, self.session);
+        }
+    }
+
+    /// The primaries subscribe first, so that no message after the confirmation is missed. The request is then offered again.
+    pub fn subscribe(&mut self, row: &'static Row, args: Args<'_>) -> Taken {
+        self.drain()?;
+        let is_local = |name: &&[u8]| self.engine.config.cluster_enabled && travels_on_bus(row, name);
+        let names: Vec<_> = args.skip(1).iter().filter(|name| !is_local(name)).collect();
+        if names.is_empty() || self.client.is_subscription_prepared {
+            self.run_here(args)?;
+            self.client.is_subscription_prepared = false;
+            return Ok(());
+        }
+        let mut directive = BytesMut::new();
+        put(&mut directive, &[&[DO, args.at(0)], &names[..]].concat());
+        self.tell_primaries(directive, Finish::Subscribe);
+        Err(Wait::Replies)
+    }
+
+    /// UNSUBSCRIBE, MONITOR and CLIENT TRACKING run here, and their reply waits until the primaries know.
+    pub fn listen(&mut self, row: &'static Row, args: Args<'_>) -> Taken {
+        self.drain()?;
+        let (dispatched, reply) = self.capture(|engine, node, session, output| {
+            engine.dispatch_by_original_name(session, output, args, node)
+        });
+        if let Dispatched::Postponed(hold) = dispatched {
+            return Err(Wait::Hold(hold));
+        }
+        self.client.context = Bytes::new();
+        let (mut directives, links) = (BytesMut::new(), &self.node.proxy().0.links);
+        let has_listening_links =
+            self.client.own_links.values().any(|id| links.get(*id).is_some_and(|link| link.is_listening));
+        match (row.command.name, self.engine.data.tracking.options(self.session.id)) {
+            _ if frames::is_error(&reply) => {}
+            _ if row.placement == Placement::Unsubscribe && !has_listening_links => {}
+            ("tracking", Some(options)) => {
+                if let Some(prefixes) = &options.prefixes {
+                    put(&mut directives, &[&TRACKING[..], &[b"OFF"]].concat());
+                    let mut words = [&TRACKING[..], &[b"ON", b"BCAST"]].concat();
+                    words.extend(options.no_loop.then_some(&b"NOLOOP"[..]));
+                    words.extend(prefixes.iter().flat_map(|prefix| [b"PREFIX", &prefix[..]]));
+                    put(&mut directives, &words);
+                }
+            }
+            ("tracking", None) if has_listening_links => {
+                put(&mut directives, &[&TRACKING[..], &[b"OFF"]].concat())
+            }
+            ("tracking", None) => {}
+            _ => put(&mut directives, &[DO].into_iter().chain(args).collect::<Vec<_>>()),
+        }
+        if directives.is_empty() {
+            self.client.queue.staged.push_bytes(reply);
+            self.release_links();
+        } else {
+            self.tell_primaries(directives, Finish::Listen(reply));
+        }
+        Ok(())
+    }
+
+    fn tell_primaries(&mut self, mut directives: BytesMut, finish: Finish) {
+        put(&mut directives, &[SYNC]);
+        let template = Part::of(Target::NearestPrimary, Lane::Own, Repeat::Always, directives.freeze());
+        self.send(round(template, false, finish), true, true);
+    }
+}
+
+/// Whether all messages for this channel or pattern come from PUBLISH.
+fn travels_on_bus(row: &Row, name: &[u8]) -> bool {
+    let literal =
+        name.iter().position(|byte| b"*?[\\".contains(byte)).filter(|_| row.command.name == "psubscribe");
+    let may_be_event = |prefix: &&[u8]| {
+        name.starts_with(prefix) || literal.is_some_and(|len| prefix.starts_with(&name[..len]))
+    };
+    row.command.name != "ssubscribe" && !EVENT_PREFIXES.iter().any(may_be_event)
+}
+
+impl Proxy {
+    /// Gives back the own links of a client without requests, unless it still has state on them.
+    #[inline]
+    pub(super) fn release_links(
+        &mut self,
+        engine: &Engine,
+        effects: &mut Effects,
+        client: &mut ProxyClient,
+        session: &Session,
+    ) {
+        if client.own_links.is_empty() {
+            return;
+        }
+        let listens = session.is_subscribed
+            || session.is_monitor()
+            || client.is_subscription_prepared
+            || engine.data.tracking.is_broadcasting(session.id);
+        let watching = client.watch.as_ref().and_then(|watch| watch.link);
+        client.own_links.retain(|_, id| {
+            let Some(link) = self.links.get_mut(*id) else { return false };
+            if watching != Some(*id) && std::mem::take(&mut link.is_watching) {
+                link.peer.write(effects, |out| put(out, &[DO, b"UNWATCH"]));
+            }
+            let is_needed =
+                link.is_watching || link.is_listening && listens || link.is_tracking && session.is_tracking;
+            if !is_needed {
+                self.links.give_back(effects, *id);
+            }
+            is_needed
+        });
+    }
+}
+
+impl ProxyClient {
+    /// A message follows the replies to earlier requests, but does not wait for one that blocks.
+    pub fn push(&mut self, message: Kind) {
+        let blocks = |part: &Part| part.lane == Lane::Blocking && matches!(part.state, State::InFlight);
+        match self.queue.entries.front_mut().is_none_or(|entry| entry.kind.parts().iter().any(blocks)) {
+            true => self.pushes.push(message),
+            false => {
+                self.queue.push(message, true);
+                self.queue.entries.back_mut().into_iter().for_each(|entry| entry.ends_batch = true);
+            }
+        }
+    }
+
+    /// A push from a primary.
+    pub fn take_push(&mut self, engine: &Engine, frame: &[u8]) {
+        let mut elements = frames::elements(frame);
+        let (Some(first), Some(connection)) = (elements.next(), engine.clients.get(self.id)) else { return };
+        let second = elements.next().unwrap_or_default();
+        let kind = match frames::content(first) {
+            Some(b"message") => SubscriptionKind::Channel,
+            Some(b"pmessage") => SubscriptionKind::Pattern,
+            Some(b"smessage") => SubscriptionKind::ShardChannel,
+            Some(b"invalidate") => {
+                let keys = frames::elements(second).filter_map(frames::content).map(Bytes::copy_from_slice);
+                return self.push(Kind::Invalidation((!frames::is_null(second)).then(|| keys.collect())));
+            }
+            None if connection.session.is_monitor() => {
+                let line = self.queue.copy(first);
+                return self.push(Kind::Ready(line));
+            }
+            _ => return,
+        };
+        // The client may have unsubscribed, or may not have its confirmation yet.
+        if frames::content(second).is_some_and(|name| engine.subscriptions.has(self.id, kind, name)) {
+            let message = self.queue.allocate(frame.len(), |out| {
+                out.extend_from_slice(if connection.session.protocol == Protocol::Resp3 {
+                    b">"
+                } else {
+                    b"*"
+                });
+                out.extend_from_slice(&frame[1..]);
+            });
+            self.push(Kind::Ready(message));
+        }
+    }
+}

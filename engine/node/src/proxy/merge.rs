@@ -1,0 +1,116 @@
+//! Makes one reply from those of a request's parts.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::Bytes;
+use rand_core::Rng;
+use squall_commands::proxy::Merge;
+use squall_commands::{Engine, Session};
+use squall_resp::Reply;
+
+use super::frames::{content, elements, integer, is_error, is_null};
+use super::info;
+use super::queue::{Finish, Gather, ProxyClient};
+
+const UNANSWERED: &str = "MASTERDOWN A server of the cluster has not answered in time";
+
+/// Stages the reply of a request whose parts are all answered or missing.
+pub(super) fn finish(engine: &mut Engine, client: &mut ProxyClient, session: &mut Session, gather: Gather) {
+    let replies: Vec<&[u8]> =
+        gather.parts.iter().filter_map(|part| part.state.reply()).map(|reply| &reply[..]).collect();
+    let is_whole = replies.len() == gather.parts.len();
+    let reply = &mut Reply::new(&mut client.queue.staged, session.protocol);
+    if matches!(gather.finish, Finish::Exec(_)) {
+        client.watch = None;
+    }
+    let success = replies.iter().find(|reply| !is_error(reply));
+    if let Some(error) = replies.iter().find(|reply| is_error(reply))
+        && !(success.is_some() && matches!(gather.finish, Finish::Merge(Merge::AnyOk)))
+    {
+        // The state of a listener is at some primaries and not at others.
+        client.must_close |= matches!(gather.finish, Finish::Subscribe | Finish::Listen(_));
+        return reply.raw(error);
+    }
+    match (gather.finish, success) {
+        (Finish::Wait(none), _) if !is_whole => reply.raw(none),
+        (Finish::Exec(_), None) => reply.null_array(),
+        (_, None) => reply.error(UNANSWERED),
+        (Finish::Merge(Merge::First | Merge::Min), _) if !is_whole => reply.error(UNANSWERED),
+        (Finish::Merge(Merge::First | Merge::AnyOk) | Finish::Watch(_), Some(first)) => reply.raw(first),
+        (Finish::Merge(merge), _) => merged(merge, &replies, reply, &mut engine.data.rng),
+        (Finish::Wait(_), _) => merged(Merge::Min, &replies, reply, &mut engine.data.rng),
+        (Finish::ByKey(part_of_key), _) => {
+            let mut lists: Vec<_> = replies.iter().map(|reply| elements(reply)).collect();
+            reply.array(part_of_key.len());
+            part_of_key.iter().for_each(|part| reply.raw(lists[*part].next().unwrap_or(b"$-1\r\n")));
+        }
+        (Finish::Log(count), _) => {
+            let mut entries: Vec<_> = replies.iter().flat_map(|reply| elements(reply)).collect();
+            entries.sort_by_cached_key(|entry| std::cmp::Reverse(elements(entry).nth(1).and_then(integer)));
+            entries.truncate(count);
+            array(reply, entries.into_iter());
+        }
+        (Finish::Info(is_primary), _) => {
+            let text_of = |part: &'_ super::queue::Part| {
+                content(part.state.reply()?).map(|text| String::from_utf8_lossy(text).into_owned())
+            };
+            let primaries: Vec<_> =
+                gather.parts.iter().skip(usize::from(!is_primary)).filter_map(text_of).collect();
+            reply.verbatim("txt", &info::merged(&text_of(&gather.parts[0]).unwrap_or_default(), &primaries));
+        }
+        (Finish::Copies(request, keys), _) => {
+            let copies =
+                keys.iter().zip(&replies).filter_map(|(key, payload)| Some((&key[..], content(payload)?)));
+            engine.run_on_copies(session, reply.output(), request.as_args(), copies);
+        }
+        (Finish::Listen(own), _) => reply.raw(&own),
+        (Finish::Subscribe, _) => client.is_subscription_prepared = true,
+        (Finish::Exec(db), Some(results)) => {
+            if !is_null(results) {
+                session.db = db;
+            }
+            // The link has selected the database, too.
+            client.context = Bytes::new();
+            reply.raw(results);
+        }
+    }
+}
+
+fn merged(merge: Merge, replies: &[&[u8]], reply: &mut Reply<'_>, rng: &mut impl Rng) {
+    let all = || replies.iter().flat_map(|reply| elements(reply));
+    let present: Vec<_> = replies.iter().filter(|reply| !is_null(reply)).collect();
+    match merge {
+        _ if present.is_empty() => reply.raw(replies[0]),
+        Merge::Sum => reply.integer(replies.iter().filter_map(|reply| integer(reply)).sum()),
+        Merge::Min if replies[0].starts_with(b"*") => {
+            let least = |place| replies.iter().filter_map(|reply| integer(elements(reply).nth(place)?)).min();
+            reply.array(elements(replies[0]).count());
+            (0..).map_while(least).for_each(|number| reply.integer(number));
+        }
+        Merge::Min => reply.integer(replies.iter().filter_map(|reply| integer(reply)).min().unwrap_or(0)),
+        Merge::Concat if present[0].starts_with(b"%") => {
+            reply.map(all().count() / 2);
+            all().for_each(|element| reply.raw(element));
+        }
+        Merge::Concat => array(reply, all().collect::<Vec<_>>().into_iter()),
+        Merge::Random => reply.raw(present[rng.next_u32() as usize % present.len()]),
+        Merge::Union => array(reply, all().collect::<BTreeSet<_>>().into_iter()),
+        Merge::CountUnion => reply.integer(all().collect::<BTreeSet<_>>().len() as i64),
+        Merge::SumByName => {
+            let mut sums = BTreeMap::new();
+            for (place, count) in replies.iter().flat_map(|reply| elements(reply).enumerate()) {
+                *sums.entry(place).or_insert(0) += integer(count).unwrap_or(0);
+            }
+            reply.array(sums.len());
+            for (place, element) in elements(replies[0]).enumerate() {
+                if place % 2 == 0 { reply.raw(element) } else { reply.integer(sums[&place]) }
+            }
+        }
+        Merge::First | Merge::AnyOk | Merge::ByKey | Merge::Log => reply.raw(replies[0]),
+    }
+}
+
+fn array<'e>(reply: &mut Reply<'_>, elements: impl ExactSizeIterator<Item = &'e [u8]>) {
+    reply.array(elements.len());
+    elements.for_each(|element| reply.raw(element));
+}

@@ -1,0 +1,400 @@
+//! A client of `proxy-port`: its requests that have no reply yet, and the replies that wait for earlier ones.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use bytes::{Bytes, BytesMut};
+use squall_clock::Mono;
+use squall_commands::ClientId;
+use squall_commands::proxy::Merge;
+use squall_commands::scripts::ScriptDigest;
+use squall_resp::{Output, OwnedArgs};
+use squall_store::Slot;
+
+use super::links::Ticket;
+use super::routes::ServerId;
+use crate::effect::LinkId;
+
+/// A client with this much in its queue is not read from until the queue is empty.
+const ENTRIES_MAX: usize = 1024;
+const BYTES_MAX: usize = 1 << 20;
+/// The least size of a block of `Queue::arena`.
+const BLOCK_BYTES: usize = 2048;
+
+pub(super) struct ProxyClient {
+    pub id: ClientId,
+    pub queue: Queue,
+    /// The next request waits until the queue is empty.
+    pub awaits_drain: bool,
+    /// The directives that tell a server about this client. Empty when they are out of date.
+    pub context: Bytes,
+    pub context_version: u32,
+    /// The version of the routes by which the parts in flight were sent.
+    pub routes_version: u64,
+    /// Some of them are on the loopback link, where later requests for this server must not overtake them.
+    pub uses_loopback: bool,
+    /// The queue has a request that a PUBLISH must not overtake.
+    pub has_data_requests: bool,
+    pub own_links: BTreeMap<ServerId, LinkId>,
+    pub is_tracking: bool,
+    pub watch: Option<Watch>,
+    /// The primaries have the subscriptions of the next request.
+    pub is_subscription_prepared: bool,
+    /// The servers that have been sent writes, with the version of the routes at the first one.
+    pub written: Vec<(ServerId, u64)>,
+    /// Messages that need not wait for the blocking request in the queue.
+    pub pushes: Vec<Kind>,
+    /// A write has an unknown outcome, or messages may have been lost.
+    pub must_close: bool,
+    pub retry_at: Option<Mono>,
+    /// The attempts since a server has last taken a request.
+    pub failures: u32,
+    /// When the first and the last of them were.
+    pub failing: Option<(Mono, Mono)>,
+}
+
+pub(super) struct Watch {
+    pub slot: Slot,
+    /// `None` if the server has lost the watched keys, so that EXEC has to fail.
+    pub link: Option<LinkId>,
+}
+
+#[derive(Default)]
+pub(super) struct Queue {
+    pub entries: VecDeque<Entry>,
+    /// The number of the first entry among all that the client has had.
+    pub first: u64,
+    pub bytes: usize,
+    /// Parts that a link has, and parts that wait to be sent.
+    pub in_flight: usize,
+    pub unsent: usize,
+    /// Replies that are in order, until their batch is complete.
+    pub staged: Output,
+    /// Requests and replies are cut from this, so that most need no allocation.
+    pub arena: BytesMut,
+}
+
+pub(super) struct Entry {
+    pub kind: Kind,
+    pub ends_batch: bool,
+    /// False after CLIENT REPLY OFF.
+    pub wants_reply: bool,
+}
+
+pub(super) enum Kind {
+    /// A reply or a message.
+    Ready(Bytes),
+    /// The keys that the client has to forget; `None` for all.
+    Invalidation(Option<Vec<Bytes>>),
+    One(Part),
+    Gather(Box<Gather>),
+}
+
+/// A request to one server.
+pub(super) struct Part {
+    pub target: Target,
+    pub lane: Lane,
+    pub repeat: Repeat,
+    /// With its directives.
+    pub request: Bytes,
+    /// What its EVALSHAs need.
+    pub scripts: Vec<ScriptDigest>,
+    pub state: State,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Target {
+    Slot(Slot),
+    NearestPrimary,
+    /// Only this server. The part is not sent again.
+    Server(ServerId),
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Lane {
+    Shared,
+    /// The client's own link.
+    Own,
+    /// The same, and the reply may take any time.
+    Blocking,
+}
+
+/// When a request may be sent again.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Repeat {
+    /// It changes nothing.
+    Always,
+    /// If it is known not to have run.
+    IfRefused,
+    /// Not after it has blocked, either: it waits for entries after the last one, and would miss some.
+    IfNotBegun,
+}
+
+pub(super) enum State {
+    Unsent,
+    /// To be sent to this node, after ASKING.
+    Asked(ServerId),
+    InFlight,
+    Answered(Bytes),
+    /// Its one server has refused it, or has not answered.
+    Missing,
+}
+
+/// A request whose reply is made from those of its parts.
+pub(super) struct Gather {
+    pub parts: Vec<Part>,
+    pub finish: Finish,
+    /// Parts that are not answered by then are missing.
+    pub deadline: Option<Mono>,
+    /// For a request to every primary: it starts again if a part is missing.
+    pub round: Option<Round>,
+}
+
+pub(super) struct Round {
+    /// Each part is a copy of this.
+    pub template: Part,
+    /// Each primary has to own exactly the slots that this server takes it to have.
+    pub covers_slots: bool,
+    /// The version of the routes by which the parts were made. `None` until they are.
+    pub version: Option<u64>,
+}
+
+pub(super) enum Finish {
+    Merge(Merge),
+    /// For each key, the number of its part.
+    ByKey(Vec<usize>),
+    /// At most so many entries of a log.
+    Log(usize),
+    /// The first part is that of this server. True if it is a primary.
+    Info(bool),
+    /// The parts are copies of keys, on which this request runs.
+    Copies(OwnedArgs, Vec<Bytes>),
+    /// WAIT, with the reply for a server that has lost its role.
+    Wait(&'static [u8]),
+    /// The reply that this server has given. It waits until the primaries have the state.
+    Listen(Bytes),
+    /// No reply: the request is offered again, and runs here.
+    Subscribe,
+    Watch(Slot),
+    /// The database that is selected if the transaction runs.
+    Exec(usize),
+}
+
+impl ProxyClient {
+    pub fn of(id: ClientId) -> ProxyClient {
+        ProxyClient {
+            id,
+            queue: Queue::default(),
+            awaits_drain: false,
+            context: Bytes::new(),
+            context_version: 0,
+            routes_version: 0,
+            uses_loopback: false,
+            has_data_requests: false,
+            own_links: BTreeMap::new(),
+            is_tracking: false,
+            watch: None,
+            is_subscription_prepared: false,
+            written: Vec::new(),
+            pushes: Vec::new(),
+            must_close: false,
+            retry_at: None,
+            failures: 0,
+            failing: None,
+        }
+    }
+
+    /// Whether the next request has to wait.
+    #[inline]
+    pub fn is_blocked(&self) -> bool {
+        self.queue.unsent > 0 || self.awaits_drain && !self.queue.entries.is_empty()
+    }
+}
+
+impl Queue {
+    #[inline]
+    pub fn is_full(&self) -> bool {
+        self.entries.len() >= ENTRIES_MAX || self.bytes >= BYTES_MAX
+    }
+
+    /// Bytes that `write` appends, of which there are about `len`.
+    #[inline]
+    pub fn allocate(&mut self, len: usize, write: impl FnOnce(&mut BytesMut)) -> Bytes {
+        if len > BLOCK_BYTES {
+            let mut own = BytesMut::with_capacity(len);
+            write(&mut own);
+            return own.freeze();
+        }
+        if self.arena.capacity() < len {
+            self.arena.reserve(BLOCK_BYTES);
+        }
+        write(&mut self.arena);
+        self.arena.split().freeze()
+    }
+
+    pub fn copy(&mut self, bytes: &[u8]) -> Bytes {
+        self.allocate(bytes.len(), |arena| arena.extend_from_slice(bytes))
+    }
+
+    pub fn push(&mut self, mut kind: Kind, wants_reply: bool) {
+        self.bytes += kind.bytes();
+        self.unsent += kind.unsent_len();
+        self.entries.push_back(Entry { kind, ends_batch: false, wants_reply });
+    }
+
+    /// Puts the entry back that `pop_done` has taken.
+    pub fn push_front(&mut self, mut entry: Entry) {
+        self.bytes += entry.kind.bytes();
+        self.unsent += entry.kind.unsent_len();
+        self.first -= 1;
+        self.entries.push_front(entry);
+    }
+
+    /// Takes the first entry if its reply can be made.
+    #[inline]
+    pub fn pop_done(&mut self) -> Option<Entry> {
+        let mut entry = self.entries.pop_front_if(|entry| entry.kind.is_done())?;
+        self.first += 1;
+        self.bytes -= entry.kind.bytes();
+        Some(entry)
+    }
+
+    #[inline]
+    pub fn entry_mut(&mut self, number: u64) -> Option<&mut Entry> {
+        self.entries.get_mut(usize::try_from(number.checked_sub(self.first)?).ok()?)
+    }
+
+    /// The part, while a link has it.
+    pub fn part_mut(&mut self, ticket: Ticket) -> Option<&mut Part> {
+        let part = self.entry_mut(ticket.entry)?.kind.parts().get_mut(ticket.part);
+        part.filter(|part| matches!(part.state, State::InFlight))
+    }
+
+    /// Gives up the parts that have no reply, of the gathers for which `gives_up` is true.
+    pub fn give_up_parts(&mut self, gives_up: impl Fn(&Gather, &Part) -> bool) {
+        for index in 0..self.entries.len() {
+            let Kind::Gather(gather) = &self.entries[index].kind else { continue };
+            let open = gather
+                .parts
+                .iter()
+                .enumerate()
+                .filter(|(_, part)| part.state.reply().is_none() && gives_up(gather, part));
+            for part in open.map(|(number, _)| number).collect::<Vec<_>>() {
+                self.set_state(self.first + index as u64, part, State::Missing);
+            }
+        }
+    }
+
+    /// Changes the state of a part, and keeps the counts.
+    #[inline]
+    pub fn set_state(&mut self, entry: u64, part: usize, state: State) {
+        let part = &mut self.entries[(entry - self.first) as usize].kind.parts()[part];
+        let before = std::mem::replace(&mut part.state, state);
+        self.in_flight = self.in_flight + part.state.in_flight() - before.in_flight();
+        self.unsent = self.unsent + part.state.unsent() - before.unsent();
+        self.bytes = self.bytes + part.state.bytes() - before.bytes();
+    }
+
+    /// Changes an entry that has no part in flight, and keeps the counts.
+    pub fn change(&mut self, index: usize, change: impl FnOnce(&mut Kind)) {
+        let kind = &mut self.entries[index].kind;
+        let (bytes, unsent) = (kind.bytes(), kind.unsent_len());
+        change(kind);
+        self.bytes = self.bytes + kind.bytes() - bytes;
+        self.unsent = self.unsent + kind.unsent_len() - unsent;
+    }
+
+    /// Moves the staged replies to the client's output.
+    #[inline]
+    pub fn release(&mut self, output: &mut Output) {
+        match output.is_empty() {
+            true => std::mem::swap(output, &mut self.staged),
+            false => output.append(std::mem::take(&mut self.staged)),
+        }
+    }
+}
+
+impl Kind {
+    #[inline]
+    pub fn parts(&mut self) -> &mut [Part] {
+        match self {
+            Kind::Ready(_) | Kind::Invalidation(_) => &mut [],
+            Kind::One(part) => std::slice::from_mut(part),
+            Kind::Gather(gather) => &mut gather.parts,
+        }
+    }
+
+    /// Whether the parts of a round have still to be made.
+    pub fn awaits_round(&self) -> bool {
+        matches!(self, Kind::Gather(gather) if gather.round.as_ref().is_some_and(|round| round.version.is_none()))
+    }
+
+    #[inline]
+    pub fn is_done(&mut self) -> bool {
+        !self.awaits_round()
+            && self.parts().iter().rev().all(|part| matches!(part.state, State::Answered(_) | State::Missing))
+    }
+
+    #[inline]
+    fn unsent_len(&mut self) -> usize {
+        usize::from(self.awaits_round()) + self.parts().iter().map(|part| part.state.unsent()).sum::<usize>()
+    }
+
+    #[inline]
+    fn bytes(&mut self) -> usize {
+        let own = match self {
+            Kind::Ready(reply) => reply.len(),
+            Kind::Invalidation(keys) => keys.iter().flatten().map(Bytes::len).sum(),
+            Kind::One(_) | Kind::Gather(_) => 0,
+        };
+        size_of::<Entry>()
+            + own
+            + self.parts().iter().map(|part| part.request.len() + part.state.bytes()).sum::<usize>()
+    }
+}
+
+impl State {
+    fn in_flight(&self) -> usize {
+        usize::from(matches!(self, State::InFlight))
+    }
+
+    pub fn unsent(&self) -> usize {
+        usize::from(matches!(self, State::Unsent | State::Asked(_)))
+    }
+
+    fn bytes(&self) -> usize {
+        self.reply().map_or(0, Bytes::len)
+    }
+
+    pub fn reply(&self) -> Option<&Bytes> {
+        if let State::Answered(reply) = self { Some(reply) } else { None }
+    }
+}
+
+impl Part {
+    pub fn of(target: Target, lane: Lane, repeat: Repeat, request: Bytes) -> Part {
+        Part { target, lane, repeat, request, scripts: Vec::new(), state: State::Unsent }
+    }
+
+    /// A part that this server has answered in the client's own session.
+    pub fn answered(reply: Bytes) -> Part {
+        Part {
+            state: State::Answered(reply),
+            ..Part::of(Target::NearestPrimary, Lane::Shared, Repeat::Always, Bytes::new())
+        }
+    }
+}
+
+impl Gather {
+    pub fn of(parts: Vec<Part>, finish: Finish) -> Box<Gather> {
+        Box::new(Gather { parts, finish, deadline: None, round: None })
+    }
+
+    /// Ends the rounds with this outcome.
+    pub fn give_up(&mut self, outcome: State) {
+        self.parts.extend(self.round.take().map(|round| Part { state: outcome, ..round.template }));
+    }
+
+    pub fn has_error(&self) -> bool {
+        self.parts.iter().any(|part| part.state.reply().is_some_and(|reply| super::frames::is_error(reply)))
+    }
+}

@@ -1,0 +1,582 @@
+//! Takes a request of a client: runs it here, or makes it an entry of the client's queue.
+
+use std::collections::BTreeMap;
+
+use bytes::{Bytes, BytesMut};
+use squall_clock::Nanos;
+use squall_commands::proxy::forwarded::{ANYWHERE, DO, PATTERNS, RECEIVERS, SLOT, TRUSTED};
+use squall_commands::proxy::{Merge, Placement, Split};
+use squall_commands::table::{BeginSearch, FindKeys, KeySpec, Row};
+use squall_commands::{BlockedOn, CommandError, Dispatched, Engine, Flag, ReplyMode, Session};
+use squall_resp::{Args, Output, OwnedArgs, encode_command};
+use squall_store::{Slot, parse_i64, slot_of};
+
+use super::queue::{Finish, Gather, Kind, Lane, Part, ProxyClient, Repeat, Round, Target};
+use super::routes::{ServerId, THIS_SERVER};
+use super::sending::{OPTIONAL_WAIT, put, put_number};
+use super::{Surroundings, Wait, merge};
+
+pub(super) const CROSS_SLOT: &str = "CROSSSLOT Keys in request don't hash to the same slot. Give them one hash tag, as in \
+{user1}.a and {user1}.b, or use a database of cluster-whole-databases";
+
+/// The entries of a log that SLOWLOG GET returns by default.
+const LOG_ENTRIES: usize = 10;
+
+pub(super) type Taken = Result<(), Wait>;
+
+/// The keys of a request are in several slots.
+pub(super) struct CrossSlot;
+
+/// A request while it is taken.
+pub(super) struct Request<'a, N> {
+    pub engine: &'a mut Engine,
+    pub node: &'a mut N,
+    pub session: &'a mut Session,
+    pub client: &'a mut ProxyClient,
+}
+
+/// Where one part goes.
+#[derive(Clone, Copy)]
+pub(super) struct Route {
+    pub target: Target,
+    pub lane: Lane,
+    /// The request names no key, so its server has to check that it has the slot.
+    pub is_guarded: bool,
+}
+
+/// Takes one request of a client of `proxy-port`. [`super::Proxy::end_batch`] follows the last one.
+#[inline]
+pub(crate) fn dispatch<N: Surroundings>(
+    engine: &mut Engine,
+    node: &mut N,
+    session: &mut Session,
+    args: Args<'_>,
+) -> Taken {
+    let (proxy, id) = (node.proxy().0, session.id);
+    proxy.routes.refresh(engine);
+    let mut client = proxy.take(id).unwrap_or_else(|| Box::new(ProxyClient::of(id)));
+    let has_other_routes = client.queue.in_flight > 0 && client.routes_version != proxy.routes.version;
+    let taken = match has_other_routes || client.queue.is_full() {
+        true => Err(Wait::Replies),
+        false => Request { engine, node, session, client: &mut client }.take(args),
+    };
+    client.awaits_drain |= matches!(taken, Err(Wait::Replies));
+    if client.is_blocked() {
+        session.blocked = Some(BlockedOn::Proxy);
+    }
+    node.proxy().0.put_back(client);
+    taken
+}
+
+impl Route {
+    pub fn to(target: Target, lane: Lane) -> Route {
+        Route { target, lane, is_guarded: false }
+    }
+
+    fn guarded(slot: Slot) -> Route {
+        Route { target: Target::Slot(slot), lane: Lane::Shared, is_guarded: true }
+    }
+}
+
+impl<N: Surroundings> Request<'_, N> {
+    #[inline]
+    fn take(&mut self, args: Args<'_>) -> Taken {
+        match self.engine.renamed_request(args) {
+            None => self.place(args),
+            Some(Some(renamed)) => self.place(renamed.as_args()),
+            Some(None) => {
+                _ = self.write(|engine, node, session, output| engine.dispatch(session, output, args, node));
+                Ok(())
+            }
+        }
+    }
+
+    fn place(&mut self, args: Args<'_>) -> Taken {
+        let Some(row) = self.engine.row_of(args) else { return self.run_here(args) };
+        if !self.write(|engine, _, session, output| engine.screen(session, output, row, args)) {
+            return Ok(());
+        }
+        let (is_cluster, db) = (self.engine.config.cluster_enabled, self.session.db);
+        let to_primary = |lane| Route::to(Target::NearestPrimary, lane);
+        match row.placement {
+            Placement::Keys | Placement::Split(_) | Placement::Combine | Placement::Streams => {
+                self.by_keys(row, args)
+            }
+            Placement::Here => self.run_here(args),
+            Placement::Server | Placement::Connection | Placement::Unwatch => {
+                self.change_connection(row, args)
+            }
+            Placement::Subscribe => self.subscribe(row, args),
+            Placement::Unsubscribe | Placement::Listen => self.listen(row, args),
+            Placement::Watch => self.watch(row, args),
+            Placement::Exec => self.exec(row, args),
+            Placement::Wait => self.wait_for_replicas(row, args),
+            Placement::Cluster | Placement::Direct => unreachable!("screening refuses them"),
+            Placement::Primary => self.forward(row, args, to_primary(Lane::Blocking)),
+            Placement::Query => self.forward(row, args, Route::to(Target::Slot(Slot::at(0)), Lane::Blocking)),
+            Placement::Primaries(_) | Placement::Servers(_) if !is_cluster => {
+                self.forward(row, args, to_primary(Lane::Blocking))
+            }
+            _ if !is_cluster => self.forward(row, args, to_primary(Lane::Shared)),
+            Placement::Scan => {
+                let slot = self.engine.slot_of_cursor(db, args.at(1));
+                self.forward(row, args, Route::guarded(slot))
+            }
+            Placement::Database(merge) => {
+                match self.engine.slot_of_database(db).filter(|_| !row.command.flags.has(Flag::AllDatabases))
+                {
+                    Some(slot) => self.forward(row, args, Route::guarded(slot)),
+                    None => {
+                        self.drain()?;
+                        let template = self.part(row, args, to_primary(Lane::Shared), &[]);
+                        self.ask_primaries(template, true, Finish::Merge(merge));
+                        Ok(())
+                    }
+                }
+            }
+            Placement::Primaries(merge) | Placement::Servers(merge) => self.ask_servers(row, args, merge),
+            Placement::Info => self.info(args),
+            Placement::Publish => self.publish(args),
+        }
+    }
+
+    /// Lets `write` give a reply, which takes its place behind those of earlier requests.
+    #[inline]
+    pub fn write<R>(&mut self, write: impl FnOnce(&mut Engine, &mut N, &mut Session, &mut Output) -> R) -> R {
+        if self.client.queue.entries.is_empty() {
+            return write(self.engine, self.node, self.session, &mut self.client.queue.staged);
+        }
+        let (result, reply) = self.capture(write);
+        if !reply.is_empty() {
+            self.client.queue.push(Kind::Ready(reply), true);
+        }
+        result
+    }
+
+    /// Lets `write` give a reply, and returns it.
+    #[inline]
+    pub fn capture<R>(
+        &mut self,
+        write: impl FnOnce(&mut Engine, &mut N, &mut Session, &mut Output) -> R,
+    ) -> (R, Bytes) {
+        let mut scratch = std::mem::take(&mut self.node.proxy().0.scratch);
+        self.session.replies_at_once = true;
+        let result = write(self.engine, self.node, self.session, &mut scratch);
+        self.session.replies_at_once = false;
+        let reply =
+            if scratch.is_empty() { Bytes::new() } else { self.client.queue.copy(scratch.contiguous()) };
+        scratch.clear();
+        self.node.proxy().0.scratch = scratch;
+        (result, reply)
+    }
+
+    /// Runs a request in the client's own session. False if its keys are not here.
+    #[inline]
+    pub fn try_here(&mut self, args: Args<'_>) -> Result<bool, Wait> {
+        match self.write(|engine, node, session, output| {
+            engine.dispatch_by_original_name(session, output, args, node)
+        }) {
+            Dispatched::Done => Ok(true),
+            Dispatched::Misrouted { .. } => Ok(false),
+            Dispatched::Postponed(hold) => Err(Wait::Hold(hold)),
+        }
+    }
+
+    /// Runs a request that needs no data.
+    pub fn run_here(&mut self, args: Args<'_>) -> Taken {
+        self.try_here(args).map(drop)
+    }
+
+    /// Runs a part of a request in the client's own session, and returns its reply.
+    fn answer_here(&mut self, args: Args<'_>) -> (Dispatched, Bytes) {
+        let mode = std::mem::replace(&mut self.session.reply_mode, ReplyMode::On);
+        let answer = self.capture(|engine, node, session, output| {
+            engine.dispatch_by_original_name(session, output, args, node)
+        });
+        self.session.reply_mode = mode;
+        answer
+    }
+
+    pub fn refuse(&mut self, row: &'static Row, error: CommandError) -> Taken {
+        self.write(|engine, _, session, output| engine.refuse_at_proxy(session, output, row, error));
+        Ok(())
+    }
+
+    /// The request has to wait for the replies to all earlier ones.
+    pub fn drain(&self) -> Taken {
+        if self.client.queue.entries.is_empty() { Ok(()) } else { Err(Wait::Replies) }
+    }
+
+    /// Whether a request with this route may run in the client's own session.
+    #[inline]
+    pub fn is_local(&mut self, route: Route) -> bool {
+        self.node.proxy().0.server_of(route.target) == Some(THIS_SERVER)
+            && self.engine.serves_as_primary()
+            && !self.session.is_tracking
+            && !self.client.uses_loopback
+            && !matches!(route.target, Target::Slot(slot) if route.is_guarded && !self.engine.has_all_of(slot))
+    }
+
+    #[inline]
+    fn forward(&mut self, row: &'static Row, args: Args<'_>, route: Route) -> Taken {
+        if route.lane != Lane::Shared {
+            self.drain()?;
+        }
+        // A long script answers in a later turn. A blocked request may have to move to another server.
+        let may_answer_late =
+            row.command.flags.has(Flag::NoMandatoryKeys) && !self.client.queue.entries.is_empty();
+        if !may_answer_late && !blocks(row, args) && self.is_local(route) && self.try_here(args)? {
+            self.note_local_write(row);
+            return Ok(());
+        }
+        let part = self.part(row, args, route, &[]);
+        self.enqueue(Kind::One(part), route.lane != Lane::Shared);
+        Ok(())
+    }
+
+    #[inline]
+    pub fn note_local_write(&mut self, row: &Row) {
+        if !row.command.flags.has(Flag::ReadOnly) {
+            self.client.note_write(THIS_SERVER, self.node.proxy().0.routes.version);
+        }
+    }
+
+    /// Encodes a request for a link, behind `directives` without arguments.
+    #[inline]
+    pub fn part(&mut self, row: &'static Row, args: Args<'_>, route: Route, directives: &[&[u8]]) -> Part {
+        let (engine, session) = (&*self.engine, &*self.session);
+        let request = self.client.queue.allocate(args.span_bytes() + 16 * args.len() + 64, |out| {
+            put_directives(out, engine, session, route, [args].into_iter());
+            directives.iter().for_each(|name| put(out, &[name]));
+            encode_command(out, args.iter());
+        });
+        let mut part = Part::of(route.target, route.lane, repeat_of(row, args), request);
+        if row.command.flags.has(Flag::NoMandatoryKeys) {
+            part.scripts.extend(self.engine.script_to_forward(row, args));
+        }
+        part
+    }
+
+    /// Puts a request into the queue, and sends it. Behind an exclusive one, later requests wait.
+    #[inline]
+    pub fn enqueue(&mut self, kind: Kind, is_exclusive: bool) {
+        let wants_reply = self.engine.note_forwarded(self.session);
+        self.client.has_data_requests = true;
+        self.send(kind, wants_reply, is_exclusive);
+    }
+
+    #[inline]
+    pub fn send(&mut self, mut kind: Kind, wants_reply: bool, is_exclusive: bool) {
+        let client = &mut *self.client;
+        if client.queue.entries.is_empty()
+            && wants_reply
+            && kind.is_done()
+            && let Kind::Gather(gather) = kind
+        {
+            return merge::finish(self.engine, client, self.session, *gather);
+        }
+        client.describe(self.engine, self.session);
+        client.queue.push(kind, wants_reply);
+        client.awaits_drain |= is_exclusive;
+        let (proxy, effects) = self.node.proxy();
+        proxy.send_entries(self.engine, effects, client, client.queue.entries.len() - 1);
+    }
+
+    /// The slot of a request's keys in a database. Outside a cluster there is one.
+    #[inline]
+    pub fn slot_of_keys(&self, row: &Row, args: Args<'_>, db: usize) -> Result<Option<Slot>, CrossSlot> {
+        if !self.engine.config.cluster_enabled {
+            return Ok(Some(Slot::at(0)));
+        }
+        if let Some(slot) = self.engine.slot_of_database(db).filter(|_| !row.command.flags.has(Flag::PubSub))
+        {
+            return Ok(Some(slot));
+        }
+        let mut slots = match (row.placement, row.command.key_specs, row.command.key_finder) {
+            (
+                _,
+                [
+                    KeySpec {
+                        begin: BeginSearch::Index(index), find: FindKeys::Range { last: 0, .. }, ..
+                    },
+                ],
+                None,
+            ) => {
+                return Ok(args.get(*index).map(slot_of));
+            }
+            (Placement::Split(split), ..) => keys_of(split, args).collect(),
+            _ => key_indexes(row, args),
+        }
+        .into_iter()
+        .map(|index| slot_of(args.at(index)));
+        let first = slots.next();
+        if slots.all(|slot| Some(slot) == first) { Ok(first) } else { Err(CrossSlot) }
+    }
+
+    #[inline]
+    fn by_keys(&mut self, row: &'static Row, args: Args<'_>) -> Taken {
+        let may_block = blocks(row, args);
+        let lane =
+            if may_block || row.command.flags.has(Flag::SendsKeys) { Lane::Blocking } else { Lane::Shared };
+        match (self.slot_of_keys(row, args, self.session.db), row.placement) {
+            (Ok(slot), _) => {
+                return self.forward(
+                    row,
+                    args,
+                    Route::to(slot.map_or(Target::NearestPrimary, Target::Slot), lane),
+                );
+            }
+            (_, Placement::Split(split))
+                if (args.len() - split.head - split.tail).is_multiple_of(split.step) =>
+            {
+                self.split(row, args, split)
+            }
+            (_, Placement::Split(_)) => {
+                return self.refuse(row, CommandError::Arity { command: row.full_name.clone() });
+            }
+            (_, Placement::Streams) if !may_block => self.split_streams(row, args),
+            (_, Placement::Combine) => self.combine(row, args),
+            _ => return self.refuse(row, CommandError::line(CROSS_SLOT)),
+        }
+        Ok(())
+    }
+
+    /// One request for each slot.
+    fn split(&mut self, row: &'static Row, args: Args<'_>, split: Split) {
+        let (mut numbers, mut groups) = (BTreeMap::new(), Vec::<(Slot, Vec<&[u8]>)>::new());
+        let mut part_of_key = Vec::new();
+        for index in keys_of(split, args) {
+            let slot = slot_of(args.at(index));
+            let number = *numbers.entry(slot).or_insert(groups.len());
+            if number == groups.len() {
+                groups.push((slot, args.first(split.head).iter().collect()));
+            }
+            groups[number].1.extend(args.skip(index).first(split.step));
+            part_of_key.push(number);
+        }
+        let parts = groups.into_iter().map(|(slot, mut words)| {
+            words.extend(args.skip(args.len() - split.tail));
+            self.part_for_slot(row, &words, slot)
+        });
+        let finish =
+            if split.merge == Merge::ByKey { Finish::ByKey(part_of_key) } else { Finish::Merge(split.merge) };
+        let gather = Gather::of(parts.collect(), finish);
+        self.enqueue(Kind::Gather(gather), false);
+    }
+
+    /// One XREAD for each stream.
+    fn split_streams(&mut self, row: &'static Row, args: Args<'_>) {
+        let keys = key_indexes(row, args);
+        let parts = keys.iter().map(|index| {
+            let (key, id) = (args.at(*index), args.get(index + keys.len()).unwrap_or_default());
+            let words: Vec<_> = args.first(keys[0]).iter().chain([key, id]).collect();
+            self.part_for_slot(row, &words, slot_of(key))
+        });
+        let gather = Gather::of(parts.collect(), Finish::Merge(Merge::Concat));
+        self.enqueue(Kind::Gather(gather), false);
+    }
+
+    fn part_for_slot(&mut self, row: &'static Row, words: &[&[u8]], slot: Slot) -> Part {
+        let (request, route) = (OwnedArgs::from_slices(words), Route::to(Target::Slot(slot), Lane::Shared));
+        if self.is_local(route)
+            && let (Dispatched::Done, reply) = self.answer_here(request.as_args())
+        {
+            self.note_local_write(row);
+            return Part::answered(reply);
+        }
+        self.part(row, request.as_args(), route, &[])
+    }
+
+    /// Fetches copies of the keys.
+    fn combine(&mut self, row: &'static Row, args: Args<'_>) {
+        let mut keys: Vec<_> =
+            key_indexes(row, args).into_iter().map(|index| Bytes::copy_from_slice(args.at(index))).collect();
+        keys.sort();
+        keys.dedup();
+        let parts = keys.iter().map(|key| {
+            let route = Route::to(Target::Slot(slot_of(key)), Lane::Shared);
+            self.part(row, OwnedArgs::from_slices(&[b"DUMP", key]).as_args(), route, &[TRUSTED])
+        });
+        let parts = parts.collect();
+        self.enqueue(
+            Kind::Gather(Gather::of(parts, Finish::Copies(OwnedArgs::from_args(args), keys))),
+            false,
+        );
+    }
+
+    /// Sends a request to every primary, and again until all have answered in one round.
+    fn ask_primaries(&mut self, template: Part, covers_slots: bool, finish: Finish) {
+        self.enqueue(round(template, covers_slots, finish), true);
+    }
+
+    /// This server, and the other nodes of the cluster.
+    fn all_servers(&mut self) -> Vec<ServerId> {
+        let (routes, others) = (
+            &mut self.node.proxy().0.routes,
+            self.engine.routing.iter().flat_map(|routing| &routing.other_nodes),
+        );
+        [THIS_SERVER].into_iter().chain(others.map(|address| routes.id_of(address))).collect()
+    }
+
+    /// A request whose parts are left out if their servers do not answer within `wait`.
+    fn within(&self, wait: Nanos, parts: Vec<Part>, finish: Finish) -> Kind {
+        Kind::Gather(Box::new(Gather {
+            parts,
+            finish,
+            deadline: Some(self.engine.data.now.mono + wait),
+            round: None,
+        }))
+    }
+
+    fn ask_servers(&mut self, row: &'static Row, args: Args<'_>, merge: Merge) -> Taken {
+        self.drain()?;
+        let is_order = matches!(merge, Merge::First | Merge::AnyOk | Merge::Min);
+        let (wait, lane) = match is_order {
+            true => (Nanos::from_millis(self.engine.config.proxy_timeout_ms), Lane::Blocking),
+            false => (OPTIONAL_WAIT, Lane::Shared),
+        };
+        let servers = match row.placement {
+            Placement::Servers(_) => self.all_servers(),
+            _ => self.node.proxy().0.routes.primaries.keys().copied().collect(),
+        };
+        let patterns = OwnedArgs::from_slices(&[PATTERNS]);
+        let request = if merge == Merge::CountUnion { patterns.as_args() } else { args };
+        let parts = servers.into_iter().map(|server| optional_part(server, lane, request)).collect();
+        let count = args
+            .get(2)
+            .and_then(parse_i64)
+            .map_or(LOG_ENTRIES, |count| count.try_into().unwrap_or(usize::MAX));
+        let finish = if merge == Merge::Log { Finish::Log(count) } else { Finish::Merge(merge) };
+        self.enqueue(self.within(wait, parts, finish), true);
+        Ok(())
+    }
+
+    /// Clients send INFO when they connect, so it does not wait for a shard that is down.
+    fn info(&mut self, args: Args<'_>) -> Taken {
+        self.drain()?;
+        let routes = &self.node.proxy().0.routes;
+        let mut servers: Vec<_> =
+            routes.primaries.keys().copied().filter(|server| *server != THIS_SERVER).collect();
+        servers.sort_by_key(|server| Some(*server) != routes.nearest_primary());
+        let finish = Finish::Info(routes.primaries.contains_key(&THIS_SERVER));
+        let parts = [THIS_SERVER]
+            .into_iter()
+            .chain(servers)
+            .map(|server| optional_part(server, Lane::Shared, args))
+            .collect();
+        self.enqueue(self.within(OPTIONAL_WAIT, parts, finish), true);
+        Ok(())
+    }
+
+    /// The cluster bus carries the message. The other nodes are only asked how many receive it.
+    fn publish(&mut self, args: Args<'_>) -> Taken {
+        if self.client.has_data_requests {
+            self.drain()?;
+        }
+        let own = match self.answer_here(args) {
+            (Dispatched::Postponed(hold), _) => return Err(Wait::Hold(hold)),
+            (_, reply) => Part::answered(reply),
+        };
+        let question = OwnedArgs::from_slices(&[RECEIVERS, args.at(1)]);
+        let others = self
+            .all_servers()
+            .into_iter()
+            .skip(1)
+            .map(|server| optional_part(server, Lane::Shared, question.as_args()));
+        let kind =
+            self.within(OPTIONAL_WAIT, [own].into_iter().chain(others).collect(), Finish::Merge(Merge::Sum));
+        let wants_reply = self.engine.note_forwarded(self.session);
+        self.send(kind, wants_reply, false);
+        Ok(())
+    }
+
+    /// WAIT and WAITAOF. A primary that has lost its role since the client's write counts no replica.
+    fn wait_for_replicas(&mut self, row: &'static Row, args: Args<'_>) -> Taken {
+        self.drain()?;
+        let none: &'static [u8] = if row.command.name == "wait" { b":0\r\n" } else { b"*2\r\n:0\r\n:0\r\n" };
+        let primaries = &self.node.proxy().0.routes.primaries;
+        let has_lost = |(server, version): &mut (ServerId, u64)| {
+            primaries.get(server).is_none_or(|primary| primary.since > *version)
+        };
+        let mut parts: Vec<_> = self
+            .client
+            .written
+            .extract_if(.., has_lost)
+            .map(|_| Part::answered(Bytes::from_static(none)))
+            .collect();
+        let mut targets: Vec<_> =
+            self.client.written.iter().map(|(server, _)| Target::Server(*server)).collect();
+        targets.extend((parts.is_empty() && targets.is_empty()).then_some(Target::NearestPrimary));
+        parts.extend(
+            targets.into_iter().map(|target| self.part(row, args, Route::to(target, Lane::Blocking), &[])),
+        );
+        self.enqueue(Kind::Gather(Gather::of(parts, Finish::Wait(none))), true);
+        Ok(())
+    }
+}
+
+/// A request for every primary.
+pub(super) fn round(template: Part, covers_slots: bool, finish: Finish) -> Kind {
+    let round = Some(Round { template, covers_slots, version: None });
+    Kind::Gather(Box::new(Gather { parts: Vec::new(), finish, deadline: None, round }))
+}
+
+fn optional_part(server: ServerId, lane: Lane, args: Args<'_>) -> Part {
+    let mut request = BytesMut::new();
+    put(&mut request, &[ANYWHERE]);
+    encode_command(&mut request, args.iter());
+    Part::of(Target::Server(server), lane, Repeat::Always, request.freeze())
+}
+
+/// The directives for one request, or for the commands of a transaction.
+#[inline]
+pub(super) fn put_directives<'r>(
+    out: &mut BytesMut,
+    engine: &Engine,
+    session: &Session,
+    route: Route,
+    commands: impl Iterator<Item = Args<'r>>,
+) {
+    if let (Target::Slot(slot), true) = (route.target, route.is_guarded) {
+        put_number(out, SLOT, slot.number().into());
+    }
+    if session.is_tracking
+        && engine.data.tracking.options(session.id).is_some_and(|options| options.tracks_next_request())
+    {
+        put(out, &[DO, b"CLIENT", b"CACHING", b"YES"]);
+    }
+    let imports = commands.filter(|args| args.len() > 3 && args.at(0).eq_ignore_ascii_case(b"himport"));
+    for (number, name) in imports.map(|args| args.at(3)).enumerate() {
+        if number == 0 {
+            put(out, &[DO, b"HIMPORT", b"DISCARDALL"]);
+        }
+        if let Some(fields) = session.field_sets.fields_of(name) {
+            put(out, &[&[DO, b"HIMPORT", b"PREPARE", name], &fields[..]].concat());
+        }
+    }
+}
+
+/// Whether the request may wait for data.
+#[inline]
+fn blocks(row: &Row, args: Args<'_>) -> bool {
+    let is_stream_read = || matches!(row.command.name, "xread" | "xreadgroup");
+    row.command.flags.has(Flag::Blocking) && (!is_stream_read() || args.position("BLOCK").is_some())
+}
+
+#[inline]
+pub(super) fn repeat_of(row: &Row, args: Args<'_>) -> Repeat {
+    match row.placement {
+        Placement::Streams if blocks(row, args) && args.iter().any(|arg| arg == b"$") => Repeat::IfNotBegun,
+        Placement::Here | Placement::Info | Placement::Watch | Placement::Wait => Repeat::Always,
+        _ if row.command.flags.has(Flag::ReadOnly) && row.placement != Placement::Query => Repeat::Always,
+        _ => Repeat::IfRefused,
+    }
+}
+
+fn key_indexes(row: &Row, args: Args<'_>) -> Vec<usize> {
+    row.command.find_keys(args).unwrap_or_default().into_iter().map(|key| key.index).collect()
+}
+
+fn keys_of(split: Split, args: Args<'_>) -> impl Iterator<Item = usize> + use<> {
+    (split.head..args.len().saturating_sub(split.tail)).step_by(split.step)
+}

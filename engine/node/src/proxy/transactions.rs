@@ -1,0 +1,163 @@
+//! WATCH and EXEC. This server queues a transaction's commands, and sends them with EXEC as one request. Keys are watched
+//! on the client's own link. If that link or its server is lost, EXEC fails as it does after a change of these keys.
+
+use bytes::BytesMut;
+use squall_commands::proxy::Placement;
+use squall_commands::proxy::forwarded::{DO, QUEUE};
+use squall_commands::table::Row;
+use squall_commands::transactions::discard_transaction;
+use squall_commands::{CommandError, Flag};
+use squall_resp::{Args, OwnedArgs};
+use squall_store::Slot;
+
+use super::Surroundings;
+use super::queue::{Finish, Gather, Kind, Lane, Part, Repeat, State, Target};
+use super::requests::{CROSS_SLOT, CrossSlot, Request, Route, Taken, put_directives, repeat_of};
+use super::sending::put;
+
+const MIXED: &str =
+    "ERR At proxy-port a transaction cannot both use data and change the connection, except with SELECT";
+
+/// What the commands of a transaction need.
+struct Needs {
+    slot: Option<Slot>,
+    has_keys: bool,
+    primary: bool,
+    changes_connection: bool,
+    /// The database after the last SELECT.
+    db: Option<usize>,
+}
+
+impl<N: Surroundings> Request<'_, N> {
+    pub fn watch(&mut self, row: &'static Row, args: Args<'_>) -> Taken {
+        if self.session.transaction.is_some() {
+            // An error, which leaves the transaction intact.
+            return self.run_here(args);
+        }
+        self.drain()?;
+        let watched = self.client.watch.as_ref().map(|watch| watch.slot);
+        let slot = self.slot_of_keys(row, args, self.session.db).ok().flatten();
+        let Some(slot) = slot.filter(|slot| watched.is_none_or(|watched| watched == *slot)) else {
+            return self.refuse(row, CommandError::line(CROSS_SLOT));
+        };
+        let part = self.part(row, args, Route::to(Target::Slot(slot), Lane::Own), &[]);
+        self.enqueue(Kind::Gather(Gather::of(vec![part], Finish::Watch(slot))), true);
+        Ok(())
+    }
+
+    pub fn exec(&mut self, row: &'static Row, args: Args<'_>) -> Taken {
+        let has_watch = self.client.watch.is_some();
+        if let Some(transaction) =
+            self.session.transaction.as_mut().filter(|transaction| transaction.is_aborted)
+        {
+            // They would be routed, although none runs.
+            transaction.queued.clear();
+        }
+        let transaction = self.session.transaction.as_ref().filter(|transaction| !transaction.is_aborted);
+        let needs = match transaction.map(|transaction| self.needs_of(&transaction.queued)) {
+            Some(Ok(needs)) if needs.changes_connection && (needs.primary || has_watch) => Err(MIXED),
+            Some(Ok(needs)) if needs.primary || has_watch => Ok(needs),
+            Some(Err(CrossSlot)) => Err(CROSS_SLOT),
+            _ => return self.change_connection(row, args),
+        };
+        let is_exclusive = has_watch || needs.as_ref().is_ok_and(|needs| needs.db.is_some());
+        if is_exclusive {
+            self.drain()?;
+        }
+        let needs = match needs {
+            Ok(needs) => needs,
+            Err(error) => {
+                self.end_watch();
+                return self.refuse(row, CommandError::line(error));
+            }
+        };
+        let (target, lane) = (
+            needs.slot.map_or(Target::NearestPrimary, Target::Slot),
+            if is_exclusive { Lane::Own } else { Lane::Shared },
+        );
+        let route = Route { target, lane, is_guarded: !needs.has_keys };
+        // A script among its commands may answer in a later turn.
+        if !is_exclusive
+            && self.client.queue.entries.is_empty()
+            && self.is_local(route)
+            && self.try_here(args)?
+        {
+            self.note_local_write(row);
+            return Ok(());
+        }
+        let mut part = self.transaction_part(route);
+        if let Some(watch) = &self.client.watch {
+            let server = watch.link.and_then(|link| self.node.proxy().0.links.get(link)?.server);
+            match server {
+                Some(server) => part.target = Target::Server(server),
+                None => part.state = State::Missing,
+            }
+        }
+        discard_transaction(self.engine, self.session);
+        let db = needs.db.unwrap_or(self.session.db);
+        let kind = if is_exclusive {
+            Kind::Gather(Gather::of(vec![part], Finish::Exec(db)))
+        } else {
+            Kind::One(part)
+        };
+        self.enqueue(kind, is_exclusive);
+        self.release_links();
+        Ok(())
+    }
+
+    fn needs_of(&self, queued: &[OwnedArgs]) -> Result<Needs, CrossSlot> {
+        let watched = self.client.watch.as_ref().map(|watch| watch.slot);
+        let mut needs =
+            Needs { slot: watched, has_keys: false, primary: false, changes_connection: false, db: None };
+        for args in queued.iter().map(OwnedArgs::as_args) {
+            let row = self.engine.row_of(args).expect("only known commands are queued");
+            let db = needs.db.unwrap_or(self.session.db);
+            let slot = match row.placement {
+                Placement::Here | Placement::Server | Placement::Unwatch => continue,
+                Placement::Connection => {
+                    needs.db = self.engine.database_selected_by(args).or(needs.db);
+                    needs.changes_connection |= row.command.name != "select";
+                    continue;
+                }
+                Placement::Keys | Placement::Split(_) | Placement::Combine | Placement::Streams => {
+                    needs.has_keys = true;
+                    self.slot_of_keys(row, args, db)?
+                }
+                Placement::Scan | Placement::Database(_) if self.engine.config.cluster_enabled => Some(
+                    self.engine
+                        .slot_of_database(db)
+                        .filter(|_| !row.command.flags.has(Flag::AllDatabases))
+                        .ok_or(CrossSlot)?,
+                ),
+                _ => None,
+            };
+            needs.primary = true;
+            if slot.is_some_and(|slot| *needs.slot.get_or_insert(slot) != slot) {
+                return Err(CrossSlot);
+            }
+        }
+        Ok(needs)
+    }
+
+    fn transaction_part(&mut self, route: Route) -> Part {
+        let queued = self.session.transaction.as_ref().map_or(&[][..], |transaction| &transaction.queued);
+        let (mut request, mut repeat, mut scripts) = (BytesMut::new(), Repeat::Always, Vec::new());
+        put_directives(&mut request, self.engine, self.session, route, queued.iter().map(OwnedArgs::as_args));
+        put(&mut request, &[DO, b"MULTI"]);
+        for args in queued.iter().map(OwnedArgs::as_args) {
+            let row = self.engine.row_of(args).expect("only known commands are queued");
+            put(&mut request, &[QUEUE].into_iter().chain(args).collect::<Vec<_>>());
+            scripts.extend(self.engine.script_to_forward(row, args));
+            if repeat_of(row, args) == Repeat::IfRefused {
+                repeat = Repeat::IfRefused;
+            }
+        }
+        put(&mut request, &[b"EXEC"]);
+        Part { scripts, ..Part::of(route.target, route.lane, repeat, request.freeze()) }
+    }
+
+    pub fn end_watch(&mut self) {
+        self.client.watch = None;
+        self.release_links();
+    }
+}
