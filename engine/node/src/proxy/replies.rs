@@ -21,6 +21,10 @@ impl Proxy {
         id: LinkId,
         input: &mut BytesMut,
     ) {
+        if self.followed_version != self.routes.version {
+            // The change does not concern state that these replies bring about.
+            self.follow_routes(engine, effects);
+        }
         let Some(link) = self.links.get_mut(id) else { return input.clear() };
         link.last_active = engine.data.now.mono;
         if link.peer.holds_requests() {

@@ -17,6 +17,7 @@ mod metrics;
 mod migrate;
 mod pacing;
 mod persistence;
+mod proxy;
 mod readiness;
 mod replication;
 mod replication_histories;

@@ -1,0 +1,202 @@
+//! A cluster as one server.
+
+use std::collections::BTreeSet;
+
+use squall_commands::Handler;
+use squall_commands::proxy::Placement;
+use squall_commands::table::CommandTable;
+
+use super::{PORT, Plain, order, stall};
+use crate::mesh::{A, B, C, Mesh, port, seconds};
+
+/// A has the key `b` (slot 3300) and B the key `a` (15495), and database 1. C replicates A.
+fn cluster(settings: &[&str]) -> Mesh {
+    let own = ["--cluster-enabled", "yes", "--cluster-whole-databases", "1"];
+    let mut mesh = Mesh::of(3, &[&PORT, &own[..], settings].concat());
+    order(&mut mesh, A, "CLUSTER ADDSLOTSRANGE 0 8191");
+    order(&mut mesh, B, "CLUSTER ADDSLOTSRANGE 8192 16383");
+    [B, C].into_iter().for_each(|at| drop(mesh.call(A, &["CLUSTER", "MEET", "10.0.0.1", &port(at)])));
+    mesh.run(seconds(3));
+    let a = order(&mut mesh, A, "CLUSTER MYID");
+    mesh.call(C, &["CLUSTER", "REPLICATE", &a]);
+    mesh.run(seconds(6));
+    mesh
+}
+
+fn migrate(mesh: &mut Mesh, from: usize, to: usize, range: &str) {
+    let target = order(mesh, to, "CLUSTER MYID");
+    assert_eq!(order(mesh, from, &format!("CLUSTER MIGRATESLOTS SLOTSRANGE {range} NODE {target}")), "OK");
+}
+
+#[test]
+fn commands_on_several_slots_are_split_or_combined() {
+    let mesh = &mut cluster(&[]);
+    for at in [A, B, C] {
+        let client = &mut Plain::at(mesh, at);
+        assert_eq!(
+            client.ask(mesh, "FLUSHALL; RANDOMKEY; MSET a 1 b 2 {a}c 3; MGET b x a {a}c b"),
+            "OK; nil; OK; [2 nil 1 3 2]"
+        );
+        assert_eq!(
+            client.ask(mesh, "EXISTS a a b x; DBSIZE; KEYS ?; DEL a b x; RANDOMKEY").replace("b a", "a b"),
+            "3; 3; [a b]; 2; {a}c"
+        );
+        assert_eq!(
+            client.ask(mesh, "SADD a 1 2; SADD b 2 3; SINTER a b; SUNION a b x; ZUNION 2 a b WITHSCORES"),
+            "2; 2; [2]; [1 2 3]; [1 1 3 1 2 2]"
+        );
+        assert!(client.ask(mesh, "SUNION a {a}c b").starts_with("WRONGTYPE"));
+        assert_eq!(
+            client.ask(mesh, "XADD {a}s 1 f v; XADD {b}s 2 f v; XREAD STREAMS {a}s x {b}s 0 0 0"),
+            "1-0; 2-0; [[{a}s [[1-0 [f v]]]] [{b}s [[2-0 [f v]]]]]"
+        );
+        assert!(
+            client
+                .ask(mesh, "RENAME a b")
+                .contains("hash tag, as in {user1}.a and {user1}.b, or use a database")
+        );
+        assert!(client.ask(mesh, "MULTI; GET a; GET b; EXEC").contains("QUEUED; QUEUED; CROSSSLOT"));
+        let info = client.ask(mesh, "INFO");
+        assert!(
+            ["redis_mode:standalone", "cluster_enabled:0", "role:master", "db0:keys=5,"]
+                .iter()
+                .all(|line| info.contains(line)),
+            "{info}"
+        );
+        assert!(client.ask(mesh, "CLUSTER SLOTS").contains("cluster support disabled"));
+        assert_eq!(client.ask(mesh, "SELECT 1; MULTI; SET a 1; RENAME a b; DBSIZE; EXEC; EVAL \"return redis.call('INCR', 'b')\" 0"), "OK; OK; QUEUED; QUEUED; QUEUED; [OK OK 1]; 2");
+    }
+}
+
+#[test]
+fn commands_that_combine_keys_need_nothing_but_keys() {
+    let combining = CommandTable::shared().rows().iter().filter(|row| row.placement == Placement::Combine);
+    assert!(
+        combining
+            .inspect(|row| assert!(matches!(row.command.handler, Handler::Data(_)), "{}", row.full_name))
+            .count()
+            > 10
+    );
+}
+
+#[test]
+fn a_script_that_one_shard_has_seen_runs_at_another() {
+    let mesh = &mut cluster(&[]);
+    let sha = "e0e1f9fabfc9d4800c877a703b823ac0578ff8db";
+    assert_eq!(Plain::at(mesh, C).ask(mesh, &format!("EVAL \"return 1\" 1 a; EVALSHA {sha} 1 b")), "1; 1");
+}
+
+#[test]
+fn replies_keep_the_order_of_requests_behind_a_slow_shard_that_delays_no_other_client() {
+    let mesh = &mut cluster(&[]);
+    let (client, other) = (&mut Plain::at(mesh, A), &mut Plain::at(mesh, A));
+    assert_eq!(client.ask(mesh, "SET a 1"), "OK");
+    stall(mesh, A, B, true);
+    client.send(mesh, "INCR b; INCR a; INCR b; PING");
+    assert_eq!(client.receive(mesh, seconds(1)), "1");
+    assert_eq!(other.ask(mesh, "GET b"), "2");
+    other.send(mesh, "INFO server");
+    assert!(other.receive(mesh, seconds(1)).contains("redis_mode:standalone"));
+    stall(mesh, A, B, false);
+    assert_eq!(client.receive(mesh, seconds(0)), "2; 2; PONG");
+}
+
+#[test]
+fn requests_follow_their_slot_in_order() {
+    let mesh = &mut cluster(&[]);
+    let (client, blocked) = (&mut Plain::at(mesh, C), &mut Plain::at(mesh, A));
+    assert_eq!(client.ask(mesh, "RPUSH b 0"), "1");
+    assert_eq!(blocked.ask(mesh, "BLPOP {b}jobs 0"), "");
+    stall(mesh, C, A, true);
+    client.send(mesh, "RPUSH b 1");
+    let stalled: Vec<_> =
+        mesh.wires.iter().filter(|(_, wire)| wire.stalled).map(|(number, _)| *number).collect();
+    // Only the proxy's link stays stalled, which is the newest.
+    stalled[..stalled.len() - 1]
+        .iter()
+        .for_each(|wire| mesh.wires.get_mut(wire).expect("listed").stalled = false);
+    migrate(mesh, A, B, "3300 3300");
+    mesh.run(seconds(2));
+    assert_eq!(client.ask(mesh, "RPUSH b 2; RPUSH {b}jobs job"), "", "the first is still at the old owner");
+    stall(mesh, C, A, false);
+    assert_eq!(client.receive(mesh, seconds(1)), "2; 3; 1");
+    assert_eq!(client.ask(mesh, "LRANGE b 0 -1"), "[0 1 2]");
+    assert_eq!(blocked.receive(mesh, seconds(0)), "[{b}jobs job]");
+}
+
+#[test]
+fn requests_follow_keys_that_move_one_by_one() {
+    let mesh = &mut cluster(&[]);
+    let (a, b) = (order(mesh, A, "CLUSTER MYID"), order(mesh, B, "CLUSTER MYID"));
+    let client = &mut Plain::at(mesh, A);
+    assert_eq!(client.ask(mesh, "MSET b 1 {b}stays 1"), "OK");
+    order(mesh, B, &format!("CLUSTER SETSLOT 3300 IMPORTING {a}"));
+    order(mesh, A, &format!("CLUSTER SETSLOT 3300 MIGRATING {b}"));
+    assert_eq!(order(mesh, A, &format!("MIGRATE h {} b 0 1000", port(B))), "OK");
+    client.send(mesh, "INCR b; INCR {b}stays; INCR b; MULTI; INCR b; EXEC; INCR {b}new");
+    assert_eq!(
+        client.receive(mesh, seconds(2)) + &client.receive(mesh, seconds(1)),
+        "2; 2; 3; OK; QUEUED; [4]; 1"
+    );
+}
+
+#[test]
+fn scan_misses_no_key_while_slots_move() {
+    let mesh = &mut cluster(&[]);
+    let client = &mut Plain::at(mesh, C);
+    let keys: BTreeSet<_> =
+        (0..300).map(|number| format!("{{{}}}{number}", ["a", "b", "c"][number % 3])).collect();
+    client.ask(mesh, &keys.iter().map(|key| format!("SET {key} 1")).collect::<Vec<_>>().join("; "));
+    for moves in [false, true] {
+        let (mut cursor, mut found) = ("0".to_owned(), Vec::new());
+        for call in 0.. {
+            let page = client.ask(mesh, &format!("SCAN {cursor} COUNT 30")).replace(['[', ']'], "");
+            let mut words = page.split_whitespace().map(str::to_owned);
+            cursor = words.next().expect("a cursor");
+            assert!(cursor.parse::<u64>().expect("a number") < 1 << 53);
+            found.extend(words);
+            if moves && call == 1 {
+                migrate(mesh, A, B, "0 4000");
+                mesh.run(seconds(2));
+            }
+            if cursor == "0" {
+                break;
+            }
+        }
+        assert_eq!(found.len() > keys.len(), moves, "only the slot that has moved is read twice");
+        assert_eq!(found.into_iter().collect::<BTreeSet<_>>(), keys);
+    }
+}
+
+#[test]
+fn listeners_hear_all_shards_once() {
+    let mesh = &mut cluster(&["--notify-keyspace-events", "E$"]);
+    let [mut one, mut all, mut cache, mut client] = [B, C, A, A].map(|at| Plain::at(mesh, at));
+    assert_eq!(
+        one.ask(mesh, "SUBSCRIBE news; SSUBSCRIBE a b"),
+        "[subscribe news 1]; [ssubscribe a 1]; [ssubscribe b 2]"
+    );
+    assert_eq!(all.ask(mesh, "PSUBSCRIBE *"), "[psubscribe * 1]");
+    assert!(cache.ask(mesh, "HELLO 3; CLIENT TRACKING ON BCAST").ends_with("OK"));
+    assert_eq!(
+        client.ask(mesh, "PUBLISH news hi; PUBSUB NUMSUB news; PUBSUB NUMPAT; PUBSUB CHANNELS"),
+        "2; [news 1]; 1; [news]"
+    );
+    assert_eq!(client.ask(mesh, "SPUBLISH b hi"), "1");
+    ["SET a 1", "SET b 1"].iter().for_each(|write| assert_eq!(client.ask(mesh, write), "OK"));
+    assert_eq!(one.receive(mesh, seconds(1)), "[message news hi]; [smessage b hi]");
+    assert_eq!(
+        all.receive(mesh, seconds(0)),
+        "[pmessage * news hi]; [pmessage * __keyevent@0__:set a]; [pmessage * __keyevent@0__:set b]"
+    );
+    assert_eq!(cache.receive(mesh, seconds(0)), "<invalidate [a]>; <invalidate [b]>");
+}
+
+#[test]
+fn client_unblock_reaches_the_shard() {
+    let mesh = &mut cluster(&[]);
+    let (blocked, client) = (&mut Plain::at(mesh, A), &mut Plain::at(mesh, A));
+    assert_eq!(blocked.ask(mesh, "BLPOP a 0"), "");
+    assert_eq!(client.ask(mesh, &format!("CLIENT UNBLOCK {}", blocked.id.0)), "1");
+    assert_eq!(blocked.receive(mesh, seconds(1)), "nil");
+}
