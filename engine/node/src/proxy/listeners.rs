@@ -59,7 +59,8 @@ impl<N: Surroundings> Request<'_, N> {
         Err(Wait::Replies)
     }
 
-    /// UNSUBSCRIBE, MONITOR and CLIENT TRACKING run here, and their reply waits until the primaries know.
+    /// UNSUBSCRIBE, MONITOR and CLIENT TRACKING run here, and their reply waits until the primaries know. So does a
+    /// listener's PING, which thereby follows all earlier messages.
     pub fn listen(&mut self, row: &'static Row, args: Args<'_>) -> Taken {
         self.drain()?;
         let (dispatched, reply) = self.capture(|engine, node, session, output| {
@@ -69,11 +70,13 @@ impl<N: Surroundings> Request<'_, N> {
             return Err(Wait::Hold(hold));
         }
         self.client.context = Bytes::new();
-        let (mut directives, links) = (BytesMut::new(), &self.node.proxy().0.links);
-        let has_listening_links =
-            self.client.own_links.values().any(|id| links.get(*id).is_some_and(|link| link.is_listening));
+        let (mut directives, has_listening_links) = (BytesMut::new(), self.has_listening_links());
         match (row.command.name, self.engine.data.tracking.options(self.session.id)) {
             _ if frames::is_error(&reply) => {}
+            ("ping", _) => {
+                self.tell_primaries(directives, Finish::Listen(reply));
+                return Ok(());
+            }
             _ if row.placement == Placement::Unsubscribe && !has_listening_links => {}
             ("tracking", Some(options)) => {
                 if let Some(prefixes) = &options.prefixes {
@@ -97,6 +100,11 @@ impl<N: Surroundings> Request<'_, N> {
             self.tell_primaries(directives, Finish::Listen(reply));
         }
         Ok(())
+    }
+
+    pub fn has_listening_links(&mut self) -> bool {
+        let links = &self.node.proxy().0.links;
+        self.client.own_links.values().any(|id| links.get(*id).is_some_and(|link| link.is_listening))
     }
 
     fn tell_primaries(&mut self, mut directives: BytesMut, finish: Finish) {

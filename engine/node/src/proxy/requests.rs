@@ -56,7 +56,7 @@ pub(crate) fn dispatch<N: Surroundings>(
     proxy.routes.refresh(engine);
     let mut client = proxy.take(id).unwrap_or_else(|| Box::new(ProxyClient::of(id)));
     let has_other_routes = client.queue.in_flight > 0 && client.routes_version != proxy.routes.version;
-    let taken = match has_other_routes || client.queue.is_full() {
+    let taken = match client.is_blocked() || has_other_routes || client.queue.is_full() {
         true => Err(Wait::Replies),
         false => Request { engine, node, session, client: &mut client }.take(args),
     };
@@ -101,6 +101,9 @@ impl<N: Surroundings> Request<'_, N> {
         match row.placement {
             Placement::Keys | Placement::Split(_) | Placement::Combine | Placement::Streams => {
                 self.by_keys(row, args)
+            }
+            Placement::Here if row.command.name == "ping" && self.has_listening_links() => {
+                self.listen(row, args)
             }
             Placement::Here => self.run_here(args),
             Placement::Server | Placement::Connection | Placement::Unwatch => {

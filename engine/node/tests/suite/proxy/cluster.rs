@@ -2,6 +2,9 @@
 
 use std::collections::BTreeSet;
 
+use rand_chacha::ChaCha8Rng;
+use rand_core::{Rng, SeedableRng};
+use squall_clock::Nanos;
 use squall_commands::Handler;
 use squall_commands::proxy::Placement;
 use squall_commands::table::CommandTable;
@@ -177,7 +180,8 @@ fn listeners_hear_all_shards_once() {
         "[subscribe news 1]; [ssubscribe a 1]; [ssubscribe b 2]"
     );
     assert_eq!(all.ask(mesh, "PSUBSCRIBE *"), "[psubscribe * 1]");
-    assert!(cache.ask(mesh, "HELLO 3; CLIENT TRACKING ON BCAST").ends_with("OK"));
+    cache.ask(mesh, "HELLO 3");
+    assert_eq!(cache.ask(mesh, "CLIENT TRACKING ON BCAST"), "OK");
     assert_eq!(
         client.ask(mesh, "PUBLISH news hi; PUBSUB NUMSUB news; PUBSUB NUMPAT; PUBSUB CHANNELS"),
         "2; [news 1]; 1; [news]"
@@ -199,4 +203,41 @@ fn client_unblock_reaches_the_shard() {
     assert_eq!(blocked.ask(mesh, "BLPOP a 0"), "");
     assert_eq!(client.ask(mesh, &format!("CLIENT UNBLOCK {}", blocked.id.0)), "1");
     assert_eq!(blocked.receive(mesh, seconds(1)), "nil");
+}
+
+/// Clients at all nodes pipeline pushes, while links stall and slots move back and forth.
+#[test]
+fn pipelined_writes_run_once_and_in_order_whatever_their_slot_does() {
+    let (mesh, rng) = (&mut cluster(&[]), &mut ChaCha8Rng::seed_from_u64(1));
+    let mut clients = [A, B, C].map(|at| (Plain::at(mesh, at), 0));
+    for _ in 0..400 {
+        let mut draw = |count: u32| (rng.next_u32() % count) as usize;
+        match draw(10) {
+            0 => {
+                let (from, to) = [(A, B), (B, A)][draw(2)];
+                let target = order(mesh, to, "CLUSTER MYID");
+                order(mesh, from, &format!("CLUSTER MIGRATESLOTS SLOTSRANGE 3300 3300 NODE {target}"));
+            }
+            1..=3 => mesh.wires.values_mut().for_each(|wire| wire.stalled = draw(4) == 0),
+            4..=6 => mesh.run(Nanos::from_millis(draw(40) as u64)),
+            _ => {
+                let (client, sent) = &mut clients[draw(3)];
+                for _ in 0..draw(5) {
+                    *sent += 1;
+                    client.send(mesh, &format!("RPUSH {{b}}{} {sent}", client.at));
+                    mesh.step(draw(200));
+                }
+            }
+        }
+    }
+    mesh.wires.values_mut().for_each(|wire| wire.stalled = false);
+    for (client, sent) in &mut clients {
+        let counts: Vec<_> = (1..=*sent).map(|count| count.to_string()).collect();
+        assert_eq!(client.receive(mesh, seconds(5)), counts.join("; "));
+        assert_eq!(
+            client.ask(mesh, &format!("LRANGE {{b}}{} 0 -1", client.at)),
+            format!("[{}]", counts.join(" "))
+        );
+    }
+    assert_ne!(mesh.info(C, "proxy_retried_requests"), "0");
 }

@@ -159,6 +159,7 @@ fn listeners_hear_the_primary_and_learn_of_its_loss() {
 
     mesh.isolate(A);
     assert_eq!(cache.receive(mesh, seconds(0)).get(..16), Some("<invalidate nil>"));
+    monitor.receive(mesh, seconds(0));
     assert!(far.is_closed(mesh) && monitor.is_closed(mesh) && !cache.is_closed(mesh));
 }
 
