@@ -44,6 +44,7 @@ impl Engine {
         if !self.config.cluster_enabled {
             self.slot_migration_notes.remove(WHOLE_DATABASES_NOTE);
         }
+        self.restore_shared_libraries();
         self.replace_function_libraries(&attachments.functions)
     }
 }

@@ -52,6 +52,11 @@ impl CommandRenames {
         self.disabled.is_empty()
     }
 
+    /// Whether a command, named in lower case, no longer has its name.
+    pub fn hides(&self, name: &str) -> bool {
+        self.disabled.contains(name.as_bytes())
+    }
+
     fn resolve(&self, name: &[u8]) -> ResolvedName {
         let name = name.to_ascii_lowercase();
         match self.original_names.get(&name) {

@@ -27,6 +27,7 @@ use crate::process_info::ProcessInfo;
 use crate::pubsub::Subscriptions;
 use crate::scripts::Scripts;
 use crate::session::{ClientId, Session, Via};
+use crate::shared::SharedSettings;
 use crate::slow_reads::SlowReads;
 use crate::stats::Stats;
 use crate::stopwatch::Stopwatch;
@@ -52,6 +53,7 @@ pub struct Engine {
     pub tasks: Tasks,
     pub(crate) slow_reads: SlowReads,
     pub acl: Acl,
+    pub shared: SharedSettings,
     pub(crate) eviction: EvictionState,
     /// What the running request has left.
     pub(crate) budget: Budget,
@@ -124,6 +126,7 @@ impl Engine {
             tasks: Tasks::default(),
             slow_reads: SlowReads::default(),
             acl,
+            shared: SharedSettings::default(),
             command_renames,
             eviction: EvictionState::default(),
             budget: Budget::unlimited(),

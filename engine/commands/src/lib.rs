@@ -41,6 +41,7 @@ mod request;
 pub mod scripts;
 pub mod search;
 pub mod session;
+pub mod shared;
 pub mod sites;
 pub mod slow_reads;
 pub mod stats;

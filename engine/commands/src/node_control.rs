@@ -6,10 +6,12 @@ use squall_resp::{Args, Reply};
 
 use crate::administration::config::ConfigChange;
 pub use crate::administration::{BackupOrder, FailoverRequest, ShutdownOptions, WaitAofTarget};
+use crate::cluster::NodeAddress;
 use crate::config::Config;
 pub use crate::config::LogLevel;
 use crate::generic::MigrateRequest;
 pub use crate::process_info::ProcessInfo;
+use crate::shared::Direction;
 use crate::{ClientId, CommandError, CommandResult, Engine, Session};
 
 /// Bytes waiting to be sent or written, apart from those for clients and replicas.
@@ -209,6 +211,10 @@ pub trait ConfigControl {
         wanted: Config,
         change: ConfigChange,
     ) -> CommandResult;
+    /// The servers with which this one shares settings.
+    fn other_servers(&self, _engine: &Engine) -> Vec<(NodeAddress, Direction)> {
+        Vec::new()
+    }
     /// `CONFIG REWRITE`: blocks the session until the file is replaced.
     fn config_rewrite(&mut self, engine: &mut Engine, session: &mut Session) -> CommandResult;
     /// `ACL LOAD` and `ACL SAVE`: block the session until the ACL file is read or replaced.

@@ -36,6 +36,7 @@ fn all_commands() -> Vec<Command> {
         on_server(crate::scripts::COMMANDS),
         on_server(crate::search::COMMANDS),
         on_data(squall_core_commands::sets::COMMANDS),
+        on_server(crate::shared::COMMANDS),
         on_server(crate::sites::COMMANDS),
         on_data(squall_core_commands::sorted_sets::COMMANDS),
         on_data(squall_core_commands::streams::COMMANDS),

@@ -47,6 +47,18 @@ pub use values::{OutputLimit, OutputLimits, SavePoint, ShutdownWish};
 /// The distance between the client port and the port of the cluster bus.
 const BUS_PORT_OFFSET: u16 = 10_000;
 
+/// Parameters that describe one machine, or that can fail on one, beside those with a port, a file or a secret.
+const OF_ONE_SERVER: [&str; 8] = [
+    "appendonly",
+    "availability-zone",
+    "bind-source-addr",
+    "cluster-replica-no-failover",
+    "io-threads",
+    "maxclients",
+    "replica-priority",
+    "site-peers",
+];
+
 /// Properties of parameters.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[repr(u8)]
@@ -132,6 +144,19 @@ impl Parameter {
         } else {
             (self.set)(config, &[value])
         }
+    }
+
+    /// Whether the servers of one deployment may have to differ in it.
+    pub fn is_of_one_server(&self) -> bool {
+        let name = self.name;
+        [Property::Sensitive, Property::Protected, Property::Immutable]
+            .iter()
+            .any(|its| self.properties.has(*its))
+            || Parameter::is_tls(name.as_bytes())
+            || Parameter::is_listening(name.as_bytes())
+            || name.ends_with("-port")
+            || name.contains("-announce")
+            || OF_ONE_SERVER.contains(&name)
     }
 
     pub fn is_default(&self, config: &Config) -> bool {

@@ -133,6 +133,8 @@ pub enum DiskOwner {
     /// The append-only file, at start.
     LogLoad,
     NodesConf,
+    /// `shared-settings-file`.
+    SharedSettings,
     /// A snapshot on its way to the disk.
     Snapshot,
 }

@@ -7,6 +7,7 @@ use crate::engine::Engine;
 use crate::request::Call;
 use crate::session::ClientId;
 use crate::session::{Session, Via};
+use crate::shared::changes::{delete_users, set_user};
 use crate::table::{Argument, Category, Command, CommandLookup, Flag, Group};
 use crate::{CommandError, CommandResult, Context, command_info};
 
@@ -34,7 +35,7 @@ const SUBCOMMANDS: &[Command] = &[
         .complexity("O(1), or O(N) where N is the number of commands.")
         .summary("Returns the command categories, or the commands of one.")
         .arguments(&[Argument::string("category").optional()]),
-    acl("deluser", -3, deluser, SECRET)
+    acl("deluser", -3, |context| delete_users(context, deluser), SECRET)
         .complexity("O(N) where N is the number of users.")
         .tips(&["request_policy:all_nodes", "response_policy:all_succeeded"])
         .summary("Deletes users, and closes their connections.")
@@ -73,7 +74,7 @@ const SUBCOMMANDS: &[Command] = &[
         .complexity("O(N) where N is the number of users.")
         .tips(&["request_policy:all_nodes", "response_policy:all_succeeded"])
         .summary("Saves the users to the ACL file."),
-    acl("setuser", -3, setuser, SECRET)
+    acl("setuser", -3, |context| set_user(context, setuser), SECRET)
         .complexity("O(N) where N is the number of rules.")
         .tips(&["request_policy:all_nodes", "response_policy:all_succeeded"])
         .summary("Creates or changes a user.")

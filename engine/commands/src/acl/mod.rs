@@ -93,6 +93,28 @@ impl Acl {
     fn add_line(&mut self, line: &str, all_channels: bool) -> Result<(), String> {
         let mut words = line.as_bytes().split(u8::is_ascii_whitespace).filter(|word| !word.is_empty());
         let name = words.next().ok_or("a user needs a name")?;
+        self.add_user(name, words, all_channels)
+    }
+
+    /// Replaces a user by one with these rules of ACL LIST, or deletes it.
+    pub(crate) fn replace_user(&mut self, name: &[u8], rules: Option<&[u8]>) -> Result<(), String> {
+        match rules {
+            Some(rules) => {
+                self.add_user(name, rules.split(|byte| *byte == b' ').filter(|word| !word.is_empty()), false)?
+            }
+            None if name == DEFAULT_USER => return Err("The 'default' user cannot be removed".to_owned()),
+            None => _ = self.remove_user(name),
+        }
+        self.note_change();
+        Ok(())
+    }
+
+    fn add_user<'a>(
+        &mut self,
+        name: &[u8],
+        words: impl Iterator<Item = &'a [u8]>,
+        all_channels: bool,
+    ) -> Result<(), String> {
         let rules = rules::join_selector_words(words).map_err(|rule| {
             format!("Unmatched parenthesis in acl selector starting at '{}'.", String::from_utf8_lossy(&rule))
         })?;
@@ -301,13 +323,18 @@ impl Engine {
     /// may no longer access their channels.
     pub fn load_users(&mut self, path: &str, text: &[u8]) -> Result<Vec<ClientId>, String> {
         self.acl.read_file(path, text, &self.config)?;
+        self.restore_shared_users();
+        Ok(self.clients_without_rights())
+    }
+
+    pub(crate) fn clients_without_rights(&self) -> Vec<ClientId> {
         let may_stay = |session: &Session| match self.acl.user(&session.user) {
             Some(user) => !self.has_forbidden_subscription(session.id, user),
             None => !session.authenticated,
         };
         let sessions =
             self.clients.iter().map(|client| &client.session).filter(|session| session.via != Via::Forwarded);
-        Ok(sessions.filter(|session| !may_stay(session)).map(|session| session.id).collect())
+        sessions.filter(|session| !may_stay(session)).map(|session| session.id).collect()
     }
 
     /// Whether a client is subscribed to a channel or pattern that `user` may not access.

@@ -9,6 +9,7 @@ use squall_resp::Args;
 use super::{ADMIN, ALL_NODES, PLAIN, server};
 use crate::config::{Config, Parameter, Property, SetError};
 use crate::node_control::NodeControl;
+use crate::shared::changes::set_parameters;
 use crate::table::{Argument, Command, Flag, Group};
 use crate::{CommandError, CommandResult, Context, Engine, command_info};
 
@@ -29,15 +30,20 @@ const SUBCOMMANDS: &[Command] = &[
         .since("2.8.0")
         .tips(ALL_NODES)
         .summary("Writes the current configuration to the configuration file."),
-    server("set", -4, set, &[Flag::Admin, Flag::NoScript, Flag::Loading, Flag::Stale, Flag::Secret])
-        .since("2.0.0")
-        .complexity("O(N) where N is the number of parameters.")
-        .tips(ALL_NODES)
-        .summary("Sets parameters: all of them or none.")
-        .arguments(&[
-            Argument::block("data", &[Argument::string("parameter"), Argument::string("value")]).multiple()
-        ])
-        .secret_finder(is_secret),
+    server(
+        "set",
+        -4,
+        |context| set_parameters(context, set),
+        &[Flag::Admin, Flag::NoScript, Flag::Loading, Flag::Stale, Flag::Secret],
+    )
+    .since("2.0.0")
+    .complexity("O(N) where N is the number of parameters.")
+    .tips(ALL_NODES)
+    .summary("Sets parameters: all of them or none.")
+    .arguments(&[
+        Argument::block("data", &[Argument::string("parameter"), Argument::string("value")]).multiple()
+    ])
+    .secret_finder(is_secret),
 ];
 
 fn get(context: &mut Context<'_>) -> CommandResult {
@@ -166,7 +172,7 @@ impl ConfigChange {
 }
 
 /// Changes the parameters and applies them to the engine and the node.
-fn apply_changes(
+pub(crate) fn apply_changes(
     engine: &mut Engine,
     node: &mut dyn NodeControl,
     pairs: &[(&[u8], &[u8])],

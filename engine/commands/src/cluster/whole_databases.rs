@@ -26,7 +26,7 @@ const COMPARISON_PERIOD: Nanos = Nanos::from_secs(5);
 #[derive(Default)]
 pub(crate) struct WholeDatabases {
     /// The parameter, as the note would have it.
-    configured: String,
+    pub configured: String,
     /// A database that the primary has selected, and that this node lacks.
     pub missing: Option<usize>,
     /// Whole databases of this node, each with a primary that spreads it.

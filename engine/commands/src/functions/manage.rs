@@ -9,7 +9,7 @@ use crate::generic::databases::is_flush_mode;
 use crate::{CommandError, CommandResult, Context};
 
 /// Loads a library and returns its name.
-pub(super) fn add(engine: &mut Engine, code: &Bytes, replace: bool) -> Result<Vec<u8>, CommandError> {
+pub(crate) fn add(engine: &mut Engine, code: &Bytes, replace: bool) -> Result<Vec<u8>, CommandError> {
     let (name, code_at) = Library::parse_header(code)?;
     if !replace && engine.scripts.libraries.by_name.contains_key(&name) {
         return Err(CommandError::Bytes([b"ERR Library '", name.as_slice(), b"' already exists"].concat()));

@@ -8,11 +8,14 @@ mod library;
 mod listing;
 mod manage;
 
+pub(crate) use manage::add as add_library;
+
 use squall_base::allocation::{allocation_bytes, btree_bytes};
 
 use crate::engine::Engine;
 use crate::scripts::vm::{Vm, VmKind};
 use crate::scripts::{self, ARGUMENTS_TAIL, ScriptSpec, keys_len, runs, runs_read_only};
+use crate::shared::changes::{change_libraries, load_libraries};
 use crate::table::{Argument, Category, Command, Flag, Group, Operands};
 use crate::{CommandError, CommandResult, Context, command_info};
 use library::{Library, LibraryFunction};
@@ -50,7 +53,7 @@ const WRITE_DENY_OOM: &[Flag] = &[Flag::NoScript, Flag::Write, Flag::DenyOom];
 const ALL_SHARDS: &[&str] = &["request_policy:all_shards", "response_policy:all_succeeded"];
 
 const SUBCOMMANDS: &[Command] = &[
-    function("delete", 3, manage::delete)
+    function("delete", 3, |context| change_libraries(context, manage::delete))
         .flags(WRITE)
         .tips(ALL_SHARDS)
         .summary("Deletes a library and its functions.")
@@ -58,7 +61,7 @@ const SUBCOMMANDS: &[Command] = &[
     function("dump", 2, manage::dump)
         .complexity("O(N) where N is the number of functions.")
         .summary("Returns all libraries in serialised form."),
-    function("flush", -2, manage::flush)
+    function("flush", -2, |context| change_libraries(context, manage::flush))
         .flags(WRITE)
         .complexity("O(N) where N is the number of functions.")
         .tips(ALL_SHARDS)
@@ -83,13 +86,13 @@ const SUBCOMMANDS: &[Command] = &[
             Argument::string("library-name-pattern").token("LIBRARYNAME").optional(),
             Argument::keyword("WITHCODE").optional(),
         ]),
-    function("load", -3, manage::load)
+    function("load", -3, |context| load_libraries(context, manage::load))
         .flags(WRITE_DENY_OOM)
         .complexity("O(1), on top of what loading the code takes.")
         .tips(ALL_SHARDS)
         .summary("Creates a library.")
         .arguments(&[Argument::keyword("REPLACE").optional(), Argument::string("function-code")]),
-    function("restore", -3, manage::restore)
+    function("restore", -3, |context| load_libraries(context, manage::restore))
         .flags(WRITE_DENY_OOM)
         .complexity("O(N) where N is the number of functions.")
         .tips(ALL_SHARDS)
@@ -154,7 +157,7 @@ impl Libraries {
         self.by_name.insert(name.to_vec(), library);
     }
 
-    fn remove(&mut self, name: &[u8]) -> bool {
+    pub(crate) fn remove(&mut self, name: &[u8]) -> bool {
         let Some(library) = self.by_name.remove(name) else { return false };
         self.library_bytes -= allocation_bytes(name.len()) + library.heap_bytes;
         true
@@ -172,6 +175,11 @@ impl Engine {
     /// The code of every library, for snapshots.
     pub fn function_library_codes(&self) -> Vec<bytes::Bytes> {
         self.scripts.libraries.by_name.values().map(|library| library.code.clone()).collect()
+    }
+
+    pub(crate) fn function_libraries(&self) -> std::collections::BTreeMap<Vec<u8>, bytes::Bytes> {
+        let libraries = self.scripts.libraries.by_name.iter();
+        libraries.map(|(name, library)| (name.clone(), library.code.clone())).collect()
     }
 
     /// Replaces all libraries by those of a loaded dataset. Fails if a library cannot be loaded.

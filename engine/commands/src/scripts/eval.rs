@@ -64,7 +64,7 @@ impl Scripts {
     }
 
     /// Removes all scripts, and their VM.
-    fn forget_all(&mut self) {
+    pub(crate) fn forget_all(&mut self) {
         self.cached.clear();
         self.cached_bytes = 0;
         self.eval_only.clear();

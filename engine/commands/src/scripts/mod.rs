@@ -35,6 +35,7 @@ use squall_resp::{Args, OwnedArgs};
 
 use crate::functions::Libraries;
 use crate::process_info::ProcessInfo;
+use crate::shared::changes::{flush_scripts, load_script};
 use crate::table::{
     Argument, Category, Command, Flag, FoundKey, Group, KeyFlag, KeyFlags, KeySpec, Operands,
 };
@@ -136,7 +137,7 @@ const SUBCOMMANDS: &[Command] = &[
         .tips(&["request_policy:all_shards", "response_policy:agg_logical_and"])
         .summary("Returns whether scripts are in the cache.")
         .arguments(&[Argument::string("sha1").multiple()]),
-    script("flush", -2, eval::flush)
+    script("flush", -2, |context| flush_scripts(context, eval::flush))
         .since("2.6.0")
         .complexity("O(N) where N is the number of scripts.")
         .tips(ALL_NODES)
@@ -152,7 +153,7 @@ const SUBCOMMANDS: &[Command] = &[
         .since("2.6.0")
         .tips(&["request_policy:all_shards", "response_policy:one_succeeded"])
         .summary("Stops the running script, if it has not written."),
-    script("load", 3, eval::load)
+    script("load", 3, |context| load_script(context, eval::load))
         .flags(&[Flag::NoScript, Flag::Stale])
         .since("2.6.0")
         .complexity("O(N) where N is the length of the script.")

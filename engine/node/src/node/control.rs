@@ -3,12 +3,14 @@
 use bytes::Bytes;
 use squall_clock::Nanos;
 use squall_commands::administration::config::ConfigChange;
+use squall_commands::cluster::NodeAddress;
 use squall_commands::config::Config;
 use squall_commands::generic::MigrateRequest;
 use squall_commands::node_control::{
     BackupOrder, ClientControl, ClusterControl, ConfigControl, GroupChange, LogLevel, NodeSection,
     PendingBytes, PersistenceControl, ProcessControl, ReplicationControl, SitesRequest, WaitAofTarget,
 };
+use squall_commands::shared::Direction;
 use squall_commands::{
     ClientId, CommandError, CommandResult, Engine, FailoverRequest, Session, ShutdownOptions,
 };
@@ -274,7 +276,9 @@ impl ConfigControl for Subsystems {
         self.replication.config_changed(engine);
         self.site.iter_mut().for_each(|site| site.config_changed(engine));
         let config = &engine.config;
-        self.listeners.follow(config, &mut self.effects);
+        if !self.shared_file.holds_the_start_up() {
+            self.listeners.follow(config, &mut self.effects);
+        }
         self.effects.set_log_level(config.loglevel);
         if config.io_threads != before.io_threads {
             self.effects.push(Effect::UseThreads(config.io_threads as usize));
@@ -299,6 +303,10 @@ impl ConfigControl for Subsystems {
         change: ConfigChange,
     ) -> CommandResult {
         config_set::prepare(engine, self, session, wanted, change)
+    }
+
+    fn other_servers(&self, engine: &Engine) -> Vec<(NodeAddress, Direction)> {
+        self.servers_for_settings(engine)
     }
 
     fn config_rewrite(&mut self, engine: &mut Engine, session: &mut Session) -> CommandResult {

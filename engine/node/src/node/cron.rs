@@ -50,6 +50,7 @@ impl Subsystems {
         engine.measure_delay(EXPIRE_CYCLE, |engine| engine.active_expire_step(EXPIRE_ENTRIES_PER_ROUND));
         engine.measure_delay("eviction-cycle", |engine| engine.evict_step(EVICTED_KEYS_PER_ROUND));
         engine.resume_deferred_clients();
+        self.advance_shared_settings(engine);
         self.flush_writes(engine, None);
         self.close_idle_clients(engine);
         self.log_index_restoration(engine);

@@ -17,6 +17,7 @@ mod loopback;
 mod readiness;
 mod requests;
 mod scripts;
+mod shared_settings;
 mod shutdown;
 mod site;
 mod timers;

@@ -16,6 +16,7 @@ use super::log_reload::LogReload;
 use super::loopback::Loopbacks;
 use super::requests;
 use super::scripts::SlowScript;
+use super::shared_settings::SharedFile;
 use super::shutdown::{self, Restart, Shutdown};
 use crate::acl_file::AclFile;
 use crate::cluster::ClusterPart;
@@ -56,6 +57,9 @@ pub(crate) struct Subsystems {
     pub log_reload: Option<LogReload>,
     pub config_rewrite: Option<ConfigRewrite>,
     pub acl_file: AclFile,
+    pub shared_file: SharedFile,
+    /// The log has told that this file cannot be written.
+    pub has_told_of_shared_file: bool,
     pub listeners: Listeners,
     pub certificates: Certificates,
     /// Clients whose CONFIG SET has started the append-only file.
@@ -89,6 +93,8 @@ impl Subsystems {
             log_reload: None,
             config_rewrite: None,
             acl_file: AclFile::default(),
+            shared_file: SharedFile::default(),
+            has_told_of_shared_file: false,
             listeners: Listeners::default(),
             certificates: Certificates::new(engine.data.now.mono),
             appendonly_clients: Vec::new(),
@@ -119,6 +125,9 @@ impl Subsystems {
 
     /// The users are known. With TLS, certificates are loaded before the node listens.
     pub fn users_loaded(&mut self, engine: &mut Engine) {
+        if engine.shares_settings() && matches!(self.shared_file, SharedFile::Unread) {
+            return self.read_shared_settings(engine, true);
+        }
         match engine.config.uses_tls() {
             true => self.certificates.load(&mut self.effects, &engine.config, TlsReload::Start),
             false => self.listen_and_load(engine),
@@ -154,6 +163,7 @@ impl Subsystems {
     /// A slice of disk work, after the role changes and before the writes of the timers that have fired.
     pub fn persistence_timeout(&mut self, engine: &mut Engine) {
         self.change_role(engine);
+        self.save_shared_settings(engine);
         self.persistence.background_slice(engine, &mut self.effects);
         if let Some(outcome) = self.persistence.take_delayed_load(engine) {
             self.persistence_outcome(engine, outcome);
@@ -281,6 +291,7 @@ impl Subsystems {
             DiskOwner::FullSync => self.replication.disk_done(engine, &mut self.effects, &done),
             DiskOwner::NodesConf => self.nodes_conf_disk_done(engine, done),
             DiskOwner::GroupConf => self.group_conf_disk_done(engine, done),
+            DiskOwner::SharedSettings => self.shared_file_disk_done(engine, done),
             DiskOwner::ConfigFile => {
                 self.config_rewrite.take_if(|rewrite| rewrite.disk_done(engine, &mut self.effects, done));
             }

@@ -25,6 +25,7 @@ mod replication_roles;
 mod rewind;
 mod scripts;
 mod settings;
+mod shared_settings;
 mod sites;
 mod slot_migration;
 mod slot_orders;

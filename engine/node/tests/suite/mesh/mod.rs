@@ -187,6 +187,13 @@ impl Mesh {
         server.client_input.clear();
     }
 
+    /// The same with a connection to `proxy-port 6380`.
+    pub fn proxy_client(&mut self, at: usize) {
+        let server = &mut self.servers[at];
+        server.client = server.node.client_opened("127.0.0.1:3".into(), "127.0.0.1:6380".into(), self.now);
+        server.client_input.clear();
+    }
+
     /// A reply as text: a bulk string, an error line, a number.
     pub fn text(&mut self, at: usize, words: &[&str]) -> String {
         match self.call(at, words) {

@@ -1,0 +1,286 @@
+//! The commands that change shared settings, and how a server applies the changes of others. What travels is the result
+//! of a command, so a user's passwords travel as hashes, and a change can be applied twice.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use squall_resp::{Output, Reply};
+
+use super::BYTES_MAX;
+use super::settings::{Content, Kind, Name};
+use crate::administration::config::apply_changes;
+use crate::config::Parameter;
+use crate::context::ServerHandler;
+use crate::scripts::ScriptDigest;
+use crate::session::Via;
+use crate::{CommandError, CommandResult, Context, Engine, LogLevel, NodeControl, Role, Writer};
+
+/// Why a parameter is not shared.
+fn refusal_of(parameter: &Parameter) -> Option<&'static str> {
+    if parameter.name == "requirepass" {
+        return Some("passwords are shared as hashes: use ACL SETUSER default >password");
+    }
+    parameter.is_of_one_server().then_some("it belongs to one server: set it at that server's ordinary port")
+}
+
+/// Runs a command, and shares the changes that `changes_of` finds afterwards.
+fn run_and_share(
+    context: &mut Context<'_>,
+    run: ServerHandler,
+    changes_of: impl FnOnce(&Context<'_>) -> Vec<(Name, Content)>,
+) -> CommandResult {
+    let mut output = Output::new();
+    let Context { engine, session, reply, args, node } = context;
+    let reply = Reply::new(&mut output, reply.protocol());
+    let result = run(&mut Context { engine, session, reply, args: *args, node: *node });
+    // ACL DELUSER may fail after it has deleted some.
+    let changes = changes_of(context);
+    if result.is_err() {
+        let deletions = changes.into_iter().filter(|(_, content)| *content == Content::Deleted);
+        context.engine.share(deletions.collect(), context.node);
+        return result;
+    }
+    super::exchange::share_and_reply(context, changes, output)
+}
+
+fn is_from_proxy(context: &Context<'_>) -> bool {
+    context.session.via != Via::Direct
+}
+
+/// Whether a command may have to be shared. At the ordinary port, that is so for users and libraries that are shared
+/// already: a restart would bring the shared ones back.
+fn may_share(context: &Context<'_>) -> bool {
+    is_from_proxy(context) || context.engine.shared.is_in_use && !context.session.is_primary_link()
+}
+
+fn is_shared(context: &Context<'_>, name: &Name) -> bool {
+    let entry = context.engine.shared.settings.entries.get(name);
+    is_from_proxy(context) || entry.is_some_and(|entry| entry.content != Content::Forgotten)
+}
+
+fn check_room(context: &Context<'_>) -> CommandResult {
+    let bytes: usize = context.args.iter().map(<[u8]>::len).sum();
+    if is_from_proxy(context) && context.engine.shared.settings.bytes() + bytes > BYTES_MAX {
+        let mebibytes = BYTES_MAX >> 20;
+        return Err(CommandError::line(format!(
+            "ERR The shared settings would exceed {mebibytes} MB. SHARED LIST shows them"
+        )));
+    }
+    Ok(())
+}
+
+/// CONFIG SET.
+pub(crate) fn set_parameters(context: &mut Context<'_>, run: ServerHandler) -> CommandResult {
+    if !is_from_proxy(context) {
+        return run(context);
+    }
+    let parameters: Vec<_> = context.args.iter().skip(2).step_by(2).filter_map(Parameter::by_name).collect();
+    if let Some((name, reason)) = parameters.iter().find_map(|its| Some((its.name, refusal_of(its)?))) {
+        return Err(CommandError::line(format!(
+            "ERR CONFIG SET failed (possibly related to argument '{name}') - {reason}"
+        )));
+    }
+    check_room(context)?;
+    run_and_share(context, run, |context| {
+        let change = |parameter: &Parameter| {
+            let value = parameter.show(&context.engine.config);
+            ((Kind::Parameter, parameter.name.into()), Content::Set(value.into()))
+        };
+        parameters.into_iter().map(change).collect()
+    })
+}
+
+/// ACL SETUSER.
+pub(crate) fn set_user(context: &mut Context<'_>, run: ServerHandler) -> CommandResult {
+    let name = (Kind::User, context.arg(2).to_vec());
+    if !may_share(context) || !is_shared(context, &name) {
+        return run(context);
+    }
+    check_room(context)?;
+    run_and_share(context, run, |context| {
+        let rules = context.engine.acl.user(&name.1).map(|user| user.describe());
+        rules.map(|rules| (name, Content::Set(rules))).into_iter().collect()
+    })
+}
+
+/// ACL DELUSER. Other servers may have a user that this one lacks.
+pub(crate) fn delete_users(context: &mut Context<'_>, run: ServerHandler) -> CommandResult {
+    if !may_share(context) {
+        return run(context);
+    }
+    if context.args.iter().any(|name| name.len() > NAME_BYTES_MAX) {
+        check_room(context)?;
+    }
+    run_and_share(context, run, |context| {
+        let gone = context.args.iter().skip(2).filter(|name| context.engine.acl.user(name).is_none());
+        let names = gone.map(|name| (Kind::User, name.to_vec())).filter(|name| is_shared(context, name));
+        names.map(|name| (name, Content::Deleted)).collect()
+    })
+}
+
+/// Users with shorter names can be deleted even if the settings are full.
+const NAME_BYTES_MAX: usize = 1024;
+
+/// FUNCTION LOAD and RESTORE.
+pub(crate) fn load_libraries(context: &mut Context<'_>, run: ServerHandler) -> CommandResult {
+    check_room(context)?;
+    change_libraries(context, run)
+}
+
+/// Any change of libraries. Outside of a cluster, the replication stream takes it to all servers.
+pub(crate) fn change_libraries(context: &mut Context<'_>, run: ServerHandler) -> CommandResult {
+    if context.session.relays_to_replicas() {
+        // The source of a slot migration sends its libraries, which may be outdated.
+        context.engine.restore_shared_libraries();
+    }
+    if !may_share(context) || !context.engine.config.cluster_enabled {
+        return run(context);
+    }
+    let before = context.engine.function_libraries();
+    run_and_share(context, run, |context| {
+        let after = context.engine.function_libraries();
+        let deleted =
+            before.keys().filter(|name| !after.contains_key(*name)).map(|name| (name, Content::Deleted));
+        // Other shards may lack code that is loaded again.
+        let is_new =
+            |name, code: &Bytes| before.get(name).is_none_or(|old: &Bytes| !is_same(old, code, context));
+        let loaded = after.iter().filter(|(name, code)| is_new(*name, code));
+        let changes = deleted.chain(loaded.map(|(name, code)| (name, Content::Set(code.to_vec()))));
+        let changes = changes.map(|(name, content)| ((Kind::Library, name.clone()), content));
+        changes.filter(|(name, _)| is_shared(context, name)).collect()
+    })
+}
+
+/// Whether a library is as it was, and the request has not named it.
+fn is_same(old: &Bytes, code: &Bytes, context: &Context<'_>) -> bool {
+    let is_restored =
+        |payload| squall_store::rdb::restore_functions(payload).is_ok_and(|all| all.contains(code));
+    old == code && !context.args.iter().skip(2).any(|word| word == code || is_restored(word))
+}
+
+/// SCRIPT LOAD.
+pub(crate) fn load_script(context: &mut Context<'_>, run: ServerHandler) -> CommandResult {
+    if !is_from_proxy(context) {
+        return run(context);
+    }
+    run_and_share(context, run, |context| {
+        let digest = ScriptDigest::of(context.arg(2)).to_string();
+        vec![((Kind::Script, digest.into()), Content::Set(context.arg(2).to_vec()))]
+    })
+}
+
+/// SCRIPT FLUSH.
+pub(crate) fn flush_scripts(context: &mut Context<'_>, run: ServerHandler) -> CommandResult {
+    if !is_from_proxy(context) {
+        return run(context);
+    }
+    run_and_share(context, run, |_| vec![((Kind::Flush, Vec::new()), Content::Set(Vec::new()))])
+}
+
+impl Engine {
+    /// Gives the changes of other servers their effect here, as far as that is possible now.
+    pub fn apply_shared_settings(&mut self, node: &mut dyn NodeControl) {
+        if self.shared.unapplied.is_empty() || self.scripts.is_suspended() {
+            return;
+        }
+        let may_write = self.data.role == Role::Primary
+            && self.routing.is_some()
+            && self.leads_shard()
+            && !self.data.loading
+            && [Writer::Stream, Writer::SlotImport]
+                .iter()
+                .all(|its| its.check(|hold| self.is_held(hold)).is_ok());
+        let due = self.shared.unapplied.extract_if(.., |name, _| name.0 != Kind::Library || may_write);
+        let due: BTreeMap<Name, Content> = due.collect();
+        // A function may have moved to another library, so all that change are removed first.
+        for (name, content) in due.iter().filter(|(name, _)| name.0 == Kind::Library) {
+            self.unload_other_library(&name.1, content);
+        }
+        for ((kind, name), content) in due {
+            if let Err(error) = self.apply_shared(kind, &name, content, node) {
+                let (name, why) = (name.escape_ascii(), String::from_utf8_lossy(&error.text()).into_owned());
+                node.log(
+                    LogLevel::Warning,
+                    format!("The shared {} {name} has no effect here: {why}", kind.word()),
+                );
+            }
+        }
+    }
+
+    fn unload_other_library(&mut self, name: &[u8], content: &Content) {
+        let Some(code) = self.function_libraries().remove(name) else { return };
+        if *content != Content::Forgotten && *content != Content::Set(code.to_vec()) {
+            self.scripts.libraries.remove(name);
+            self.propagate_library(&[b"FUNCTION", b"DELETE", name]);
+        }
+    }
+
+    fn propagate_library(&mut self, words: &[&[u8]]) {
+        self.data.dirty += 1;
+        self.data.journal.record_beyond_keys();
+        self.propagate_own_command(words);
+    }
+
+    fn apply_shared(
+        &mut self,
+        kind: Kind,
+        name: &[u8],
+        content: Content,
+        node: &mut dyn NodeControl,
+    ) -> CommandResult {
+        match (kind, content) {
+            (Kind::Parameter, Content::Set(value)) => match Parameter::by_name(name).and_then(refusal_of) {
+                Some(reason) => return Err(CommandError::line(reason)),
+                None => apply_changes(self, node, &[(name, &value)], false)?,
+            },
+            (Kind::User, content) => {
+                self.apply_shared_user(name, &content)?;
+                self.clients_without_rights().into_iter().for_each(|id| node.close_client(self, id));
+            }
+            (Kind::Library, Content::Set(code)) if !self.function_libraries().contains_key(name) => {
+                crate::functions::add_library(self, &Bytes::copy_from_slice(&code), true)?;
+                self.propagate_library(&[b"FUNCTION", b"LOAD", b"REPLACE", &code]);
+            }
+            (Kind::Flush, _) => self.scripts.forget_all(),
+            (Kind::Script, Content::Set(text)) => _ = self.cache_script(&text, true)?,
+            _ => {}
+        }
+        Ok(())
+    }
+
+    fn apply_shared_user(&mut self, name: &[u8], content: &Content) -> CommandResult {
+        match content {
+            Content::Set(rules) => self.acl.replace_user(name, Some(rules)),
+            Content::Deleted => self.acl.replace_user(name, None),
+            Content::Forgotten => Ok(()),
+        }
+        .map_err(CommandError::line)
+    }
+
+    /// The users of a file have replaced all others.
+    pub(crate) fn restore_shared_users(&mut self) {
+        let users = self.shared.settings.entries.iter().filter(|(name, _)| name.0 == Kind::User);
+        let users: Vec<_> = users.map(|(name, entry)| (name.1.clone(), entry.content.clone())).collect();
+        for (name, content) in users {
+            // The log has told of a user that is not valid here.
+            let _ = self.apply_shared_user(&name, &content);
+        }
+    }
+
+    /// The libraries of another dataset have replaced all others.
+    pub(crate) fn restore_shared_libraries(&mut self) {
+        self.shared.unapply(Kind::Library);
+    }
+}
+
+impl Kind {
+    pub(super) fn word(self) -> &'static str {
+        match self {
+            Kind::Parameter => "parameter",
+            Kind::User => "user",
+            Kind::Library => "library",
+            Kind::Flush => "flush",
+            Kind::Script => "script",
+        }
+    }
+}

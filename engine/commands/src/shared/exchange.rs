@@ -1,0 +1,326 @@
+//! How shared settings travel. A change is sent to all servers at once. Anti-entropy repairs what that has missed: each
+//! server compares its digest with one other server after the other, and they exchange everything if the digests differ.
+//!
+//! ```text
+//! SHARED FETCH <digest>     ->   nil if this server has the same digest, else its settings
+//! SHARED MERGE <settings>   ->   OK, when they have their effect and are in the file
+//! ```
+//! Any error counts as a server that is away, so Redis and older releases are skipped.
+
+use std::cell::Cell;
+use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
+
+use squall_clock::{Mono, Nanos};
+use squall_resp::{Output, OwnedArgs, Protocol, Reply, Value};
+use xxhash_rust::xxh3::xxh3_64;
+
+use super::BYTES_MAX;
+use super::settings::{Content, Kind, Name, Settings};
+use crate::cluster::NodeAddress;
+use crate::config::Parameter;
+use crate::context::ServerHandler;
+use crate::table::{Argument, Command, Flag, Group};
+use crate::tasks::{self, Task};
+use crate::{CommandError, CommandResult, Context, Engine, LogLevel, NodeControl, command_info};
+
+const COMPARISON_PERIOD: Nanos = Nanos::from_secs(1);
+/// How long the reply to a change waits for silent servers and for the disk, and how often it looks.
+const WAIT_MAX: Nanos = Nanos::from_secs(1);
+const WAIT_STEP: Nanos = Nanos::from_millis(1);
+/// While so many changes wait for a silent server, further ones are left to the comparisons.
+const SENDINGS_MAX: usize = 64;
+
+/// Which way settings travel between this server and another one. A plain replica may belong to somebody else, so its
+/// settings never reach its primary.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Direction {
+    Both,
+    FromIt,
+    ToIt,
+}
+
+#[derive(Default)]
+pub(super) struct Exchanges {
+    next: Mono,
+    turn: usize,
+    /// Servers with which a comparison is under way.
+    busy: BTreeSet<NodeAddress>,
+    /// Changes that are under way to each server.
+    sendings: BTreeMap<NodeAddress, usize>,
+    /// Servers that still differed after an exchange: this server's digest then, and theirs.
+    settled: BTreeMap<NodeAddress, (u64, u64)>,
+    /// Servers that refuse this one, with their error until it is logged.
+    refusing: BTreeMap<NodeAddress, Option<String>>,
+}
+
+const fn command(name: &'static str, arity: i32, handler: ServerHandler, flags: &[Flag]) -> Command {
+    Command::new(name, arity, handler).group(Group::Server).flags(flags).since("8.2.0")
+}
+
+const ADMIN: &[Flag] = &[Flag::Admin, Flag::NoScript, Flag::Loading, Flag::Stale];
+const INTERNAL: &[Flag] =
+    &[Flag::Admin, Flag::NoScript, Flag::NoMulti, Flag::Loading, Flag::Stale, Flag::Secret];
+
+pub(crate) const COMMANDS: &[Command] = &[Command::container("shared", SUBCOMMANDS)
+    .group(Group::Server)
+    .since("8.2.0")
+    .summary("The users, parameters, functions and scripts that were set at `proxy-port`.")];
+
+const SUBCOMMANDS: &[Command] = &[
+    command("digest", 2, digest, ADMIN)
+        .summary("Returns a text that is equal at servers with the same settings."),
+    command("fetch", 3, fetch, INTERNAL)
+        .summary("An internal command: returns the settings, unless they have this digest.")
+        .arguments(&[Argument::string("digest")]),
+    command("forget", 4, forget, ADMIN)
+        .summary("Ends the sharing of a setting. All servers keep what they have.")
+        .arguments(&[
+            Argument::one_of(
+                "kind",
+                &[Argument::keyword("PARAMETER"), Argument::keyword("USER"), Argument::keyword("LIBRARY")],
+            ),
+            Argument::string("name"),
+        ]),
+    command("help", 2, command_info::help, &[Flag::Loading, Flag::Stale])
+        .summary("Describes the subcommands."),
+    command("list", 2, list, ADMIN)
+        .complexity("O(N) where N is the number of settings.")
+        .summary("Returns the kind and the name of each shared setting."),
+    command("merge", 3, merge, INTERNAL)
+        .summary("An internal command: takes the settings of another server.")
+        .arguments(&[Argument::string("settings")]),
+];
+
+/// Whoever can send settings can make a user with all rights.
+fn check_sender(context: &Context<'_>) -> CommandResult {
+    let Context { engine, session, .. } = context;
+    let request = OwnedArgs::from_slices(&[b"ACL", b"SETUSER", b"default"]);
+    let has_the_rights = engine.may_execute(session, request.as_args()) == Some(true)
+        && !["acl", "config"].iter().any(|name| engine.command_renames.hides(name));
+    if has_the_rights || !session.user.is_empty() && session.user == engine.config.masteruser.as_bytes() {
+        return Ok(());
+    }
+    Err(CommandError::line("NOPERM This is for 'masteruser', and for users who may run ACL SETUSER"))
+}
+
+fn text_of(digest: u64) -> String {
+    format!("{digest:016x}")
+}
+
+fn digest(context: &mut Context<'_>) -> CommandResult {
+    context.reply.bulk_str(&text_of(context.engine.shared.digest));
+    Ok(())
+}
+
+fn fetch(context: &mut Context<'_>) -> CommandResult {
+    check_sender(context)?;
+    let shared = &mut context.engine.shared;
+    match context.args.at(2) == text_of(shared.digest).as_bytes() {
+        true => context.reply.null(),
+        false => context.reply.bulk(&shared.settings.encode()),
+    }
+    Ok(())
+}
+
+fn merge(context: &mut Context<'_>) -> CommandResult {
+    check_sender(context)?;
+    let settings = Settings::decode(context.arg(2));
+    let settings = settings.ok_or(CommandError::line("ERR These are no settings of this version"))?;
+    context.engine.merge_shared_settings(settings)?;
+    context.engine.apply_shared_settings(context.node);
+    // Libraries have been propagated as such.
+    context.engine.data.propagation.suppress();
+    reply_when_done(context, Rc::default(), ok())
+}
+
+fn list(context: &mut Context<'_>) -> CommandResult {
+    let entries = context.engine.shared.settings.entries.iter();
+    let shown: Vec<_> = entries
+        .filter(|(name, entry)| name.0 != Kind::Flush && entry.content != Content::Forgotten)
+        .collect();
+    context.reply.array(shown.len());
+    for ((kind, name), entry) in shown {
+        let state: &[u8] = if entry.content == Content::Deleted { b" (deleted)" } else { b"" };
+        context.reply.bulk(&[kind.word().as_bytes(), b" ", name, state].concat());
+    }
+    Ok(())
+}
+
+fn forget(context: &mut Context<'_>) -> CommandResult {
+    check_sender(context)?;
+    let is_meant = |kind: &Kind| context.arg(2).eq_ignore_ascii_case(kind.word().as_bytes());
+    let kind = [Kind::Parameter, Kind::User, Kind::Library].into_iter().find(is_meant);
+    let kind = kind.ok_or(CommandError::Syntax)?;
+    let parameter = Parameter::by_name(context.arg(3)).filter(|_| kind == Kind::Parameter);
+    let name = (kind, parameter.map_or(context.arg(3), |parameter| parameter.name.as_bytes()).to_vec());
+    if !context.engine.shared.settings.entries.contains_key(&name) {
+        return Err(CommandError::line("ERR No such setting is shared. SHARED LIST shows those that are"));
+    }
+    share_and_reply(context, vec![(name, Content::Forgotten)], ok())
+}
+
+fn ok() -> Output {
+    let mut output = Output::new();
+    Reply::new(&mut output, Protocol::Resp2).ok();
+    output
+}
+
+/// Shares changes that have been made here.
+pub(super) fn share_and_reply(
+    context: &mut Context<'_>,
+    changes: Vec<(Name, Content)>,
+    output: Output,
+) -> CommandResult {
+    let unanswered = context.engine.share(changes, context.node);
+    reply_when_done(context, unanswered, output)
+}
+
+/// The reply leaves when the file has all changes, and no server is `unanswered`.
+fn reply_when_done(context: &mut Context<'_>, unanswered: Rc<Cell<usize>>, output: Output) -> CommandResult {
+    if !tasks::may_wait(context) || context.session.close_after_reply {
+        context.reply.output().append(output);
+        return Ok(());
+    }
+    let (generation, end) = (context.engine.shared.generation, context.engine.data.now.mono + WAIT_MAX);
+    tasks::start(context, move |task, reply| {
+        loop {
+            let (now, saved) =
+                task.with_engine(|engine| (engine.data.now.mono, engine.shared.saved_generation));
+            if now >= end || unanswered.get() == 0 && saved >= generation {
+                reply.output().append(output);
+                return Ok(());
+            }
+            task.sleep(WAIT_STEP);
+        }
+    })
+}
+
+impl Engine {
+    /// Records changes and sends them. Returns the number of servers that have not answered yet.
+    pub(super) fn share(&mut self, changes: Vec<(Name, Content)>, node: &dyn NodeControl) -> Rc<Cell<usize>> {
+        let unanswered = Rc::new(Cell::new(0));
+        if changes.is_empty() {
+            return unanswered;
+        }
+        changes.iter().for_each(|(name, _)| drop(self.shared.unapplied.remove(name)));
+        let news =
+            self.shared.settings.change(changes, self.data.now.unix_us, xxh3_64(self.run_id.as_bytes()));
+        self.shared.note_change();
+        let message: Rc<[u8]> = news.encode().into();
+        for (to, _) in node.other_servers(self).into_iter().filter(|(_, way)| *way != Direction::FromIt) {
+            let sendings = self.shared.exchanges.sendings.entry(to.clone()).or_default();
+            if *sendings == SENDINGS_MAX {
+                continue;
+            }
+            *sendings += 1;
+            unanswered.update(|count| count + 1);
+            let (message, unanswered) = (Rc::clone(&message), Rc::clone(&unanswered));
+            self.tasks.spawn(move |task| {
+                ask(task, &to, b"MERGE", &message);
+                unanswered.update(|count| count - 1);
+                task.with_engine(move |engine| {
+                    let sendings = &mut engine.shared.exchanges.sendings;
+                    sendings.entry(to).and_modify(|count| *count -= 1);
+                    sendings.retain(|_, count| *count > 0);
+                });
+            });
+        }
+        unanswered
+    }
+
+    fn merge_shared_settings(&mut self, settings: Settings) -> CommandResult {
+        // Servers that were apart may each have filled their room.
+        let entries = &self.shared.settings.entries;
+        let mut added = settings.clone();
+        added.entries.retain(|name, _| !entries.contains_key(name));
+        if settings.bytes().max(self.shared.settings.bytes() + added.bytes()) > 4 * BYTES_MAX {
+            return Err(CommandError::line("ERR There are too many shared settings"));
+        }
+        self.shared.merge(settings);
+        Ok(())
+    }
+
+    pub(super) fn compare_shared_settings(&mut self, node: &mut dyn NodeControl) {
+        if self.data.now.mono < self.shared.exchanges.next {
+            return;
+        }
+        let servers = node.other_servers(self);
+        let exchanges = &mut self.shared.exchanges;
+        for ((host, port), error) in &mut exchanges.refusing {
+            if let Some(error) = error.take() {
+                let advice = "Check masteruser and masterauth";
+                node.log(
+                    LogLevel::Warning,
+                    format!("{host}:{port} refuses to share settings. {advice}: {error}"),
+                );
+            }
+        }
+        let is_known = |address: &NodeAddress| servers.iter().any(|(known, _)| known == address);
+        exchanges.settled.retain(|address, _| is_known(address));
+        exchanges.refusing.retain(|address, _| is_known(address));
+        if servers.is_empty() {
+            return;
+        }
+        exchanges.next = self.data.now.mono + COMPARISON_PERIOD;
+        exchanges.turn += 1;
+        // Each server begins at another place.
+        let first = xxh3_64(self.run_id.as_bytes()) as u16 as usize;
+        let (with, direction) = servers[(first + exchanges.turn) % servers.len()].clone();
+        if exchanges.busy.insert(with.clone()) {
+            self.tasks.spawn(move |task| {
+                compare(task, &with, direction);
+                task.with_engine(move |engine| engine.shared.exchanges.busy.remove(&with));
+            });
+        }
+    }
+}
+
+fn ask(task: &Task<'_>, server: &NodeAddress, subcommand: &[u8], argument: &[u8]) -> Option<Value> {
+    task.call(server, [b"SHARED", subcommand, argument].into_iter());
+    task.answers().pop()
+}
+
+fn compare(task: &Task<'_>, server: &NodeAddress, direction: Direction) {
+    let with = server.clone();
+    let known = task.with_engine(move |engine| match engine.shared.exchanges.settled.get(&with) {
+        Some((mine, theirs)) if *mine == engine.shared.digest => *theirs,
+        _ => engine.shared.digest,
+    });
+    let (with, answer) = (server.clone(), ask(task, server, b"FETCH", text_of(known).as_bytes()));
+    let lacking = task.with_engine(move |engine| {
+        let refusing = &mut engine.shared.exchanges.refusing;
+        let mut theirs = match answer? {
+            Value::Error(error)
+                if ["NOAUTH", "WRONGPASS", "NOPERM"].iter().any(|code| error.starts_with(code)) =>
+            {
+                if engine.shared.digest != 0 {
+                    refusing.entry(with).or_insert(Some(error));
+                }
+                return None;
+            }
+            Value::Bulk(bytes) => Settings::decode(&bytes)?,
+            _ => return None,
+        };
+        refusing.remove(&with);
+        let before = theirs.digest();
+        if direction != Direction::ToIt {
+            engine.merge_shared_settings(theirs.clone()).ok()?;
+        }
+        if direction != Direction::FromIt {
+            theirs.merge(engine.shared.settings.clone());
+        }
+        let shared = &mut engine.shared;
+        // If the server does not take what it lacks, it differs from this digest at the next comparison.
+        match direction {
+            Direction::Both => None,
+            Direction::FromIt | Direction::ToIt => {
+                shared.exchanges.settled.insert(with, (shared.digest, theirs.digest()))
+            }
+        };
+        (theirs.digest() != before).then(|| shared.settings.encode())
+    });
+    if let Some(settings) = lacking {
+        ask(task, server, b"MERGE", &settings);
+    }
+}

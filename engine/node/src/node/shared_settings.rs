@@ -1,0 +1,136 @@
+//! The node's part in shared settings: their file, and the servers that get them. At a server with `proxy-port`, the
+//! file is read before the node listens, so that no client comes in before its rights are known.
+
+use std::io::ErrorKind;
+
+use squall_commands::Engine;
+use squall_commands::cluster::NodeAddress;
+use squall_commands::shared::Direction;
+
+use super::turn::Subsystems;
+use crate::atomic_file::{AtomicWrite, FileRead};
+use crate::effect::{DiskDone, DiskOwner, DiskQueue};
+
+#[derive(Default)]
+pub(crate) enum SharedFile {
+    #[default]
+    Unread,
+    Reading {
+        file: FileRead,
+        /// The start goes on afterwards.
+        is_awaited: bool,
+    },
+    Idle,
+    Writing(AtomicWrite, u64),
+    /// The next periodic round tries again.
+    Failed,
+}
+
+impl SharedFile {
+    pub fn holds_the_start_up(&self) -> bool {
+        matches!(self, SharedFile::Reading { is_awaited: true, .. })
+    }
+}
+
+impl Subsystems {
+    pub(super) fn read_shared_settings(&mut self, engine: &Engine, is_awaited: bool) {
+        let path = &engine.config.shared_settings_file;
+        let file = FileRead::begin(&mut self.effects, DiskOwner::SharedSettings, DiskQueue::Meta, path);
+        self.shared_file = SharedFile::Reading { file, is_awaited };
+    }
+
+    /// The periodic work.
+    pub(super) fn advance_shared_settings(&mut self, engine: &mut Engine) {
+        if !engine.shares_settings() {
+            return;
+        }
+        if matches!(self.shared_file, SharedFile::Failed) {
+            self.shared_file = SharedFile::Idle;
+        }
+        engine.advance_shared_settings(self);
+        self.save_shared_settings(engine);
+    }
+
+    /// Begins to replace the file, if it is outdated.
+    pub(super) fn save_shared_settings(&mut self, engine: &Engine) {
+        match self.shared_file {
+            SharedFile::Unread if engine.shares_settings() && self.is_up => {
+                self.read_shared_settings(engine, false)
+            }
+            SharedFile::Idle => {
+                let Some((generation, bytes)) = engine.shared.unsaved() else { return };
+                let path = engine.config.shared_settings_file.clone();
+                let write =
+                    AtomicWrite::begin(&mut self.effects, DiskOwner::SharedSettings, path, bytes.into());
+                self.shared_file = SharedFile::Writing(write, generation);
+            }
+            _ => {}
+        }
+    }
+
+    pub(super) fn shared_file_disk_done(&mut self, engine: &mut Engine, done: DiskDone) {
+        let path = engine.config.shared_settings_file.clone();
+        match &mut self.shared_file {
+            SharedFile::Reading { file, is_awaited } if file.owns(done.ticket) => {
+                let is_awaited = *is_awaited;
+                let fault = match file.advance(&mut self.effects, done) {
+                    None => return,
+                    Some(Ok(bytes)) => (!engine.shared.load(&bytes)).then(|| "it is damaged".to_owned()),
+                    Some(Err(error)) => (error.kind != ErrorKind::NotFound).then_some(error.message),
+                };
+                match fault.map(|why| format!("Can't use the shared settings in {path}: {why}")) {
+                    Some(fault) if is_awaited => {
+                        return self
+                            .effects
+                            .fatal(fault + ". Without the file, the other servers send them again");
+                    }
+                    Some(fault) => self.effects.warning(fault),
+                    None => {}
+                }
+                engine.apply_shared_settings(self);
+                self.shared_file = SharedFile::Idle;
+                if is_awaited {
+                    self.users_loaded(engine);
+                }
+            }
+            SharedFile::Writing(write, generation) if write.owns(done.ticket) => {
+                self.shared_file = match write.advance(&mut self.effects, done) {
+                    None => return,
+                    Some(Ok(())) => {
+                        (engine.shared.saved_generation, self.has_told_of_shared_file) = (*generation, false);
+                        SharedFile::Idle
+                    }
+                    Some(Err(error)) => {
+                        if !std::mem::replace(&mut self.has_told_of_shared_file, true) {
+                            self.effects.warning(format!(
+                                "Can't save the shared settings in {path}: {}",
+                                error.message
+                            ));
+                        }
+                        SharedFile::Failed
+                    }
+                };
+            }
+            _ => return,
+        }
+        self.save_shared_settings(engine);
+    }
+
+    pub(super) fn servers_for_settings(&self, engine: &Engine) -> Vec<(NodeAddress, Direction)> {
+        if let Some(cluster) = self.cluster_state.protocol() {
+            let me = cluster.myself().id;
+            let others =
+                cluster.members().filter(|node| node.id != me && node.has_joined() && !node.is_failed());
+            let reachable = others.filter(|node| !node.host.is_empty());
+            return reachable.map(|node| ((node.host.clone(), node.ports.client), Direction::Both)).collect();
+        }
+        if self.group_state.is_configured() {
+            let others = engine.group_view.members.iter().filter(|member| !member.is_me);
+            return others.map(|member| ((member.host.clone(), member.port), Direction::Both)).collect();
+        }
+        let replicas = self.replication.replica_addresses(engine.data.now.mono).into_iter();
+        let replicas = replicas.filter(|replica| replica.port != 0);
+        let primary = engine.config.replicaof.clone().map(|primary| (primary, Direction::FromIt));
+        replicas.map(|replica| ((replica.host, replica.port), Direction::ToIt)).chain(primary).collect()
+    }
+}

@@ -1,0 +1,206 @@
+//! Users, parameters, functions and scripts that are set at `proxy-port` reach every server.
+
+use squall_clock::Nanos;
+use squall_resp::Value;
+
+use crate::mesh::{A, B, C, Mesh, port, seconds};
+
+const D: usize = 3;
+const FILE: &str = "shared-settings.dat";
+const LIBRARY: &str = "#!lua name=lib\nredis.register_function('one', function() return 1 end)";
+const DIGEST: &str = "e0e1f9fabfc9d4800c877a703b823ac0578ff8db";
+
+/// A and B are primaries, C replicates B, and D has not joined.
+fn cluster() -> Mesh {
+    let mut mesh = Mesh::of(4, &["--cluster-enabled", "yes", "--proxy-port", "6380"]);
+    mesh.call(A, &["CLUSTER", "ADDSLOTSRANGE", "0", "8000"]);
+    mesh.call(B, &["CLUSTER", "ADDSLOTSRANGE", "8001", "16383"]);
+    [B, C].into_iter().for_each(|at| join(&mut mesh, at));
+    let b = ask(&mut mesh, B, "CLUSTER MYID");
+    mesh.call(C, &["CLUSTER", "REPLICATE", &b]);
+    mesh.run(seconds(3));
+    mesh
+}
+
+fn join(mesh: &mut Mesh, at: usize) {
+    mesh.call(A, &["CLUSTER", "MEET", "10.0.0.1", &port(at)]);
+    mesh.run(seconds(3));
+}
+
+fn ask(mesh: &mut Mesh, at: usize, request: &str) -> String {
+    mesh.text(at, &request.split(' ').collect::<Vec<_>>())
+}
+
+/// Sends a command to `proxy-port`. Returns when the reply has come.
+fn share_words(mesh: &mut Mesh, at: usize, words: &[&str]) -> Value {
+    mesh.proxy_client(at);
+    let mut reply = mesh.try_call(at, words);
+    for _ in 0..1_100 {
+        if let Some(reply) = reply {
+            mesh.another_client(at);
+            return reply;
+        }
+        mesh.run(Nanos::from_millis(1));
+        reply = mesh.reply(at);
+    }
+    panic!("no reply to {words:?}")
+}
+
+fn share(mesh: &mut Mesh, at: usize, request: &str) -> String {
+    format!("{:?}", share_words(mesh, at, &request.split(' ').collect::<Vec<_>>()))
+}
+
+fn set_all(mesh: &mut Mesh, at: usize) {
+    assert!(share(mesh, at, "ACL SETUSER app on >secret ~app:* +get (%R~other +strlen)").contains("OK"));
+    assert!(share(mesh, at, "CONFIG SET maxmemory 100mb").contains("OK"));
+    share_words(mesh, at, &["FUNCTION", "LOAD", LIBRARY]);
+    share_words(mesh, at, &["SCRIPT", "LOAD", "return 1"]);
+}
+
+/// Whether a server has the user, the parameter, the library and the script.
+fn has(mesh: &mut Mesh, at: usize) -> [bool; 4] {
+    [
+        ask(mesh, at, "ACL DRYRUN app STRLEN other") == "OK",
+        mesh.info(at, "maxmemory") == "104857600",
+        ask(mesh, at, "FUNCTION LIST").contains("one"),
+        ask(mesh, at, &format!("SCRIPT EXISTS {DIGEST}")).contains("Integer(1)"),
+    ]
+}
+
+#[test]
+fn all_nodes_have_a_change_when_it_is_answered() {
+    let mesh = &mut cluster();
+    let before = mesh.now.mono;
+    set_all(mesh, A);
+    assert!(mesh.now.mono.since(before) < Nanos::from_millis(50));
+    assert_eq!([A, B, C].map(|at| has(mesh, at)), [[true; 4]; 3]);
+    assert_eq!(ask(mesh, C, "ACL LIST"), ask(mesh, A, "ACL LIST"));
+    for server in &mesh.servers[..D] {
+        assert!(!server.disk.files[FILE].windows(6).any(|word| word == b"secret"));
+    }
+    for request in ["ACL DELUSER app", "CONFIG SET maxmemory 0", "FUNCTION FLUSH", "SCRIPT FLUSH"] {
+        share(mesh, B, request);
+    }
+    assert_eq!([A, B, C].map(|at| has(mesh, at)), [[false; 4]; 3]);
+}
+
+#[test]
+fn nodes_that_were_away_or_join_later_catch_up() {
+    let mesh = &mut cluster();
+    share(mesh, A, "ACL SETUSER former on nopass");
+    mesh.isolate(B);
+    set_all(mesh, A);
+    share(mesh, A, "ACL DELUSER former");
+    assert_eq!(has(mesh, B), [false; 4]);
+    mesh.servers[B].isolated = false;
+    join(mesh, D);
+    for at in [A, B, C, D] {
+        assert_eq!(has(mesh, at), [true; 4], "at {at}");
+        assert!(!ask(mesh, at, "ACL USERS").contains("former"), "at {at}");
+        assert_eq!(ask(mesh, at, "SHARED DIGEST"), ask(mesh, A, "SHARED DIGEST"));
+    }
+}
+
+#[test]
+fn a_silent_node_delays_the_reply_by_a_second() {
+    let mesh = &mut cluster();
+    mesh.call(C, &["CLIENT", "PAUSE", "4000", "ALL"]);
+    let before = mesh.now.mono;
+    assert!(share(mesh, A, "CONFIG SET maxmemory 100mb").contains("OK"));
+    assert_eq!(mesh.now.mono.since(before).as_secs(), 1);
+}
+
+#[test]
+fn settings_survive_a_restart_and_a_damaged_file_prevents_it() {
+    let mesh = &mut Mesh::of(1, &["--proxy-port", "6380"]);
+    set_all(mesh, A);
+    mesh.restart(A, &["--maxmemory", "5mb"]);
+    assert_eq!(has(mesh, A), [true, true, false, true], "libraries are saved with the keys");
+    share(mesh, A, "SHARED FORGET PARAMETER maxmemory");
+    mesh.restart(A, &["--maxmemory", "5mb"]);
+    assert_eq!(mesh.info(A, "maxmemory"), "5242880");
+    *mesh.servers[A].disk.files.get_mut(FILE).and_then(|file| file.last_mut()).expect("a file") ^= 1;
+    mesh.restart(A, &[]);
+    assert!(mesh.has_logged(A, "it is damaged") && mesh.has_logged(A, "exit 1"));
+}
+
+#[test]
+fn the_later_change_wins_after_a_partition() {
+    let mesh = &mut cluster();
+    mesh.isolate(A);
+    share(mesh, B, "CONFIG SET maxmemory 50mb timeout 77");
+    share(mesh, A, "CONFIG SET maxmemory 100mb");
+    mesh.servers[A].isolated = false;
+    mesh.run(seconds(3));
+    for at in [A, B, C] {
+        assert!(has(mesh, at)[1] && ask(mesh, at, "CONFIG GET timeout").contains("77"), "at {at}");
+    }
+}
+
+#[test]
+fn a_deleted_user_stays_deleted_when_its_tombstone_is_gone() {
+    let mesh = &mut cluster();
+    share(mesh, A, "ACL SETUSER former on nopass");
+    share(mesh, A, "ACL SETUSER kept on nopass");
+    mesh.isolate(C);
+    share(mesh, A, "ACL DELUSER former");
+    let others: Vec<String> = (0..1_000).map(|number| format!("user{number}")).collect();
+    share(mesh, A, &format!("ACL DELUSER {}", others.join(" ")));
+    assert!(!ask(mesh, A, "SHARED LIST").contains("former"));
+    mesh.servers[C].isolated = false;
+    mesh.run(seconds(3));
+    for users in [A, B, C].map(|at| ask(mesh, at, "ACL USERS")) {
+        assert!(users.contains("kept") && !users.contains("former"), "{users}");
+    }
+}
+
+#[test]
+fn groups_and_replicas_share_settings() {
+    let group = &mut Mesh::of(3, &["--group-members", "h:7000 h:7001 h:7002", "--proxy-port", "6380"]);
+    let replicas = &mut Mesh::of(3, &[]);
+    replicas.restart(A, &["--proxy-port", "6380"]);
+    replicas.restart(C, &["--proxy-port", "6380"]);
+    share(replicas, C, "ACL SETUSER stranger on nopass");
+    [B, C].into_iter().for_each(|at| replicas.replica_of(at, A));
+    for mesh in [group, &mut *replicas] {
+        mesh.run(seconds(3));
+        mesh.isolate(C);
+        set_all(mesh, A);
+        assert_eq!(has(mesh, B), [true; 4]);
+        mesh.servers[C].isolated = false;
+        mesh.run(seconds(4));
+        assert_eq!(has(mesh, C), [true; 4]);
+    }
+    assert!(!ask(replicas, A, "ACL USERS").contains("stranger"), "a replica gives its primary nothing");
+}
+
+#[test]
+fn the_ordinary_port_changes_one_server_unless_a_user_is_shared() {
+    let mesh = &mut cluster();
+    for request in ["ACL SETUSER own on", "CONFIG SET maxmemory 100mb"] {
+        ask(mesh, A, request);
+    }
+    mesh.run(seconds(3));
+    assert!(!mesh.servers[A].disk.files.contains_key(FILE) && !has(mesh, B)[1]);
+    set_all(mesh, A);
+    mesh.try_call(A, &["ACL", "DELUSER", "app"]);
+    mesh.run(seconds(1));
+    assert!(!has(mesh, B)[0] && !ask(mesh, B, "ACL USERS").contains("own"));
+}
+
+#[test]
+fn what_must_not_be_shared_is_refused() {
+    let mesh = &mut cluster();
+    for name in ["port", "dir", "masterauth", "cluster-announce-ip", "tls-cert-file", "appendonly"] {
+        assert!(share(mesh, A, &format!("CONFIG SET timeout 5 {name} 1")).contains("belongs to one server"));
+    }
+    assert!(share(mesh, A, "CONFIG SET requirepass secret").contains("ACL SETUSER default"));
+    assert!(share(mesh, A, "CONFIG SET timeout never").contains("Error"));
+    assert_eq!(ask(mesh, A, "SHARED LIST"), "Array([])");
+    assert!(ask(mesh, A, "SHARED MERGE nonsense").starts_with("ERR These are no settings"));
+    ask(mesh, A, "ACL SETUSER operator on nopass +@all -acl");
+    ask(mesh, A, "AUTH operator any");
+    for request in ["SHARED MERGE nonsense", "SHARED FETCH 0"] {
+        assert!(ask(mesh, A, request).starts_with("NOPERM"));
+    }
+}
