@@ -95,6 +95,28 @@ impl Catalog {
         Ok(listed)
     }
 
+    /// The newest backup of a cluster, or the last one up to a second.
+    pub(crate) async fn choose_cluster<T: Target>(
+        &self,
+        target: &T,
+        second: Option<u64>,
+    ) -> Result<(String, Backup)> {
+        for name in self.names.iter().rev() {
+            let backup = self.load(target, name).await?;
+            if backup.shards.is_empty() {
+                return Err(BackupError::Failed(format!(
+                    "backup {name} is of one server: restore it with --dir"
+                )));
+            }
+            if second.is_none_or(|second| backup.made <= second) {
+                Pieces::of(target).await?.check(name, &backup)?;
+                return Ok((name.clone(), backup));
+            }
+        }
+        let until = second.map(|second| format!(" up to {}", crate::command::time::text(second)));
+        Err(BackupError::NotThere(format!("there is no backup here{}", until.unwrap_or_default())))
+    }
+
     /// The backup to restore a second from, or the newest state: the one with the shortest log before it.
     pub(crate) async fn choose<T: Target>(
         &self,
@@ -104,6 +126,11 @@ impl Catalog {
         let Some(newest) = self.names.last() else {
             return Err(BackupError::NotThere("there is no backup here".to_owned()));
         };
+        if self.load(target, newest).await.is_ok_and(|backup| !backup.shards.is_empty()) {
+            return Err(BackupError::Failed(format!(
+                "backup {newest} is of a whole cluster: restore it into a running one, with --cluster HOST:PORT"
+            )));
+        }
         let pieces = Pieces::of(target).await?;
         let Some(second) = second else {
             let backup = self.load_whole(target, &pieces, newest).await.map_err(|error| match error {

@@ -12,7 +12,7 @@ use crate::source::OpenFile;
 use crate::target::{DAMAGED, PIECES, Target};
 
 /// Size of a piece, and the memory that copying takes, a few times over.
-const PIECE_BYTES: usize = 4 << 20;
+pub(crate) const PIECE_BYTES: usize = 4 << 20;
 /// A smaller piece at the end of a log is replaced by a larger one, so that frequent backups do not leave crumbs.
 const SMALL_PIECE_BYTES: u64 = 1 << 20;
 /// Reading a log of this length takes about 0.1 ms, after which others may have the processor.
@@ -137,6 +137,16 @@ impl<'a, 'b, H: Host, T: Target> Copier<'a, 'b, H, T> {
         let chunk = source.file.read(offset, len).await.about(&source.entry.name)?;
         self.pace.passed(chunk.len() as u64).await;
         Ok(chunk)
+    }
+
+    pub fn expect(&mut self, bytes: usize) {
+        self.pace.expect(bytes as u64);
+    }
+
+    /// Writes a piece that has come from no file.
+    pub async fn put_received(&mut self, data: Bytes) -> Result<Piece> {
+        self.pace.passed(data.len() as u64).await;
+        self.put(data).await
     }
 
     async fn put(&mut self, data: Bytes) -> Result<Piece> {

@@ -9,8 +9,9 @@ use squall_node::check::{LogProgress, Timeline};
 use crate::error::{BackupError, Result};
 use crate::origin::Origin;
 
-/// The format that this version writes. It reads all earlier ones.
+/// The formats that this version writes. Earlier releases would take the backup of a cluster for an empty one.
 const FORMAT: u32 = 1;
+const CLUSTER_FORMAT: u32 = 2;
 /// Hexadecimal digits of the hash in a name.
 const HASH_DIGITS: usize = 16;
 /// Hashing this takes about 0.1 ms.
@@ -28,6 +29,22 @@ pub struct Backup {
     pub datasets: Vec<Dataset>,
     #[serde(default)]
     pub origin: Origin,
+    /// In the backup of a cluster, which has no `datasets`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub shards: Vec<Shard>,
+}
+
+/// The snapshot of one primary of a cluster.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Shard {
+    /// Ranges with both ends included.
+    pub slots: Vec<(u16, u16)>,
+    /// Slots of other shards that it was importing key by key.
+    pub importing: Vec<u16>,
+    /// Those that had keys shortly before.
+    pub databases: Vec<usize>,
+    pub whole_databases: Vec<usize>,
+    pub pieces: Vec<Piece>,
 }
 
 /// A base and the log that follows it.
@@ -74,7 +91,11 @@ pub struct Log {
 
 impl Backup {
     pub fn new(made: u64, datasets: Vec<Dataset>, origin: Origin) -> Backup {
-        Backup { format: FORMAT, made, datasets, origin }
+        Backup { format: FORMAT, made, datasets, origin, shards: Vec::new() }
+    }
+
+    pub fn of_cluster(made: u64, shards: Vec<Shard>, origin: Origin) -> Backup {
+        Backup { format: CLUSTER_FORMAT, made, datasets: Vec::new(), origin, shards }
     }
 
     /// The name and the text of the index.
@@ -94,7 +115,7 @@ impl Backup {
         let backup: Backup =
             serde_json::from_slice(text).map_err(|error| complain(&format!("its index: {error}")))?;
         match backup.format {
-            1..=FORMAT => Ok(backup),
+            1..=CLUSTER_FORMAT => Ok(backup),
             newer => Err(complain(&format!("its format {newer} needs a newer version of this program"))),
         }
     }
@@ -120,7 +141,8 @@ impl Backup {
     }
 
     pub fn pieces(&self) -> impl Iterator<Item = &Piece> {
-        self.datasets.iter().flat_map(Dataset::files).flat_map(|file| &file.pieces)
+        let of_files = self.datasets.iter().flat_map(Dataset::files).flat_map(|file| &file.pieces);
+        of_files.chain(self.shards.iter().flat_map(|shard| &shard.pieces))
     }
 }
 

@@ -13,6 +13,7 @@
 //! - `verify`, `restore`, `retention`: reading, restoring and removing backups;
 //! - `read`: pieces, checked; `syncs`: files that become durable meanwhile;
 //! - `target`: where backups are kept; `pace`: the bandwidth limit and the progress;
+//! - `cluster`: all shards of a cluster at one moment, over the network;
 //! - `command`: the command line of `squall-server --backup` and its relatives.
 //!
 //! The index is written last, and its name holds its hash. So an interrupted backup does not exist, and every change
@@ -20,6 +21,7 @@
 #![forbid(unsafe_code)]
 
 mod catalog;
+pub mod cluster;
 pub mod command;
 mod copy;
 mod error;

@@ -5,7 +5,7 @@ use squall_node::check::LogProgress;
 
 use crate::catalog::Catalog;
 use crate::copy::{Copier, mark};
-use crate::error::{About, BackupError, Result};
+use crate::error::{About, Result};
 use crate::index::{Backup, Dataset, Span, StoredFile};
 use crate::origin::Origin;
 use crate::pace::Pace;
@@ -41,16 +41,7 @@ pub async fn back_up<H: Host, T: Target>(
     let files = source.open(host).await?;
     let previous = Catalog::read(target).await?.newest(target).await;
     let origin = Origin::of(host.disk(), source, &files).await;
-    if let Some(earlier) = previous.as_ref().map(|previous| &previous.origin)
-        && origin.differs_from(earlier)
-        && !source.is_new_dataset
-    {
-        return Err(BackupError::Failed(format!(
-            "{} holds the backups of {earlier}, and this server has {origin}. Give each server or shard a target of its \
-             own. If this dataset has replaced the other one, add --new-dataset once",
-            target.name()
-        )));
-    }
+    origin.check_target(target, previous.as_ref(), source.is_new_dataset)?;
     let mut copier = Copier::new(target, pace).await?;
     let old = previous.as_ref().and_then(|previous| previous.datasets.last());
     let dataset = copy_dataset(&mut copier, &files, old).await?;
@@ -63,11 +54,7 @@ pub async fn back_up<H: Host, T: Target>(
     let written_bytes = copier.written_bytes;
     let made = previous.as_ref().map_or(0, |previous| previous.made + 1).max(files.opened_at);
     let backup = Backup::new(made, datasets, origin);
-    let (name, text) = backup.render();
-    // The pieces before the index that names them.
-    target.finish().await.about(target.name())?;
-    target.put(&format!("{INDEXES}/{name}"), text.into()).await.about(target.name())?;
-    target.finish().await.about(target.name())?;
+    let name = publish(target, &backup).await?;
     let spans = backup.spans();
     let begins = backup.begins();
     // The seconds after the ones that the previous backup has, up to the first one of this backup.
@@ -85,6 +72,16 @@ pub async fn back_up<H: Host, T: Target>(
         begins,
         gap: gap.filter(|(from, until)| from <= until),
     })
+}
+
+/// Writes the index, and returns its name.
+pub(crate) async fn publish<T: Target>(target: &T, backup: &Backup) -> Result<String> {
+    let (name, text) = backup.render();
+    // The pieces before the index that names them.
+    target.finish().await.about(target.name())?;
+    target.put(&format!("{INDEXES}/{name}"), text.into()).await.about(target.name())?;
+    target.finish().await.about(target.name())?;
+    Ok(name)
 }
 
 /// The dataset as it is now. `old` is the newest one of the previous backup.

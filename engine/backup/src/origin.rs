@@ -7,10 +7,13 @@ use serde::{Deserialize, Serialize};
 use squall_net::{Disk, DiskFile, OpenMode};
 use squall_node::check::{dataset_ids_in, shard_in};
 
+use crate::error::{BackupError, Result};
+use crate::index::Backup;
 use crate::source::{Source, SourceFiles};
+use crate::target::Target;
 
 /// The id of a dataset precedes its first key.
-const HEADER_BYTES: usize = 64 << 10;
+pub(crate) const HEADER_BYTES: usize = 64 << 10;
 /// The nodes.conf of ten thousand nodes fits.
 const NODES_CONF_BYTES_MAX: usize = 16 << 20;
 const SHOWN_ID_DIGITS: usize = 8;
@@ -27,6 +30,13 @@ pub struct Origin {
     /// The shard's slots, as ranges with both ends included.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub slots: Vec<(u16, u16)>,
+    /// In the backup of a whole cluster, its number of shards. `dataset_ids` has the ids of them all.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub shards: usize,
+}
+
+fn is_zero(count: &usize) -> bool {
+    *count == 0
 }
 
 impl Origin {
@@ -55,7 +65,29 @@ impl Origin {
             earlier.slots.iter().any(|other| other.0 <= *last && *first <= other.1)
         };
         let has_shards = self.shard.is_some() && earlier.shard.is_some();
-        is_other_dataset || has_shards && self.shard != earlier.shard && !self.slots.iter().any(overlaps)
+        let is_other_kind = (self.shards == 0) != (earlier.shards == 0);
+        is_other_kind
+            || is_other_dataset
+            || has_shards && self.shard != earlier.shard && !self.slots.iter().any(overlaps)
+    }
+
+    /// Refuses a target whose last backup is of another dataset.
+    pub(crate) fn check_target(
+        &self,
+        target: &impl Target,
+        last: Option<&Backup>,
+        is_new_dataset: bool,
+    ) -> Result<()> {
+        match last.map(|last| &last.origin) {
+            Some(earlier) if self.differs_from(earlier) && !is_new_dataset => {
+                Err(BackupError::Failed(format!(
+                    "{} holds the backups of {earlier}, and this server has {self}. Give each server or shard a target of its \
+                 own. If this dataset has replaced the other one, add --new-dataset once",
+                    target.name()
+                )))
+            }
+            _ => Ok(()),
+        }
     }
 }
 
@@ -63,6 +95,9 @@ impl fmt::Display for Origin {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let short = |id: &String| id.chars().take(SHOWN_ID_DIGITS).collect::<String>();
         let mut parts = Vec::from_iter(self.dataset_ids.first().map(|id| format!("dataset {}", short(id))));
+        if self.shards > 0 {
+            parts = vec![format!("a cluster of {} shards", self.shards)];
+        }
         if let Some(shard) = &self.shard {
             let ranges =
                 self.slots.iter().take(SHOWN_RANGES_MAX).map(|(first, last)| format!(" {first}-{last}"));

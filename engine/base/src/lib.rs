@@ -14,7 +14,7 @@ mod slot;
 pub use address::{Address, host_of, is_local};
 pub use glob::glob_match;
 pub use secrets::without_secrets;
-pub use slot::{SLOT_COUNT, Slot, slot_of};
+pub use slot::{SLOT_COUNT, Slot, slot_of, slot_of_database};
 
 /// The log levels of Redis, shown as `.`, `-`, `*` and `#`.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]

@@ -38,6 +38,11 @@ pub fn slot_of(key: &[u8]) -> Slot {
     Slot(crc16::State::<crc16::XMODEM>::calculate(hash_tag(key)) & (SLOT_COUNT as u16 - 1))
 }
 
+/// The slot of all keys of a whole database: that of its number as a key.
+pub fn slot_of_database(db: usize) -> Slot {
+    slot_of(db.to_string().as_bytes())
+}
+
 /// The part of `key` that is hashed: the text between the first `{` and the next `}`, unless it is empty or missing.
 fn hash_tag(key: &[u8]) -> &[u8] {
     let Some(open) = key.iter().position(|&b| b == b'{') else { return key };

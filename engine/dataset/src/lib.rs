@@ -263,7 +263,7 @@ fn new_keyspace(config: &Config, databases: usize, random_seed: u64, now: Now) -
         }
     };
     for db in config.cluster_whole_databases.iter().filter(|_| config.cluster_enabled) {
-        keyspace.keep_in_slot(*db, slot_of(db.to_string().as_bytes()));
+        keyspace.keep_in_slot(*db, squall_store::slot_of_database(*db));
     }
     keyspace.set_new_entry_access(access_clock::initial_access(config, now));
     set_encoding_limits(config, keyspace.limits_mut());

@@ -14,6 +14,7 @@ use squall_net::Host;
 use squall_net::real::RealHost;
 
 use crate::catalog::Catalog;
+use crate::cluster::{Dialer, back_up_cluster, restore_cluster};
 use crate::error::{BackupError, Result};
 use crate::make::back_up;
 use crate::pace::{Pace, Progress};
@@ -39,7 +40,11 @@ pub const NOTE: &str = "last-backup";
 const NICENESS: i32 = 19;
 
 /// Runs a command to its end, and returns the exit status. An error says what is wrong with the arguments.
-pub fn run(command: &std::result::Result<Command, String>) -> u8 {
+/// `dialer_for` reads the words that name a node of a cluster.
+pub fn run<D: Dialer>(
+    command: &std::result::Result<Command, String>,
+    dialer_for: impl Fn(&RealHost, &[String]) -> std::result::Result<D, String>,
+) -> u8 {
     let command = match command {
         Ok(command) => command,
         Err(complaint) => {
@@ -51,10 +56,10 @@ pub fn run(command: &std::result::Result<Command, String>) -> u8 {
     rustix::process::umask(Mode::RWXG | Mode::RWXO);
     let ended = RealHost::run(".", async |host| match open(&command.target) {
         Ok(AnyTarget::Folder(path)) => {
-            perform(&host, &Folder::new(host.disk().clone(), &path), command).await
+            perform(&host, &Folder::new(host.disk().clone(), &path), command, &dialer_for).await
         }
         #[cfg(feature = "object-store")]
-        Ok(AnyTarget::Objects(objects)) => perform(&host, &objects, command).await,
+        Ok(AnyTarget::Objects(objects)) => perform(&host, &objects, command, &dialer_for).await,
         Err(error) => Err(error),
     });
     let ended = ended.unwrap_or_else(|error| Err(BackupError::Failed(error.to_string())));
@@ -86,7 +91,12 @@ fn open(target: &str) -> Result<AnyTarget> {
     Err(BackupError::Failed(format!("{target}: this program was built without its feature 'object-store'")))
 }
 
-async fn perform<T: Target>(host: &RealHost, target: &T, command: &Command) -> Result<u8> {
+async fn perform<T: Target, D: Dialer>(
+    host: &RealHost,
+    target: &T,
+    command: &Command,
+    dialer_for: &impl Fn(&RealHost, &[String]) -> std::result::Result<D, String>,
+) -> Result<u8> {
     let shown = Cell::new(false);
     let is_terminal = std::io::stderr().is_terminal();
     let report = |progress: Progress| {
@@ -107,6 +117,23 @@ async fn perform<T: Target>(host: &RealHost, target: &T, command: &Command) -> R
             if let Some(keep) = keep {
                 output::removed(&remove_old(target, *keep).await?);
             }
+            Ok(DONE)
+        }
+        Task::BackUpCluster { node, keep, is_new_dataset } => {
+            let dialer = dialer_for(host, node).map_err(BackupError::Failed)?;
+            let made = back_up_cluster(&dialer, target, *is_new_dataset, &mut pace).await?;
+            output::clear_progress(shown.take());
+            output::made_of_cluster(&made);
+            if let Some(keep) = keep {
+                output::removed(&remove_old(target, *keep).await?);
+            }
+            Ok(DONE)
+        }
+        Task::RestoreCluster { node, second } => {
+            let dialer = dialer_for(host, node).map_err(BackupError::Failed)?;
+            let restored = restore_cluster(&dialer, target, *second, &mut pace).await?;
+            output::clear_progress(shown.take());
+            output::restored_cluster(&restored);
             Ok(DONE)
         }
         Task::List => {

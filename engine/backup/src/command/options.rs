@@ -18,10 +18,26 @@ pub struct Command {
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Task {
-    BackUp { source: Source, keep: Option<Keep> },
+    BackUp {
+        source: Source,
+        keep: Option<Keep>,
+    },
     List,
     Verify,
-    Restore { directory: String, second: Option<u64> },
+    Restore {
+        directory: String,
+        second: Option<u64>,
+    },
+    /// `node` is the words that name a node, as for `status`.
+    BackUpCluster {
+        node: Vec<String>,
+        keep: Option<Keep>,
+        is_new_dataset: bool,
+    },
+    RestoreCluster {
+        node: Vec<String>,
+        second: Option<u64>,
+    },
 }
 
 const BACKUP: &str = "--backup";
@@ -33,7 +49,8 @@ const USAGE: &str = "\
 Usage: squall-server [FILE] --backup TARGET [--dir DIR] [--keep COUNT|DAYSd] [--limit BYTES] [--new-dataset]
        squall-server --list-backups TARGET
        squall-server --verify-backups TARGET [--limit BYTES]
-       squall-server --restore TARGET --dir DIR [--restore-to TIME] [--limit BYTES]";
+       squall-server --restore TARGET --dir DIR [--restore-to TIME] [--limit BYTES]
+For all shards of a running cluster, --cluster [HOST:PORT] [FILE] names any node, in place of --dir.";
 
 /// Whether the arguments are about backups.
 pub fn is_about_backups(arguments: &[String]) -> bool {
@@ -55,24 +72,35 @@ pub fn read(
         Some(bytes) if bytes > 0 => Ok(bytes),
         _ => Err(format!("--limit {limit}: write the bytes per second like '50mb'")),
     });
+    let is_cluster =
+        [BACKUP, RESTORE].contains(&name) && arguments.extract_if(.., |word| word == "--cluster").count() > 0;
     let task = match name {
         BACKUP => {
             let keep = take(&mut arguments, "--keep")?.map(|keep| read_keep(&keep)).transpose()?;
             let is_new_dataset = arguments.extract_if(.., |word| word == "--new-dataset").count() > 0;
-            // Without a word about the append-only file, its files tell whether there is one.
-            let is_told = arguments.first().is_some_and(|word| !word.starts_with("--"))
-                || arguments.iter().any(|word| word == "--appendonly");
-            let config = configure(&arguments)?;
-            let source = Source::of(&config, is_told.then_some(config.appendonly));
-            Task::BackUp { source: Source { is_new_dataset, ..source }, keep }
+            match is_cluster {
+                true => Task::BackUpCluster { node: std::mem::take(&mut arguments), keep, is_new_dataset },
+                false => {
+                    // Without a word about the append-only file, its files tell whether there is one.
+                    let is_told = arguments.first().is_some_and(|word| !word.starts_with("--"))
+                        || arguments.iter().any(|word| word == "--appendonly");
+                    let config = configure(&arguments)?;
+                    let source = Source::of(&config, is_told.then_some(config.appendonly));
+                    Task::BackUp { source: Source { is_new_dataset, ..source }, keep }
+                }
+            }
         }
         RESTORE => {
             let time = take(&mut arguments, "--restore-to")?;
             let second = time.map(|text| time::parse(&text, &jiff::tz::TimeZone::system())).transpose()?;
-            let directory = take(&mut arguments, "--dir")?;
-            let directory = directory
-                .ok_or_else(|| format!("--dir is missing: an empty directory for the data.\n{USAGE}"))?;
-            Task::Restore { directory, second }
+            match (take(&mut arguments, "--dir")?, is_cluster) {
+                (Some(directory), false) => Task::Restore { directory, second },
+                (None, true) => Task::RestoreCluster { node: std::mem::take(&mut arguments), second },
+                (None, false) => {
+                    return Err(format!("--dir is missing: an empty directory for the data.\n{USAGE}"));
+                }
+                (Some(_), true) => return Err(format!("'--dir' does not go with --cluster.\n{USAGE}")),
+            }
         }
         VERIFY => Task::Verify,
         _ => Task::List,

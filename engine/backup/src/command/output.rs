@@ -6,6 +6,7 @@ use squall_clock::Nanos;
 
 use super::time::text;
 use crate::catalog::{Content, Listed};
+use crate::cluster::RestoredCluster;
 use crate::index::Span;
 use crate::make::Made;
 use crate::origin::Origin;
@@ -64,6 +65,15 @@ pub fn made(made: &Made, source: &Source) {
             text(until)
         ));
     }
+}
+
+pub fn made_of_cluster(made: &Made) {
+    say(&format!("Backup {}: {}, with all shards at one moment.", made.name, size(made.bytes)));
+}
+
+pub fn restored_cluster(RestoredCluster { backup, keys, shards }: &RestoredCluster) {
+    let into = if *shards == 1 { "1 shard".to_owned() } else { format!("{shards} shards") };
+    say(&format!("Restored {keys} keys from backup {backup} into {into}."));
 }
 
 pub fn removed(removed: &Removed) {

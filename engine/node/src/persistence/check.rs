@@ -12,6 +12,7 @@ use squall_store::{Keyspace, Partitioning, Slot};
 pub use super::aof::manifest::{LogFile, Manifest, ManifestError};
 pub use super::aof::reader::{LogCut, LogProgress, LogReader, Timeline};
 use super::aof::{Item, Scanned, Scanner};
+pub use super::snapshot_reader::{CopiedKey, SnapshotReader, slot_in};
 
 /// The highest number of databases that a configuration allows.
 const DATABASES_MAX: usize = 1 << 14;
@@ -176,17 +177,20 @@ pub fn files_of_manifest(text: &[u8]) -> Result<Vec<String>, String> {
 }
 
 fn dataset() -> Content {
+    let (loader, entries) = loader_and_keyspace();
+    Content::Dataset { loader, entries }
+}
+
+/// For the RDB file of any server.
+pub(super) fn loader_and_keyspace() -> (Box<Loader>, Box<Keyspace>) {
     let options =
         LoadOptions { drop_expired_at: None, verify_checksum: true, access_clock: AccessClock::Off };
-    Content::Dataset {
-        loader: Box::new(Loader::new(options)),
-        entries: Box::new(Keyspace::new(DATABASES_MAX, 0, Partitioning::ByHash)),
-    }
+    (Box::new(Loader::new(options)), Box::new(Keyspace::new(DATABASES_MAX, 0, Partitioning::ByHash)))
 }
 
 /// The id of the dataset in an RDB file that begins with these bytes, and that of the dataset which it replaced.
 pub fn dataset_ids_in(header: &[u8]) -> Vec<String> {
-    let Content::Dataset { mut loader, mut entries } = dataset() else { return Vec::new() };
+    let (mut loader, mut entries) = loader_and_keyspace();
     let aux = match loader.feed(&mut BytesMut::from(header), &mut entries) {
         Ok(Loading::Done(loaded)) => loaded.aux.dataset_id,
         _ => loader.progress().aux.dataset_id.clone(),

@@ -12,6 +12,7 @@ mod debug_reload;
 mod info;
 mod load;
 mod save;
+mod snapshot_reader;
 pub(crate) mod test_delays;
 
 use squall_clock::{Mono, UnixMs, soonest};

@@ -22,6 +22,7 @@ mod load;
 mod proxy;
 
 mod cluster;
+mod cluster_backup;
 mod cluster_clients;
 mod cluster_tools;
 mod connections;

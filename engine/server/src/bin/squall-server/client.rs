@@ -4,15 +4,18 @@ use std::io;
 use std::time::Duration;
 
 use bytes::BytesMut;
-use squall_net::Host;
+use squall_backup::cluster;
 use squall_net::real::RealHost;
+use squall_net::{Address, Host};
 use squall_resp::{Value, decode, encode_command};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::UnixStream;
 
-use crate::server_address::{Route, ServerAddress};
+use crate::server_address::{self, Route, ServerAddress};
 
 const TIMEOUT: Duration = Duration::from_secs(3);
+/// For backups, whose servers have much to do.
+const LONG_TIMEOUT: Duration = Duration::from_secs(60);
 
 trait Socket: AsyncRead + AsyncWrite + Unpin {}
 
@@ -38,7 +41,7 @@ impl Client {
             };
             Ok(socket)
         };
-        let socket = in_time(connecting).await?;
+        let socket = in_time(TIMEOUT, connecting).await?;
         Ok(Client { socket, received: BytesMut::new() })
     }
 
@@ -58,7 +61,7 @@ impl Client {
     pub async fn ask(&mut self, words: &[&str]) -> io::Result<Value> {
         let mut request = BytesMut::new();
         encode_command(&mut request, words.iter().map(|word| word.as_bytes()));
-        in_time(async {
+        in_time(TIMEOUT, async {
             // A server that refuses the connection says why before it reads anything.
             let written = self.socket.write_all(&request).await;
             loop {
@@ -76,9 +79,47 @@ impl Client {
     }
 }
 
-async fn in_time<T>(work: impl Future<Output = io::Result<T>>) -> io::Result<T> {
-    let late = || io::Error::new(io::ErrorKind::TimedOut, format!("no reply within {} s", TIMEOUT.as_secs()));
-    tokio::time::timeout(TIMEOUT, work).await.unwrap_or_else(|_| Err(late()))
+/// The nodes of a cluster, which are reached like the one that is named.
+pub struct Nodes {
+    host: RealHost,
+    named: ServerAddress,
+}
+
+impl Nodes {
+    pub fn named(host: &RealHost, words: &[String]) -> Result<Nodes, String> {
+        Ok(Nodes { host: host.clone(), named: server_address::read(words)?.or_password_of_environment() })
+    }
+}
+
+impl cluster::Dialer for Nodes {
+    type Socket = Client;
+
+    async fn dial(&self, to: Option<&Address>) -> io::Result<Client> {
+        let server = to.map_or_else(|| self.named.clone(), |to| self.named.beside(to.clone()));
+        Client::open(&self.host, &server).await
+    }
+}
+
+impl cluster::Socket for Client {
+    async fn write(&mut self, bytes: &[u8]) -> io::Result<()> {
+        for part in bytes.chunks(1 << 20) {
+            in_time(LONG_TIMEOUT, self.socket.write_all(part)).await?;
+        }
+        in_time(LONG_TIMEOUT, self.socket.flush()).await
+    }
+
+    async fn read(&mut self, to: &mut BytesMut) -> io::Result<()> {
+        to.reserve(16 << 10);
+        match in_time(LONG_TIMEOUT, self.socket.read_buf(to)).await? {
+            0 => Err(io::ErrorKind::UnexpectedEof.into()),
+            _ => Ok(()),
+        }
+    }
+}
+
+async fn in_time<T>(limit: Duration, work: impl Future<Output = io::Result<T>>) -> io::Result<T> {
+    let late = || io::Error::new(io::ErrorKind::TimedOut, format!("no reply within {} s", limit.as_secs()));
+    tokio::time::timeout(limit, work).await.unwrap_or_else(|_| Err(late()))
 }
 
 fn invalid(error: squall_resp::DecodeError) -> io::Error {

@@ -27,6 +27,8 @@ Usage: squall-server [FILE | -] [--PARAMETER VALUE ...]
                        what there is to restore, and whether it is whole
   --restore TARGET --dir DIR [--restore-to '2026-12-20 14:03:05']
                        puts the newest state, or that of a second, into an empty directory
+  --backup TARGET --cluster HOST:PORT, --restore TARGET --cluster HOST:PORT
+                       all shards at one moment; into a running cluster without keys, with any number of shards
 
   --health-check [HOST:PORT]
                        whether a server is alive: any reply will do
@@ -61,6 +63,7 @@ Usage: squall-server status [HOST:PORT] [FILE] [--PARAMETER VALUE ...]
   REDISCLI_AUTH        the password, in an environment variable
 
 It shows the role and the lag of replicas, the group or cluster, memory, the last save and the last backup.
+In a cluster it asks all nodes, and shows what differs between them and what CLUSTER PLAN says.
 At the end it says in words what is wrong, if anything: refused or paused writes, failed nodes, open slots and more.
 
 Exit status: 0 if all is well, 1 if something is wrong, 2 if no server answers or it wants a password.

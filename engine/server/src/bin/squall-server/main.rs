@@ -51,7 +51,9 @@ fn main() -> ExitCode {
         Ok(Invocation::Serve(config)) => *config,
         Ok(Invocation::Sentinel(arguments)) => return exit_code_of(sentinel::run(&launch, &arguments)),
         Ok(Invocation::Check(task)) => return exit_code(check::run(&task)),
-        Ok(Invocation::Backup(command)) => return ExitCode::from(squall_backup::command::run(&command)),
+        Ok(Invocation::Backup(command)) => {
+            return ExitCode::from(squall_backup::command::run(&command, client::Nodes::named));
+        }
         Ok(Invocation::CheckConfiguration { arguments, is_sentinel }) => {
             return exit_code(config_check::run(&arguments, is_sentinel));
         }

@@ -27,6 +27,23 @@ pub enum Route {
 }
 
 impl ServerAddress {
+    /// redis-cli reads its password there, too.
+    pub fn or_password_of_environment(mut self) -> ServerAddress {
+        if self.password.is_empty() {
+            self.password = std::env::var("REDISCLI_AUTH").unwrap_or_default();
+        }
+        self
+    }
+
+    /// Another server with the same password and certificates.
+    pub fn beside(&self, address: Address) -> ServerAddress {
+        let route = match &self.route {
+            Route::Tls(_, settings) => Route::Tls(address, settings.clone()),
+            Route::Tcp(_) | Route::Unix(_) => Route::Tcp(address),
+        };
+        ServerAddress { route, password: self.password.clone() }
+    }
+
     /// The same port, spoken to without encryption.
     pub fn without_tls(&self) -> ServerAddress {
         let route = match &self.route {
@@ -77,7 +94,7 @@ pub fn of_config(config: &Config, named: Option<Address>) -> ServerAddress {
 }
 
 /// None if it is no `HOST:PORT`.
-fn address(word: &str) -> Option<Address> {
+pub fn address(word: &str) -> Option<Address> {
     let (host, port) = word.rsplit_once(':')?;
     let host = host.trim_matches(['[', ']']);
     let host = if host.is_empty() { "127.0.0.1" } else { host };

@@ -2,6 +2,7 @@
 //! own replies, so it works for any address.
 
 mod cluster_nodes;
+mod whole_cluster;
 
 use std::fmt::Write;
 use std::io::{self, ErrorKind};
@@ -36,6 +37,8 @@ struct Replies {
     cluster: String,
     /// CLUSTER NODES.
     nodes: String,
+    /// CLUSTER PLAN.
+    plan: Vec<String>,
     /// `repl-ping-replica-period`, if the server tells it.
     heartbeat_seconds: Option<u64>,
     /// Why READY fails.
@@ -46,12 +49,17 @@ struct Replies {
 
 /// Prints the page, and returns the exit status.
 pub fn run(server: &ServerAddress) -> ExitCode {
-    let mut server = server.clone();
-    if server.password.is_empty() {
-        server.password = password_of_environment();
-    }
-    let asked = RealHost::run(".", async |host| ask(&host, &server).await).and_then(|replies| replies);
-    let replies = match asked {
+    let server = server.clone().or_password_of_environment();
+    let asked = RealHost::run(".", async |host| {
+        let mut client = Client::open(&host, &server).await?;
+        let mut replies = ask(&mut client).await?;
+        if !replies.nodes.is_empty() {
+            replies.plan = plan_in(client.ask(&["CLUSTER", "PLAN"]).await?);
+        }
+        let surveys = whole_cluster::survey(&host, &server, &replies.nodes).await;
+        Ok((replies, surveys))
+    });
+    let (replies, surveys) = match asked.and_then(|replies| replies) {
         Ok(replies) => replies,
         Err(error) if error.to_string().starts_with("BUSY") => {
             log::say_plainly("WRONG: a script keeps the server busy: SCRIPT KILL or FUNCTION KILL ends it");
@@ -62,7 +70,10 @@ pub fn run(server: &ServerAddress) -> ExitCode {
             return ExitCode::from(UNKNOWN);
         }
     };
-    let page = Page::of(&server.to_string(), &replies, Timestamp::now().as_second(), &TimeZone::system());
+    let (now, zone) = (Timestamp::now().as_second(), TimeZone::system());
+    let mut page = Page::of(&server.to_string(), &replies, now, &zone);
+    page.whole_cluster(&surveys, now, &zone);
+    replies.plan.iter().for_each(|line| page.line("plan", line));
     log::say_plainly(page.text.trim_end());
     for fault in &page.faults {
         log::say_plainly(&format!("WRONG: {fault}"));
@@ -70,13 +81,16 @@ pub fn run(server: &ServerAddress) -> ExitCode {
     if page.faults.is_empty() { ExitCode::SUCCESS } else { ExitCode::from(FAULTY) }
 }
 
-#[allow(clippy::disallowed_methods, reason = "redis-cli reads its password there, too")]
-fn password_of_environment() -> String {
-    std::env::var("REDISCLI_AUTH").unwrap_or_default()
+/// The lines of CLUSTER PLAN. None from a node that does not know it.
+fn plan_in(reply: Value) -> Vec<String> {
+    match reply {
+        Value::Array(lines) => lines.into_iter().flat_map(plan_in).collect(),
+        Value::Simple(line) => vec![line],
+        other => text(other).unwrap_or_default().lines().map(str::to_owned).collect(),
+    }
 }
 
-async fn ask(host: &RealHost, server: &ServerAddress) -> io::Result<Replies> {
-    let mut client = Client::open(host, server).await?;
+async fn ask(client: &mut Client) -> io::Result<Replies> {
     let mut replies =
         Replies { info: text(client.ask(&["INFO", "everything"]).await?)?, ..Replies::default() };
     if replies.info.contains("cluster_enabled:1") {

@@ -1,0 +1,120 @@
+//! Backups of a whole cluster at one moment, made and restored over the network.
+//!
+//! `make` pauses the writes of all primaries until each has begun a snapshot. `restore` sends each key to its owner in a
+//! running cluster, whatever shards that has. `view` reads CLUSTER NODES.
+
+mod make;
+mod restore;
+mod view;
+
+use std::future::Future;
+use std::io;
+
+use bytes::BytesMut;
+use squall_net::Address;
+use squall_resp::{Value, decode, encode_command};
+
+use crate::error::{About, BackupError, Result};
+pub use make::back_up_cluster;
+pub use restore::{RestoredCluster, restore_cluster};
+
+/// How the nodes of a cluster are reached.
+pub trait Dialer {
+    type Socket: Socket;
+
+    /// Connects and logs in. Without an address: to the node that the operator has named.
+    fn dial(&self, to: Option<&Address>) -> impl Future<Output = io::Result<Self::Socket>>;
+}
+
+/// A connection whose operations end with an error if the server is silent for too long.
+pub trait Socket {
+    fn write(&mut self, bytes: &[u8]) -> impl Future<Output = io::Result<()>>;
+
+    /// Appends at least one byte.
+    fn read(&mut self, to: &mut BytesMut) -> impl Future<Output = io::Result<()>>;
+}
+
+struct Link<S> {
+    socket: S,
+    input: BytesMut,
+    /// For messages.
+    name: String,
+}
+
+impl<S: Socket> Link<S> {
+    async fn open(dialer: &impl Dialer<Socket = S>, to: Option<&Address>) -> Result<Link<S>> {
+        let name = to.map_or("the named node".to_owned(), Address::to_string);
+        Ok(Link { socket: dialer.dial(to).await.about(&name)?, input: BytesMut::new(), name })
+    }
+
+    fn failed(&self, why: &str) -> BackupError {
+        BackupError::Failed(format!("{}: {why}", self.name))
+    }
+
+    async fn write(&mut self, bytes: &[u8]) -> Result<()> {
+        self.socket.write(bytes).await.about(&self.name)
+    }
+
+    async fn read(&mut self) -> Result<()> {
+        self.socket.read(&mut self.input).await.about(&self.name)
+    }
+
+    async fn send<W: AsRef<[u8]>>(&mut self, words: &[W]) -> Result<()> {
+        let mut request = BytesMut::new();
+        encode_command(&mut request, words.iter().map(W::as_ref));
+        self.write(&request).await
+    }
+
+    async fn reply(&mut self) -> Result<Value> {
+        loop {
+            if let Some((value, length)) =
+                decode(&self.input).map_err(|error| self.failed(&error.to_string()))?
+            {
+                let _ = self.input.split_to(length);
+                return Ok(value);
+            }
+            self.read().await?;
+        }
+    }
+
+    /// The text of the reply. An error reply is an error.
+    async fn ask<W: AsRef<[u8]>>(&mut self, words: &[W]) -> Result<String> {
+        self.send(words).await?;
+        match self.reply().await? {
+            Value::Error(error) => {
+                Err(self.failed(&format!("{}: {error}", words[0].as_ref().escape_ascii())))
+            }
+            Value::Bulk(text) => Ok(String::from_utf8_lossy(&text).into_owned()),
+            _ => Ok(String::new()),
+        }
+    }
+
+    async fn info(&mut self) -> Result<Info> {
+        self.ask(&["INFO"]).await.map(Info)
+    }
+}
+
+/// The reply to INFO.
+struct Info(String);
+
+impl Info {
+    fn get(&self, name: &str) -> &str {
+        self.0.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':')).unwrap_or_default()
+    }
+
+    fn is_cluster(&self) -> bool {
+        self.get("cluster_enabled") == "1"
+    }
+
+    fn whole_databases(&self) -> Vec<usize> {
+        self.get("cluster_whole_databases").split(' ').filter_map(|number| number.parse().ok()).collect()
+    }
+
+    /// The databases that have keys.
+    fn databases(&self) -> Vec<usize> {
+        self.0
+            .lines()
+            .filter_map(|line| line.strip_prefix("db")?.split_once(":keys=")?.0.parse().ok())
+            .collect()
+    }
+}

@@ -1,0 +1,89 @@
+//! An RDB file as the commands that give its keys to a running server, for restoring the backup of a cluster.
+
+use bytes::{Bytes, BytesMut};
+use squall_resp::{Limits, Parsed, RequestParser};
+use squall_store::rdb::{Attachments, Loader, Loading, VersionSeries};
+use squall_store::{Entry, Keyspace, slot_of};
+
+use super::check::loader_and_keyspace;
+use crate::key_copy::{Form, LargeKey, put_entry};
+
+/// A larger key is sent in parts, since an argument has a limit.
+const SMALL_BYTES_MAX: usize = 8 << 20;
+
+pub struct SnapshotReader {
+    loader: Box<Loader>,
+    entries: Box<Keyspace>,
+    input: BytesMut,
+    /// Once the file is complete.
+    attachments: Option<Attachments>,
+}
+
+/// A key, and the commands that replace it. They can be sent twice.
+pub struct CopiedKey {
+    pub db: usize,
+    pub name: Vec<u8>,
+    pub commands: Bytes,
+    pub command_count: usize,
+}
+
+/// The slot of a key in a cluster with these whole databases.
+pub fn slot_in(whole_databases: &[usize], db: usize, key: &[u8]) -> u16 {
+    if whole_databases.contains(&db) { squall_store::slot_of_database(db) } else { slot_of(key) }.number()
+}
+
+impl Default for SnapshotReader {
+    fn default() -> SnapshotReader {
+        let (loader, entries) = loader_and_keyspace();
+        SnapshotReader { loader, entries, input: BytesMut::new(), attachments: None }
+    }
+}
+
+impl SnapshotReader {
+    /// Returns the keys that are complete with these bytes, database by database.
+    pub fn take(&mut self, bytes: &[u8]) -> Result<Vec<CopiedKey>, String> {
+        if self.is_done() {
+            return Err("more follows the end of a snapshot".to_owned());
+        }
+        self.input.extend_from_slice(bytes);
+        let loading =
+            self.loader.feed(&mut self.input, &mut self.entries).map_err(|error| error.to_string())?;
+        if let Loading::Done(loaded) = loading {
+            self.attachments = Some(loaded.aux.attachments);
+        }
+        let mut keys = Vec::new();
+        for db in 0..self.entries.databases() {
+            if !self.entries.db(db).is_empty() {
+                keys.extend(self.entries.db(db).iter().map(|entry| copy(db, entry)));
+                drop(self.entries.flush(db));
+            }
+        }
+        Ok(keys)
+    }
+
+    pub fn is_done(&self) -> bool {
+        self.attachments.is_some()
+    }
+
+    /// The commands that load the libraries and define the indexes. These precede the first key.
+    pub fn definitions(&self) -> Vec<Vec<Vec<u8>>> {
+        let attachments = self.attachments.as_ref().unwrap_or(&self.loader.progress().aux.attachments);
+        let load = |code: &Bytes| [&b"FUNCTION"[..], b"LOAD", b"REPLACE", code].map(<[u8]>::to_vec).to_vec();
+        attachments.functions.iter().map(load).chain(attachments.indexes.iter().cloned()).collect()
+    }
+}
+
+fn copy(db: usize, entry: &Entry) -> CopiedKey {
+    let mut commands = BytesMut::new();
+    if entry.memory_bytes() > SMALL_BYTES_MAX {
+        let mut key = LargeKey::of(entry, VersionSeries::Redis);
+        while key.put_next(&mut commands) {}
+    } else {
+        put_entry(entry, Form::Cheapest(VersionSeries::Redis), &mut commands);
+    }
+    let (mut parser, mut rest, mut command_count) = (RequestParser::new(), &commands[..], 0);
+    while let Ok(Parsed::Command { consumed }) = parser.parse(rest, &Limits::OF_SERVERS) {
+        (rest, command_count) = (&rest[consumed..], command_count + 1);
+    }
+    CopiedKey { db, name: entry.key().to_vec(), commands: commands.freeze(), command_count }
+}
