@@ -1,0 +1,14 @@
+image: { repository: example.com/squall, tag: latest, pullSecrets: [{ name: registry }] }
+auth: { disabled: true }
+nodes: 9
+replicas: 2
+groups: true
+wholeDatabases: [1, 2]
+failureDomain: zone
+storage: { className: fast }
+config: { maxmemory-policy: allkeys-lfu, activedefrag: true, repl-backlog-size: 100000000, save: "" }
+clientService: ClusterIP
+metrics: true
+nodeSelector: { disk: ssd }
+tolerations: [{ key: dedicated, operator: Exists }]
+podAnnotations: { team: storage }

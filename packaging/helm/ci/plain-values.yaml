@@ -1,0 +1,2 @@
+image: { repository: example.com/squall }
+auth: { secret: squall }
