@@ -126,6 +126,7 @@ pub const BUILTIN_SCENARIOS: &[BuiltinScenario] = entries![
     "replica-has-a-key-of-another-type",
     "indexes-through-failovers",
     "indexes-while-slots-move",
+    "shared-settings-reach-every-node",
     "cluster-half-dies",
     "cluster-drawn-faults",
     "replicaof-cycle-by-replica-ping",

@@ -104,7 +104,7 @@ impl Engine {
         if self.data.is_held(Hold::Pause) && !session.is_replica() && self.is_paused(request) {
             return Err(Admission::Wait(Hold::Pause));
         }
-        if self.routing.is_some() && self.may_write(request) {
+        if self.lacks_whole_databases_note() && self.may_write(request) {
             self.note_whole_databases();
         }
         Ok(())

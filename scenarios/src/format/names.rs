@@ -218,6 +218,7 @@ impl Order {
             | Order::Replicate { node, .. }
             | Order::Send { node, .. }
             | Order::SendOnce { node, .. }
+            | Order::SendToProxy { node, .. }
             | Order::Restart { node, .. }
             | Order::Failover { node, .. }
             | Order::Transaction { node, .. }

@@ -39,6 +39,13 @@ pub enum Order {
         /// The command, as for `send`.
         words: Vec<String>,
     },
+    /// As `send`, to the port above the node's own. That is its proxy port with `proxy-port = 6380`.
+    SendToProxy {
+        /// The node.
+        node: String,
+        /// The command.
+        words: Vec<String>,
+    },
     /// Kills the process and starts it again.
     Restart {
         /// The node.
@@ -129,6 +136,7 @@ impl Order {
             Order::Promote { node }
             | Order::Send { node, .. }
             | Order::SendOnce { node, .. }
+            | Order::SendToProxy { node, .. }
             | Order::Restart { node, .. }
             | Order::Transaction { node, .. }
             | Order::Failover { node, .. }

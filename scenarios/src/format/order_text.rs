@@ -17,6 +17,9 @@ impl fmt::Display for Order {
             Order::Promote { node } => write!(f, "promote {node}"),
             Order::Replicate { node, of } => write!(f, "{node} replicates {of}"),
             Order::Send { node, words } => write!(f, "{} to {node}", words.join(" ")),
+            Order::SendToProxy { node, words } => {
+                write!(f, "{} to the proxy port of {node}", words.join(" "))
+            }
             Order::SendOnce { node, words } => write!(f, "{} to {node}, once", words.join(" ")),
             Order::Restart { node, .. } => write!(f, "restart {node}"),
             Order::RollingRestart { nodes } => write!(f, "restart {} in turn", nodes.join(", ")),

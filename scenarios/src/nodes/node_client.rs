@@ -221,7 +221,18 @@ pub(crate) async fn send_until_accepted<W: AsRef<str>>(
     commands: &[&[W]],
     deadline: Mono,
 ) -> bool {
-    let mut client = client(host, node, TIMEOUT);
+    send_to_until_accepted(host, node, host.world().address_of(node), commands, deadline).await
+}
+
+/// The same at one of the node's addresses.
+pub(crate) async fn send_to_until_accepted<W: AsRef<str>>(
+    host: &impl TestbedHost,
+    node: &str,
+    address: Address,
+    commands: &[&[W]],
+    deadline: Mono,
+) -> bool {
+    let mut client = Client::new(host, vec![address], TIMEOUT);
     let words = |command: &&[W]| translate_addresses(host.world(), command.iter().map(AsRef::as_ref));
     let commands: Vec<Vec<String>> = commands.iter().map(words).collect();
     let requests: Vec<Vec<&[u8]>> =

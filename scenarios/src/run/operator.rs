@@ -10,7 +10,9 @@ use squall_sim::{FaultInjector, MachineId, Process, Testbed, TestbedHost};
 use tokio::sync::oneshot;
 
 use crate::format::file::{Condition, FailoverMode, OperatorStep, Order};
-use crate::nodes::node_client::{NodeClient, POLL_INTERVAL, RETRY_AFTER, TIMEOUT, send_until_accepted};
+use crate::nodes::node_client::{
+    NodeClient, POLL_INTERVAL, RETRY_AFTER, TIMEOUT, send_to_until_accepted, send_until_accepted,
+};
 use crate::nodes::roles::RoleDirectory;
 use crate::run::processes::NodeStarter;
 use crate::run::reshard::SlotMover;
@@ -113,6 +115,12 @@ impl<H: TestbedHost> Operator<H> {
                 // The deadline is over after the first attempt.
                 self.command(node, words, host.now().mono + Nanos(1)).await;
                 true
+            }
+            Order::SendToProxy { node, words } => {
+                let Some(node) = self.roles.resolve(node) else { return false };
+                let mut address = host.world().address_of(&node);
+                address.port += 1;
+                send_to_until_accepted(host, &node, address, &[words], *deadline).await
             }
             Order::Restart { node, config } => {
                 let node = self.roles.resolve(node);

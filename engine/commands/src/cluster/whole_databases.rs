@@ -81,17 +81,16 @@ impl Engine {
         ))
     }
 
-    /// Lets the dataset of a primary note the parameter. To be called before keys are written.
     #[inline]
-    pub fn note_whole_databases(&mut self) {
-        if self.noted_whole_databases() != self.whole_databases.configured {
-            self.write_whole_databases_note();
-        }
+    pub(crate) fn lacks_whole_databases_note(&self) -> bool {
+        self.noted_whole_databases() != self.whole_databases.configured
     }
 
-    #[cold]
-    fn write_whole_databases_note(&mut self) {
-        let Some(routing) = self.routing.as_deref() else { return };
+    /// Lets the dataset of a primary note the parameter. To be called before keys are written.
+    pub fn note_whole_databases(&mut self) {
+        let Some(routing) = self.routing.as_deref().filter(|_| self.lacks_whole_databases_note()) else {
+            return;
+        };
         let is_foreign = |slot| matches!(routing.owner(slot), SlotOwner::OtherNode(_));
         if self.data.role != Role::Primary
             || self.data.loading

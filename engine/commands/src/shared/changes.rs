@@ -160,13 +160,15 @@ fn is_same(old: &Bytes, code: &Bytes, context: &Context<'_>) -> bool {
 
 /// SCRIPT LOAD.
 pub(crate) fn load_script(context: &mut Context<'_>, run: ServerHandler) -> CommandResult {
-    if !is_from_proxy(context) {
-        return run(context);
+    let name =
+        is_from_proxy(context).then(|| (Kind::Script, ScriptDigest::of(context.arg(2)).to_string().into()));
+    // Many clients load their scripts with each connection.
+    match name.filter(|name| !context.engine.shared.settings.entries.contains_key(name)) {
+        Some(name) => {
+            run_and_share(context, run, |context| vec![(name, Content::Set(context.arg(2).to_vec()))])
+        }
+        None => run(context),
     }
-    run_and_share(context, run, |context| {
-        let digest = ScriptDigest::of(context.arg(2)).to_string();
-        vec![((Kind::Script, digest.into()), Content::Set(context.arg(2).to_vec()))]
-    })
 }
 
 /// SCRIPT FLUSH.

@@ -125,6 +125,23 @@ fn settings_survive_a_restart_and_a_damaged_file_prevents_it() {
 }
 
 #[test]
+fn shared_users_win_over_the_file_of_users() {
+    let mesh = &mut Mesh::of(1, &["--proxy-port", "6380"]);
+    set_all(mesh, A);
+    share(mesh, A, "ACL DELUSER former");
+    mesh.servers[A]
+        .disk
+        .files
+        .insert("users.acl".into(), b"user app off\nuser former on\nuser own on\n".into());
+    mesh.restart(A, &["--aclfile", "users.acl"]);
+    for _ in 0..2 {
+        let users = ask(mesh, A, "ACL USERS");
+        assert!(has(mesh, A)[0] && users.contains("own") && !users.contains("former"), "{users}");
+        assert_eq!(ask(mesh, A, "ACL LOAD"), "OK");
+    }
+}
+
+#[test]
 fn the_later_change_wins_after_a_partition() {
     let mesh = &mut cluster();
     mesh.isolate(A);
