@@ -2,11 +2,13 @@
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
+use std::time::Duration;
 
 use squall_resp::Value;
 
 use crate::client::Client;
 use crate::harness::{Server, eventually, free_port, path_text, run};
+use crate::proxy::Proxy;
 
 const SQUALL: &str = env!("CARGO_BIN_EXE_squall-server");
 const KEYS: usize = 2_000;
@@ -29,10 +31,13 @@ fn cluster(shards: usize, options: &[&str]) -> Vec<Server> {
         }
         nodes.push(node);
     }
+    nodes
+}
+
+fn await_cluster(nodes: &[Server]) {
     eventually("the cluster is up", || {
         nodes.iter().all(|node| text(node, &["CLUSTER", "INFO"]).contains("state:ok"))
     });
-    nodes
 }
 
 fn text(node: &Server, request: &[&str]) -> String {
@@ -53,8 +58,8 @@ fn clients(nodes: &[Server], db: &str) -> Vec<Client> {
 }
 
 /// The exit status, and what was said.
-fn squall(line: &str, node: &Server) -> (i32, String) {
-    let line = format!("{line} 127.0.0.1:{}", node.port());
+fn squall(line: &str, port: u16) -> (i32, String) {
+    let line = format!("{line} 127.0.0.1:{port}");
     let output = run(SQUALL, &line.split(' ').collect::<Vec<_>>(), b"");
     (
         output.status.code().unwrap_or(-1),
@@ -121,8 +126,12 @@ fn check(nodes: &[Server]) {
 fn a_busy_cluster_is_restored_into_other_shards_as_it_was_at_one_moment() {
     let options = ["--cluster-whole-databases", "1", "--save", ""];
     let (source, folder) = (cluster(3, &options), tempfile::tempdir().expect("a directory"));
-    let targets = ["first", "second", "third"].map(|name| format!("{}/{name}", path_text(folder.path())));
+    let targets = ["first", "second"].map(|name| format!("{}/{name}", path_text(folder.path())));
+    let (two, single) = (cluster(2, &options), [Server::squall(&[])]);
+    await_cluster(&source);
     fill(&source);
+    // Without a pause, the snapshot of this node would have later writes than the others.
+    let far = Proxy::with_latency(&source[0], Duration::from_millis(80));
     let is_over = AtomicBool::new(false);
     let made = thread::scope(|scope| {
         scope.spawn(|| move_slots(&source, &is_over));
@@ -133,39 +142,41 @@ fn a_busy_cluster_is_restored_into_other_shards_as_it_was_at_one_moment() {
             }
         });
         let made =
-            targets.each_ref().map(|target| squall(&format!("--backup {target} --cluster"), &source[0]));
+            targets.each_ref().map(|target| squall(&format!("--backup {target} --cluster"), far.port()));
         is_over.store(true, Ordering::Relaxed);
         made
     });
     assert!(made.iter().all(|(status, _)| *status == 0), "{made:?}");
     drop(source);
 
-    let (two, single) = (cluster(2, &options), [Server::squall(&[])]);
-    for (target, nodes) in targets.iter().zip([&two[..], &single, &two]) {
-        nodes.iter().for_each(|node| drop(node.client().done(&["FLUSHALL"])));
-        let (status, said) = squall(&format!("--restore {target} --cluster"), &nodes[0]);
+    await_cluster(&two);
+    for (target, nodes) in targets.iter().zip([&two[..], &single]) {
+        let (status, said) = squall(&format!("--restore {target} --cluster"), nodes[0].port());
         assert!(status == 0 && said.contains("Restored 2009 keys"), "{said}");
         check(nodes);
     }
     let target = &targets[0];
     assert!(run(SQUALL, &["--verify-backups", target], b"").status.success());
-    assert!(squall(&format!("--restore {target} --cluster"), &two[0]).1.contains("it has keys"));
-    assert!(squall(&format!("--backup {target} --cluster"), &single[0]).1.contains("no node of a cluster"));
-    assert!(squall(&format!("--restore {target} --dir"), &two[0]).1.contains("is of a whole cluster"));
+    assert!(squall(&format!("--restore {target} --cluster"), two[0].port()).1.contains("it has keys"));
+    assert!(
+        squall(&format!("--backup {target} --cluster"), single[0].port()).1.contains("no node of a cluster")
+    );
+    assert!(squall(&format!("--restore {target} --dir"), two[0].port()).1.contains("is of a whole cluster"));
     let spread = cluster(1, &["--cluster-databases", "2"]);
-    assert!(squall(&format!("--restore {target} --cluster"), &spread[0]).1.contains("is a whole one"));
+    assert!(squall(&format!("--restore {target} --cluster"), spread[0].port()).1.contains("is a whole one"));
 }
 
 #[test]
 fn status_tells_of_all_nodes() {
     let nodes = cluster(2, &[]);
-    let (status, said) = squall("status", &nodes[0]);
+    await_cluster(&nodes);
+    let (status, said) = squall("status", nodes[0].port());
     assert!(status == 0 && said.matches("primary of 8192 slots, 0 keys").count() == 2, "{said}");
     let (id, mut other) = (text(&nodes[0], &["CLUSTER", "MYID"]), nodes[1].client());
     other.done(&["CLUSTER", "SETSLOT", "7", "IMPORTING", &id]);
     other.done(&["ACL", "SETUSER", "only-here"]);
     other.done(&["CONFIG", "SET", "min-replicas-to-write", "1"]);
-    let (status, said) = squall("status", &nodes[0]);
+    let (status, said) = squall("status", nodes[0].port());
     let at = format!("WRONG: at 127.0.0.1:{}, ", nodes[1].port());
     for part in [
         &(at.clone() + "slot 7 is open"),
