@@ -82,7 +82,9 @@ const SECTIONS: &[Section] = &[
     section("latencystats", "Latencystats", false, info_stats::latency_section),
     section("cluster", "Cluster", true, |source, text| {
         InfoFields(text).add("cluster_enabled", shows_cluster(source.engine, source.caller));
-        if shows_cluster(source.engine, source.caller) && !source.engine.config.cluster_whole_databases.is_empty() {
+        if shows_cluster(source.engine, source.caller)
+            && !source.engine.config.cluster_whole_databases.is_empty()
+        {
             InfoFields(text)
                 .add("cluster_whole_databases", source.engine.whole_databases.configured.as_str());
         }

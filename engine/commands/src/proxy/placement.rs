@@ -113,6 +113,7 @@ impl Placement {
             "flushdb" | "flushall" => Database(Merge::First),
             "ft.aggregate" | "ft.hybrid" | "ft.cursor" => Query,
             "acl|setuser" | "acl|deluser" | "config|set" | "script|load" | "script|flush" => Primary,
+            "shared|forget" => Primary,
             "function|list" | "function|dump" | "function|stats" | "role" | "debug" | "failover" => Primary,
             "pubsub|shardchannels" | "pubsub|shardnumsub" | "ft.config" | "bless|scan" => Primary,
             "save" | "bgsave" | "bgrewriteaof" | "client|pause" | "client|unpause" => Primaries(Merge::First),

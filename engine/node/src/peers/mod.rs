@@ -94,8 +94,9 @@ impl PeerLink {
             Purpose::Site => LinkId::Site,
         });
         let source = if purpose == Purpose::Migrate { "" } else { &config.bind_source_addr };
-        let is_to_primary = purpose == Purpose::Forward && !config.cluster_enabled;
-        let tls = if purpose.follows_tls_replication() || is_to_primary {
+        let is_within_one_shard =
+            matches!(purpose, Purpose::Forward | Purpose::Query) && !config.cluster_enabled;
+        let tls = if purpose.follows_tls_replication() || is_within_one_shard {
             config.tls_replication
         } else {
             config.tls_cluster
