@@ -9,7 +9,7 @@ use squall_commands::config::{Config, Parameter};
 
 const FACTS: &str = include_str!("facts/config-redis-8.10.txt");
 /// Parameters that only Squall has.
-const OWN: [(&str, &str); 35] = [
+const OWN: [(&str, &str); 33] = [
     ("proxy-port", "0"),
     ("proxy-timeout", "30000"),
     ("tls-proxy-port", "0"),
@@ -17,8 +17,6 @@ const OWN: [(&str, &str); 35] = [
     ("shared-settings-file", "shared-settings.dat"),
     ("slow-read-min-elements", "5000"),
     ("repl-rewind", "yes"),
-    ("cluster-whole-databases", ""),
-    ("shared-settings-file", "shared-settings.dat"),
     ("cluster-accept-bus-secret", "no"),
     ("repl-throttle-writes", "yes"),
     ("aof-history-max-size", "0"),
