@@ -56,7 +56,7 @@ FENCE = re.compile(
 )
 UNUSED_PORT = 6378
 # The ports that pages may use. Neighbours stay neighbours, for `{7000..7005}`.
-PORTS = [UNUSED_PORT, 6379, 6380, 9121, *range(7000, 7010), *range(7100, 7110), *range(26379, 26382)]
+PORTS = [UNUSED_PORT, 6379, 6380, 9121, 11211, *range(7000, 7010), *range(7100, 7110), *range(26379, 26382)]
 BUS_PORT_OFFSET = 10000
 OTHER_MACHINE = re.compile(r"\b(?!127\.)\d+\.\d+\.\d+\.\d+\b|\b(?:s3|gs|az)://")
 

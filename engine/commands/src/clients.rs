@@ -44,6 +44,15 @@ impl Client {
         self.memory().memory_bytes
     }
 
+    /// How many more bytes its incomplete request needs, as far as that is known.
+    #[inline]
+    pub fn bytes_wanted(&self) -> usize {
+        match &self.session.memcached {
+            None => self.parser.bytes_wanted(self.session.pending_input_bytes),
+            Some(connection) => connection.decoder.bytes_wanted(self.session.pending_input_bytes),
+        }
+    }
+
     fn memory(&self) -> ClientMemory {
         let queued = self.session.transaction.as_ref().map_or(0, |transaction| transaction.queued_bytes());
         let prepared = self.session.field_sets.heap_bytes();

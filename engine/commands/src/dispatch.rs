@@ -347,7 +347,7 @@ impl Engine {
         if session.is_primary_link() {
             self.stats.unexpected_errors += 1;
         }
-        Reply::new(output, session.protocol).error_bytes(&text);
+        session.reply_error(output, &text);
     }
 
     /// Answers a request that was not begun. A transaction that the request belongs to is aborted. A rejected
@@ -370,7 +370,7 @@ impl Engine {
         if let Some(transaction) = &mut session.transaction {
             transaction.is_aborted = true;
         }
-        Reply::new(output, session.protocol).error_bytes(&text);
+        session.reply_error(output, &text);
     }
 
     /// A web page can make a browser send HTTP requests to this port. Closing the connection at the words of

@@ -96,6 +96,10 @@ pub struct Engine {
     pub run_id: String,
     /// A buffer for replies that are discarded.
     pub(crate) unread_replies: Output,
+    /// A buffer for Memcached's replies that leave as one string.
+    pub(crate) item_replies: Output,
+    /// The database that a `flush_all` with a delay empties, and when.
+    pub(crate) delayed_flush: Option<(usize, squall_clock::UnixMs)>,
     pub(crate) stopwatch: Stopwatch,
     pub(crate) command_renames: CommandRenames,
 }
@@ -149,6 +153,8 @@ impl Engine {
             stopwatch: Stopwatch::default(),
             started: now,
             unread_replies: Output::new(),
+            item_replies: Output::new(),
+            delayed_flush: None,
         }
     }
 

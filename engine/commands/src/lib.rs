@@ -29,6 +29,7 @@ pub mod group;
 mod growth;
 mod handler_call;
 pub mod hash_import;
+pub mod memcached;
 mod memory;
 pub mod node_control;
 pub mod node_status;
@@ -62,7 +63,7 @@ pub use memory::DefragProgress;
 pub use node_control::{FailoverRequest, LogLevel, NodeControl, ProcessInfo, ShutdownOptions};
 pub use pending::{PendingReplies, ReplyTicket};
 pub use registry::CONFIG_READER;
-pub use session::{BlockedOn, ClientId, ReplyMode, Session};
+pub use session::{BlockedOn, ClientId, ReplyMode, Session, Via};
 pub use squall_config::{self as config, Config, ConfigError};
 pub use squall_dataset::{
     Change, CommandError, CommandResult, DataContext, Dataset, Hold, JournalPosition, Role, Writer,

@@ -30,6 +30,7 @@ fn all_commands() -> Vec<Command> {
         on_data(squall_core_commands::hyperloglog::COMMANDS),
         on_data(squall_module_commands::json::COMMANDS),
         on_data(squall_core_commands::lists::COMMANDS),
+        on_server(crate::memcached::COMMANDS),
         on_data(squall_module_commands::probabilistic::COMMANDS),
         on_server(crate::proxy::COMMANDS),
         on_server(crate::pubsub::COMMANDS),

@@ -99,6 +99,8 @@ pub struct Session {
     pub proxy_bytes: usize,
     /// The reply to the running command is put in line behind forwarded ones, so no other thread may write it.
     pub replies_at_once: bool,
+    /// For a client of `memcached-port`.
+    pub memcached: Option<Box<crate::memcached::Connection>>,
     pub reply_mode: ReplyMode,
     pub no_evict: bool,
     pub no_touch: bool,
@@ -209,6 +211,7 @@ impl Session {
             link: LinkState::default(),
             proxy_bytes: 0,
             replies_at_once: false,
+            memcached: None,
             reply_mode: ReplyMode::On,
             no_evict: false,
             no_touch: false,
@@ -246,14 +249,14 @@ impl Session {
         self.via != Via::Forwarded && squall_base::is_local(&self.peer_address)
     }
 
-    /// The TCP port at which the client has come in.
-    pub fn local_port(&self) -> Option<u16> {
-        self.local_address.rsplit_once(':')?.1.parse().ok().filter(|port| *port != 0)
-    }
-
     /// The protocol of push messages. On a link they have to differ from replies.
     pub fn push_protocol(&self) -> Protocol {
         if self.via == Via::Forwarded { Protocol::Resp3 } else { self.protocol }
+    }
+
+    /// The TCP port at which the client has come in.
+    pub fn local_port(&self) -> Option<u16> {
+        self.local_address.rsplit_once(':')?.1.parse().ok().filter(|port| *port != 0)
     }
 
     /// Whether replies are discarded.

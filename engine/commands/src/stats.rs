@@ -76,6 +76,7 @@ pub struct Stats {
     /// The total duration of all turns.
     pub turn_nanos: u64,
     pub rates: Rates,
+    pub memcached: crate::memcached::Counters,
 }
 
 impl Stats {
@@ -116,6 +117,7 @@ impl Stats {
             turns: 0,
             turn_nanos: 0,
             rates: Rates::default(),
+            memcached: Default::default(),
         }
     }
 

@@ -222,6 +222,21 @@ impl Config {
             ));
         }
         conflicts.extend(self.seeds_conflict().map(str::to_owned));
+        let databases = if self.cluster_enabled { self.cluster_databases } else { self.databases };
+        if self.memcached_database >= databases {
+            conflicts.push(format!(
+                "'memcached-database' is {}, but the last database is {}",
+                self.memcached_database,
+                databases - 1
+            ));
+        }
+        let others = [self.port, self.tls_port, self.proxy_port, self.tls_proxy_port];
+        let shared = [self.memcached_port, self.tls_memcached_port]
+            .into_iter()
+            .filter(|port| *port != 0 && others.contains(port));
+        conflicts.extend(
+            shared.map(|port| format!("port {port} cannot serve both Memcached's and Redis's clients")),
+        );
         conflicts.extend(self.site_conflict().map(str::to_owned));
         conflicts
     }
@@ -258,6 +273,10 @@ impl Config {
             )
         } else if self.cluster_enabled {
             Some("'site-id' cannot be combined with 'cluster-enabled yes'")
+        } else if self.memcached_port != 0 || self.tls_memcached_port != 0 {
+            Some(
+                "'site-id' cannot be combined with 'memcached-port': other sites would get the items without their flags",
+            )
         } else {
             None
         }

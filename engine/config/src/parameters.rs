@@ -551,6 +551,16 @@ parameters! {
     latency_tracking_info_percentiles: Vec<f64> = vec![50.0, 99.0, 99.9],
         "latency-tracking-info-percentiles", Percentiles;
 
+    // Memcached's clients.
+    /// Port for Memcached's text, meta and binary protocols; 0 for none. Squall only.
+    memcached_port: u16 = 0, "memcached-port", PORT, Immutable;
+    /// The same with TLS; 0 for none. Squall only.
+    tls_memcached_port: u16 = 0, "tls-memcached-port", PORT, Immutable;
+    /// The database that Memcached's clients use, and that their `flush_all` empties. Squall only.
+    memcached_database: u32 = 0, "memcached-database", Integer::from(0), Immutable;
+    /// Longest value that a Memcached client may store. Squall only.
+    memcached_item_bytes_max: u64 = 1 << 20, "memcached-max-item-size", Memory::from(1 << 10);
+
     // The Prometheus endpoint. It listens on the loopback address unless `metrics-bind` is set.
     /// Port that serves `GET /metrics` for Prometheus; 0 for none. Squall only.
     metrics_port: u16 = 0, "metrics-port", PORT;

@@ -6,7 +6,11 @@ use crate::{Config, Parameter};
 impl Config {
     /// Whether TLS is used for any connection, which requires certificates.
     pub fn uses_tls(&self) -> bool {
-        self.tls_port != 0 || self.tls_proxy_port != 0 || self.tls_replication || self.tls_cluster
+        self.tls_port != 0
+            || self.tls_proxy_port != 0
+            || self.tls_memcached_port != 0
+            || self.tls_replication
+            || self.tls_cluster
     }
 }
 

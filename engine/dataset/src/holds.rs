@@ -43,6 +43,8 @@ pub enum Writer {
     OtherSite,
     /// Applies what the source of a slot migration sends.
     SlotImport,
+    /// Memcached's `flush_all`, when its delay is over.
+    DelayedFlush,
     /// Adds to the replication stream without changing a key.
     Stream,
 }
@@ -56,7 +58,9 @@ impl Writer {
             Writer::Expiry => &[Pause, Failover, Group, Loading, Import],
             Writer::CachingRead | Writer::BlockedClient => &[Pause, Failover, Group],
             Writer::Eviction => &[Pause, Failover, Group, Loading, Import, Site, Script],
-            Writer::OtherSite => &[Pause, Failover, Group, Script, KeysInTransit, Disk],
+            Writer::OtherSite | Writer::DelayedFlush => {
+                &[Pause, Failover, Group, Script, KeysInTransit, Disk]
+            }
             Writer::SlotImport => &[Pause, Failover, Script],
             Writer::Stream => &[Failover, Group],
         };

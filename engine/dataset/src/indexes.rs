@@ -104,7 +104,10 @@ impl Dataset {
 
     /// Memory of the keys and of what finds them.
     pub fn memory_bytes(&self) -> usize {
-        self.keyspace.memory_bytes() + self.indexes.heap_bytes() + self.cursors.heap_bytes()
+        self.keyspace.memory_bytes()
+            + self.indexes.heap_bytes()
+            + self.cursors.heap_bytes()
+            + self.cas_numbers.heap_bytes()
     }
 
     /// Moves the allocations of the keys and of what finds them.

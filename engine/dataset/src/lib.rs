@@ -11,6 +11,7 @@
 //! - `expiry`, `element_expiry`: expired keys, fields and members; `holds`: when data may change;
 //! - `propagation`: the replication stream; `journal`: the keys that have changed;
 //! - `notifications`, `watches`, `blocking`, `tracking`: the clients that learn of a change;
+//! - `items`: the flags and CAS numbers of Memcached's clients;
 //! - `indexes`, `cursors`: search; `sites`: active-active replication.
 #![forbid(unsafe_code)]
 
@@ -29,6 +30,7 @@ mod expiry;
 mod holds;
 pub mod hyperloglog;
 pub mod indexes;
+mod items;
 mod journal;
 mod lookup;
 pub mod notifications;
@@ -118,6 +120,7 @@ pub struct Dataset {
     lazy_free_queue: LazyFreeQueue,
     /// Volatile keys that exist on this replica only.
     local_volatile_keys: LocalVolatileKeys,
+    cas_numbers: items::CasNumbers,
     /// The session that the current command runs for.
     pub caller: Caller,
 }
@@ -187,6 +190,7 @@ impl Dataset {
             named_subkeys: Vec::new(),
             lazy_free_queue: LazyFreeQueue::default(),
             local_volatile_keys: LocalVolatileKeys::default(),
+            cas_numbers: items::CasNumbers::default(),
             caller: Caller::default(),
         }
     }
@@ -257,7 +261,7 @@ fn new_keyspace(config: &Config, databases: usize, random_seed: u64, now: Now) -
     let mut keyspace = match config.hash_seed.as_str() {
         "" => Keyspace::new(databases, random_seed, partitioning),
         text => {
-            let mut keyspace = Keyspace::new(databases, seed_of(text), partitioning);
+            let mut keyspace = Keyspace::new(databases, seed_of(text.as_bytes()), partitioning);
             keyspace.keep_hash_seed();
             keyspace
         }
@@ -271,7 +275,7 @@ fn new_keyspace(config: &Config, databases: usize, random_seed: u64, now: Now) -
 }
 
 /// The same number on every machine (FNV-1a), so that a SCAN that one server began can be continued at another.
-fn seed_of(text: &str) -> u64 {
+fn seed_of(text: &[u8]) -> u64 {
     let mix = |hash: u64, byte: u8| (hash ^ u64::from(byte)).wrapping_mul(0x100_0000_01b3);
-    text.bytes().fold(0xcbf2_9ce4_8422_2325, mix)
+    text.iter().copied().fold(0xcbf2_9ce4_8422_2325, mix)
 }

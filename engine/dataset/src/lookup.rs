@@ -111,6 +111,7 @@ impl Dataset {
     #[inline]
     pub(crate) fn signal_modified_by(&mut self, by: Option<ClientId>, db: usize, key: &[u8]) {
         self.journal.record_key(db, key);
+        self.cas_numbers.note_change(db, key);
         if !self.watches.is_empty() {
             let (keyspace, now) = (&self.keyspace, self.now.unix_ms());
             let is_live = || keyspace.db(db).lookup(key).is_some_and(|entry| !entry.is_expired(now));
@@ -133,6 +134,7 @@ impl Dataset {
     pub fn signal_modified_where(&mut self, db: usize, changes: impl Fn(&Keyspace, &[u8], bool) -> bool) {
         self.watches.mark_changed_where(db, |key, was_absent| changes(&self.keyspace, key, was_absent));
         self.blocked_clients.mark_all_ready(db);
+        self.cas_numbers.end_loans();
     }
 }
 

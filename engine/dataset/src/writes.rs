@@ -4,7 +4,7 @@
 
 use bytes::Bytes;
 use squall_clock::UnixMs;
-use squall_store::{DataType, EntryMut, Inserted, LazyFreeQueue, Removed, Value};
+use squall_store::{DataType, EntryMut, Inserted, ItemMetadata, LazyFreeQueue, Removed, Value};
 
 use crate::removal::Removal;
 use crate::{CommandError, Dataset, access_clock, string_of};
@@ -19,13 +19,25 @@ impl Dataset {
     /// Stores a string under `key` and replaces any existing value.
     #[inline]
     pub fn set_string(&mut self, db: usize, key: &[u8], bytes: &[u8], expire_at: Option<UnixMs>) {
+        self.store_string(db, key, bytes, expire_at, None);
+    }
+
+    #[inline]
+    pub(crate) fn store_string(
+        &mut self,
+        db: usize,
+        key: &[u8],
+        bytes: &[u8],
+        expire_at: Option<UnixMs>,
+        item: Option<ItemMetadata>,
+    ) {
         if self.keyspace.db(db).blessed_len() > 0 {
             // A new key does not inherit the blessing of one that has expired.
             self.expire_if_needed(db, key);
         }
         self.set_next_access(db, key);
-        let stored = match self.propagation.keep_long(bytes) {
-            None => self.keyspace.db_mut(db).set_string(key, bytes, expire_at),
+        let stored = match self.propagation.keep_long(bytes).filter(|_| item.is_none()) {
+            None => self.keyspace.db_mut(db).set_item(key, bytes, expire_at, item),
             Some(long) => self.keyspace.db_mut(db).insert(key, Value::from_bytes(long), expire_at),
         };
         self.track_local_expiry(db, key, expire_at);
@@ -62,12 +74,14 @@ impl Dataset {
         !self.expire_if_needed(db, key) && self.remove(db, key, Removal::Command)
     }
 
-    /// Moves a key together with its expiry time, access word and blessing, and replaces the destination.
+    /// Moves a key together with its expiry time, access word, blessing and flags, and replaces the destination.
     pub fn move_entry(&mut self, from: (usize, &[u8]), to: (usize, &[u8])) {
         let removed = self.remove_live(from.0, from.1).expect("the caller has looked the key up");
         self.signal_modified(from.0, from.1);
         let (access, expire_at, is_blessed) = (removed.access(), removed.expire_at(), removed.is_blessed());
+        let item = removed.item_metadata();
         self.insert(to.0, to.1, removed.into_value(), expire_at);
+        self.carry_item_flags(to.0, to.1, item);
         let mut moved = self.keyspace.db_mut(to.0).lookup_mut(to.1).expect("stored a line above");
         moved.touch(access);
         moved.set_blessed(is_blessed);
@@ -117,6 +131,7 @@ impl Dataset {
     /// Empties a database. [`Dataset::free_step`] frees its entries later.
     pub fn flush_database(&mut self, db: usize) {
         self.journal.record_beyond_keys();
+        self.cas_numbers.end_loans();
         self.lazy_free_queue.append(self.keyspace.flush(db));
     }
 

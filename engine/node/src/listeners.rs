@@ -140,6 +140,8 @@ pub fn requests(config: &Config) -> Vec<ListenRequest> {
         (&config.bind, config.proxy_port, false, ListenFor::Clients),
         (&config.bind, config.tls_proxy_port, true, ListenFor::Clients),
         (&config.bind, sentinel_port, false, ListenFor::Clients),
+        (&config.bind, config.memcached_port, false, ListenFor::Clients),
+        (&config.bind, config.tls_memcached_port, true, ListenFor::Clients),
         (&config.bind, bus_port, config.tls_cluster, ListenFor::Bus),
         (&config.metrics_bind, config.metrics_port, false, ListenFor::Metrics),
     ];

@@ -70,6 +70,11 @@ impl MigrateJobs {
                     job.refusal = Some(error);
                     break;
                 }
+                Ok(Value::Error(_))
+                    if job.confirmed.len() >= job.request.setup_commands + job.request.keys.len() =>
+                {
+                    job.confirmed.push(false)
+                }
                 Ok(Value::Error(error)) => {
                     job.confirmed.push(false);
                     job.refusal.get_or_insert(error);
@@ -99,9 +104,8 @@ impl MigrateJobs {
         effects.close_link(id);
         let is_complete = job.is_complete();
         let MigrateJob { requester, request, peer, confirmed, refusal } = job;
-        let has_arrived = |key| {
-            engine.data.role != Role::Replica && confirmed.get(request.setup_commands + key) == Some(&true)
-        };
+        let may_delete = engine.data.role != Role::Replica && (is_complete || request.flag_commands == 0);
+        let has_arrived = |key| may_delete && confirmed.get(request.setup_commands + key) == Some(&true);
         let arrived: Vec<bool> = (0..request.keys.len()).map(has_arrived).collect();
         engine.finish_migrate(&request, &arrived);
         effects.answer(engine, requester, |reply| match refusal {
@@ -118,7 +122,7 @@ impl MigrateJob {
     fn send_keys_after_setup(&mut self, effects: &mut Effects, now: Mono) {
         if self.confirmed.len() == self.request.setup_commands {
             self.peer.send(effects, std::mem::take(&mut self.request.request).freeze());
-            self.peer.expect_replies(self.request.keys.len(), now);
+            self.peer.expect_replies(self.request.keys.len() + self.request.flag_commands, now);
         }
     }
 
@@ -127,6 +131,7 @@ impl MigrateJob {
     }
 
     fn is_complete(&self) -> bool {
-        self.confirmed.len() == self.request.setup_commands + self.request.keys.len()
+        self.confirmed.len()
+            == self.request.setup_commands + self.request.keys.len() + self.request.flag_commands
     }
 }

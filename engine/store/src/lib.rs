@@ -70,7 +70,7 @@ pub use collection::{Collection, ExpiringCollection, ReadableCollection};
 pub use db::{Cursor, Db, EntryMut, Inserted, Prefetch, SegmentWalk, StoredDocument, SweepProgress};
 pub use defrag::{Defrag, Moves, SizeClasses};
 pub use digest::{Digest, Mixer};
-pub use entry::{DataType, Entry, INLINE_BYTES_MAX, Removed, StringRef, StringValue, Value};
+pub use entry::{DataType, Entry, INLINE_BYTES_MAX, ItemMetadata, Removed, StringRef, StringValue, Value};
 pub use hash::{FIELD_EXPIRY_MAX, Hash, HashView};
 pub use hash_position::POSITION_END;
 pub use hash_position::Partitioning;

@@ -40,7 +40,7 @@ pub(super) fn swapdb(context: &mut DataContext<'_>) -> CommandResult {
 
 pub(super) fn flushdb(context: &mut DataContext<'_>) -> CommandResult {
     check_flush_options(context.args)?;
-    flush(context.data, context.db..context.db + 1, context.args);
+    flush_as_sent(context.data, context.db..context.db + 1, context.args);
     context.reply.ok();
     Ok(())
 }
@@ -48,14 +48,14 @@ pub(super) fn flushdb(context: &mut DataContext<'_>) -> CommandResult {
 pub(super) fn flushall(context: &mut Context<'_>) -> CommandResult {
     check_flush_options(context.args)?;
     let databases = context.engine.data.keyspace.databases();
-    flush(&mut context.engine.data, 0..databases, context.args);
+    flush_as_sent(&mut context.engine.data, 0..databases, context.args);
     context.node.drop_background_save(context.engine);
     context.engine.snapshot_requested |= !context.engine.config.save.is_empty();
     context.reply.ok();
     Ok(())
 }
 
-fn flush(data: &mut Dataset, databases: Range<usize>, args: Args<'_>) {
+pub(crate) fn flush(data: &mut Dataset, databases: Range<usize>) {
     for db in databases {
         data.dirty += data.keyspace.db(db).len() as u64;
         data.signal_modified_where(db, |keyspace, key, was_absent| {
@@ -67,6 +67,10 @@ fn flush(data: &mut Dataset, databases: Range<usize>, args: Args<'_>) {
     data.indexes.clear();
     data.cursors.clear();
     data.invalidate_everything();
+}
+
+fn flush_as_sent(data: &mut Dataset, databases: Range<usize>, args: Args<'_>) {
+    flush(data, databases);
     // Propagated even if the database was empty, because a replica may have keys that its primary does not
     // have.
     let arguments: Vec<&[u8]> = args.iter().collect();

@@ -23,8 +23,9 @@ pub struct MigrateRequest {
     /// AUTH and SELECT, where they are needed. Each command has a one-line reply.
     pub setup: BytesMut,
     pub setup_commands: usize,
-    /// One command per key.
+    /// One command per key, and then `flag_commands` with the flags of Memcached's items. Other servers refuse those.
     pub request: BytesMut,
+    pub flag_commands: usize,
     pub db: usize,
     pub keys: Vec<Vec<u8>>,
     /// `COPY`: do not delete the keys here.
@@ -118,7 +119,7 @@ fn migrate(context: &mut Context<'_>) -> CommandResult {
     }
     let verb: &[u8] = if context.engine.config.cluster_enabled { b"RESTORE-ASKING" } else { b"RESTORE" };
     let (db, now) = (context.session.db, context.engine.data.now.unix_ms());
-    let mut keys = Vec::new();
+    let (mut keys, mut flags, mut flag_commands) = (Vec::new(), BytesMut::new(), 0);
     let mut seen = std::collections::BTreeSet::new();
     for key in options.keys {
         let repeated = if seen.insert(key.clone()) { 0 } else { context.engine.data.key_bytes(db, &key) };
@@ -132,8 +133,13 @@ fn migrate(context: &mut Context<'_>) -> CommandResult {
             args.push(b"REPLACE");
         }
         encode_command(&mut request, args.into_iter());
+        crate::memcached::with_flags_command(entry, |command| {
+            encode_command(&mut flags, command.iter().copied());
+            flag_commands += 1;
+        });
         keys.push(key);
     }
+    request.extend_from_slice(&flags);
     if keys.is_empty() {
         context.reply.simple("NOKEY");
         return Ok(());
@@ -145,6 +151,7 @@ fn migrate(context: &mut Context<'_>) -> CommandResult {
         setup,
         setup_commands: preliminaries,
         request,
+        flag_commands,
         db,
         keys,
         copy: options.copy,

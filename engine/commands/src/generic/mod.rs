@@ -12,4 +12,5 @@ mod rename_and_copy;
 mod sort;
 
 pub use command_table::COMMANDS;
+pub(crate) use databases::flush;
 pub use migrate::MigrateRequest;

@@ -74,11 +74,14 @@ pub(super) fn copy(context: &mut DataContext<'_>) -> CommandResult {
     }
     check_one_slot(context, to_db)?;
     let data = &mut *context.data;
-    let source = data.lookup_read(from_db, from).map(|entry| (entry.clone_value(), entry.expire_at()));
+    let source = data
+        .lookup_read(from_db, from)
+        .map(|entry| (entry.clone_value(), entry.expire_at(), entry.item_metadata()));
     let copied = match source {
-        Some((value, expire_at)) if options.replace || data.lookup_write(to_db, to).is_none() => {
+        Some((value, expire_at, item)) if options.replace || data.lookup_write(to_db, to).is_none() => {
             data.check_size(to_db, to, data.key_bytes(from_db, from))?;
             data.insert(to_db, to, value, expire_at);
+            data.carry_item_flags(to_db, to, item);
             data.notify(EventClass::Generic, "copy_to", to_db, to);
             true
         }

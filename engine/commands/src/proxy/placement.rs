@@ -110,7 +110,7 @@ impl Placement {
             "keys" => Database(Merge::Concat),
             "dbsize" => Database(Merge::Sum),
             "randomkey" => Database(Merge::Random),
-            "flushdb" | "flushall" => Database(Merge::First),
+            "flushdb" | "flushall" | "mc.flush" => Database(Merge::First),
             "ft.aggregate" | "ft.hybrid" | "ft.cursor" => Query,
             "acl|setuser" | "acl|deluser" | "config|set" | "script|load" | "script|flush" => Primary,
             "shared|forget" => Primary,

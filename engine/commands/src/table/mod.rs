@@ -46,7 +46,7 @@ pub struct CommandTable {
     buckets: Box<[Bucket; BUCKETS]>,
 }
 
-const BUCKETS: usize = 1024;
+const BUCKETS: usize = 2048;
 
 /// The hash of a name and its row. A length of zero marks an unused bucket.
 #[derive(Clone, Copy, Default)]
@@ -241,7 +241,7 @@ impl NameKey {
     #[inline]
     fn bucket(self) -> usize {
         let mixed = self.head ^ self.tail.rotate_left(29) ^ self.len as u64;
-        (mixed.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 54) as usize % BUCKETS
+        (mixed.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> (u64::BITS - BUCKETS.ilog2())) as usize
     }
 }
 

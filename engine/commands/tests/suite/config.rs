@@ -9,7 +9,7 @@ use squall_commands::config::{Config, Parameter};
 
 const FACTS: &str = include_str!("facts/config-redis-8.10.txt");
 /// Parameters that only Squall has.
-const OWN: [(&str, &str); 33] = [
+const OWN: [(&str, &str); 37] = [
     ("proxy-port", "0"),
     ("proxy-timeout", "30000"),
     ("tls-proxy-port", "0"),
@@ -17,6 +17,10 @@ const OWN: [(&str, &str); 33] = [
     ("shared-settings-file", "shared-settings.dat"),
     ("slow-read-min-elements", "5000"),
     ("repl-rewind", "yes"),
+    ("memcached-port", "0"),
+    ("tls-memcached-port", "0"),
+    ("memcached-database", "0"),
+    ("memcached-max-item-size", "1048576"),
     ("cluster-accept-bus-secret", "no"),
     ("repl-throttle-writes", "yes"),
     ("aof-history-max-size", "0"),

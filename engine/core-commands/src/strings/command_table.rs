@@ -277,7 +277,7 @@ pub const COMMANDS: &[Command] = &[
         .since("2.2.0")
         .summary("Returns the length of a string.")
         .arguments(&[KEY]),
-    string("substr", 4, getrange)
+    string("substr", 4, super::get::substr)
         .flags(&[Flag::ReadOnly])
         .keys(READ)
         .complexity("O(N) with N the bytes returned")

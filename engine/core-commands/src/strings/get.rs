@@ -4,6 +4,7 @@ use squall_config::EventClass;
 use squall_dataset::budgets::Repeats;
 use squall_dataset::{CommandError, CommandResult, DataContext, string_of};
 use squall_resp::Args;
+use squall_store::ItemMetadata;
 
 use super::{reply_string, reply_value};
 use crate::expire_options::ExpireOption;
@@ -95,6 +96,20 @@ pub(super) fn strlen(context: &mut DataContext<'_>) -> CommandResult {
     };
     context.reply.integer(len as i64);
     Ok(())
+}
+
+/// From a primary or the append-only file, SUBSTR carries the metadata of a Memcached item. No server propagates it
+/// for another reason.
+pub(super) fn substr(context: &mut DataContext<'_>) -> CommandResult {
+    if context.data.caller.is_primary_link
+        && !context.data.caller.in_script
+        && let Some(metadata) = ItemMetadata::of_command(context.integer(2)?, context.integer(3)?)
+    {
+        context.data.set_item_metadata(context.db, context.arg(1), metadata);
+        context.reply.bulk(b"");
+        return Ok(());
+    }
+    getrange(context)
 }
 
 pub(super) fn getrange(context: &mut DataContext<'_>) -> CommandResult {

@@ -34,6 +34,7 @@ pub(crate) struct LargeKey {
     value: Value,
     expire_at: Option<UnixMs>,
     is_blessed: bool,
+    item: Option<squall_store::ItemMetadata>,
     series: VersionSeries,
     /// Where the next part begins. `None` before the first.
     next: Option<Place>,
@@ -67,6 +68,7 @@ impl LargeKey {
             value: entry.clone_value(),
             expire_at: entry.expire_at(),
             is_blessed: entry.is_blessed(),
+            item: entry.item_metadata(),
             series,
             next: None,
             walk: DocumentWalk::default(),
@@ -92,6 +94,9 @@ impl LargeKey {
         let key = &self.key[..];
         if self.next.is_some() {
             return true;
+        }
+        if let Some(item) = self.item {
+            item.with_command(key, |command| put(out, command));
         }
         if self.is_blessed {
             put(out, &[b"BLESS", b"SET", key, b"NO-EVICT"]);

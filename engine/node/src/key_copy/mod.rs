@@ -45,6 +45,9 @@ pub(crate) fn put_entry(entry: &Entry, form: Form, out: &mut BytesMut) {
             put(&[b"RESTORE", key, at.unwrap_or(b"0"), &rdb::dump_for(entry, series), b"REPLACE", b"ABSTTL"])
         }
     }
+    if let Some(item) = entry.item_metadata() {
+        item.with_command(key, &mut put);
+    }
     if entry.is_blessed() {
         put(&[b"BLESS", b"SET", key, b"NO-EVICT"]);
     }

@@ -49,6 +49,7 @@ impl Subsystems {
         engine.stats.sample_rates(engine.data.now.mono);
         engine.measure_delay(EXPIRE_CYCLE, |engine| engine.active_expire_step(EXPIRE_ENTRIES_PER_ROUND));
         engine.measure_delay("eviction-cycle", |engine| engine.evict_step(EVICTED_KEYS_PER_ROUND));
+        engine.flush_items_if_due();
         engine.resume_deferred_clients();
         self.advance_shared_settings(engine);
         self.flush_writes(engine, None);

@@ -14,6 +14,7 @@ mod cron;
 mod group;
 mod log_reload;
 mod loopback;
+mod memcached;
 mod readiness;
 mod requests;
 mod scripts;

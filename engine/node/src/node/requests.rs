@@ -7,6 +7,7 @@ use squall_commands::session::{Peer, Via};
 use squall_commands::{BlockedOn, Client, ClientId, Dispatched, Engine, Flag, LogLevel, Session};
 use squall_resp::{Args, Limits, Output, OutputBatch, Parsed, Reply};
 
+use super::memcached;
 use super::turn::Subsystems;
 use crate::admission;
 use crate::cluster::slot_migration::LinkEnd;
@@ -15,7 +16,7 @@ use crate::proxy::{self, Proxy, Surroundings, Wait};
 
 /// Writes of one turn that are sent to the replicas before the turn ends, because later requests may have to wait for
 /// them.
-const STREAM_BYTES_PER_TURN: usize = 64 * 1024;
+pub(super) const STREAM_BYTES_PER_TURN: usize = 64 * 1024;
 
 /// Keys evicted after one client's turn, if buffers take the room of keys.
 const EVICTED_KEYS_PER_TURN: usize = 1_000;
@@ -67,11 +68,12 @@ pub(crate) fn opened(
     if [engine.config.proxy_port, engine.config.tls_proxy_port].map(Some).contains(&session.local_port()) {
         session.via = Via::Proxy;
     }
+    memcached::recognise(&engine.config, &mut session);
     let id = session.id;
     engine.clients.insert(session);
     if let Some(line) = refusal {
         let client = engine.clients.get_mut(id).expect("opened a line above");
-        Reply::new(&mut client.output, client.session.protocol).error(line);
+        client.session.reply_error(&mut client.output, line.as_bytes());
         engine.stats.connections_rejected += 1;
         client.session.close_after_reply = true;
         subsystems.effects.push(Effect::WakeClient(id));
@@ -109,8 +111,7 @@ pub(crate) fn data(
     client.session.input_bytes += taken.consumed as u64;
     client.session.reads += 1;
     client.session.pending_input_bytes = input.len() - taken.consumed;
-    client.session.other_bytes = client.parser.bytes_wanted(client.session.pending_input_bytes)
-        + engine.bytes_held_for(&client.session);
+    client.session.other_bytes = client.bytes_wanted() + engine.bytes_held_for(&client.session);
     client.session.last_interaction = engine.data.now.mono;
     subsystems.flush_writes(engine, Some(&mut client.session));
     close_if_over_limit(engine, subsystems, &mut client);
@@ -177,10 +178,10 @@ pub(crate) fn exchange(
     Exchange {
         consumed: taken.consumed,
         has_to_wait: taken.has_to_wait,
-        wants_input: may_execute(engine, subsystems, &client.session),
+        wants_input: may_execute(engine, subsystems, client),
         reads_ahead: is_in_blocking_command(engine, &client.session),
         bytes_wanted: match is_incomplete {
-            true => client.parser.bytes_wanted(client.session.pending_input_bytes),
+            true => client.bytes_wanted(),
             false => 0,
         },
         closes: client.session.close_after_reply && client.output.is_empty(),
@@ -204,7 +205,7 @@ pub(crate) fn closed(engine: &mut Engine, subsystems: &mut Subsystems, id: Clien
 }
 
 pub(crate) fn wants_input(engine: &Engine, subsystems: &Subsystems, id: ClientId) -> bool {
-    engine.clients.get(id).is_some_and(|client| may_execute(engine, subsystems, &client.session))
+    engine.clients.get(id).is_some_and(|client| may_execute(engine, subsystems, client))
 }
 
 pub(crate) fn reads_ahead(engine: &Engine, id: ClientId) -> bool {
@@ -218,7 +219,7 @@ fn is_in_blocking_command(engine: &Engine, session: &Session) -> bool {
 }
 
 pub(crate) fn bytes_wanted(engine: &Engine, id: ClientId) -> usize {
-    engine.clients.get(id).map_or(0, |client| client.parser.bytes_wanted(client.session.pending_input_bytes))
+    engine.clients.get(id).map_or(0, |client| client.bytes_wanted())
 }
 
 pub(crate) fn output_slices<'a>(
@@ -374,11 +375,15 @@ fn execute_requests(
     client: &mut Client,
     input: &[u8],
 ) -> Taken {
+    if client.session.memcached.is_some() {
+        let (consumed, is_incomplete) = memcached::execute_requests(engine, subsystems, client, input);
+        return Taken { consumed, has_to_wait: !is_incomplete && consumed < input.len(), closes: false };
+    }
     let mut limits = limits_of(engine, subsystems, &client.session);
     let mut consumed_total = 0;
     let mut warmed = 0;
     let mut is_incomplete = false;
-    while may_execute(engine, subsystems, &client.session) {
+    while may_execute(engine, subsystems, client) {
         let rest = &input[consumed_total..];
         match client.parser.parse(rest, &limits) {
             Ok(Parsed::Incomplete) if rest.len() as u64 > limits.query_buffer_bytes_max => {
@@ -521,8 +526,10 @@ fn refuse_reply_to_replica(subsystems: &mut Subsystems, client: &mut Client) {
 }
 
 /// Whether the session's next request may be executed now.
-fn may_execute(engine: &Engine, subsystems: &Subsystems, session: &Session) -> bool {
+pub(super) fn may_execute(engine: &Engine, subsystems: &Subsystems, client: &Client) -> bool {
+    let session = &client.session;
     session.blocked.is_none()
+        && !memcached::is_behind(client)
         && (!engine.scripts.is_suspended() || engine.script_exceeds_busy_threshold())
         && !session.close_after_reply
         && subsystems

@@ -67,6 +67,8 @@ pub(crate) struct Subsystems {
     pub proxy: Proxy,
     pub loopbacks: Loopbacks,
     pub prefetcher: Prefetcher,
+    /// Memory for the command that a request of a Memcached client becomes.
+    pub memcached_command: squall_resp::OwnedArgs,
     pub slow_script: SlowScript,
     pub waiters: Waiters,
     /// Room for the parts of the writes that are being flushed.
@@ -101,6 +103,7 @@ impl Subsystems {
             proxy: Proxy::default(),
             loopbacks: Loopbacks::default(),
             prefetcher: Prefetcher::default(),
+            memcached_command: Default::default(),
             slow_script: SlowScript::default(),
             waiters: Waiters::default(),
             stream_parts: Vec::new(),

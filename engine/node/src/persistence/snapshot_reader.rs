@@ -1,7 +1,8 @@
 //! An RDB file as the commands that give its keys to a running server, for restoring the backup of a cluster.
 
 use bytes::{Bytes, BytesMut};
-use squall_resp::{Limits, Parsed, RequestParser};
+use squall_commands::memcached::with_flags_command;
+use squall_resp::{Limits, Parsed, RequestParser, encode_command};
 use squall_store::rdb::{Attachments, Loader, Loading, VersionSeries};
 use squall_store::{Entry, Keyspace, slot_of};
 
@@ -81,6 +82,7 @@ fn copy(db: usize, entry: &Entry) -> CopiedKey {
     } else {
         put_entry(entry, Form::Cheapest(VersionSeries::Redis), &mut commands);
     }
+    with_flags_command(entry, |command| encode_command(&mut commands, command.iter().copied()));
     let (mut parser, mut rest, mut command_count) = (RequestParser::new(), &commands[..], 0);
     while let Ok(Parsed::Command { consumed }) = parser.parse(rest, &Limits::OF_SERVERS) {
         (rest, command_count) = (&rest[consumed..], command_count + 1);

@@ -12,7 +12,7 @@ use super::frames::{content, elements, integer, is_error, is_null};
 use super::info;
 use super::queue::{Finish, Gather, ProxyClient};
 
-const UNANSWERED: &str = "MASTERDOWN A server of the cluster has not answered in time";
+pub(super) const UNANSWERED: &str = "MASTERDOWN A server of the cluster has not answered in time";
 
 /// Stages the reply of a request whose parts are all answered or missing.
 pub(super) fn finish(engine: &mut Engine, client: &mut ProxyClient, session: &mut Session, gather: Gather) {

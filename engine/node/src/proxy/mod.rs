@@ -6,7 +6,7 @@
 //!
 //! - `requests`: a request becomes an entry of the queue; `transactions`, `listeners`: those with state;
 //! - `queue`: a client's entries; `sending`: their way to a link, also again; `replies`: their way back; `merge`, `info`:
-//!   several replies become one; `failures`: lost links, silent servers, and changes of the routes;
+//!   several replies become one; `memcached`: a reply in Memcached's protocols; `failures`: lost links, silent servers, and changes of the routes;
 //! - `routes`: which server has which slot; `links`: the connections, which the queries of a cluster use too (`calls`);
 //!   `frames`: where a reply ends.
 //!
@@ -20,6 +20,7 @@ mod frames;
 mod info;
 mod links;
 mod listeners;
+mod memcached;
 mod merge;
 mod queue;
 mod replies;
@@ -101,6 +102,22 @@ impl Proxy {
         client.awaits_drain = true;
         connection.session.blocked = Some(BlockedOn::Proxy);
         false
+    }
+
+    /// Whether the client has no reply here, finished or not.
+    pub fn is_idle(&mut self, id: ClientId) -> bool {
+        self.client_mut(id)
+            .is_none_or(|client| client.queue.entries.is_empty() && client.queue.staged.is_empty())
+    }
+
+    /// The bytes of replies that wait for the end of their batch.
+    pub fn staged_bytes(&mut self, id: ClientId) -> usize {
+        self.client_mut(id).map_or(0, |client| client.queue.staged.len())
+    }
+
+    /// The session has another user, although no command has changed it.
+    pub fn note_login(&mut self, id: ClientId) {
+        self.client_mut(id).into_iter().for_each(|client| client.context.clear());
     }
 
     /// The client has gone. Closing its own links ends what it was waiting for at other servers.

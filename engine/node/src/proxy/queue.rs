@@ -45,6 +45,8 @@ pub(super) struct ProxyClient {
     pub pushes: Vec<Kind>,
     /// A write has an unknown outcome, or messages may have been lost.
     pub must_close: bool,
+    /// It would take the replies that are left for those to other requests.
+    pub is_out_of_step: bool,
     pub retry_at: Option<Mono>,
     /// The attempts since a server has last taken a request.
     pub failures: u32,
@@ -78,6 +80,8 @@ pub(super) struct Entry {
     pub ends_batch: bool,
     /// False after CLIENT REPLY OFF.
     pub wants_reply: bool,
+    /// For a forwarded request of a Memcached client.
+    pub addressee: Option<squall_memcached::Addressee>,
 }
 
 pub(super) enum Kind {
@@ -197,6 +201,7 @@ impl ProxyClient {
             written: Vec::new(),
             pushes: Vec::new(),
             must_close: false,
+            is_out_of_step: false,
             retry_at: None,
             failures: 0,
             failing: None,
@@ -238,7 +243,7 @@ impl Queue {
     pub fn push(&mut self, mut kind: Kind, wants_reply: bool) {
         self.bytes += kind.bytes();
         self.unsent += kind.unsent_len();
-        self.entries.push_back(Entry { kind, ends_batch: false, wants_reply });
+        self.entries.push_back(Entry { kind, ends_batch: false, wants_reply, addressee: None });
     }
 
     /// Puts the entry back that `pop_done` has taken.

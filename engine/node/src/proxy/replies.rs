@@ -219,16 +219,20 @@ impl Proxy {
         connection: &mut Client,
     ) -> Vec<Option<Vec<Bytes>>> {
         let (mut invalidations, mut pushes) = (Vec::new(), std::mem::take(&mut client.pushes).into_iter());
-        let as_entry = |kind| Entry { kind, ends_batch: true, wants_reply: true };
+        let as_entry = |kind| Entry { kind, ends_batch: true, wants_reply: true, addressee: None };
         while let Some(entry) = pushes.next().map(as_entry).or_else(|| client.queue.pop_done()) {
             let start = client.queue.staged.len();
             match entry.kind {
+                Kind::One(part) if let Some(to) = entry.addressee => client.stage_for_memcached(to, &[part]),
                 Kind::Ready(reply) | Kind::One(Part { state: State::Answered(reply), .. }) => {
                     client.queue.staged.push_bytes(reply)
                 }
                 Kind::One(_) => unreachable!("only parts of a gather go to one particular server"),
                 Kind::Invalidation(keys) => invalidations.push(keys),
                 Kind::Gather(gather) => match self.next_round(engine, client, gather) {
+                    Ok(gather) if let Some(to) = entry.addressee => {
+                        client.stage_for_memcached(to, &gather.parts)
+                    }
                     Ok(gather) => merge::finish(engine, client, &mut connection.session, *gather),
                     Err(again) => client.queue.push_front(Entry { kind: Kind::Gather(again), ..entry }),
                 },
@@ -238,6 +242,9 @@ impl Proxy {
             }
             if entry.ends_batch {
                 client.queue.release(&mut connection.output);
+            }
+            if client.is_out_of_step {
+                break;
             }
         }
         invalidations

@@ -280,6 +280,9 @@ impl<N: Surroundings> Request<'_, N> {
         }
         client.describe(self.engine, self.session);
         client.queue.push(kind, wants_reply);
+        if let (Some(connection), Some(entry)) = (&self.session.memcached, client.queue.entries.back_mut()) {
+            entry.addressee = Some(connection.addressee);
+        }
         client.awaits_drain |= is_exclusive;
         let (proxy, effects) = self.node.proxy();
         proxy.send_entries(self.engine, effects, client, client.queue.entries.len() - 1);

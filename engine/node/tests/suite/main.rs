@@ -12,6 +12,7 @@ mod hostile_primary;
 mod large_values;
 mod loading;
 mod log_policies;
+mod memcached;
 mod mesh;
 mod metrics;
 mod migrate;

@@ -10,7 +10,7 @@ use super::{Db, EntryIndex};
 use crate::collection::Collection;
 use crate::dict::{NEVER, SegmentExpiry};
 use crate::entry::packed::{Packed, SMALL_BYTES_MAX};
-use crate::entry::{Content, Entry, StoredValue, Value, string_content, with_content};
+use crate::entry::{Content, Entry, ItemMetadata, StoredValue, Value, string_content, with_content};
 use crate::hash::Hash;
 use crate::snapshot::Capture;
 
@@ -70,12 +70,19 @@ impl<'a> EntryMut<'a> {
     /// Changes a string in place, and only within `ranges`. Zeros are appended first, up to the end of the last range.
     pub fn edit_string<R>(&mut self, ranges: &[Range<usize>], change: impl FnOnce(&mut [u8]) -> R) -> R {
         let len_min = ranges.iter().map(|range| range.end).max().unwrap_or(0);
-        self.change_string(ranges, |entry| change(entry.string_slice_mut(len_min)))
+        let bytes = |entry: &Entry| entry.string().map(|string| string.to_bytes());
+        let item = self.entry.item_metadata().map(|metadata| (metadata, bytes(self.entry)));
+        let result = self.change_string(ranges, |entry| change(entry.string_slice_mut(len_min)));
+        // Replicas do not learn of a command that has changed nothing.
+        if let Some((metadata, _)) = item.filter(|(_, before)| *before == bytes(self.entry)) {
+            self.set_item_metadata(metadata);
+        }
+        result
     }
 
     /// A snapshot that shares the string keeps only what is overwritten.
     fn change_string<R>(&mut self, ranges: &[Range<usize>], change: impl FnOnce(&mut Entry) -> R) -> R {
-        self.entry_mut();
+        self.changed_string();
         match &mut self.capture {
             Some(capture) => capture.loans.change(self.entry, ranges, change),
             None => change(self.entry),
@@ -84,7 +91,27 @@ impl<'a> EntryMut<'a> {
 
     /// The bytes of a short string for any change; zeros are appended up to a length of `len_min`.
     pub fn string_bytes_mut(&mut self, len_min: usize) -> &mut Vec<u8> {
-        self.entry_mut().string_bytes_mut(len_min)
+        self.changed_string().string_bytes_mut(len_min)
+    }
+
+    /// The entry, for a change of its string in place. The metadata of an item belongs to the old value.
+    fn changed_string(&mut self) -> &mut Entry {
+        let entry = self.entry_mut();
+        if entry.item_metadata().is_some() {
+            entry.set_item_metadata(None);
+        }
+        entry
+    }
+
+    /// Makes a string an item, or replaces its metadata. Returns false if the value is of another type.
+    pub fn set_item_metadata(&mut self, metadata: ItemMetadata) -> bool {
+        let is_string = self.entry.string().is_some();
+        if is_string {
+            let was_fetched = self.entry.item_metadata().is_some() && self.entry.fetch_item(false);
+            self.entry_mut().set_item_metadata(Some(metadata));
+            self.entry.fetch_item(was_fetched);
+        }
+        is_string
     }
 
     /// Sets or removes the expiry time.
@@ -117,11 +144,16 @@ impl<'a> EntryMut<'a> {
     }
 
     #[inline]
-    pub(super) fn set_content(&mut self, content: Content<'_>) -> Option<Value> {
+    fn set_content(&mut self, content: Content<'_>) -> Option<Value> {
+        self.set_item(content, None)
+    }
+
+    #[inline]
+    pub(super) fn set_item(&mut self, content: Content<'_>, item: Option<ItemMetadata>) -> Option<Value> {
         // Mostly only the value's bytes change, which the statistics do not depend on.
-        match self.entry.overwrite(content) {
+        match self.entry.overwrite(content, item) {
             Ok(()) => None,
-            Err(content) => self.entry_mut().set_content(content),
+            Err(content) => self.entry_mut().set_item(content, item),
         }
     }
 

@@ -27,7 +27,7 @@ pub use scan::{Cursor, SegmentWalk};
 use crate::allocation::Buffer;
 use crate::defrag::Defrag;
 use crate::dict::Dict;
-use crate::entry::{Content, DataType, Entry, Removed, Value, string_content, with_content};
+use crate::entry::{Content, DataType, Entry, ItemMetadata, Removed, Value, string_content, with_content};
 use crate::hash_position::{KeyLocation, KeyLocator};
 use crate::snapshot::Capture;
 use squall_clock::UnixMs;
@@ -127,12 +127,24 @@ impl Db {
 
     /// Stores a value with this expiry time, or with none, and replaces an existing one.
     pub fn insert(&mut self, key: &[u8], value: Value, expire_at: Option<UnixMs>) -> Inserted {
-        with_content(value, |content| self.store(key, content, expire_at))
+        with_content(value, |content| self.store(key, content, expire_at, None))
     }
 
     /// Stores a string. If the old string has about the same length, no memory is allocated.
     pub fn set_string(&mut self, key: &[u8], bytes: &[u8], expire_at: Option<UnixMs>) -> Inserted {
-        self.store(key, string_content(bytes), expire_at)
+        self.set_item(key, bytes, expire_at, None)
+    }
+
+    /// The same, with the metadata of a Memcached item.
+    #[inline]
+    pub fn set_item(
+        &mut self,
+        key: &[u8],
+        bytes: &[u8],
+        expire_at: Option<UnixMs>,
+        item: Option<ItemMetadata>,
+    ) -> Inserted {
+        self.store(key, string_content(bytes), expire_at, item)
     }
 
     /// Prepares an empty database for about `keys` keys: allocates their segments at once. The number may be
@@ -227,16 +239,22 @@ impl Db {
         self.stats.defragment(defrag);
     }
 
-    fn store(&mut self, key: &[u8], content: Content<'_>, expire_at: Option<UnixMs>) -> Inserted {
+    fn store(
+        &mut self,
+        key: &[u8],
+        content: Content<'_>,
+        expire_at: Option<UnixMs>,
+        item: Option<ItemMetadata>,
+    ) -> Inserted {
         let location = self.locator.locate(key);
         match self.find(location, key) {
             Some(at) => {
                 let dict = &self.partitions[at.partition];
                 let kind = dict.segments[at.segment].entries()[at.index].data_type();
-                Inserted::Replaced(kind, self.store_at(at, content, expire_at))
+                Inserted::Replaced(kind, self.store_at(at, content, expire_at, item))
             }
             None => {
-                let entry = Entry::create(key, content, expire_at);
+                let entry = Entry::create_item(key, content, expire_at, item);
                 entry.touch(self.new_entry_access);
                 self.insert_new(location, entry);
                 Inserted::Created
@@ -246,12 +264,18 @@ impl Db {
 
     /// Replaces the value and expiry time of an entry.
     #[inline]
-    fn store_at(&mut self, at: EntryIndex, content: Content<'_>, expire_at: Option<UnixMs>) -> Option<Value> {
+    fn store_at(
+        &mut self,
+        at: EntryIndex,
+        content: Content<'_>,
+        expire_at: Option<UnixMs>,
+        item: Option<ItemMetadata>,
+    ) -> Option<Value> {
         let access = self.new_entry_access;
         let mut entry = EntryMut::new(self, at);
         entry.touch(access);
         entry.set_expire(expire_at);
-        entry.set_content(content)
+        entry.set_item(content, item)
     }
 
     #[inline]

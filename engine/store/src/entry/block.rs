@@ -2,20 +2,22 @@
 //!
 //! ```text
 //! 0      1         2           4        8
-//! | bits | key_len | value_len | access | long_key_len? | expire_at? | key ... | value ...  (padding to a size class)
+//! | bits | key_len | value_len | access | long_key_len? | expire_at? | key ... | value ... | item?  (padding to a size class)
 //!    u8      u8         u16       u32        u32, LE        u64, LE              bytes, an integer, or (aligned) a Value
 //! ```
 //! `bits`: the low three say what the value area contains ([`ValueForm`]), the highest whether `expire_at` exists,
-//! the next one whether the key is blessed. `shape.rs` computes the offsets.
+//! the next one whether the key is blessed, and two more the length of `item`, the [`ItemMetadata`]. `shape.rs`
+//! computes the offsets.
 //!
 //! Invariants, on which every function here relies and which it has to restore:
 //! 1. `start` came from `alloc` with the layout of the [`Shape`] that the block describes, and this `Entry` alone
 //!    owns it.
-//! 2. Header, expiry, key and value are initialised; the padding behind the value, and between the key and an
+//! 2. Header, expiry, key, value and item are initialised; the padding behind the value, and between the key and an
 //!    aligned value, is never read.
 //! 3. With `ValueForm::Object` the value area lies at a multiple of eight and contains a [`Value`] that this entry owns.
 //! 4. The access word is only read and written through [`Cell`], so `touch` through `&Entry` is sound;
-//!    no other byte changes while a shared reference exists.
+//!    no reference into the item is given out, so the same holds for its first byte. No other byte changes while a
+//!    shared reference exists.
 #![allow(unsafe_code)]
 
 use std::alloc::{self, Layout};
@@ -24,6 +26,7 @@ use std::ptr::NonNull;
 
 use squall_clock::UnixMs;
 
+use super::item::{self, ItemMetadata};
 use super::packed::Packed;
 use super::shape::{BLOCK_ALIGN, EXPIRY_BYTES, HEADER_BYTES, LONG_KEY, Shape, ValueForm};
 use super::{DataType, Value};
@@ -36,6 +39,8 @@ pub const INLINE_BYTES_MAX: usize = 16 * 1024;
 
 const HAS_EXPIRY: u8 = 0x80;
 const IS_BLESSED: u8 = 0x40;
+const SHORT_ITEM: u8 = 0x08;
+const LONG_ITEM: u8 = 0x10;
 
 #[repr(C)]
 struct Header {
@@ -85,11 +90,27 @@ const _: fn() = || {
 
 impl Entry {
     pub fn create(key: &[u8], content: Content<'_>, expire_at: Option<UnixMs>) -> Entry {
+        Entry::create_item(key, content, expire_at, None)
+    }
+
+    #[inline]
+    pub(crate) fn create_item(
+        key: &[u8],
+        content: Content<'_>,
+        expire_at: Option<UnixMs>,
+        item: Option<ItemMetadata>,
+    ) -> Entry {
         let (form, value_len) = content.form_and_len();
         let long_key_len = u32::try_from(key.len()).expect("a key is shorter than 4 GiB");
         let has_expiry = expire_at.is_some();
-        let shape = Shape { form, has_expiry, key_len: key.len(), value_len: value_len.into() };
-        let bits = form.bits() | if has_expiry { HAS_EXPIRY } else { 0 };
+        let shape = Shape {
+            form,
+            has_expiry,
+            key_len: key.len(),
+            value_len: value_len.into(),
+            item_len: len_of(item),
+        };
+        let bits = form.bits() | bits_of(item) | if has_expiry { HAS_EXPIRY } else { 0 };
         let key_len = u8::try_from(key.len()).unwrap_or(LONG_KEY);
         let start = allocate(shape.layout());
         // SAFETY: the writes stay inside the block: its parts lie one after the other, and the layout is at
@@ -105,6 +126,7 @@ impl Entry {
             start.add(shape.key_offset()).copy_from_nonoverlapping(NonNull::from(key).cast(), key.len());
             let mut entry = Entry { start };
             entry.write_content(shape, content);
+            entry.write_item(shape, item);
             entry
         }
     }
@@ -145,6 +167,44 @@ impl Entry {
 
     pub(crate) fn toggle_blessing(&mut self) {
         self.header_mut().bits ^= IS_BLESSED;
+    }
+
+    /// What a Memcached client has stored beside the value.
+    #[inline]
+    pub fn item_metadata(&self) -> Option<ItemMetadata> {
+        let shape = self.shape();
+        // SAFETY: the item is initialised (invariant 2), and the slice does not outlive this call (invariant 4).
+        let at = unsafe { self.start.add(shape.item_offset()) };
+        ItemMetadata::decode(unsafe { std::slice::from_raw_parts(at.as_ptr(), shape.item_len) })
+    }
+
+    /// Whether the item has been read at this server; with `fetches`, it has from now on. Like [`Entry::touch`], this is
+    /// no change. A string without metadata counts as read.
+    #[inline]
+    pub fn fetch_item(&self, fetches: bool) -> bool {
+        let shape = self.shape();
+        if shape.item_len == 0 {
+            return true;
+        }
+        // SAFETY: the item is initialised (invariant 2), and no reference to it exists (invariant 4).
+        let state = unsafe { self.start.add(shape.item_offset()).cast::<Cell<u8>>().as_ref() };
+        let was_fetched = state.get() & item::FETCHED != 0;
+        if fetches && !was_fetched {
+            state.set(state.get() | item::FETCHED);
+        }
+        was_fetched
+    }
+
+    /// Replaces or removes the metadata, and keeps all else.
+    pub(crate) fn set_item_metadata(&mut self, item: Option<ItemMetadata>) {
+        let before = self.shape();
+        self.describe_item(item);
+        let after = self.shape();
+        // SAFETY: `before` has the block's layout (invariant 1), and the item is its last part.
+        unsafe {
+            self.resize(before.layout(), after.layout());
+            self.write_item(after, item);
+        }
     }
 
     /// The word in which eviction stores how the entry was used. The store itself does not interpret it.
@@ -198,20 +258,29 @@ impl Entry {
         self.object_at().map(|mut at| unsafe { at.as_mut() })
     }
 
-    /// Replaces the value in place if neither the old nor the new one is an object and both fit into the same block.
+    /// Replaces value and item metadata in place if neither the old nor the new one is an object and both fit into the same block.
     /// Otherwise it changes nothing and returns the content.
     #[inline]
-    pub fn overwrite<'c>(&mut self, content: Content<'c>) -> Result<(), Content<'c>> {
+    pub fn overwrite<'c>(
+        &mut self,
+        content: Content<'c>,
+        item: Option<ItemMetadata>,
+    ) -> Result<(), Content<'c>> {
         let (form, value_len) = content.form_and_len();
         let before = self.shape();
-        let after = Shape { form, value_len: value_len.into(), ..before };
+        let after = Shape { form, value_len: value_len.into(), item_len: len_of(item), ..before };
         let is_object = form == ValueForm::Object || before.form == ValueForm::Object;
-        if is_object || (after.value_len != before.value_len && after.block_bytes() != before.block_bytes()) {
+        let is_as_long = after.value_len + after.item_len == before.value_len + before.item_len;
+        if is_object || (!is_as_long && after.block_bytes() != before.block_bytes()) {
             return Err(content);
         }
         self.describe_value(form, value_len);
+        self.describe_item(item);
         // SAFETY: the header describes the content now, the block has its size, and the old value owned nothing.
-        unsafe { self.write_content(after, content) };
+        unsafe {
+            self.write_content(after, content);
+            self.write_item(after, item);
+        }
         Ok(())
     }
 
@@ -219,9 +288,16 @@ impl Entry {
     /// hardly changes. Returns the old value if it was an object, so that the caller may free it later.
     #[inline]
     pub fn set_content(&mut self, content: Content<'_>) -> Option<Value> {
+        self.set_item(content, None)
+    }
+
+    /// The same, with the metadata that the entry has afterwards.
+    #[inline]
+    pub(crate) fn set_item(&mut self, content: Content<'_>, item: Option<ItemMetadata>) -> Option<Value> {
         let (form, value_len) = content.form_and_len();
         let old = self.take_object();
         let before = self.shape();
+        self.describe_item(item);
         self.describe_value(form, value_len);
         let after = self.shape();
         // SAFETY: `before` has the block's layout (invariant 1), and `resize` makes it that of `after`, which the
@@ -230,6 +306,7 @@ impl Entry {
         unsafe {
             self.resize(before.layout(), after.layout());
             self.write_content(after, content);
+            self.write_item(after, item);
         }
         old
     }
@@ -241,8 +318,8 @@ impl Entry {
             self.header_mut().bits ^= HAS_EXPIRY;
             let after = self.shape();
             let (from, to) = (before.key_offset(), after.key_offset());
-            let moved = before.value_offset() + before.value_len - from;
-            // SAFETY: key and value are `moved` bytes that go from `from` to `to`. A growing block is
+            let moved = before.item_offset() + before.item_len - from;
+            // SAFETY: key, value and item are `moved` bytes that go from `from` to `to`. A growing block is
             // resized before they move and a shrinking one after, so both ranges lie inside the block
             // at the time of the move. The write below fills a gap that opened.
             unsafe {
@@ -328,6 +405,12 @@ impl Entry {
     }
 
     #[inline]
+    fn describe_item(&mut self, item: Option<ItemMetadata>) {
+        let header = self.header_mut();
+        header.bits = header.bits & !(SHORT_ITEM | LONG_ITEM) | bits_of(item);
+    }
+
+    #[inline]
     fn form(&self) -> ValueForm {
         ValueForm::of_bits(self.header().bits)
     }
@@ -341,7 +424,12 @@ impl Entry {
             len => usize::from(len),
         };
         let has_expiry = header.bits & HAS_EXPIRY != 0;
-        Shape { form: self.form(), has_expiry, key_len, value_len: header.value_len.into() }
+        let item_len = match header.bits & (SHORT_ITEM | LONG_ITEM) {
+            0 => 0,
+            SHORT_ITEM => item::SHORT_BYTES,
+            _ => item::LONG_BYTES,
+        };
+        Shape { form: self.form(), has_expiry, key_len, value_len: header.value_len.into(), item_len }
     }
 
     #[inline]
@@ -362,6 +450,20 @@ impl Entry {
         // valid size, because it comes from a `Shape`.
         let start = unsafe { alloc::realloc(self.start.as_ptr(), before, after.size()) };
         self.start = NonNull::new(start).unwrap_or_else(|| alloc::handle_alloc_error(after));
+    }
+
+    /// # Safety
+    /// `shape` must be that of the block and describe `item`.
+    #[inline]
+    unsafe fn write_item(&mut self, shape: Shape, item: Option<ItemMetadata>) {
+        if let Some(bytes) = item.map(ItemMetadata::encode) {
+            // SAFETY: the block has room for `item_len` bytes there, and `bytes` has at least as many.
+            unsafe {
+                self.start
+                    .add(shape.item_offset())
+                    .copy_from_nonoverlapping(NonNull::from(&bytes).cast(), shape.item_len);
+            }
+        }
     }
 
     /// # Safety
@@ -404,6 +506,20 @@ impl Content<'_> {
         };
         assert!(len <= INLINE_BYTES_MAX, "a long value is an object");
         (form, len as u16)
+    }
+}
+
+#[inline]
+fn len_of(item: Option<ItemMetadata>) -> usize {
+    item.map_or(0, ItemMetadata::encoded_len)
+}
+
+#[inline]
+fn bits_of(item: Option<ItemMetadata>) -> u8 {
+    match len_of(item) {
+        0 => 0,
+        item::SHORT_BYTES => SHORT_ITEM,
+        _ => LONG_ITEM,
     }
 }
 

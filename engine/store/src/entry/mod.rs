@@ -1,13 +1,15 @@
 //! An entry: a key with its value, its expiry time and its access word. `block.rs` has its memory layout,
-//! `value.rs` the values, `packed.rs` small collections; this file reads and changes entries.
+//! `value.rs` the values, `packed.rs` small collections, `item.rs` what Memcached's items add; this file reads and changes entries.
 
 mod block;
+mod item;
 pub(crate) mod packed;
 mod shape;
 mod value;
 
 pub use block::{Content, StoredValue};
 pub use block::{Entry, INLINE_BYTES_MAX};
+pub use item::ItemMetadata;
 pub(crate) use value::string_content;
 pub use value::with_content;
 pub use value::{DataType, StringRef, StringValue, Value};

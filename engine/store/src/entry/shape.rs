@@ -34,6 +34,8 @@ pub(super) struct Shape {
     pub has_expiry: bool,
     pub key_len: usize,
     pub value_len: usize,
+    /// The length of the metadata of an item; zero for all other entries.
+    pub item_len: usize,
 }
 
 impl ValueForm {
@@ -91,10 +93,15 @@ impl Shape {
         }
     }
 
+    #[inline]
+    pub fn item_offset(self) -> usize {
+        self.value_offset() + self.value_len
+    }
+
     /// A whole size class, so that a value may change its length in place.
     #[inline]
     pub fn block_bytes(self) -> usize {
-        allocation_bytes((self.value_offset() + self.value_len).max(BLOCK_BYTES_MIN))
+        allocation_bytes((self.item_offset() + self.item_len).max(BLOCK_BYTES_MIN))
     }
 
     #[inline]

@@ -10,10 +10,12 @@ use squall_clock::UnixMs;
 use super::metadata::Aux;
 use super::prefetch;
 use super::read::{ElementReader, ReadError, Reader, ValueKind, ValueRead};
-use super::{BLESSED_FIELD, CHECKSUM_SINCE, RdbError, RdbErrorKind, VALKEY_VERSION_MIN, crc64, opcode};
+use super::{
+    BLESSED_FIELD, CHECKSUM_SINCE, ITEM_FIELD, RdbError, RdbErrorKind, VALKEY_VERSION_MIN, crc64, opcode,
+};
 use crate::access_clock::{AccessClock, AccessInfo};
 use crate::db::Inserted;
-use crate::entry::Value;
+use crate::entry::{ItemMetadata, Value};
 use crate::hash::template::{self, Templates};
 use crate::keyspace::Keyspace;
 
@@ -46,6 +48,8 @@ pub struct Loader {
     access_info: Option<AccessInfo>,
     /// Whether the next pair is never evicted.
     is_blessed: bool,
+    /// The metadata of the next pair, if it is a Memcached item.
+    item: Option<ItemMetadata>,
     /// The pair whose value is being read element by element.
     partial_pair: Option<PartialPair>,
     /// A key whose value was valid but could not be stored.
@@ -112,6 +116,7 @@ impl Loader {
             expire_at: None,
             access_info: None,
             is_blessed: false,
+            item: None,
             partial_pair: None,
             refused_key: None,
             unfinished_key: None,
@@ -304,6 +309,9 @@ impl Loader {
                     .aux
                     .read_field(name.as_bytes(&mut name_digits), value.as_bytes(&mut value_digits));
                 self.is_blessed |= name.as_bytes(&mut name_digits) == BLESSED_FIELD;
+                if name.as_bytes(&mut name_digits) == ITEM_FIELD {
+                    self.item = ItemMetadata::decode(value.as_bytes(&mut value_digits));
+                }
                 if let Some(seed) = self.loaded.aux.hash_seed {
                     keyspace.adopt_hash_seed(seed);
                 }
@@ -369,7 +377,8 @@ impl Loader {
         }
         // A short string is written directly into its entry.
         let bytes = &mut itoa::Buffer::new();
-        let inserted = keyspace.db_mut(self.db).set_string(key, value.as_bytes(bytes), expire_at);
+        let inserted =
+            keyspace.db_mut(self.db).set_item(key, value.as_bytes(bytes), expire_at, self.item.take());
         self.finish_pair(inserted, key, keyspace)
     }
 
@@ -397,13 +406,13 @@ impl Loader {
         keyspace: &mut Keyspace,
     ) -> Result<(), ReadError> {
         if self.is_dropped(expire_at) {
-            (self.access_info, self.is_blessed) = (None, false);
+            (self.access_info, self.is_blessed, self.item) = (None, false, None);
             self.loaded.expired_keys += 1;
             return Ok(());
         }
         // Old servers have written empty collections. No command leaves one behind.
         if value.is_empty_collection() {
-            (self.access_info, self.is_blessed) = (None, false);
+            (self.access_info, self.is_blessed, self.item) = (None, false, None);
             self.loaded.empty_keys += 1;
             return Ok(());
         }
@@ -435,6 +444,11 @@ impl Loader {
                     && let Some(mut entry) = keyspace.db_mut(self.db).lookup_mut(key)
                 {
                     entry.set_blessed(true);
+                }
+                if let Some(item) = self.item.take()
+                    && let Some(mut entry) = keyspace.db_mut(self.db).lookup_mut(key)
+                {
+                    entry.set_item_metadata(item);
                 }
                 self.loaded.keys += 1;
                 Ok(())

@@ -147,6 +147,8 @@ pub(crate) const TYPE_MODULE: u8 = 7;
 
 /// An auxiliary field before each key that is never evicted. Other servers ignore it.
 const BLESSED_FIELD: &[u8] = b"squall-blessed";
+/// An auxiliary field before a string that a Memcached client has stored, with its metadata.
+const ITEM_FIELD: &[u8] = b"squall-item";
 
 /// How many bytes of a key an error message shows.
 const KEY_BYTES_SHOWN_MAX: usize = 200;

@@ -5,7 +5,7 @@ use squall_clock::UnixMs;
 
 use super::lzf::compress;
 use super::metadata::Aux;
-use super::{BLESSED_FIELD, TYPE_MODULE, TYPE_STRING, VALKEY_VERSION_MIN, VersionSeries, opcode};
+use super::{BLESSED_FIELD, ITEM_FIELD, TYPE_MODULE, TYPE_STRING, VALKEY_VERSION_MIN, VersionSeries, opcode};
 use crate::access_clock::{AccessClock, AccessInfo};
 use crate::array;
 use crate::entry::packed::PackedKind;
@@ -79,6 +79,9 @@ pub(crate) fn put_entry_head(
 ) {
     if entry.is_blessed() {
         put_aux(out, BLESSED_FIELD, b"1");
+    }
+    if let Some(item) = entry.item_metadata() {
+        put_aux(out, ITEM_FIELD, &item.encode()[..item.encoded_len()]);
     }
     if let Some(UnixMs(at)) = entry.expire_at() {
         out.put_u8(opcode::EXPIRY_MS);

@@ -5,7 +5,8 @@ use bytes::Bytes;
 use squall_clock::UnixMs;
 use squall_store::entry::with_content;
 use squall_store::{
-    EncodingLimits, End, Entry, Hash, INLINE_BYTES_MAX, List, Removed, Set, StringValue, Value, ZSet,
+    EncodingLimits, End, Entry, Hash, INLINE_BYTES_MAX, ItemMetadata, Keyspace, List, Partitioning, Removed,
+    Set, StringValue, Value, ZSet,
 };
 
 /// Strings of each form, with sizes around the steps of the block.
@@ -93,7 +94,8 @@ fn a_value_is_overwritten_only_if_it_fits() {
                 let bytes = create(b"some key", after.clone(), expire_at).block_bytes();
                 let is_object = |value: &Value| create(b"", value.clone(), None).object().is_some();
                 let fits = bytes == entry.block_bytes() && !is_object(&before) && !is_object(&after);
-                let overwritten = with_content(after.clone(), |content| entry.overwrite(content).is_ok());
+                let overwritten =
+                    with_content(after.clone(), |content| entry.overwrite(content, None).is_ok());
                 assert_eq!(overwritten, fits);
                 assert_is(&entry, b"some key", if fits { &after } else { &before }, expire_at);
             }
@@ -130,6 +132,36 @@ fn strings_are_changed_in_place() {
             assert_eq!(entry.string().unwrap().to_bytes(), expected);
         }
         assert_eq!(entry.encoding(), "raw");
+    }
+}
+
+#[test]
+fn item_metadata_stays_with_its_value_and_is_counted() {
+    let short = ItemMetadata { cas: i64::MAX as u64, is_stale: true, ..ItemMetadata::default() };
+    let items = [None, Some(short), Some(ItemMetadata { flags: u32::MAX, is_claimed: true, ..short })];
+    let texts = strings().into_iter().map(|value| create(b"", value, None).string().unwrap().to_bytes());
+    let mut keyspace = Keyspace::new(1, 0, Partitioning::ByHash);
+    let db = keyspace.db_mut(0);
+    for (text, (before, after)) in
+        texts.flat_map(|text| (0..9).map(move |at| (text.clone(), (items[at / 3], items[at % 3]))))
+    {
+        db.set_item(b"key", &text, None, before);
+        assert_eq!(db.lookup(b"key").unwrap().fetch_item(true), before.is_none());
+        after.into_iter().for_each(|after| assert!(db.lookup_mut(b"key").unwrap().set_item_metadata(after)));
+        for at in [Some(UnixMs(3)), None] {
+            db.set_expire(b"key", at);
+            let entry = db.lookup(b"key").unwrap();
+            assert_eq!(
+                (entry.string().unwrap().to_bytes(), entry.item_metadata()),
+                (text.clone(), after.or(before))
+            );
+            assert_eq!(entry.memory_bytes(), db.entry_bytes());
+        }
+        if before == after {
+            db.lookup_mut(b"key").unwrap().append(b"tail");
+            let entry = db.lookup(b"key").unwrap();
+            assert_eq!((entry.item_metadata(), entry.memory_bytes()), (None, db.entry_bytes()));
+        }
     }
 }
 

@@ -11,7 +11,7 @@ use crate::mesh::{A, B, Mesh};
 
 /// As in Redis, the rules for keys do not apply to these: they list or delete the keys of a whole database.
 const OF_A_DATABASE: &[&str] =
-    &["keys", "scan", "randomkey", "dbsize", "flushdb", "flushall", "swapdb", "bless|scan"];
+    &["keys", "scan", "randomkey", "dbsize", "flushdb", "flushall", "swapdb", "bless|scan", "mc.flush"];
 /// They show what belongs to the server, and to no key.
 const OF_THE_SERVER: &[&str] = &["ft._list", "ft.dictadd", "ft.dictdel", "ft.dictdump"];
 

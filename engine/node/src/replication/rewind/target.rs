@@ -111,7 +111,7 @@ fn check_command(engine: &Engine, args: Args<'_>) -> Result<(), String> {
             let is_known = db.is_some_and(|db| db < engine.data.keyspace.databases());
             is_known.then_some(()).ok_or_else(|| "one is in a database that does not exist here".to_owned())
         }
-        b"DEL" | b"BLESS" => Ok(()),
+        b"DEL" | b"BLESS" | b"SUBSTR" => Ok(()),
         other => Err(format!("'{}' copies no key", other.escape_ascii())),
     }
 }

@@ -194,6 +194,35 @@ impl Mesh {
         server.client_input.clear();
     }
 
+    /// Sends requests over a new connection to the port 11211, and returns the replies. Time passes while they wait.
+    pub fn memcached_bytes(&mut self, at: usize, requests: &[u8]) -> Vec<u8> {
+        let server = &mut self.servers[at];
+        let client = server.node.client_opened("127.0.0.1:4".into(), "127.0.0.1:11211".into(), self.now);
+        let own = std::mem::replace(&mut server.client, client);
+        server.client_output.clear();
+        self.send_raw(at, requests);
+        self.run(Nanos::ZERO);
+        for _ in 0..1_000 {
+            let server = &mut self.servers[at];
+            if server.client_input.is_empty() && server.node.wants_input(client) {
+                break;
+            }
+            server.give_own_input(self.now);
+            self.run(Nanos::from_millis(5));
+        }
+        let server = &mut self.servers[at];
+        server.node.client_closed(client, self.now);
+        server.client = own;
+        server.client_input.clear();
+        server.client_output.split().to_vec()
+    }
+
+    /// The same for the text protocol, with `|` for a line end.
+    pub fn memcached(&mut self, at: usize, requests: &str) -> String {
+        let replies = self.memcached_bytes(at, requests.replace('|', "\r\n").as_bytes());
+        String::from_utf8_lossy(&replies).replace("\r\n", "|")
+    }
+
     /// A reply as text: a bulk string, an error line, a number.
     pub fn text(&mut self, at: usize, words: &[&str]) -> String {
         match self.call(at, words) {

@@ -1,0 +1,332 @@
+//! What Memcached's requests do to items. A key of another type than string counts as missing, but `set` replaces it and
+//! `add` does not.
+
+use squall_clock::UnixMs;
+use squall_dataset::access_clock;
+use squall_memcached::{Count, Data, Delete, Expiry, Fetch, Item, Mode, Operation, Outcome, Store, number};
+use squall_resp::Output;
+use squall_store::{Entry, ItemMetadata, StringRef};
+
+use super::Counters;
+use crate::config::EventClass;
+use crate::{Dataset, Role, Writer};
+
+/// One request in execution.
+pub(super) struct Items<'a> {
+    pub data: &'a mut Dataset,
+    pub db: usize,
+    pub now: UnixMs,
+    pub counters: &'a mut Counters,
+    pub operation: &'a Operation<'a>,
+    pub output: &'a mut Output,
+}
+
+/// An item without its value.
+#[derive(Clone, Copy, Default)]
+struct Found {
+    metadata: ItemMetadata,
+    expire_at: Option<UnixMs>,
+}
+
+impl Found {
+    #[inline]
+    fn of(entry: &Entry) -> Option<Found> {
+        entry.string()?;
+        Some(Found { metadata: entry.item_metadata().unwrap_or_default(), expire_at: entry.expire_at() })
+    }
+
+    #[inline]
+    fn ttl(self, now: UnixMs) -> Option<u64> {
+        self.expire_at.map(|at| at.0.saturating_sub(now.0).div_ceil(1000))
+    }
+
+    #[inline]
+    fn shown(self, data: Data<'_>, now: UnixMs) -> Item<'_> {
+        let ItemMetadata { cas, flags, is_stale, is_claimed } = self.metadata;
+        let ttl = self.ttl(now);
+        Item { data, flags, cas, earlier_ttl: ttl, ttl, is_stale, was_claimed: is_claimed, ..Item::default() }
+    }
+}
+
+#[inline]
+fn data_of<'a>(entry: Option<&'a Entry>, digits: &'a mut itoa::Buffer) -> Data<'a> {
+    match entry.and_then(Entry::string) {
+        None => Data::default(),
+        Some(long @ (StringRef::Shared(_) | StringRef::LongBuffer(_))) => Data::Shared(long.to_bytes()),
+        Some(short) => Data::Borrowed(short.as_bytes(digits)),
+    }
+}
+
+impl Items<'_> {
+    #[inline]
+    pub fn fetch(&mut self, key: &[u8], fetch: &Fetch) {
+        let idle_seconds = if fetch.shows_idle_time { self.idle_seconds(key) } else { 0 };
+        let entry = match fetch.is_unnoticed {
+            true => self.data.lookup_no_touch(self.db, key),
+            false => self.data.lookup_read(self.db, key),
+        };
+        let found = entry.and_then(|entry| Some((entry, Found::of(entry)?)));
+        self.counters.count_fetch(fetch.touch.is_some(), found.is_some());
+        let Some((entry, found)) = found else {
+            return match fetch.vivify.filter(|_| entry.is_none()) {
+                Some(expiry) => self.vivify(key, fetch.touch.unwrap_or(expiry)),
+                None => self.reply(key, Outcome::Missing),
+            };
+        };
+        let was_fetched = entry.fetch_item(!fetch.is_unnoticed);
+        let may_change = fetch.touch.is_some() || fetch.recache.is_some() || found.metadata.is_stale;
+        if may_change || fetch.shows_cas && found.metadata.cas == 0 {
+            return self.fetch_and_change(
+                key,
+                fetch,
+                found,
+                Item { idle_seconds, was_fetched, ..Item::default() },
+            );
+        }
+        let mut digits = itoa::Buffer::new();
+        let item =
+            Item { idle_seconds, was_fetched, ..found.shown(data_of(Some(entry), &mut digits), self.now) };
+        self.operation.reply(key, Outcome::Done(&item), self.output);
+    }
+
+    /// `before` tells how the item was used until now.
+    fn fetch_and_change(&mut self, key: &[u8], fetch: &Fetch, mut found: Found, before: Item<'_>) {
+        let earlier_ttl = found.ttl(self.now);
+        if let Some(expiry) = fetch.touch {
+            found.expire_at = self.resolve(expiry);
+        }
+        let has_expired = self.is_over(found.expire_at);
+        if fetch.touch.is_some() && !has_expired {
+            self.set_expire(key, found.expire_at);
+        }
+        let limit = fetch.recache.and_then(|expiry| self.resolve(expiry));
+        let is_due = found.expire_at.zip(limit).is_some_and(|(at, limit)| at < limit)
+            || found.metadata.is_stale && fetch.claims_stale;
+        // A plain `mg` is a read, which also runs where nothing may be written.
+        let may_write = self.data.role == Role::Primary && self.data.may_change(Writer::CachingRead).is_ok();
+        let is_won = is_due && may_write && !found.metadata.is_claimed;
+        if is_won {
+            self.data.set_item_metadata(self.db, key, ItemMetadata { is_claimed: true, ..found.metadata });
+        }
+        if fetch.shows_cas {
+            found.metadata.cas = self.cas_of(key, found);
+        }
+        let mut digits = itoa::Buffer::new();
+        let shown = found.shown(data_of(self.data.keyspace.db(self.db).lookup(key), &mut digits), self.now);
+        let Item { idle_seconds, was_fetched, .. } = before;
+        let item = Item { earlier_ttl, is_won, idle_seconds, was_fetched, ..shown };
+        self.operation.reply(key, Outcome::Done(&item), self.output);
+        if fetch.touch.is_some() && has_expired {
+            self.remove(key);
+        }
+    }
+
+    fn vivify(&mut self, key: &[u8], expiry: Expiry) {
+        let metadata = ItemMetadata { is_claimed: true, ..ItemMetadata::default() };
+        let stored = self.put(key, b"", Found { metadata, expire_at: self.resolve(expiry) });
+        self.data.keyspace.db(self.db).lookup(key).map(|entry| entry.fetch_item(true));
+        let shown = stored.shown(Data::default(), self.now);
+        let item = Item { earlier_ttl: None, is_created: true, was_claimed: false, is_won: true, ..shown };
+        self.reply(key, Outcome::Done(&item));
+    }
+
+    /// Without a `value`, it was too large.
+    #[inline]
+    pub fn store(&mut self, key: &[u8], store: &Store, value: Option<&[u8]>) {
+        let (exists, old) = self.find(key);
+        let Some(value) = value else {
+            self.counters.store_too_large += 1;
+            // The client must not read the value that it has meant to replace.
+            if store.mode == Mode::Set && store.cas.is_none() {
+                self.remove(key);
+            }
+            return self.reply(key, Outcome::TooLarge);
+        };
+        self.counters.cmd_set += 1;
+        let metadata = ItemMetadata {
+            flags: store.flags,
+            cas: old.map_or(0, |old| old.metadata.cas),
+            ..ItemMetadata::default()
+        };
+        let mut new = Found { metadata, expire_at: self.resolve(store.expiry) };
+        let old = match (store.mode, old) {
+            (Mode::Add, _) if exists => return self.reply(key, Outcome::NotStored),
+            (Mode::Replace | Mode::Append | Mode::Prepend, None) => {
+                return self.reply(key, Outcome::NotStored);
+            }
+            (_, None) if store.cas.is_some() => {
+                self.counters.cas_misses += 1;
+                return self.reply(key, Outcome::Missing);
+            }
+            (_, old) => old.unwrap_or_default(),
+        };
+        if let Some(cas) = store.cas {
+            let current = self.cas_of(key, old);
+            if store.invalidates && store.mode == Mode::Set && cas < current {
+                new.metadata =
+                    ItemMetadata { is_stale: true, is_claimed: old.metadata.is_claimed, ..metadata };
+                new.expire_at = old.expire_at;
+            } else if cas != current {
+                self.counters.cas_badval += 1;
+                return self.reply(key, Outcome::Exists);
+            }
+            self.counters.cas_hits += 1;
+        }
+        let stored = match store.mode {
+            Mode::Set | Mode::Add | Mode::Replace => self.put(key, value, new),
+            Mode::Append | Mode::Prepend => {
+                let Some(joined) = self.joined(key, value, store.mode) else {
+                    return self.reply(key, Outcome::NotStored);
+                };
+                self.put_changed(key, &joined, old)
+            }
+        };
+        self.reply(key, Outcome::Done(&Item { cas: stored.metadata.cas, ..Item::default() }));
+    }
+
+    /// `None` if it would be too large.
+    fn joined(&self, key: &[u8], value: &[u8], mode: Mode) -> Option<Vec<u8>> {
+        let mut digits = itoa::Buffer::new();
+        let old = self.data.keyspace.db(self.db).lookup(key)?.string()?.as_bytes(&mut digits);
+        let fits = (old.len() + value.len()) as u64 <= self.data.config.memcached_item_bytes_max;
+        fits.then(|| if mode == Mode::Append { [old, value] } else { [value, old] }.concat())
+    }
+
+    pub fn delete(&mut self, key: &[u8], delete: &Delete) {
+        let Some(old) = self.find(key).1 else {
+            self.counters.delete_misses += 1;
+            return self.reply(key, Outcome::Missing);
+        };
+        if delete.cas.is_some_and(|cas| cas != self.cas_of(key, old)) {
+            self.counters.delete_misses += 1;
+            return self.reply(key, Outcome::Exists);
+        }
+        self.counters.delete_hits += 1;
+        let expire_at = delete.touch.map_or(old.expire_at, |expiry| self.resolve(expiry));
+        if delete.invalidates && !self.is_over(expire_at) {
+            self.set_expire(key, expire_at);
+            let cas = self.data.next_cas(old.metadata.cas);
+            let metadata = ItemMetadata { cas, is_stale: true, is_claimed: false, ..old.metadata };
+            self.data.set_item_metadata(self.db, key, metadata);
+        } else {
+            self.remove(key);
+        }
+        self.reply(key, Outcome::Done(&Item::default()));
+    }
+
+    pub fn count(&mut self, key: &[u8], count: &Count) {
+        let (exists, old) = self.find(key);
+        self.counters.count_arithmetic(count.is_decrement, old.is_some());
+        let (result, mut new) = match (old, count.vivify) {
+            (Some(old), _) => {
+                let string = self.data.keyspace.db(self.db).lookup(key).and_then(Entry::string);
+                let is_empty = string.is_some_and(|string| string.len() == 0);
+                match string.and_then(|string| number(string.as_bytes(&mut itoa::Buffer::new()))) {
+                    _ if !is_empty && count.cas.is_some_and(|cas| cas != self.cas_of(key, old)) => {
+                        return self.reply(key, Outcome::Exists);
+                    }
+                    Some(number) if count.is_decrement => (number.saturating_sub(count.delta), old),
+                    Some(number) => (number.wrapping_add(count.delta), old),
+                    None => return self.reply(key, Outcome::NotANumber),
+                }
+            }
+            (None, Some(_)) if exists => return self.reply(key, Outcome::NotStored),
+            (None, Some(expiry)) => {
+                (count.initial, Found { expire_at: self.resolve(expiry), ..Found::default() })
+            }
+            (None, None) => return self.reply(key, Outcome::Missing),
+        };
+        if let Some(expiry) = count.touch {
+            new.expire_at = self.resolve(expiry);
+        }
+        let mut digits = itoa::Buffer::new();
+        let value = digits.format(result).as_bytes();
+        let shown = self.put_changed(key, value, new).shown(Data::Borrowed(value), self.now);
+        let item =
+            Item { earlier_ttl: old.and_then(|old| old.ttl(self.now)), is_created: old.is_none(), ..shown };
+        self.reply(key, Outcome::Done(&item));
+    }
+
+    /// Whether the key exists, and the item if it is one.
+    #[inline]
+    fn find(&mut self, key: &[u8]) -> (bool, Option<Found>) {
+        let entry = self.data.lookup_write(self.db, key);
+        (entry.is_some(), entry.and_then(|entry| Found::of(&entry)))
+    }
+
+    fn cas_of(&mut self, key: &[u8], found: Found) -> u64 {
+        match found.metadata.cas {
+            0 => self.data.lend_cas(self.db, key),
+            cas => cas,
+        }
+    }
+
+    /// Stores an item. It has the CAS number that it replaces, and is returned with its own.
+    #[inline]
+    fn put(&mut self, key: &[u8], value: &[u8], mut item: Found) -> Found {
+        item.metadata.cas = self.data.next_cas(item.metadata.cas);
+        self.counters.total_items += 1;
+        if self.is_over(item.expire_at) {
+            self.remove(key);
+        } else {
+            self.data.set_item(self.db, key, value, item.expire_at, item.metadata);
+            self.data.notify(EventClass::String, "set", self.db, key);
+        }
+        item
+    }
+
+    /// Stores a value that was made of the old one, with its flags.
+    fn put_changed(&mut self, key: &[u8], value: &[u8], old: Found) -> Found {
+        let metadata = ItemMetadata { is_stale: false, is_claimed: false, ..old.metadata };
+        self.put(key, value, Found { metadata, ..old })
+    }
+
+    fn remove(&mut self, key: &[u8]) {
+        if self.data.delete(self.db, key) {
+            self.data.notify(EventClass::Generic, "del", self.db, key);
+            self.data.propagation.replace(&[b"DEL", key]);
+        }
+    }
+
+    fn set_expire(&mut self, key: &[u8], expire_at: Option<UnixMs>) {
+        if self.data.keyspace.db(self.db).lookup(key).is_none_or(|entry| entry.expire_at() == expire_at) {
+            return;
+        }
+        self.data.set_expire(self.db, key, expire_at);
+        self.data.notify(
+            EventClass::Generic,
+            if expire_at.is_some() { "expire" } else { "persist" },
+            self.db,
+            key,
+        );
+        match expire_at {
+            Some(at) => self.data.propagation.replace(&[
+                b"PEXPIREAT",
+                key,
+                itoa::Buffer::new().format(at.0).as_bytes(),
+            ]),
+            None => self.data.propagation.replace(&[b"PERSIST", key]),
+        }
+    }
+
+    /// Under an LFU policy the time of the last use is not kept.
+    fn idle_seconds(&self, key: &[u8]) -> u64 {
+        let entry = self.data.keyspace.db(self.db).lookup(key).filter(|_| !self.data.is_lfu());
+        entry.map_or(0, |entry| access_clock::idle_seconds(entry.access(), self.data.now))
+    }
+
+    #[inline]
+    fn resolve(&self, expiry: Expiry) -> Option<UnixMs> {
+        expiry.resolve(self.now.0).map(UnixMs)
+    }
+
+    #[inline]
+    fn is_over(&self, expire_at: Option<UnixMs>) -> bool {
+        expire_at.is_some_and(|at| at <= self.now)
+    }
+
+    #[inline]
+    fn reply(&mut self, key: &[u8], outcome: Outcome<'_>) {
+        self.operation.reply(key, outcome, self.output);
+    }
+}

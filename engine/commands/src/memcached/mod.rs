@@ -1,0 +1,250 @@
+//! The commands that the requests of Memcached's clients become; `squall-memcached` has their form. Being rows of the
+//! command table, they are admitted, routed, counted and shown like all others. A client of `memcached-port` gets their
+//! reply as it is, any other connection as one string.
+//!
+//! `items` has what they do, `statistics` the reply to `stats`.
+
+mod items;
+mod statistics;
+
+use squall_clock::UnixMs;
+use squall_dataset::sites::Sending;
+use squall_memcached::{
+    Action, Addressee, Answer, Command as Name, Decoder, Item, Operation, Outcome, Problem,
+};
+use squall_resp::{Output, OwnedArgs, Reply};
+use squall_store::db::PREFETCHED_KEYS_MAX;
+use squall_store::{Entry, ItemMetadata, parse_i64, rdb};
+
+use self::items::Items;
+pub use self::statistics::Counters;
+use crate::table::{Argument, BeginSearch, Category, Command, FindKeys, Flag, Group, KeyFlag, KeySpec};
+use crate::{CommandError, CommandResult, Context, DataContext, Engine, Role, Session, Writer, generic};
+
+/// A command has no more keys, so that its reply is bounded.
+pub const KEYS_PER_COMMAND_MAX: usize = PREFETCHED_KEYS_MAX;
+
+/// What a client of `memcached-port` has beside its session.
+#[derive(Default)]
+pub struct Connection {
+    pub decoder: Decoder,
+    /// Of the request that is being executed.
+    pub addressee: Addressee,
+}
+
+const HEAD: Argument = Argument::string("head");
+const KEY: Argument = Argument::key("key", 0);
+const CHANGES: &[KeyFlag] = &[KeyFlag::Rw, KeyFlag::Access, KeyFlag::Update];
+
+const fn all_keys(flags: &'static [KeyFlag]) -> KeySpec {
+    KeySpec::new(BeginSearch::Index(2), FindKeys::Range { last: -1, step: 1, limit: 0 }, flags)
+}
+
+const fn internal(command: Command, flags: &[Flag]) -> Command {
+    command
+        .group(Group::String)
+        .flags(flags)
+        .with_flag(Flag::NoScript)
+        .acl(&[Category::String])
+        .since("8.12.0")
+        .arguments(&[HEAD, KEY])
+}
+
+const fn writing(command: Command, flags: &[Flag]) -> Command {
+    internal(command, flags)
+        .with_flag(Flag::Write)
+        .sending(Sending::Refused("other sites would not learn the flags of items"))
+}
+
+pub const COMMANDS: &[Command] = &[
+    writing(
+        Command::new(Name::Count.name(), 3, |context| run(context, Name::Count)),
+        &[Flag::DenyOom, Flag::Fast],
+    )
+    .keys(&[KeySpec::one(2, CHANGES)])
+    .summary("An internal command: incr, decr and ma of a Memcached client."),
+    writing(Command::new(Name::Delete.name(), 3, |context| run(context, Name::Delete)), &[Flag::Fast])
+        .keys(&[KeySpec::one(2, &[KeyFlag::Rw, KeyFlag::Delete])])
+        .summary("An internal command: delete and md of a Memcached client."),
+    writing(Command::on_data(FLAGS, 4, set_flags), &[Flag::Asking])
+        .keys(&[KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Update])])
+        .arguments(&[KEY, Argument::integer("flags"), Argument::integer("checksum")])
+        .summary("An internal command: the flags of a Memcached item that has been copied."),
+    writing(Command::new(Name::Flush.name(), 2, |context| run(context, Name::Flush)), &[Flag::WholeDatabase])
+        .group(Group::Server)
+        .acl(&[Category::Dangerous, Category::Keyspace])
+        .tips(&["request_policy:all_shards", "response_policy:all_succeeded"])
+        .arguments(&[HEAD])
+        .complexity("O(N) with N the number of keys")
+        .summary("An internal command: flush_all of a Memcached client."),
+    internal(
+        Command::new(Name::Get.name(), -3, |context| run(context, Name::Get)),
+        &[Flag::ReadOnly, Flag::Fast],
+    )
+    .keys(&[all_keys(&[KeyFlag::Ro, KeyFlag::Access])])
+    .arguments(&[HEAD, KEY.multiple()])
+    .summary("An internal command: get, gets, mg and me of a Memcached client."),
+    writing(
+        Command::new(Name::Lease.name(), 3, |context| run(context, Name::Lease)),
+        &[Flag::DenyOom, Flag::Fast],
+    )
+    .keys(&[KeySpec::one(2, CHANGES)])
+    .summary("An internal command: mg of a Memcached client, with the flags N or R."),
+    writing(Command::new(Name::Set.name(), -3, |context| run(context, Name::Set)), &[Flag::DenyOom])
+        .keys(&[KeySpec::one(2, &[KeyFlag::Rw, KeyFlag::Update])])
+        .arguments(&[HEAD, KEY, Argument::string("value").optional()])
+        .summary("An internal command: the storage commands of a Memcached client."),
+    writing(Command::new(Name::Touch.name(), -3, |context| run(context, Name::Touch)), &[Flag::Fast])
+        .keys(&[all_keys(CHANGES)])
+        .arguments(&[HEAD, KEY.multiple()])
+        .summary("An internal command: touch, gat and gats of a Memcached client, and mg with the flag T."),
+];
+
+const FLAGS: &str = "mc.flags";
+
+#[inline]
+fn run(context: &mut Context<'_>, name: Name) -> CommandResult {
+    let operation = Operation::parse(context.arg(1)).filter(|operation| operation.command() == name);
+    let operation =
+        operation.ok_or(CommandError::line("ERR The first argument is no such request of Memcached"))?;
+    let Context { engine, session, reply, args, .. } = context;
+    if args.len() > if name == Name::Set { 4 } else { 2 + KEYS_PER_COMMAND_MAX } {
+        return Err(CommandError::Syntax);
+    }
+    engine.data.propagation.suppress();
+    if session.memcached.is_some() {
+        engine.apply_operation(&operation, session.db, args.skip(2), reply.output());
+        return Ok(());
+    }
+    let mut output = std::mem::take(&mut engine.item_replies);
+    engine.apply_operation(&operation, session.db, args.skip(2), &mut output);
+    reply.bulk(output.contiguous());
+    output.clear();
+    engine.item_replies = output;
+    Ok(())
+}
+
+/// The command that gives an item its flags after a client has copied it, as MIGRATE and the restore of a cluster do. The
+/// checksum keeps it from a value that was there before.
+pub fn with_flags_command(entry: &Entry, send: impl FnOnce(&[&[u8]])) {
+    if let Some(item) = entry.item_metadata().and_then(ItemMetadata::of_copy) {
+        let (flags, checksum) = (item.flags.to_string(), checksum_of(entry).unwrap_or(0).to_string());
+        send(&[FLAGS.as_bytes(), entry.key(), flags.as_bytes(), checksum.as_bytes()]);
+    }
+}
+
+fn checksum_of(entry: &Entry) -> Option<i64> {
+    Some(rdb::crc64(0, entry.string()?.as_bytes(&mut itoa::Buffer::new())) as i64)
+}
+
+fn set_flags(context: &mut DataContext<'_>) -> CommandResult {
+    let (db, key, checksum) = (context.db, context.arg(1), context.integer(3)?);
+    let flags = parse_i64(context.arg(2))
+        .and_then(|flags| flags.try_into().ok())
+        .ok_or(CommandError::NotAnInteger)?;
+    let entry = context.data.lookup_no_notify(db, key);
+    if entry.is_some_and(|entry| entry.item_metadata().is_none() && checksum_of(entry) == Some(checksum)) {
+        context.data.set_item_metadata(db, key, ItemMetadata { flags, ..ItemMetadata::default() });
+    }
+    context.reply.ok();
+    Ok(())
+}
+
+impl Session {
+    /// Writes an error in the client's protocol.
+    pub fn reply_error(&self, output: &mut Output, text: &[u8]) {
+        match &self.memcached {
+            None => Reply::new(output, self.protocol).error_bytes(text),
+            Some(connection) => connection.addressee.fail(text, output),
+        }
+    }
+}
+
+impl Engine {
+    #[inline]
+    fn apply_operation(
+        &mut self,
+        operation: &Operation<'_>,
+        db: usize,
+        args: squall_resp::Args<'_>,
+        output: &mut Output,
+    ) {
+        let (data, counters) = (&mut self.data, &mut self.stats.memcached);
+        let mut items = Items { now: data.now.unix_ms(), data, db, counters, operation, output };
+        match &operation.action {
+            Action::Fetch(fetch) => args.iter().for_each(|key| items.fetch(key, fetch)),
+            Action::Store(store) => items.store(args.at(0), store, args.get(1)),
+            Action::Delete(delete) => items.delete(args.at(0), delete),
+            Action::Count(count) => items.count(args.at(0), count),
+            Action::Flush(expiry) => {
+                items.counters.cmd_flush += 1;
+                let at = expiry.resolve(items.now.0).map(UnixMs).filter(|at| *at > items.now);
+                self.delayed_flush = at.map(|at| (db, at));
+                if at.is_none() {
+                    self.flush_items(db);
+                }
+                operation.reply(b"", Outcome::Done(&Item::default()), output);
+            }
+        }
+        operation.finish(output);
+    }
+
+    fn flush_items(&mut self, db: usize) {
+        generic::flush(&mut self.data, db..db + 1);
+        self.data.propagation.add(db, &[b"FLUSHDB"]);
+    }
+
+    /// Carries out a `flush_all` whose delay is over. A server that has become a replica forgets it.
+    pub fn flush_items_if_due(&mut self) {
+        let Some((db, at)) = self.delayed_flush else { return };
+        if self.data.role == Role::Replica {
+            self.delayed_flush = None;
+        } else if at <= self.data.now.unix_ms() && self.may_change(Writer::DelayedFlush).is_ok() {
+            self.delayed_flush = None;
+            self.data.propagation.set_muted(false);
+            self.flush_items(db);
+            self.data.propagation.finish_request();
+            self.deliver_notifications();
+        }
+    }
+
+    /// Logs a Memcached client in, as the default user if it names none.
+    pub fn log_in_memcached(&mut self, session: &mut Session, user: &[u8], password: &[u8]) -> Answer {
+        self.stats.memcached.auth_cmds += 1;
+        if self
+            .authenticate(session, b"auth", if user.is_empty() { b"default" } else { user }, password)
+            .is_ok()
+        {
+            return Answer::LoggedIn;
+        }
+        self.stats.memcached.auth_errors += 1;
+        Answer::Refused(Problem::WrongPassword)
+    }
+
+    /// Answers `stats`. That takes the right to INFO, and `stats reset` that to CONFIG RESETSTAT.
+    pub fn reply_memcached_statistics(
+        &mut self,
+        session: &Session,
+        group: &[u8],
+        to: Addressee,
+        output: &mut Output,
+    ) {
+        let needed: &[&[u8]] = if group == b"reset" { &[b"CONFIG", b"RESETSTAT"] } else { &[b"INFO"] };
+        if self.may_execute(session, OwnedArgs::from_slices(needed).as_args()) != Some(true) {
+            self.stats.commands_denied += 1;
+            let name = needed.join(&b' ');
+            return to.fail(&[b"NOPERM this needs the right to run ", &name[..]].concat(), output);
+        }
+        match group {
+            b"" => to.put_statistics(&statistics::general(self, session.db), output),
+            b"settings" => to.put_statistics(&statistics::settings(self), output),
+            b"slabs" => to.put_statistics(&statistics::slabs(self), output),
+            b"items" | b"sizes" => to.put_statistics(&[], output),
+            b"reset" => {
+                self.stats.memcached = Counters::default();
+                to.answer(Answer::StatisticsReset, output);
+            }
+            _ => to.answer(Answer::Refused(Problem::UnknownStatistics), output),
+        }
+    }
+}
