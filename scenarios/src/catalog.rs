@@ -35,6 +35,7 @@ pub const BUILTIN_SCENARIOS: &[BuiltinScenario] = entries![
     "io-threads",
     "group-primary-partition",
     "cluster-of-groups",
+    "memcached-cas",
     "all-primaries-fail-together",
     "group-uncommitted-tail",
     "group-rewind-in-another-database",

@@ -122,6 +122,31 @@ impl<H: Host> Client<H> {
         for request in requests {
             encode_command(&mut self.output, request.iter().copied());
         }
+        self.call_with(async |client| client.exchange(requests.len()).await).await
+    }
+
+    /// Sends a request of another protocol, and reads until the reply `is_whole`.
+    pub(crate) async fn call_text(
+        &mut self,
+        request: &[u8],
+        is_whole: fn(&[u8]) -> bool,
+    ) -> Result<String, CallError> {
+        self.call_with(async |client| {
+            let stream = client.stream.as_mut().expect("the connection was opened before");
+            stream.write_all(request).await.map_err(|error| error.to_string())?;
+            while !is_whole(&client.input) {
+                client.read_more().await?;
+            }
+            Ok(String::from_utf8_lossy(&client.input.split()).into_owned())
+        })
+        .await
+    }
+
+    /// Connects if necessary, and runs `exchange`.
+    async fn call_with<T>(
+        &mut self,
+        exchange: impl AsyncFnOnce(&mut Self) -> Result<T, String>,
+    ) -> Result<T, CallError> {
         let (timeout, host) = (self.timeout, self.host.clone());
         let opened = match self.stream {
             Some(_) => Ok(()),
@@ -133,7 +158,7 @@ impl<H: Host> Client<H> {
             self.disconnect();
             return Err(CallError::NotSent(reason));
         }
-        let exchanged = with_timeout(&host, timeout, self.exchange(requests.len())).await;
+        let exchanged = with_timeout(&host, timeout, exchange(self)).await;
         match exchanged {
             Some(Ok(replies)) => Ok(replies),
             Some(Err(reason)) => {
@@ -180,7 +205,6 @@ impl<H: Host> Client<H> {
     }
 
     async fn read_value(&mut self) -> Result<Value, String> {
-        let stream = self.stream.as_mut().expect("the connection was opened before");
         loop {
             if let Some((value, len)) =
                 decode(&self.input).map_err(|error| format!("not a reply: {error}"))?
@@ -188,9 +212,15 @@ impl<H: Host> Client<H> {
                 self.input.advance(len);
                 return Ok(value);
             }
-            if stream.read_buf(&mut self.input).await.map_err(|error| error.to_string())? == 0 {
-                return Err("the connection was closed".to_owned());
-            }
+            self.read_more().await?;
+        }
+    }
+
+    async fn read_more(&mut self) -> Result<(), String> {
+        let stream = self.stream.as_mut().expect("the connection was opened before");
+        match stream.read_buf(&mut self.input).await.map_err(|error| error.to_string())? {
+            0 => Err("the connection was closed".to_owned()),
+            _ => Ok(()),
         }
     }
 }

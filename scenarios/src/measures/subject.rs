@@ -20,7 +20,7 @@ pub(crate) enum Subject {
 }
 
 fn counts(kind: WorkloadKind) -> bool {
-    matches!(kind, Counters | Transactions | Scripts)
+    matches!(kind, Counters | Transactions | Scripts | WorkloadKind::CompareAndSwap)
 }
 
 impl Subject {

@@ -3,7 +3,7 @@
 
 use std::fmt;
 
-use squall_sim::{Fault, FaultStep};
+use squall_sim::{Fault, FaultStep, WorkloadKind};
 
 use crate::format::file::Scenario;
 
@@ -28,6 +28,12 @@ pub(super) fn unsupported_faults(scenario: &Scenario, seed: u64) -> Vec<Unsuppor
         asked: "binary and binaries".to_owned(),
         reason: "all servers are the one of --server",
         instead: "`squall run`, which can mix them",
+    }));
+    let mut works = scenario.clients.iter().map(|group| group.get_ref().work.kind);
+    found.extend(works.find(|kind| *kind == WorkloadKind::CompareAndSwap).map(|_| UnsupportedFault {
+        asked: "compare-and-swap".to_owned(),
+        reason: "memcached-port is not led through the proxies",
+        instead: "`squall run`",
     }));
     for FaultStep { at, fault, .. } in scenario.fault_plan(seed).steps {
         let hits_program = scenario.program_machines().any(|(name, _)| Some(&*name) == fault.machine());

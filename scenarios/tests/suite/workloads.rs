@@ -11,7 +11,7 @@ fn played(work: &str, more: &str) -> Report {
          [[node]]\nname = \"a\"\n[[node]]\nname = \"b\"\nreplica_of = \"a\"\n\
          [[clients]]\nname = \"w\"\ncount = 3\nwork = {{ rate = 50, write_to = [\"a\"], {work} }}\n{more}\n\
          [faults]\nduration = \"3s\"\n[recovery]\nwithin = \"20s\"\n\
-         [server]\nrepl-diskless-sync-delay = 0\n"
+         [server]\nrepl-diskless-sync-delay = 0\nmemcached-port = 11211\n"
     );
     let scenario = Scenario::read("workloads.toml", &text).unwrap_or_else(|error| panic!("{error}\n{text}"));
     let options = RunOptions { seed: 3, ..RunOptions::default() };
@@ -38,6 +38,7 @@ fn every_workload_runs_without_violations() {
                     | WorkloadKind::MixedCommands
                     | WorkloadKind::Races
                     | WorkloadKind::Promises
+                    | WorkloadKind::CompareAndSwap
             );
         let reads = if only_writes { "0.0" } else { "0.5" };
         let report = played(&format!("kind = \"{name}\", keys = 4, reads = {reads}"), "");

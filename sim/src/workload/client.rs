@@ -5,6 +5,7 @@ use rand_chacha::ChaCha8Rng;
 use squall_clock::{Mono, Nanos};
 use squall_resp::Value;
 
+use super::items::ItemClient;
 use super::keys::Keys;
 use super::replies::{interpret, taken_element};
 use super::requests::OperationSpec;
@@ -34,6 +35,8 @@ pub struct WorkloadClient<H: TestbedHost = SimHost> {
     letters: ChaCha8Rng,
     writer: AnyClient<H>,
     reader: Option<AnyClient<H>>,
+    /// It takes the place of both, for Memcached's protocol.
+    items: Option<ItemClient<H>>,
     keys: Keys,
     /// The receipt of the last claim, and the number of its connection.
     claimed: Option<(Vec<u8>, u64)>,
@@ -68,6 +71,7 @@ impl<H: TestbedHost> WorkloadClient<H> {
             letters: seeded_rng(seed, "letters", number),
             writer: client(&workload.write_to),
             reader,
+            items: (workload.kind == WorkloadKind::CompareAndSwap).then(|| ItemClient::new(host, workload)),
             keys: Keys::new(workload),
             claimed: None,
             host: host.clone(),
@@ -102,6 +106,13 @@ impl<H: TestbedHost> WorkloadClient<H> {
             _ => self.keys.draw(&mut self.rng),
         };
         let mut key = self.keys.name(number);
+        if let Some(items) = &mut self.items {
+            let ((action, key), node) = (items.next_operation(key), items.current_node());
+            let id = self.history.invoke(&self.name, &node, &key, action, since);
+            self.host.world().trace(&self.name, format_args!("op {} {action:?} {key} at {node}", id.0));
+            let outcome = items.run(&key).await;
+            return self.complete(id, &outcome);
+        }
         if self.workload.kind == WorkloadKind::RateLimits {
             let window = self.host.now().unix_us / self.workload.lease.0.as_micros();
             key = format!("{key}:{window}{LIMIT_MARK}{}", self.workload.limit);
@@ -188,9 +199,13 @@ impl<H: TestbedHost> WorkloadClient<H> {
         if let Some(node) = self.client(action).redirected_to() {
             self.history.set_node(id, &node);
         }
+        self.complete(id, &outcome);
+        (id, outcome)
+    }
+
+    fn complete(&self, id: OpId, outcome: &Outcome) {
         self.host.world().trace(&self.name, format_args!("op {} {outcome}", id.0));
         self.history.complete(id, outcome.clone(), self.host.now().mono);
-        (id, outcome)
     }
 
     fn requests(&mut self, action: Action, key: &str, id: OpId) -> Vec<Vec<Vec<u8>>> {

@@ -5,6 +5,7 @@
 //! encodes them, [`replies`] interprets their replies, and [`subscriber`] receives messages of channels.
 
 mod client;
+mod items;
 mod keys;
 mod merging;
 mod mixed_commands;
@@ -21,6 +22,7 @@ use crate::history::Action;
 use crate::quantity::{Size, Span};
 
 pub use client::WorkloadClient;
+
 pub use keys::database_of;
 pub use merging::BROKEN_PROMISE;
 pub use requests::{CONSUMER_GROUP, claimed_list_key};
@@ -151,6 +153,8 @@ pub enum WorkloadKind {
     Races,
     /// Scripts that check what holds however writes merge.
     Promises,
+    /// Memcached's `gets` and `cas` on counters.
+    CompareAndSwap,
 }
 
 /// A larger table of weights would dominate the memory of a run.
@@ -276,6 +280,10 @@ impl Workload {
         if self.kind.is_consumed() && !self.read_from.is_empty() {
             return Err("elements are consumed at the nodes of write_to; read_from must be empty".to_owned());
         }
+        let has_options = self.reads > 0.0 || self.retries > 0 || self.database != 0 || self.wait.is_some();
+        if self.kind == WorkloadKind::CompareAndSwap && (has_options || !self.read_from.is_empty()) {
+            return Err("compare-and-swap reads before each write, and has no reads, read_from, retries, database or wait".to_owned());
+        }
         if self.lease.0.as_millis() < 2 {
             return Err(format!("lease is {}; it must be at least 2 ms", self.lease));
         }
@@ -285,7 +293,7 @@ impl Workload {
 
 impl WorkloadKind {
     /// In the order of the documentation.
-    pub const ALL: [WorkloadKind; 18] = [
+    pub const ALL: [WorkloadKind; 19] = [
         WorkloadKind::Registers,
         WorkloadKind::Counters,
         WorkloadKind::Transactions,
@@ -304,6 +312,7 @@ impl WorkloadKind {
         WorkloadKind::MixedCommands,
         WorkloadKind::Races,
         WorkloadKind::Promises,
+        WorkloadKind::CompareAndSwap,
     ];
 
     /// The name in scenario files, and a description of the operations and the checks.
@@ -359,6 +368,10 @@ impl WorkloadKind {
                 "promises",
                 "scripts add, delete and prolong: causes come first, nothing returns or vanishes",
             ),
+            WorkloadKind::CompareAndSwap => (
+                "compare-and-swap",
+                "Memcached's gets and cas increment the keys of `counters`, at `memcached-port` 11211: linearizability",
+            ),
             WorkloadKind::MixedCommands => (
                 "mixed-commands",
                 "random changes of all types, in several databases, with expiry and scripts: equal data on all nodes",
@@ -397,7 +410,10 @@ impl WorkloadKind {
             WorkloadKind::Queues | WorkloadKind::ReliableQueues => Action::Put,
             _ if reads => Action::Read,
             WorkloadKind::Registers => Action::Write,
-            WorkloadKind::Counters | WorkloadKind::Transactions | WorkloadKind::Scripts => Action::Increment,
+            WorkloadKind::Counters
+            | WorkloadKind::Transactions
+            | WorkloadKind::Scripts
+            | WorkloadKind::CompareAndSwap => Action::Increment,
             WorkloadKind::Appends | WorkloadKind::Lists | WorkloadKind::Sets | WorkloadKind::Streams => {
                 Action::Append
             }
@@ -418,7 +434,7 @@ impl WorkloadKind {
     fn key_prefix(self) -> &'static str {
         match self {
             WorkloadKind::Registers => "register",
-            WorkloadKind::Counters => "counter",
+            WorkloadKind::Counters | WorkloadKind::CompareAndSwap => "counter",
             WorkloadKind::Transactions => "pair",
             WorkloadKind::Scripts => "script",
             WorkloadKind::Appends => "ledger",
