@@ -31,9 +31,10 @@ pub fn compare(options: &CompareOptions) -> Result<(), Failure> {
     let comparison = Comparison { servers: programs, options, interrupt: Interrupt::watch()? };
     let mut measured = BTreeMap::new();
     for part in &options.parts {
+        let other = part.other_program()?;
         let tables = part.measure(&comparison)?;
         let text = |with_goals| {
-            header(part.servers(&comparison), options.rounds, part.clients(options))
+            header(part.servers(&comparison).iter().chain(&other), options.rounds, part.clients(options))
                 + &report::markdown(&tables, &part.columns(&comparison), with_goals)
         };
         if !options.json {
@@ -61,8 +62,8 @@ fn pin_to_core(core: usize) -> Result<(), Failure> {
     sched_setaffinity(None, &cores).map_err(|error| format!("--load-core {core}: {error}").into())
 }
 
-fn header(servers: &[ServerProgram], rounds: usize, clients: u32) -> String {
-    let servers: String = servers.iter().map(|one| format!("- {}: {}\n", one.name, one.version)).collect();
+fn header<'a>(servers: impl Iterator<Item = &'a ServerProgram>, rounds: usize, clients: u32) -> String {
+    let servers: String = servers.map(|one| format!("- {}: {}\n", one.name, one.version)).collect();
     format!("{servers}\n{rounds} rounds, {clients} clients. A ratio is the median of the rounds' ratios.\n")
 }
 

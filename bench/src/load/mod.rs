@@ -43,6 +43,15 @@ pub struct Load<'a> {
     pub tls: Option<&'a Tls>,
 }
 
+/// The same in another protocol, with replies that all have the same length.
+pub struct TextLoad<'a> {
+    pub request: &'a str,
+    pub reply_bytes: usize,
+    pub pipeline: u32,
+    pub clients: u32,
+    pub requests: u64,
+}
+
 /// The result of a load. Latencies are those of whole batches.
 #[derive(Clone, Copy)]
 pub struct LoadResult {
@@ -57,13 +66,32 @@ pub struct LoadResult {
 }
 
 pub fn run(load: &Load<'_>, server: &Server, interrupt: &Interrupt) -> Result<LoadResult, Failure> {
-    let mut run = Run::prepare(load, server.port())?;
-    let thread_before = process::command_thread_time(server.pid())?;
-    let (before, began) = (process::cpu_time(server.pid())?, Instant::now());
+    let batch = Batch::new(load.command, load.pipeline as usize);
+    measure(Run::prepare(load, server.port(), batch, None)?, server.pid(), interrupt)
+}
+
+pub fn run_text(
+    load: &TextLoad<'_>,
+    pid: u32,
+    port: u16,
+    interrupt: &Interrupt,
+) -> Result<LoadResult, Failure> {
+    let TextLoad { request, reply_bytes, pipeline, clients, requests } = *load;
+    let load = Load { command: &[], pipeline, clients, requests, tls: None };
+    measure(
+        Run::prepare(&load, port, Batch::of_text(request, pipeline as usize), Some(reply_bytes))?,
+        pid,
+        interrupt,
+    )
+}
+
+fn measure(mut run: Run, pid: u32, interrupt: &Interrupt) -> Result<LoadResult, Failure> {
+    let thread_before = process::command_thread_time(pid)?;
+    let (before, began) = (process::cpu_time(pid)?, Instant::now());
     run.run(interrupt)?;
-    let (after, took) = (process::cpu_time(server.pid())?, began.elapsed());
-    let thread_after = process::command_thread_time(server.pid())?;
-    let requests = (run.latencies.len() * load.pipeline as usize) as f64;
+    let (after, took) = (process::cpu_time(pid)?, began.elapsed());
+    let thread_after = process::command_thread_time(pid)?;
+    let requests = (run.latencies.len() * run.batch.requests()) as f64;
     let us_per_request =
         |now: Duration, then: Duration| now.saturating_sub(then).as_secs_f64() * 1e6 / requests;
     run.latencies.sort_unstable();
@@ -107,7 +135,7 @@ struct Client {
 }
 
 impl Run {
-    fn prepare(load: &Load<'_>, port: u16) -> Result<Run, Failure> {
+    fn prepare(load: &Load<'_>, port: u16, batch: Batch, reply_bytes: Option<usize>) -> Result<Run, Failure> {
         let batches = load.requests.div_ceil(u64::from(load.pipeline));
         let port = load.tls.map_or(port, Tls::port);
         let epoll = epoll::create(CreateFlags::CLOEXEC)?;
@@ -120,10 +148,9 @@ impl Run {
                 Some(tls) => Box::new(tls.connect(socket)?),
                 None => Box::new(socket),
             };
-            let replies = ReplyCounter::default();
+            let replies = ReplyCounter::new(reply_bytes);
             clients.push(Client { stream, replies, unanswered: 0, sent_at: Instant::now() });
         }
-        let batch = Batch::new(load.command, load.pipeline as usize);
         Ok(Run { clients, epoll, batch, unsent: batches, latencies: Vec::with_capacity(batches as usize) })
     }
 

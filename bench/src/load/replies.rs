@@ -12,9 +12,15 @@ pub(super) struct ReplyCounter {
     rest: Vec<u8>,
     /// The length of array replies. The data does not change, so all of them are equally long.
     array_bytes: Option<usize>,
+    /// The length of every reply, if they are not in RESP.
+    fixed_bytes: Option<usize>,
 }
 
 impl ReplyCounter {
+    pub fn new(fixed_bytes: Option<usize>) -> ReplyCounter {
+        ReplyCounter { fixed_bytes, ..ReplyCounter::default() }
+    }
+
     /// Counts the replies that end within `bytes`; an error reply is an error.
     pub fn count(&mut self, bytes: &[u8]) -> Result<usize, Failure> {
         if self.rest.is_empty() {
@@ -45,6 +51,9 @@ impl ReplyCounter {
 
     /// The length of the first reply, if it is known yet.
     fn reply_bytes(&mut self, bytes: &[u8]) -> Result<Option<usize>, Failure> {
+        if self.fixed_bytes.is_some() {
+            return Ok(self.fixed_bytes);
+        }
         let Some(end) = memchr(b'\n', bytes).map(|at| at + 1) else { return Ok(None) };
         let line = &bytes[..end];
         match line[0] {

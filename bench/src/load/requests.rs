@@ -22,10 +22,12 @@ pub(super) struct Batch {
 impl Batch {
     pub fn new(command: &[&str], requests: usize) -> Batch {
         let mut bytes = BytesMut::new();
-        for _ in 0..requests {
-            encode_command(&mut bytes, command.iter().map(|word| word.as_bytes()));
-        }
-        let mut text = String::from_utf8(bytes.to_vec()).expect("words are text");
+        encode_command(&mut bytes, command.iter().map(|word| word.as_bytes()));
+        Batch::of_text(str::from_utf8(&bytes).expect("words are text"), requests)
+    }
+
+    pub fn of_text(request: &str, requests: usize) -> Batch {
+        let mut text = request.repeat(requests);
         let mut ends = Vec::new();
         for (word, numbers) in PLACEHOLDERS {
             ends.extend(text.match_indices(word).map(|(at, _)| (at + word.len(), numbers)));

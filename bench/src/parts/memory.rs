@@ -18,7 +18,7 @@ const IDLE_CONNECTIONS: usize = 1_000;
 const ENTRIES: usize = 1_000_000;
 /// By then a server has freed the buffers of idle connections, and its allocator has returned unused pages, which
 /// takes jemalloc ten seconds.
-const SETTLING_TIME: Duration = Duration::from_secs(12);
+pub const SETTLING_TIME: Duration = Duration::from_secs(12);
 
 /// Fills a server; returns the connections that must stay open during the measurement.
 type Fill = FillWith<Vec<TcpStream>>;

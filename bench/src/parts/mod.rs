@@ -9,6 +9,7 @@ mod index_restart;
 mod io_threads;
 mod large_dataset;
 mod maxmemory;
+mod memcached;
 mod memory;
 mod pauses;
 mod programs;
@@ -82,6 +83,8 @@ pub enum Part {
     IndexRestart,
     /// Time series and Bloom filters. The peer needs modules for them, too
     SeriesAndFilters,
+    /// CPU time and memory at memcached-port, beside `memcached`, which has to be installed
+    Memcached,
     /// Real programs in the simulator. It needs `squall` beside this program, redis-py and ioredis
     Programs,
 }
@@ -103,6 +106,7 @@ impl Part {
                 | Part::Search
                 | Part::IndexRestart
                 | Part::SeriesAndFilters
+                | Part::Memcached
                 | Part::Programs
         )
     }
@@ -120,9 +124,16 @@ impl Part {
     /// The programs that take part.
     pub fn servers<'a>(self, comparison: &'a Comparison<'_>) -> &'a [ServerProgram] {
         match self {
-            Part::Groups | Part::Sites | Part::Programs | Part::Soak => &comparison.servers[..1],
+            Part::Groups | Part::Sites | Part::Programs | Part::Soak | Part::Memcached => {
+                &comparison.servers[..1]
+            }
             _ => &comparison.servers,
         }
+    }
+
+    /// A program that takes part and is no Redis server.
+    pub fn other_program(self) -> Result<Option<ServerProgram>, Failure> {
+        (self == Part::Memcached).then(memcached::program).transpose()
     }
 
     /// The titles of the columns with figures.
@@ -130,6 +141,7 @@ impl Part {
         match self {
             Part::Groups => groups::COLUMNS.map(str::to_owned).to_vec(),
             Part::Sites => sites::COLUMNS.map(str::to_owned).to_vec(),
+            Part::Memcached => memcached::COLUMNS.map(str::to_owned).to_vec(),
             Part::Soak => soak::COLUMNS.map(str::to_owned).to_vec(),
             Part::Programs => programs::COLUMNS.map(str::to_owned).to_vec(),
             _ => self.servers(comparison).iter().map(|one| one.name.clone()).collect(),
@@ -140,6 +152,7 @@ impl Part {
         match self {
             Part::Commands => commands::measure(comparison),
             Part::Memory => memory::measure(comparison),
+            Part::Memcached => memcached::measure(comparison),
             Part::Maxmemory => maxmemory::measure(comparison),
             Part::Soak => soak::measure(comparison),
             Part::Dataset => dataset::measure(comparison),
