@@ -8,6 +8,7 @@ use squall_resp::OwnedArgs;
 use squall_testkit::Request;
 
 use crate::compare_replies::{Transactions, replies_match};
+use crate::deployment::{Topology, is_limit_of_cluster};
 use crate::effects::Tolerance;
 use crate::harness::{Outcome, ServerHarness};
 use crate::sequence::{CLIENTS, SUBSCRIBER, Sequence, Step};
@@ -53,6 +54,8 @@ pub struct Comparison {
     transactions: Transactions,
     /// Whether the servers may choose different encodings in this sequence.
     encodings_vary: bool,
+    /// A cluster has refused a request that may have had effects at the other server, so the sequence cannot go on.
+    has_met_limit: bool,
     /// The requests of blocked clients.
     blocked_requests: [Request; CLIENTS],
 }
@@ -75,6 +78,7 @@ impl Comparison {
             ours,
             transactions: Default::default(),
             encodings_vary: false,
+            has_met_limit: false,
             blocked_requests: Default::default(),
         })
     }
@@ -99,6 +103,10 @@ impl Comparison {
         Ok(self.reference.extra_commands_over(&ServerInfo::query(&self.ours.server)?))
     }
 
+    fn is_cluster(&self) -> bool {
+        self.ours.server.deployment().is_some_and(|deployment| deployment.topology == Topology::Cluster)
+    }
+
     fn restart(&mut self) -> io::Result<()> {
         self.theirs = ServerHarness::new(Server::start(&self.locations[0], &self.parameters[0])?)?;
         self.ours = ServerHarness::new(Server::start(&self.locations[1], &self.parameters[1])?)?;
@@ -117,6 +125,9 @@ impl Comparison {
             if let Some(found) = self.run_step(step)? {
                 return Ok(Some(found));
             }
+            if std::mem::take(&mut self.has_met_limit) {
+                return Ok(None);
+            }
         }
         *asked = "the end".to_owned();
         let mut tolerance = Tolerance::for_sequence(sequence);
@@ -132,6 +143,12 @@ impl Comparison {
         }
         if let Some(found) = self.compare_published("what was heard", tolerance.keys_expire)? {
             return Ok(Some(found));
+        }
+        if self.is_cluster() {
+            // Each shard has its own stream, count of changes and digest.
+            tolerance.is_sharded = true;
+            let (theirs, ours) = (&mut self.theirs.observer, &mut self.ours.observer);
+            return final_state::compare_datasets(&self.reference, tolerance, theirs, ours);
         }
         let changes =
             [self.theirs.changes_since_save()? - changes[0], self.ours.changes_since_save()? - changes[1]];
@@ -173,16 +190,25 @@ impl Comparison {
         if *client < CLIENTS && self.theirs.blocked[*client] {
             return Ok(None);
         }
-        self.theirs.send(*client, words)?;
         self.ours.send(*client, words)?;
         if *client == SUBSCRIBER {
+            self.theirs.send(*client, words)?;
             return self.compare_published(&show::format_request(words), false);
         }
         // Requests with a short timeout are awaited; whether they are seen as blocked depends on the speed of the
         // computer.
         let may_wait = may_block(words) && !has_short_timeout(words);
+        // A cluster goes first, so that the reference is spared what it refuses.
+        let early = if self.is_cluster() { Some(self.ours.outcome(*client, may_wait)?) } else { None };
+        if let Some(Outcome::Reply(reply)) = &early
+            && is_limit_of_cluster(reply)
+        {
+            self.has_met_limit = !reply.starts_with(b"-CROSSSLOT") || words[0].eq_ignore_ascii_case(b"EXEC");
+            return Ok(None);
+        }
+        self.theirs.send(*client, words)?;
         let theirs = self.theirs.outcome(*client, may_wait)?;
-        let ours = self.ours.outcome(*client, may_wait)?;
+        let ours = early.map_or_else(|| self.ours.outcome(*client, may_wait), Ok)?;
         if let Some(found) = self.compare(step, theirs, ours)? {
             return Ok(Some(found));
         }

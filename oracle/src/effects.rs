@@ -32,6 +32,8 @@ pub struct Tolerance {
     pub hashes_are_imported: bool,
     /// docs/differences.md: AGGREGATE COUNT is replicated as its result.
     pub members_count: bool,
+    /// The keys are spread over shards, each with a digest of its own.
+    pub is_sharded: bool,
 }
 
 impl Tolerance {
@@ -54,6 +56,7 @@ impl Tolerance {
             elements_move: is_said(b"LMOVEM") || is_said(b"BLMOVEM"),
             index_is_created: is_said(b"FT.CREATE"),
             hashes_are_imported: is_said(b"HIMPORT"),
+            is_sharded: false,
             members_count: is_said(b"AGGREGATE") && is_said(b"COUNT"),
             vectors_change: vectors::changes_elements(sequence.steps.iter().map(|step| step.words.clone())),
         }

@@ -59,7 +59,7 @@ pub fn compare_datasets(
         connection.call(&parse_command("SELECT 0"))?;
     }
     // docs/differences.md: the sign of zero.
-    if !digests_agree(reference) || has_scores {
+    if !digests_agree(reference) || has_scores || tolerance.is_sharded {
         return Ok(None);
     }
     let digests = [theirs.call(&parse_command("DEBUG DIGEST"))?, ours.call(&parse_command("DEBUG DIGEST"))?];

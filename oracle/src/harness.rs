@@ -3,7 +3,7 @@
 use std::io;
 
 use squall_resp::Value;
-use squall_testkit::{Connection, ReplicationStream, Request, decode_frame, parse_command};
+use squall_testkit::{Address, Connection, ReplicationStream, Request, decode_frame, parse_command};
 
 use crate::sequence::{CLIENTS, SETTINGS, SUBSCRIBER, Sequence};
 use crate::server::Server;
@@ -18,7 +18,10 @@ pub struct ServerHarness {
     /// For each client, whether it is blocked.
     pub blocked: [bool; CLIENTS],
     pub observer: Connection,
-    replica: ReplicationStream,
+    /// A cluster has no single stream.
+    replica: Option<ReplicationStream>,
+    /// Behind `proxy-port`: connections to the primaries, where requests block.
+    primaries: Vec<Connection>,
     markers: u64,
 }
 
@@ -40,7 +43,11 @@ impl Drop for ServerHarness {
 impl ServerHarness {
     pub fn new(server: Server) -> io::Result<ServerHarness> {
         let mut observer = server.connect()?;
-        observer.call(&parse_command("DEBUG SET-ACTIVE-EXPIRE 0"))?;
+        let addresses = server.deployment().map_or(&[][..], |deployment| &deployment.primaries);
+        let mut primaries = addresses.iter().map(Address::connect).collect::<io::Result<Vec<_>>>()?;
+        for connection in primaries.iter_mut().chain([&mut observer]) {
+            connection.call(&parse_command("DEBUG SET-ACTIVE-EXPIRE 0"))?;
+        }
         let (mut clients, mut ids) = (Vec::new(), Vec::new());
         for _ in 0..=CLIENTS {
             let mut client = server.connect()?;
@@ -50,8 +57,21 @@ impl ServerHarness {
             });
             clients.push(client);
         }
-        let replica = server.connect()?.into_replica()?;
-        Ok(ServerHarness { server, clients, ids, blocked: [false; CLIENTS], observer, replica, markers: 0 })
+        let replica = match addresses {
+            [] => Some(server.connect()?.into_replica()?),
+            [primary] => Some(primary.connect()?.into_replica()?),
+            _ => None,
+        };
+        Ok(ServerHarness {
+            server,
+            clients,
+            ids,
+            blocked: [false; CLIENTS],
+            observer,
+            replica,
+            primaries,
+            markers: 0,
+        })
     }
 
     /// Empties the dataset, and replaces all clients.
@@ -141,12 +161,13 @@ impl ServerHarness {
 
     /// The commands that the replica has received since the last call.
     pub fn replicated_commands(&mut self) -> io::Result<Vec<Request>> {
+        let Some(replica) = &mut self.replica else { return Ok(Vec::new()) };
         self.markers += 1;
         let marker = self.markers.to_string().into_bytes();
         self.observer.call_frame(&[b"PUBLISH".to_vec(), b"marker".to_vec(), marker.clone()])?;
         let mut received = Vec::new();
         loop {
-            let command = self.replica.next_command()?;
+            let command = replica.next_command()?;
             if command.len() == 3 && command[0].eq_ignore_ascii_case(b"PUBLISH") && command[2] == marker {
                 return Ok(received);
             }
@@ -177,17 +198,37 @@ impl ServerHarness {
     }
 
     fn is_blocked(&mut self, client: usize) -> io::Result<bool> {
-        let line =
-            self.observer.call_frame(&parse_command(&format!("CLIENT LIST ID {}", self.ids[client])))?;
-        let text = match decode_frame(&line) {
-            Value::Bulk(bytes) => String::from_utf8_lossy(&bytes).into_owned(),
-            Value::Verbatim { text, .. } => text,
-            other => return Err(io::Error::other(format!("CLIENT LIST says {other:?}"))),
-        };
-        Ok(text.split(' ').any(|field| field.strip_prefix("flags=").is_some_and(|flags| flags.contains('b'))))
+        let own = client_list(&mut self.observer, &format!("ID {}", self.ids[client]))?;
+        if self.primaries.is_empty() {
+            return Ok(shows_blocked(&own));
+        }
+        // At a primary, the client's link has its address.
+        let address = own.split(' ').find(|field| field.starts_with("addr=")).unwrap_or_default();
+        let is_its_link = |line: &&str| line.split(' ').any(|field| field == address);
+        let own_id = own.split(' ').take(3).collect::<Vec<_>>().join(" ");
+        for primary in &mut self.primaries {
+            let list = client_list(primary, "")?;
+            if list.lines().filter(is_its_link).any(|line| !line.starts_with(&own_id) && shows_blocked(line))
+            {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 
     fn unblock(&mut self, client: usize) -> io::Result<()> {
         self.observer.call(&parse_command(&format!("CLIENT UNBLOCK {}", self.ids[client]))).map(drop)
     }
+}
+
+fn client_list(connection: &mut Connection, filter: &str) -> io::Result<String> {
+    match decode_frame(&connection.call_frame(&parse_command(format!("CLIENT LIST {filter}").trim_end()))?) {
+        Value::Bulk(bytes) => Ok(String::from_utf8_lossy(&bytes).into_owned()),
+        Value::Verbatim { text, .. } => Ok(text),
+        other => Err(io::Error::other(format!("CLIENT LIST says {other:?}"))),
+    }
+}
+
+fn shows_blocked(client: &str) -> bool {
+    client.split(' ').any(|field| field.strip_prefix("flags=").is_some_and(|flags| flags.contains('b')))
 }

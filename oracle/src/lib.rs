@@ -8,6 +8,7 @@
 //! - [`comparison`] runs the sequence on both servers, [`compare_replies`] decides whether replies match, and
 //!   [`version_differences`] knows the behaviour of older versions;
 //! - [`shrink`] reduces a sequence that shows a difference, [`show`] prints it;
+//! - [`server`] starts the servers, [`deployment`] several behind `proxy-port`;
 //! - [`recording`] keeps the replies of Redis Stack in files, and replays them.
 //!
 //! Commands that the reference does not know are not sent. What is newer than Debian's redis-server is covered by
@@ -17,6 +18,7 @@
 
 pub mod compare_replies;
 pub mod comparison;
+pub mod deployment;
 pub mod documents;
 pub mod effects;
 pub mod family;

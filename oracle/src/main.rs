@@ -43,7 +43,8 @@ struct CommandLine {
     /// is installed, or else redis-server]
     #[arg(long, value_name = "SERVER")]
     reference: Option<ServerLocation>,
-    /// Squall: a path or HOST:PORT [default: a server within this process]
+    /// Squall: a path or HOST:PORT; proxy:replica or proxy:cluster for the proxy-port of several servers
+    /// [default: a server within this process]
     #[arg(long, value_name = "SERVER")]
     squall: Option<ServerLocation>,
     /// Seeds of the sequences: one number, or FIRST..LAST, both included

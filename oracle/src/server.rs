@@ -15,6 +15,8 @@ use squall_server::{CONFIG_READER, ProcessInfo, ServerOptions};
 use squall_testkit::{Address, Connection, parse_command};
 use tempfile::TempDir;
 
+use crate::deployment::{Deployment, Topology};
+
 /// The server that Squall follows, under the name that `.ci/peers` gives it.
 pub const REFERENCE: &str = "redis-server-8.10";
 
@@ -26,6 +28,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(5);
 pub enum ServerLocation {
     /// Squall within this process.
     InProcess,
+    /// Several of them, behind `proxy-port`.
+    Proxy(Topology),
     /// A program to start.
     Program(PathBuf),
     /// A running server. Its dataset and functions are overwritten.
@@ -38,6 +42,8 @@ impl FromStr for ServerLocation {
     fn from_str(text: &str) -> Result<ServerLocation, String> {
         let port = text.rsplit_once(':').map(|(_, port)| port.parse::<u16>());
         Ok(match port {
+            _ if text == "proxy:replica" => ServerLocation::Proxy(Topology::Replicated),
+            _ if text == "proxy:cluster" => ServerLocation::Proxy(Topology::Cluster),
             Some(Ok(_)) => ServerLocation::Address(text.to_owned()),
             _ => ServerLocation::Program(PathBuf::from(text)),
         })
@@ -47,13 +53,14 @@ impl FromStr for ServerLocation {
 /// A server to compare. Dropping it stops the process or thread that was started.
 pub struct Server {
     address: Address,
-    _running: Running,
+    running: Running,
 }
 
 #[allow(dead_code, reason = "the values stop their server when they are dropped")]
 enum Running {
     Process(squall_testkit::Server),
     Thread(ServerThread),
+    Deployment(Deployment),
     External,
 }
 
@@ -61,9 +68,16 @@ impl Server {
     /// Starts or connects to a server, with additional parameters; returns when the server replies.
     pub fn start(location: &ServerLocation, parameters: &[String]) -> io::Result<Server> {
         if let ServerLocation::Address(address) = location {
-            let server = Server { address: Address::Tcp(address.clone()), _running: Running::External };
+            let server = Server { address: Address::Tcp(address.clone()), running: Running::External };
             server.connect()?.call(&parse_command("PING"))?;
             return Ok(server);
+        }
+        if let ServerLocation::Proxy(topology) = location {
+            let deployment = Deployment::start(*topology, parameters)?;
+            return Ok(Server {
+                address: deployment.proxy.clone(),
+                running: Running::Deployment(deployment),
+            });
         }
         let directory = tempfile::tempdir()?;
         let socket = directory.path().join("socket");
@@ -91,11 +105,15 @@ impl Server {
             }
             _ => Running::Thread(ServerThread::start(directory, address.clone(), &arguments)?),
         };
-        Ok(Server { address, _running: running })
+        Ok(Server { address, running })
     }
 
     pub fn connect(&self) -> io::Result<Connection> {
         self.address.connect()
+    }
+
+    pub fn deployment(&self) -> Option<&Deployment> {
+        if let Running::Deployment(deployment) = &self.running { Some(deployment) } else { None }
     }
 }
 

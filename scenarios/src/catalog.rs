@@ -7,7 +7,9 @@ use squall_sim::Fault;
 use crate::format::file::Scenario;
 use crate::format::programs::{Additions, shell_word};
 use crate::format::scenario_error::{ScenarioError, closest_name};
-use crate::generate::{cluster_group_swarm, cluster_swarm, group_swarm, sentinel_swarm, site_swarm, swarm};
+use crate::generate::{
+    cluster_group_swarm, cluster_swarm, group_swarm, proxy_swarm, sentinel_swarm, site_swarm, swarm,
+};
 use crate::report::recording::Recording;
 
 /// A built-in scenario.
@@ -249,6 +251,12 @@ pub const GENERATED_SCENARIOS: &[GeneratedScenario] = &[
         title: "Each seed generates a primary with replicas and sentinels, clients, faults and failovers",
         is_clustered: false,
         draw: sentinel_swarm::draw,
+    },
+    GeneratedScenario {
+        name: "proxy-swarm",
+        title: "Each seed generates a group, a cluster or a primary with sentinels, and plain clients at proxy-port",
+        is_clustered: true,
+        draw: proxy_swarm::draw,
     },
     GeneratedScenario {
         name: SITE_SWARM,

@@ -24,6 +24,10 @@ const CLUSTER_ATTEMPTS_MAX: usize = 4;
 impl<H: TestbedHost> AnyClient<H> {
     /// The client that a workload asks for. `nodes` are the addresses that it knows at first.
     pub fn for_workload(host: &H, nodes: &[String], workload: &Workload) -> AnyClient<H> {
+        if workload.proxy {
+            let client = Client::new(host, workload.addresses_of(host, nodes), workload.timeout.0);
+            return AnyClient::NodeList(client.with_database(workload.database));
+        }
         let is_clustered = workload.cluster == Some(true);
         AnyClient::new(host, nodes, workload.timeout.0, is_clustered, workload.database)
     }

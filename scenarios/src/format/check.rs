@@ -7,6 +7,7 @@ use std::ops::Range;
 use squall_driver::sentinel::parse_sentinel_file;
 use squall_driver::{CONFIG_READER, Probe};
 use squall_net::Address;
+use squall_sim::PROXY_PORT;
 use squall_sim::is_role;
 use toml::Spanned;
 
@@ -80,6 +81,9 @@ impl Scenario {
                 text.push_str(&line.replace("{node}", &node.name));
                 text.push('\n');
             }
+        }
+        if self.clients.iter().any(|group| group.get_ref().work.proxy) {
+            text.push_str(&format!("proxy-port {PROXY_PORT}\n"));
         }
         if node.is_generated {
             text.push_str("cluster-enabled yes\n");

@@ -62,6 +62,10 @@ impl<H: TestbedHost> WorkloadClient<H> {
             names.rotate_left(number as usize % workload.read_from.len());
             client(&names)
         });
+        let mut write_to = workload.write_to.clone();
+        if workload.proxy {
+            write_to.rotate_left(number as usize % workload.write_to.len().max(1));
+        }
         WorkloadClient {
             name: host.name(),
             number,
@@ -69,7 +73,7 @@ impl<H: TestbedHost> WorkloadClient<H> {
             history: history.clone(),
             rng: seeded_rng(seed, "worker", number),
             letters: seeded_rng(seed, "letters", number),
-            writer: client(&workload.write_to),
+            writer: client(&write_to),
             reader,
             items: (workload.kind == WorkloadKind::CompareAndSwap).then(|| ItemClient::new(host, workload)),
             keys: Keys::new(workload),

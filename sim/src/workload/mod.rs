@@ -16,10 +16,12 @@ mod values;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use squall_net::Address;
 
 use crate::cluster_client::SLOT_COUNT;
 use crate::history::Action;
 use crate::quantity::{Size, Span};
+use crate::testbed::{Testbed, TestbedHost};
 
 pub use client::WorkloadClient;
 
@@ -27,6 +29,9 @@ pub use keys::database_of;
 pub use merging::BROKEN_PROMISE;
 pub use requests::{CONSUMER_GROUP, claimed_list_key};
 pub use values::{pair_key, parse_appended};
+
+/// The `proxy-port` of the nodes, for a workload with `proxy`.
+pub const PROXY_PORT: u16 = 6380;
 
 /// The workload of a group of clients. Each client runs on a machine of its own.
 #[derive(Clone, PartialEq, Debug, JsonSchema, Serialize, Deserialize)]
@@ -48,6 +53,9 @@ pub struct Workload {
     /// Whether the clients are cluster clients, which keep a slot map and follow redirects.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cluster: Option<bool>,
+    /// The clients are plain ones at `proxy-port`, which the nodes then open. Each begins at another node.
+    #[serde(default, skip_serializing_if = "is_false")]
+    pub proxy: bool,
     /// Reads are sent with READONLY, so that replicas of a cluster or group serve them. In a cluster they go to replicas
     /// only, otherwise to `read_from`.
     #[serde(default, skip_serializing_if = "is_false")]
@@ -215,6 +223,7 @@ impl Workload {
             write_to: nodes,
             read_from: Vec::new(),
             cluster: None,
+            proxy: false,
             replica_reads: false,
             slots: None,
             reads: 0.0,
@@ -229,6 +238,14 @@ impl Workload {
             wait: None,
             limit: ten(),
         }
+    }
+
+    /// Where the clients reach these nodes.
+    pub(crate) fn addresses_of(&self, host: &impl TestbedHost, nodes: &[String]) -> Vec<Address> {
+        let addresses = nodes.iter().map(|name| host.world().address_of(name));
+        addresses
+            .map(|address| if self.proxy { Address { port: PROXY_PORT, ..address } } else { address })
+            .collect()
     }
 
     /// Fails if the settings make no sense.
@@ -250,6 +267,9 @@ impl Workload {
         }
         if self.wait.is_some_and(|wait| wait.in_script) && self.kind != WorkloadKind::Appends {
             return Err("in_script needs the workload appends".to_owned());
+        }
+        if self.proxy && self.replica_reads {
+            return Err("at proxy-port the primary serves all reads; replica_reads must be false".to_owned());
         }
         if self.keys == 0 {
             return Err("there must be at least one key".to_owned());

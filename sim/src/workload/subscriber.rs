@@ -38,7 +38,7 @@ impl<H: TestbedHost> Subscriber<H> {
             if work.read_from.is_empty() { work.write_to.clone() } else { work.read_from.clone() };
         let first = number as usize % nodes.len();
         nodes.rotate_left(first);
-        let nodes = nodes.iter().map(|name| host.world().address_of(name)).collect();
+        let nodes = work.addresses_of(host, &nodes);
         let (sharded, mut keys) = (work.kind == WorkloadKind::ShardChannels, Keys::new(work));
         // Channels of different shards are not available at one node.
         let received =

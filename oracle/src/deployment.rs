@@ -1,0 +1,100 @@
+//! Several Squall servers within this process, which the tester reaches at the `proxy-port` of one.
+
+use std::io;
+use std::net::TcpListener;
+use std::thread;
+use std::time::{Duration, Instant};
+
+use squall_server::Embedded;
+use squall_testkit::{Address, Connection, parse_command};
+
+const START_TIMEOUT: Duration = Duration::from_secs(60);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
+const SLOTS: [&str; 3] = ["0 5000", "5001 11000", "11001 16383"];
+
+/// What lies behind the address.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Topology {
+    /// The address is that of a replica.
+    Replicated,
+    /// Three shards.
+    Cluster,
+}
+
+pub struct Deployment {
+    pub topology: Topology,
+    pub proxy: Address,
+    /// The ordinary ports of the primaries.
+    pub primaries: Vec<Address>,
+    _servers: Vec<Embedded>,
+}
+
+impl Deployment {
+    /// Returns when the proxy serves all keys.
+    pub fn start(topology: Topology, parameters: &[String]) -> io::Result<Deployment> {
+        let proxy_port = free_port()?;
+        let start = |own: &str| {
+            let common =
+                "--enable-debug-command yes --repl-diskless-sync-delay 0 --repl-timeout 100000 --hz 100";
+            let words = common.split(' ').chain(own.split_whitespace()).map(str::to_owned);
+            Embedded::start_with(words.chain(parameters.iter().cloned()))
+        };
+        let address = |server: &Embedded| Address::Tcp(server.address().to_string());
+        let mut servers = Vec::new();
+        let primaries = match topology {
+            Topology::Replicated => {
+                servers.push(start("--repl-diskless-sync no")?);
+                servers.push(start(&format!(
+                    "--replicaof 127.0.0.1 {} --proxy-port {proxy_port}",
+                    servers[0].address().port()
+                ))?);
+                vec![address(&servers[0])]
+            }
+            Topology::Cluster => {
+                let mut meet = None;
+                for slots in SLOTS {
+                    let (bus, port) = (free_port()?, if meet.is_none() { proxy_port } else { 0 });
+                    let server = start(&format!(
+                        "--cluster-enabled yes --cluster-databases 16 --cluster-port {bus} --proxy-port {port}"
+                    ))?;
+                    let mut connection = address(&server).connect()?;
+                    connection.call(&parse_command(&format!("CLUSTER ADDSLOTSRANGE {slots}")))?;
+                    let first = meet
+                        .get_or_insert(format!("CLUSTER MEET 127.0.0.1 {} {bus}", server.address().port()));
+                    connection.call(&parse_command(first))?;
+                    servers.push(server);
+                }
+                for server in &servers {
+                    await_reply(&mut address(server).connect()?, "CLUSTER INFO", "cluster_state:ok")?;
+                }
+                servers.iter().map(address).collect()
+            }
+        };
+        let proxy = Address::Tcp(format!("127.0.0.1:{proxy_port}"));
+        await_reply(&mut proxy.connect()?, "DBSIZE", ":0")?;
+        Ok(Deployment { topology, proxy, primaries, _servers: servers })
+    }
+}
+
+fn free_port() -> io::Result<u16> {
+    Ok(TcpListener::bind("127.0.0.1:0")?.local_addr()?.port())
+}
+
+fn await_reply(connection: &mut Connection, request: &str, part: &str) -> io::Result<()> {
+    let deadline = Instant::now() + START_TIMEOUT;
+    while !String::from_utf8_lossy(&connection.call_frame(&parse_command(request))?).contains(part) {
+        if Instant::now() > deadline {
+            return Err(io::Error::other(format!("{request} does not say {part}")));
+        }
+        thread::sleep(POLL_INTERVAL);
+    }
+    Ok(())
+}
+
+/// Whether the reply names a documented limit of a cluster.
+pub fn is_limit_of_cluster(reply: &[u8]) -> bool {
+    let reply = String::from_utf8_lossy(reply).to_lowercase();
+    ["crossslot", "non local key", "in cluster mode", "to the same slot"]
+        .iter()
+        .any(|limit| reply.contains(limit))
+}
