@@ -8,7 +8,7 @@ use squall_resp::OwnedArgs;
 use squall_testkit::Request;
 
 use crate::compare_replies::{Transactions, replies_match};
-use crate::deployment::{Topology, is_limit_of_cluster};
+use crate::deployment::Topology;
 use crate::effects::Tolerance;
 use crate::harness::{Outcome, ServerHarness};
 use crate::sequence::{CLIENTS, SUBSCRIBER, Sequence, Step};
@@ -54,7 +54,7 @@ pub struct Comparison {
     transactions: Transactions,
     /// Whether the servers may choose different encodings in this sequence.
     encodings_vary: bool,
-    /// A cluster has refused a request that may have had effects at the other server, so the sequence cannot go on.
+    /// A proxy has refused a request that may have had effects at the other server, so the sequence cannot go on.
     has_met_limit: bool,
     /// The requests of blocked clients.
     blocked_requests: [Request; CLIENTS],
@@ -198,10 +198,16 @@ impl Comparison {
         // Requests with a short timeout are awaited; whether they are seen as blocked depends on the speed of the
         // computer.
         let may_wait = may_block(words) && !has_short_timeout(words);
-        // A cluster goes first, so that the reference is spared what it refuses.
-        let early = if self.is_cluster() { Some(self.ours.outcome(*client, may_wait)?) } else { None };
+        // A proxy goes first, so that the reference is spared what it refuses.
+        let early = self
+            .ours
+            .server
+            .deployment()
+            .is_some()
+            .then(|| self.ours.outcome(*client, may_wait))
+            .transpose()?;
         if let Some(Outcome::Reply(reply)) = &early
-            && is_limit_of_cluster(reply)
+            && self.ours.server.deployment().is_some_and(|deployment| deployment.has_met_limit(reply))
         {
             self.has_met_limit = !reply.starts_with(b"-CROSSSLOT") || words[0].eq_ignore_ascii_case(b"EXEC");
             return Ok(None);

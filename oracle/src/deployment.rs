@@ -91,10 +91,13 @@ fn await_reply(connection: &mut Connection, request: &str, part: &str) -> io::Re
     Ok(())
 }
 
-/// Whether the reply names a documented limit of a cluster.
-pub fn is_limit_of_cluster(reply: &[u8]) -> bool {
-    let reply = String::from_utf8_lossy(reply).to_lowercase();
-    ["crossslot", "non local key", "in cluster mode", "to the same slot"]
-        .iter()
-        .any(|limit| reply.contains(limit))
+impl Deployment {
+    /// Whether the reply to a request names a limit that docs/proxy.md states.
+    pub fn has_met_limit(&self, reply: &[u8]) -> bool {
+        const OF_ALL: [&str; 3] = ["at proxy-port", "ordinary port", "not allowed inside a transaction"];
+        const OF_CLUSTER: [&str; 4] = ["crossslot", "non local key", "in cluster mode", "to the same slot"];
+        let reply = String::from_utf8_lossy(reply).to_lowercase();
+        let of_cluster = OF_CLUSTER.iter().filter(|_| self.topology == Topology::Cluster);
+        OF_ALL.iter().chain(of_cluster).any(|limit| reply.contains(limit))
+    }
 }

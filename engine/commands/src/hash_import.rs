@@ -66,11 +66,13 @@ impl FieldSets {
         self.set_bytes + btree_bytes::<Vec<u8>, FieldSet>(self.by_name.len())
     }
 
-    /// The fields of a set, in the order in which the client has named them.
-    pub fn fields_of(&self, name: &[u8]) -> Option<Vec<&[u8]>> {
-        let mut fields: Vec<_> = self.by_name.get(name)?.fields.iter().collect();
-        fields.sort_by_key(|(_, place)| *place);
-        Some(fields.into_iter().map(|(field, _)| field.as_slice()).collect())
+    /// Each name, with its fields in the order in which the client has named them.
+    pub fn iter(&self) -> impl Iterator<Item = (&[u8], Vec<&[u8]>)> {
+        self.by_name.iter().map(|(name, set)| {
+            let mut fields: Vec<_> = set.fields.iter().collect();
+            fields.sort_by_key(|(_, place)| *place);
+            (name.as_slice(), fields.into_iter().map(|(field, _)| field.as_slice()).collect())
+        })
     }
 
     fn remove(&mut self, name: &[u8]) -> bool {

@@ -2,14 +2,19 @@
 //! `squall-oracle --help` explains how to run more, and against other servers.
 
 use squall_oracle::comparison::Comparison;
+use squall_oracle::deployment::Topology;
 use squall_oracle::family::Family;
 use squall_oracle::sequence::{Sequence, Step};
 use squall_oracle::server::{REFERENCE, ServerLocation};
 use squall_oracle::{show, shrink};
 
 fn comparison(program: &str, parameters: [&[&str]; 2]) -> Option<Comparison> {
+    comparison_of(ServerLocation::InProcess, program, parameters)
+}
+
+fn comparison_of(squall: ServerLocation, program: &str, parameters: [&[&str]; 2]) -> Option<Comparison> {
     let parameters = parameters.map(|words| words.iter().map(|word| (*word).to_owned()).collect());
-    match Comparison::start(ServerLocation::Program(program.into()), ServerLocation::InProcess, parameters) {
+    match Comparison::start(ServerLocation::Program(program.into()), squall, parameters) {
         Ok(comparison) => Some(comparison),
         Err(error) => {
             squall_testkit::skip(&format!("{program} does not start here: {error}"));
@@ -27,7 +32,10 @@ fn compare(families: &[&str]) {
 }
 
 fn compare_with(program: &str, seeds: u64, families: &[&str]) {
-    let Some(mut comparison) = comparison(program, [&[], &[]]) else { return };
+    comparison(program, [&[], &[]]).into_iter().for_each(|comparison| play(comparison, seeds, families));
+}
+
+fn play(mut comparison: Comparison, seeds: u64, families: &[&str]) {
     for name in families {
         let family = Family::by_name(name).expect("it is one of the families");
         for seed in 1..=seeds {
@@ -85,6 +93,26 @@ fn rights() {
 #[test]
 fn keys_of_all_kinds() {
     compare(&["keys", "everything"]);
+}
+
+#[test]
+fn through_the_proxy_port_of_a_replica_and_of_a_cluster() {
+    let families = [
+        "strings",
+        "lists",
+        "sets",
+        "hashes",
+        "streams",
+        "keys",
+        "scripts",
+        "pubsub",
+        "connection",
+        "rights",
+    ];
+    for topology in [Topology::Replicated, Topology::Cluster] {
+        let comparison = comparison_of(ServerLocation::Proxy(topology), REFERENCE, [&[], &[]]);
+        comparison.into_iter().for_each(|comparison| play(comparison, SEEDS / 10, &families));
+    }
 }
 
 /// Squall with a lower limit for strings: the difference is found, and its description is short.

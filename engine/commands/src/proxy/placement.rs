@@ -11,8 +11,10 @@ pub enum Placement {
     Here,
     /// Here, after the earlier requests: it is about this server.
     Server,
-    /// Here, after the earlier requests: it changes the connection.
+    /// Here, after the earlier requests: it changes the connection. In a forwarded transaction it runs at both servers.
     Connection,
+    /// The same, but it must not run on a link.
+    Session,
     /// At the owner of its keys.
     Keys,
     /// One request for each slot.
@@ -95,6 +97,9 @@ impl Placement {
             "client|id" | "client|getname" | "client|caching" | "acl|whoami" => Here,
             "client|info" | "client|list" | "client|getredir" | "client|trackinginfo" => Server,
             "himport|prepare" | "himport|discard" | "himport|discardall" => Connection,
+            "select" | "client|setname" | "client|setinfo" | "client|no-evict" | "client|no-touch" => {
+                Connection
+            }
             "mget" => split(1, 1, 0, Merge::ByKey),
             "json.mget" => split(1, 1, 1, Merge::ByKey),
             "ft.mget" => split(2, 1, 0, Merge::ByKey),
@@ -154,7 +159,7 @@ impl Placement {
             _ if !command.key_specs.is_empty() || command.key_finder.is_some() => Placement::Keys,
             "group" | "sites" | "backup" | "hotkeys" | "latency" | "memory" => Placement::Primary,
             _ if flags.has(Flag::Write) || flags.has(Flag::ReadOnly) => Placement::Primary,
-            _ if matches!(command.group, Group::Connection | Group::Cluster) => Placement::Connection,
+            _ if matches!(command.group, Group::Connection | Group::Cluster) => Placement::Session,
             _ => Placement::Server,
         }
     }

@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use bytes::Bytes;
 use rand_core::Rng;
 use squall_commands::proxy::Merge;
 use squall_commands::{Engine, Session};
@@ -15,7 +14,7 @@ use super::queue::{Finish, Gather, ProxyClient};
 pub(super) const UNANSWERED: &str = "MASTERDOWN A server of the cluster has not answered in time";
 
 /// Stages the reply of a request whose parts are all answered or missing.
-pub(super) fn finish(engine: &mut Engine, client: &mut ProxyClient, session: &mut Session, gather: Gather) {
+pub(super) fn finish(engine: &mut Engine, client: &mut ProxyClient, session: &Session, gather: Gather) {
     let replies: Vec<&[u8]> =
         gather.parts.iter().filter_map(|part| part.state.reply()).map(|reply| &reply[..]).collect();
     let is_whole = replies.len() == gather.parts.len();
@@ -65,12 +64,8 @@ pub(super) fn finish(engine: &mut Engine, client: &mut ProxyClient, session: &mu
         }
         (Finish::Listen(own), _) => reply.raw(&own),
         (Finish::Subscribe, _) => client.is_subscription_prepared = true,
-        (Finish::Exec(db), Some(results)) => {
-            if !is_null(results) {
-                session.db = db;
-            }
-            // The link has selected the database, too.
-            client.context = Bytes::new();
+        (Finish::Exec(changes), Some(results)) => {
+            client.replays.extend(changes.into_iter().filter(|_| !is_null(results)));
             reply.raw(results);
         }
     }

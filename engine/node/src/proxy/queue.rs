@@ -37,6 +37,8 @@ pub(super) struct ProxyClient {
     pub own_links: BTreeMap<ServerId, LinkId>,
     pub is_tracking: bool,
     pub watch: Option<Watch>,
+    /// What a forwarded transaction has done to its link, and has yet to do to the session.
+    pub replays: VecDeque<OwnedArgs>,
     /// The primaries have the subscriptions of the next request.
     pub is_subscription_prepared: bool,
     /// The servers that have been sent writes, with the version of the routes at the first one.
@@ -179,8 +181,8 @@ pub(super) enum Finish {
     /// No reply: the request is offered again, and runs here.
     Subscribe,
     Watch(Slot),
-    /// The database that is selected if the transaction runs.
-    Exec(usize),
+    /// The commands of the transaction that change the connection.
+    Exec(Vec<OwnedArgs>),
 }
 
 impl ProxyClient {
@@ -197,6 +199,7 @@ impl ProxyClient {
             own_links: BTreeMap::new(),
             is_tracking: false,
             watch: None,
+            replays: VecDeque::new(),
             is_subscription_prepared: false,
             written: Vec::new(),
             pushes: Vec::new(),

@@ -233,7 +233,7 @@ impl Proxy {
                     Ok(gather) if let Some(to) = entry.addressee => {
                         client.stage_for_memcached(to, &gather.parts)
                     }
-                    Ok(gather) => merge::finish(engine, client, &mut connection.session, *gather),
+                    Ok(gather) => merge::finish(engine, client, &connection.session, *gather),
                     Err(again) => client.queue.push_front(Entry { kind: Kind::Gather(again), ..entry }),
                 },
             }

@@ -81,6 +81,9 @@ impl Route {
 impl<N: Surroundings> Request<'_, N> {
     #[inline]
     fn take(&mut self, args: Args<'_>) -> Taken {
+        if !self.client.replays.is_empty() {
+            self.replay()?;
+        }
         match self.engine.renamed_request(args) {
             None => self.place(args),
             Some(Some(renamed)) => self.place(renamed.as_args()),
@@ -106,7 +109,7 @@ impl<N: Surroundings> Request<'_, N> {
                 self.listen(row, args)
             }
             Placement::Here => self.run_here(args),
-            Placement::Server | Placement::Connection | Placement::Unwatch => {
+            Placement::Server | Placement::Connection | Placement::Session | Placement::Unwatch => {
                 self.change_connection(row, args)
             }
             Placement::Subscribe => self.subscribe(row, args),
@@ -191,7 +194,7 @@ impl<N: Surroundings> Request<'_, N> {
     }
 
     /// Runs a part of a request in the client's own session, and returns its reply.
-    fn answer_here(&mut self, args: Args<'_>) -> (Dispatched, Bytes) {
+    pub fn answer_here(&mut self, args: Args<'_>) -> (Dispatched, Bytes) {
         let mode = std::mem::replace(&mut self.session.reply_mode, ReplyMode::On);
         let answer = self.capture(|engine, node, session, output| {
             engine.dispatch_by_original_name(session, output, args, node)
@@ -541,7 +544,7 @@ pub(super) fn put_directives<'r>(
     engine: &Engine,
     session: &Session,
     route: Route,
-    commands: impl Iterator<Item = Args<'r>>,
+    mut commands: impl Iterator<Item = Args<'r>>,
 ) {
     if let (Target::Slot(slot), true) = (route.target, route.is_guarded) {
         put_number(out, SLOT, slot.number().into());
@@ -551,12 +554,9 @@ pub(super) fn put_directives<'r>(
     {
         put(out, &[DO, b"CLIENT", b"CACHING", b"YES"]);
     }
-    let imports = commands.filter(|args| args.len() > 3 && args.at(0).eq_ignore_ascii_case(b"himport"));
-    for (number, name) in imports.map(|args| args.at(3)).enumerate() {
-        if number == 0 {
-            put(out, &[DO, b"HIMPORT", b"DISCARDALL"]);
-        }
-        if let Some(fields) = session.field_sets.fields_of(name) {
+    if commands.any(|args| args.at(0).eq_ignore_ascii_case(b"himport")) {
+        put(out, &[DO, b"HIMPORT", b"DISCARDALL"]);
+        for (name, fields) in session.field_sets.iter() {
             put(out, &[&[DO, b"HIMPORT", b"PREPARE", name], &fields[..]].concat());
         }
     }

@@ -1,31 +1,31 @@
 //! WATCH and EXEC. This server queues a transaction's commands, and sends them with EXEC as one request. Keys are watched
 //! on the client's own link. If that link or its server is lost, EXEC fails as it does after a change of these keys.
 
-use bytes::BytesMut;
+use bytes::{Bytes, BytesMut};
 use squall_commands::proxy::Placement;
 use squall_commands::proxy::forwarded::{DO, QUEUE};
 use squall_commands::table::Row;
 use squall_commands::transactions::discard_transaction;
-use squall_commands::{CommandError, Flag};
+use squall_commands::{CommandError, Dispatched, Flag};
 use squall_resp::{Args, OwnedArgs};
 use squall_store::Slot;
 
-use super::Surroundings;
 use super::queue::{Finish, Gather, Kind, Lane, Part, Repeat, State, Target};
 use super::requests::{CROSS_SLOT, CrossSlot, Request, Route, Taken, put_directives, repeat_of};
 use super::sending::put;
+use super::{Surroundings, Wait};
 
 const MIXED: &str =
-    "ERR At proxy-port a transaction cannot both use data and change the connection, except with SELECT";
+    "ERR At proxy-port a transaction that uses data cannot have commands such as AUTH, HELLO or CLIENT REPLY";
 
 /// What the commands of a transaction need.
 struct Needs {
     slot: Option<Slot>,
     has_keys: bool,
     primary: bool,
-    changes_connection: bool,
-    /// The database after the last SELECT.
-    db: Option<usize>,
+    changes_session: bool,
+    /// The commands that change the connection.
+    changes: Vec<OwnedArgs>,
 }
 
 impl<N: Surroundings> Request<'_, N> {
@@ -55,12 +55,12 @@ impl<N: Surroundings> Request<'_, N> {
         }
         let transaction = self.session.transaction.as_ref().filter(|transaction| !transaction.is_aborted);
         let needs = match transaction.map(|transaction| self.needs_of(&transaction.queued)) {
-            Some(Ok(needs)) if needs.changes_connection && (needs.primary || has_watch) => Err(MIXED),
+            Some(Ok(needs)) if needs.changes_session && (needs.primary || has_watch) => Err(MIXED),
             Some(Ok(needs)) if needs.primary || has_watch => Ok(needs),
             Some(Err(CrossSlot)) => Err(CROSS_SLOT),
             _ => return self.change_connection(row, args),
         };
-        let is_exclusive = has_watch || needs.as_ref().is_ok_and(|needs| needs.db.is_some());
+        let is_exclusive = has_watch || needs.as_ref().is_ok_and(|needs| !needs.changes.is_empty());
         if is_exclusive {
             self.drain()?;
         }
@@ -94,9 +94,8 @@ impl<N: Surroundings> Request<'_, N> {
             }
         }
         discard_transaction(self.engine, self.session);
-        let db = needs.db.unwrap_or(self.session.db);
         let kind = if is_exclusive {
-            Kind::Gather(Gather::of(vec![part], Finish::Exec(db)))
+            Kind::Gather(Gather::of(vec![part], Finish::Exec(needs.changes)))
         } else {
             Kind::One(part)
         };
@@ -107,16 +106,25 @@ impl<N: Surroundings> Request<'_, N> {
 
     fn needs_of(&self, queued: &[OwnedArgs]) -> Result<Needs, CrossSlot> {
         let watched = self.client.watch.as_ref().map(|watch| watch.slot);
-        let mut needs =
-            Needs { slot: watched, has_keys: false, primary: false, changes_connection: false, db: None };
+        let mut needs = Needs {
+            slot: watched,
+            has_keys: false,
+            primary: false,
+            changes_session: false,
+            changes: Vec::new(),
+        };
+        let mut db = self.session.db;
         for args in queued.iter().map(OwnedArgs::as_args) {
             let row = self.engine.row_of(args).expect("only known commands are queued");
-            let db = needs.db.unwrap_or(self.session.db);
             let slot = match row.placement {
                 Placement::Here | Placement::Server | Placement::Unwatch => continue,
                 Placement::Connection => {
-                    needs.db = self.engine.database_selected_by(args).or(needs.db);
-                    needs.changes_connection |= row.command.name != "select";
+                    db = self.engine.database_selected_by(args).unwrap_or(db);
+                    needs.changes.push(OwnedArgs::from_args(args));
+                    continue;
+                }
+                Placement::Session => {
+                    needs.changes_session = true;
                     continue;
                 }
                 Placement::Keys | Placement::Split(_) | Placement::Combine | Placement::Streams => {
@@ -154,6 +162,19 @@ impl<N: Surroundings> Request<'_, N> {
         }
         put(&mut request, &[b"EXEC"]);
         Part { scripts, ..Part::of(route.target, route.lane, repeat, request.freeze()) }
+    }
+
+    /// Changes the connection as the last transaction has changed its link.
+    #[cold]
+    pub fn replay(&mut self) -> Taken {
+        self.client.context = Bytes::new();
+        while let Some(change) = self.client.replays.pop_front() {
+            if let (Dispatched::Postponed(hold), _) = self.answer_here(change.as_args()) {
+                self.client.replays.push_front(change);
+                return Err(Wait::Hold(hold));
+            }
+        }
+        Ok(())
     }
 
     pub fn end_watch(&mut self) {
