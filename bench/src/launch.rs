@@ -7,6 +7,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use squall_testkit::Address;
+use tempfile::TempDir;
 
 use crate::Failure;
 use crate::interrupt::Interrupt;
@@ -23,7 +24,11 @@ impl ServerProgram {
     pub fn new(name: String, program: &Path) -> Result<ServerProgram, Failure> {
         let output = Command::new(program).arg("--version").output();
         let output = output.map_err(|error| format!("cannot run {}: {error}", program.display()))?;
-        let version = String::from_utf8_lossy(&output.stdout).lines().next().unwrap_or_default().to_owned();
+        let version = String::from_utf8_lossy(&[output.stdout, output.stderr].concat())
+            .lines()
+            .next()
+            .unwrap_or_default()
+            .to_owned();
         Ok(ServerProgram { name, program: program.to_owned(), version })
     }
 
@@ -101,11 +106,25 @@ impl Server {
             .arg("--dir")
             .arg(options.directory.unwrap_or(directory.path()))
             .args(options.arguments);
+        Server::spawn(process, directory, port, interrupt)
+            .map_err(|error| format!("{}: {error}", program.program.display()).into())
+    }
+
+    /// Runs a command in `directory`, and returns when it answers at `port`.
+    pub fn spawn(
+        process: Command,
+        directory: TempDir,
+        port: u16,
+        interrupt: &Interrupt,
+    ) -> Result<Server, Failure> {
         let address = Address::Tcp(format!("127.0.0.1:{port}"));
         let pause = |time| interrupt.sleep(time).map_err(io::Error::other);
-        let server = squall_testkit::Server::spawn(process, directory, address, pause);
-        let server = server.map_err(|error| format!("{}: {error}", program.program.display()))?;
-        Ok(Server { server, port })
+        Ok(Server { server: squall_testkit::Server::spawn(process, directory, address, pause)?, port })
+    }
+
+    /// The same server, to which clients connect at another of its ports.
+    pub fn reached_at(self, port: u16) -> Server {
+        Server { port, ..self }
     }
 
     pub fn pid(&self) -> u32 {

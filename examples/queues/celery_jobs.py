@@ -6,7 +6,7 @@ import os
 import time
 
 from celery import Celery  # type: ignore[import-untyped]
-from kombu.exceptions import OperationalError  # type: ignore[import-untyped]
+from celery.exceptions import OperationalError  # type: ignore[import-untyped]
 
 app = Celery("celery_jobs", broker=f"redis://127.0.0.1:{os.environ['PORT']}/1")
 app.conf.update(task_acks_late=True, broker_transport_options={"visibility_timeout": 10})

@@ -57,8 +57,8 @@ class Cluster:
     def start(self, port: int) -> None:
         (self.folder / str(port)).mkdir()
         options = (
-            f"--bind 127.0.0.1 --port {port} --cluster-port {port + 1} --proxy-port {port + 2} --dir {port} --logfile log "
-            "--appendonly yes --cluster-enabled yes --cluster-groups yes --cluster-replicas 2 --cluster-expect 9 "
+            f"--bind 127.0.0.1 --port {port} --cluster-port {port + 1} --proxy-port {port + 2} --dir {port} "
+            "--logfile log --appendonly yes --cluster-enabled yes --cluster-groups yes --cluster-replicas 2 --cluster-expect 9 "
             "--cluster-whole-databases 1 2 --cluster-node-timeout 3000 --group-timeout 1500 --cluster-replace-after 5s"
         )
         seeds = [f"127.0.0.1:{seed}" for seed in self.seeds]
@@ -139,12 +139,12 @@ def main(server: str, folder: Path) -> None:
         cluster.await_plan(3)
         threading.Thread(target=balance, args=(port, cluster), daemon=True).start()
         commands = [
-            [sys.executable, HERE / "celery_jobs.py"],
-            ["node", HERE / "bullmq_jobs.js", "produce"],
+            [sys.executable, f"{HERE}/celery_jobs.py"],
+            ["node", f"{HERE}/bullmq_jobs.js", "produce"],
             [sys.executable, "-m", "celery", "-q", "-A", "celery_jobs", "worker", "--pool", "solo", "-l", "error"],
-            ["node", HERE / "bullmq_jobs.js", "work"],
+            ["node", f"{HERE}/bullmq_jobs.js", "work"],
         ]
-        programs = [subprocess.Popen(command, cwd=folder, env=environment) for command in commands]  # type: ignore[arg-type]
+        programs = [subprocess.Popen(command, cwd=folder, env=environment) for command in commands]
         wait_until("jobs run", lambda: bool(jobs(folder, "celery.done") and jobs(folder, "bullmq.done")))
         resize(cluster)
         if any(program.poll() is not None for program in programs):

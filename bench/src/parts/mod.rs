@@ -13,6 +13,7 @@ mod memcached;
 mod memory;
 mod pauses;
 mod programs;
+mod proxy;
 mod scripts;
 mod search;
 mod series_and_filters;
@@ -73,6 +74,8 @@ pub enum Part {
     Vectors,
     /// Writes to a group, beside writes to a primary with asynchronous replicas
     Groups,
+    /// CPU time through proxy-port, beside Twemproxy (`nutcracker`), which has to be installed, with the first peer
+    Proxy,
     /// Writes to a site, beside writes to a primary with a replica
     Sites,
     /// CPU time of scripts, of the commands that they call, and of cjson and cmsgpack
@@ -107,6 +110,7 @@ impl Part {
                 | Part::IndexRestart
                 | Part::SeriesAndFilters
                 | Part::Memcached
+                | Part::Proxy
                 | Part::Programs
         )
     }
@@ -133,7 +137,11 @@ impl Part {
 
     /// A program that takes part and is no Redis server.
     pub fn other_program(self) -> Result<Option<ServerProgram>, Failure> {
-        (self == Part::Memcached).then(memcached::program).transpose()
+        match self {
+            Part::Memcached => memcached::program().map(Some),
+            Part::Proxy => proxy::program().map(Some),
+            _ => Ok(None),
+        }
     }
 
     /// The titles of the columns with figures.
@@ -141,6 +149,7 @@ impl Part {
         match self {
             Part::Groups => groups::COLUMNS.map(str::to_owned).to_vec(),
             Part::Sites => sites::COLUMNS.map(str::to_owned).to_vec(),
+            Part::Proxy => proxy::COLUMNS.map(str::to_owned).to_vec(),
             Part::Memcached => memcached::COLUMNS.map(str::to_owned).to_vec(),
             Part::Soak => soak::COLUMNS.map(str::to_owned).to_vec(),
             Part::Programs => programs::COLUMNS.map(str::to_owned).to_vec(),
@@ -152,6 +161,7 @@ impl Part {
         match self {
             Part::Commands => commands::measure(comparison),
             Part::Memory => memory::measure(comparison),
+            Part::Proxy => proxy::measure(comparison),
             Part::Memcached => memcached::measure(comparison),
             Part::Maxmemory => maxmemory::measure(comparison),
             Part::Soak => soak::measure(comparison),
