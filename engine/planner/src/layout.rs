@@ -1,0 +1,188 @@
+//! How many shards the nodes allow, which shards stay, and which nodes have no work. The other files add their steps
+//! to this.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
+use crate::step::{Plan, Step};
+use crate::view::{Node, Shard, View};
+
+/// A failed primary is replaced by the vote of a majority of the primaries, unless its shard is a group.
+const SHARDS_FOR_FAILOVER: usize = 3;
+
+pub(crate) struct Layout<'v> {
+    pub view: &'v View,
+    pub plan: Plan,
+    /// The zone of each node, as a number.
+    pub zones: Vec<usize>,
+    /// The shards that stay, and those that give their slots and nodes away.
+    pub staying: Vec<usize>,
+    pub leaving: Vec<usize>,
+    /// How many more shards the nodes allow.
+    pub missing_shards: usize,
+    /// For each zone: its nodes that are present, empty and without work.
+    pub free: Vec<Vec<usize>>,
+    /// For each shard: whether the plan has a step for it.
+    has_step: Vec<bool>,
+}
+
+impl<'v> Layout<'v> {
+    pub fn new(view: &'v View) -> Layout<'v> {
+        let mut numbers: BTreeMap<&str, usize> = BTreeMap::new();
+        let number = |node: &'v Node| {
+            let next = numbers.len();
+            *numbers.entry(&node.zone).or_insert(next)
+        };
+        let zones = view.nodes.iter().map(number).collect();
+        let mut layout = Layout {
+            view,
+            plan: Plan::default(),
+            zones,
+            staying: Vec::new(),
+            leaving: Vec::new(),
+            missing_shards: 0,
+            free: vec![Vec::new(); numbers.len()],
+            has_step: vec![false; view.shards.len()],
+        };
+        layout.choose_shards();
+        layout
+    }
+
+    fn choose_shards(&mut self) {
+        let (view, copies) = (self.view, self.view.policy.copies);
+        let (mut usable, mut silent_without_work) = (0, 0);
+        let mut shards = Vec::new();
+        for (number, shard) in view.shards.iter().enumerate() {
+            let node = &view.nodes[shard.primary];
+            if !is_without_work(shard) {
+                usable += self.staying_members(number).count();
+                shards.push(number);
+            } else if !node.stays() {
+            } else if !node.is_present() {
+                silent_without_work += 1;
+            } else if node.has_keys && shard.activity.is_none() {
+                self.warn(format!(
+                    "{} has keys of its own, and gets no work until FLUSHALL empties it",
+                    node.name
+                ));
+            } else {
+                usable += 1;
+                match (copies, &shard.activity) {
+                    (1, _) => shards.push(number),
+                    (_, None) => self.free[self.zones[shard.primary]].push(shard.primary),
+                    (_, Some(activity)) => self.wait(format!("{} {activity}", node.name)),
+                }
+            }
+        }
+        let mut allowed = ((usable + silent_without_work) / copies).max(1);
+        if !view.policy.has_groups && !view.nodes.iter().any(|node| node.is_draining) {
+            // The loss of a node is no reason to give up failovers.
+            let serving = shards.iter().filter(|shard| self.has_slots(**shard)).count();
+            allowed = allowed.max(serving.min(SHARDS_FOR_FAILOVER));
+        }
+        shards.sort_by_cached_key(|shard| {
+            let living = self.members(*shard).filter(|(_, node)| !node.is_gone()).count();
+            let staying = self.staying_members(*shard).count();
+            let is_first =
+                self.has_slots(*shard) || self.members(*shard).any(|(node, _)| Some(node) == view.founder);
+            Reverse((is_first, staying.min(copies), living.min(copies), view.shards[*shard].weight()))
+        });
+        // A shard without slots is not worth repairing.
+        let is_sound = |shard: &&usize| {
+            self.has_slots(**shard) || self.members(**shard).all(|(_, node)| node.stays() || node.is_unlisted)
+        };
+        self.staying = shards.iter().filter(is_sound).take(allowed).copied().collect();
+        self.staying.sort_unstable();
+        self.leaving =
+            shards.into_iter().filter(|shard| self.staying.binary_search(shard).is_err()).collect();
+        self.missing_shards = (usable / copies).max(1).saturating_sub(self.staying.len());
+        if self.staying.len() + self.missing_shards < SHARDS_FOR_FAILOVER
+            && copies > 1
+            && !view.policy.has_groups
+        {
+            let needed = SHARDS_FOR_FAILOVER * copies;
+            self.warn(format!(
+                "too few nodes for automatic failovers: three shards need {needed}, and there are {usable}"
+            ));
+        }
+    }
+
+    /// Whether the cluster is new, and waits for its nodes, so that their zones can be mixed.
+    pub fn awaits_founders(&mut self) -> bool {
+        let (joined, expected) = (self.view.nodes.len(), self.view.policy.founding_nodes);
+        let awaits = self.view.founder.is_some() && joined < expected;
+        if awaits {
+            self.plan.warnings.clear();
+            self.wait(format!("{joined} of {expected} nodes have joined"));
+        }
+        awaits
+    }
+
+    /// The founder takes all slots, once its shard has its copies. A single claim cannot conflict with another.
+    pub fn claim_first_slots(&mut self) {
+        let Some(founder) = self.view.founder else { return };
+        let own =
+            self.staying.iter().copied().find(|shard| self.view.shards[*shard].members.contains(&founder));
+        match own.filter(|shard| self.is_calm(*shard) && self.copies(*shard) >= self.view.policy.copies) {
+            Some(shard) if self.view.shards[shard].primary == founder => {
+                self.step(&[shard], Step::Claim { shard, slots: (0..16_384).collect() });
+            }
+            Some(shard) => self.step(&[shard], Step::HandOver { node: founder, shard }),
+            None => self
+                .wait(format!("the shard of the founder {} is not complete", self.view.nodes[founder].name)),
+        }
+    }
+
+    // --- What the files of this crate share ---
+
+    pub fn step(&mut self, shards: &[usize], step: Step) {
+        shards.iter().for_each(|shard| self.has_step[*shard] = true);
+        self.plan.steps.push(step);
+    }
+
+    pub fn wait(&mut self, reason: String) {
+        self.plan.waits.push(reason);
+    }
+
+    pub fn warn(&mut self, reason: String) {
+        self.plan.warnings.push(reason);
+    }
+
+    pub fn members(&self, shard: usize) -> impl Iterator<Item = (usize, &'v Node)> + use<'v> {
+        let view = self.view;
+        view.shards[shard].members.iter().map(|node| (*node, &view.nodes[*node]))
+    }
+
+    pub fn staying_members(&self, shard: usize) -> impl Iterator<Item = usize> + use<'v> {
+        self.members(shard).filter(|(_, node)| node.stays()).map(|(number, _)| number)
+    }
+
+    pub fn primary(&self, shard: usize) -> &'v Node {
+        &self.view.nodes[self.view.shards[shard].primary]
+    }
+
+    pub fn has_slots(&self, shard: usize) -> bool {
+        !self.view.shards[shard].slots.is_empty()
+    }
+
+    /// The members that have all data now.
+    pub fn copies(&self, shard: usize) -> usize {
+        self.members(shard).filter(|(_, node)| node.is_current_copy()).count()
+    }
+
+    /// Whether the shard's primary can take a step.
+    pub fn is_available(&self, shard: usize) -> bool {
+        !self.has_step[shard]
+            && self.primary(shard).is_present()
+            && self.view.shards[shard].activity.is_none()
+    }
+
+    /// Whether it can, and all members have all data.
+    pub fn is_calm(&self, shard: usize) -> bool {
+        self.is_available(shard) && self.copies(shard) == self.view.shards[shard].members.len()
+    }
+}
+
+pub(crate) fn is_without_work(shard: &Shard) -> bool {
+    shard.members.len() == 1 && shard.slots.is_empty() && !shard.is_group
+}

@@ -1,0 +1,5 @@
+//! The planner against a model of a cluster.
+
+mod model;
+mod properties;
+mod stories;

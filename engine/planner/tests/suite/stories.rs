@@ -1,0 +1,92 @@
+//! One rule at a time.
+
+use squall_planner::{Presence, Shard, Step, plan};
+
+use crate::model::Model;
+
+fn primaries_in(model: &Model, zone: &str) -> usize {
+    model.serving().filter(|shard| model.view.nodes[shard.primary].zone == zone).count()
+}
+
+fn says(lines: &[String], words: &str) -> bool {
+    lines.iter().any(|line| line.contains(words))
+}
+
+#[test]
+fn primaries_return_to_a_zone_that_was_away() {
+    let mut model = Model::formed(2, "aabbcc");
+    for zone in ["a", "b", "c"] {
+        let nodes: Vec<usize> = (0..6).filter(|node| model.view.nodes[*node].zone == zone).collect();
+        nodes.iter().for_each(|node| model.lose(*node, Presence::Silent));
+        assert_eq!(primaries_in(&model, zone), 0);
+        nodes.iter().for_each(|node| model.view.nodes[*node].presence = Presence::Present);
+        model.settle();
+        assert_eq!(["a", "b", "c"].map(|zone| primaries_in(&model, zone)), [1, 1, 1]);
+    }
+}
+
+#[test]
+fn nothing_is_copied_while_a_zone_or_a_third_is_silent() {
+    for (zones, reason) in [("aabbbcccddd", "the zone a is silent"), ("abcdef", "2 of 6 nodes are silent")] {
+        let mut model = Model::formed(2, zones);
+        (0..2).for_each(|node| model.lose(node, Presence::Overdue));
+        let plan = plan(&model.view);
+        assert!(plan.steps.is_empty() && says(&plan.waits, reason), "{plan:?}");
+    }
+}
+
+#[test]
+fn a_silent_node_keeps_its_place() {
+    let mut model = Model::formed(2, "aabbccd");
+    model.lose(0, Presence::Silent);
+    assert_eq!(plan(&model.view).steps, []);
+    model.lose(0, Presence::Overdue);
+    assert!(plan(&model.view).steps.contains(&Step::Forget { node: 0 }));
+}
+
+#[test]
+fn lost_slots_are_served_again_only_in_a_cache() {
+    let mut model = Model::formed(1, "abcd");
+    model.lose(0, Presence::Overdue);
+    assert!(says(&model.settle().waits, "60 slots have lost all copies"));
+    model.view.policy.discards_lost_slots = true;
+    assert!(model.settle().is_settled());
+    assert_eq!(model.serving().map(|shard| shard.slots.len()).collect::<Vec<_>>(), [80, 80, 80]);
+}
+
+#[test]
+fn a_drain_stops_where_the_others_have_no_room() {
+    let mut model = Model::formed(1, "abcd");
+    model.view.shards.iter_mut().flat_map(|shard| &mut shard.slots).for_each(|(_, bytes)| *bytes = 1_000);
+    model.view.nodes.iter_mut().for_each(|node| node.memory_bytes_max = Some(80_000));
+    model.view.nodes[0].is_draining = true;
+    assert!(says(&model.settle().warnings, "no room under its maxmemory"));
+    model.view.nodes[1].memory_bytes_max = None;
+    model.settle();
+    assert_eq!(model.view.nodes.len(), 3);
+}
+
+#[test]
+fn the_last_replica_is_not_drained() {
+    let mut model = Model::formed(2, "ab");
+    model.view.nodes[1].is_draining = true;
+    assert!(says(&model.settle().warnings, "Add nodes, or lower cluster-replicas"));
+    assert_eq!(model.view.nodes.len(), 2);
+}
+
+#[test]
+fn a_node_with_keys_gets_no_work() {
+    let mut model = Model::formed(2, "aabbcc");
+    model.start_node("a");
+    model.view.nodes[6].has_keys = true;
+    assert!(says(&model.settle().warnings, "n6 has keys of its own"));
+}
+
+#[test]
+fn a_huge_key_gets_a_shard_to_itself() {
+    let mut model = Model::formed(1, "abc");
+    model.view.shards[0].slots[7].1 = 1 << 30;
+    model.settle();
+    assert_eq!(model.serving().map(|shard| shard.slots.len()).min(), Some(1));
+    assert!(model.moved_weight < 1 << 20 && model.serving().map(Shard::bytes).max() == Some(1 << 30));
+}
