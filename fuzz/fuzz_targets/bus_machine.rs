@@ -58,6 +58,7 @@ fn message(world: &World, fields: [u8; 11], data: &[u8]) -> BytesMut {
         message_flags: MessageFlags { paused: flags & 2 == 0, force_vote: flags & 4 == 0, extensions: true },
         is_squall: flags & 8 == 0,
         view_digest: 0,
+        cluster_id: Default::default(),
     };
     let mut message = BytesMut::from(&encode(&header, &Body::Vote)[..]);
     message.extend_from_slice(data);

@@ -50,6 +50,7 @@ impl Cluster {
             return Err("ERR Can't forget a master with slots before its replica has taken them".into());
         }
         self.forget_member(id, now.mono + self.options.blacklist_ttl);
+        self.bury(id);
         self.save_if_due(false);
         Ok(())
     }
@@ -81,19 +82,23 @@ impl Cluster {
     pub fn replicate_no_one(&mut self, now: Now) -> OrderResult {
         self.now = now;
         if !self.members.me().is_primary() {
-            self.manual_failover = None;
-            self.election = None;
-            let shard = ShardId::random(&mut self.rng);
-            let me = self.members.me_mut();
-            (me.primary, me.migrate_to, me.shard) = (None, false, Some(shard));
-            // The open slots were those of its primary.
-            self.migrating.clear();
-            self.importing.clear();
-            self.unconfirmed_owners.clear();
+            self.become_empty_primary();
             self.push(Event::StartEmpty);
             self.log(LogLevel::Notice, "I replicate nobody, and am an empty primary".to_owned());
         }
         self.finish_command()
+    }
+
+    pub(crate) fn become_empty_primary(&mut self) {
+        self.manual_failover = None;
+        self.election = None;
+        let shard = ShardId::random(&mut self.rng);
+        let me = self.members.me_mut();
+        (me.primary, me.migrate_to, me.shard) = (None, false, Some(shard));
+        // The open slots were those of its primary.
+        self.migrating.clear();
+        self.importing.clear();
+        self.unconfirmed_owners.clear();
     }
 
     /// CLUSTER ADDSLOTS and ADDSLOTSRANGE: all slots or none.
@@ -161,6 +166,8 @@ impl Cluster {
     /// CLUSTER RESET. `is_empty`: this node has no keys, which a primary requires.
     pub fn reset(&mut self, hard: bool, is_empty: bool, now: Now) -> OrderResult {
         self.now = now;
+        // Under its old id, a managed node would be a member of two clusters.
+        let hard = hard || self.is_managed();
         let was_replica = !self.members.me().is_primary();
         if !was_replica && !is_empty {
             return Err("ERR CLUSTER RESET can't be called with master nodes containing keys".into());
@@ -188,6 +195,7 @@ impl Cluster {
         self.migrating.clear();
         self.importing.clear();
         self.forgotten.clear();
+        self.reset_management();
         self.durability.cancel_deferred();
         if hard {
             self.durability.saved = SavedState::default();
@@ -213,7 +221,7 @@ impl Cluster {
         Ok(())
     }
 
-    fn finish_command(&mut self) -> OrderResult {
+    pub(crate) fn finish_command(&mut self) -> OrderResult {
         self.durability.save_now();
         self.update_availability();
         self.save_if_due(false);

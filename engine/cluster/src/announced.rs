@@ -19,16 +19,20 @@ pub struct Announced {
     /// `cluster-announce-client-port` and `cluster-announce-client-tls-port`.
     pub client_port: u16,
     pub client_tls_port: u16,
+    /// `availability-zone`, with `cluster-seeds`.
+    pub zone: String,
 }
 
 /// Each message is compared, and its texts are mostly empty. `==` passes the dangling pointer of an empty string to
 /// `memcmp`, which is slow with it on processors with AVX-512. So bytes are compared one by one.
 impl PartialEq for Announced {
     fn eq(&self, other: &Announced) -> bool {
-        let Announced { hostname, human_name, client_ipv4, client_ipv6, client_port, client_tls_port } = self;
+        let Announced { hostname, human_name, client_ipv4, client_ipv6, client_port, client_tls_port, zone } =
+            self;
         let same = |mine: &str, theirs: &str| mine.bytes().eq(theirs.bytes());
         same(hostname, &other.hostname)
             && same(human_name, &other.human_name)
+            && same(zone, &other.zone)
             && same(client_ipv4, &other.client_ipv4)
             && same(client_ipv6, &other.client_ipv6)
             && (*client_port, *client_tls_port) == (other.client_port, other.client_tls_port)
@@ -43,6 +47,7 @@ impl Announced {
             Extension::HumanName(text) => self.human_name.clone_from(text),
             Extension::ClientIpv4(text) => self.client_ipv4.clone_from(text),
             Extension::ClientIpv6(text) => self.client_ipv6.clone_from(text),
+            Extension::Zone(text) => self.zone.clone_from(text),
             Extension::ClientPort(port) => self.client_port = *port,
             Extension::ClientTlsPort(port) => self.client_tls_port = *port,
             Extension::Forgotten { .. }
@@ -62,6 +67,7 @@ impl Announced {
             set_text(&self.client_ipv6).map(Extension::ClientIpv6),
             set_port(self.client_port).map(Extension::ClientPort),
             set_port(self.client_tls_port).map(Extension::ClientTlsPort),
+            set_text(&self.zone).map(Extension::Zone),
         ];
         extensions.into_iter().flatten()
     }
@@ -72,6 +78,7 @@ impl Announced {
             ("nodename", &self.human_name),
             ("client-ipv4", &self.client_ipv4),
             ("client-ipv6", &self.client_ipv6),
+            ("availability-zone", &self.zone),
         ];
         let ports = [("client-tcp-port", self.client_port), ("client-tls-port", self.client_tls_port)];
         for (name, text) in texts.into_iter().filter(|(_, text)| !text.is_empty()) {
@@ -89,6 +96,7 @@ impl Announced {
             "nodename" => value.clone_into(&mut self.human_name),
             "client-ipv4" => value.clone_into(&mut self.client_ipv4),
             "client-ipv6" => value.clone_into(&mut self.client_ipv6),
+            "availability-zone" => value.clone_into(&mut self.zone),
             "client-tcp-port" => self.client_port = port()?,
             "client-tls-port" => self.client_tls_port = port()?,
             _ => {}
@@ -103,7 +111,13 @@ mod tests {
 
     #[test]
     fn each_field_counts_for_equality() {
-        let texts = [Extension::Hostname, Extension::HumanName, Extension::ClientIpv4, Extension::ClientIpv6];
+        let texts = [
+            Extension::Hostname,
+            Extension::HumanName,
+            Extension::ClientIpv4,
+            Extension::ClientIpv6,
+            Extension::Zone,
+        ];
         let ports = [Extension::ClientPort(1), Extension::ClientTlsPort(1)];
         for extension in texts.map(|text| text("a".to_owned())).into_iter().chain(ports) {
             let mut announced = Announced::default();

@@ -15,6 +15,7 @@ use crate::election::{Election, FailoverPause, ManualFailover};
 use crate::event::{Event, ReplicationInfo};
 use crate::gossip::SparseGossip;
 use crate::links::Links;
+use crate::management::Management;
 use crate::member::{JoinState, Member};
 use crate::members::Members;
 use crate::nodes_conf::{self, NodesConfError};
@@ -72,6 +73,7 @@ pub struct Cluster {
     pub(crate) probes: ClusterProbes,
     /// None unless this node's shard elects its primary itself.
     pub(crate) group: Option<ShardGroup>,
+    pub(crate) management: Management,
     /// This node started as a primary with slots, and has not served them since.
     pub(crate) is_restarted_primary: bool,
     /// This replica has received its primary's data, and has not announced it yet.
@@ -104,6 +106,7 @@ impl Cluster {
         let mut cluster = Cluster::with_members(options, ChaCha8Rng::from_rng(&mut rng), saved.nodes, now);
         cluster.current_epoch = saved.current_epoch.if_possible().unwrap_or_default();
         cluster.last_vote_epoch = saved.last_vote_epoch.if_possible().unwrap_or_default();
+        cluster.management.stored = saved.management;
         cluster.migrating = saved.migrating;
         cluster.restore_grants();
         cluster.importing = saved.importing;
@@ -163,6 +166,7 @@ impl Cluster {
             sparse_gossip: SparseGossip::default(),
             probes: ClusterProbes::default(),
             group: None,
+            management: Management::default(),
             is_restarted_primary: false,
             is_dataset_unannounced: false,
             events: VecDeque::new(),
@@ -254,8 +258,9 @@ impl Cluster {
     // --- Internal ---
 
     fn tick(&mut self) {
+        self.note_calm();
         self.is_quick_failover = self.options.quick_failover
-            && self.members.peers().filter(|node| node.is_voter()).all(|node| node.is_squall);
+            && self.members.restless_peers().filter(|node| node.is_voter()).all(|node| node.is_squall);
         self.drop_unanswered_handshakes();
         self.forgotten.retain(|_, until| *until > self.now.mono);
         self.expire_unconfirmed_nodes();
@@ -264,17 +269,24 @@ impl Cluster {
         self.ping_silent_members();
         self.suspect_silent_members();
         self.poll_sparse_gossip();
-        self.rebroadcast_failures();
+        if self.is_table_due() {
+            self.rebroadcast_failures();
+        }
         self.poll_restarted_primary();
         if std::mem::take(&mut self.is_dataset_unannounced) {
             // Other nodes do not redirect clients to a replica without data.
             self.announce();
         }
-        self.poll_group();
+        if self.is_table_due() {
+            self.poll_group();
+        }
         self.repeat_vote_request();
-        self.track_orphaned_primaries();
-        self.migrate_to_orphan();
-        self.update_availability();
+        self.poll_management();
+        if self.is_table_due() {
+            self.track_orphaned_primaries();
+            self.migrate_to_orphan();
+            self.update_availability();
+        }
     }
 
     /// Ends every call from outside: writes nodes.conf if something in it has changed.
@@ -304,6 +316,7 @@ impl Cluster {
         me.announced = options.announced;
         me.no_failover = options.no_failover;
         me.is_squall = true;
+        me.is_managed = options.management.is_some();
         me.reads_extensions = true;
         if !options.announced_host.is_empty() {
             me.host = options.announced_host;
@@ -331,6 +344,9 @@ impl Cluster {
     }
 
     pub(crate) fn push_follow(&mut self, primary: NodeId, same_shard: bool) {
+        if self.is_forgotten() {
+            return;
+        }
         if let Some(node) = self.members.get(primary).filter(|node| !node.host.is_empty()) {
             let (host, port) = (node.host.clone(), node.ports.client);
             self.push(Event::Follow { primary, host, port, same_shard });
@@ -373,7 +389,7 @@ impl Cluster {
 
     /// Other nodes own these slots now, so their keys are to be deleted here.
     pub(crate) fn push_slots_lost(&mut self, slots: SlotSet) {
-        if !slots.is_empty() {
+        if !slots.is_empty() && !self.is_forgotten() {
             self.push(Event::SlotsLost(slots));
         }
     }

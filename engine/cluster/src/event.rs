@@ -4,6 +4,7 @@ use bytes::Bytes;
 use squall_base::LogLevel;
 use squall_clock::Mono;
 
+use crate::management::ManagementOrder;
 use crate::slot_migration::job::MigrationOrder;
 use crate::slots::SlotSet;
 use crate::wire::Published;
@@ -60,6 +61,8 @@ pub enum Event {
     },
     /// A step of an atomic slot migration.
     SlotMigration(MigrationOrder),
+    /// A step of a cluster that runs itself.
+    Management(ManagementOrder),
     Log {
         level: LogLevel,
         message: String,

@@ -5,17 +5,22 @@ use std::cmp::Ordering;
 use std::fmt;
 
 use rand_core::Rng;
+use serde::{Deserialize, Serialize};
 
 /// Length of an id as text.
 pub const ID_TEXT_BYTES: usize = 40;
 
 /// A node id: forty lower-case hexadecimal digits, never changed but by CLUSTER RESET HARD.
-#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct NodeId([u8; ID_TEXT_BYTES / 2]);
 
 /// A shard: one primary and its replicas.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct ShardId([u8; ID_TEXT_BYTES / 2]);
+
+/// A cluster that runs itself: sixteen hexadecimal digits. The highest bit is set if the cluster is older than its id.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default, Serialize, Deserialize)]
+pub struct ClusterId(pub u64);
 
 /// An atomic slot migration, under the same id at source and target.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -26,7 +31,7 @@ pub struct JobId([u8; ID_TEXT_BYTES / 2]);
 pub struct BusSecret([u8; ID_TEXT_BYTES / 2]);
 
 /// The cluster's logical clock, for configurations (which node owns which slots) and for votes.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default, Hash)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default, Hash, Serialize, Deserialize)]
 pub struct Epoch(pub u64);
 
 /// Epochs grow by one with each election. Only operators skip some.
@@ -107,6 +112,39 @@ impl ShardId {
 
     pub fn text(self) -> [u8; ID_TEXT_BYTES] {
         id_text(&self.0)
+    }
+}
+
+impl ClusterId {
+    /// In the header of a node without `cluster-seeds`, and of one that has no cluster yet.
+    pub const UNMANAGED: ClusterId = ClusterId(0);
+    pub const NONE_YET: ClusterId = ClusterId(1);
+    const MADE_UP: u64 = 1 << 63;
+
+    pub(crate) fn founded(rng: &mut impl Rng) -> ClusterId {
+        ClusterId((rng.next_u64() & !Self::MADE_UP).max(2))
+    }
+
+    pub(crate) fn made_up(rng: &mut impl Rng) -> ClusterId {
+        ClusterId(rng.next_u64() | Self::MADE_UP)
+    }
+
+    pub(crate) fn is_made_up(self) -> bool {
+        self.0 & Self::MADE_UP != 0
+    }
+
+    pub(crate) fn if_any(self) -> Option<ClusterId> {
+        (self > Self::NONE_YET).then_some(self)
+    }
+
+    pub(crate) fn parse(text: &str) -> Option<ClusterId> {
+        ClusterId(u64::from_str_radix(text, 16).ok()?).if_any()
+    }
+}
+
+impl fmt::Display for ClusterId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{:016x}", self.0)
     }
 }
 

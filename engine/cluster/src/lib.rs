@@ -10,6 +10,7 @@
 //! - `election`: votes, automatic and manual failover; `replica_migration`: replicas that move to orphaned
 //!   primaries;
 //! - `shard_group`: shards whose nodes elect their primary among themselves;
+//! - `management`: a cluster that founds, grows and repairs itself;
 //! - `durability`: what must be on disk before it is announced; `nodes_conf`: the file nodes.conf;
 //! - `slot_migration`: atomic migration of whole slots (CLUSTER MIGRATESLOTS);
 //! - `admin`: orders of operators; `status`: answers to CLUSTER INFO, NODES and the like; `probes`: rare events that
@@ -24,7 +25,7 @@
 //! - **One vote per epoch**, on disk before it is sent. An epoch, a role and a slot are on disk before they
 //!   are claimed.
 //! - **Replicas follow primaries only**, never a replica or themselves.
-//! - **Membership is closed**: a node joins by an operator's MEET, or because members name it in gossip.
+//! - **Membership is closed**: a node joins by a MEET, an operator's or its own at a seed, or because members name it.
 #![forbid(unsafe_code)]
 
 mod admin;
@@ -38,6 +39,7 @@ mod failure;
 mod gossip;
 mod identity;
 mod links;
+mod management;
 mod member;
 mod members;
 mod nodes_conf;
@@ -55,8 +57,9 @@ pub use announced::Announced;
 pub use cluster::Cluster;
 pub use election::FailoverKind;
 pub use event::{BusLink, Event, ReplicationInfo};
-pub use identity::{BusSecret, Epoch, JobId, NodeId, ShardId};
+pub use identity::{BusSecret, ClusterId, Epoch, JobId, NodeId, ShardId};
 pub use links::{CloseReason, Direction, Link};
+pub use management::{GroupFacts, ManagementOptions, ManagementOrder, ServerFacts};
 pub use member::{Health, JoinState, Member};
 pub use nodes_conf::NodesConfError;
 pub use options::Options;
@@ -67,4 +70,5 @@ pub use slot_migration::{
     Operation, RecordKind, parse_slots,
 };
 pub use slots::{SetSlot, Slot, SlotSet};
+pub use squall_base::Address;
 pub use status::ClusterInfo;

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use bytes::{Bytes, BytesMut};
-use squall_base::LogLevel;
+use squall_base::{Address, LogLevel};
 use squall_clock::{Mono, Nanos, Now};
 
 use crate::cluster::{Cluster, TICK};
@@ -23,7 +23,7 @@ const HANDSHAKE_TIMEOUT_MIN: Nanos = Nanos::from_secs(1);
 
 #[derive(Debug)]
 pub struct Link {
-    /// An outbound link belongs to the node in `node` from the start.
+    /// An outbound link belongs to the node in `node` from the start, unless it asks a seed.
     pub direction: Direction,
     /// The node at the other end, once it is known.
     pub node: Option<NodeId>,
@@ -93,7 +93,9 @@ impl Cluster {
     /// A requested connection is open.
     pub fn link_opened(&mut self, id: BusLink, now: Now) {
         self.now = now;
-        let Some(node) = self.links.get(id).and_then(|link| link.node) else { return };
+        let Some(node) = self.links.get(id).and_then(|link| link.node) else {
+            return self.seed_link_opened(id);
+        };
         let Some(node) = self.members.get_mut(node) else { return };
         node.outbound_is_open = true;
         node.refused_since = None;
@@ -228,20 +230,26 @@ impl Cluster {
         if node.dialled_host().is_empty() {
             return;
         }
-        let (host, port) = (node.dialled_host().to_owned(), node.ports.bus);
+        let address = Address::new(node.dialled_host(), node.ports.bus);
+        let link = self.dial_address(&address);
+        self.set_link_node(link, id);
+        self.members.get_mut(id).expect("looked up above").outbound_link = Some(link);
+    }
+
+    pub(crate) fn dial_address(&mut self, Address { host, port }: &Address) -> BusLink {
         let link = self.links.add(Link {
             direction: Direction::Outbound,
-            node: Some(id),
-            created: now,
+            node: None,
+            created: self.now,
             peer_host: host.clone(),
             local_host: String::new(),
         });
-        self.members.get_mut(id).expect("looked up above").outbound_link = Some(link);
-        self.push(Event::Connect { link, host, port });
+        self.push(Event::Connect { link, host: host.clone(), port: *port });
+        link
     }
 
     pub(crate) fn dial_unlinked(&mut self) {
-        let unlinked = self.members.peers().filter(|node| node.outbound_link.is_none());
+        let unlinked = self.members.restless_peers().filter(|node| node.outbound_link.is_none());
         let unlinked: Vec<NodeId> = unlinked.map(|node| node.id).collect();
         unlinked.into_iter().for_each(|id| self.dial(id));
     }
@@ -249,7 +257,7 @@ impl Cluster {
     pub(crate) fn drop_unanswered_handshakes(&mut self) {
         let timeout = self.options.node_timeout.max(HANDSHAKE_TIMEOUT_MIN);
         let now = self.now.mono;
-        let overdue = self.members.peers().filter(|node| match node.join_state {
+        let overdue = self.members.restless_peers().filter(|node| match node.join_state {
             JoinState::Handshake { since, .. } => now.since(since) > timeout,
             JoinState::Joined => false,
         });

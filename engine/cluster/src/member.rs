@@ -118,6 +118,10 @@ pub struct Member {
     /// Since when its host refuses connections, which means that the process has ended.
     pub refused_since: Option<Mono>,
     pub is_squall: bool,
+    /// It has `cluster-seeds`.
+    pub is_managed: bool,
+    /// It is a primary, and says that it leads its group.
+    pub leads_group: bool,
     /// The secret in its latest gossip (Redis 8).
     pub secret: Option<BusSecret>,
     /// Since when the digest in its messages differs from this node's view of the cluster.
@@ -164,6 +168,8 @@ impl Member {
             inbound_link: None,
             refused_since: None,
             is_squall: false,
+            is_managed: false,
+            leads_group: false,
             secret: None,
             view_differs_since: None,
             reads_extensions: false,
@@ -205,6 +211,13 @@ impl Member {
             self.health = Health::Ok;
             self.failure_reports.clear();
         }
+    }
+
+    /// A healthy Squall node that is connected and owes no answer. The passing of time changes nothing about it.
+    pub(crate) fn is_quiet(&self) -> bool {
+        let is_waited_for =
+            self.outbound_link.is_none() || self.ping_sent.is_some() || self.refused_since.is_some();
+        self.has_joined() && self.is_healthy() && self.is_squall && !is_waited_for
     }
 
     /// Neither suspected nor failed.

@@ -1,7 +1,7 @@
 //! The table of nodes, and the owner of each slot. A slot is stored twice, in the map of owners and in the
 //! owner's set of slots; only the functions here change them, so that both agree.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
 use rand_core::Rng;
@@ -15,6 +15,8 @@ pub struct Members {
     nodes: Vec<Member>,
     /// The place of each node in `nodes`.
     places: BTreeMap<NodeId, usize>,
+    /// All nodes that are not quiet, and those that may have changed since the last tick.
+    restless: BTreeSet<NodeId>,
     slots: SlotMap,
     /// Slots that their owner no longer claims: any claim of another node wins.
     unclaimed: SlotSet,
@@ -27,6 +29,7 @@ impl Members {
         let mut members = Members {
             nodes: Vec::new(),
             places: BTreeMap::new(),
+            restless: BTreeSet::new(),
             slots: SlotMap::default(),
             unclaimed: SlotSet::default(),
             awaiting_successor: BTreeMap::new(),
@@ -52,7 +55,9 @@ impl Members {
     }
 
     pub fn get_mut(&mut self, id: NodeId) -> Option<&mut Member> {
-        self.places.get(&id).map(|place| &mut self.nodes[*place])
+        let place = *self.places.get(&id)?;
+        self.restless.insert(id);
+        Some(&mut self.nodes[place])
     }
 
     fn known(&self, id: NodeId) -> &Member {
@@ -90,6 +95,17 @@ impl Members {
         self.places.values().filter(|place| **place != 0).map(|place| &self.nodes[*place])
     }
 
+    /// The peers that are not [quiet](Member::is_quiet), and some that are, in the order of their ids. A tick looks at
+    /// these only, so that it does not grow with the cluster.
+    pub fn restless_peers(&self) -> impl Iterator<Item = &Member> {
+        self.restless.iter().filter(|id| **id != self.my_id()).filter_map(|id| self.get(*id))
+    }
+
+    pub fn drop_quiet_from_restless(&mut self) {
+        let Members { restless, places, nodes, .. } = self;
+        restless.retain(|id| places.get(id).is_some_and(|place| !nodes[*place].is_quiet()));
+    }
+
     /// A random node; all are equally likely.
     pub fn random(&self, rng: &mut impl Rng) -> &Member {
         let index = (u64::from(rng.next_u32()) * self.nodes.len() as u64) >> 32;
@@ -102,6 +118,7 @@ impl Members {
             Some(known) => *known = node,
             None => {
                 self.places.insert(id, self.nodes.len());
+                self.restless.insert(id);
                 self.nodes.push(node);
             }
         }
@@ -134,6 +151,7 @@ impl Members {
         self.assign(&slots, None);
         let place = self.places.remove(&from).expect("looked at above");
         self.places.insert(to, place);
+        self.restless.insert(to);
         self.nodes[place].id = to;
         self.assign(&slots, Some(to));
     }
@@ -168,6 +186,11 @@ impl Members {
 
     pub fn owners(&self) -> impl Iterator<Item = &Member> {
         self.slots.owners().map(|id| self.known(id))
+    }
+
+    /// The owner of the lowest slot among those for which `is_wanted` is true.
+    pub fn first_owner(&self, is_wanted: impl Fn(&Member) -> bool) -> Option<NodeId> {
+        self.slots.owners_by_slot().find(|id| is_wanted(self.known(*id)))
     }
 
     pub fn set_owner(&mut self, slot: Slot, owner: Option<NodeId>) {

@@ -3,6 +3,7 @@
 use squall_clock::Nanos;
 
 use crate::announced::Announced;
+use crate::management::ManagementOptions;
 use crate::wire::Ports;
 
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -38,6 +39,8 @@ pub struct Options {
     pub announced_host: String,
     pub ports: Ports,
     pub announced: Announced,
+    /// None without `cluster-seeds`.
+    pub management: Option<ManagementOptions>,
 }
 
 impl Default for Options {
@@ -59,6 +62,7 @@ impl Default for Options {
             announced_host: String::new(),
             ports: Ports { client: 6379, bus: 16_379, other_client: 0 },
             announced: Announced::default(),
+            management: None,
         }
     }
 }

@@ -41,6 +41,9 @@ impl Cluster {
                 false => self.abandon_slot_migrations(),
             }
         }
+        if self.is_managed() && self.members.me().slots.is_empty() {
+            self.announce_when_durable();
+        }
         self.poll_group();
         self.poll_election();
         self.save_if_due(false);
@@ -103,6 +106,7 @@ impl Cluster {
                 self.announce_when_durable();
             }
             None if group.leads => self.lead_without_slots(),
+            None if self.is_managed() && me.slots.is_empty() => self.follow_leader(group.shard),
             _ => {}
         }
         self.forget_replaced(group);
@@ -121,6 +125,19 @@ impl Cluster {
         for id in replaced {
             self.log(LogLevel::Notice, format!("{id} has returned under another id, and is forgotten"));
             self.forget_member(id, self.now.mono + self.options.blacklist_ttl);
+        }
+    }
+
+    /// A group without slots needs one primary, too, because its first slots are sent there.
+    fn follow_leader(&mut self, shard: ShardId) {
+        let leads = |node: &Member| {
+            node.leads_group && node.is_primary() && node.is_healthy() && node.shard == Some(shard)
+        };
+        let is_following = self.members.me().primary.and_then(|id| self.members.get(id)).is_some_and(leads);
+        let leader = self.members.peers().find(|node| leads(node)).map(|node| node.id);
+        if let Some(leader) = leader.filter(|_| !is_following) {
+            self.follow(leader);
+            self.announce_when_durable();
         }
     }
 

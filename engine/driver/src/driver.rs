@@ -278,6 +278,13 @@ impl<H: Host> Driver<H> {
                 let call = Dial { address: Address { host, port }, source, uses_tls };
                 self.host.spawn(dial(self.clone(), link, notify, call));
             }
+            Effect::Resolve(name) => {
+                let driver = self.clone();
+                self.host.spawn(async move {
+                    let hosts = driver.host.resolve(&name).await.unwrap_or_default();
+                    driver.turn_after_pause(|node, now| node.resolved(&name, hosts, now)).await;
+                });
+            }
             Effect::WakeLink(id) => {
                 if let Some(notify) = self.links.borrow().get(&id) {
                     notify.notify();

@@ -105,7 +105,7 @@ impl Group {
     }
 
     /// This member's own address in the list.
-    pub(crate) fn own_address(&self) -> Option<&Address> {
+    pub fn own_address(&self) -> Option<&Address> {
         self.stored.as_ref().map(|stored| &stored.address)
     }
 

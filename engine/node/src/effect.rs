@@ -44,6 +44,8 @@ pub enum Effect {
         /// Whether to use TLS.
         tls: bool,
     },
+    /// Look up the addresses of this name, then report `resolved`.
+    Resolve(String),
     WakeLink(LinkId),
     /// Close the link. Nothing more is reported for it.
     CloseLink(LinkId),

@@ -34,6 +34,10 @@ impl StateFile {
         self.work.as_ref().is_some_and(|work| work.owns(ticket))
     }
 
+    pub fn is_busy(&self) -> bool {
+        self.work.is_some()
+    }
+
     /// Starts to replace the file. The protocol waits for one write before it asks for the next.
     pub fn write(&mut self, effects: &mut Effects, generation: u64, text: String) {
         assert!(self.work.is_none(), "one text is written at a time");

@@ -84,7 +84,7 @@ impl World {
     }
 
     pub fn machine_of(&self, id: NodeId) -> Option<usize> {
-        self.machines.iter().position(|machine| machine.id == Some(id))
+        self.machines_by_id.get(&id).copied()
     }
 
     pub fn running(&self) -> impl Iterator<Item = &Cluster> {

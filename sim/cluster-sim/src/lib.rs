@@ -8,7 +8,8 @@
 //! - `world`: time and the event queue;
 //! - `machine`: a process and its disk: start, kill, pause, loss of power;
 //! - `network`: connections, latencies and partitions;
-//! - `bootstrap`: clusters formed by commands or started from nodes.conf files;
+//! - `bootstrap`: clusters formed by commands or started from nodes.conf files; `managed`: those that run
+//!   themselves;
 //! - `slot_migration`: atomic slot migrations, and the writes to the migrated slots;
 //! - `invariants`: convergence and what must always hold; `transcript`: messages as text;
 //! - `gossip_cost`: the traffic of gossip, failover times and needless failovers.
@@ -18,6 +19,7 @@ mod bootstrap;
 pub mod gossip_cost;
 mod invariants;
 mod machine;
+mod managed;
 mod network;
 mod slot_migration;
 mod transcript;

@@ -8,6 +8,7 @@ use squall_cluster::wire::Ports;
 use squall_cluster::{BusLink, CloseReason, Cluster, Event, NodeId, Options, ReplicationInfo};
 
 use crate::bootstrap::{BUS_OFFSET, FIRST_PORT, HOST};
+use crate::managed::ZONES;
 use crate::slot_migration::SlotData;
 use crate::world::{Action, MS, World};
 
@@ -94,11 +95,14 @@ impl World {
             self.cut.remove(&(other, machine));
         }
         let port = FIRST_PORT + machine as u16;
-        let options = Options {
+        let mut options = Options {
             ports: Ports { client: port, bus: port + BUS_OFFSET, other_client: 0 },
             announced_host: HOST.to_owned(),
             ..self.options.clone()
         };
+        if options.management.is_some() {
+            options.announced.zone = format!("zone{}", machine % ZONES);
+        }
         let mut seed = [0; 32];
         self.rng.fill_bytes(&mut seed);
         let subject = &mut self.machines[machine];
@@ -106,13 +110,21 @@ impl World {
             Some(text) => Cluster::restore(options, seed, text, now).expect("what was written can be read"),
             None => Cluster::create(options, seed, now),
         };
-        subject.id = Some(cluster.myself().id);
         subject.cluster = Some(cluster);
         subject.primary = None;
         subject.timer_at = u64::MAX;
+        self.note_node_id(machine);
         self.log(format!("{machine} starts"));
         self.migration_process_started(machine);
         self.handle_events(machine);
+    }
+
+    pub(crate) fn note_node_id(&mut self, machine: usize) {
+        let id = self.cluster(machine).myself().id;
+        if let Some(former) = self.machines[machine].id.replace(id) {
+            self.machines_by_id.remove(&former);
+        }
+        self.machines_by_id.insert(id, machine);
     }
 
     /// Performs the effects that the cluster's state machine asks for.
@@ -141,6 +153,7 @@ impl World {
                 }
                 Event::Follow { primary, .. } => {
                     self.machines[machine].primary = Some(primary);
+                    self.followers.entry(primary).or_default().insert(machine);
                     self.log(format!("{machine} follows {}", self.machine_label(primary)));
                 }
                 Event::PauseWrites => {
@@ -159,6 +172,7 @@ impl World {
                     self.log(format!("{machine} finds the cluster {}", if ok { "ok" } else { "down" }));
                 }
                 Event::SlotMigration(order) => self.execute_migration_order(machine, order),
+                Event::Management(order) => self.execute_management_order(machine, order),
                 Event::Published(_) | Event::Log { .. } => {}
             }
         }

@@ -20,7 +20,6 @@ const CONNECT_ATTEMPTS_MAX: u32 = 7;
 pub(crate) struct Connection {
     /// The initiating end, then the accepting end.
     pub(crate) ends: [(usize, BusLink); 2],
-    input: [BytesMut; 2],
     arrives: [u64; 2],
     /// A message was lost, so nothing arrives any more.
     pub(crate) stalled: bool,
@@ -77,12 +76,7 @@ impl World {
         let id = self.sequence;
         self.connections.insert(
             id,
-            Connection {
-                ends: [(machine, link), (target, inbound)],
-                input: [BytesMut::new(), BytesMut::new()],
-                arrives: [self.now; 2],
-                stalled: false,
-            },
+            Connection { ends: [(machine, link), (target, inbound)], arrives: [self.now; 2], stalled: false },
         );
         self.machines[machine].links.insert(link, id);
         self.machines[target].links.insert(inbound, id);
@@ -132,14 +126,9 @@ impl World {
             connection.stalled = true;
             return;
         }
-        connection.input[side].extend_from_slice(bytes);
-        let mut input = std::mem::take(&mut connection.input[side]);
         let now = self.time();
         if let Some(cluster) = self.machines[machine].cluster.as_mut() {
-            cluster.data(link, &mut input, now);
-        }
-        if let Some(connection) = self.connections.get_mut(&id) {
-            connection.input[side] = input;
+            cluster.data(link, &mut BytesMut::from(&bytes[..]), now);
         }
         self.handle_events(machine);
     }

@@ -223,7 +223,8 @@ impl World {
             let follower = &self.machines[*other];
             follower.primary.is_some() && follower.primary == id && follower.cluster.is_some()
         };
-        (0..self.machines.len()).filter(follows).filter(|other| !is_cut(*other)).collect()
+        let former = id.and_then(|id| self.followers.get(&id)).into_iter().flatten().copied();
+        former.filter(follows).filter(|other| !is_cut(*other)).collect()
     }
 
     /// Acknowledges the records that all reachable replicas have.

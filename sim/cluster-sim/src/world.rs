@@ -6,7 +6,7 @@ use bytes::Bytes;
 use rand_chacha::ChaCha8Rng;
 use rand_core::SeedableRng;
 use squall_clock::{Mono, Nanos, Now};
-use squall_cluster::{BusLink, CloseReason, Options};
+use squall_cluster::{BusLink, CloseReason, NodeId, Options};
 
 use crate::machine::Machine;
 use crate::network::Connection;
@@ -22,6 +22,9 @@ pub struct World {
     events: BTreeMap<(u64, u64), Action>,
     pub(crate) sequence: u64,
     pub machines: Vec<Machine>,
+    pub(crate) machines_by_id: BTreeMap<NodeId, usize>,
+    /// The machines that have ever followed each node.
+    pub(crate) followers: BTreeMap<NodeId, BTreeSet<usize>>,
     pub(crate) connections: BTreeMap<u64, Connection>,
     pub(crate) migration_connections: BTreeMap<u64, MigrationConnection>,
     pub(crate) rng: ChaCha8Rng,
@@ -82,6 +85,8 @@ impl World {
             events: BTreeMap::new(),
             sequence: 0,
             machines: (0..machines).map(|_| Machine::default()).collect(),
+            machines_by_id: BTreeMap::new(),
+            followers: BTreeMap::new(),
             connections: BTreeMap::new(),
             migration_connections: BTreeMap::new(),
             rng: ChaCha8Rng::seed_from_u64(seed),
@@ -127,6 +132,7 @@ impl World {
             {
                 self.machines[machine].timer_at = u64::MAX;
                 self.update_replication(machine);
+                self.inform_management(machine);
                 let now = self.time();
                 self.machines[machine].cluster.as_mut().expect("it lives").timeout(now);
                 self.handle_events(machine);

@@ -38,7 +38,7 @@ impl Cluster {
             let refused = node.refused_since.is_some_and(|since| now.since(since) > refusal_timeout);
             self.silence_of(node) > timeout || (self.is_quick_failover && refused)
         };
-        let healthy = self.members.peers().filter(|node| node.has_joined() && node.is_healthy());
+        let healthy = self.members.restless_peers().filter(|node| node.has_joined() && node.is_healthy());
         let silent: Vec<NodeId> = healthy.filter(is_silent).map(|node| node.id).collect();
         for id in &silent {
             self.probe(ClusterProbe::Suspected);
@@ -54,7 +54,7 @@ impl Cluster {
             // The only voter is a majority.
             silent.iter().for_each(|id| self.mark_failed_if_quorum(*id));
         }
-        let suspected = self.members.peers().filter(|node| node.health == Health::Suspected);
+        let suspected = self.members.restless_peers().filter(|node| node.health == Health::Suspected);
         let suspected: Vec<NodeId> = suspected.map(|node| node.id).collect();
         suspected.into_iter().for_each(|id| self.mark_failed_if_quorum(id));
     }

@@ -115,6 +115,11 @@ impl Cluster {
             }
             return false;
         }
+        if self.is_shut_out(header, matches!(node.join_state, JoinState::Handshake { meet: true, .. })) {
+            self.close_links_of(id);
+            self.members.remove(id);
+            return false;
+        }
         self.complete_handshake(link, id, header);
         true
     }
@@ -138,6 +143,9 @@ impl Cluster {
         let unusable = NodeFlags::NO_ADDRESS | NodeFlags::HANDSHAKE;
         let usable = entry.flags.0 & unusable == 0 && !entry.host.is_empty() && entry.ports.bus != 0;
         if !usable || self.forgotten.contains_key(&entry.node) || self.members.len() >= MEMBERS_MAX {
+            return;
+        }
+        if self.is_buried(entry.node) {
             return;
         }
         if self.unconfirmed_nodes.get(&entry.node).is_none_or(|(first, _)| *first == sender) {

@@ -10,4 +10,5 @@ mod receive;
 mod send;
 mod sparse_gossip;
 
+pub(crate) use handshake::MEMBERS_MAX;
 pub(crate) use sparse_gossip::SparseGossip;

@@ -11,7 +11,7 @@ use crate::event::{BusLink, Event};
 use crate::member::{Dialect, Health, JoinState, Member};
 use crate::slots::SlotSet;
 use crate::wire::{Body, Extension, GossipEntry, GossipKind, Header, Message, NodeFlags};
-use crate::{Epoch, NodeId};
+use crate::{ClusterId, Epoch, NodeId};
 
 /// How far ahead another node's clock may be; times that lie further ahead are ignored.
 const CLOCK_AHEAD_MAX: Nanos = Nanos::from_millis(500);
@@ -33,6 +33,9 @@ impl Cluster {
             }
         };
         *self.messages_received.entry(body.kind()).or_default() += 1;
+        if let Body::Management(bytes) = &body {
+            return self.receive_management(link, &header, bytes);
+        }
         if header.sender == self.my_id() {
             return self.handle_self_connection(link);
         }
@@ -60,7 +63,7 @@ impl Cluster {
             Body::Vote => self.count_vote(&header),
             Body::Update { config_epoch, node, slots } => self.apply_update(config_epoch, node, &slots),
             Body::ManualFailoverStart => self.handle_failover_start(header.sender),
-            Body::Module | Body::Unknown(_) => {}
+            Body::Module | Body::Management(_) | Body::Unknown(_) => {}
         }
     }
 
@@ -70,6 +73,9 @@ impl Cluster {
         let now = self.now.mono;
         self.identify_inbound_link(link, header.sender);
         if self.has_stale_role(header) || !self.current_epoch.can_lead_to(header.config_epoch) {
+            return false;
+        }
+        if !self.agree_on_cluster_id(header) {
             return false;
         }
         let node = self.members.get_mut(header.sender).expect("the sender is a member");
@@ -84,6 +90,8 @@ impl Cluster {
         node.repl_offset = header.repl_offset;
         node.offset_reported_at = Some(now);
         node.is_squall = header.is_squall;
+        node.leads_group = header.primary.is_none() && header.message_flags.force_vote;
+        node.is_managed = header.cluster_id != ClusterId::UNMANAGED;
         node.reads_extensions |= header.message_flags.extensions;
         node.reads_light = header.flags.has(NodeFlags::READS_LIGHT);
         node.no_failover = header.flags.has(NodeFlags::NO_FAILOVER);
@@ -125,6 +133,9 @@ impl Cluster {
             self.learn_my_address(link, kind);
         }
         let was_member = self.members.joined(header.sender).is_some();
+        if !was_member {
+            self.greet_stranger(link, header);
+        }
         if !was_member && kind == GossipKind::Meet {
             self.handshake_back(link, header);
         }

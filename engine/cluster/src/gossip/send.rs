@@ -1,6 +1,8 @@
 //! What a node sends. Each second it pings one random node, and all nodes that it has not heard from for half
 //! the node timeout. A message has gossip about a tenth of the nodes, and about all that are suspected.
 
+use std::collections::BTreeSet;
+
 use bytes::Bytes;
 use squall_clock::{Mono, Nanos};
 
@@ -56,6 +58,7 @@ impl Cluster {
             },
             is_squall: true,
             view_digest: self.sparse_gossip.view(),
+            cluster_id: self.announced_cluster_id(),
         })
     }
 
@@ -210,7 +213,13 @@ impl Cluster {
         let is_old = |link: &BusLink| {
             self.links.get(*link).is_some_and(|link| now.since(link.created.mono) > self.options.node_timeout)
         };
-        for node in self.members.peers() {
+        let mut concerned: BTreeSet<NodeId> = BTreeSet::new();
+        if !pings_all {
+            concerned.extend(self.members.restless_peers().map(|node| node.id).chain(failover_replica));
+            concerned.extend(&watched);
+        }
+        let all = self.members.peers().take(if pings_all { usize::MAX } else { 0 });
+        for node in all.chain(concerned.into_iter().filter_map(|id| self.members.get(id))) {
             match node.ping_sent {
                 None if node.outbound_is_open => {
                     let silence = now.since(node.pong_received.unwrap_or(Mono(0)));

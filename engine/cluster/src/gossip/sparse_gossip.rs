@@ -37,6 +37,8 @@ const DOUBTS_FOR_FULL_GOSSIP: usize = 2;
 const VIEW_DIFFERENCE_MIN: Nanos = Nanos::from_secs(2);
 /// Ticks between two computations of this node's view digest.
 const TICKS_PER_VIEW: u64 = 10;
+/// A calm node reads its whole table once in so many ticks. It is calm after as many.
+const TICKS_OF_CALM: u64 = 100;
 
 #[derive(Default)]
 pub(crate) struct SparseGossip {
@@ -48,6 +50,10 @@ pub(crate) struct SparseGossip {
     /// Digest of this node's view of the cluster.
     view: u64,
     reported_at: Mono,
+    /// The nodes of this node's shard.
+    shard: Vec<NodeId>,
+    /// The version of the table, and the tick since which it is unchanged and all is well.
+    calm: (u64, u64),
 }
 
 impl SparseGossip {
@@ -74,10 +80,25 @@ impl Cluster {
         }
         let next =
             self.members.ring_after(self.my_id()).filter(|node| is_watchable(node)).take(WATCHED_MEMBERS);
-        let shard = self.members.my_shard_primary();
-        let shard_nodes = self.members.replicas_of(shard).chain(self.members.get(shard));
+        let shard_nodes = self.sparse_gossip.shard.iter().filter_map(|id| self.members.get(*id));
         let shard_nodes = shard_nodes.filter(|node| node.id != self.my_id() && is_watchable(node));
         (next.chain(shard_nodes).map(|node| node.id).collect(), interval)
+    }
+
+    /// Begins a tick: notes whether anything has happened.
+    pub(crate) fn note_calm(&mut self) {
+        self.members.drop_quiet_from_restless();
+        let is_well =
+            self.is_ok() && self.members.restless_peers().all(|node| node.health != Health::Suspected);
+        if !(self.sparse_gossip.is_active && is_well && self.sparse_gossip.calm.0 == self.durability.version)
+        {
+            self.sparse_gossip.calm = (self.durability.version, self.ticks);
+        }
+    }
+
+    /// Whether this tick does what has to read the whole table. In a large cluster at rest, few do.
+    pub(crate) fn is_table_due(&self) -> bool {
+        self.ticks - self.sparse_gossip.calm.1 < TICKS_OF_CALM || self.ticks.is_multiple_of(TICKS_OF_CALM)
     }
 
     pub(crate) fn poll_sparse_gossip(&mut self) {
@@ -86,9 +107,14 @@ impl Cluster {
         let is_foreign = |node: &Member| {
             node.has_joined() && !node.is_failed() && node.data_received.is_some() && !node.is_squall
         };
-        self.sparse_gossip.is_active = is_large && !self.members.peers().any(is_foreign);
+        self.sparse_gossip.is_active = is_large && !self.members.restless_peers().any(is_foreign);
         self.update_doubted();
-        if self.ticks.is_multiple_of(TICKS_PER_VIEW) || self.sparse_gossip.view == 0 {
+        if self.sparse_gossip.is_active && self.is_table_due() {
+            let primary = self.members.my_shard_primary();
+            self.sparse_gossip.shard =
+                self.members.replicas_of(primary).map(|node| node.id).chain([primary]).collect();
+        }
+        if self.ticks.is_multiple_of(TICKS_PER_VIEW) && self.is_table_due() || self.sparse_gossip.view == 0 {
             self.sparse_gossip.view = view_digest(&self.members);
         }
         let (watched, _) = self.watched_members();
@@ -103,7 +129,7 @@ impl Cluster {
 
     /// Updates the list of doubted nodes for the next messages.
     pub(crate) fn update_doubted(&mut self) {
-        let doubted = self.members.peers().filter(|node| self.is_doubted(node));
+        let doubted = self.members.restless_peers().filter(|node| self.is_doubted(node));
         self.sparse_gossip.doubted = doubted.map(|node| node.id).collect();
     }
 
@@ -157,7 +183,7 @@ impl Cluster {
         if !(self.sparse_gossip.is_active || self.is_quick_failover) || !self.members.me().is_voter() {
             return;
         }
-        let suspects = self.members.peers().filter(|node| node.health == Health::Suspected);
+        let suspects = self.members.restless_peers().filter(|node| node.health == Health::Suspected);
         let mut receivers = BTreeSet::new();
         for suspect in suspects {
             let watchers =

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use squall_clock::Now;
 
 use super::NodesConfError;
+use crate::management::Stored;
 use crate::member::{Health, JoinState, Member};
 use crate::members::Members;
 use crate::slots::{Slot, SlotRange, SlotSet};
@@ -19,6 +20,7 @@ pub struct ParsedConf {
     pub last_vote_epoch: Epoch,
     pub migrating: BTreeMap<Slot, NodeId>,
     pub importing: BTreeMap<Slot, NodeId>,
+    pub(crate) management: Stored,
 }
 
 pub fn parse(text: &str, now: Now) -> Result<ParsedConf, NodesConfError> {
@@ -47,6 +49,7 @@ pub fn parse(text: &str, now: Now) -> Result<ParsedConf, NodesConfError> {
         last_vote_epoch,
         migrating: BTreeMap::new(),
         importing: BTreeMap::new(),
+        management: Stored::default(),
     };
     for (number, line) in &lines {
         if !line.is_myself && saved.nodes.get(line.node.id).is_some() {
@@ -79,6 +82,9 @@ impl ParsedConf {
                 false => self.importing.insert(slot, other),
             };
         }
+        if let Some(management) = line.management {
+            self.management = management;
+        }
         let slots: SlotSet = line.ranges.into_iter().collect();
         if self.nodes.owner_ranges(&slots).any(|(_, owner)| owner.is_some()) {
             return Err("a slot has two owners");
@@ -91,6 +97,8 @@ impl ParsedConf {
 struct Line {
     node: Member,
     is_myself: bool,
+    /// In the node's own line.
+    management: Option<Stored>,
     ranges: Vec<SlotRange>,
     /// The slot, the node at the other end, and whether the slot is migrating (else importing).
     open_slots: Vec<(Slot, NodeId, bool)>,
@@ -101,7 +109,8 @@ fn parse_line(line: &str, now: Now) -> Result<Line, &'static str> {
     let mut word = || words.next().filter(|word| !word.is_empty()).ok_or("too few words");
     let id = NodeId::parse(word()?.as_bytes()).ok_or("this is no node's name")?;
     let mut node = Member::new(id, JoinState::Joined);
-    parse_address(word()?, &mut node)?;
+    let address = word()?;
+    parse_address(address, &mut node)?;
     let mut is_myself = false;
     let mut is_replica = false;
     for flag in word()?.split(',') {
@@ -140,7 +149,8 @@ fn parse_line(line: &str, now: Now) -> Result<Line, &'static str> {
             None => ranges.push(parse_range(word)?),
         }
     }
-    Ok(Line { node, is_myself, ranges, open_slots })
+    let management = is_myself.then(|| Stored::parse(address).ok_or("a field of the cluster is damaged"));
+    Ok(Line { node, is_myself, management: management.transpose()?, ranges, open_slots })
 }
 
 /// `host:port@bus,hostname,key=value,...`; the host may be an IPv6 address.

@@ -46,6 +46,9 @@ fn write_line(text: &mut String, cluster: &Cluster, node: &Member, client_addres
             write_id(text, ",shard-id=", shard.text());
         }
         node.announced.write_fields(text);
+        if is_me {
+            cluster.management.stored.write_fields(text);
+        }
     }
     write_flags(text, node, is_me);
     match node.primary {

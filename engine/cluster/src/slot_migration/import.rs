@@ -174,7 +174,7 @@ impl Cluster {
     /// Why the slots cannot be imported from this source.
     fn refusal_reason(&self, name: JobId, source: NodeId, slots: &SlotSet) -> Option<&'static str> {
         let import = self.slot_migrations.imports.get(&name);
-        if !self.members.me().is_primary() {
+        if !self.members.me().is_primary() || self.follows_in_group() && self.members.me().slots.is_empty() {
             return Some("I am no primary");
         }
         if self.members.joined(source).is_none() {

@@ -73,7 +73,7 @@ impl Cluster {
     }
 
     /// The given slots that a claim with this epoch wins.
-    fn claimable(&self, slots: &SlotSet, epoch: Epoch) -> SlotSet {
+    pub(crate) fn claimable(&self, slots: &SlotSet, epoch: Epoch) -> SlotSet {
         let ranges = self.members.owner_ranges(slots);
         let won = ranges.filter(|(_, owner)| owner.is_none_or(|owner| owner.config_epoch < epoch));
         let mut claimable: SlotSet = won.map(|(range, _)| range).collect();

@@ -37,6 +37,11 @@ impl SlotMap {
         self.owner_ids.iter().flatten().copied()
     }
 
+    /// The owner of each range, in the order of the slots.
+    pub fn owners_by_slot(&self) -> impl Iterator<Item = NodeId> + '_ {
+        self.owners.chunk_by(|one, next| one == next).filter_map(|run| self.owner_at(run[0]))
+    }
+
     /// The given slots as ranges, each with its owner.
     pub fn owner_ranges<'a>(
         &'a self,

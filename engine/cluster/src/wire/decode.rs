@@ -5,11 +5,11 @@ use bytes::Bytes;
 use super::{
     ADDRESS_BYTES, Body, EPOCH_MAX, Extension, GOSSIP_BYTES, GossipEntry, GossipKind, HEADER_BYTES, Header,
     LIGHT, LIGHT_HEADER_BYTES, MESSAGE_BYTES_MAX, Message, MessageFlags, NodeFlags, Ports, Published,
-    SQUALL_MARK, WireError,
+    SQUALL_MARK, SQUALL_TYPE, WireError,
 };
 use crate::identity::ID_TEXT_BYTES;
 use crate::slots::SlotSet;
-use crate::{Epoch, NodeId};
+use crate::{ClusterId, Epoch, NodeId};
 
 /// The length of the message at the beginning of `input`, once its first eight bytes are there. `bytes_max`:
 /// the longest message that this sender may send.
@@ -78,6 +78,7 @@ pub fn decode(frame: &Bytes) -> Result<Message, WireError> {
         7 => update(&data, wrong_length)?,
         8 => Body::ManualFailoverStart,
         9 => Body::Module,
+        SQUALL_TYPE => Body::Management(data),
         other => Body::Unknown(other),
     };
     Ok(Message::Full { header, body })
@@ -96,7 +97,8 @@ fn header(mut fields: FieldReader<'_>, client_port: u16) -> Result<(Header, u16)
     let mark = fields.array::<6>();
     let [_, _] = fields.array::<2>();
     let view = fields.u64();
-    let _ = fields.array::<14>();
+    let cluster = ClusterId(fields.u64());
+    let _ = fields.array::<6>();
     let other = fields.u16();
     let bus = fields.u16();
     let flags = NodeFlags(fields.u16());
@@ -121,6 +123,7 @@ fn header(mut fields: FieldReader<'_>, client_port: u16) -> Result<(Header, u16)
         },
         is_squall: mark == SQUALL_MARK,
         view_digest: if mark == SQUALL_MARK { view } else { 0 },
+        cluster_id: if mark == SQUALL_MARK { cluster } else { ClusterId::UNMANAGED },
     };
     Ok((header, extensions))
 }

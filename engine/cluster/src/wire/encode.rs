@@ -31,6 +31,7 @@ pub fn encode(header: &Header, body: &Body) -> Bytes {
             output.put_slice(&node.text());
             output.put_slice(slots.wire());
         }
+        Body::Management(bytes) => output.put_slice(bytes),
         Body::VoteRequest | Body::Vote | Body::ManualFailoverStart | Body::Module | Body::Unknown(_) => {}
     }
     let len = output.len() as u32;
@@ -72,6 +73,7 @@ fn put_header(output: &mut BytesMut, header: &Header, kind: u16, entries: u16, e
         output.put_slice(&SQUALL_MARK);
         output.put_u16(0);
         output.put_u64(header.view_digest);
+        output.put_u64(header.cluster_id.0);
     }
     output.resize(unused + UNUSED_BYTES, 0);
     output.put_u16(header.ports.other_client);
@@ -122,6 +124,7 @@ fn body_bytes(body: &Body) -> usize {
         Body::Gossip { entries, extensions, .. } => entries.len() * GOSSIP_BYTES + extensions.len() * 64,
         Body::Publish(published) => 8 + published.channel.len() + published.message.len(),
         Body::Update { .. } => 8 + ID_TEXT_BYTES + 2048,
+        Body::Management(bytes) => bytes.len(),
         _ => ID_TEXT_BYTES,
     }
 }

@@ -8,6 +8,7 @@
 //! type 4  client address, IPv4; type 5 IPv6 (Valkey): text as above
 //! type 4  a secret (Redis 8): 40 hexadecimal digits
 //! type 6  client port; type 7 the one with TLS (Valkey): | port 2 | 0 6 |
+//! type 0x5351 `availability-zone` of a node with `cluster-seeds` (Squall): text as above
 //! ```
 //!
 //! Unknown extensions are skipped, because newer servers may send more of them, and because Redis and Valkey
@@ -17,7 +18,7 @@ use std::net::{Ipv4Addr, Ipv6Addr};
 
 use bytes::{BufMut, BytesMut};
 
-use super::WireError;
+use super::{SQUALL_TYPE, WireError};
 use crate::identity::ID_TEXT_BYTES;
 use crate::{BusSecret, NodeId, ShardId};
 
@@ -32,6 +33,7 @@ pub enum Extension {
     ClientIpv6(String),
     ClientPort(u16),
     ClientTlsPort(u16),
+    Zone(String),
     Unknown(u16),
 }
 
@@ -51,13 +53,14 @@ impl Extension {
             Extension::ClientIpv6(_) => 5,
             Extension::ClientPort(_) => 6,
             Extension::ClientTlsPort(_) => 7,
+            Extension::Zone(_) => SQUALL_TYPE,
             Extension::Unknown(number) => *number,
         }
     }
 
     /// Whether only Valkey and Squall nodes give this number this meaning.
     pub(crate) fn is_valkey_only(&self) -> bool {
-        matches!(self.number(), 4..=7)
+        matches!(self.number(), 4..=7 | SQUALL_TYPE)
     }
 
     pub(super) fn encode(&self, output: &mut BytesMut) {
@@ -68,6 +71,7 @@ impl Extension {
         match self {
             Extension::Hostname(text)
             | Extension::HumanName(text)
+            | Extension::Zone(text)
             | Extension::ClientIpv4(text)
             | Extension::ClientIpv6(text) => {
                 output.put_slice(text.as_bytes());
@@ -115,6 +119,7 @@ impl Extension {
             5 => Extension::ClientIpv6(text(content).filter(|text| text.parse::<Ipv6Addr>().is_ok())?),
             6 => Extension::ClientPort(port(content)?),
             7 => Extension::ClientTlsPort(port(content)?),
+            SQUALL_TYPE => Extension::Zone(text(content)?),
             _ => return None,
         })
     }

@@ -22,6 +22,7 @@
 //! PUBLISH (SHARD)  | channel len 4 | message len 4 | channel | message |
 //! UPDATE           | configEpoch 8 | node id 40 | slots 2048 |
 //! MODULE           | ... |                                  for modules: ignored
+//! MANAGEMENT       | ... |                                  type 0x5351, between nodes with `cluster-seeds`
 //! AUTH REQUEST, AUTH ACK, MFSTART have none
 //! ```
 //!
@@ -30,7 +31,7 @@
 //!
 //! Other servers leave the 30 unused bytes zero and do not read them. Squall nodes recognise one another by a
 //! mark there ([`SQUALL_MARK`]); two bytes after it follows the digest of the sender's view of the cluster,
-//! eight bytes long.
+//! eight bytes long, and then as many of its cluster's id.
 //!
 //! The decoder checks every length against the input, ids against their form, and texts for being text. Any
 //! error is a [`WireError`].
@@ -40,9 +41,10 @@ mod encode;
 mod extension;
 
 use bytes::Bytes;
+use serde::{Deserialize, Serialize};
 
 use crate::slots::SlotSet;
-use crate::{Epoch, NodeId};
+use crate::{ClusterId, Epoch, NodeId};
 pub use decode::{decode, message_bytes};
 pub use encode::{encode, encode_light};
 pub use extension::Extension;
@@ -53,6 +55,8 @@ pub const HEADER_BYTES: usize = 2256;
 pub const LIGHT_HEADER_BYTES: usize = 16;
 /// Bit 15 of the type: the message has a light header.
 const LIGHT: u16 = 0x8000;
+/// The number of Squall's own type of message, and of its own extension: `SQ`.
+const SQUALL_TYPE: u16 = 0x5351;
 /// Length of a gossip entry.
 pub const GOSSIP_BYTES: usize = 104;
 /// Length of an address, including its final zero.
@@ -125,9 +129,10 @@ pub struct Header {
     pub is_squall: bool,
     /// Digest of the sender's view of the cluster, if the header has Squall's mark.
     pub view_digest: u64,
+    pub cluster_id: ClusterId,
 }
 
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Ports {
     pub client: u16,
     pub bus: u16,
@@ -174,6 +179,8 @@ pub enum Body {
     ManualFailoverStart,
     /// A message between modules, which Squall does not have.
     Module,
+    /// A message of `management`, which encodes it.
+    Management(Bytes),
     /// An unknown type; it still shows that the sender is running.
     Unknown(u16),
 }
@@ -209,11 +216,12 @@ pub enum MessageKind {
     ManualFailoverStart,
     Module,
     PublishSharded,
+    Management,
     Unknown,
 }
 
 impl MessageKind {
-    pub const ALL: [MessageKind; 12] = [
+    pub const ALL: [MessageKind; 13] = [
         MessageKind::Ping,
         MessageKind::Pong,
         MessageKind::Meet,
@@ -225,6 +233,7 @@ impl MessageKind {
         MessageKind::ManualFailoverStart,
         MessageKind::Module,
         MessageKind::PublishSharded,
+        MessageKind::Management,
         MessageKind::Unknown,
     ];
 
@@ -242,6 +251,7 @@ impl MessageKind {
             MessageKind::ManualFailoverStart => "mfstart",
             MessageKind::Module => "module",
             MessageKind::PublishSharded => "publishshard",
+            MessageKind::Management => "management",
             MessageKind::Unknown => "unknown",
         }
     }
@@ -259,6 +269,7 @@ impl MessageKind {
             MessageKind::ManualFailoverStart => 8,
             MessageKind::Module => 9,
             MessageKind::PublishSharded => 10,
+            MessageKind::Management => SQUALL_TYPE,
             MessageKind::Unknown => u16::MAX,
         }
     }
@@ -277,6 +288,7 @@ impl Body {
             Body::Update { .. } => MessageKind::Update,
             Body::ManualFailoverStart => MessageKind::ManualFailoverStart,
             Body::Module => MessageKind::Module,
+            Body::Management(_) => MessageKind::Management,
             Body::Unknown(_) => MessageKind::Unknown,
         }
     }

@@ -53,6 +53,7 @@ fn bytes_of(world: &World, forged: &Forged) -> BytesMut {
         message_flags: MessageFlags { paused: true, force_vote: forged.flags & 1 == 0, extensions: true },
         is_squall: forged.flags & 2 == 0,
         view_digest: u64::from(forged.flags),
+        cluster_id: Default::default(),
     };
     let about = node_id(world, forged.about);
     let entry = GossipEntry {

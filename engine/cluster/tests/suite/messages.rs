@@ -21,5 +21,6 @@ pub fn header(world: &World, sender: usize) -> Header {
         message_flags: MessageFlags { paused: false, force_vote: false, extensions: true },
         is_squall: true,
         view_digest: 0,
+        cluster_id: Default::default(),
     }
 }

@@ -106,6 +106,7 @@ fn a_node_learns_its_new_address() {
         message_flags: MessageFlags::default(),
         is_squall: false,
         view_digest: 0,
+        cluster_id: Default::default(),
     };
     let body = Body::Gossip { kind: GossipKind::Ping, entries: Vec::new(), extensions: Vec::new() };
     let mut connect_to = |address: &str| {

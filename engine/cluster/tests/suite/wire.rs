@@ -147,6 +147,7 @@ prop_compose! {
             repl_offset: epochs.2, slots, host, ports, flags: NodeFlags(flags), cluster_ok: bits[0],
             message_flags: MessageFlags { paused: bits[1], force_vote: bits[2], extensions: bits[3] },
             is_squall: bits[4], view_digest: if bits[4] { epochs.2 } else { 0 },
+            cluster_id: squall_cluster::ClusterId(if bits[4] { !epochs.2 } else { 0 }),
         }
     }
 }

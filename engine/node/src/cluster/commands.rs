@@ -43,6 +43,16 @@ impl ClusterPart {
             b"slots" => replies::slots(cluster, config, approach, reply),
             b"shards" => replies::shards(cluster, config, approach, engine.data.loading, reply),
             b"links" => replies::links(cluster, pending, reply),
+            b"plan" if !cluster.is_managed() => {
+                return Err(CommandError::line(
+                    "ERR Only a cluster that runs itself has a plan: set cluster-seeds",
+                ));
+            }
+            b"plan" => {
+                let lines = cluster.plan();
+                reply.array(lines.len());
+                lines.iter().for_each(|line| reply.bulk_str(line));
+            }
             b"myid" => reply.bulk(&cluster.myself().id.text()),
             b"myshardid" => reply.bulk(&cluster.my_shard().map(|shard| shard.text()).unwrap_or([b'0'; 40])),
             b"replicas" | b"slaves" => {
@@ -159,6 +169,10 @@ pub(crate) fn run_order(
                 return Err(CommandError::Syntax);
             }
             cluster.reset(hard, is_empty, now)
+        }
+        b"drain" if args.len() == 2 => cluster.drain(true, now),
+        b"drain" if args.len() == 3 && args.at(2).eq_ignore_ascii_case(b"cancel") => {
+            cluster.drain(false, now)
         }
         b"bumpepoch" => {
             let (bumped, epoch) = cluster.bump_epoch(now);

@@ -30,7 +30,7 @@ impl ClusterPart {
         }
         let Some(state) = self.running_mut() else { return };
         let cluster = &mut state.cluster;
-        if !cluster.myself().is_primary() {
+        if !cluster.myself().is_primary() || cluster.is_forgotten() {
             return;
         }
         let (me, noted) = (cluster.myself().id, cluster.recorded_slots());
@@ -53,7 +53,9 @@ impl ClusterPart {
             state.lost_slots.extend(foreign.iter());
         }
         // The members of a group would each take them.
-        let may_take = !unowned.is_empty() && engine.config.group_members.is_empty();
+        // In a cluster that runs itself, they are left over from a former shard.
+        let may_take =
+            !unowned.is_empty() && engine.config.group_members.is_empty() && cluster.cluster_id().is_none();
         if may_take && cluster.add_slots(&unowned, engine.data.now).is_ok() {
             effects
                 .warning(format!("There are {} without an owner: this node takes them", described(&unowned)));

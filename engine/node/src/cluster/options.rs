@@ -1,8 +1,9 @@
 //! redis.conf's parameters as options of the cluster protocol.
 
+use squall_base::Address;
 use squall_clock::Nanos;
 use squall_cluster::wire::Ports;
-use squall_cluster::{Announced, Options};
+use squall_cluster::{Announced, ManagementOptions, Options};
 use squall_commands::config::Config;
 
 use crate::listeners::bus_port;
@@ -11,13 +12,15 @@ pub(crate) fn options(config: &Config) -> Options {
     let or = |announced: u16, actual: u16| if announced == 0 { actual } else { announced };
     let plain = or(config.cluster_announce_port, config.port);
     let encrypted = or(config.cluster_announce_tls_port, config.tls_port);
+    let management = management(config);
     Options {
         node_timeout: Nanos::from_millis(config.cluster_node_timeout_ms),
         ping_interval: (config.cluster_ping_interval_ms > 0)
             .then(|| Nanos::from_millis(u64::from(config.cluster_ping_interval_ms))),
         require_full_coverage: config.cluster_require_full_coverage,
         migration_barrier: config.cluster_migration_barrier as usize,
-        allow_replica_migration: config.cluster_allow_replica_migration,
+        // The manager places the replicas.
+        allow_replica_migration: config.cluster_allow_replica_migration && management.is_none(),
         replica_validity_factor: u64::from(config.cluster_replica_validity_factor),
         replica_ping_period: Nanos::from_secs(config.repl_ping_replica_period_seconds),
         election_delay: u64::try_from(config.cluster_election_delay_ms).ok().map(Nanos::from_millis),
@@ -39,6 +42,33 @@ pub(crate) fn options(config: &Config) -> Options {
             client_ipv6: config.cluster_announce_client_ipv6.clone(),
             client_port: config.cluster_announce_client_port,
             client_tls_port: config.cluster_announce_client_tls_port,
+            zone: if management.is_some() { zone_label(&config.availability_zone) } else { String::new() },
         },
+        management,
     }
+}
+
+fn management(config: &Config) -> Option<ManagementOptions> {
+    // The bus of a seed lies as far from its port as this node's does.
+    let offset =
+        bus_port(config).wrapping_sub(if config.tls_cluster { config.tls_port } else { config.port });
+    let seeds = config.cluster_seeds.iter().map(|(host, port)| Address::new(host, port.wrapping_add(offset)));
+    (!config.cluster_seeds.is_empty()).then(|| ManagementOptions {
+        seeds: seeds.collect(),
+        founding_nodes: config.cluster_expect as usize,
+        replicas: config.cluster_replicas as usize,
+        has_groups: config.cluster_groups,
+        replace_after: Nanos::from_secs(config.cluster_replace_after_seconds),
+        bytes_per_second: config.cluster_rebalance_rate,
+        discards_lost_slots: config.cluster_discard_lost_slots,
+        is_paused: config.cluster_manager_paused,
+    })
+}
+
+/// A zone may have any name, but the bus and nodes.conf do not take every letter.
+fn zone_label(zone: &str) -> String {
+    const LETTERS_MAX: usize = 60;
+    let letter =
+        |letter: char| if letter.is_alphanumeric() || "-.:/".contains(letter) { letter } else { '_' };
+    zone.chars().take(LETTERS_MAX).map(letter).collect()
 }

@@ -49,6 +49,13 @@ impl MemberLinks {
         }
     }
 
+    pub fn close_all(&mut self, effects: &mut Effects) {
+        self.links
+            .values_mut()
+            .filter_map(|member| member.peer.take())
+            .for_each(|peer| effects.close_link(peer.id));
+    }
+
     pub fn next_timeout(&self, engine: &Engine) -> Option<Mono> {
         self.links.values().filter_map(|member| deadline(engine, member.peer.as_ref()?)).min()
     }

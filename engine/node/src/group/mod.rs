@@ -21,7 +21,7 @@ use crate::participation::Participation;
 use crate::state_file::{FileOutcome, StateFile};
 
 /// The file in which a member keeps its votes, in the server's directory.
-const FILE_NAME: &str = "group.conf";
+pub(crate) const FILE_NAME: &str = "group.conf";
 
 /// This node's part in a group, which begins when `group.conf` and the dataset have been read.
 pub(crate) type GroupPart = Participation<GroupFile, GroupState>;

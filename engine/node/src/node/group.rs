@@ -24,6 +24,11 @@ impl Subsystems {
                     _ => return,
                 };
                 match content {
+                    Ok(content) if engine.config.cluster_groups && !self.is_up => {
+                        let own = content.as_ref().map(|stored| stored.address.clone());
+                        reading.content = Some(content);
+                        self.load_as_member_of(engine, own);
+                    }
                     Ok(content) => reading.content = Some(content),
                     Err(reason) => {
                         self.effects.fatal(format!("Can't use group.conf: {reason}. It is left as it is."))
@@ -227,7 +232,7 @@ impl Subsystems {
     }
 
     /// The outcome of the requests whose replies wait is unknown, and an error would claim that nothing has happened.
-    fn close_unanswered_clients(&mut self, engine: &mut Engine) {
+    pub(super) fn close_unanswered_clients(&mut self, engine: &mut Engine) {
         for id in self.effects.gate.committed.take_clients() {
             if let Some(client) = engine.clients.get_mut(id) {
                 client.output.clear();

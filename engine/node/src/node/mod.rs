@@ -112,6 +112,13 @@ impl Node {
         self.subsystems.certificates_loaded(&mut self.engine, outcome);
     }
 
+    /// The addresses that the name of `Effect::Resolve` stands for; none if it has none.
+    pub fn resolved(&mut self, name: &str, hosts: Vec<String>, now: Now) {
+        self.turn(now, |engine, subsystems| {
+            subsystems.tell_cluster(engine, |cluster, now| cluster.resolved(name, hosts, now))
+        });
+    }
+
     /// An address cannot be listened on. At start this is fatal, unless the address is optional.
     pub fn listen_failed(&mut self, request: &ListenRequest, reason: &str, now: Now) {
         self.engine.data.now = now;

@@ -143,6 +143,10 @@ impl Subsystems {
         }
         self.listeners.start(&engine.config, &mut self.effects);
         self.cluster_state.start(engine, &mut self.effects);
+        if engine.config.cluster_groups {
+            engine.data.loading = true;
+            return self.group_state = GroupPart::Reading(group::GroupFile::start_reading(&mut self.effects));
+        }
         self.group_state.start(engine, &mut self.effects);
         self.persistence.start_loading(engine, &mut self.effects);
     }
@@ -507,7 +511,8 @@ impl Subsystems {
             }
             Outcome::LoadFailed | Outcome::LogCommands(_) => {}
             Outcome::Saved {
-                purpose: SaveFor::Background | SaveFor::LogBase | SaveFor::BackupBase, ..
+                purpose: SaveFor::Background | SaveFor::LogBase | SaveFor::BackupBase | SaveFor::SetAside,
+                ..
             } => {}
             Outcome::Saved { purpose: SaveFor::Client(id), result } => {
                 self.effects.answer_with(engine, id, result)

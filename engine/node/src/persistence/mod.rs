@@ -12,6 +12,7 @@ mod debug_reload;
 mod info;
 mod load;
 mod save;
+mod set_aside;
 mod snapshot_reader;
 pub(crate) mod test_delays;
 
@@ -31,6 +32,7 @@ use load::Load;
 pub(crate) use load::NOTE_PERIOD;
 pub(crate) use save::SaveFor;
 use save::{Save, SaveTarget};
+pub(crate) use set_aside::SetAside;
 use test_delays::DelayedLoad;
 
 /// What finished disk work means for the node.
@@ -69,6 +71,7 @@ pub(crate) struct Persistence {
     loading_since: UnixMs,
     loading_from: Mono,
     delayed_load: Option<DelayedLoad>,
+    pub set_aside: SetAside,
 }
 
 /// Empties the dataset when it is read from the append-only file.
@@ -97,6 +100,7 @@ impl Persistence {
             loading_since: engine.data.now.unix_ms(),
             loading_from: engine.data.now.mono,
             delayed_load: None,
+            set_aside: SetAside::default(),
         }
     }
 
@@ -239,6 +243,10 @@ impl Persistence {
         }
         if save.purpose == SaveFor::BackupBase {
             self.backup.base_saved(result, effects);
+            return None;
+        }
+        if save.purpose == SaveFor::SetAside {
+            self.dataset_set_aside(result, effects);
             return None;
         }
         self.last_save_ok = result.is_ok();

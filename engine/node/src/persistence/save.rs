@@ -26,6 +26,8 @@ pub(crate) enum SaveFor {
     LogBase,
     /// The base of BACKUP.
     BackupBase,
+    /// The cluster has forgotten this node.
+    SetAside,
 }
 
 /// The target of a snapshot, and its format.
@@ -134,7 +136,11 @@ impl Save {
 
     fn not_before(&self, config: &Config) -> Mono {
         match self.purpose {
-            SaveFor::Background | SaveFor::Client(_) | SaveFor::LogBase | SaveFor::BackupBase => {
+            SaveFor::SetAside
+            | SaveFor::Background
+            | SaveFor::Client(_)
+            | SaveFor::LogBase
+            | SaveFor::BackupBase => {
                 test_delays::not_before(self.started, self.keys, config.rdb_key_save_delay_us)
             }
             SaveFor::Shutdown => Mono(0),

@@ -10,7 +10,7 @@ use squall_resp::{Args, encode_command};
 
 use super::dataset_id::DatasetId;
 use super::primary_link::FollowReason;
-use super::upstream::Upstream;
+use super::upstream::{UNKNOWN_PRIMARY, Upstream};
 use super::{Replication, fresh_id};
 use crate::effect::{Effects, LinkId};
 use crate::probes::Probe;
@@ -19,6 +19,11 @@ use crate::probes::Probe;
 const NO_HISTORY: [u8; 20] = [0; 20];
 
 impl Replication {
+    /// The dataset is about to be loaded, and the primary is not known yet.
+    pub fn will_follow_group(&mut self, engine: &mut Engine) {
+        self.will_follow(engine, Some(Address::new(UNKNOWN_PRIMARY.0, UNKNOWN_PRIMARY.1)));
+    }
+
     /// No primary is known: this member follows no stream and takes no writes.
     pub fn await_primary(&mut self, engine: &mut Engine, effects: &mut Effects) {
         if !self.primary.has_backlog() {

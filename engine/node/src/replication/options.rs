@@ -28,6 +28,9 @@ pub(super) fn primary_options(config: &Config) -> PrimaryOptions {
 }
 
 fn ordinary_primary_options(config: &Config) -> PrimaryOptions {
+    // The manager of a cluster adds a shard's replicas together, or one after the other has synchronised.
+    let diskless_delay =
+        if config.cluster_seeds.is_empty() { config.repl_diskless_sync_delay_seconds } else { 0 };
     let limit = config.client_output_buffer_limit.replica;
     PrimaryOptions {
         backlog_bytes: config.repl_backlog_bytes_max,
@@ -41,7 +44,7 @@ fn ordinary_primary_options(config: &Config) -> PrimaryOptions {
         },
         throttles_writes: config.repl_throttle_writes,
         diskless: config.repl_diskless_sync,
-        diskless_delay: Nanos::from_secs(config.repl_diskless_sync_delay_seconds),
+        diskless_delay: Nanos::from_secs(diskless_delay),
         diskless_replicas_max: config.repl_diskless_sync_max_replicas as usize,
         members_only: false,
         in_site: !config.site_id.is_empty(),

@@ -70,7 +70,17 @@ impl Server {
 
     /// Starts a server with an existing directory.
     pub fn start_in(directory: &Arc<TempDir>, program: Program, options: &[&str]) -> Server {
-        let mut server = Server::spawn(directory, program, options);
+        Server::spawn(directory, program, options).answering()
+    }
+
+    /// Starts Squall at a port that other servers have been told.
+    pub fn start_at(port: u16, options: &[&str]) -> Server {
+        let directory = Arc::new(tempfile::tempdir().expect("a directory"));
+        Server::spawn_at(port, &directory, Program::Squall, options).answering()
+    }
+
+    fn answering(self) -> Server {
+        let (program, mut server) = (self.program, self);
         let deadline = Instant::now() + PATIENCE;
         while !server.answers() {
             if let Some(status) = server.process.try_wait().expect("a child") {

@@ -35,6 +35,7 @@ mod groups;
 mod hostile;
 mod io_threads;
 mod ioredis;
+mod managed;
 mod memcached;
 mod moving;
 mod openssl;

@@ -85,6 +85,7 @@ impl Subsystems {
             }
             Event::Availability { .. } => {}
             Event::SlotMigration(order) => self.handle_migration_order(engine, order),
+            Event::Management(order) => self.carry_out_management(engine, order),
             Event::Log { level, message } => self.effects.log(level, message),
         }
     }

@@ -2,12 +2,13 @@
 //! protocol, the engine and replication.
 //!
 //! - `events`: what the protocol decides, carried out; `links`: the cluster bus;
-//! - `shard_group`: shards whose nodes elect their primary among themselves;
+//! - `shard_group`: shards whose nodes elect their primary among themselves; `management`: a cluster that runs itself;
 //! - `commands`: CLUSTER; `set_slot`: CLUSTER SETSLOT; `slot_migration`: atomic slot migration.
 
 mod commands;
 mod events;
 mod links;
+mod management;
 mod set_slot;
 mod shard_group;
 mod slot_migration;
@@ -63,7 +64,8 @@ impl Subsystems {
             replicas_online: self.replication.replicas_online(),
         });
         if cluster.poll_timeout() <= engine.data.now.mono {
-            cluster.timeout(engine.data.now);
+            self.inform_management(engine);
+            self.cluster_state.running_mut().expect("looked at above").cluster.timeout(engine.data.now);
             self.introduce_members(engine);
         }
         self.poll_cluster(engine);

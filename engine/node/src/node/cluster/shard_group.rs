@@ -44,7 +44,10 @@ impl Subsystems {
         let (shard, bus_offset) = (me.shard, me.ports.bus.wrapping_sub(me.ports.client));
         let is_there = |node: &&Member| node.shard == shard && node.has_joined() && !node.host.is_empty();
         let members = group.list().map_or(0, |list| list.members.len());
-        if !knows_cluster || cluster.members().filter(is_there).count() >= members {
+        if !knows_cluster
+            || cluster.cluster_id().is_some()
+            || cluster.members().filter(is_there).count() >= members
+        {
             return;
         }
         let addresses = match group.primary().filter(|_| !group.is_primary()) {

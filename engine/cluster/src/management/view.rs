@@ -1,0 +1,275 @@
+//! The manager's table of nodes and their reports, in the planner's terms. The table says who belongs where, also of
+//! nodes that are silent. A plan is made only if the reports confirm it.
+
+use std::collections::BTreeMap;
+
+use squall_base::Address;
+use squall_clock::{Mono, Nanos};
+use squall_planner::{Node, Policy, Presence, Shard, View};
+
+use super::GroupFacts;
+use super::message::Report;
+use super::survey::Survey;
+use crate::cluster::Cluster;
+use crate::member::{Health, Member};
+use crate::slots::{SLOT_COUNT, Slot};
+use crate::{NodeId, ShardId};
+
+/// One move takes what `cluster-rebalance-rate` allows in so many seconds.
+const SECONDS_PER_MOVE: u64 = 2;
+
+type Reports = BTreeMap<NodeId, Report>;
+
+pub(super) struct Census {
+    pub view: View,
+    /// Of each node of the view: its id, and the address by which a group knows it.
+    pub ids: Vec<NodeId>,
+    pub addresses: Vec<String>,
+}
+
+/// What the nodes of one shard have in common.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum ShardKey {
+    Group(ShardId),
+    Primary(NodeId),
+}
+
+/// A hostname outlasts a change of the address.
+fn name_of(node: &Member) -> String {
+    match [&node.announced.hostname, &node.host].into_iter().find(|host| !host.is_empty()) {
+        Some(host) => Address::new(host, node.ports.client).to_string(),
+        None => node.id.to_string(),
+    }
+}
+
+fn group_of(reports: &Reports, id: NodeId) -> Option<&GroupFacts> {
+    reports.get(&id)?.facts.group.as_ref()
+}
+
+impl Cluster {
+    /// The nodes whose reports differ from this node's table.
+    pub(super) fn outdated_members(&self, reports: &Reports) -> Vec<NodeId> {
+        let differs = |(id, report): &(&NodeId, &Report)| {
+            let node = self.members.get(**id).expect("only members report");
+            (node.primary, node.shard, node.slots.len())
+                != (report.ticket.primary, report.shard, report.slot_count)
+        };
+        reports.iter().filter(differs).map(|(id, _)| *id).collect()
+    }
+
+    /// Why no plan is made.
+    pub(super) fn obstacle(&self, survey: &Survey, outdated: &[NodeId]) -> Option<String> {
+        let (reports, has_groups) = (&survey.reports, self.policy().has_groups);
+        let named = |is_so: &dyn Fn(&Member, Option<&Report>) -> bool| {
+            self.members
+                .iter()
+                .find(|node| node.has_joined() && is_so(node, reports.get(&node.id)))
+                .map(name_of)
+        };
+        let reporting = |is_so: &dyn Fn(&Report) -> bool| named(&|_, report| report.is_some_and(is_so));
+        let voters = self.members.owners().filter(|node| reports.contains_key(&node.id)).count();
+        if let Some(name) = reporting(&|report| report.is_paused) {
+            Some(format!("{name} has cluster-manager-paused"))
+        } else if let Some(name) =
+            named(&|node, _| !node.is_managed && node.data_received.is_some() && node.is_healthy())
+        {
+            Some(format!("{name} has no cluster-seeds, or is another server or an older release"))
+        } else if survey.open_slots_at.is_some_and(|at| self.now.mono.since(at) <= self.options.node_timeout)
+        {
+            Some("an operator moves slots with CLUSTER SETSLOT".to_owned())
+        } else if let Some(name) =
+            reporting(&|report| report.slot_count > 0 && report.facts.group.is_some() != has_groups)
+        {
+            Some(format!("the shard of {name} is not what cluster-groups says"))
+        } else if self.members.assigned_slots() > 0 && voters < self.members.quorum() {
+            Some(
+                "the manager does not reach a majority of the primaries, so only failovers happen".to_owned(),
+            )
+        } else if let Some(name) =
+            reporting(&|report| report.facts.group.as_ref().is_some_and(|it| it.address.is_none()))
+        {
+            Some(format!("{name} looks for its group"))
+        } else {
+            let is_changing = !outdated.is_empty() || self.members.pending_successors() > 0;
+            let is_founding = !self.is_founder() && reports.values().any(|report| report.is_founder);
+            (is_changing || is_founding).then(|| "roles or slots are changing".to_owned())
+        }
+    }
+
+    pub(super) fn census(&self, survey: &Survey) -> Census {
+        let (options, reports) = (self.policy(), &survey.reports);
+        let members: Vec<&Member> = self.members.iter().filter(|node| node.has_joined()).collect();
+        let address = |node: &&Member| {
+            group_of(reports, node.id)
+                .and_then(|group| group.address.clone())
+                .unwrap_or_else(|| name_of(node))
+        };
+        let has_founder = self.members.assigned_slots() == 0 && self.is_founder();
+        let is_overdue =
+            survey.unowned_since.is_some_and(|since| self.now.mono.since(since) >= options.replace_after);
+        let slots = (0..if is_overdue && !has_founder { SLOT_COUNT } else { 0 }).map(Slot::at);
+        let view = View {
+            policy: Policy {
+                founding_nodes: options.founding_nodes,
+                copies: options.replicas + 1,
+                has_groups: options.has_groups,
+                discards_lost_slots: options.discards_lost_slots,
+                move_bytes_max: options.bytes_per_second.saturating_mul(SECONDS_PER_MOVE),
+            },
+            nodes: members.iter().map(|node| self.node_in_view(node, survey)).collect(),
+            shards: self.shards_in_view(&members, reports),
+            founder: members.iter().position(|node| has_founder && node.id == self.my_id()),
+            unowned_slots: slots
+                .filter(|slot| self.members.owner(*slot).is_none())
+                .map(Slot::number)
+                .collect(),
+            is_rebalancing: survey.is_rebalancing,
+        };
+        let ids = members.iter().map(|node| node.id).collect();
+        let mut census = Census { view, ids, addresses: members.iter().map(address).collect() };
+        if options.has_groups {
+            census.compare_groups(reports);
+        }
+        census
+    }
+
+    fn node_in_view(&self, node: &Member, survey: &Survey) -> Node {
+        let is_zone_named = !node.announced.zone.is_empty();
+        let zone = if is_zone_named { &node.announced.zone } else { &node.host };
+        let known = Node { name: name_of(node), zone: zone.clone(), is_zone_named, ..Node::default() };
+        let Some(report) = survey.reports.get(&node.id) else {
+            return Node { presence: self.presence_of(node, survey), ..known };
+        };
+        Node {
+            is_draining: report.is_draining,
+            is_in_sync: report.has_copy && report.is_linked,
+            has_copy: report.has_copy,
+            has_keys: report.facts.has_keys,
+            is_steady: report.is_steady,
+            memory_bytes: report.facts.memory_bytes,
+            memory_bytes_max: report.facts.memory_bytes_max,
+            ..known
+        }
+    }
+
+    /// Of a node without a report. Only a majority can make it more than silent.
+    fn presence_of(&self, node: &Member, survey: &Survey) -> Presence {
+        let silence = match node.health {
+            Health::Failed { since } => self.now.mono.since(since),
+            _ if self.members.assigned_slots() == 0 => self.silence_of(node),
+            _ => Nanos::ZERO,
+        };
+        let heir =
+            node.replaced_by.filter(|id| survey.reports.contains_key(id)).and_then(|id| self.members.get(id));
+        let is_replaced = heir.is_some_and(|heir| heir.announced.hostname == node.announced.hostname);
+        let since_outage = survey.outage_at.map_or(silence, |at: Mono| self.now.mono.since(at));
+        if is_replaced && node.host.is_empty() && silence > Nanos::ZERO {
+            Presence::Superseded
+        } else if silence.min(since_outage) >= self.policy().replace_after {
+            Presence::Overdue
+        } else {
+            Presence::Silent
+        }
+    }
+
+    fn shards_in_view(&self, members: &[&Member], reports: &Reports) -> Vec<Shard> {
+        let owners: BTreeMap<ShardId, NodeId> =
+            self.members.owners().filter_map(|node| Some((node.shard?, node.id))).collect();
+        let key = |node: &Member| {
+            let head = self.members.primary_or_self(self.members.primary_or_self(node));
+            match (node.shard, head.shard.and_then(|shard| owners.get(&shard))) {
+                (Some(shard), _) if self.policy().has_groups => ShardKey::Group(shard),
+                // A primary that was replaced, and has not returned yet.
+                (_, Some(owner)) if !head.is_voter() && !reports.contains_key(&head.id) => {
+                    ShardKey::Primary(*owner)
+                }
+                _ => ShardKey::Primary(head.id),
+            }
+        };
+        let mut shards: BTreeMap<ShardKey, Vec<usize>> = BTreeMap::new();
+        members.iter().enumerate().for_each(|(place, node)| shards.entry(key(node)).or_default().push(place));
+        let shard = |(key, places): (ShardKey, Vec<usize>)| {
+            let rank = |place: &usize| {
+                let (node, group) = (members[*place], group_of(reports, members[*place].id));
+                let leads = group.is_some_and(|group| group.leads) || key == ShardKey::Primary(node.id);
+                (node.is_voter().then_some(node.config_epoch), leads, group.is_some())
+            };
+            let primary = places.iter().copied().max_by_key(rank).expect("a shard has a node");
+            let report = reports.get(&members[primary].id);
+            let mut sizes = report.iter().flat_map(|report| &report.slot_bytes).peekable();
+            let with_bytes = |slot: Slot| {
+                while sizes.next_if(|(number, _)| *number < slot.number()).is_some() {}
+                sizes.next_if(|(number, _)| *number == slot.number()).copied().unwrap_or((slot.number(), 0))
+            };
+            let of_members = || places.iter().filter_map(|place| reports.get(&members[*place].id));
+            let is_astray = |report: &Report| report.ticket.primary != Some(members[primary].id);
+            let followers = places.iter().filter(|place| **place != primary);
+            let mut followers = followers.filter_map(|place| reports.get(&members[*place].id));
+            let is_led =
+                report.is_some_and(|report| report.facts.group.as_ref().is_some_and(|group| group.leads));
+            let is_disordered =
+                is_led && followers.any(|report| is_astray(report) && report.facts.group.is_some());
+            let disorder = || is_disordered.then(|| "gathers behind its primary".to_owned());
+            Shard {
+                primary,
+                slots: members[primary].slots.iter().map(with_bytes).collect(),
+                is_group: of_members().any(|report| report.facts.group.is_some()),
+                vacant_addresses: Vec::new(),
+                activity: of_members().find_map(|report| report.activity.clone()).or_else(disorder),
+                delays_moves: report.is_some_and(|report| report.delays_moves),
+                members: places,
+            }
+        };
+        shards.into_iter().map(shard).collect()
+    }
+}
+
+impl Census {
+    /// Compares the nodes of each shard with the list of its group.
+    fn compare_groups(&mut self, reports: &Reports) {
+        let Census { view: View { nodes, shards, .. }, ids, addresses } = self;
+        let is_free = |shard: &&Shard| {
+            let node = &nodes[shard.primary];
+            let is_willing = node.presence == Presence::Present && !node.is_draining && !node.has_keys;
+            is_willing && shard.members.len() == 1 && shard.slots.is_empty() && !shard.is_group
+        };
+        let free: BTreeMap<&str, usize> = shards
+            .iter()
+            .filter(is_free)
+            .map(|shard| (addresses[shard.primary].as_str(), shard.primary))
+            .collect();
+        for (number, shard) in shards.iter_mut().enumerate() {
+            let group = |node: usize| group_of(reports, ids[node]);
+            let known = group(shard.primary).or(shard.members.iter().find_map(|node| group(*node)));
+            let leader = group(shard.primary).filter(|group| group.may_change);
+            let is_whole = shard.members.iter().all(|node| nodes[*node].presence == Presence::Present);
+            let listed = || known.iter().flat_map(|group| &group.listed).map(|(address, _)| address);
+            let awaited = || listed().chain(leader.iter().flat_map(|group| &group.joining));
+            // Too few of its members are left to elect a primary, and it has nothing to lose.
+            let is_defunct =
+                shard.slots.is_empty() && is_whole && shard.members.len() * 2 <= listed().count();
+            let is_defunct = is_defunct && !known.is_some_and(|group| group.knows_primary);
+            for place in shard.members.iter().copied().filter(|_| shard.is_group || shard.members.len() > 1) {
+                let (node, address) = (&mut nodes[place], &addresses[place]);
+                let is_online = |group: &GroupFacts| group.listed.contains(&(address.clone(), true));
+                node.is_in_sync = reports.contains_key(&ids[place]) && known.is_some_and(is_online);
+                node.has_copy = group(place).is_some();
+                let is_dropped = leader.is_some() && !awaited().any(|listed| listed == address);
+                node.is_unlisted =
+                    node.presence == Presence::Present && (!node.has_copy || is_dropped || is_defunct);
+            }
+            for address in awaited().filter(|address| {
+                shard.members.iter().all(|node| addresses[*node] != **address || group(*node).is_none())
+            }) {
+                match free.get(address.as_str()) {
+                    Some(node) => nodes[*node].listed_in = Some(number),
+                    None if is_whole && leader.is_some() => shard.vacant_addresses.push(address.clone()),
+                    None => {}
+                }
+            }
+            if shard.is_group && leader.is_none() {
+                shard.activity.get_or_insert_with(|| "has no primary, or changes its members".to_owned());
+            }
+        }
+    }
+}

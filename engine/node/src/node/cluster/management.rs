@@ -1,0 +1,172 @@
+//! What the management of a cluster that runs itself needs from the server: facts about its data, names looked up, and
+//! groups joined and left while it runs.
+
+use squall_cluster::{GroupFacts, ManagementOrder, ServerFacts, Slot};
+use squall_commands::Engine;
+use squall_group::{Address, Group, MemberState};
+
+use crate::cluster::{AssignedRole, ClusterState};
+use crate::effect::{DiskOp, DiskOwner, DiskQueue, Effect};
+use crate::group::{self, GroupPart};
+use crate::node::turn::Subsystems;
+use crate::persistence::SetAside;
+
+/// The size of a slot with more keys in a database is estimated from so many.
+const MEASURED_KEYS_MAX: usize = 1_024;
+
+impl Subsystems {
+    /// Tells the protocol what only the server knows.
+    pub(super) fn inform_management(&mut self, engine: &Engine) {
+        let Some(ClusterState { cluster, lost_slots, .. }) = self.cluster_state.running_mut() else { return };
+        if !cluster.is_managed() {
+            return;
+        }
+        let group = self.group_state.running().map(|state| group_facts(&state.group));
+        let facts = ServerFacts {
+            has_keys: !engine.data.keyspace.is_empty(),
+            is_deleting: !lost_slots.is_empty(),
+            memory_bytes: engine.counted_bytes() as u64,
+            memory_bytes_max: Some(engine.config.maxmemory_bytes).filter(|max| *max > 0),
+            group: group.or(self.group_state.is_configured().then(GroupFacts::default)),
+        };
+        cluster.set_server_facts(
+            (self.is_up && !matches!(self.group_state, GroupPart::Reading(_))).then_some(facts),
+        );
+        let is_empty = engine.data.keyspace.is_empty();
+        cluster.measure_slots(|slot| if is_empty { (0, 0) } else { measure_slot(engine, slot) });
+    }
+
+    pub(super) fn carry_out_management(&mut self, engine: &mut Engine, order: ManagementOrder) {
+        let now = engine.data.now.mono;
+        let group = self.group_state.running_mut().map(|state| &mut state.group);
+        // The manager sees from the next report what has become of its order.
+        match (order, group) {
+            (ManagementOrder::Resolve(name), _) => self.effects.push(Effect::Resolve(name)),
+            (ManagementOrder::JoinGroup(members), _) => self.enter_group(engine, members),
+            (ManagementOrder::AddMember(address), Some(group)) => _ = group.add(address, now),
+            (ManagementOrder::RemoveMember(address), Some(group)) => _ = group.remove(&address, now),
+            (ManagementOrder::LeadGroup, Some(group)) => _ = group.request_place(now),
+            (ManagementOrder::LeaveShard, _) => _ = self.leave_shard(engine),
+            (ManagementOrder::Retire, _) => self.retire(engine),
+            (_, None) => {}
+        }
+    }
+
+    /// `cluster-groups`: group.conf says whether this node belongs to a group, and so how its dataset is loaded.
+    pub fn load_as_member_of(&mut self, engine: &mut Engine, own: Option<Address>) {
+        match own {
+            Some(own) => {
+                self.set_group_members(engine, vec![own]);
+                self.replication.will_follow_group(engine);
+                engine
+                    .set_group_service(squall_commands::node_status::GroupService::Replica { primary: None });
+            }
+            None => {
+                self.set_group_members(engine, Vec::new());
+                self.replication.will_follow(engine, None);
+                self.group_state = GroupPart::Absent;
+            }
+        }
+        self.persistence.start_loading(engine, &mut self.effects);
+    }
+
+    fn set_group_members(&mut self, engine: &mut Engine, members: Vec<Address>) {
+        let members = members.into_iter().map(|Address { host, port }| (host, port)).collect();
+        engine.configure(|config| config.group_members = members);
+        self.replication.config_changed(engine);
+    }
+
+    fn enter_group(&mut self, engine: &mut Engine, members: Vec<Address>) {
+        if self.group_state.is_configured() || engine.scripts.is_suspended() {
+            return;
+        }
+        self.flush_writes(engine, None);
+        self.set_group_members(engine, members);
+        self.replication.await_primary(engine, &mut self.effects);
+        self.group_state.start(engine, &mut self.effects);
+    }
+
+    /// Makes this node an empty primary outside any group. False if it cannot be done now.
+    fn leave_shard(&mut self, engine: &mut Engine) -> bool {
+        let is_storing = self.group_state.running().is_some_and(|state| state.file.is_busy());
+        if is_storing || engine.scripts.is_suspended() || matches!(self.group_state, GroupPart::Reading(_)) {
+            return false;
+        }
+        self.flush_writes(engine, None);
+        self.slot_migrator.leave();
+        // Only a replica drops its dataset.
+        self.replication.await_primary(engine, &mut self.effects);
+        if let GroupPart::Running(mut state) = std::mem::take(&mut self.group_state) {
+            state.links.close_all(&mut self.effects);
+            self.close_unanswered_clients(engine);
+            self.effects.release_committed(u64::MAX);
+            (engine.node_status.group, engine.data.write_holds.by_group) = (None, false);
+            (engine.group_view, engine.group_records) = Default::default();
+            self.set_group_members(engine, Vec::new());
+            for op in [
+                DiskOp::Remove { path: group::FILE_NAME.to_owned() },
+                DiskOp::SyncDir { path: ".".to_owned() },
+            ] {
+                self.effects.disk(DiskOwner::GroupConf, DiskQueue::Meta, op);
+            }
+        }
+        self.replication.set_cluster_role(AssignedRole::EmptyPrimary);
+        self.change_role(engine);
+        // A snapshot would bring the keys back.
+        engine.snapshot_requested |= !engine.config.appendonly;
+        if let Some(state) = self.cluster_state.running_mut() {
+            (state.told_group, state.has_synced, state.assigned_role) = (None, false, None);
+            state.lost_slots.clear();
+            state.cluster.leave_shard(engine.data.now);
+        }
+        true
+    }
+
+    /// Takes the next step of a forgotten node. It keeps its id until its files are empty: under another one, it would
+    /// take the keys that it finds after a crash for its own.
+    fn retire(&mut self, engine: &mut Engine) {
+        let Some(cluster) = self.cluster_state.protocol() else { return };
+        let (id, has_keys) = (cluster.myself().id, !engine.data.keyspace.is_empty());
+        let has_work = has_keys || self.group_state.is_configured() || !cluster.myself().is_primary();
+        if has_keys && self.persistence.set_aside != SetAside::Done {
+            let aux = self.replication.snapshot_aux(engine);
+            self.persistence.set_dataset_aside(engine, &mut self.effects, aux, format!("forgotten-{id}.rdb"));
+        } else if has_work {
+            self.leave_shard(engine);
+        } else if self.persistence.is_at_rest(engine)
+            && let Some(state) = self.cluster_state.running_mut()
+        {
+            self.persistence.set_aside = SetAside::default();
+            state.cluster.retired(engine.data.now);
+        }
+    }
+}
+
+/// The bytes of a slot's keys, and how many of them were looked at.
+fn measure_slot(engine: &Engine, slot: Slot) -> (u64, usize) {
+    let keyspace = &engine.data.keyspace;
+    let (mut bytes, mut measured) = (0, 0);
+    for db in (0..keyspace.databases()).map(|db| keyspace.db(db)).filter(|db| db.slot_len(slot) > 0) {
+        let (keys, sample) = (db.slot_len(slot), db.slot_len(slot).min(MEASURED_KEYS_MAX));
+        let of_sample: usize = db.slot_iter(slot).take(sample).map(|entry| entry.memory_bytes()).sum();
+        bytes += (of_sample as u128 * keys as u128 / sample as u128) as u64;
+        measured += sample;
+    }
+    (bytes, measured)
+}
+
+fn group_facts(group: &Group) -> GroupFacts {
+    let members = group.members().into_iter();
+    let listed: Vec<_> =
+        members.map(|it| (it.member.address.to_string(), it.state == MemberState::Online)).collect();
+    let address = group.own_address().map(Address::to_string);
+    GroupFacts {
+        leads: group.is_primary(),
+        knows_primary: group.primary().is_some(),
+        may_change: group.may_change_members(),
+        joining: group.joining().iter().map(Address::to_string).collect(),
+        is_removed: group.is_removed() || !listed.iter().any(|(listed, _)| Some(listed) == address.as_ref()),
+        listed,
+        address,
+    }
+}
