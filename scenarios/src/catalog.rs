@@ -8,7 +8,8 @@ use crate::format::file::Scenario;
 use crate::format::programs::{Additions, shell_word};
 use crate::format::scenario_error::{ScenarioError, closest_name};
 use crate::generate::{
-    cluster_group_swarm, cluster_swarm, group_swarm, proxy_swarm, sentinel_swarm, site_swarm, swarm,
+    cluster_group_swarm, cluster_swarm, group_swarm, managed_swarm, proxy_swarm, sentinel_swarm, site_swarm,
+    swarm,
 };
 use crate::report::recording::Recording;
 
@@ -39,6 +40,17 @@ pub const BUILTIN_SCENARIOS: &[BuiltinScenario] = entries![
     "cluster-of-groups",
     "memcached-cas",
     "all-primaries-fail-together",
+    "managed-cluster-grows-and-shrinks",
+    "managed-cluster-is-founded-once",
+    "managed-machines-fail-in-turn",
+    "managed-nodes-are-away",
+    "managed-node-returns-too-late",
+    "managed-only-copy-is-away",
+    "managed-strangers-stay-out",
+    "managed-drain-has-to-wait",
+    "managed-drain-needs-a-copy",
+    "managed-order-comes-late",
+    "managed-huge-key",
     "group-uncommitted-tail",
     "group-rewind-in-another-database",
     "group-long-tail-against-a-later-term",
@@ -248,6 +260,12 @@ pub const GENERATED_SCENARIOS: &[GeneratedScenario] = &[
         title: "Each seed generates a cluster whose shards are groups, clients, faults, hand-overs and slot migrations",
         is_clustered: true,
         draw: cluster_group_swarm::draw,
+    },
+    GeneratedScenario {
+        name: "managed-swarm",
+        title: "Each seed generates a cluster that runs itself, nodes that come and go, clients and faults",
+        is_clustered: true,
+        draw: managed_swarm::draw,
     },
     GeneratedScenario {
         name: "sentinel-swarm",

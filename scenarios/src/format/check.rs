@@ -76,6 +76,7 @@ impl Scenario {
     /// The redis.conf of a node.
     pub fn config_text(&self, node: &NodeSpec) -> String {
         let mut text = BASE_CONFIG.to_owned() + self.compatible.unwrap_or_default().server_config();
+        text.push_str(&self.management_config(node));
         for (name, setting) in self.server.iter().chain(&node.config) {
             for line in setting.config_lines(name) {
                 text.push_str(&line.replace("{node}", &node.name));
@@ -92,6 +93,24 @@ impl Scenario {
             text.push_str(&format!("replicaof {primary} 6379\n"));
         }
         text
+    }
+
+    /// What follows for a cluster that runs itself from `[cluster]` and `[[zone]]`. The file's own lines come later.
+    fn management_config(&self, node: &NodeSpec) -> String {
+        let Some(spec) = self.cluster.filter(|_| self.is_managed() && node.is_generated) else {
+            return String::new();
+        };
+        let zone =
+            self.zones.iter().map(|zone| zone.get_ref()).find(|zone| zone.machines.contains(&node.name));
+        let seeds: Vec<String> = (1..=spec.primaries).map(|number| format!("a{number}:6379")).collect();
+        format!(
+            "cluster-seeds {}\ncluster-expect {}\ncluster-replicas {}\ncluster-groups {}\navailability-zone '{}'\n",
+            seeds.join(" "),
+            spec.member_names().len(),
+            spec.replicas,
+            if spec.groups && self.forms_by_itself() { "yes" } else { "no" },
+            zone.map_or("", |zone| &zone.name)
+        )
     }
 }
 

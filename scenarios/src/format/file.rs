@@ -175,6 +175,9 @@ pub enum ClusterFormation {
     /// An operator joins empty nodes, as redis-cli does.
     #[serde(alias = "by-orders")]
     ByCommands,
+    /// Empty nodes with `cluster-seeds` do it, and the spares join them. They choose roles and shards themselves, by
+    /// `[[zone]]`. Times count from the start of the nodes.
+    ByItself,
 }
 
 #[derive(Clone, Debug, JsonSchema, Deserialize, Serialize)]
@@ -368,6 +371,16 @@ impl Scenario {
         self.cluster.is_some() || !self.sentinels.is_empty() || self.has_group()
     }
 
+    /// Whether the cluster is formed while the faults happen.
+    pub(crate) fn forms_by_itself(&self) -> bool {
+        self.cluster.is_some_and(|spec| spec.formed == ClusterFormation::ByItself)
+    }
+
+    /// Whether the cluster runs itself.
+    pub(crate) fn is_managed(&self) -> bool {
+        self.forms_by_itself() || self.server.contains_key("cluster-seeds")
+    }
+
     /// Whether the nodes elect their primary among themselves.
     pub(crate) fn has_group(&self) -> bool {
         self.server.contains_key("group-members")
@@ -381,7 +394,7 @@ impl Scenario {
         let spares = (1..=spec.spares).map(|number| format!("x{number}"));
         for (number, name) in members.iter().cloned().chain(spares).enumerate() {
             let mut config = BTreeMap::new();
-            if spec.groups && number < members.len() {
+            if spec.groups && spec.formed != ClusterFormation::ByItself && number < members.len() {
                 let of_shard = members.iter().skip(number % usize::from(spec.primaries));
                 let of_shard =
                     of_shard.step_by(usize::from(spec.primaries)).map(|name| format!("{name}:6379"));

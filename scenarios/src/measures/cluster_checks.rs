@@ -12,6 +12,7 @@ use squall_sim::checkers::{
     replication_cycles, unexpected_members,
 };
 
+use crate::measures::managed_checks;
 use crate::run::run_record::RunRecord;
 
 #[derive(Clone, Debug, Default)]
@@ -23,6 +24,8 @@ pub(crate) struct ClusterChecks {
     pub(crate) double_votes: Vec<String>,
     pub(crate) cycles: Vec<String>,
     pub(crate) false_suspicions: Vec<String>,
+    /// Of a cluster that runs itself.
+    harmful_steps: Vec<String>,
     pub(crate) unexpected_members: u64,
     pub(crate) members: u64,
     /// Primaries without slots.
@@ -88,6 +91,7 @@ impl ClusterChecks {
             false_suspicions: false_suspicions(&views, record)
                 .map(|id| format!("{} counted as failing when the cluster had recovered", name(id)))
                 .collect(),
+            harmful_steps: managed_checks::violations(record),
             members: at_rest.as_ref().map_or(0, |rest| rest.members.len() as u64),
             idle_primaries: at_rest.as_ref().map_or(0, FinalMembership::idle_primaries),
             unexpected_members: unexpected_members(&met, &record.initial_members).len() as u64,
@@ -105,7 +109,11 @@ impl ClusterChecks {
     /// Descriptions of all violations.
     pub(crate) fn violations(&self) -> impl Iterator<Item = &String> {
         let claims = self.owner_conflicts.iter().chain(&self.epoch_conflicts);
-        claims.chain(&self.double_votes).chain(&self.cycles).chain(&self.false_suspicions)
+        claims
+            .chain(&self.double_votes)
+            .chain(&self.cycles)
+            .chain(&self.false_suspicions)
+            .chain(&self.harmful_steps)
     }
 
     pub(crate) fn to_json(&self) -> Value {

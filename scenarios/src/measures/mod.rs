@@ -8,6 +8,7 @@ pub(crate) mod failover;
 pub mod lag;
 pub(crate) mod latency;
 pub(crate) mod losses;
+mod managed_checks;
 pub mod statistics;
 pub(crate) mod subject;
 mod values;

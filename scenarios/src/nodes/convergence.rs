@@ -25,6 +25,12 @@ pub(crate) fn disagreement(scenario: &Scenario, states: &[(String, NodeState)]) 
     if let Some(silent) = concerned.iter().find(|name| !states.iter().any(|(node, _)| node == *name)) {
         return Some(format!("{silent} does not answer"));
     }
+    let pending = |(node, state): &&(String, NodeState)| {
+        Some(format!("the plan of {node} says `{}`", state.managed.as_ref()?.pending.as_ref()?))
+    };
+    if let Some(pending) = states.iter().find_map(pending) {
+        return Some(pending);
+    }
     match scenario.cluster {
         None if !scenario.sites.is_empty() => disagreement_of_sites(scenario, &states),
         None if scenario.has_independent_primaries() => disagreement_of_replica_sets(scenario, &states),

@@ -8,7 +8,7 @@ use squall_driver::{Node, RunningServer};
 use squall_sim::SimHost;
 use squall_sim::checkers::{DatasetSample, MemorySample};
 
-use crate::nodes::node_state::{NodeInspector, NodeState};
+use crate::nodes::node_state::{ManagedState, NodeInspector, NodeState};
 use crate::nodes::site_state::SiteState;
 use crate::nodes::view_reader::ViewReader;
 
@@ -63,6 +63,20 @@ fn state_of(node: &Node, clustered: bool, views: &mut ViewReader) -> Option<Node
         replicas: status.replicas as u64,
         view,
         site: SiteState::parse(&node.site_info()),
+        managed: managed_state_of(node).map(Box::new),
+    })
+}
+
+fn managed_state_of(node: &Node) -> Option<ManagedState> {
+    let cluster = node.cluster().filter(|cluster| cluster.is_managed())?;
+    let first = cluster.plan().into_iter().next();
+    let is_drained = first.as_ref().is_some_and(|line| line.starts_with("drained"));
+    let pending = first.filter(|line| !line.starts_with("settled") && !is_drained);
+    Some(ManagedState {
+        shard: cluster.my_shard()?,
+        copies: node.config().cluster_replicas as usize + 1,
+        pending,
+        is_drained,
     })
 }
 

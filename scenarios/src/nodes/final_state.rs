@@ -79,7 +79,14 @@ impl FinalState {
                 .filter_map(|((_, state), data)| state.site.as_ref()?.by_writes(data))
                 .collect();
         }
-        let primaries = states.iter().filter(|(_, state)| state.is_primary).map(|(name, _)| name.clone());
+        // A drained node knows no slots.
+        let is_drained = |state: &NodeState| {
+            scenario.is_managed() && state.view.as_ref().is_some_and(|view| view.slots_owned() == 0)
+        };
+        let primaries = states
+            .iter()
+            .filter(|(_, state)| state.is_primary && !is_drained(state))
+            .map(|(name, _)| name.clone());
         let mut clients = DatabaseClients {
             host: host.clone(),
             primaries: primaries.collect(),

@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use squall_cluster::ShardId;
 use squall_resp::Value;
 use squall_sim::checkers::{ClusterView, DatasetSample, MemorySample, info_fields};
 
@@ -29,6 +30,18 @@ pub struct NodeState {
     /// In a cluster: the node's view of all members.
     pub view: Option<Arc<ClusterView>>,
     pub site: Option<Box<SiteState>>,
+    /// Of a simulated node with `cluster-seeds`.
+    pub managed: Option<Box<ManagedState>>,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct ManagedState {
+    pub shard: ShardId,
+    /// The primary and `cluster-replicas`.
+    pub copies: usize,
+    /// The first line of CLUSTER PLAN, if something is left to do.
+    pub pending: Option<String>,
+    pub is_drained: bool,
 }
 
 /// Reads the state of a node.

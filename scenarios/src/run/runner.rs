@@ -2,6 +2,7 @@
 //! faults end and the nodes must agree again; the clients stop; the final state is read.
 
 use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::pin::pin;
 use std::rc::Rc;
@@ -42,6 +43,8 @@ const SYNC_TIMEOUT: Nanos = Nanos::from_secs(60);
 /// left its address, and keeps its log so long.
 const CATCH_UP_TIMEOUT: Nanos = Nanos::from_secs(90);
 const FIRST_COMMAND_POLL_INTERVAL: Nanos = Nanos::from_millis(2);
+/// For so long the plan of a cluster that runs itself has to stay empty.
+const SETTLED_FOR: Nanos = Nanos::from_secs(3);
 const JITTER: Nanos = Nanos::from_secs(1);
 /// Clients must finish their last operation within this time.
 const CLIENTS_FINISH_TIMEOUT: Nanos = Nanos::from_secs(300);
@@ -196,6 +199,16 @@ impl<W: Testbed> Runner<W> {
             elects_primaries: self.scenario.elects_primaries(),
             ..phases
         };
+        if self.scenario.forms_by_itself() {
+            // Of each machine the first id counts.
+            let ids = record
+                .samples
+                .iter()
+                .rev()
+                .filter_map(|sample| Some((&sample.node, sample.state.view.as_ref()?)));
+            let first: BTreeMap<_, _> = ids.collect();
+            record.initial_members = first.into_values().map(|view| view.myself.clone()).collect();
+        }
         record.injected_faults.sort_by_key(|fault| fault.from);
         for guest in self.guests.iter().filter(|_| self.have_guests_started.get()) {
             guest.stop();
@@ -231,14 +244,19 @@ impl<W: Testbed> Runner<W> {
     /// Runs all phases and records what each one returns. An error ends the run.
     async fn run_phases(&self, record: &mut RunRecord) -> Result<(), String> {
         self.form_cluster().await?;
-        if self.await_agreement(self.scenario_at_start(), SYNC_TIMEOUT, None).await.is_none() {
+        let agreement = self.await_agreement(self.scenario_at_start(), SYNC_TIMEOUT, None);
+        if !self.scenario.forms_by_itself() && agreement.await.is_none() {
             let reason = self.disagreement.borrow_mut().take().unwrap_or_default();
             return Err(format!("the nodes were not in sync after {} s: {reason}", SYNC_TIMEOUT.as_secs()));
         }
         self.start_guests().await;
         record.begin = self.world.now();
         let views = self.samples.roles.views();
-        record.initial_members = views.into_values().map(|view| view.myself.clone()).collect();
+        // Nodes that are not expected to agree at the start belong to no cluster, or to another one.
+        let wanted = nodes_to_agree(&self.scenario_at_start());
+        let views =
+            views.into_iter().filter(|(node, _)| !self.scenario.is_managed() || wanted.contains(node));
+        record.initial_members = views.map(|(_, view)| view.myself.clone()).collect();
         let agreed = self.times_recovery.then(|| self.watch_recovery());
         record.phase_end = self.inject_faults().await;
         record.recovered = self.await_recovery(record.phase_end).await;
@@ -382,13 +400,19 @@ impl<W: Testbed> Runner<W> {
     /// Waits until all nodes agree and a write that began after `healed` has been acknowledged.
     async fn await_recovery(&self, healed: Mono) -> Option<Mono> {
         let history = (!self.scenario.clients.is_empty()).then(|| self.history.clone());
-        let scenario = Rc::clone(&self.scenario);
-        self.await_agreement(
-            scenario,
-            self.scenario.recovery.within.0,
-            history.map(|history| (history, healed)),
-        )
-        .await
+        let deadline = self.world.now() + self.scenario.recovery.within.0;
+        'agreement: loop {
+            let (within, served) =
+                (deadline.since(self.world.now()), history.clone().map(|history| (history, healed)));
+            let agreed = self.await_agreement(Rc::clone(&self.scenario), within, served).await?;
+            while self.scenario.is_managed() && self.world.now() < agreed + SETTLED_FOR {
+                self.world.sleep(self.scenario.observe.every.0).await;
+                if disagreement(&self.scenario, &self.samples.roles.states()).is_some() {
+                    continue 'agreement;
+                }
+            }
+            return Some(agreed);
+        }
     }
 
     async fn explain_failed_recovery(&self) -> String {

@@ -3,7 +3,7 @@
 use squall_scenarios::Scenario;
 use squall_scenarios::generate::swarm::{VARIANTS_MAX, family_of, with_variant};
 use squall_scenarios::generate::{
-    cluster_group_swarm, cluster_swarm, group_swarm, sentinel_swarm, site_swarm, swarm,
+    cluster_group_swarm, cluster_swarm, group_swarm, managed_swarm, sentinel_swarm, site_swarm, swarm,
 };
 
 /// Every generated scenario is valid, and survives being written to a file and read back.
@@ -41,6 +41,7 @@ fn every_seed_generates_a_valid_cluster_scenario() {
 fn every_seed_generates_a_valid_group_scenario() {
     a_file_can_hold_each_of(200, group_swarm::draw);
     a_file_can_hold_each_of(50, cluster_group_swarm::draw);
+    a_file_can_hold_each_of(50, managed_swarm::draw);
     a_file_can_hold_each_of(50, sentinel_swarm::draw);
     a_file_can_hold_each_of(50, site_swarm::draw);
 }

@@ -1,0 +1,220 @@
+//! Generates a cluster that runs itself from each seed. Its nodes start in any order and during partitions; some come
+//! late, and some are drained. Each seed adds one kind of trouble.
+
+use std::collections::BTreeMap;
+
+use rand_chacha::ChaCha8Rng;
+use squall_sim::random::{below, chance, seeded_rng};
+use squall_sim::{Fault, FaultStep, Size, Span, Workload, WorkloadKind};
+
+use super::cluster_swarm::{client_groups, configuration, faults, scenario_of};
+use super::group_swarm::breaks_promise;
+use super::swarm::{expect_zero, family_of, links, pick, unspanned};
+use super::templates::ClusterDraft;
+use crate::format::file::{
+    ClientGroup, ClusterFormation, ClusterSpec, OperatorStep, Order, Scenario, Setting, Zone,
+};
+
+const LASTING_MS: u64 = 16_000;
+/// The founders have started by then, and have formed the cluster by the second time.
+const STARTED_MS: u64 = 2_500;
+const FORMED_MS: u64 = 9_000;
+const ZONES: usize = 3;
+
+/// Generates the scenario of a seed.
+pub fn draw(seed: u64) -> Scenario {
+    let family = &mut seeded_rng(family_of(seed), "managed swarm shape", 0);
+    let groups = chance(family, 0.3);
+    let replicas = if groups { 2 } else { *pick(family, &[0, 1, 1, 1, 1, 2]) };
+    let spec = ClusterSpec {
+        primaries: if groups { 2 } else { 3 },
+        replicas,
+        spares: below(family, u64::from(replicas) + 3) as u16,
+        formed: if groups || chance(family, 0.8) {
+            ClusterFormation::ByItself
+        } else {
+            ClusterFormation::FromFiles
+        },
+        groups,
+    };
+    let spares = (1..=spec.spares).map(|number| format!("x{number}"));
+    let nodes: Vec<String> = spec.member_names().into_iter().chain(spares).collect();
+    let zones = zones(family, &nodes);
+    let mut clients = client_groups(family, None);
+    clients.truncate(2);
+    clients.iter_mut().for_each(|group| (group.work.rate, group.work.value) = (5.0, Size(0)));
+    clients.extend(chance(family, 0.2).then(|| heavy_keys(family)));
+    let (server, mut links) = (server(family, spec), links(family));
+    // The simulated bus delivers whole messages only, and a report of many slots may be long.
+    links.window = links.window.max(Size(64 << 10));
+
+    let course = &mut seeded_rng(seed, "managed swarm course", 0);
+    let mut faults = starts(course, spec, &nodes);
+    let is_founded_calmly = faults.iter().all(|step| matches!(step.fault, Fault::Crash { .. }));
+    let (trouble, without) = trouble(course, seed, spec, &nodes, &zones);
+    let mut zeros = Vec::new();
+    if groups || trouble.is_empty() && is_founded_calmly && spec.formed == ClusterFormation::ByItself {
+        zeros.push("lost-writes");
+    }
+    if groups && !clients.iter().any(|group| group.work.replica_reads) {
+        zeros.push("non-linearizable-keys");
+    }
+    faults.extend(trouble);
+    let operator = drains(course, spec, &nodes, &without);
+    let (lasting, expectations) =
+        (Span::from_millis(LASTING_MS), zeros.into_iter().map(expect_zero).collect());
+    let draft =
+        ClusterDraft { spec, server, links, clients, lasting, faults, operator, without, expectations };
+    let mut scenario = scenario_of(seed, draft);
+    scenario.zones = zones.into_iter().map(unspanned).collect();
+    scenario.fault_phase.permanent = !scenario.recovery.without.is_empty();
+    scenario.recovery.within = Span::from_secs(50);
+    scenario
+}
+
+fn server(rng: &mut ChaCha8Rng, spec: ClusterSpec) -> BTreeMap<String, Setting> {
+    let mut server = configuration(rng);
+    for name in ["min-replicas-to-write", "hz"] {
+        server.remove(name);
+    }
+    let mut set = |name: &str, value: &str| server.insert(name.to_owned(), Setting::Text(value.to_owned()));
+    set("cluster-node-timeout", pick::<&str>(rng, &["1000", "2000"]));
+    set("cluster-replace-after", pick::<&str>(rng, &["2s", "4s"]));
+    set("cluster-replicas", &spec.replicas.to_string());
+    set("cluster-rebalance-rate", pick::<&str>(rng, &["100kb", "64mb"]));
+    let seeds = *pick(rng, &["a*:6379", "a1:6379", "a1:6379 a2:6379"]);
+    set("cluster-seeds", seeds);
+    // Nodes that see different seeds would be enough for two clusters.
+    if !seeds.contains('*') && chance(rng, 0.3) {
+        set("cluster-expect", &(spec.member_names().len() / 2).to_string());
+    }
+    if spec.groups {
+        set("appendfsync", "always");
+    }
+    if spec.groups || chance(rng, 0.3) {
+        set("cluster-announce-hostname", "{node}");
+    }
+    server
+}
+
+/// None, or three: with nodes in turn, or at random.
+fn zones(rng: &mut ChaCha8Rng, nodes: &[String]) -> Vec<Zone> {
+    let (count, is_even) = (*pick(rng, &[0, ZONES, ZONES]), chance(rng, 0.7));
+    let mut zones: Vec<Zone> =
+        (1..=count).map(|number| Zone { name: format!("zone{number}"), machines: Vec::new() }).collect();
+    for (number, node) in nodes.iter().enumerate().filter(|_| count > 0) {
+        zones[if is_even { number % ZONES } else { below(rng, ZONES as u64) as usize }]
+            .machines
+            .push(node.clone());
+    }
+    zones.retain(|zone| !zone.machines.is_empty());
+    zones
+}
+
+/// One huge key, or a few large ones in neighbouring slots.
+fn heavy_keys(rng: &mut ChaCha8Rng) -> ClientGroup {
+    let (keys, bytes) = *pick(rng, &[(1, 600_000), (12, 60_000)]);
+    let on_nodes = Workload::on_nodes(WorkloadKind::Registers, Vec::new(), 2_000);
+    let rate = if keys == 1 { 0.3 } else { 2.0 };
+    let work = Workload { rate, reads: 0.0, keys, value: Size(bytes), slots: Some([100, 400]), ..on_nodes };
+    ClientGroup { name: "heavy".to_owned(), count: 1, work }
+}
+
+fn step(at_ms: u64, lasting_ms: Option<u64>, fault: Fault) -> FaultStep {
+    FaultStep { at: Span::from_millis(at_ms), lasting: lasting_ms.map(Span::from_millis), fault }
+}
+
+fn starts(rng: &mut ChaCha8Rng, spec: ClusterSpec, nodes: &[String]) -> Vec<FaultStep> {
+    let mut steps = Vec::new();
+    if spec.formed != ClusterFormation::ByItself {
+        return steps;
+    }
+    for node in nodes {
+        let latest = if node.starts_with('x') { LASTING_MS - 4_000 } else { STARTED_MS };
+        let late = step(0, Some(1 + below(rng, latest)), Fault::Crash { node: node.clone() });
+        steps.extend(chance(rng, 0.5).then_some(late));
+    }
+    let (left, right): (Vec<String>, Vec<String>) = nodes.iter().cloned().partition(|_| chance(rng, 0.5));
+    if !left.is_empty() && !right.is_empty() && chance(rng, 0.3) {
+        steps.push(step(
+            below(rng, 1_000),
+            Some(1 + below(rng, STARTED_MS)),
+            Fault::Partition { left, right },
+        ));
+    }
+    steps
+}
+
+/// The faults, and the nodes that never return. `a1` does, since it may be the only seed.
+fn trouble(
+    rng: &mut ChaCha8Rng,
+    seed: u64,
+    spec: ClusterSpec,
+    nodes: &[String],
+    zones: &[Zone],
+) -> (Vec<FaultStep>, Vec<String>) {
+    let node = pick(rng, &spec.member_names()[1..]).clone();
+    let (any_time, formed) = (below(rng, FORMED_MS), FORMED_MS + below(rng, 4_000));
+    let manager = || vec!["primary of shard 1".to_owned()];
+    let power_loss = |node: &String, empty_disk| Fault::PowerLoss { node: node.clone(), empty_disk };
+    // Plain replicas cannot replace one of fewer than three primaries.
+    let survives_loss = spec.replicas > 0
+        && (spec.groups || spec.formed == ClusterFormation::FromFiles || spec.primaries > 2);
+    let steps = match below(rng, 9) {
+        0 => Vec::new(),
+        1 => {
+            let outages = zones
+                .iter()
+                .zip(0..)
+                .flat_map(|(zone, turn)| zone.machines.iter().map(move |node| (node, turn)));
+            outages
+                .map(|(node, turn)| step(3_000 + turn * 4_300, Some(3_000), power_loss(node, false)))
+                .collect()
+        }
+        // Long enough to be forgotten.
+        2 => vec![step(any_time, Some(7_000), Fault::Crash { node })],
+        3 => vec![step(
+            any_time,
+            Some(7_000),
+            Fault::Isolate { nodes: if chance(rng, 0.5) { manager() } else { vec![node] } },
+        )],
+        4 if survives_loss => vec![step(formed, Some(500), power_loss(&node, true))],
+        5 if survives_loss => return (vec![step(formed, None, power_loss(&node, false))], vec![node]),
+        6 => nodes
+            .iter()
+            .map(|node| step(formed, Some(1), Fault::ChangeAddress { node: node.clone() }))
+            .collect(),
+        // The former manager goes on beside the next one.
+        7 => {
+            let from = nodes.iter().filter(|_| chance(rng, 0.6)).cloned().chain([node]).collect();
+            vec![step(any_time, Some(6_000), Fault::Cut { from, to: manager() })]
+        }
+        _ => {
+            let mut steps = faults(rng, seed, spec, Span::from_millis(LASTING_MS));
+            steps.retain(|step| !breaks_promise(&step.fault));
+            steps
+        }
+    };
+    (steps, Vec::new())
+}
+
+/// As many nodes stay as the cluster was founded with, or one shard fewer where that cluster can still fail over.
+fn drains(
+    rng: &mut ChaCha8Rng,
+    spec: ClusterSpec,
+    nodes: &[String],
+    without: &[String],
+) -> Vec<OperatorStep> {
+    let most = if spec.groups && without.is_empty() { 2 } else { 0 } + u64::from(spec.spares);
+    let mut candidates: Vec<&String> = nodes[1..].iter().filter(|node| !without.contains(node)).collect();
+    let count = below(rng, most.saturating_sub(without.len() as u64) + 1);
+    let drain = |_| {
+        let node = candidates.swap_remove(below(rng, candidates.len() as u64) as usize).clone();
+        let words = ["CLUSTER", "DRAIN"].map(str::to_owned).to_vec();
+        OperatorStep {
+            at: Span::from_millis(FORMED_MS + below(rng, 4_000)),
+            order: Order::Send { node, words },
+        }
+    };
+    (0..count).map(drain).collect()
+}
