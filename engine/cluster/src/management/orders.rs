@@ -93,6 +93,7 @@ impl Cluster {
             Order::JoinGroup(addresses) => {
                 self.check_free(&facts)?;
                 assume(self.policy().has_groups, "this node lacks cluster-groups")?;
+                assume(addresses.len() > 1, "it names no other member")?;
                 let addresses = addresses.iter().map(|text| parse_address(text)).collect::<Result<_, _>>()?;
                 self.management.duties.group_search_until =
                     now.mono + self.options.node_timeout + GROUP_SEARCH_TIME;

@@ -18,6 +18,9 @@ use crate::{NodeId, ShardId};
 /// One move takes what `cluster-rebalance-rate` allows in so many seconds.
 const SECONDS_PER_MOVE: u64 = 2;
 
+/// No machine has so much, and no sum of such slots overflows.
+const SLOT_BYTES_MAX: u64 = 1 << 46;
+
 type Reports = BTreeMap<NodeId, Report>;
 
 pub(super) struct Census {
@@ -199,7 +202,8 @@ impl Cluster {
             let mut sizes = report.iter().flat_map(|report| &report.slot_bytes).peekable();
             let with_bytes = |slot: Slot| {
                 while sizes.next_if(|(number, _)| *number < slot.number()).is_some() {}
-                sizes.next_if(|(number, _)| *number == slot.number()).copied().unwrap_or((slot.number(), 0))
+                let size = sizes.next_if(|(number, _)| *number == slot.number());
+                (slot.number(), size.map_or(0, |(_, bytes)| SLOT_BYTES_MAX.min(*bytes)))
             };
             let of_members = || places.iter().filter_map(|place| reports.get(&members[*place].id));
             let is_astray = |report: &Report| report.ticket.primary != Some(members[primary].id);
