@@ -83,8 +83,8 @@ impl<'v> Layout<'v> {
         shards.sort_by_cached_key(|shard| {
             let living = self.members(*shard).filter(|(_, node)| !node.is_gone()).count();
             let staying = self.staying_members(*shard).count();
-            let is_first =
-                self.has_slots(*shard) || self.members(*shard).any(|(node, _)| Some(node) == view.founder);
+            let is_first = self.has_slots(*shard) && staying > 0
+                || self.members(*shard).any(|(node, _)| Some(node) == view.founder);
             Reverse((is_first, staying.min(copies), living.min(copies), view.shards[*shard].weight()))
         });
         // A shard without slots is not worth repairing.

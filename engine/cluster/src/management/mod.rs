@@ -106,6 +106,8 @@ pub(crate) struct Management {
     founding: founding::Founding,
     sizes: report::SlotSizes,
     duties: orders::Duties,
+    /// The manager and the round that wait for this node's report.
+    owed_report: Option<(NodeId, u64)>,
     /// At the manager.
     survey: Option<Box<survey::Survey>>,
     /// The lines of the latest plan, and when they came.
@@ -154,6 +156,7 @@ impl Cluster {
         self.poll_membership();
         self.poll_seeds();
         self.poll_duties();
+        self.send_owed_report();
         self.poll_survey();
     }
 

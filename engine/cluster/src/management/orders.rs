@@ -10,9 +10,9 @@ use super::message::{Message, Order, Ticket};
 use super::{GroupFacts, ManagementOrder, ServerFacts};
 use crate::cluster::Cluster;
 use crate::slots::SlotSet;
-use crate::{FailoverKind, NodeId};
+use crate::{Epoch, FailoverKind, NodeId};
 
-/// How long a node looks for the group that it was told to found or join, beside a node timeout.
+/// How long a node looks for the group that it was told to found or join, beside a quarter of the node timeout.
 const GROUP_SEARCH_TIME: Nanos = Nanos::from_secs(2);
 
 #[derive(Default)]
@@ -40,7 +40,9 @@ impl Cluster {
     pub(super) fn ticket(&mut self) -> Ticket {
         let turn = *self.management.duties.turn.get_or_insert_with(|| self.rng.next_u64());
         let me = self.members.me();
-        Ticket { turn, issued: self.now.mono.0, epoch: me.config_epoch, primary: me.primary }
+        // Without slots an epoch says nothing, and new nodes change theirs often.
+        let epoch = if me.slots.is_empty() { Epoch::ZERO } else { me.config_epoch };
+        Ticket { turn, issued: self.now.mono.0, epoch, primary: me.primary }
     }
 
     pub(super) fn is_resting(&self) -> bool {
@@ -96,7 +98,7 @@ impl Cluster {
                 assume(addresses.len() > 1, "it names no other member")?;
                 let addresses = addresses.iter().map(|text| parse_address(text)).collect::<Result<_, _>>()?;
                 self.management.duties.group_search_until =
-                    now.mono + self.options.node_timeout + GROUP_SEARCH_TIME;
+                    now.mono + Nanos(self.options.node_timeout.0 / 4) + GROUP_SEARCH_TIME;
                 self.management.facts = Some(ServerFacts { group: Some(GroupFacts::default()), ..facts });
                 self.ask_server(ManagementOrder::JoinGroup(addresses));
             }

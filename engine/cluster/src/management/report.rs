@@ -71,7 +71,16 @@ impl Cluster {
         if tombstones != self.tombstone_digest() {
             self.tell(manager, &self.tombstones());
         }
-        if let Some(report) = self.report() {
+        self.management.owed_report = Some((manager, round));
+        self.send_owed_report();
+    }
+
+    /// A node that joins or leaves a shard cannot report for a moment.
+    pub(super) fn send_owed_report(&mut self) {
+        if let Some((manager, round)) = self.management.owed_report.filter(|_| self.header().is_some())
+            && let Some(report) = self.report()
+        {
+            self.management.owed_report = None;
             self.tell(manager, &Message::Report { round, report: Box::new(report) });
         }
     }

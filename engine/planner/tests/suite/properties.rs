@@ -71,6 +71,8 @@ fn every_plan_ends_with_complete_shards_whatever_the_slots_weigh() {
         let (mut model, zones) = random_cluster(seed, lumpy);
         for _ in 0..4 {
             change(&mut model, zones);
+            // Nodes come while others go.
+            (0..model.below(3)).for_each(|zone| model.start_node(zone % zones));
             check_end(&mut model, seed);
         }
     }
