@@ -87,9 +87,11 @@ impl<'v> Layout<'v> {
                 || self.members(*shard).any(|(node, _)| Some(node) == view.founder);
             Reverse((is_first, staying.min(copies), living.min(copies), view.shards[*shard].weight()))
         });
-        // A shard without slots is not worth repairing.
+        // A shard without slots is not worth repairing, and a group that is down to one member cannot grow.
         let is_sound = |shard: &&usize| {
-            self.has_slots(**shard) || self.members(**shard).all(|(_, node)| node.stays() || node.is_unlisted)
+            let Shard { is_group, members, .. } = &view.shards[**shard];
+            let is_whole = self.members(**shard).all(|(_, node)| node.stays() || node.is_unlisted);
+            self.has_slots(**shard) || is_whole && (!is_group || members.len() >= copies)
         };
         self.staying = shards.iter().filter(is_sound).take(allowed).copied().collect();
         self.staying.sort_unstable();

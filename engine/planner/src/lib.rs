@@ -1,6 +1,6 @@
 //! What the manager of a cluster does next: [`plan`] is a pure function from a [`View`] of the cluster to a [`Plan`].
-//! It keeps no memory, so any node can go on where another stopped. Steps of one plan do not depend on each other, and may
-//! be taken in any order or not at all.
+//! It keeps no memory, so any node can go on where another stopped. Steps of one plan do not depend on each
+//! other, and may be taken in any order or not at all.
 //!
 //! - `view`, `step`: input and output;
 //! - `layout`: how many shards there should be, and which of them stay;

@@ -119,7 +119,9 @@ impl Replay {
                 formers.insert(former);
             }
         }
-        self.served_until.remove(&shard);
+        if !slots.is_empty() {
+            self.served_until.remove(&shard);
+        }
         let mut serving = self.owners.clone();
         serving.dedup();
         let is_whole = !serving.contains(&None);

@@ -30,6 +30,8 @@ const LINES_MAX: usize = 8;
 pub(super) struct Survey {
     round: u64,
     began: Mono,
+    /// When the first round ended.
+    pub since: Option<Mono>,
     /// How many reports the running round waits for.
     awaited: Option<usize>,
     next_round: Mono,
@@ -130,6 +132,7 @@ impl Cluster {
         let mut survey = self.management.survey.take().expect("this node is the manager");
         survey.reports.extend(own.map(|report| (self.my_id(), report)));
         survey.reports.retain(|id, _| self.members.joined(*id).is_some());
+        survey.since.get_or_insert(now);
         let has_unowned = self.members.assigned_slots() < SLOT_COUNT;
         survey.unowned_since = survey.unowned_since.or(Some(now)).filter(|_| has_unowned);
         if survey.reports.values().any(|report| report.has_open_slots) {

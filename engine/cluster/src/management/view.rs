@@ -111,9 +111,11 @@ impl Cluster {
         let is_overdue =
             survey.unowned_since.is_some_and(|since| self.now.mono.since(since) >= options.replace_after);
         let slots = (0..if is_overdue && !has_founder { SLOT_COUNT } else { 0 }).map(Slot::at);
+        // A node that has promised may never come.
+        let is_young = survey.since.is_none_or(|since| self.now.mono.since(since) < options.replace_after);
         let view = View {
             policy: Policy {
-                founding_nodes: options.founding_nodes,
+                founding_nodes: if is_young { options.founding_nodes } else { 0 },
                 copies: options.replicas + 1,
                 has_groups: options.has_groups,
                 discards_lost_slots: options.discards_lost_slots,
