@@ -119,13 +119,13 @@ impl Replay {
                 formers.insert(former);
             }
         }
-        if !slots.is_empty() {
-            self.served_until.remove(&shard);
-        }
         let mut serving = self.owners.clone();
         serving.dedup();
         let is_whole = !serving.contains(&None);
         let serving: BTreeSet<ShardId> = serving.into_iter().flatten().collect();
+        if serving.contains(&shard) {
+            self.served_until.remove(&shard);
+        }
         for former in formers {
             self.changes.push(Change { at, shard, former, what: format!("{node} took slots") });
             self.served_until.extend((!serving.contains(&former)).then_some((former, at)));
