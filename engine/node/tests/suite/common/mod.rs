@@ -215,6 +215,7 @@ impl World {
             Effect::Exit { status } => self.exit = Some(status),
             Effect::Listen(requests) => self.listen(&requests),
             Effect::LoadCertificates(_) => self.certificates_read += 1,
+            Effect::Resolve(name) => unreachable!("no test has the seed {name}"),
             Effect::Connect { link, .. } => self.links.push(link),
             Effect::Stall(_) | Effect::UseThreads(_) | Effect::RunSlowReads => {}
             Effect::WakeLink(_) | Effect::CloseLink(_) => {}

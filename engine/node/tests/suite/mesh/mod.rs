@@ -480,6 +480,7 @@ impl Mesh {
 
     fn carry_out(&mut self, at: usize, effect: Effect) {
         match effect {
+            Effect::Resolve(name) => unreachable!("no test has the seed {name}"),
             Effect::Connect { link, port, .. } => self.connect(at, link, usize::from(port) - FIRST_PORT),
             Effect::CloseClient(client) => {
                 let wire =
