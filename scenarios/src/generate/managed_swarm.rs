@@ -80,6 +80,8 @@ fn server(rng: &mut ChaCha8Rng, spec: ClusterSpec) -> BTreeMap<String, Setting> 
     let mut set = |name: &str, value: &str| server.insert(name.to_owned(), Setting::Text(value.to_owned()));
     set("cluster-node-timeout", pick::<&str>(rng, &["1000", "2000"]));
     set("cluster-replace-after", pick::<&str>(rng, &["2s", "4s"]));
+    // No slots reach a shard while its primary waits for a replica that has lost power.
+    set("repl-timeout", pick::<&str>(rng, &["3", "10"]));
     set("cluster-replicas", &spec.replicas.to_string());
     set("cluster-rebalance-rate", pick::<&str>(rng, &["100kb", "64mb"]));
     let seeds = *pick(rng, &["a*:6379", "a1:6379", "a1:6379 a2:6379"]);

@@ -85,8 +85,11 @@ impl Replay {
             let known = machines.entry(&sample.node).or_insert((&view.myself, shard, &[][..], None));
             if (known.0, known.1) != (&view.myself, shard) {
                 let was_copy = known.3.map(|place: usize| replay.copies[place].until = at).is_some();
+                let is_forgotten = !managed.is_drained
+                    && managed.pending.as_ref().is_some_and(|line| line.contains("was forgotten"));
                 // Else, under another id, it has lost its disk, or was forgotten while it was away.
                 if was_copy
+                    && !is_forgotten
                     && (known.0 == &view.myself || managed.is_drained)
                     && replay.owners.contains(&Some(known.1))
                 {

@@ -7,10 +7,11 @@
 
 use std::cmp::Reverse;
 
-use squall_base::LogLevel;
+use squall_base::{Address, LogLevel};
 use squall_clock::Now;
 
 use super::message::Message;
+use super::seeds::PROBES_OF_MEMBER;
 use super::{Management, ManagementOrder, Stored};
 use crate::admin::OrderResult;
 use crate::cluster::Cluster;
@@ -53,6 +54,7 @@ impl Cluster {
         stored.cluster_id = Some(cluster);
         stored.promise.take_if(|promise| promise.founder != myself || promise.cluster != cluster);
         self.management.founding = Default::default();
+        self.management.seeds.former_peers.clear();
         self.durability.save_now();
     }
 
@@ -191,6 +193,9 @@ impl Cluster {
     /// The data of this forgotten node is gone. It joins again under another id, unless it was drained.
     pub fn retired(&mut self, now: Now) {
         let is_draining = self.management.stored.is_draining;
+        let peers = self.members.peers().filter(|node| node.outbound_is_open && !node.host.is_empty());
+        self.management.seeds.former_peers =
+            peers.take(PROBES_OF_MEMBER).map(|node| Address::new(&node.host, node.ports.bus)).collect();
         self.reset(true, true, now).expect("an empty node can be reset");
         let text = if is_draining {
             "was drained, and can be stopped"

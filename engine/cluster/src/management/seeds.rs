@@ -19,13 +19,15 @@ use crate::{ClusterId, NodeId};
 const PROBE_PERIOD: Nanos = Nanos::from_millis(200);
 const LOOKUP_PERIOD: Nanos = Nanos::from_secs(1);
 /// So many addresses a member asks at once.
-const PROBES_OF_MEMBER: usize = 3;
+pub(super) const PROBES_OF_MEMBER: usize = 3;
 
 #[derive(Default)]
 pub(super) struct Seeds {
     names: BTreeMap<String, Lookup>,
     asked: BTreeMap<Address, Seed>,
     next_probe: Mono,
+    /// Members of the cluster that has forgotten this node, which may be the only seed itself.
+    pub former_peers: Vec<Address>,
     /// A seed that belongs to another cluster than this member.
     pub foreign: Option<Address>,
 }
@@ -92,7 +94,7 @@ impl Cluster {
 
     /// Sorted. The error has a name without an address, and the addresses of the others.
     fn seed_addresses(&mut self) -> Result<Vec<Address>, (String, Vec<Address>)> {
-        let (mut addresses, mut unknown) = (Vec::new(), None);
+        let (mut addresses, mut unknown) = (self.management.seeds.former_peers.clone(), None);
         for seed in self.policy().seeds.clone() {
             if seed.host.parse::<IpAddr>().is_ok() {
                 addresses.push(seed);
