@@ -190,6 +190,16 @@ impl Comparison {
         if *client < CLIENTS && self.theirs.blocked[*client] {
             return Ok(None);
         }
+        let queued = if *client < CLIENTS { self.transactions.queued(*client) } else { &[] };
+        if self
+            .ours
+            .server
+            .deployment()
+            .is_some_and(|deployment| deployment.is_about_one_server(words, queued))
+        {
+            self.has_met_limit = true;
+            return Ok(None);
+        }
         self.ours.send(*client, words)?;
         if *client == SUBSCRIBER {
             self.theirs.send(*client, words)?;

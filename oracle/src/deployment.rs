@@ -6,7 +6,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use squall_server::Embedded;
-use squall_testkit::{Address, Connection, parse_command};
+use squall_testkit::{Address, Connection, Request, parse_command};
 
 const START_TIMEOUT: Duration = Duration::from_secs(60);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
@@ -92,9 +92,24 @@ fn await_reply(connection: &mut Connection, request: &str, part: &str) -> io::Re
 }
 
 impl Deployment {
+    /// Whether the reply depends on the server that runs the request. `queued`: the commands of its transaction.
+    pub fn is_about_one_server(&self, words: &[Vec<u8>], queued: &[Request]) -> bool {
+        let is = |word: &Vec<u8>, names: &[&str]| {
+            names.iter().any(|name| word.eq_ignore_ascii_case(name.as_bytes()))
+        };
+        let mut nested = words.iter().skip(1).chain(queued.iter().flatten());
+        words.iter().any(|word| is(word, &["log"]))
+            || self.topology == Topology::Cluster && nested.any(|word| is(word, &["publish", "pubsub"]))
+    }
+
     /// Whether the reply to a request names a limit that docs/proxy.md states.
     pub fn has_met_limit(&self, reply: &[u8]) -> bool {
-        const OF_ALL: [&str; 3] = ["at proxy-port", "ordinary port", "not allowed inside a transaction"];
+        const OF_ALL: [&str; 4] = [
+            "cluster support disabled",
+            "at proxy-port",
+            "ordinary port",
+            "not allowed inside a transaction",
+        ];
         const OF_CLUSTER: [&str; 4] = ["crossslot", "non local key", "in cluster mode", "to the same slot"];
         let reply = String::from_utf8_lossy(reply).to_lowercase();
         let of_cluster = OF_CLUSTER.iter().filter(|_| self.topology == Topology::Cluster);

@@ -343,7 +343,7 @@ impl<N: Surroundings> Request<'_, N> {
             (_, Placement::Split(_)) => {
                 return self.refuse(row, CommandError::Arity { command: row.full_name.clone() });
             }
-            (_, Placement::Streams) if !may_block => self.split_streams(row, args),
+            (_, Placement::Streams) if !may_block && is_balanced(row, args) => self.split_streams(row, args),
             (_, Placement::Combine) => self.combine(row, args),
             _ => return self.refuse(row, CommandError::line(CROSS_SLOT)),
         }
@@ -577,6 +577,12 @@ pub(super) fn repeat_of(row: &Row, args: Args<'_>) -> Repeat {
         _ if row.command.flags.has(Flag::ReadOnly) && row.placement != Placement::Query => Repeat::Always,
         _ => Repeat::IfRefused,
     }
+}
+
+/// Whether an XREAD has one id for each key.
+fn is_balanced(row: &Row, args: Args<'_>) -> bool {
+    let keys = key_indexes(row, args);
+    keys.first().is_some_and(|first| first + 2 * keys.len() == args.len())
 }
 
 fn key_indexes(row: &Row, args: Args<'_>) -> Vec<usize> {
