@@ -1,7 +1,7 @@
 //! The scenarios of the other swarms, with plain clients at `proxy-port` in place of theirs. All expectations stay, so a
 //! group has to be linearizable behind one address, too.
 
-use super::{cluster_group_swarm, cluster_swarm, group_swarm, sentinel_swarm};
+use super::{cluster_group_swarm, cluster_swarm, group_swarm, managed_swarm, sentinel_swarm};
 use crate::format::file::Scenario;
 
 /// Generates the scenario of a seed.
@@ -10,7 +10,7 @@ pub fn draw(seed: u64) -> Scenario {
         group_swarm::draw,
         cluster_swarm::draw,
         cluster_group_swarm::draw,
-        group_swarm::draw,
+        managed_swarm::draw,
         sentinel_swarm::draw,
     ];
     let mut scenario = swarms[(seed % swarms.len() as u64) as usize](seed);

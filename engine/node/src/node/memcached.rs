@@ -26,12 +26,10 @@ pub(super) fn recognise(config: &Config, session: &mut Session) {
     }
 }
 
-/// Whether a Memcached client has to read before it is served again.
+/// The bytes of replies that a Memcached client may leave unread.
 #[inline]
-pub(super) fn is_behind(client: &Client) -> bool {
-    let unread_max =
-        if client.session.authenticated { UNREAD_BYTES_MAX } else { UNAUTHENTICATED_UNREAD_BYTES_MAX };
-    client.session.memcached.is_some() && client.output.len() > unread_max
+pub(super) fn unread_bytes_max(session: &Session) -> usize {
+    if session.authenticated { UNREAD_BYTES_MAX } else { UNAUTHENTICATED_UNREAD_BYTES_MAX }
 }
 
 /// Executes requests until the client has to wait or is closed. Returns the bytes used, and whether the rest is an

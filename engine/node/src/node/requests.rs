@@ -27,6 +27,9 @@ const UNAUTHENTICATED_UNREAD_BYTES_MAX: usize = 1024;
 /// Replies to one batch of requests of a client that has not logged in.
 const UNAUTHENTICATED_BATCH_BYTES_MAX: usize = 16 * 1024;
 
+/// A client of `proxy-port` with more unread replies is not read from. Many clients send a whole pipeline before they read.
+const PROXY_UNREAD_BYTES_MAX: usize = 256 << 20;
+
 /// What has become of a client's input and output, and what its connection does next.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
 pub struct Exchange {
@@ -525,11 +528,24 @@ fn refuse_reply_to_replica(subsystems: &mut Subsystems, client: &mut Client) {
     client.session.close_after_reply = true;
 }
 
+/// Whether a client of `proxy-port` or `memcached-port` has to read before it is served again.
+#[inline]
+fn is_behind(Client { session, output, .. }: &Client) -> bool {
+    let bytes_max = || {
+        if session.memcached.is_some() {
+            memcached::unread_bytes_max(session)
+        } else {
+            PROXY_UNREAD_BYTES_MAX
+        }
+    };
+    session.via == Via::Proxy && output.len() > bytes_max()
+}
+
 /// Whether the session's next request may be executed now.
 pub(super) fn may_execute(engine: &Engine, subsystems: &Subsystems, client: &Client) -> bool {
     let session = &client.session;
     session.blocked.is_none()
-        && !memcached::is_behind(client)
+        && !is_behind(client)
         && (!engine.scripts.is_suspended() || engine.script_exceeds_busy_threshold())
         && !session.close_after_reply
         && subsystems
