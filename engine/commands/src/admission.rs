@@ -210,10 +210,10 @@ impl Engine {
     }
 
     fn check_memory(&mut self, request: &Request<'_>, db: usize) -> CommandResult {
-        if request.any(|call| call.has(Flag::DenyOom))
+        self.is_out_of_memory = request.any(|call| call.has(Flag::DenyOom))
             && self.is_over_maxmemory()
-            && self.evict_for_command() == EvictionOutcome::NothingToEvict
-        {
+            && self.evict_for_command() == EvictionOutcome::NothingToEvict;
+        if self.is_out_of_memory && !crate::memcached::checks_memory_itself(request.call.row) {
             return Err(CommandError::line(OUT_OF_MEMORY));
         }
         self.check_large_arguments(request.calls(), db)

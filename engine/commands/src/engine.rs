@@ -55,6 +55,8 @@ pub struct Engine {
     pub acl: Acl,
     pub shared: SharedSettings,
     pub(crate) eviction: EvictionState,
+    /// What admission has last found.
+    pub(crate) is_out_of_memory: bool,
     /// What the running request has left.
     pub(crate) budget: Budget,
     pub(crate) transaction_budget: TransactionBudget,
@@ -133,6 +135,7 @@ impl Engine {
             shared: SharedSettings::default(),
             command_renames,
             eviction: EvictionState::default(),
+            is_out_of_memory: false,
             budget: Budget::unlimited(),
             transaction_budget: TransactionBudget::default(),
             run_id,

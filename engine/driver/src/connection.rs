@@ -16,7 +16,7 @@ use std::task::{Context, Poll};
 use bytes::BytesMut;
 use squall_clock::Now;
 use squall_net::{Host, Stream};
-use squall_node::{ClientId, LinkId, Node, long_input};
+use squall_node::{ClientId, Lingering, LinkId, Node, long_input};
 
 use crate::bus_watchdog::SharedWriter;
 use crate::driver::Driver;
@@ -142,8 +142,11 @@ impl<H: Host> Connection<H> {
         let driver = self.driver.clone();
         let mut scratch = driver.read_buffer.borrow_mut();
         scratch.reserve(READ_BYTES_MAX);
-        let count =
-            socket::receive(&mut self.stream, cx, &mut scratch, READ_BYTES_MAX)?.ok_or(Interrupt::Idle)?;
+        let count = match socket::receive(&mut self.stream, cx, &mut scratch, READ_BYTES_MAX) {
+            Err(error) if socket::is_end_of_input(&error) && self.kind.lingers(&driver.node()) => None,
+            received => received?,
+        };
+        let count = count.ok_or(Interrupt::Idle)?;
         if !self.is_certificate_known {
             self.report_certificate();
         }
@@ -316,6 +319,10 @@ impl ConnectionKind {
             ConnectionKind::Client(id) => node.wants_input(id),
             ConnectionKind::Link(_) => true,
         }
+    }
+
+    fn lingers(self, node: &Node) -> bool {
+        matches!(self, ConnectionKind::Client(id) if node.lingering(id) == Lingering::Yes)
     }
 
     fn reads_ahead(self, node: &Node) -> bool {

@@ -46,6 +46,11 @@ pub(crate) enum Sent {
     TurnIsOver,
 }
 
+/// Whether the peer has sent all that it will. It may still read, and each further read says the same.
+pub(crate) fn is_end_of_input(error: &io::Error) -> bool {
+    error.kind() == io::ErrorKind::UnexpectedEof
+}
+
 /// Appends what has arrived to `buffer`, which has room. `None`: nothing has. The end of the stream is an error.
 #[inline]
 pub(crate) fn receive(
@@ -55,7 +60,7 @@ pub(crate) fn receive(
     bytes_max: usize,
 ) -> io::Result<Option<usize>> {
     match poll_read_buf(Pin::new(stream), cx, &mut buffer.limit(bytes_max))? {
-        Poll::Ready(0) => Err(io::Error::other("closed by the peer")),
+        Poll::Ready(0) => Err(io::Error::new(io::ErrorKind::UnexpectedEof, "closed by the peer")),
         Poll::Ready(count) => Ok(Some(count)),
         Poll::Pending => Ok(None),
     }

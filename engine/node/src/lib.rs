@@ -65,7 +65,7 @@ pub use effect::{
 };
 pub use listeners::requests as listen_requests;
 pub use memory_usage::MemoryUsage;
-pub use node::{Exchange, Node, NodeOptions, Restart};
+pub use node::{Exchange, Lingering, Node, NodeOptions, Restart};
 pub use persistence::check;
 pub use probes::{Probe, Probes};
 pub use replication::ReplicationStatus;

@@ -3,13 +3,16 @@
 
 use squall_clock::UnixMs;
 use squall_dataset::access_clock;
-use squall_memcached::{Count, Data, Delete, Expiry, Fetch, Item, Mode, Operation, Outcome, Store, number};
+use squall_dataset::error::OUT_OF_MEMORY;
+use squall_memcached::{
+    Action, Count, Data, Delete, Expiry, Fetch, Item, Mode, Operation, Outcome, Store, number,
+};
 use squall_resp::Output;
 use squall_store::{Entry, ItemMetadata, StringRef};
 
 use super::Counters;
 use crate::config::EventClass;
-use crate::{Dataset, Role, Writer};
+use crate::{CommandError, CommandResult, Dataset, Role, Writer};
 
 /// One request in execution.
 pub(super) struct Items<'a> {
@@ -136,10 +139,7 @@ impl Items<'_> {
         let (exists, old) = self.find(key);
         let Some(value) = value else {
             self.counters.store_too_large += 1;
-            // The client must not read the value that it has meant to replace.
-            if store.mode == Mode::Set && store.cas.is_none() {
-                self.remove(key);
-            }
+            self.remove_replaced(key, store);
             return self.reply(key, Outcome::TooLarge);
         };
         self.counters.cmd_set += 1;
@@ -182,6 +182,24 @@ impl Items<'_> {
             }
         };
         self.reply(key, Outcome::Done(&Item { cas: stored.metadata.cas, ..Item::default() }));
+    }
+
+    /// A store has failed. The client must not read the value that it has meant to replace.
+    fn remove_replaced(&mut self, key: &[u8], store: &Store) {
+        if store.mode == Mode::Set && store.cas.is_none() && self.find(key).1.is_some() {
+            self.remove(key);
+        }
+    }
+
+    /// In a full server, fails if the request would store a value or create an item.
+    pub fn check_room(&mut self, key: &[u8]) -> CommandResult {
+        match &self.operation.action {
+            Action::Store(store) => self.remove_replaced(key, store),
+            Action::Count(Count { vivify: Some(_), .. }) | Action::Fetch(Fetch { vivify: Some(_), .. })
+                if !self.find(key).0 => {}
+            _ => return Ok(()),
+        }
+        Err(CommandError::line(OUT_OF_MEMORY))
     }
 
     /// `None` if it would be too large.

@@ -14,11 +14,11 @@ use squall_memcached::{
 };
 use squall_resp::{Output, OwnedArgs, Reply};
 use squall_store::db::PREFETCHED_KEYS_MAX;
-use squall_store::{Entry, ItemMetadata, parse_i64, rdb};
+use squall_store::{Entry, ItemMetadata, rdb};
 
 use self::items::Items;
 pub use self::statistics::Counters;
-use crate::table::{Argument, BeginSearch, Category, Command, FindKeys, Flag, Group, KeyFlag, KeySpec};
+use crate::table::{Argument, BeginSearch, Category, Command, FindKeys, Flag, Group, KeyFlag, KeySpec, Row};
 use crate::{CommandError, CommandResult, Context, DataContext, Engine, Role, Session, Writer, generic};
 
 /// A command has no more keys, so that its reply is bounded.
@@ -101,6 +101,14 @@ pub const COMMANDS: &[Command] = &[
 ];
 
 const FLAGS: &str = "mc.flags";
+/// The marks against stampedes, above the flags in its argument.
+const STALE: i64 = 1 << 32;
+const CLAIMED: i64 = 1 << 33;
+
+/// As in Memcached, a full server still counts and leases the items that it has, and a `set` that fails removes the old value.
+pub(crate) fn checks_memory_itself(row: &Row) -> bool {
+    [Name::Count, Name::Lease, Name::Set].iter().any(|name| name.name() == row.command.name)
+}
 
 #[inline]
 fn run(context: &mut Context<'_>, name: Name) -> CommandResult {
@@ -112,6 +120,11 @@ fn run(context: &mut Context<'_>, name: Name) -> CommandResult {
         return Err(CommandError::Syntax);
     }
     engine.data.propagation.suppress();
+    if engine.is_out_of_memory && name != Name::Flush && engine.is_over_maxmemory() {
+        let (data, counters, output) = (&mut engine.data, &mut engine.stats.memcached, reply.output());
+        Items { now: data.now.unix_ms(), data, db: session.db, counters, operation: &operation, output }
+            .check_room(args.at(2))?;
+    }
     if session.memcached.is_some() {
         engine.apply_operation(&operation, session.db, args.skip(2), reply.output());
         return Ok(());
@@ -124,11 +137,14 @@ fn run(context: &mut Context<'_>, name: Name) -> CommandResult {
     Ok(())
 }
 
-/// The command that gives an item its flags after a client has copied it, as MIGRATE and the restore of a cluster do. The
+/// The command that gives an item its flags and marks after a client has copied it, as MIGRATE and the restore of a cluster do. The
 /// checksum keeps it from a value that was there before.
 pub fn with_flags_command(entry: &Entry, send: impl FnOnce(&[&[u8]])) {
-    if let Some(item) = entry.item_metadata().and_then(ItemMetadata::of_copy) {
-        let (flags, checksum) = (item.flags.to_string(), checksum_of(entry).unwrap_or(0).to_string());
+    let bits = |item: ItemMetadata| {
+        i64::from(item.flags) + STALE * i64::from(item.is_stale) + CLAIMED * i64::from(item.is_claimed)
+    };
+    if let Some(bits) = entry.item_metadata().map(bits).filter(|bits| *bits != 0) {
+        let (flags, checksum) = (bits.to_string(), checksum_of(entry).unwrap_or(0).to_string());
         send(&[FLAGS.as_bytes(), entry.key(), flags.as_bytes(), checksum.as_bytes()]);
     }
 }
@@ -139,12 +155,11 @@ fn checksum_of(entry: &Entry) -> Option<i64> {
 
 fn set_flags(context: &mut DataContext<'_>) -> CommandResult {
     let (db, key, checksum) = (context.db, context.arg(1), context.integer(3)?);
-    let flags = parse_i64(context.arg(2))
-        .and_then(|flags| flags.try_into().ok())
-        .ok_or(CommandError::NotAnInteger)?;
+    let bits = context.integer(2)?;
+    let (flags, is_stale, is_claimed) = (bits as u32, bits & STALE != 0, bits & CLAIMED != 0);
     let entry = context.data.lookup_no_notify(db, key);
     if entry.is_some_and(|entry| entry.item_metadata().is_none() && checksum_of(entry) == Some(checksum)) {
-        context.data.set_item_metadata(db, key, ItemMetadata { flags, ..ItemMetadata::default() });
+        context.data.set_item_metadata(db, key, ItemMetadata { flags, is_stale, is_claimed, cas: 0 });
     }
     context.reply.ok();
     Ok(())

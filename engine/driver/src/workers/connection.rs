@@ -8,7 +8,7 @@ use std::task::{Context, Waker};
 
 use bytes::{Buf, BytesMut};
 use squall_net::{DetachedStream, Stream};
-use squall_node::{ClientId, Output, OutputBatch, long_input};
+use squall_node::{ClientId, Lingering, Output, OutputBatch, long_input};
 
 use super::batch::{Batch, Entry, Input, Transfer};
 use crate::socket::{self, BUFFERED_INPUT_BYTES_MAX, Sent};
@@ -34,6 +34,7 @@ pub(super) struct Connection<S> {
     accepts_input: bool,
     /// Whether the node wants input to be read, and to see how much waits, although it accepts none.
     reads_ahead: bool,
+    lingering: Lingering,
     /// Output that the socket had no room for.
     output: Output,
     /// The length of `output` that the node knows of.
@@ -66,6 +67,7 @@ impl<S: Stream> Connection<S> {
             input,
             accepts_input: true,
             reads_ahead: false,
+            lingering: Lingering::No,
             output: Output::new(),
             reported_unsent: 0,
             is_flushed: true,
@@ -144,6 +146,7 @@ impl<S: Stream> Connection<S> {
     pub fn receive(&mut self, entry: &Entry, output: &mut OutputBatch) -> Result<(), End> {
         self.accepts_input = entry.exchange.wants_input;
         self.reads_ahead = entry.exchange.reads_ahead;
+        self.lingering = entry.exchange.lingering;
         self.closes |= entry.exchange.closes;
         if entry.output.is_empty() {
             return Ok(());
@@ -268,7 +271,15 @@ impl<S: Stream> Connection<S> {
     /// Appends what has arrived to `buffer`. `None`: nothing has.
     fn read(&mut self, buffer: &mut BytesMut, bytes_max: usize) -> Result<Option<usize>, End> {
         let context = &mut Context::from_waker(&self.waker);
-        Ok(socket::receive(&mut self.stream, context, buffer, bytes_max)?)
+        let lingers = match self.lingering {
+            Lingering::No => false,
+            Lingering::ForWorkers => self.is_input_due || !self.is_flushed,
+            Lingering::Yes => true,
+        };
+        match socket::receive(&mut self.stream, context, buffer, bytes_max) {
+            Err(error) if lingers && socket::is_end_of_input(&error) => Ok(None),
+            received => Ok(received?),
+        }
     }
 }
 

@@ -12,7 +12,7 @@ use super::turn::Subsystems;
 const UNREAD_BYTES_MAX: usize = 256 << 10;
 const UNAUTHENTICATED_UNREAD_BYTES_MAX: usize = 1 << 10;
 /// Longest line of a multi-get.
-const KEYS_BYTES_MAX: u64 = 64 << 20;
+const KEYS_BYTES_MAX: u64 = 8 << 20;
 /// Memory for a command that is kept for the next one.
 const KEPT_BYTES_MAX: usize = 64 << 10;
 

@@ -39,7 +39,7 @@ use crate::effect::{DiskDone, Effect, LinkId, ListenRequest};
 use crate::memory_usage::MemoryUsage;
 use crate::probes::Probes;
 use crate::replication::ReplicationStatus;
-pub use requests::Exchange;
+pub use requests::{Exchange, Lingering};
 pub use shutdown::Restart;
 use turn::Subsystems;
 
@@ -366,6 +366,12 @@ impl Node {
     /// the end of its connection lies behind its input. The driver offers that input as it grows, so that limits apply.
     pub fn reads_ahead(&self, id: ClientId) -> bool {
         requests::reads_ahead(&self.engine, id)
+    }
+
+    /// Whether the connection has to stay although the client's input has ended. If so, the client is woken later.
+    pub fn lingering(&self, id: ClientId) -> Lingering {
+        let client = self.engine.clients.get(id);
+        client.map_or(Lingering::No, |client| requests::lingering(&self.engine, &self.subsystems, client))
     }
 
     /// How many more bytes the argument needs that the client is sending. The driver can reserve that much in a buffer

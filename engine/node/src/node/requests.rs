@@ -30,6 +30,9 @@ const UNAUTHENTICATED_BATCH_BYTES_MAX: usize = 16 * 1024;
 /// A client of `proxy-port` with more unread replies is not read from. Many clients send a whole pipeline before they read.
 const PROXY_UNREAD_BYTES_MAX: usize = 256 << 20;
 
+/// The same for the link of a proxy, which reads all the time.
+const LINK_UNREAD_BYTES_MAX: usize = 256 << 10;
+
 /// What has become of a client's input and output, and what its connection does next.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
 pub struct Exchange {
@@ -48,6 +51,18 @@ pub struct Exchange {
     pub closes: bool,
     /// The client has become a replica. Its output has to be taken with `output_slices`.
     pub is_replica: bool,
+    pub lingering: Lingering,
+}
+
+/// Whether a connection outlasts the end of its input. Requests at `proxy-port` and `memcached-port` often wait for
+/// other servers, and their clients may close as soon as they have sent them.
+#[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
+pub enum Lingering {
+    #[default]
+    No,
+    /// The node has nothing left to do for the client, but another thread may have input or output.
+    ForWorkers,
+    Yes,
 }
 
 /// What has become of a client's input.
@@ -189,7 +204,17 @@ pub(crate) fn exchange(
         },
         closes: client.session.close_after_reply && client.output.is_empty(),
         is_replica,
+        lingering: lingering(engine, subsystems, client),
     }
+}
+
+pub(crate) fn lingering(engine: &Engine, subsystems: &Subsystems, client: &Client) -> Lingering {
+    let Client { session, output, .. } = client;
+    if session.via != Via::Proxy || is_in_blocking_command(engine, session) {
+        return Lingering::No;
+    }
+    let is_done = session.proxy_bytes == 0 && output.is_empty() && may_execute(engine, subsystems, client);
+    if is_done { Lingering::ForWorkers } else { Lingering::Yes }
 }
 
 pub(crate) fn closed(engine: &mut Engine, subsystems: &mut Subsystems, id: ClientId) {
@@ -261,7 +286,9 @@ pub(crate) fn output_written(engine: &mut Engine, subsystems: &mut Subsystems, i
     client.session.output_bytes += count as u64;
     let (is_replica, is_stream) = (client.session.is_replica(), client.output.is_empty());
     if !is_replica || !is_stream {
+        let was_behind = client.session.via == Via::Forwarded && is_behind(client);
         client.output.advance(count);
+        subsystems.effects.extend((was_behind && !is_behind(client)).then_some(Effect::WakeClient(id)));
         if counts_client_memory(engine) {
             engine.clients.update_memory(id);
         }
@@ -528,17 +555,15 @@ fn refuse_reply_to_replica(subsystems: &mut Subsystems, client: &mut Client) {
     client.session.close_after_reply = true;
 }
 
-/// Whether a client of `proxy-port` or `memcached-port` has to read before it is served again.
+/// Whether a client of `proxy-port` or `memcached-port`, or a proxy, has to read before it is served again.
 #[inline]
 fn is_behind(Client { session, output, .. }: &Client) -> bool {
-    let bytes_max = || {
-        if session.memcached.is_some() {
-            memcached::unread_bytes_max(session)
-        } else {
-            PROXY_UNREAD_BYTES_MAX
-        }
-    };
-    session.via == Via::Proxy && output.len() > bytes_max()
+    match session.via {
+        Via::Direct => false,
+        Via::Proxy if session.memcached.is_some() => output.len() > memcached::unread_bytes_max(session),
+        Via::Proxy => output.len() > PROXY_UNREAD_BYTES_MAX,
+        Via::Forwarded => output.len() > LINK_UNREAD_BYTES_MAX,
+    }
 }
 
 /// Whether the session's next request may be executed now.

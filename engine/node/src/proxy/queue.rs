@@ -17,6 +17,10 @@ use crate::effect::LinkId;
 /// A client with this much in its queue is not read from until the queue is empty.
 const ENTRIES_MAX: usize = 1024;
 const BYTES_MAX: usize = 1 << 20;
+/// The size of a reply is not known before it is there. So a client begins with few requests in flight, and gets this many
+/// times as many whenever it has used them and the replies were short.
+const WINDOW_START: usize = 16;
+const WINDOW_GROWTH: usize = 4;
 /// The least size of a block of `Queue::arena`.
 const BLOCK_BYTES: usize = 2048;
 
@@ -71,6 +75,11 @@ pub(super) struct Queue {
     /// Parts that a link has, and parts that wait to be sent.
     pub in_flight: usize,
     pub unsent: usize,
+    /// How many parts may be in flight; zero for `WINDOW_START`.
+    window: usize,
+    /// The most parts in flight, and the longest reply, since the queue was last empty.
+    peak_in_flight: usize,
+    longest_reply: usize,
     /// Replies that are in order, until their batch is complete.
     pub staged: Output,
     /// Requests and replies are cut from this, so that most need no allocation.
@@ -221,7 +230,21 @@ impl ProxyClient {
 impl Queue {
     #[inline]
     pub fn is_full(&self) -> bool {
-        self.entries.len() >= ENTRIES_MAX || self.bytes >= BYTES_MAX
+        self.entries.len() >= ENTRIES_MAX || self.bytes >= BYTES_MAX || self.in_flight >= self.window()
+    }
+
+    #[inline]
+    fn window(&self) -> usize {
+        if self.window == 0 { WINDOW_START } else { self.window }
+    }
+
+    /// To be called when the queue has become empty.
+    #[inline]
+    pub fn adapt_window(&mut self) {
+        let (peak, longest) =
+            (std::mem::take(&mut self.peak_in_flight), std::mem::take(&mut self.longest_reply));
+        let wanted = if peak >= self.window() { self.window() * WINDOW_GROWTH } else { self.window() };
+        self.window = wanted.min(BYTES_MAX / longest.max(1)).clamp(1, ENTRIES_MAX);
     }
 
     /// Bytes that `write` appends, of which there are about `len`.
@@ -300,6 +323,8 @@ impl Queue {
         self.in_flight = self.in_flight + part.state.in_flight() - before.in_flight();
         self.unsent = self.unsent + part.state.unsent() - before.unsent();
         self.bytes = self.bytes + part.state.bytes() - before.bytes();
+        self.peak_in_flight = self.peak_in_flight.max(self.in_flight);
+        self.longest_reply = self.longest_reply.max(part.state.bytes());
     }
 
     /// Changes an entry that has no part in flight, and keeps the counts.

@@ -179,6 +179,7 @@ impl Proxy {
         let Client { session, output, .. } = &mut *connection;
         if client.queue.entries.is_empty() {
             (client.awaits_drain, client.has_data_requests) = (false, false);
+            client.queue.adapt_window();
             self.release_links(engine, effects, &mut client, session);
         }
         if client.queue.in_flight == 0 {
@@ -192,7 +193,8 @@ impl Proxy {
             session.blocked = None;
         }
         session.proxy_bytes = client.queue.bytes;
-        let (has_news, closes) = (is_unblocked || output.len() > sent, client.must_close);
+        let (has_news, closes) =
+            (is_unblocked || output.len() > sent || client.queue.entries.is_empty(), client.must_close);
         if closes {
             session.close_after_reply = true;
             let is_done = output.is_empty() && session.io_thread == 0;

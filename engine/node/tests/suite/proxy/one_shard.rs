@@ -195,7 +195,7 @@ fn a_silent_primary_stops_the_reading_of_its_clients() {
     stall(mesh, B, A, true);
     client.send(mesh, &vec!["INCR n"; 5_000].join("; "));
     assert_eq!(client.receive(mesh, seconds(1)), "");
-    assert!(client.input.len() > 3_900 * "INCR n\r\n".len());
+    assert!(client.input.len() > 4_900 * "INCR n\r\n".len());
     stall(mesh, B, A, false);
     assert!(client.receive(mesh, seconds(1)).ends_with("4999; 5000"));
 }

@@ -115,3 +115,45 @@ fn redis_and_valkey_see_items_as_strings_in_the_stream_and_in_the_files() {
         }
     }
 }
+
+#[test]
+fn requests_run_and_are_answered_although_their_client_has_closed_its_side() {
+    let (primary, direct) = start(&["--appendonly", "yes", "--appendfsync", "always"]);
+    let (_replica, forwarded) = start_replica(&primary);
+    for port in [direct, forwarded] {
+        let mut stream = connect(port);
+        assert_eq!(ask(&mut stream, "set n 0 0 1|0|"), "STORED|");
+        stream.write_all("incr n 1 noreply\r\n".repeat(5_000).as_bytes()).expect("the server reads");
+        stream.write_all(b"get n\r\n").expect("the server reads");
+        stream.shutdown(std::net::Shutdown::Write).expect("it is connected");
+        let mut replies = String::new();
+        stream.read_to_string(&mut replies).expect("the server closes the connection in the end");
+        assert_eq!(replies, "VALUE n 0 4\r\n5000\r\nEND\r\n");
+    }
+}
+
+#[test]
+fn forwarded_reads_of_long_values_evict_nothing() {
+    let (primary, _) = start(&["--maxmemory", "32mb", "--maxmemory-policy", "allkeys-lru"]);
+    let (replica, port) = start_replica(&primary);
+    let (mut stream, value) = (connect(port), "v".repeat(500_000));
+    assert_eq!(ask(&mut stream, &format!("set long 0 0 {}|{value}|", value.len())), "STORED|");
+    let replies = exchange(&mut stream, format!("get{}\r\n", " long".repeat(200)).as_bytes(), b"END\r\n");
+    assert!(replies.len() > 200 * value.len());
+    assert_eq!(primary.info("evicted_keys"), "0");
+    assert!(replica.info("used_memory_peak").parse::<usize>().expect("a number") < 40 << 20);
+}
+
+#[test]
+fn a_full_server_counts_on_and_drops_the_value_that_it_cannot_replace() {
+    let (server, port) = start(&[]);
+    let mut stream = connect(port);
+    assert_eq!(ask(&mut stream, "set n 0 0 1|1|set k 0 0 1|v|"), "STORED|STORED|");
+    server.client().done(&["CONFIG", "SET", "maxmemory", "1"]);
+    let refusal = "SERVER_ERROR out of memory storing object|";
+    assert_eq!(
+        ask(&mut stream, "incr n 1|mg n v N30|mg new v N30|"),
+        format!("2|VA 1|2|{refusal}")
+    );
+    assert_eq!(ask(&mut stream, "set k 0 0 1|w|get k|"), format!("{refusal}END|"));
+}
