@@ -80,8 +80,10 @@ impl Cluster {
         }
         let mut ok = covered && !is_minority;
         if ok && !self.availability.ok && self.members.me().is_primary() {
-            let starting =
-                now.since(self.started) < START_DELAY || self.availability.majority_since.is_none();
+            // A node that has just joined has nothing outdated to serve, and may be given slots at once.
+            let is_newcomer = self.is_managed() && self.members.me().slots.is_empty();
+            let starting = now.since(self.started) < START_DELAY && !is_newcomer
+                || self.availability.majority_since.is_none();
             ok = !self.availability.is_rejoining(now) && !starting;
             ok &= self.replica_ahead().is_none();
             ok &= !self.awaits_replica_offset();

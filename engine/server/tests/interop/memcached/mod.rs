@@ -151,9 +151,6 @@ fn a_full_server_counts_on_and_drops_the_value_that_it_cannot_replace() {
     assert_eq!(ask(&mut stream, "set n 0 0 1|1|set k 0 0 1|v|"), "STORED|STORED|");
     server.client().done(&["CONFIG", "SET", "maxmemory", "1"]);
     let refusal = "SERVER_ERROR out of memory storing object|";
-    assert_eq!(
-        ask(&mut stream, "incr n 1|mg n v N30|mg new v N30|"),
-        format!("2|VA 1|2|{refusal}")
-    );
+    assert_eq!(ask(&mut stream, "incr n 1|mg n v N30|mg new v N30|"), format!("2|VA 1|2|{refusal}"));
     assert_eq!(ask(&mut stream, "set k 0 0 1|w|get k|"), format!("{refusal}END|"));
 }
