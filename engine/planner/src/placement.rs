@@ -100,7 +100,10 @@ impl Layout<'_> {
             let members: Vec<usize> = self.staying_members(shard).collect();
             let lacking = copies.saturating_sub(members.len());
             missing += lacking;
-            if lacking == 0 || !self.is_available(shard) {
+            // A new member raises a group's majority before it votes, so a silent one has to be forgotten first.
+            let lacks_votes =
+                self.view.policy.has_groups && self.members(shard).any(|(_, node)| !node.is_present());
+            if lacking == 0 || lacks_votes || !self.is_available(shard) {
                 continue;
             }
             let name = &self.primary(shard).name;
