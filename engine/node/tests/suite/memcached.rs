@@ -288,7 +288,9 @@ fn bad_input_gets_memcacheds_error_and_the_connection_stays_in_step_or_ends() {
         assert_eq!(mesh.memcached(A, &requests), replies);
     }
     mesh.call(A, &["CONFIG", "SET", "maxmemory", "1"]);
-    assert_eq!(mesh.memcached(A, "set k 0 0 1|x|mg k|"), "SERVER_ERROR out of memory storing object|HD|");
+    let full = "SERVER_ERROR out of memory storing object|";
+    assert_eq!(mesh.memcached(A, "append k 0 0 1|x|mg k|"), format!("{full}HD|"));
+    assert_eq!(mesh.memcached(A, "set k 0 0 1|x|mg k|"), format!("{full}EN|"), "no stale value stays");
 }
 
 #[test]
