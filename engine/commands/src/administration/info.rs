@@ -10,7 +10,7 @@ use crate::connection::{mode_name, shows_cluster};
 use crate::engine::Engine;
 use crate::node_control::{NodeControl, NodeSection};
 use crate::search::statistics::describe_indexes;
-use crate::session::Session;
+use crate::session::{BlockedOn, Session};
 use crate::stats::IoThreadStats;
 use crate::table::{Argument, Category, Command, Flag};
 use crate::{CommandResult, Context, REDIS_VERSION, SQUALL_VERSION};
@@ -188,7 +188,9 @@ fn clients_section(source: &InfoSource<'_>, text: &mut String) {
     let engine = source.engine;
     let sessions = || engine.clients.iter().map(|client| &client.session);
     let replicas = sessions().filter(|session| session.is_replica()).count();
-    let blocked = sessions().filter(|session| session.blocked.is_some() || session.is_postponed).count();
+    // A client of the proxy that waits for another node's reply has sent no blocking command.
+    let is_blocked = |session: &Session| !matches!(session.blocked, None | Some(BlockedOn::Proxy));
+    let blocked = sessions().filter(|session| is_blocked(session) || session.is_postponed).count();
     let tracking = engine.data.tracking.clients();
     let (watching, watched_keys) = engine.data.watches.counts();
     let (blocking_keys, blocking_keys_on_nokey, with_deadline) = engine.data.blocked_clients.counts();
