@@ -51,6 +51,8 @@ pub const ASK: &str = "ASK";
 pub const PRIMARY: &str = "PRIMARY";
 /// The request had blocked, and its keys are elsewhere now.
 pub const UNBLOCKED: &str = "UNBLOCKED";
+/// The server is shutting down, and may close the link at any moment.
+pub const ENDING: &str = "ENDING";
 const NOT_HERE: &str = "NOTHERE";
 
 /// What the directives of a link have said.
@@ -89,7 +91,9 @@ impl Engine {
         }
         if session.link.is_refusing {
             self.refuse_forwarded(session, output, BEHIND);
-        } else if is_ending || !self.may_run_forwarded(session.link.next) {
+        } else if is_ending {
+            self.refuse_forwarded(session, output, ENDING);
+        } else if !self.may_run_forwarded(session.link.next) {
             let primary =
                 self.config.replicaof.as_ref().map(|(host, port)| format!("{PRIMARY} {host} {port}"));
             self.refuse_forwarded(session, output, primary.as_deref().unwrap_or(NOT_HERE));

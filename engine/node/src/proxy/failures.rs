@@ -29,7 +29,7 @@ pub(super) enum Loss {
     /// The server has answered with this error, and would not take a new link either.
     Rejected(String),
     Broken(String),
-    /// Nobody has used it for a while, or its server is no primary any more.
+    /// Nobody has used it for a while, or its server is no primary any more, or shuts down.
     Retired,
 }
 
@@ -180,7 +180,8 @@ impl ProxyClient {
             .entry_mut(ticket.entry)
             .is_some_and(|entry| matches!(&entry.kind, Kind::Gather(gather) if gather.deadline.is_some()));
         let Some(part) = self.queue.part_mut(ticket) else { return };
-        let (has_left, target) = (!link.peer.holds_requests(), part.target);
+        // A link that refuses runs none of the requests that it has.
+        let (has_left, target) = (!link.peer.holds_requests() && !link.is_refusing, part.target);
         // A request that may block has not failed while it was waiting.
         let began = if part.lane == Lane::Blocking { engine.data.now.mono } else { link.last_active };
         self.must_close |= has_left && part.repeat != Repeat::Always;

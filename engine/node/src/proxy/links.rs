@@ -50,6 +50,8 @@ pub(super) struct ShardLink {
     pub scripts: BTreeSet<ScriptDigest>,
     /// The server refuses requests until it is told to resume.
     pub is_refusing: bool,
+    /// It has said that it is shutting down. A write that follows a resumption could be left with an unknown outcome.
+    pub is_ending: bool,
     /// The server pushes messages that the holder must not miss.
     pub is_listening: bool,
     /// The server tracks the keys that the holder has read.
@@ -181,6 +183,7 @@ impl ShardLinks {
             context: None,
             scripts: BTreeSet::new(),
             is_refusing: false,
+            is_ending: false,
             is_listening: false,
             is_tracking: false,
             is_watching: false,

@@ -21,6 +21,8 @@ const BYTES_MAX: usize = 1 << 20;
 /// times as many whenever it has used them and the replies were short.
 const WINDOW_START: usize = 16;
 const WINDOW_GROWTH: usize = 4;
+/// Any of them may turn out to be long.
+const WINDOW_MAX: usize = 128;
 /// The least size of a block of `Queue::arena`.
 const BLOCK_BYTES: usize = 2048;
 
@@ -244,7 +246,7 @@ impl Queue {
         let (peak, longest) =
             (std::mem::take(&mut self.peak_in_flight), std::mem::take(&mut self.longest_reply));
         let wanted = if peak >= self.window() { self.window() * WINDOW_GROWTH } else { self.window() };
-        self.window = wanted.min(BYTES_MAX / longest.max(1)).clamp(1, ENTRIES_MAX);
+        self.window = wanted.min(BYTES_MAX / longest.max(1)).clamp(1, WINDOW_MAX);
     }
 
     /// Bytes that `write` appends, of which there are about `len`.

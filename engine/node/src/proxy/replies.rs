@@ -1,7 +1,7 @@
 //! What comes back over links: replies, refusals and pushes. They go to their clients in order.
 
 use bytes::{Buf, Bytes, BytesMut};
-use squall_commands::proxy::forwarded::{ASK, BEHIND, PRIMARY, UNBLOCKED};
+use squall_commands::proxy::forwarded::{ASK, BEHIND, ENDING, PRIMARY, UNBLOCKED};
 use squall_commands::{BlockedOn, Client, Engine};
 use squall_resp::{OUTPUT_COPY_BYTES_MAX, Value, decode};
 
@@ -55,7 +55,10 @@ impl Proxy {
                     return self.lose(engine, effects, id, speaks_another_protocol());
                 }
             };
-            link.is_refusing |= input[0] == b'!';
+            if input[0] == b'!' {
+                link.is_refusing = true;
+                link.is_ending |= frames::content(&input[..len]) == Some(ENDING.as_bytes());
+            }
             if input.starts_with(b"-NOSCRIPT") {
                 link.scripts.clear();
             }
@@ -86,6 +89,10 @@ impl Proxy {
             input.advance(len);
         }
         current.into_iter().for_each(|client| self.deliver(engine, effects, client));
+        if let Some(server) = self.links.get(id).filter(|link| link.is_ending).and_then(|link| link.server) {
+            self.links.note_unreachable(server, engine.data.now.mono);
+            self.lose(engine, effects, id, Loss::Retired);
+        }
     }
 
     /// Takes the first `len` bytes of `input`.

@@ -212,3 +212,18 @@ fn clients_of_a_group_stay_connected_through_a_handover() {
     counts.sort();
     assert_eq!(counts, ["4", "5", "6"]);
 }
+
+#[test]
+fn a_primary_that_shuts_down_leaves_no_write_with_an_unknown_outcome() {
+    let mesh = &mut replicated(&[]);
+    let client = &mut Plain::at(mesh, B);
+    assert_eq!(client.ask(mesh, "INCR n"), "1");
+    mesh.servers[A].node.terminate(mesh.now);
+    assert_eq!(client.ask(mesh, "INCR n"), "");
+    // The process ends while the proxy tries again.
+    stall(mesh, B, A, true);
+    mesh.run(Nanos::from_millis(200));
+    mesh.isolate(A);
+    promote_c(mesh);
+    assert_eq!(client.receive(mesh, seconds(1)), "2");
+}
