@@ -161,8 +161,11 @@ async fn serve(
     }
 }
 
+/// Waits for the dataset and for nodes.conf, which are read side by side.
 async fn loaded(host: &RealHost, running: &RunningServer<RealHost>) {
-    while running.inspect(|node| node.replication_status().is_none()) {
+    while running.inspect(|node| {
+        node.replication_status().is_none() || node.config().cluster_enabled && node.cluster().is_none()
+    }) {
         host.sleep_until(host.now().mono + LOADING_POLL).await;
     }
 }
