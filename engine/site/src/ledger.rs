@@ -72,6 +72,8 @@ pub struct Ledger {
     pub stable: VersionVector,
     /// The batches that have left the log.
     pub dropped: VersionVector,
+    /// Every site has said that it reads the second version of batches and messages.
+    pub is_upgraded: bool,
     accounts: BTreeMap<Writer, Account>,
     log_bytes: u64,
 }

@@ -63,6 +63,8 @@ pub struct Status {
     pub synced_bytes: u64,
     /// It cannot merge a batch that the receiver has sent.
     pub is_stuck: bool,
+    /// Its release reads the second version of batches and messages. Older ones end their status before this field.
+    pub can_upgrade: bool,
 }
 
 /// How two datasets differ.
@@ -182,6 +184,7 @@ impl Status {
         out.signed(self.lead_ms);
         out.number(self.synced_bytes);
         out.flag(self.is_stuck);
+        out.flag(self.can_upgrade);
     }
 
     fn read(from: &mut Reader<'_>) -> Option<Status> {
@@ -201,6 +204,7 @@ impl Status {
             lead_ms: from.signed()?,
             synced_bytes: from.number()?,
             is_stuck: from.flag()?,
+            can_upgrade: from.flag().unwrap_or(false),
         })
     }
 }

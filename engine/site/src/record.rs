@@ -12,6 +12,8 @@ use crate::version_vector::VersionVector;
 pub enum Record {
     /// The dataset becomes that of a site, with this origin.
     Found(u64),
+    /// Every site reads the second version of batches and messages.
+    Upgrade,
     Batch(Batch),
     /// Every site has `stable`, and `dropped` leaves the log.
     Stable {
@@ -58,6 +60,7 @@ impl Record {
                 out.flag(*keeps_own);
                 b"copy-end"
             }
+            Record::Upgrade => b"upgrade",
             Record::Leave => b"leave",
         };
         (name, out.into())
@@ -79,6 +82,7 @@ impl Record {
                     Rebase { onto: VersionVector::read(from)?, delivered: VersionVector::read(from)? };
                 Record::FullSyncEnd { keeps_own: true, rebase: Some(rebase) }
             }
+            b"upgrade" => Record::Upgrade,
             b"leave" => Record::Leave,
             _ => return None,
         })

@@ -80,6 +80,7 @@ impl Site {
             [1, 2].map(|role| Engine::new(config.clone(), [at as u8 * 2 + role; 32], START));
         (primary.data.propagation.feeds_aof, replica.data.role) = (true, Role::Replica);
         primary.write_site_record(&Record::Found(1)).expect("an empty dataset");
+        primary.write_site_record(&Record::Upgrade).expect("it is founded");
         primary.data.site.as_mut().expect("it has a site-id").writer = Some(Writer::new(1, at as u64));
         let client = Client::new(primary.open_session("127.0.0.1:1".into(), "127.0.0.1:2".into()));
         let link = Session::primary_link(replica.clients.next_id(), String::new(), START);

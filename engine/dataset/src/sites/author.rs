@@ -57,6 +57,12 @@ impl<'a> Author<'a> {
         (self.writer.0 as u16) << 3 | rank as u16
     }
 
+    /// Whether every site reads the effects that the first release of sites did not have.
+    #[allow(dead_code)]
+    pub fn is_upgraded(&self) -> bool {
+        self.shared.state.ledger.is_upgraded
+    }
+
     pub fn entry(&self, key: Key<'_>) -> Option<&'a Entry> {
         self.keyspace.db(key.db).lookup(key.name)
     }

@@ -87,6 +87,7 @@ impl Dataset {
                 let state = State::new(*origin, self.keyspace.hash_seed());
                 site.shared = Some(Shared { state, beside, home: home.to_owned() });
             }
+            Record::Upgrade => site.shared.as_mut().ok_or(NO_DATASET)?.state.ledger.is_upgraded = true,
             Record::Batch(batch) => self.merge(site.shared.as_mut().ok_or(NO_DATASET)?, batch, find)?,
             Record::Stable { stable, dropped } => {
                 if !site.shared.as_mut().ok_or(NO_DATASET)?.state.mark_stable(stable, dropped) {

@@ -113,6 +113,7 @@ impl Site {
                 out.string(commands);
             });
             out.string(home.as_bytes());
+            out.flag(state.ledger.is_upgraded);
         });
         let rest = Bytes::from(rest);
         let pieces = rest.chunks(PIECE_BYTES).map(|piece| rest.slice_ref(piece));
@@ -124,9 +125,11 @@ impl Site {
         let Some((head, rest)) = fields.split_first() else { return Some(Site::default()) };
         let (parts, rest) = rest.split_at_checked(Reader(head.strip_prefix(&[FORMAT])?).index()?)?;
         let shared = Reader(&rest.concat()).option(|from| {
-            let (state, lists) = (State::read(from, seed)?, ListIds::read(from, seed)?);
+            let (mut state, lists) = (State::read(from, seed)?, ListIds::read(from, seed)?);
             let definitions = from.list(|from| Some((from.string()?.to_vec(), from.string()?.to_vec())))?;
-            Some(Shared { state, beside: BesideKeys { lists, definitions }, home: from.text()? })
+            let home = from.text()?;
+            state.ledger.is_upgraded = from.flag().unwrap_or(false);
+            Some(Shared { state, beside: BesideKeys { lists, definitions }, home })
         })?;
         Some(Site { shared, copy: IncomingCopy { parts: parts.to_vec(), decoded: None }, ..Site::default() })
     }

@@ -83,6 +83,9 @@ impl Exchange {
                 self.options.databases, status.databases
             ));
         }
+        if ledger.is_some_and(|ledger| ledger.is_upgraded) && !status.can_upgrade {
+            return Some(format!("{site} runs an older release than {own}, and cannot read its writes"));
+        }
         if self.shared(ledger).zip(status.origin).is_some_and(|(ledger, origin)| ledger.origin != origin) {
             return Some(format!(
                 "{own} and {site} both have data, and have never met. SITES JOIN at one of them gives up its data"

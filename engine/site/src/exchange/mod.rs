@@ -264,6 +264,10 @@ impl Exchange {
             return Some(record);
         }
         let ledger = self.shared(ledger)?;
+        let can_upgrade = |peer: &Peer| peer.status.as_ref().is_some_and(|status| status.can_upgrade);
+        if !ledger.is_upgraded && self.peers.values().all(can_upgrade) {
+            return Some(Record::Upgrade);
+        }
         self.next_batch(ledger).map(Record::Batch).or_else(|| self.next_stable_record(ledger))
     }
 
@@ -313,6 +317,7 @@ impl Exchange {
             lead_ms: self.peers[to].lead_ms,
             synced_bytes: self.sync.as_ref().map_or(0, |sync| sync.recorded_bytes),
             is_stuck: self.peers[to].has_late_batch,
+            can_upgrade: true,
         };
         self.actions.push_back(Action::Send(connection, Message::Status(Box::new(status))));
     }

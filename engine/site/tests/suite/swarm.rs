@@ -156,6 +156,7 @@ impl World {
         let mut data = self.data(at).unwrap_or_else(|| Data::new(0));
         match record {
             Record::Found(origin) => data = Data::new(*origin),
+            Record::Upgrade => data.state.ledger.is_upgraded = true,
             Record::Batch(batch) => data.merge(batch),
             Record::Stable { stable, dropped } => assert!(data.state.mark_stable(stable, dropped)),
             Record::FullSyncPart(bytes) => return self.sites[at].copy = usize::from(bytes[0]),
