@@ -10,7 +10,6 @@
 
 use squall_clock::{Mono, Nanos};
 use squall_dataset::access_clock;
-use squall_dataset::removal::Removal;
 use squall_store::{Cursor, Entry, SegmentWalk};
 
 use crate::config::EvictionPolicy;
@@ -161,7 +160,7 @@ impl Engine {
 
     fn evict_key(&mut self, db: usize, key: &[u8]) {
         self.clients.is_evicting = true;
-        self.data.remove(db, key, Removal::Evicted);
+        self.data.evict(db, key);
         if !self.data.indexes.is_empty() {
             // What they have of the key counts, too.
             self.data.catch_up_indexes();

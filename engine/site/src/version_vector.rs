@@ -99,7 +99,7 @@ impl VersionVector {
         });
     }
 
-    pub(crate) fn read(from: &mut Reader<'_>) -> Option<VersionVector> {
+    pub fn read(from: &mut Reader<'_>) -> Option<VersionVector> {
         let seen = VersionVector(from.list(|from| Some((Writer(from.number()?), from.number()?)))?);
         let is_possible = seen.iter().all(|(_, number)| (1..1 << 62).contains(&number));
         (is_possible && seen.0.is_sorted_by(|one, next| one.0 < next.0)).then_some(seen)

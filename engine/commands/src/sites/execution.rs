@@ -33,12 +33,16 @@ impl Engine {
 
     /// Deletes what had expired at `horizon`, examining about `budget` entries in each database.
     pub fn expire_shared(&mut self, horizon: UnixMs, budget: usize) {
+        self.data.prepare_eviction();
         self.data.expire_shared(horizon, budget);
         self.deliver_notifications();
     }
 
     /// Applies a record at the site's primary, and propagates it. After an error the keys are as they were.
     pub fn write_site_record(&mut self, record: &Record) -> Result<(), String> {
+        if let Record::Batch(batch) = record {
+            self.data.delete_expired_namesakes(batch);
+        }
         self.data.seal_batch();
         self.data.apply_site_record(record, &self.config.site_id, find_local_command)?;
         self.data.propagate_record(record);

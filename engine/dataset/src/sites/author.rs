@@ -58,7 +58,6 @@ impl<'a> Author<'a> {
     }
 
     /// Whether every site reads the effects that the first release of sites did not have.
-    #[allow(dead_code)]
     pub fn is_upgraded(&self) -> bool {
         self.shared.state.ledger.is_upgraded
     }
@@ -75,6 +74,7 @@ impl<'a> Author<'a> {
             Change::Flush => beside.lists.flush(key.db),
             _ => {}
         }
+        beside.evictions.note(&Effect { key, change });
         state.open(self.writer, &self.config.site_id, self.now_ms);
         state.note(&Effect { key, change });
     }

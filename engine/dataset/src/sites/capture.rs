@@ -96,6 +96,10 @@ pub fn run_at_site<S: AsMut<Dataset>, H: Copy>(
         }
         _ => {}
     }
+    server.as_mut().invalidate_evicted(request);
+    if matches!(full_name, "del" | "unlink" | "getdel") {
+        server.as_mut().delete_expired_among(request.db, args.iter().skip(1));
+    }
     let result = run_write(server, request, &mut run);
     server.as_mut().propagation.leave_to_batch();
     result

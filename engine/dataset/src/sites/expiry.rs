@@ -59,7 +59,7 @@ impl Dataset {
                     self.keyspace.db_mut(db).sweep_expired_step(now, EVICTION_SWEEP_ENTRIES, found);
                 ends += usize::from(progress == SweepProgress::Complete);
             }
-            expired.iter().for_each(|name| self.delete_expired(Key { db, name }));
+            expired.iter().for_each(|name| self.evict_expired_key(Key { db, name }));
             if !expired.is_empty() {
                 self.site_mut().changed.clear();
                 return true;
@@ -68,7 +68,7 @@ impl Dataset {
         false
     }
 
-    fn delete_expired(&mut self, key: Key<'_>) {
+    pub(super) fn delete_expired(&mut self, key: Key<'_>) {
         if let Some(mut author) = self.author() {
             author.note(key, Change::Delete { has_expired: true });
             self.remove(key.db, key.name, Removal::Expired);

@@ -6,6 +6,7 @@
 //!   `list_effects`, `stream_effects`: those of two types; `expiry`: those of the time;
 //! - `elements`: values as elements with names; `keys`: the keyspace while effects merge into it; `definitions`:
 //!   search indexes;
+//! - `eviction`: keys that only this site drops; `expired_keys`: those that must not come back;
 //! - `records`: the records of the replication stream; `check`: comparing two sites; `values`: SITES VALUES.
 
 mod author;
@@ -13,6 +14,8 @@ mod capture;
 mod check;
 mod definitions;
 mod elements;
+mod eviction;
+mod expired_keys;
 mod expiry;
 mod keys;
 mod list_effects;

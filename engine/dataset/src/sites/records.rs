@@ -82,17 +82,22 @@ impl Dataset {
     ) -> Result<(), String> {
         match record {
             Record::Found(origin) => {
-                let beside =
-                    BesideKeys { lists: ListIds::of(&self.keyspace), definitions: self.definitions() };
+                let beside = BesideKeys {
+                    lists: ListIds::of(&self.keyspace),
+                    definitions: self.definitions(),
+                    evictions: Default::default(),
+                };
                 let state = State::new(*origin, self.keyspace.hash_seed());
                 site.shared = Some(Shared { state, beside, home: home.to_owned() });
             }
             Record::Upgrade => site.shared.as_mut().ok_or(NO_DATASET)?.state.ledger.is_upgraded = true,
             Record::Batch(batch) => self.merge(site.shared.as_mut().ok_or(NO_DATASET)?, batch, find)?,
             Record::Stable { stable, dropped } => {
-                if !site.shared.as_mut().ok_or(NO_DATASET)?.state.mark_stable(stable, dropped) {
+                let Shared { state, beside, .. } = site.shared.as_mut().ok_or(NO_DATASET)?;
+                if !state.mark_stable(stable, dropped) {
                     return Err("batches are missing that every site should have".to_owned());
                 }
+                beside.evictions.forget_stable(&state.ledger);
             }
             Record::FullSyncPart(part) => {
                 site.copy.parts.push(part.clone());
@@ -125,8 +130,11 @@ impl Dataset {
         }
         let is_own = state.ledger.site_of_batch(batch) == home;
         let (mut dirty, mut defines) = (self.dirty, false);
-        state.merge(batch, &mut Keys { data: self, beside, list_event: "rpush" }, |keys, effect| {
+        let keys = &mut Keys { data: self, beside, list_event: "rpush" };
+        let missing = keys.find_missing(batch);
+        state.merge(batch, keys, |keys, effect| {
             match effect.change {
+                _ if keys.follow_eviction(effect, is_own) => {}
                 _ if effect.key.db == DEFINITIONS_DB => defines = true,
                 Change::WithinSite(commands) if is_own => {
                     keys.data.run_within_site(effect.key.db, commands, find)
@@ -136,6 +144,7 @@ impl Dataset {
             }
             dirty = keys.data.dirty;
         });
+        keys.evict_incomplete(missing, batch, state);
         if defines {
             self.follow_definitions(&beside.definitions);
         }

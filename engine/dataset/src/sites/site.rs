@@ -8,6 +8,7 @@ use squall_site::{FORMAT, Ledger, State, Writer};
 use squall_store::Keyspace;
 use squall_store::rdb::{Loaded, Loader};
 
+use super::eviction::Evictions;
 use super::list_ids::ListIds;
 
 /// The size of one auxiliary field of a snapshot.
@@ -53,6 +54,7 @@ pub(super) struct BesideKeys {
     pub lists: ListIds,
     /// Search indexes, aliases and dictionaries, each as the commands that make it.
     pub definitions: BTreeMap<Vec<u8>, Vec<u8>>,
+    pub evictions: Evictions,
 }
 
 /// Another site's dataset, as far as it has come.
@@ -114,6 +116,7 @@ impl Site {
             });
             out.string(home.as_bytes());
             out.flag(state.ledger.is_upgraded);
+            beside.evictions.write(out);
         });
         let rest = Bytes::from(rest);
         let pieces = rest.chunks(PIECE_BYTES).map(|piece| rest.slice_ref(piece));
@@ -129,7 +132,11 @@ impl Site {
             let definitions = from.list(|from| Some((from.string()?.to_vec(), from.string()?.to_vec())))?;
             let home = from.text()?;
             state.ledger.is_upgraded = from.flag().unwrap_or(false);
-            Some(Shared { state, beside: BesideKeys { lists, definitions }, home })
+            Some(Shared {
+                state,
+                beside: BesideKeys { lists, definitions, evictions: Evictions::read(from)? },
+                home,
+            })
         })?;
         Some(Site { shared, copy: IncomingCopy { parts: parts.to_vec(), decoded: None }, ..Site::default() })
     }

@@ -1,6 +1,6 @@
 //! SITES CHECK: the checks that clients of this site wait for, and this site's part in those of others.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use squall_clock::{Mono, Nanos};
 use squall_commands::sites::{SlotScan, different_keys};
@@ -157,21 +157,34 @@ impl Check {
             scan.step(data)
         });
         for (site, (theirs, scan)) in compared {
-            self.lines.insert(site.clone(), describe(&site, &scan.into_comparison(), &theirs));
+            let has_evicted = data.site.as_ref().is_some_and(|site| site.has_any_evicted());
+            self.lines.insert(site.clone(), describe(&site, &scan.into_comparison(), &theirs, has_evicted));
         }
         !self.answers.is_empty()
     }
 }
 
-fn describe(site: &str, own: &Comparison, theirs: &Comparison) -> Vec<String> {
+fn describe(site: &str, own: &Comparison, theirs: &Comparison, has_evicted: bool) -> Vec<String> {
+    let mut keys = different_keys(own, theirs);
+    let names =
+        |it: &Comparison| -> BTreeSet<_> { it.keys.iter().map(|(db, key, _)| (*db, key.clone())).collect() };
+    let common = &names(own) & &names(theirs);
+    if has_evicted {
+        keys.retain(|key| common.contains(key));
+    }
     let verdict = match (theirs.different_slots.len(), theirs.skipped_slots) {
         (0, 0) => format!("{site} has the same data"),
+        (different @ 1.., _) if has_evicted => format!(
+            "{site} has other keys in {different} of 16384 slots, as sites evict; {} of {} sampled keys that both have differ",
+            keys.len(),
+            common.len()
+        ),
         (different, 0) => format!("{site} differs in {different} of 16384 slots"),
         (different, skipped) => format!(
             "{site} differs in {different} of 16384 slots; {skipped} were being written, and are not compared"
         ),
     };
-    let keys = different_keys(own, theirs).into_iter().take(KEYS_SHOWN_MAX);
+    let keys = keys.into_iter().take(KEYS_SHOWN_MAX);
     [verdict]
         .into_iter()
         .chain(keys.map(|(db, key)| format!("{site} differs in database {db} at {}", key.escape_ascii())))

@@ -66,6 +66,7 @@ pub(crate) fn info(engine: &Engine, exchange: Option<&Exchange>, text: &mut Stri
         site.copies,
         site.whole_bytes,
     );
+    let _ = write!(text, "site_has_evicted:{}\r\n", u8::from(site.has_evicted()));
     let Some(exchange) = exchange else { return };
     let _ = write!(text, "site_takes_writes:{}\r\n", u8::from(exchange.may_write(ledger)));
     for (number, peer) in exchange.peers(ledger, engine.data.now).into_iter().enumerate() {

@@ -27,6 +27,7 @@ mod rewind;
 mod scripts;
 mod settings;
 mod shared_settings;
+mod site_caches;
 mod sites;
 mod slot_migration;
 mod slot_orders;

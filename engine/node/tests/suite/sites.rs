@@ -14,12 +14,12 @@ fn start_as(mesh: &mut Mesh, at: usize, name: &str, peers: &[usize]) {
     mesh.restart(at, &["--site-id", name, "--site-peers", &peers.join(" ")]);
 }
 
-fn start(mesh: &mut Mesh, at: usize, count: usize) {
+pub fn start(mesh: &mut Mesh, at: usize, count: usize) {
     start_as(mesh, at, NAMES[at], &(0..count).filter(|other| *other != at).collect::<Vec<_>>());
 }
 
 /// Three servers, of which the first `count` are sites.
-fn sites(count: usize) -> Mesh {
+pub fn sites(count: usize) -> Mesh {
     let mut mesh = Mesh::of(3, &["--appendonly", "yes"]);
     (0..count).for_each(|at| start(&mut mesh, at, count));
     mesh.run(seconds(2));
@@ -37,24 +37,24 @@ fn flat(value: &Value) -> String {
 }
 
 /// Sends commands that semicolons divide, and returns the last reply.
-fn say(mesh: &mut Mesh, at: usize, commands: &str) -> String {
+pub fn say(mesh: &mut Mesh, at: usize, commands: &str) -> String {
     let commands = commands.split("; ").filter(|command| !command.is_empty());
     commands.fold(String::new(), |_, command| flat(&mesh.call(at, &command.split(' ').collect::<Vec<_>>())))
 }
 
 #[track_caller]
-fn assert_says(mesh: &mut Mesh, at: usize, commands: &str, part: &str) {
+pub fn assert_says(mesh: &mut Mesh, at: usize, commands: &str, part: &str) {
     let reply = say(mesh, at, commands);
     assert!(reply.contains(part), "{reply}");
 }
 
-fn heal(mesh: &mut Mesh) {
+pub fn heal(mesh: &mut Mesh) {
     mesh.servers.iter_mut().for_each(|server| server.isolated = false);
     mesh.run(seconds(2));
 }
 
 #[track_caller]
-fn assert_at_rest(mesh: &mut Mesh, servers: &[usize]) {
+pub fn assert_at_rest(mesh: &mut Mesh, servers: &[usize]) {
     for &at in servers {
         assert_eq!(mesh.digest(at), mesh.digest(servers[0]), "{:#?}", mesh.servers[at].logs);
         assert_eq!([mesh.info(at, "site_versions"), mesh.info(at, "site_log_bytes")], ["0", "0"]);

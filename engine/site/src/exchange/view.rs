@@ -64,7 +64,7 @@ impl fmt::Display for Standing {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Standing::Serving => f.write_str("takes writes"),
-            Standing::Joining(sites) if sites.is_empty() => f.write_str("waits for the dataset of another site"),
+            Standing::Joining(sites) if sites.is_empty() => f.write_str("waits for the dataset of another site. If all have got SITES JOIN, restart the one whose data is to stay"),
             Standing::Joining(sites) => write!(f, "takes no writes before it has met {}", sites.join(", ")),
             Standing::Syncing(site) => write!(f, "receives the dataset of {site}"),
             Standing::Outdated => f.write_str(

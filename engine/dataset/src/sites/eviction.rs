@@ -1,0 +1,289 @@
+//! Eviction at one site only. The other sites keep the key, and this one shows either all of a key or nothing.
+//!
+//! A cache cannot remember every key that it has evicted. So once it has evicted any, each missing key may be one:
+//!
+//! - A write of this site deletes such a key everywhere before it runs.
+//! - A batch of another site brings it back only if it begins the key anew. Otherwise the key is evicted again.
+//!
+//! A key that is missing because of a recent delete has to show what was written concurrently. So a cache remembers of
+//! each key whether it is complete, until the last change of it is stable. After that, every site writes it anew.
+//!
+//! Evictions are effects within the site. Its replicas and its append-only file therefore decide alike.
+
+use std::collections::BTreeMap;
+
+use foldhash::fast::FixedState;
+use hashbrown::HashMap;
+use squall_config::EvictionPolicy;
+use squall_site::codec::{Put, Reader};
+use squall_site::{Batch, Change, Effect, Key, Ledger, State, VersionVector};
+use xxhash_rust::xxh3::xxh3_64_with_seed;
+
+use super::author::Author;
+use super::capture::SiteCommand;
+use super::definitions::DEFINITIONS_DB;
+use super::keys::Keys;
+use super::sending::Sending;
+use super::site::{BesideKeys, Site};
+use crate::Dataset;
+use crate::removal::Removal;
+use crate::table::KeyFlag;
+
+/// The author's site begins to remember changed keys.
+const PREPARE: Change<'static> = Change::WithinSite(b"prepare");
+/// The author's site evicts the key.
+const EVICT: Change<'static> = Change::WithinSite(b"evict");
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
+enum Phase {
+    #[default]
+    Off,
+    /// Some deletes that it does not remember are not stable yet.
+    Preparing,
+    Ready,
+    HasEvicted,
+}
+
+/// Whether a key is complete here, by the hash of its name. A flushed database is there by its number.
+type Generation = HashMap<u64, bool, FixedState>;
+
+#[derive(Default)]
+pub(super) struct Evictions {
+    phase: Phase,
+    /// Whether any site has evicted a key that the others keep.
+    is_anywhere: bool,
+    young: Generation,
+    old: Generation,
+    /// `old` goes when this is stable.
+    old_until: VersionVector,
+}
+
+/// The keys of a batch that may have been evicted here, and whether the batch begins each anew.
+pub(super) type Missing<'a> = BTreeMap<(usize, &'a [u8]), bool>;
+
+fn id(key: Key<'_>) -> u64 {
+    xxh3_64_with_seed(key.name, key.db as u64)
+}
+
+/// Whether nothing is left of what the author had seen of the key.
+pub(super) fn begins_anew(change: Change<'_>) -> bool {
+    matches!(change, Change::Set { .. } | Change::Delete { .. } | Change::DropExpiry)
+}
+
+impl Evictions {
+    fn is_complete(&self, id: u64) -> Option<bool> {
+        self.young.get(&id).or_else(|| self.old.get(&id)).copied()
+    }
+
+    /// Of a key that is missing here.
+    fn may_have_evicted(&self, key: Key<'_>) -> bool {
+        self.phase == Phase::HasEvicted
+            && self.is_complete(id(key)).or_else(|| self.is_complete(key.db as u64)) != Some(true)
+    }
+
+    /// Remembers an effect of any site.
+    #[inline]
+    pub fn note(&mut self, effect: &Effect<'_>) {
+        match effect.change {
+            Change::WithinSite(_) => self.is_anywhere |= effect.change == EVICT,
+            _ if self.phase == Phase::Off => {}
+            Change::Flush => {
+                // An evicted key may have outlasted it, and must not be forgotten before it.
+                for (id, _) in self.old.iter().filter(|(_, is_complete)| !**is_complete) {
+                    self.young.entry(*id).or_insert(false);
+                }
+                self.young.insert(effect.key.db as u64, true);
+            }
+            _ => _ = self.young.insert(id(effect.key), true),
+        }
+    }
+
+    /// Forgets the keys whose changes are all stable.
+    pub fn forget_stable(&mut self, ledger: &Ledger) {
+        for _ in 0..2 {
+            if self.phase == Phase::Off || !ledger.stable.covers(&self.old_until) {
+                return;
+            }
+            // The changes from before PREPARE are stable when the first generation is.
+            if self.old_until != VersionVector::default() {
+                self.phase = self.phase.max(Phase::Ready);
+            }
+            (self.old, self.old_until) = (std::mem::take(&mut self.young), ledger.seen.clone());
+        }
+    }
+
+    pub fn write(&self, out: &mut Vec<u8>) {
+        out.push(self.phase as u8);
+        out.flag(self.is_anywhere);
+        self.old_until.write(out);
+        for generation in [&self.young, &self.old] {
+            out.list(generation.iter().collect::<BTreeMap<_, _>>(), |out, (id, is_complete)| {
+                out.number(*id);
+                out.flag(*is_complete);
+            });
+        }
+    }
+
+    /// The files of older releases end before it.
+    pub fn read(from: &mut Reader<'_>) -> Option<Evictions> {
+        if from.0.is_empty() {
+            return Some(Evictions::default());
+        }
+        let generation = |from: &mut Reader<'_>| from.list(|from| Some((from.number()?, from.flag()?)));
+        Some(Evictions {
+            phase: *[Phase::Off, Phase::Preparing, Phase::Ready, Phase::HasEvicted].get(from.index()?)?,
+            is_anywhere: from.flag()?,
+            old_until: VersionVector::read(from)?,
+            young: generation(from)?,
+            old: generation(from)?,
+        })
+    }
+}
+
+impl BesideKeys {
+    fn note_evicted(&mut self, key: Key<'_>) {
+        self.lists.forget(key);
+        self.evictions.phase = Phase::HasEvicted;
+        self.evictions.young.insert(id(key), false);
+    }
+}
+
+impl Site {
+    /// Whether keys may be missing here that other sites have.
+    pub fn has_evicted(&self) -> bool {
+        self.shared.as_ref().is_some_and(|shared| shared.beside.evictions.phase == Phase::HasEvicted)
+    }
+
+    /// The same of any site.
+    pub fn has_any_evicted(&self) -> bool {
+        self.shared.as_ref().is_some_and(|shared| shared.beside.evictions.is_anywhere)
+    }
+}
+
+impl Author<'_> {
+    fn phase(&self) -> Phase {
+        self.shared.beside.evictions.phase
+    }
+}
+
+impl Dataset {
+    fn is_cache(&self) -> bool {
+        self.config.maxmemory_bytes > 0 && self.config.maxmemory_policy != EvictionPolicy::NoEviction
+    }
+
+    /// Called regularly, so that a cache is ready before it is full.
+    pub fn prepare_eviction(&mut self) {
+        if self.is_cache()
+            && self.site_mut().may_write()
+            && let Some(mut author) = self.author().filter(|it| it.phase() == Phase::Off && it.is_upgraded())
+        {
+            author.note(Key { db: 0, name: b"" }, PREPARE);
+            author.shared.beside.evictions.phase = Phase::Preparing;
+        }
+    }
+
+    /// Evicts a key. A site that is not ready deletes it everywhere.
+    pub fn evict(&mut self, db: usize, name: &[u8]) {
+        if !self.evict_within_site(Key { db, name }, Removal::Evicted) {
+            self.remove(db, name, Removal::Evicted);
+        }
+    }
+
+    /// Makes room by an expired key, which another site may have prolonged.
+    pub(super) fn evict_expired_key(&mut self, key: Key<'_>) {
+        if !self.evict_within_site(key, Removal::Expired) {
+            self.delete_expired(key);
+        }
+    }
+
+    /// False, and nothing is done, unless this is a site that is a cache, and ready.
+    fn evict_within_site(&mut self, key: Key<'_>, why: Removal) -> bool {
+        if !self.is_cache() || self.author().is_none_or(|author| author.phase() < Phase::Ready) {
+            return false;
+        }
+        self.send_changes();
+        self.remove(key.db, key.name, why);
+        self.site_mut().changed.clear();
+        let mut author = self.author().expect("it was there above");
+        author.note(key, EVICT);
+        author.shared.beside.note_evicted(key);
+        true
+    }
+
+    /// Before a write: deletes everywhere the keys that it would change, if they may have been evicted here.
+    #[inline]
+    pub(super) fn invalidate_evicted<H: Copy>(&mut self, request: SiteCommand<'_, H>) {
+        let SiteCommand { command, sending, db, args, .. } = request;
+        if !self.site_mut().has_evicted() || sending == Sending::WithinSite {
+            return;
+        }
+        let Some(mut author) = self.author() else { return };
+        for found in command.find_keys(args).unwrap_or_default() {
+            let key = Key { db, name: args.at(found.index) };
+            if !found.flags.has(KeyFlag::Ro)
+                && author.entry(key).is_none()
+                && author.shared.beside.evictions.may_have_evicted(key)
+            {
+                author.note(key, Change::Delete { has_expired: false });
+            }
+        }
+    }
+}
+
+impl Keys<'_> {
+    /// Before a batch merges.
+    pub fn find_missing<'a>(&self, batch: &'a Batch) -> Missing<'a> {
+        let (evictions, mut missing) = (&self.beside.evictions, Missing::new());
+        if evictions.phase != Phase::HasEvicted {
+            return missing;
+        }
+        for Effect { key, change } in batch.effects() {
+            if key.db != DEFINITIONS_DB
+                && !matches!(change, Change::Flush | Change::WithinSite(_))
+                && !self.data.keyspace.db(key.db).contains(key.name)
+                && evictions.may_have_evicted(key)
+            {
+                *missing.entry((key.db, key.name)).or_default() |= begins_anew(change);
+            }
+        }
+        missing
+    }
+
+    /// After an effect has merged. True if it concerns nothing but eviction.
+    #[inline]
+    pub fn follow_eviction(&mut self, effect: &Effect<'_>, is_own: bool) -> bool {
+        let (evictions, db) = (&mut self.beside.evictions, effect.key.db);
+        evictions.note(effect);
+        match effect.change {
+            PREPARE if is_own => evictions.phase = evictions.phase.max(Phase::Preparing),
+            // The batch may be merging into the dataset of another site.
+            EVICT if is_own && evictions.phase >= Phase::Ready => self.evict(effect.key),
+            // Values that outlast a flush are put back from their versions.
+            Change::Flush if db != DEFINITIONS_DB && evictions.phase == Phase::HasEvicted => {
+                let names = self.data.keyspace.db(db).iter().map(|entry| entry.key().to_vec());
+                let is_part = |name: &Vec<u8>| evictions.may_have_evicted(Key { db, name });
+                let mut parts: Vec<_> = names.filter(is_part).collect();
+                parts.sort_unstable();
+                parts.iter().for_each(|name| self.evict(Key { db, name }));
+            }
+            _ => {}
+        }
+        matches!(effect.change, PREPARE | EVICT)
+    }
+
+    /// After a batch has merged: evicts the keys of which this site may have a part only.
+    pub fn evict_incomplete(&mut self, missing: Missing<'_>, batch: &Batch, state: &State) {
+        for ((db, name), is_new) in missing {
+            let key = Key { db, name };
+            if !is_new || state.versions.values(key).iter().any(|(.., value)| value.version != batch.version)
+            {
+                self.evict(key);
+            }
+        }
+    }
+
+    fn evict(&mut self, key: Key<'_>) {
+        self.data.remove(key.db, key.name, Removal::Evicted);
+        self.beside.note_evicted(key);
+    }
+}

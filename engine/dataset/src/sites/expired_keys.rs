@@ -1,0 +1,56 @@
+//! Keeps expired keys from coming back. Such a key stays until no site can have prolonged it, and would take the longer
+//! time of any write that it meets meanwhile. So this site deletes it when it must not come back.
+
+use squall_site::{Batch, Effect, Key};
+
+use super::author::Author;
+use super::eviction::begins_anew;
+use crate::Dataset;
+
+impl Author<'_> {
+    /// Whether this site has written a value of the key that is not stable.
+    fn has_written(&self, key: Key<'_>) -> bool {
+        let (state, home) = (&self.shared.state, &self.shared.home);
+        let is_own = |writer| state.ledger.site_of(writer).is_none_or(|site| site == home);
+        state.versions.values(key).iter().any(|(.., value)| is_own(value.version.writer))
+    }
+}
+
+impl Dataset {
+    /// Before a batch of another site merges: deletes the expired keys whose names it uses anew. Only a site that has
+    /// written such a key does so, since the clock of another one may be ahead.
+    pub fn delete_expired_namesakes(&mut self, batch: &Batch) {
+        let has_volatile = (0..self.keyspace.databases()).any(|db| self.keyspace.db(db).volatile_len() > 0);
+        if !has_volatile || !self.site_mut().may_write() {
+            return;
+        }
+        for Effect { key, change } in batch.effects() {
+            if begins_anew(change)
+                && self.has_expired(key)
+                && self.author().is_some_and(|author| author.has_written(key))
+            {
+                self.delete_expired_now(key);
+            }
+        }
+    }
+
+    /// Before DEL: the command finds no expired key, but another site may have prolonged it.
+    pub(super) fn delete_expired_among<'a>(&mut self, db: usize, names: impl Iterator<Item = &'a [u8]>) {
+        for name in names {
+            if self.has_expired(Key { db, name }) {
+                self.delete_expired_now(Key { db, name });
+            }
+        }
+    }
+
+    fn has_expired(&self, key: Key<'_>) -> bool {
+        key.db < self.keyspace.databases()
+            && self.keyspace.db(key.db).lookup(key.name).is_some_and(|it| it.is_expired(self.now.unix_ms()))
+    }
+
+    fn delete_expired_now(&mut self, key: Key<'_>) {
+        self.send_changes();
+        self.delete_expired(key);
+        self.site_mut().changed.clear();
+    }
+}
