@@ -156,7 +156,7 @@ impl Engine {
             Preconditions::WRITE,
         );
         require(self.data.is_held(Hold::Failover) || self.has_paused_slots(), Preconditions::WRITE);
-        require(self.data.site.as_ref().is_some_and(|site| !site.is_serving()), Preconditions::ANY);
+        require(self.data.site.as_ref().is_some_and(|site| !site.serves_all_slots()), Preconditions::ANY);
         require(self.node_status.primary_link_down, Preconditions::NOT_WHILE_STALE);
         Preconditions(bits)
     }
@@ -191,22 +191,21 @@ impl Engine {
         if self.data.loading && request.any_flags(|flags| !flags.has(Flag::Loading)) {
             return Err(CommandError::line("LOADING Redis is loading the dataset in memory"));
         }
-        self.check_site(request)
+        self.check_site(request, session.db)
     }
 
-    /// A site that takes no writes refuses them when they are queued. Without a dataset it refuses reads, too: it would
-    /// deny keys that exist.
-    fn check_site(&self, request: &Request<'_>) -> CommandResult {
-        let Some(site) = self.data.site.as_ref().filter(|site| !site.is_serving()) else { return Ok(()) };
-        let writes = request.any(|call| call.has(Flag::Write) && call.row.sending != Sending::NotAtAll);
-        let reads = request.any(|call| call.has(Flag::ReadOnly) && call.row.full_name != "dbsize");
-        match &site.refusal {
-            Some(refusal) if writes => Err(CommandError::line(refusal.clone())),
-            _ if reads && site.state().is_none() => {
-                Err(CommandError::line("MASTERDOWN This site has no dataset yet: SITES says why."))
-            }
-            _ => Ok(()),
-        }
+    /// A site that takes no writes refuses them when they are queued.
+    fn check_site(&self, request: &Request<'_>, db: usize) -> CommandResult {
+        let Some(site) = self.data.site.as_ref().filter(|site| !site.serves_all_slots()) else {
+            return Ok(());
+        };
+        let refusal = request.calls().iter().find_map(|call| {
+            let writes = call.has(Flag::Write) && call.row.sending != Sending::NotAtAll;
+            let reads = call.has(Flag::ReadOnly) && call.row.full_name != "dbsize";
+            let slot = || self.data.site_slot(db, call.key_names().next()?);
+            site.refusal((writes || reads).then(slot)?, writes)
+        });
+        refusal.map_or(Ok(()), |refusal| Err(CommandError::line(refusal.to_owned())))
     }
 
     fn check_memory(&mut self, request: &Request<'_>, db: usize) -> CommandResult {

@@ -38,8 +38,8 @@ pub enum SitesRequest<'a> {
     Describe,
     Check,
     Join(String),
-    /// The next bytes of another site's messages.
-    Link(&'a [u8]),
+    /// The next bytes of another site's messages, and in a cluster the slots that they are about.
+    Link(&'a [u8], Option<squall_site::SlotRange>),
     Wait {
         sites: usize,
         timeout: Option<Nanos>,

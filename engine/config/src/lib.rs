@@ -271,8 +271,6 @@ impl Config {
             Some(
                 "'site-id' needs 'appendonly yes' and 'aof-use-rdb-preamble yes': a site must not forget what it has",
             )
-        } else if self.cluster_enabled {
-            Some("'site-id' cannot be combined with 'cluster-enabled yes'")
         } else if self.memcached_port != 0 || self.tls_memcached_port != 0 {
             Some(
                 "'site-id' cannot be combined with 'memcached-port': other sites would get the items without their flags",

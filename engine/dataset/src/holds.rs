@@ -104,7 +104,7 @@ impl Dataset {
             Hold::Group => holds.by_group,
             Hold::Loading => self.loading,
             Hold::Import => self.config.import_mode,
-            Hold::Site => self.site.as_ref().is_some_and(|site| !site.may_write()),
+            Hold::Site => self.site.as_ref().is_some_and(|site| !site.may_write_everywhere()),
             // The engine knows these. Expiry and reads, the writers that ask here, do not wait for them.
             Hold::Script | Hold::KeysInTransit | Hold::Disk | Hold::Slot(_) => false,
         }

@@ -108,6 +108,7 @@ impl Dataset {
             + self.indexes.heap_bytes()
             + self.cursors.heap_bytes()
             + self.cas_numbers.heap_bytes()
+            + self.site.as_ref().map_or(0, |site| site.memory_bytes())
     }
 
     /// Moves the allocations of the keys and of what finds them.

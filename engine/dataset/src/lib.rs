@@ -166,7 +166,7 @@ impl Dataset {
         let databases = config.database_count();
         Dataset {
             keyspace: new_keyspace(&config, databases, rng.next_u64(), now),
-            site: (!config.site_id.is_empty()).then(Box::default),
+            site: (!config.site_id.is_empty()).then(|| Site::new(config.cluster_enabled)),
             indexes: Indexes::new(crate::indexes::text_settings(&config)),
             config,
             now,

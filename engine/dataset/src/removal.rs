@@ -55,7 +55,7 @@ impl Dataset {
     /// A site sends each changed key by itself.
     pub fn propagate_removal(&mut self, is_lazy: bool, db: usize, key: &[u8]) {
         let command: &[u8] = if is_lazy { b"UNLINK" } else { b"DEL" };
-        if self.site.is_none() {
+        if !self.is_sent_by_site(db, key) {
             self.propagation.add(db, &[command, key]);
         }
     }

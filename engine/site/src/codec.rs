@@ -47,6 +47,13 @@ impl Put for Vec<u8> {
     }
 }
 
+/// One piece of a long encoding.
+pub fn piece(write: impl FnOnce(&mut Vec<u8>)) -> std::iter::Once<Vec<u8>> {
+    let mut piece = Vec::new();
+    write(&mut piece);
+    std::iter::once(piece)
+}
+
 /// The rest of an encoding. Each method returns `None` if the bytes are not what it reads.
 #[derive(Clone, Copy, Debug)]
 pub struct Reader<'a>(pub &'a [u8]);

@@ -4,17 +4,16 @@
 //! batch: version | name of the site, in a writer's first batch | what the writer has learned since its last | effects
 //! ```
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 
 use bytes::Bytes;
 
-use crate::codec::{Put, Reader};
+use crate::codec::{Put, Reader, piece};
 use crate::effect::{Effect, Effects};
+use crate::log::{Log, Logged, logged_size};
 use crate::rebase::Rebase;
 use crate::version_vector::{Version, VersionVector, Writer};
 
-/// What a batch takes in the log besides its bytes.
-const LOGGED_OVERHEAD_BYTES: u64 = 64;
 /// What a writer had seen is forgotten when a writer of its site that is this many eras younger is stable.
 const ERAS_KEPT: u64 = 8;
 
@@ -39,6 +38,20 @@ impl Batch {
             Effect::read(&mut from)?;
         }
         Some(Batch { version, site, learned, effects_at, bytes })
+    }
+
+    /// The first batch of a writer needs `site`.
+    pub fn new<'a>(
+        version: Version,
+        site: &str,
+        learned: &VersionVector,
+        effects: impl Iterator<Item = Effect<'a>>,
+    ) -> Batch {
+        let mut bytes = Vec::new();
+        Batch::write_head(&mut bytes, version, site, learned);
+        let effects_at = bytes.len();
+        effects.for_each(|effect| effect.write(&mut bytes));
+        Batch { version, site: site.to_owned(), learned: learned.clone(), effects_at, bytes: bytes.into() }
     }
 
     pub(crate) fn write_head(out: &mut Vec<u8>, version: Version, site: &str, learned: &VersionVector) {
@@ -69,7 +82,10 @@ pub struct Ledger {
     /// The same at all sites that come from one dataset.
     pub origin: u64,
     pub seen: VersionVector,
+    /// The batches whose versions are gone.
     pub stable: VersionVector,
+    /// Those of them that every site has reported. The others were forced stable.
+    pub agreed: VersionVector,
     /// The batches that have left the log.
     pub dropped: VersionVector,
     /// Every site has said that it reads the second version of batches and messages.
@@ -84,16 +100,8 @@ struct Account {
     site: String,
     /// What it had seen at its last batch, with that batch.
     knew: VersionVector,
-    /// Its batches after those that were dropped, each with the size of all up to it.
-    log: VecDeque<(Bytes, u64)>,
-}
-
-impl Account {
-    fn push(&mut self, batch: Bytes) -> u64 {
-        let size = logged_size(&batch);
-        self.log.push_back((batch, self.log.back().map_or(0, |last| last.1) + size));
-        size
-    }
+    /// Its batches after those that were dropped.
+    log: Log,
 }
 
 impl Ledger {
@@ -122,7 +130,7 @@ impl Ledger {
         self.seen.raise(writer, number);
         let first = || Account { site: batch.site.clone(), ..Account::default() };
         let account = self.accounts.entry(writer).or_insert_with(first);
-        self.log_bytes += account.push(batch.bytes.clone());
+        self.log_bytes += account.log.push(batch.bytes.clone());
         account.knew.unite(&batch.learned);
         account.knew.raise(writer, number);
         &account.knew
@@ -152,39 +160,55 @@ impl Ledger {
         self.stable.unite(stable);
         for (writer, number) in dropped.beyond(&self.dropped).iter() {
             let Some(account) = self.accounts.get_mut(&writer) else { continue };
-            let count = (number - self.dropped.of(writer)) as usize;
-            self.log_bytes -= account.log.drain(..count).map(|(batch, _)| logged_size(&batch)).sum::<u64>();
-            if account.log.len() <= account.log.capacity() / 8 {
-                account.log.shrink_to_fit();
+            for _ in self.dropped.of(writer)..number {
+                self.log_bytes -= account.log.pop();
             }
         }
         self.dropped.unite(dropped);
     }
 
-    /// What has to leave the log so that it takes `bytes_max` at most. The batches of other sites go first, since their
-    /// authors keep them.
-    pub(crate) fn overflow(&self, site: &str, bytes_max: u64) -> VersionVector {
-        let (mut dropped, mut left) = (self.dropped.clone(), self.log_bytes);
+    /// Each writer with the name of its site and the number of its last batch.
+    pub fn writers(&self) -> Vec<(Writer, String, u64)> {
+        self.accounts.iter().map(|(writer, it)| (*writer, it.site.clone(), self.seen.of(*writer))).collect()
+    }
+
+    /// Counts the batches of these [`Ledger::writers`] as here, and as dropped. The log has to be empty.
+    pub(crate) fn absorb(&mut self, writers: &[(Writer, String, u64)]) {
+        for (writer, site, number) in writers {
+            self.accounts
+                .entry(*writer)
+                .or_insert_with(|| Account { site: site.clone(), ..Account::default() });
+            self.seen.raise(*writer, *number);
+        }
+        self.dropped = self.seen.clone();
+    }
+
+    /// What `dropped` becomes when about `bytes` of the batches `within` leave the log. Those of other sites than `site`
+    /// go first, since their authors keep them.
+    pub fn dropping(&self, within: &VersionVector, site: &str, bytes: u64) -> VersionVector {
+        let (mut dropped, mut freed) = (self.dropped.clone(), 0);
         for is_own in [false, true] {
             for (writer, account) in self.accounts.iter().filter(|(_, it)| (it.site == site) == is_own) {
-                for (batch, _) in &account.log {
-                    if left <= bytes_max {
-                        return dropped;
-                    }
-                    left -= logged_size(batch);
-                    dropped.raise(*writer, dropped.of(*writer) + 1);
+                let before = self.dropped.of(*writer);
+                let (mut count, count_max) = (0, within.of(*writer).saturating_sub(before));
+                while let Some((batch, _)) =
+                    account.log.get(count as usize).filter(|_| freed < bytes && count < count_max)
+                {
+                    freed += logged_size(batch);
+                    count += 1;
                 }
+                dropped.raise(*writer, before + count);
             }
         }
         dropped
     }
 
     /// A batch of the log, and the size of its writer's batches up to it.
-    pub(crate) fn logged(&self, writer: Writer, number: u64) -> Option<&(Bytes, u64)> {
+    pub(crate) fn logged(&self, writer: Writer, number: u64) -> Option<&Logged> {
         self.accounts.get(&writer)?.log.get(number.checked_sub(self.dropped.of(writer) + 1)? as usize)
     }
 
-    pub(crate) fn batch(&self, writer: Writer, number: u64) -> Option<Batch> {
+    pub fn batch(&self, writer: Writer, number: u64) -> Option<Batch> {
         Batch::read(self.logged(writer, number)?.0.clone())
     }
 
@@ -195,22 +219,25 @@ impl Ledger {
         other.covers(&self.dropped).then(|| self.seen.iter().flat_map(of))
     }
 
-    /// The batches that `source` lacks, in an order in which it can take them. `None` if it cannot take all.
-    /// With `rebase` they include late ones, and all have to go through a [`crate::Rebaser`].
-    pub fn batches_for(&self, source: &Ledger, rebase: Option<&Rebase>) -> Option<Vec<Batch>> {
-        if rebase.is_some_and(|it| !source.seen.covers(&it.onto) || !source.seen.covers(&it.delivered)) {
-            return None;
+    /// The next batch that the dataset `source` lacks and can take, if it lacks any. With `rebase` it may be a late one,
+    /// and has to go through a [`crate::Rebaser`].
+    pub fn next_batch_for(
+        &self,
+        source: &Ledger,
+        rebase: Option<&Rebase>,
+    ) -> Result<Option<Batch>, &'static str> {
+        const STUCK: &str = "it lacks writes that cannot be added to it";
+        let lacks = |it: &Rebase| !source.seen.covers(&it.onto) || !source.seen.covers(&it.delivered);
+        if rebase.is_some_and(lacks) || self.origin != source.origin {
+            return Err(STUCK);
+        }
+        if source.seen.covers(&self.seen) {
+            return Ok(None);
         }
         let is_next = |fit| fit == Fit::Next || fit == Fit::Late && rebase.is_some();
-        let (mut trial, mut batches) = (source.clone(), Vec::new());
-        while !trial.seen.covers(&self.seen) {
-            let heads =
-                self.seen.iter().filter_map(|(writer, _)| self.batch(writer, trial.seen.of(writer) + 1));
-            let batch = { heads }.find(|batch| is_next(trial.fit(batch)))?;
-            trial.enter(&batch);
-            batches.push(batch);
-        }
-        (self.origin == source.origin).then_some(batches)
+        let mut heads =
+            self.seen.iter().filter_map(|(writer, _)| self.batch(writer, source.seen.of(writer) + 1));
+        heads.find(|batch| is_next(source.fit(batch))).map(Some).ok_or(STUCK)
     }
 
     /// When the oldest batch of `site` was written that is in the log and that `other` lacks.
@@ -248,37 +275,47 @@ impl Ledger {
         self.accounts.iter().filter(move |(_, account)| account.site == site).map(|(writer, _)| *writer)
     }
 
-    pub(crate) fn write(&self, out: &mut Vec<u8>) {
-        out.number(self.origin);
-        self.stable.write(out);
-        self.dropped.write(out);
-        out.list(&self.accounts, |out, (writer, account)| {
-            out.number(writer.0);
-            out.string(account.site.as_bytes());
-            account.knew.write(out);
-            out.list(&account.log, |out, (batch, _)| out.string(batch));
+    pub(crate) fn into_pieces(self) -> impl Iterator<Item = Vec<u8>> {
+        let head = piece(|out| {
+            out.number(self.origin);
+            self.stable.write(out);
+            self.dropped.write(out);
+            out.number(self.accounts.len() as u64);
         });
+        head.chain(self.accounts.into_iter().flat_map(|(writer, account)| {
+            let head = piece(|out| {
+                out.number(writer.0);
+                out.string(account.site.as_bytes());
+                account.knew.write(out);
+                out.number(account.log.len() as u64);
+            });
+            head.chain(account.log.into_batches().flat_map(|batch| piece(|out| out.string(&batch))))
+        }))
     }
 
-    pub(crate) fn read(from: &mut Reader<'_>) -> Option<Ledger> {
-        let mut ledger = Ledger::new(from.number()?);
-        (ledger.stable, ledger.dropped) = (VersionVector::read(from)?, VersionVector::read(from)?);
-        for _ in 0..from.number()? {
-            let writer = Writer(from.number()?);
-            let mut account =
-                Account { site: from.text()?, knew: VersionVector::read(from)?, log: VecDeque::new() };
-            for _ in 0..from.number()? {
-                ledger.log_bytes += account.push(Bytes::copy_from_slice(from.string()?));
-            }
-            ledger.seen.raise(writer, ledger.dropped.of(writer) + account.log.len() as u64);
-            if ledger.accounts.insert(writer, account).is_some() {
-                return None;
-            }
-        }
-        (ledger.seen.covers(&ledger.stable) && ledger.seen.covers(&ledger.dropped)).then_some(ledger)
+    pub(crate) fn read_head(from: &mut Reader<'_>) -> Option<Ledger> {
+        let (origin, stable, dropped) =
+            (from.number()?, VersionVector::read(from)?, VersionVector::read(from)?);
+        Some(Ledger { agreed: stable.clone(), stable, dropped, ..Ledger::new(origin) })
     }
-}
 
-fn logged_size(batch: &Bytes) -> u64 {
-    batch.len() as u64 + LOGGED_OVERHEAD_BYTES
+    /// Returns the writer, and the number of its batches that follow.
+    pub(crate) fn read_writer(&mut self, from: &mut Reader<'_>) -> Option<(Writer, u64)> {
+        let writer = Some(Writer(from.number()?)).filter(|writer| !self.accounts.contains_key(writer))?;
+        let account = Account { site: from.text()?, knew: VersionVector::read(from)?, log: Log::default() };
+        let batches = from.number()?;
+        self.accounts.insert(writer, account);
+        self.seen.raise(writer, self.dropped.of(writer));
+        Some((writer, batches))
+    }
+
+    pub(crate) fn read_batch(&mut self, writer: Writer, from: &mut Reader<'_>) -> Option<()> {
+        self.log_bytes += self.accounts.get_mut(&writer)?.log.push(Bytes::copy_from_slice(from.string()?));
+        self.seen.raise(writer, self.seen.of(writer) + 1);
+        Some(())
+    }
+
+    pub(crate) fn is_consistent(&self) -> bool {
+        self.seen.covers(&self.stable) && self.seen.covers(&self.dropped)
+    }
 }

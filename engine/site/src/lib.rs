@@ -11,6 +11,9 @@
 //! | batch | the effects of one turn. Each writer numbers its batches, and a batch is applied atomically |
 //! | version vector | for each writer, the number of its last batch that is applied |
 //! | stable | causally stable: every site has it, and no failover can lose it |
+//! | forced stable | treated as stable although a site is away, since versions have reached their limit |
+//! | fork | a dataset that other sites can follow only by a full sync |
+//! | reconciliation | a merge of two datasets key by key, when each lacks batches that the other has dropped |
 //! | concurrent | said of values of one element whose authors did not know of each other |
 //!
 //! - [`State`] belongs to the dataset: the [`Ledger`] of batches, and the [`Versions`] of values. [`Record`]s in the
@@ -19,25 +22,36 @@
 
 #![forbid(unsafe_code)]
 
+mod changed_keys;
 pub mod codec;
 mod effect;
 mod exchange;
 mod ledger;
+mod log;
 mod message;
 mod rebase;
 mod record;
+mod slot_range;
 mod state;
 mod store;
+mod stored;
+mod table;
 mod version_vector;
 mod versions;
 
+pub use changed_keys::ChangedKeys;
 pub use effect::{Change, Effect, Effects, Kind, Merging, Step};
-pub use exchange::{Action, Connection, Exchange, Options, PeerState, PeerView, Published, Standing};
+pub use exchange::{
+    Action, Connection, Exchange, Options, PeerState, PeerView, Published, Recovery, Standing,
+};
 pub use ledger::{Batch, Fit, Ledger};
 pub use message::{Comparison, FORMAT, Message, Status};
 pub use rebase::{Rebase, Rebaser};
 pub use record::Record;
+pub use slot_range::SlotRange;
 pub use state::State;
 pub use store::{Content, Key, Store};
+pub use stored::StateReader;
+pub use table::Table;
 pub use version_vector::{Version, VersionVector, Writer};
 pub use versions::{Value, Versions};

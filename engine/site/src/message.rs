@@ -65,6 +65,10 @@ pub struct Status {
     pub is_stuck: bool,
     /// Its release reads the second version of batches and messages. Older ones end their status before this field.
     pub can_upgrade: bool,
+    /// `stable` without what it has forced.
+    pub agreed: VersionVector,
+    /// `cluster-whole-databases`.
+    pub whole_databases: Vec<usize>,
 }
 
 /// How two datasets differ.
@@ -184,11 +188,14 @@ impl Status {
         out.signed(self.lead_ms);
         out.number(self.synced_bytes);
         out.flag(self.is_stuck);
-        out.flag(self.can_upgrade);
+        if self.can_upgrade {
+            self.agreed.write(out);
+            out.list(&self.whole_databases, |out, db| out.number(*db as u64));
+        }
     }
 
     fn read(from: &mut Reader<'_>) -> Option<Status> {
-        Some(Status {
+        let status = Status {
             site: from.text()?,
             writer: Writer(from.number()?),
             serial: from.number()?,
@@ -204,7 +211,16 @@ impl Status {
             lead_ms: from.signed()?,
             synced_bytes: from.number()?,
             is_stuck: from.flag()?,
-            can_upgrade: from.flag().unwrap_or(false),
+            ..Status::default()
+        };
+        Some(match from.0.is_empty() {
+            true => Status { agreed: status.stable.clone(), ..status },
+            false => Status {
+                can_upgrade: true,
+                agreed: VersionVector::read(from)?,
+                whole_databases: from.list(Reader::index)?,
+                ..status
+            },
         })
     }
 }

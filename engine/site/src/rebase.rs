@@ -49,7 +49,12 @@ impl Rebaser {
         Batch::write_head(&mut bytes, batch.version, &batch.site, &learned);
         // What the batch itself has changed. The store does not show that yet.
         let (mut keys, mut elements, mut has_flushed) = (BTreeSet::new(), BTreeSet::new(), false);
+        let mut missing = BTreeSet::new();
         for Effect { key, change } in batch.effects() {
+            // The author took the key for one that exists, so it may have left an expiry time that some sites still know.
+            if state.ledger.is_upgraded && store.head(key).is_none() && missing.insert((key.db, key.name)) {
+                Effect { key, change: Change::DropExpiry }.write(&mut bytes);
+            }
             let place = |version, element: &[u8]| (version, key.db, key.name.to_vec(), element.to_vec());
             let is_changed = |element| {
                 has_flushed

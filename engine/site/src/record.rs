@@ -2,11 +2,12 @@
 //! so the data, its versions and the log can never part.
 
 use bytes::Bytes;
+use squall_base::Slot;
 
 use crate::codec::{Put, Reader};
 use crate::ledger::Batch;
 use crate::rebase::Rebase;
-use crate::version_vector::VersionVector;
+use crate::version_vector::{VersionVector, Writer};
 
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub enum Record {
@@ -20,8 +21,17 @@ pub enum Record {
         stable: VersionVector,
         dropped: VersionVector,
     },
+    /// The versions of these batches go, although a site may lack them.
+    ForcedStable(VersionVector),
+    /// The dataset counts these batches as its own, without having merged them: so many of each writer of each site. Other
+    /// sites lack at least one, so they can follow only by a full sync. All versions and the log go.
+    Fork(Vec<(Writer, String, u64)>),
     /// The next bytes of another site's dataset.
     FullSyncPart(Bytes),
+    /// Changes of the dataset that has been received, before it replaces this one.
+    FullSyncChanges(Vec<Record>),
+    /// In a cluster: the received keys of the slots up to this one replace those that are here.
+    FullSyncSlots(Slot),
     /// The parts so far are of no use.
     FullSyncBroken,
     /// The received dataset replaces this one. With `keeps_own`, the batches that it lacks are applied to it:
@@ -30,11 +40,18 @@ pub enum Record {
         keeps_own: bool,
         rebase: Option<Rebase>,
     },
-    /// The dataset is that of a plain server again.
+    /// The range of slots becomes two, of which the second begins here.
+    Split(Slot),
+    /// The range has come from another shard, with all that a snapshot has of it beside its keys.
+    Import(Vec<Bytes>),
+    /// The dataset is that of a plain server again, or the range belongs to another shard.
     Leave,
 }
 
 impl Record {
+    /// The name of [`Record::FullSyncChanges`].
+    pub const CHANGES: &'static [u8] = b"copy-changes";
+
     /// Its name and its content.
     pub fn to_words(&self) -> (&'static [u8], Bytes) {
         let mut out = Vec::new();
@@ -49,6 +66,33 @@ impl Record {
                 stable.write(&mut out);
                 dropped.write(&mut out);
                 b"settle"
+            }
+            Record::ForcedStable(stable) => {
+                stable.write(&mut out);
+                b"force-stable"
+            }
+            Record::Fork(writers) => {
+                out.list(writers, |out, (writer, site, number)| {
+                    out.number(writer.0);
+                    out.string(site.as_bytes());
+                    out.number(*number);
+                });
+                b"fork"
+            }
+            Record::FullSyncChanges(changes) => {
+                out.list(changes.iter().map(Record::to_words), |out, (name, content)| {
+                    out.string(name);
+                    out.string(&content);
+                });
+                Record::CHANGES
+            }
+            Record::FullSyncSlots(slot) | Record::Split(slot) => {
+                out.number(slot.number().into());
+                if matches!(self, Record::Split(_)) { b"split" } else { b"copy-slots" }
+            }
+            Record::Import(fields) => {
+                out.list(fields, |out, field| out.string(field));
+                b"import"
             }
             Record::FullSyncBroken => b"copy-broken",
             Record::FullSyncEnd { rebase: Some(Rebase { onto, delivered }), .. } => {
@@ -75,6 +119,16 @@ impl Record {
             b"settle" => {
                 Record::Stable { stable: VersionVector::read(from)?, dropped: VersionVector::read(from)? }
             }
+            b"force-stable" => Record::ForcedStable(VersionVector::read(from)?),
+            b"fork" => Record::Fork(from.list(|from| {
+                Some((Writer(from.number()?), from.text()?, from.number().filter(|it| *it < 1 << 62)?))
+            })?),
+            Record::CHANGES => Record::FullSyncChanges(from.list(|from| {
+                Record::from_words(from.string().filter(|name| *name != Record::CHANGES)?, from.string()?)
+            })?),
+            b"copy-slots" => Record::FullSyncSlots(Slot::checked(from.number()?)?),
+            b"split" => Record::Split(Slot::checked(from.number()?)?),
+            b"import" => Record::Import(from.list(|from| from.string().map(Bytes::copy_from_slice))?),
             b"copy-broken" => Record::FullSyncBroken,
             b"copy-end" => Record::FullSyncEnd { keeps_own: from.flag()?, rebase: None },
             b"copy-rebase" => {

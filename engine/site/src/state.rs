@@ -4,9 +4,10 @@ use std::collections::VecDeque;
 
 use bytes::Bytes;
 
-use crate::codec::{Put, Reader};
-use crate::effect::Effect;
+use crate::changed_keys::ChangedKeys;
+use crate::effect::{Change, Effect};
 use crate::ledger::{Batch, Ledger};
+use crate::record::Record;
 use crate::store::Store;
 use crate::version_vector::{Version, VersionVector, Writer};
 use crate::versions::{Author, Versions};
@@ -20,9 +21,10 @@ const KEPT_BYTES_MAX: usize = 256 << 10;
 pub struct State {
     pub ledger: Ledger,
     pub versions: Versions,
+    pub changed: ChangedKeys,
     /// Periods that have ended, each with what had been applied at its end. Versions go period by period, in the order
     /// in which writes were applied here: a value that all have may be concurrent with one whose removal not all have.
-    periods: VecDeque<(u64, VersionVector)>,
+    pub(crate) periods: VecDeque<(u64, VersionVector)>,
     /// The batch that is being written, without its bytes, and those.
     open: Option<Batch>,
     written: Vec<u8>,
@@ -32,7 +34,8 @@ impl State {
     /// `seed` is for the table of versions.
     pub fn new(origin: u64, seed: u64) -> State {
         let (ledger, versions) = (Ledger::new(origin), Versions::new(seed));
-        State { ledger, versions, periods: VecDeque::new(), open: None, written: Vec::new() }
+        let (changed, periods) = Default::default();
+        State { ledger, versions, changed, periods, open: None, written: Vec::new() }
     }
 
     /// Begins a batch of this site, unless one is open.
@@ -81,38 +84,82 @@ impl State {
         assert!(self.open.is_none(), "a batch names all that its author had seen");
         let author = Author { version: batch.version, knew: self.ledger.enter(batch) };
         for effect in batch.effects() {
+            if !matches!(effect.change, Change::Flush | Change::WithinSite(_)) && !store.owns(effect.key) {
+                continue;
+            }
             self.versions.merge(&effect, author, store);
             merged(store, &effect);
         }
     }
 
-    /// Every site has `stable`, and `dropped` leaves the log. False if this dataset has not all of them.
-    pub fn mark_stable(&mut self, stable: &VersionVector, dropped: &VersionVector) -> bool {
-        if !self.ledger.seen.covers(stable) || !self.ledger.seen.covers(dropped) {
-            return false;
-        }
-        self.ledger.mark_stable(stable, dropped);
-        self.periods.truncate(PERIODS_MAX);
-        self.periods.push_back((self.versions.end_period(), self.ledger.seen.clone()));
-        let over = self.periods.iter().take_while(|(_, seen)| self.ledger.stable.covers(seen)).count();
-        if let Some((period, _)) = self.periods.drain(..over).next_back() {
-            self.versions.drop_until(period);
+    /// Applies a record that changes no key. False if it does not fit this dataset.
+    pub fn settle(&mut self, record: &Record, store: &impl Store) -> bool {
+        let none = VersionVector::default();
+        match record {
+            Record::Upgrade => self.ledger.is_upgraded = true,
+            Record::Stable { stable, dropped } => {
+                self.note_changed_keys(stable, dropped, store);
+                return self.mark_stable(stable, dropped);
+            }
+            Record::ForcedStable(stable) => return self.advance(stable, &none, &none),
+            Record::Fork(writers) => {
+                let seen = self.ledger.seen.clone();
+                self.note_changed_keys(&none, &seen, store);
+                self.ledger.mark_stable(&none, &seen);
+                self.ledger.absorb(writers);
+                self.advance(&self.ledger.seen.clone(), &none, &none);
+                self.versions.agree();
+                self.versions.sweep();
+            }
+            _ => return false,
         }
         true
     }
 
-    pub fn write(&self, out: &mut Vec<u8>) {
-        self.ledger.write(out);
-        self.versions.write(out);
-        out.list(&self.periods, |out, (period, seen)| {
-            out.number(*period);
-            seen.write(out);
-        });
+    /// The first release has kept no changed keys. But it has kept all versions, which name nearly the same.
+    pub fn recover_changed_keys(&mut self) {
+        if !self.ledger.agreed.covers(&self.ledger.dropped) {
+            for key in self.versions.keys() {
+                let newest = self.versions.values(key).iter().map(|(.., value)| value.version).max();
+                newest.into_iter().for_each(|version| self.changed.note_key(key, version));
+            }
+        }
     }
 
-    pub fn read(from: &mut Reader<'_>, seed: u64) -> Option<State> {
-        let (ledger, versions) = (Ledger::read(from)?, Versions::read(from, seed)?);
-        let periods = from.list(|from| Some((from.number()?, VersionVector::read(from)?)))?;
-        Some(State { ledger, versions, periods, open: None, written: Vec::new() })
+    /// Before `dropped` leaves the log, of which every site has `agreed`.
+    fn note_changed_keys(&mut self, agreed: &VersionVector, dropped: &VersionVector, store: &impl Store) {
+        for (writer, last) in dropped.iter() {
+            let known = [agreed, &self.ledger.agreed, &self.ledger.dropped].map(|it| it.of(writer));
+            let first = known.into_iter().fold(0, u64::max) + 1;
+            let batches = (first..=last).map_while(|number| self.ledger.batch(writer, number));
+            batches.for_each(|batch| self.changed.note(&batch, store));
+        }
+    }
+
+    /// Every site has `stable`, and `dropped` leaves the log. False if this dataset has not all of them.
+    pub fn mark_stable(&mut self, stable: &VersionVector, dropped: &VersionVector) -> bool {
+        self.advance(stable, stable, dropped)
+    }
+
+    fn advance(&mut self, stable: &VersionVector, agreed: &VersionVector, dropped: &VersionVector) -> bool {
+        if !self.ledger.seen.covers(stable) || !self.ledger.seen.covers(dropped) {
+            return false;
+        }
+        self.ledger.mark_stable(stable, dropped);
+        self.ledger.agreed.unite(agreed);
+        self.periods.truncate(PERIODS_MAX);
+        self.periods.push_back((self.versions.end_period(), self.ledger.seen.clone()));
+        let over = self.periods.iter().take_while(|(_, seen)| self.ledger.stable.covers(seen)).count();
+        if let Some((period, _)) = self.periods.drain(..over).next_back() {
+            self.versions.sweep_until(period);
+        }
+        if self.ledger.agreed.covers(&self.ledger.stable) {
+            self.versions.agree();
+        }
+        self.versions.sweep();
+        if self.changed.keys_len() > 0 && self.ledger.agreed.covers(&self.ledger.dropped) {
+            self.changed = ChangedKeys::default();
+        }
+        true
     }
 }

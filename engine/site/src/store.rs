@@ -47,6 +47,11 @@ impl Content {
 
 /// What clients are shown. Expired keys and fields count like all others here.
 pub trait Store {
+    /// Whether the key is in the store's range of slots. A batch may be older than the range.
+    fn owns(&self, _key: Key<'_>) -> bool {
+        true
+    }
+
     /// The kind and the expiry time of a key that exists.
     fn head(&self, key: Key<'_>) -> Option<(Kind, Option<u64>)>;
 

@@ -1,5 +1,7 @@
 //! All numbered databases: swapping and flushing them, and snapshots.
 
+use std::ops::RangeInclusive;
+
 use bytes::Bytes;
 
 use crate::Slot;
@@ -157,6 +159,17 @@ impl Keyspace {
             db.begin_capture(number, self.snapshot_epoch, options);
         }
         Ok(())
+    }
+
+    /// The snapshot that has just begun gets only the keys of these slots.
+    pub fn limit_snapshot(&mut self, slots: RangeInclusive<Slot>) {
+        for db in &mut self.dbs {
+            match db.only_slot() {
+                Some(slot) if slots.contains(&slot) => {}
+                Some(_) => drop(db.take_capture()),
+                None => db.capture_mut().into_iter().for_each(|capture| capture.slots = Some(slots.clone())),
+            }
+        }
     }
 
     /// Continues the snapshot by about `budget_bytes` of output.

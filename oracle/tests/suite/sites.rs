@@ -12,7 +12,7 @@ use squall_oracle::sequence::{CLIENTS, Sequence};
 use squall_oracle::server::{Server, ServerInfo, ServerLocation};
 use squall_oracle::{rights, show};
 use squall_resp::{Limits, Output, OwnedArgs, Parsed, RequestParser};
-use squall_site::{Batch, Fit, Ledger, Record, VersionVector, Writer};
+use squall_site::{Batch, Fit, Ledger, Record, SlotRange, VersionVector, Writer};
 use squall_testkit::{Request, parse_command};
 
 use crate::in_process::UnreachableNode;
@@ -64,7 +64,7 @@ fn data_of(engine: &Engine) -> Data {
 }
 
 fn ledger(engine: &Engine) -> &Ledger {
-    engine.data.site.as_ref().and_then(|site| site.ledger()).expect("it is founded")
+    engine.data.site.as_ref().and_then(|site| site.ranges[0].ledger()).expect("it is founded")
 }
 
 impl Site {
@@ -79,9 +79,10 @@ impl Site {
         let [mut primary, mut replica] =
             [1, 2].map(|role| Engine::new(config.clone(), [at as u8 * 2 + role; 32], START));
         (primary.data.propagation.feeds_aof, replica.data.role) = (true, Role::Replica);
-        primary.write_site_record(&Record::Found(1)).expect("an empty dataset");
-        primary.write_site_record(&Record::Upgrade).expect("it is founded");
-        primary.data.site.as_mut().expect("it has a site-id").writer = Some(Writer::new(1, at as u64));
+        primary.write_site_record(SlotRange::all(), &Record::Found(1)).expect("an empty dataset");
+        primary.write_site_record(SlotRange::all(), &Record::Upgrade).expect("it is founded");
+        primary.data.site.as_mut().expect("it has a site-id").ranges[0].writer =
+            Some(Writer::new(1, at as u64));
         let client = Client::new(primary.open_session("127.0.0.1:1".into(), "127.0.0.1:2".into()));
         let link = Session::primary_link(replica.clients.next_id(), String::new(), START);
         let steps = sequence.steps.into_iter().rev().filter(|step| step.client < CLIENTS);
@@ -143,7 +144,7 @@ impl Sites {
         match random.below(6 + arrivals) {
             0 => {
                 site.primary
-                    .write_site_record(&Record::Stable { dropped: stable.clone(), stable })
+                    .write_site_record(SlotRange::all(), &Record::Stable { dropped: stable.clone(), stable })
                     .expect("it has them");
                 site.primary.expire_shared(UnixMs(site.primary.data.now.unix_ms().0 - 5), 100);
             }
@@ -175,7 +176,7 @@ impl Sites {
                 let unit = random.pick(&next).clone();
                 self.story +=
                     &format!("\n{at} gets unit {} of {}", unit.version.number, unit.version.writer.0 as u8);
-                site.primary.write_site_record(&Record::Batch(unit)).expect("it fits");
+                site.primary.write_site_record(SlotRange::all(), &Record::Batch(unit)).expect("it fits");
             }
         }
         self.end_turn(at, &knew);

@@ -277,6 +277,7 @@ const SLOT: &[Argument] = &[Argument::integer("slot")];
 impl Engine {
     /// Deletes up to `keys_max` keys of a slot that another node owns now. Returns how many were deleted.
     pub fn purge_slot(&mut self, slot: Slot, keys_max: usize) -> usize {
+        self.leave_site_slot(slot);
         self.data.propagation.set_muted(false);
         let dropped = self.delete_keys_in_slot(slot, keys_max);
         self.data.propagation.finish_request();

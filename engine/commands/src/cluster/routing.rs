@@ -159,7 +159,7 @@ impl Routing {
     }
 
     /// The error `MOVED 3999 10.0.0.2:6379`, or the same with `ASK`.
-    pub(super) fn redirect_line(
+    pub(crate) fn redirect_line(
         &self,
         code: &str,
         slot: Slot,

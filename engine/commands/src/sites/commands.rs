@@ -1,11 +1,14 @@
 //! SITES and its subcommands. The node answers those that concern other sites.
 
 use squall_clock::Nanos;
-use squall_site::{Key, Record};
+use squall_dataset::sites::parse_record;
+use squall_site::{Key, SlotRange};
 
 use super::execution::find_local_command;
+use crate::cluster::{EndpointKind, SlotOwner};
 use crate::context::ServerHandler;
 use crate::node_control::SitesRequest;
+use crate::session::Peer;
 use crate::table::{Argument, Category, Command, Flag, Group, KeyFlag, KeySpec};
 use crate::{CommandError, CommandResult, Context, command_info};
 
@@ -33,12 +36,12 @@ const SUBCOMMANDS: &[Command] = &[
         .arguments(SITE),
     command(
         "link",
-        3,
-        |context| ask(context, SitesRequest::Link(context.arg(2))),
+        -3,
+        link,
         &[Flag::Admin, Flag::NoScript, Flag::NoMulti, Flag::AllowBusy, Flag::Stale, Flag::Secret],
     )
     .summary("An internal command: messages of another site.")
-    .arguments(&[Argument::string("bytes")]),
+    .arguments(&[Argument::string("bytes"), Argument::string("slots").optional()]),
     command("record", -4, record, &[Flag::Admin, Flag::NoScript, Flag::Secret])
         .summary("An internal command: a change of a site's dataset, for its replicas.")
         .arguments(&[
@@ -74,6 +77,23 @@ fn ask(context: &mut Context<'_>, request: SitesRequest<'_>) -> CommandResult {
     context.node.sites(context.engine, context.session, request, &mut context.reply)
 }
 
+fn link(context: &mut Context<'_>) -> CommandResult {
+    check_site(context)?;
+    let slots =
+        context.args.get(3).map(|word| SlotRange::parse(word).ok_or(CommandError::Syntax)).transpose()?;
+    match (context.engine.routing.as_deref(), slots) {
+        (None, None) => {}
+        (Some(routing), Some(slots)) => {
+            if let SlotOwner::OtherNode(node) = routing.owner(slots.first) {
+                let kind = EndpointKind::of(context.session, &context.engine.config);
+                return Err(CommandError::line(routing.redirect_line("MOVED", slots.first, node, kind)));
+            }
+        }
+        _ => return Err(CommandError::line("ERR one of the two sites is a cluster: then all have to be")),
+    }
+    ask(context, SitesRequest::Link(context.arg(2), slots))
+}
+
 fn named_peer(context: &Context<'_>) -> Result<String, CommandError> {
     check_site(context)?;
     let peer = context.engine.config.other_sites().find(|peer| peer.site.as_bytes() == context.arg(2));
@@ -103,14 +123,22 @@ fn record(context: &mut Context<'_>) -> CommandResult {
     if !context.session.is_primary_link() {
         return Err(CommandError::line("ERR SITES RECORD is for the replication stream only"));
     }
-    let record = Record::from_words(context.arg(2), context.arg(3));
-    let record = record.ok_or(CommandError::line("ERR The record is damaged, or of a newer version"))?;
+    let record = parse_record(context.arg(2), context.arg(3));
+    let (slots, record) =
+        record.ok_or(CommandError::line("ERR The record is damaged, or of a newer version"))?;
     let home = String::from_utf8_lossy(context.args.get(4).unwrap_or_default());
-    context.engine.data.propagation.suppress();
+    // The target of a slot migration passes an import on to its replicas.
+    if context.session.peer != Peer::SlotSource {
+        context.engine.data.propagation.suppress();
+    } else if context.engine.config.site_id.is_empty() {
+        return Err(CommandError::line("ERR This server belongs to no site"));
+    } else {
+        context.engine.data.dirty += 1;
+    }
     context
         .engine
         .data
-        .apply_site_record(&record, &home, find_local_command)
+        .apply_site_record(slots, &record, &home, find_local_command)
         .map_err(|reason| CommandError::line(format!("ERR {reason}")))?;
     context.reply.ok();
     Ok(())

@@ -1,10 +1,10 @@
 //! Runs commands and records at a server whose dataset belongs to a site.
 
 use squall_clock::UnixMs;
-use squall_dataset::sites::{Sending, SiteCommand, run_at_site};
+use squall_dataset::sites::{RecoveryProgress, Sending, SiteCommand, run_at_site};
 use squall_dataset::table::DataHandler;
 use squall_resp::{Args, Output};
-use squall_site::Record;
+use squall_site::{Record, Recovery, SlotRange};
 
 use crate::table::{CommandId, CommandLookup, CommandTable, Row};
 use crate::{CommandResult, Dataset, Engine, Handler, NodeControl, Session, Writer};
@@ -39,22 +39,39 @@ impl Engine {
     }
 
     /// Applies a record at the site's primary, and propagates it. After an error the keys are as they were.
-    pub fn write_site_record(&mut self, record: &Record) -> Result<(), String> {
+    pub fn write_site_record(&mut self, slots: SlotRange, record: &Record) -> Result<(), String> {
         if let Record::Batch(batch) = record {
-            self.data.delete_expired_namesakes(batch);
+            self.data.delete_expired_namesakes(slots, batch);
         }
         self.data.seal_batch();
-        self.data.apply_site_record(record, &self.config.site_id, find_local_command)?;
-        self.data.propagate_record(record);
+        self.data.apply_site_record(slots, record, &self.config.site_id, find_local_command)?;
+        self.data.propagate_record(slots, record);
         if self.data.has_notifications() {
             self.deliver_notifications();
         }
         Ok(())
     }
 
+    /// Adds a slice of this site's writes to a dataset that has arrived. True once that has begun to replace this one.
+    pub fn recover_site(
+        &mut self,
+        slots: SlotRange,
+        recovery: &Recovery,
+        progress: &mut RecoveryProgress,
+    ) -> Result<bool, String> {
+        let Some(record) = self.data.recover(slots, (recovery, progress), find_local_command)? else {
+            return Ok(false);
+        };
+        self.write_site_record(slots, &record).map(|()| true)
+    }
+
     /// Gives a message of another site to the subscribers of this server and of its replicas.
     pub fn publish_from_site(&mut self, channel: &[u8], message: &[u8]) {
         self.publish(channel, message);
+        if self.config.cluster_enabled {
+            // The cluster bus takes it to the replicas.
+            return;
+        }
         let is_held = self.may_change(Writer::Stream).is_err();
         let propagation = &mut self.data.propagation;
         propagation.set_muted(is_held);

@@ -1,8 +1,9 @@
 //! The server's part in active-active replication: `commands` has SITES, and `execution` runs commands and records at a
-//! site. `squall_dataset::sites` finds and merges their effects.
+//! site. `ranges` fits it to the slots of a shard. `squall_dataset::sites` finds and merges their effects.
 
 mod commands;
 mod execution;
+mod ranges;
 
 pub use commands::COMMANDS;
-pub use squall_dataset::sites::{SlotScan, different_keys};
+pub use squall_dataset::sites::{RecoveryProgress, SiteRange, SlotScan, different_keys, record_name};

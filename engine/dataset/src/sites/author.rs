@@ -1,7 +1,7 @@
 //! Writes effects of this site into the open batch. The keyspace shows them already.
 
 use squall_config::Config;
-use squall_site::{Change, Content, Effect, Key, Kind, Merging, Step, Writer};
+use squall_site::{Batch, Change, Content, Effect, Key, Kind, Merging, Step, Writer};
 use squall_store::{End, Entry, Keyspace, List, Stream, ZSet};
 
 use super::elements::{content_of, expiry_of, kind_of, names_of, score_in};
@@ -19,18 +19,19 @@ pub(super) struct Author<'a> {
 }
 
 impl Dataset {
-    /// `None` unless this server is the primary of a site that has a dataset.
+    /// `None` unless this server is the primary of the selected range, and that has a dataset.
     #[inline]
     pub(super) fn author(&mut self) -> Option<Author<'_>> {
         let site = self.site.as_deref_mut()?;
+        let range = site.ranges.get_mut(site.selected)?;
         Some(Author {
             keyspace: &self.keyspace,
-            shared: site.shared.as_mut()?,
+            shared: range.shared.as_mut()?,
             now_ms: self.now.unix_ms().0,
             whole_bytes: &mut site.whole_bytes,
             minus_zeros: &mut site.minus_zeros,
             config: &self.config,
-            writer: site.writer?,
+            writer: range.writer?,
         })
     }
 
@@ -51,6 +52,25 @@ impl Dataset {
 }
 
 impl<'a> Author<'a> {
+    /// The effects that `write` writes, which go into no dataset but `scratch`. There has to be one.
+    pub fn describe(
+        data: &Dataset,
+        scratch: &mut Shared,
+        writer: Writer,
+        write: impl FnOnce(&mut Author<'_>),
+    ) -> Batch {
+        write(&mut Author {
+            keyspace: &data.keyspace,
+            shared: scratch,
+            now_ms: data.now.unix_ms().0,
+            whole_bytes: &mut 0,
+            minus_zeros: &mut Vec::new(),
+            config: &data.config,
+            writer,
+        });
+        scratch.state.seal().expect("an effect was written")
+    }
+
     /// The rank of the site's name tells sites apart, and the rest the writers of one site.
     pub fn mark(&self) -> u16 {
         let rank = self.config.site_peers.iter().filter(|peer| peer.site < self.config.site_id).count();

@@ -1,5 +1,7 @@
 //! Finds the effects of a command: looks at its keys, runs its handler, and looks again.
 
+use std::ops::Range;
+
 use squall_resp::{Args, Limits, Parsed, RequestParser, encode_command};
 use squall_site::{Change, Content, Key, Kind, Merging, Step};
 use squall_store::{Entry, List, Stream, parse_i64};
@@ -10,7 +12,6 @@ use super::elements::{content_of, expiry_of, kind_of, len_of};
 use super::list_effects;
 use super::sending::{Part, Sending};
 use super::site::Site;
-use crate::error::READONLY;
 use crate::table::{Command, Group, Handler};
 use crate::{CommandError, CommandResult, Dataset};
 
@@ -61,10 +62,9 @@ pub fn run_at_site<S: AsMut<Dataset>, H: Copy>(
     mut run: impl FnMut(&mut S) -> CommandResult,
 ) -> CommandResult {
     let SiteCommand { command, full_name, sending, args, .. } = request;
+    let open_bytes = |site: &Site| site.all_shared().map(|shared| shared.state.open_bytes()).sum::<usize>();
     let site = server.as_mut().site_mut();
-    if !matches!(command.handler, Handler::Data(_))
-        || site.state().is_some_and(|state| state.open_bytes() > BATCH_BYTES)
-    {
+    if !matches!(command.handler, Handler::Data(_)) || open_bytes(site) > BATCH_BYTES {
         // Earlier requests must not wait for the end of a script, and a snapshot needs whole batches.
         server.as_mut().seal_batch();
     } else if !site.changed.is_empty() {
@@ -73,7 +73,7 @@ pub fn run_at_site<S: AsMut<Dataset>, H: Copy>(
     let site = server.as_mut().site_mut();
     match sending {
         Sending::Snapshot | Sending::SnapshotIfReload
-            if site.state().is_some_and(|state| state.open_bytes() > 0)
+            if open_bytes(site) > 0
                 && (sending == Sending::Snapshot || args.get(1).is_none_or(is_reload)) =>
         {
             return Err(CommandError::line(
@@ -84,17 +84,28 @@ pub fn run_at_site<S: AsMut<Dataset>, H: Copy>(
         // Sentinels find each other by it, and each site has its own.
         Sending::Publish if args.at(1) == b"__sentinel__:hello" => return run(server),
         Sending::Publish => {
-            site.published.extend(site.writer.map(|_| (args.at(1).to_vec(), args.at(2).to_vec())));
+            let is_primary = site.ranges.iter().any(|range| range.writer.is_some());
+            site.published.extend(is_primary.then(|| (args.at(1).to_vec(), args.at(2).to_vec())));
             return run(server);
         }
         Sending::Refused(reason) => {
             let name = full_name.to_uppercase();
             return Err(CommandError::line(format!("ERR {name} is not allowed with site-id: {reason}")));
         }
-        _ if !site.may_write() => {
-            return Err(CommandError::line(site.refusal.clone().unwrap_or(READONLY.into())));
-        }
         _ => {}
+    }
+    let data = server.as_mut();
+    let key =
+        data.config.cluster_enabled.then(|| command.find_keys(args)?.first().map(|it| args.at(it.index)));
+    let slot = key.flatten().and_then(|name| data.site_slot(request.db, name));
+    data.select_range(slot);
+    let site = data.site_mut();
+    if let Some(refusal) = site.refusal(slot, true) {
+        return Err(CommandError::line(refusal.to_owned()));
+    }
+    if site.ranges.is_empty() {
+        // A node without slots has only its replicas to tell.
+        return run(server);
     }
     server.as_mut().invalidate_evicted(request);
     if matches!(full_name, "del" | "unlink" | "getdel") {
@@ -167,11 +178,8 @@ fn run_write<S: AsMut<Dataset>, H: Copy>(
             } else {
                 db..db + 1
             };
-            if let Some(mut author) = server.as_mut().author().filter(|_| result.is_ok()) {
-                author.shared.beside.definitions.clear();
-                flushed
-                    .chain([DEFINITIONS_DB])
-                    .for_each(|db| author.note(Key { db, name: b"" }, Change::Flush));
+            if result.is_ok() {
+                server.as_mut().send_flush(flushed);
             }
         }
         Sending::Definitions => {
@@ -249,11 +257,6 @@ impl<'a> Call<'a> {
 }
 
 impl Dataset {
-    #[inline]
-    pub(super) fn site_mut(&mut self) -> &mut Site {
-        self.site.get_or_insert_default()
-    }
-
     fn take_changed(&mut self) -> Vec<(usize, Vec<u8>)> {
         let mut changed = std::mem::take(&mut self.site_mut().changed);
         changed.sort_unstable();
@@ -263,26 +266,46 @@ impl Dataset {
 
     /// Sends the keys that have changed by their result.
     pub(super) fn send_changes(&mut self) {
-        let changed = self.take_changed();
-        if let Some(mut author) = self.author() {
-            changed.iter().for_each(|(db, name)| author.replace(Key { db: *db, name }));
+        let selected = self.site_mut().selected;
+        for (db, name) in self.take_changed() {
+            self.select_range(self.site_slot(db, &name));
+            self.author().into_iter().for_each(|mut author| author.replace(Key { db, name: &name }));
         }
+        self.site_mut().selected = selected;
         self.replace_minus_zeros();
+    }
+
+    fn send_flush(&mut self, databases: Range<usize>) {
+        self.site_mut().has_flushed = true;
+        self.in_each_range(|data| {
+            let Some(mut author) = data.author() else { return };
+            author.shared.beside.definitions.clear();
+            databases
+                .clone()
+                .chain([DEFINITIONS_DB])
+                .for_each(|db| author.note(Key { db, name: b"" }, Change::Flush));
+        });
     }
 
     fn send_definitions(&mut self, before: &super::definitions::Definitions) {
         let after = self.definitions();
-        let Some(mut author) = self.author() else { return };
-        for name in before.keys().filter(|name| !after.contains_key(*name)) {
-            author.note(Key { db: DEFINITIONS_DB, name }, Change::Delete { has_expired: false });
-            author.shared.beside.definitions.remove(name);
-        }
-        for (name, bytes) in after.into_iter().filter(|(name, bytes)| before.get(name) != Some(bytes)) {
-            author
-                .note(Key { db: DEFINITIONS_DB, name: &name }, Change::Set { bytes: &bytes, expires: None });
-            author.shared.beside.definitions.insert(name, bytes);
-        }
-        let wanted = author.shared.beside.definitions.clone();
+        self.in_each_range(|data| {
+            let Some(mut author) = data.author() else { return };
+            for name in before.keys().filter(|name| !after.contains_key(*name)) {
+                author.note(Key { db: DEFINITIONS_DB, name }, Change::Delete { has_expired: false });
+                author.shared.beside.definitions.remove(name);
+            }
+            for (name, bytes) in
+                after.clone().into_iter().filter(|(name, bytes)| before.get(name) != Some(bytes))
+            {
+                author.note(
+                    Key { db: DEFINITIONS_DB, name: &name },
+                    Change::Set { bytes: &bytes, expires: None },
+                );
+                author.shared.beside.definitions.insert(name, bytes);
+            }
+        });
+        let wanted = self.site_mut().definitions();
         self.follow_definitions(&wanted);
     }
 

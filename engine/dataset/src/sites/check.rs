@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use squall_site::{Change, Comparison, VersionVector};
+use squall_site::{Change, Comparison, Key, SlotRange, VersionVector};
 use squall_store::{Cursor, Entry, SLOT_COUNT, slot_of};
 use xxhash_rust::xxh3::Xxh3;
 
@@ -34,6 +34,7 @@ fn digest(db: usize, entry: &Entry) -> u64 {
 /// One site's part in a check: a pass over its keys for the digests, and one more for the keys of slots that differ.
 #[derive(Clone)]
 pub struct SlotScan {
+    slots: SlotRange,
     /// The batches whose slots are noted in `is_written`.
     seen: VersionVector,
     is_written: Vec<bool>,
@@ -47,9 +48,10 @@ pub struct SlotScan {
 
 impl SlotScan {
     /// Slots count as written from the batches after `seen` on.
-    pub fn begin(seen: VersionVector) -> SlotScan {
+    pub fn begin(slots: SlotRange, seen: VersionVector) -> SlotScan {
         let (is_written, digests) = (vec![false; SLOT_COUNT], vec![0; SLOT_COUNT]);
         SlotScan {
+            slots,
             seen,
             is_written,
             digests,
@@ -62,7 +64,9 @@ impl SlotScan {
 
     /// To be called in every turn, before batches leave the log.
     pub fn note_writes(&mut self, data: &Dataset) {
-        let Some(ledger) = data.site.as_ref().and_then(|site| site.ledger()) else { return };
+        let Some(ledger) = data.site.as_ref().and_then(|site| site.range(self.slots)?.ledger()) else {
+            return;
+        };
         let Some(batches) = ledger.batches_beyond(&self.seen) else { return self.is_written.fill(true) };
         for batch in batches {
             batch.effects().for_each(|effect| match effect.change {
@@ -85,7 +89,11 @@ impl SlotScan {
                 let slot = slot(entry.key());
                 keys += 1;
                 match listed {
-                    _ if self.is_written[slot] => return,
+                    _ if self.is_written[slot]
+                        || !data.is_in(self.slots, Key { db: self.db, name: entry.key() }) =>
+                    {
+                        return;
+                    }
                     None => self.digests[slot] ^= digest(self.db, entry),
                     Some(slots) if !slots.contains(&slot) => return,
                     Some(_) => self.keys.push((self.db, entry.key().to_vec(), digest(self.db, entry))),

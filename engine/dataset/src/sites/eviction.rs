@@ -16,7 +16,7 @@ use foldhash::fast::FixedState;
 use hashbrown::HashMap;
 use squall_config::EvictionPolicy;
 use squall_site::codec::{Put, Reader};
-use squall_site::{Batch, Change, Effect, Key, Ledger, State, VersionVector};
+use squall_site::{Batch, Change, Effect, Key, Ledger, State, Store, VersionVector};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::author::Author;
@@ -47,7 +47,7 @@ enum Phase {
 /// Whether a key is complete here, by the hash of its name. A flushed database is there by its number.
 type Generation = HashMap<u64, bool, FixedState>;
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(super) struct Evictions {
     phase: Phase,
     /// Whether any site has evicted a key that the others keep.
@@ -71,6 +71,10 @@ pub(super) fn begins_anew(change: Change<'_>) -> bool {
 }
 
 impl Evictions {
+    pub fn has_evicted(&self) -> bool {
+        self.phase == Phase::HasEvicted
+    }
+
     fn is_complete(&self, id: u64) -> Option<bool> {
         self.young.get(&id).or_else(|| self.old.get(&id)).copied()
     }
@@ -124,11 +128,7 @@ impl Evictions {
         }
     }
 
-    /// The files of older releases end before it.
     pub fn read(from: &mut Reader<'_>) -> Option<Evictions> {
-        if from.0.is_empty() {
-            return Some(Evictions::default());
-        }
         let generation = |from: &mut Reader<'_>| from.list(|from| Some((from.number()?, from.flag()?)));
         Some(Evictions {
             phase: *[Phase::Off, Phase::Preparing, Phase::Ready, Phase::HasEvicted].get(from.index()?)?,
@@ -151,12 +151,12 @@ impl BesideKeys {
 impl Site {
     /// Whether keys may be missing here that other sites have.
     pub fn has_evicted(&self) -> bool {
-        self.shared.as_ref().is_some_and(|shared| shared.beside.evictions.phase == Phase::HasEvicted)
+        self.all_shared().any(|shared| shared.beside.evictions.has_evicted())
     }
 
     /// The same of any site.
     pub fn has_any_evicted(&self) -> bool {
-        self.shared.as_ref().is_some_and(|shared| shared.beside.evictions.is_anywhere)
+        self.all_shared().any(|shared| shared.beside.evictions.is_anywhere)
     }
 }
 
@@ -173,13 +173,16 @@ impl Dataset {
 
     /// Called regularly, so that a cache is ready before it is full.
     pub fn prepare_eviction(&mut self) {
-        if self.is_cache()
-            && self.site_mut().may_write()
-            && let Some(mut author) = self.author().filter(|it| it.phase() == Phase::Off && it.is_upgraded())
-        {
-            author.note(Key { db: 0, name: b"" }, PREPARE);
-            author.shared.beside.evictions.phase = Phase::Preparing;
-        }
+        self.in_each_range(|data| {
+            if data.is_cache()
+                && data.site_mut().may_write()
+                && let Some(mut author) =
+                    data.author().filter(|it| it.phase() == Phase::Off && it.is_upgraded())
+            {
+                author.note(Key { db: 0, name: b"" }, PREPARE);
+                author.shared.beside.evictions.phase = Phase::Preparing;
+            }
+        });
     }
 
     /// Evicts a key. A site that is not ready deletes it everywhere.
@@ -198,7 +201,11 @@ impl Dataset {
 
     /// False, and nothing is done, unless this is a site that is a cache, and ready.
     fn evict_within_site(&mut self, key: Key<'_>, why: Removal) -> bool {
-        if !self.is_cache() || self.author().is_none_or(|author| author.phase() < Phase::Ready) {
+        if self.site.is_none()
+            || !self.is_cache()
+            || !self.select_range_of(key)
+            || self.author().is_none_or(|author| author.phase() < Phase::Ready)
+        {
             return false;
         }
         self.send_changes();
@@ -239,6 +246,7 @@ impl Keys<'_> {
         }
         for Effect { key, change } in batch.effects() {
             if key.db != DEFINITIONS_DB
+                && self.owns(key)
                 && !matches!(change, Change::Flush | Change::WithinSite(_))
                 && !self.data.keyspace.db(key.db).contains(key.name)
                 && evictions.may_have_evicted(key)
@@ -257,11 +265,20 @@ impl Keys<'_> {
         match effect.change {
             PREPARE if is_own => evictions.phase = evictions.phase.max(Phase::Preparing),
             // The batch may be merging into the dataset of another site.
-            EVICT if is_own && evictions.phase >= Phase::Ready => self.evict(effect.key),
+            EVICT
+                if is_own
+                    && evictions.phase >= Phase::Ready
+                    && self.data.is_in(self.beside.slots, effect.key) =>
+            {
+                self.evict(effect.key)
+            }
             // Values that outlast a flush are put back from their versions.
             Change::Flush if db != DEFINITIONS_DB && evictions.phase == Phase::HasEvicted => {
                 let names = self.data.keyspace.db(db).iter().map(|entry| entry.key().to_vec());
-                let is_part = |name: &Vec<u8>| evictions.may_have_evicted(Key { db, name });
+                let is_part = |name: &Vec<u8>| {
+                    evictions.may_have_evicted(Key { db, name })
+                        && self.data.is_in(self.beside.slots, Key { db, name })
+                };
                 let mut parts: Vec<_> = names.filter(is_part).collect();
                 parts.sort_unstable();
                 parts.iter().for_each(|name| self.evict(Key { db, name }));

@@ -1,7 +1,7 @@
 //! Keeps expired keys from coming back. Such a key stays until no site can have prolonged it, and would take the longer
 //! time of any write that it meets meanwhile. So this site deletes it when it must not come back.
 
-use squall_site::{Batch, Effect, Key};
+use squall_site::{Batch, Effect, Key, SlotRange};
 
 use super::author::Author;
 use super::eviction::begins_anew;
@@ -19,14 +19,16 @@ impl Author<'_> {
 impl Dataset {
     /// Before a batch of another site merges: deletes the expired keys whose names it uses anew. Only a site that has
     /// written such a key does so, since the clock of another one may be ahead.
-    pub fn delete_expired_namesakes(&mut self, batch: &Batch) {
+    pub fn delete_expired_namesakes(&mut self, slots: SlotRange, batch: &Batch) {
         let has_volatile = (0..self.keyspace.databases()).any(|db| self.keyspace.db(db).volatile_len() > 0);
-        if !has_volatile || !self.site_mut().may_write() {
+        if !has_volatile {
             return;
         }
         for Effect { key, change } in batch.effects() {
             if begins_anew(change)
+                && self.is_in(slots, key)
                 && self.has_expired(key)
+                && self.select_range_of(key)
                 && self.author().is_some_and(|author| author.has_written(key))
             {
                 self.delete_expired_now(key);

@@ -6,6 +6,7 @@ use squall_site::{Change, Key};
 use squall_store::{Entry, SweepProgress};
 
 use super::elements::kind_of;
+use super::site::SiteRange;
 use crate::Dataset;
 use crate::removal::Removal;
 
@@ -14,7 +15,7 @@ const EVICTION_SWEEP_ENTRIES: usize = 64;
 impl Dataset {
     /// Deletes what had expired at `horizon`, examining about `budget` entries in each database.
     pub fn expire_shared(&mut self, horizon: UnixMs, budget: usize) {
-        if !self.active_expire || !self.site_mut().may_write() {
+        if !self.active_expire || !self.site_mut().ranges.iter().any(SiteRange::may_write) {
             return;
         }
         let horizon = horizon.min(self.now.unix_ms());
@@ -26,7 +27,9 @@ impl Dataset {
                 .sweep_expired_step(horizon, budget, |entry| expired.push(entry.key().to_vec()));
             for name in &expired {
                 let key = Key { db, name };
-                if self.site_mut().state().is_some_and(|state| !state.versions.has(key)) {
+                if self.select_range_of(key)
+                    && self.author().is_some_and(|it| !it.shared.state.versions.has(key))
+                {
                     self.delete_expired(key);
                 }
             }
@@ -45,7 +48,7 @@ impl Dataset {
     /// Deletes some keys that have expired here, although another site may have prolonged them: memory is short. False if
     /// there are none.
     pub fn evict_expired(&mut self) -> bool {
-        if !self.site.as_ref().is_some_and(|site| site.may_write()) {
+        if !self.site.as_ref().is_some_and(|site| site.may_write_everywhere()) {
             return false;
         }
         self.send_changes();
@@ -69,11 +72,12 @@ impl Dataset {
     }
 
     pub(super) fn delete_expired(&mut self, key: Key<'_>) {
-        if let Some(mut author) = self.author() {
-            author.note(key, Change::Delete { has_expired: true });
-            self.remove(key.db, key.name, Removal::Expired);
-            self.stats.expired_keys_active += 1;
-        }
+        self.select_range_of(key);
+        self.author()
+            .into_iter()
+            .for_each(|mut author| author.note(key, Change::Delete { has_expired: true }));
+        self.remove(key.db, key.name, Removal::Expired);
+        self.stats.expired_keys_active += 1;
     }
 
     fn key_with_expired_fields(&self, db: usize, time: UnixMs) -> Option<Vec<u8>> {
@@ -83,7 +87,7 @@ impl Dataset {
     /// Removes up to `count` fields that had expired at `time`, and returns how many. A field that another site has
     /// prolonged meanwhile comes back, since that put its value anew.
     pub(super) fn expire_shared_fields(&mut self, key: Key<'_>, time: UnixMs, count: usize) -> usize {
-        if self.key_with_expired_fields(key.db, time).is_none() {
+        if self.key_with_expired_fields(key.db, time).is_none() || !self.select_range_of(key) {
             return 0;
         }
         let Some(kind) = self.keyspace.db(key.db).lookup(key.name).map(kind_of) else { return 0 };

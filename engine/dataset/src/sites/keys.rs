@@ -120,6 +120,11 @@ impl Keys<'_> {
 }
 
 impl Store for Keys<'_> {
+    #[inline]
+    fn owns(&self, key: Key<'_>) -> bool {
+        self.data.is_in(self.beside.slots, key)
+    }
+
     fn head(&self, key: Key<'_>) -> Option<(Kind, Option<u64>)> {
         match key.db {
             DEFINITIONS_DB => self.beside.definitions.contains_key(key.name).then_some((Kind::String, None)),
@@ -242,6 +247,12 @@ impl Store for Keys<'_> {
             return self.beside.definitions.clear();
         }
         self.beside.lists.flush(db);
+        if !self.beside.slots.is_all() {
+            let entries =
+                self.beside.slots.slots().flat_map(|slot| self.data.keyspace.db(db).slot_iter(slot));
+            let names: Vec<Vec<u8>> = entries.map(|entry| entry.key().to_vec()).collect();
+            return names.iter().for_each(|name| _ = self.data.remove(db, name, Removal::Command));
+        }
         self.data.dirty += self.data.keyspace.db(db).len() as u64;
         self.data.signal_modified_where(db, |keyspace, key, _| keyspace.db(db).contains(key));
         self.data.flush_database(db);

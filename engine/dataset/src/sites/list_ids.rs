@@ -5,12 +5,13 @@
 //! id:  position, 7 bytes | mark of the writer, 2 bytes
 //! ```
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
+use std::hash::BuildHasher;
+use std::sync::Arc;
 
 use foldhash::fast::FixedState;
-use hashbrown::HashMap;
-use squall_site::Key;
-use squall_site::codec::{Put, Reader};
+use squall_site::codec::{Put, Reader, piece};
+use squall_site::{Key, Table};
 use squall_store::{End, Keyspace, List};
 
 pub(super) type Id = [u8; 9];
@@ -20,11 +21,23 @@ const MIDDLE: u64 = 1 << 55;
 const PER_MS: u64 = 1 << 12;
 const GAP: u64 = 1 << 10;
 
-type Lists = HashMap<Box<[u8]>, VecDeque<Id>, FixedState>;
-
+#[derive(Clone)]
 pub(super) struct ListIds {
-    by_db: BTreeMap<usize, Lists>,
-    seed: u64,
+    lists: Table<Row>,
+    hasher: FixedState,
+}
+
+#[derive(Clone)]
+struct Row {
+    db: usize,
+    name: Box<[u8]>,
+    ids: Arc<VecDeque<Id>>,
+}
+
+impl Row {
+    fn key(&self) -> Key<'_> {
+        Key { db: self.db, name: &self.name }
+    }
 }
 
 fn id_at(position: u64, mark: u16) -> Id {
@@ -72,63 +85,65 @@ pub(super) fn between(before: &Id, after: &Id, mark: u16) -> Option<Id> {
 }
 
 impl ListIds {
+    pub fn new(seed: u64) -> ListIds {
+        ListIds { lists: Table::default(), hasher: FixedState::with_seed(seed) }
+    }
+
     /// Gives ids to the lists of a dataset that becomes a site's.
-    pub fn of(keyspace: &Keyspace) -> ListIds {
-        let mut lists = ListIds { by_db: BTreeMap::new(), seed: keyspace.hash_seed() };
+    pub fn add_all(&mut self, keyspace: &Keyspace, is_wanted: impl Fn(Key<'_>) -> bool) {
         for db in 0..keyspace.databases() {
             for entry in keyspace.db(db).iter() {
-                if let Some(list) = entry.collection::<List>() {
-                    let ids = (0..list.len() as u64).map(|at| id_at(MIDDLE + at * GAP, 0));
-                    *lists.edit(Key { db, name: entry.key() }) = ids.collect();
+                let key = Key { db, name: entry.key() };
+                if let Some(list) = entry.collection::<List>().filter(|_| is_wanted(key)) {
+                    *self.edit(key) = (0..list.len() as u64).map(|at| id_at(MIDDLE + at * GAP, 0)).collect();
                 }
             }
         }
-        lists
+    }
+
+    fn hash(&self, key: Key<'_>) -> u64 {
+        self.hasher.hash_one((key.db, key.name))
     }
 
     pub fn index(&self, key: Key<'_>, id: &[u8]) -> Option<usize> {
-        self.by_db.get(&key.db)?.get(key.name)?.binary_search(id.try_into().ok()?).ok()
+        self.lists.get(self.hash(key), |row| row.key() == key)?.ids.binary_search(id.try_into().ok()?).ok()
     }
 
     pub fn edit(&mut self, key: Key<'_>) -> &mut VecDeque<Id> {
-        let lists =
-            self.by_db.entry(key.db).or_insert_with(|| Lists::with_hasher(FixedState::with_seed(self.seed)));
-        if !lists.contains_key(key.name) {
-            lists.insert(key.name.into(), VecDeque::new());
+        let (hash, is_it) = (self.hash(key), |row: &Row| row.key() == key);
+        if self.lists.get(hash, is_it).is_none() {
+            self.lists.insert(hash, Row { db: key.db, name: key.name.into(), ids: Arc::default() });
         }
-        lists.get_mut(key.name).expect("it is there now")
+        Arc::make_mut(&mut self.lists.get_mut(hash, is_it).expect("it is there now").ids)
     }
 
     #[inline]
     pub fn forget(&mut self, key: Key<'_>) {
-        if let Some(lists) = self.by_db.get_mut(&key.db) {
-            lists.remove(key.name);
+        if !self.lists.is_empty() {
+            self.lists.remove(self.hash(key), |row| row.key() == key);
         }
+    }
+
+    pub fn retain(&mut self, keeps: impl Fn(Key<'_>) -> bool) {
+        self.lists.retain(|row| keeps(row.key()));
     }
 
     pub fn flush(&mut self, db: usize) {
-        self.by_db.remove(&db);
+        self.retain(|key| key.db != db);
     }
 
-    pub fn write(&self, out: &mut Vec<u8>) {
-        let all =
-            self.by_db.iter().flat_map(|(db, lists)| lists.iter().map(move |(name, ids)| (db, name, ids)));
-        let mut all: Vec<_> = all.collect();
-        all.sort_unstable();
-        out.list(all, |out, (db, name, ids)| {
-            out.number(*db as u64);
-            out.string(name);
-            out.list(ids, |out, id| out.extend(id));
-        });
+    pub fn into_pieces(self) -> impl Iterator<Item = Vec<u8>> {
+        piece(|out| out.number(self.lists.len() as u64)).chain(self.lists.into_pieces(|out, row| {
+            out.number(row.db as u64);
+            out.string(&row.name);
+            out.list(&*row.ids, |out, id| out.extend(id));
+        }))
     }
 
-    pub fn read(from: &mut Reader<'_>, seed: u64) -> Option<ListIds> {
-        let mut lists = ListIds { by_db: BTreeMap::new(), seed };
-        for _ in 0..from.number()? {
-            let ids = lists.edit(Key { db: from.index()?, name: from.string()? });
-            *ids = from.list(|from| Id::try_from(from.0.split_off(..size_of::<Id>())?).ok())?;
-            ids.shrink_to_fit();
-        }
-        Some(lists)
+    pub fn read_row(&mut self, from: &mut Reader<'_>) -> Option<()> {
+        let (key, count) = (Key { db: from.index()?, name: from.string()? }, from.index()?);
+        let (ids, _) = from.0.split_off(..count.checked_mul(size_of::<Id>())?)?.as_chunks();
+        *self.edit(key) = ids.iter().copied().collect();
+        Some(())
     }
 }

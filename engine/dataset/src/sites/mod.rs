@@ -1,17 +1,19 @@
 //! A dataset that several sites share. Commands run as ever. What they did becomes effects, which replicas, the
 //! append-only file and the other sites get in place of the commands. `squall-site` decides how effects merge.
 //!
-//! - `site`: what the dataset keeps for it; `list_ids`: the names of the elements of lists;
+//! - `site`: what the dataset keeps for it; `stored`: its form in snapshots; `list_ids`: the names of the elements of lists;
 //! - `sending`: how each command is sent; `capture`: the effects of a command; `author`: those of a key's content;
 //!   `list_effects`, `stream_effects`: those of two types; `expiry`: those of the time;
 //! - `elements`: values as elements with names; `keys`: the keyspace while effects merge into it; `definitions`:
 //!   search indexes;
 //! - `eviction`: keys that only this site drops; `expired_keys`: those that must not come back;
+//! - `copy`: the dataset of another site; `recovery`, `reconciliation`: this site's writes are added to it;
 //! - `records`: the records of the replication stream; `check`: comparing two sites; `values`: SITES VALUES.
 
 mod author;
 mod capture;
 mod check;
+mod copy;
 mod definitions;
 mod elements;
 mod eviction;
@@ -20,15 +22,19 @@ mod expiry;
 mod keys;
 mod list_effects;
 mod list_ids;
+mod reconciliation;
 mod records;
+mod recovery;
 mod sending;
 pub mod site;
+mod stored;
 mod stream_effects;
 mod values;
 
 pub use capture::{SiteCommand, run_at_site};
 pub use check::{SlotScan, different_keys};
-pub use records::FindLocalCommand;
+pub use records::{FindLocalCommand, parse_record, record_name};
+pub use recovery::RecoveryProgress;
 pub use sending::{Part, Sending};
-pub use site::Site;
+pub use site::{Site, SiteRange};
 pub use squall_site::Merging;

@@ -1,122 +1,216 @@
-//! The records of a site in the replication stream: `SITES RECORD <name> <content> [<site>]`. The primary, its replicas
-//! and the reader of the append-only file apply them in the same way.
+//! The records of a site in the replication stream: `SITES RECORD <name>[@<slots>] <content> [<site>]`. The primary, its
+//! replicas and the reader of the append-only file apply them in the same way.
 
-use bytes::{Bytes, BytesMut};
 use squall_resp::{Args, Output, Protocol, Reply};
-use squall_site::{Batch, Change, Fit, Rebase, Rebaser, Record, State};
-use squall_store::rdb::{LoadOptions, Loader, Loading};
+use squall_site::{Batch, Change, Fit, Record, SlotRange, State};
+use squall_store::Slot;
+use squall_store::rdb::LongFields;
 
 use super::capture::for_each_command;
 use super::definitions::DEFINITIONS_DB;
 use super::keys::Keys;
-use super::list_ids::ListIds;
-use super::site::{BesideKeys, DecodedCopy, IncomingCopy, Shared, Site};
+use super::site::{BesideKeys, Shared, Site, SiteRange};
+use super::stored::read_ranges;
+use crate::propagation::Propagation;
 use crate::table::{CommandId, DataHandler};
-use crate::{Blocking, Caller, DataContext, Dataset, access_clock};
+use crate::{Blocking, Caller, DataContext, Dataset};
 
-const NO_DATASET: &str = "this server has no dataset of a site";
-const UNREADABLE: &str = "what it holds for sites is damaged, or of a newer version";
+pub(super) const NO_DATASET: &str = "this server has no dataset of a site";
+pub(super) const UNREADABLE: &str = "what it holds for sites is damaged, or of a newer version";
 
 /// Finds the handler of a request that is sent as [`super::Sending::WithinSite`].
 pub type FindLocalCommand = fn(Args<'_>) -> Option<(CommandId, DataHandler)>;
 
+/// The third word of a record's command.
+pub fn record_name(name: &[u8], slots: SlotRange) -> Vec<u8> {
+    if slots.is_all() { name.to_vec() } else { [name, format!("@{slots}").as_bytes()].concat() }
+}
+
+/// The record and its range, from the third and the fourth word.
+pub fn parse_record(name: &[u8], content: &[u8]) -> Option<(SlotRange, Record)> {
+    let mut parts = name.splitn(2, |byte| *byte == b'@');
+    let record = Record::from_words(parts.next()?, content)?;
+    Some((parts.next().map_or(Some(SlotRange::all()), SlotRange::parse)?, record))
+}
+
+fn append(propagation: &mut Propagation, slots: SlotRange, name: &[u8], rest: &[&[u8]]) {
+    match (slots.is_all(), rest) {
+        (true, [content]) => propagation.append_record(&[b"SITES", b"RECORD", name, content]),
+        _ => propagation
+            .append_record(&[&[b"SITES", &b"RECORD"[..], &record_name(name, slots)], rest].concat()),
+    }
+}
+
 impl Dataset {
-    /// Ends the batch that is being written and propagates it, unless a request has written only a part of its own.
+    /// Ends the batches that are being written and propagates them, unless a request has written only a part of its own.
     pub fn seal_batch(&mut self) {
-        let Some(site) = &self.site else { return };
-        if !site.changed.is_empty() {
+        if self.site.as_ref().is_some_and(|site| !site.changed.is_empty()) {
             self.send_changes();
         }
-        if !self.propagation.has_unfinished_request()
-            && let Some(batch) = self.site_mut().shared.as_mut().and_then(|shared| shared.state.seal())
-        {
-            self.propagation.append_record(&[b"SITES", b"RECORD", b"unit", &batch.bytes]);
+        let Some(site) = self.site.as_mut().filter(|_| !self.propagation.has_unfinished_request()) else {
+            return;
+        };
+        for SiteRange { slots, shared, .. } in &mut site.ranges {
+            if let Some(batch) = shared.as_mut().and_then(|shared| shared.state.seal()) {
+                append(&mut self.propagation, *slots, b"unit", &[&batch.bytes]);
+            }
         }
     }
 
-    pub fn propagate_record(&mut self, record: &Record) {
+    pub fn propagate_record(&mut self, slots: SlotRange, record: &Record) {
         let (name, content) = record.to_words();
-        let words = [b"SITES", &b"RECORD"[..], name, &content, self.config.site_id.as_bytes()];
         let names_site = matches!(record, Record::Found(_) | Record::FullSyncEnd { .. });
-        self.propagation.append_record(&words[..4 + usize::from(names_site)]);
+        let words = [&content, self.config.site_id.as_bytes()];
+        append(&mut self.propagation, slots, name, &words[..1 + usize::from(names_site)]);
     }
 
     /// Takes over what came with the keys of another dataset.
-    pub fn adopt_site(&mut self, fields: &[Bytes]) -> Result<(), String> {
-        if fields.is_empty() && self.config.site_id.is_empty() {
+    pub fn adopt_site(&mut self, fields: &LongFields) -> Result<(), String> {
+        let mut ranges = read_ranges(fields.iter(), self.keyspace.hash_seed()).ok_or(UNREADABLE)?;
+        if ranges.is_empty() && self.config.site_id.is_empty() {
             self.site = None;
             return Ok(());
         }
-        let Site { shared, copy, .. } =
-            Site::from_fields(fields, self.keyspace.hash_seed()).ok_or(UNREADABLE)?;
+        if ranges.is_empty() {
+            ranges = Site::new(self.config.cluster_enabled).ranges;
+        }
         let site = self.site_mut();
-        (site.shared, site.copy) = (shared, copy);
+        for old in std::mem::replace(&mut site.ranges, ranges) {
+            if let Some(range) = site.range_mut(old.slots) {
+                (range.writer, range.refusal) = (old.writer, old.refusal);
+            }
+            site.free_later(old.shared);
+        }
         Ok(())
+    }
+
+    pub(super) fn merging_caller() -> Caller {
+        Caller { is_primary_link: true, sees_expired: true, ..Caller::default() }
     }
 
     /// `home` is the site of the primary that has written the record.
     pub fn apply_site_record(
         &mut self,
+        slots: SlotRange,
         record: &Record,
         home: &str,
         find: FindLocalCommand,
     ) -> Result<(), String> {
         // Without the site, changes of keys do not count as this server's writes.
         let mut site = self.site.take().unwrap_or_default();
-        let of_primary = Caller { is_primary_link: true, sees_expired: true, ..Caller::default() };
-        let (caller, muted) =
-            (std::mem::replace(&mut self.caller, of_primary), self.propagation.pause_recording(true));
-        let result = self.apply_to(&mut site, record, home, find);
+        let (caller, muted) = (
+            std::mem::replace(&mut self.caller, Dataset::merging_caller()),
+            self.propagation.pause_recording(true),
+        );
+        if site.range(slots).is_none() {
+            site.insert(SiteRange::new(slots));
+        }
+        let result = self.apply_to(&mut site, slots, record, home, find);
+        if result == Ok(true) {
+            self.follow_definitions(&site.definitions());
+        }
         self.caller = caller;
         self.propagation.resume_recording(muted);
-        self.site = Some(site).filter(|_| *record != Record::Leave || !self.config.site_id.is_empty());
-        result
+        self.site = Some(site).filter(|site| !site.ranges.is_empty() || !self.config.site_id.is_empty());
+        result.map(drop)
     }
 
+    /// True if definitions may have changed.
     fn apply_to(
         &mut self,
         site: &mut Site,
+        slots: SlotRange,
         record: &Record,
         home: &str,
         find: FindLocalCommand,
-    ) -> Result<(), String> {
+    ) -> Result<bool, String> {
+        let (range, seed) =
+            (site.range_mut(slots).expect("the caller has added it"), self.keyspace.hash_seed());
         match record {
             Record::Found(origin) => {
-                let beside = BesideKeys {
-                    lists: ListIds::of(&self.keyspace),
-                    definitions: self.definitions(),
-                    evictions: Default::default(),
-                };
-                let state = State::new(*origin, self.keyspace.hash_seed());
-                site.shared = Some(Shared { state, beside, home: home.to_owned() });
-            }
-            Record::Upgrade => site.shared.as_mut().ok_or(NO_DATASET)?.state.ledger.is_upgraded = true,
-            Record::Batch(batch) => self.merge(site.shared.as_mut().ok_or(NO_DATASET)?, batch, find)?,
-            Record::Stable { stable, dropped } => {
-                let Shared { state, beside, .. } = site.shared.as_mut().ok_or(NO_DATASET)?;
-                if !state.mark_stable(stable, dropped) {
-                    return Err("batches are missing that every site should have".to_owned());
-                }
-                beside.evictions.forget_stable(&state.ledger);
+                let mut beside =
+                    BesideKeys { definitions: self.definitions(), ..BesideKeys::new(slots, seed) };
+                beside.lists.add_all(&self.keyspace, |key| self.is_in(slots, key));
+                range.shared =
+                    Some(Shared { state: State::new(*origin, seed), beside, home: home.to_owned() });
             }
             Record::FullSyncPart(part) => {
-                site.copy.parts.push(part.clone());
-                self.decode_copy(&mut site.copy)?;
+                range.copy.parts.extend((!part.is_empty()).then(|| part.clone()));
+                range.copy.decode(self, find)?;
             }
+            Record::FullSyncChanges(_) => {
+                range.copy.changes.push(record.to_words().1);
+                range.copy.received(self, find)?;
+            }
+            Record::FullSyncSlots(last) => self.install_slots(range, *last, find)?,
             Record::FullSyncBroken => {
-                if let Some(mut decoded) = std::mem::take(&mut site.copy).decoded {
-                    self.free_later(decoded.keyspace.flush_all());
-                }
+                let shared = self.discard_copy(std::mem::take(&mut range.copy));
+                site.free_later(shared);
             }
             Record::FullSyncEnd { keeps_own, rebase } => {
-                self.install_copy(site, *keeps_own, rebase.as_ref(), home, find)?
+                let old = self.install_copy(range, (*keeps_own, rebase.as_ref()), home, find)?;
+                site.copies += u64::from(old.is_some());
+                site.free_later(old);
+                return Ok(true);
             }
-            Record::Leave => *site = Site::default(),
+            Record::Split(at) => self.split(range, *at)?.into_iter().for_each(|half| site.insert(half)),
+            Record::Import(fields) => {
+                let mut ranges = read_ranges(fields.iter().cloned(), seed).ok_or(UNREADABLE)?;
+                site.insert(ranges.pop().filter(|range| range.slots == slots).ok_or(UNREADABLE)?);
+                return Ok(true);
+            }
+            Record::Leave => {
+                let (copy, shared) = (std::mem::take(&mut range.copy), range.shared.take());
+                [self.discard_copy(copy), shared].into_iter().for_each(|shared| site.free_later(shared));
+                site.ranges.retain(|range| range.slots != slots);
+            }
+            _ => return self.change_shared(range.shared.as_mut().ok_or(NO_DATASET)?, record, find),
         }
-        Ok(())
+        Ok(false)
     }
 
-    fn merge(&mut self, shared: &mut Shared, batch: &Batch, find: FindLocalCommand) -> Result<(), String> {
+    /// Both halves keep the log and the changed keys. Each ignores what is the other's.
+    fn split(&mut self, range: &mut SiteRange, at: Slot) -> Result<[SiteRange; 2], String> {
+        let halves = range
+            .slots
+            .split(at)
+            .filter(|_| !range.is_being_replaced())
+            .ok_or("the slots cannot be split")?;
+        self.discard_copy(std::mem::take(&mut range.copy));
+        let whole = range.shared.take();
+        Ok(halves.map(|slots| {
+            let mut shared = whole.clone();
+            if let Some(Shared { state, beside, .. }) = &mut shared {
+                state.versions.retain(|key| self.is_in(slots, key));
+                beside.lists.retain(|key| self.is_in(slots, key));
+                beside.slots = slots;
+            }
+            SiteRange { shared, ..SiteRange::new(slots) }
+        }))
+    }
+
+    /// Applies a batch, or a record about batches. True if definitions have changed.
+    pub(super) fn change_shared(
+        &mut self,
+        shared: &mut Shared,
+        record: &Record,
+        find: FindLocalCommand,
+    ) -> Result<bool, String> {
+        if let Record::Batch(batch) = record {
+            return self.merge(shared, batch, find);
+        }
+        let Shared { state, beside, .. } = shared;
+        if !state.settle(record, &Keys { data: self, beside, list_event: "" }) {
+            return Err("batches are missing that every site should have".to_owned());
+        }
+        while self.loading && state.versions.is_sweeping() {
+            state.versions.sweep();
+        }
+        beside.evictions.forget_stable(&state.ledger);
+        Ok(false)
+    }
+
+    fn merge(&mut self, shared: &mut Shared, batch: &Batch, find: FindLocalCommand) -> Result<bool, String> {
         let Shared { state, beside, home } = shared;
         if state.ledger.fit(batch) != Fit::Next {
             return Err("a batch does not follow those that are here".to_owned());
@@ -145,10 +239,7 @@ impl Dataset {
             dirty = keys.data.dirty;
         });
         keys.evict_incomplete(missing, batch, state);
-        if defines {
-            self.follow_definitions(&beside.definitions);
-        }
-        Ok(())
+        Ok(defines)
     }
 
     /// Moves consumer groups as the site's primary did. A group may be gone if the batch comes back from another site.
@@ -168,68 +259,5 @@ impl Dataset {
                 });
             }
         });
-    }
-
-    fn decode_copy(&mut self, copy: &mut IncomingCopy) -> Result<(), String> {
-        let decoded = copy.decoded.get_or_insert_with(|| {
-            let access_clock = access_clock::stored_recency(&self.config, self.now);
-            let loader =
-                Loader::new(LoadOptions { drop_expired_at: None, verify_checksum: true, access_clock });
-            DecodedCopy {
-                parts: 0,
-                keyspace: self.create_keyspace(),
-                loader,
-                input: BytesMut::new(),
-                loaded: None,
-            }
-        });
-        while let Some(part) = copy.parts.get(decoded.parts).filter(|_| decoded.loaded.is_none()) {
-            decoded.parts += 1;
-            decoded.input.extend_from_slice(part);
-            let fed = decoded.loader.feed(&mut decoded.input, &mut decoded.keyspace);
-            if let Loading::Done(loaded) = fed.map_err(|error| error.to_string())? {
-                decoded.loaded = Some(loaded);
-            }
-        }
-        Ok(())
-    }
-
-    fn install_copy(
-        &mut self,
-        site: &mut Site,
-        keeps_own: bool,
-        rebase: Option<&Rebase>,
-        home: &str,
-        find: FindLocalCommand,
-    ) -> Result<(), String> {
-        let mut copy = std::mem::take(&mut site.copy);
-        self.decode_copy(&mut copy)?;
-        let Some(DecodedCopy { keyspace, loaded: Some(loaded), .. }) = copy.decoded else {
-            return Err("it is not complete".to_owned());
-        };
-        let given = Site::from_fields(&loaded.aux.attachments.site, keyspace.hash_seed());
-        let mut shared =
-            Shared { home: home.to_owned(), ..given.and_then(|site| site.shared).ok_or(UNREADABLE)? };
-        let batches = match site.ledger().filter(|_| keeps_own) {
-            Some(own) => own
-                .batches_for(&shared.state.ledger, rebase)
-                .ok_or("it lacks writes that cannot be added to it")?,
-            None => Vec::new(),
-        };
-        let old = self.keyspace.take_keys_of(keyspace);
-        self.free_later(old);
-        self.dirty += loaded.keys;
-        self.note_replaced_keys();
-        self.follow_definitions(&shared.beside.definitions);
-        let mut rebaser = rebase.map(|rebase| Rebaser::new(rebase, &shared.state));
-        let merged = batches.into_iter().try_for_each(|mut batch| {
-            if let Some(rebaser) = &mut rebaser {
-                let keys = Keys { data: self, beside: &mut shared.beside, list_event: "rpush" };
-                batch = rebaser.rebase(&batch, &shared.state, &keys);
-            }
-            self.merge(&mut shared, &batch, find)
-        });
-        site.copies += u64::from(site.shared.replace(shared).is_some());
-        merged
     }
 }

@@ -1,34 +1,35 @@
-//! What a dataset keeps because it belongs to a site, and its form in snapshots.
+//! What a dataset keeps because it belongs to a site.
 
 use std::collections::BTreeMap;
 
-use bytes::{Bytes, BytesMut};
-use squall_site::codec::{Put, Reader};
-use squall_site::{FORMAT, Ledger, State, Writer};
-use squall_store::Keyspace;
-use squall_store::rdb::{Loaded, Loader};
+use bytes::BytesMut;
+use squall_site::{Key, Ledger, SlotRange, State, Writer};
+use squall_store::Slot;
 
+use super::copy::IncomingCopy;
+use super::definitions::Definitions;
 use super::eviction::Evictions;
 use super::list_ids::ListIds;
+use crate::Dataset;
+use crate::error::READONLY;
 
-/// The size of one auxiliary field of a snapshot.
-const PIECE_BYTES: usize = 1 << 20;
+/// About what is freed of a replaced dataset in one slice.
+const FREED_BYTES: usize = 256 << 10;
 
 #[derive(Default)]
 pub struct Site {
-    /// `None` until the site has founded a dataset or taken one.
-    pub(super) shared: Option<Shared>,
-    pub(super) copy: IncomingCopy,
-    /// Set by the node while this server is the site's primary.
-    pub writer: Option<Writer>,
-    /// Set by the node: the error for writes, while the site must take none.
-    pub refusal: Option<String>,
+    /// In the order of their slots. A server that is no node of a cluster has one, with all slots.
+    pub ranges: Vec<SiteRange>,
+    /// The index of the range that effects are written to. A command has keys of one range, or concerns each in turn.
+    pub(super) selected: usize,
     /// Channels and messages that the node has not sent to the other sites yet.
     pub published: Vec<(Vec<u8>, Vec<u8>)>,
     /// How much was sent of values that are replicated whole (last writer wins) when a part of them changes.
     pub whole_bytes: u64,
     /// How often the dataset of another site has replaced one that this site had.
     pub copies: u64,
+    /// A client has flushed a database, and the node has not told the cluster yet.
+    pub has_flushed: bool,
     /// Keys that have changed and have no effects yet.
     pub(super) changed: Vec<(usize, Vec<u8>)>,
     /// Database, key and name of members whose score is minus zero here, and has been sent as zero.
@@ -39,9 +40,24 @@ pub struct Site {
     pub removed_members: Vec<Vec<u8>>,
     /// Commands that the site's replicas have to run after the effects of the running one.
     pub own_commands: BytesMut,
+    /// What has been replaced. It is freed piece by piece.
+    garbage: Vec<Box<dyn Iterator<Item = Vec<u8>> + Send + Sync>>,
+}
+
+/// Slots that merge with the same slots of the other sites, apart from all others.
+pub struct SiteRange {
+    pub slots: SlotRange,
+    /// `None` until the site has founded a dataset or taken one.
+    pub(super) shared: Option<Shared>,
+    pub(super) copy: IncomingCopy,
+    /// Set by the node while this server is the primary of these slots.
+    pub writer: Option<Writer>,
+    /// Set by the node: the error for writes, while the range must take none.
+    pub refusal: Option<String>,
 }
 
 /// What is the same at all sites that have the same batches.
+#[derive(Clone)]
 pub(super) struct Shared {
     pub state: State,
     pub beside: BesideKeys,
@@ -50,30 +66,32 @@ pub(super) struct Shared {
 }
 
 /// What merges and is not in the keyspace.
+#[derive(Clone)]
 pub(super) struct BesideKeys {
+    /// The keys that it is about.
+    pub slots: SlotRange,
     pub lists: ListIds,
     /// Search indexes, aliases and dictionaries, each as the commands that make it.
-    pub definitions: BTreeMap<Vec<u8>, Vec<u8>>,
+    pub definitions: Definitions,
     pub evictions: Evictions,
 }
 
-/// Another site's dataset, as far as it has come.
-#[derive(Default)]
-pub(super) struct IncomingCopy {
-    /// A snapshot that begins meanwhile needs them.
-    pub parts: Vec<Bytes>,
-    pub decoded: Option<DecodedCopy>,
+impl BesideKeys {
+    pub fn new(slots: SlotRange, seed: u64) -> BesideKeys {
+        BesideKeys {
+            slots,
+            lists: ListIds::new(seed),
+            definitions: BTreeMap::new(),
+            evictions: Evictions::default(),
+        }
+    }
 }
 
-pub(super) struct DecodedCopy {
-    pub parts: usize,
-    pub keyspace: Keyspace,
-    pub loader: Loader,
-    pub input: BytesMut,
-    pub loaded: Option<Loaded>,
-}
+impl SiteRange {
+    pub fn new(slots: SlotRange) -> SiteRange {
+        SiteRange { slots, shared: None, copy: IncomingCopy::default(), writer: None, refusal: None }
+    }
 
-impl Site {
     pub fn state(&self) -> Option<&State> {
         self.shared.as_ref().map(|shared| &shared.state)
     }
@@ -82,62 +100,195 @@ impl Site {
         self.state().map(|state| &state.ledger)
     }
 
+    /// What counts for `site-log-max-size` beside the log.
+    pub fn version_bytes(&self) -> u64 {
+        self.shared.as_ref().map_or(0, |shared| shared.state.versions.memory_bytes() as u64)
+    }
+
     pub fn has_copy_parts(&self) -> bool {
         !self.copy.parts.is_empty()
     }
 
+    /// Whether some of its keys are those of a received dataset already.
+    pub fn is_being_replaced(&self) -> bool {
+        self.copy.installed_until.is_some()
+    }
+
     /// Whether it has a dataset, and is not outdated.
     #[inline]
-    pub fn is_serving(&self) -> bool {
+    fn is_serving(&self) -> bool {
         self.shared.is_some() && self.refusal.is_none()
     }
 
+    #[inline]
     pub fn may_write(&self) -> bool {
         self.writer.is_some() && self.is_serving()
+    }
+}
+
+impl Site {
+    /// A node of a cluster gets ranges with its slots.
+    pub(crate) fn new(is_cluster: bool) -> Box<Site> {
+        let ranges = (!is_cluster).then(|| SiteRange::new(SlotRange::all()));
+        Box::new(Site { ranges: ranges.into_iter().collect(), ..Site::default() })
+    }
+
+    pub fn range(&self, slots: SlotRange) -> Option<&SiteRange> {
+        self.range_with(slots.first).filter(|range| range.slots == slots)
+    }
+
+    pub fn range_mut(&mut self, slots: SlotRange) -> Option<&mut SiteRange> {
+        let at = self.index_of(slots.first);
+        self.ranges.get_mut(at).filter(|range| range.slots == slots)
+    }
+
+    pub fn range_with(&self, slot: Slot) -> Option<&SiteRange> {
+        self.ranges.get(self.index_of(slot))
+    }
+
+    /// Beyond the last range if none has the slot.
+    fn index_of(&self, slot: Slot) -> usize {
+        let at = self.ranges.partition_point(|range| range.slots.last < slot);
+        if self.ranges.get(at).is_some_and(|range| range.slots.contains(slot)) { at } else { usize::MAX }
+    }
+
+    /// Takes the place of all ranges that it overlaps.
+    pub fn insert(&mut self, range: SiteRange) {
+        let replaced: Vec<SiteRange> =
+            self.ranges.extract_if(.., |it| it.slots.overlaps(range.slots)).collect();
+        replaced.into_iter().for_each(|it| self.free_later(it.shared));
+        let at = self.ranges.partition_point(|other| other.slots < range.slots);
+        self.ranges.insert(at, range);
+    }
+
+    #[inline]
+    pub(super) fn selected(&self) -> Option<&SiteRange> {
+        self.ranges.get(self.selected)
+    }
+
+    pub(super) fn all_shared(&self) -> impl DoubleEndedIterator<Item = &Shared> {
+        self.ranges.iter().filter_map(|range| range.shared.as_ref())
+    }
+
+    /// The definitions of all ranges. Each range brings the same, sooner or later.
+    pub(super) fn definitions(&self) -> Definitions {
+        self.all_shared().rev().flat_map(|shared| shared.beside.definitions.clone()).collect()
+    }
+
+    /// Whether no request can be refused for the site's sake.
+    #[inline]
+    pub fn serves_all_slots(&self) -> bool {
+        matches!(&self.ranges[..], [only] if only.is_serving() && only.slots.is_all())
+    }
+
+    /// Whether the running command may write.
+    #[inline]
+    pub fn may_write(&self) -> bool {
+        self.selected().is_some_and(SiteRange::may_write)
+    }
+
+    pub fn may_write_everywhere(&self) -> bool {
+        self.ranges.iter().all(SiteRange::may_write)
+    }
+
+    /// The error for a request with keys in this slot, or without keys. Without a dataset reads are refused, too: they would
+    /// deny keys that exist.
+    pub fn refusal(&self, slot: Option<Slot>, writes: bool) -> Option<&str> {
+        const NO_DATASET: &str = "MASTERDOWN This site has no dataset yet: SITES says why.";
+        let ranges = match slot.map(|slot| self.range_with(slot)) {
+            Some(None) => return Some(NO_DATASET),
+            Some(Some(range)) => std::slice::from_ref(range),
+            None => &self.ranges,
+        };
+        ranges.iter().find_map(|range| match writes {
+            true => (!range.may_write()).then(|| range.refusal.as_deref().unwrap_or(READONLY)),
+            false => range.shared.is_none().then_some(NO_DATASET),
+        })
     }
 
     #[inline(never)]
     pub(crate) fn note_change(&mut self, db: usize, key: &[u8]) {
-        if !self.knows_change && self.writer.is_some() {
+        if !self.knows_change && self.ranges.iter().any(|range| range.writer.is_some()) {
             self.changed.push((db, key.to_vec()));
         }
     }
 
-    /// The fields of a snapshot: how many parts of a copy there are, those, and the rest in pieces.
-    pub fn to_fields(&self) -> Vec<Bytes> {
-        let (mut head, mut rest) = (vec![FORMAT], Vec::new());
-        head.number(self.copy.parts.len() as u64);
-        rest.list(&self.shared, |out, Shared { state, beside, home }| {
-            state.write(out);
-            beside.lists.write(out);
-            out.list(&beside.definitions, |out, (name, commands)| {
-                out.string(name);
-                out.string(commands);
-            });
-            out.string(home.as_bytes());
-            out.flag(state.ledger.is_upgraded);
-            beside.evictions.write(out);
-        });
-        let rest = Bytes::from(rest);
-        let pieces = rest.chunks(PIECE_BYTES).map(|piece| rest.slice_ref(piece));
-        [head.into()].into_iter().chain(self.copy.parts.iter().cloned()).chain(pieces).collect()
+    /// What counts for `maxmemory`.
+    pub(crate) fn memory_bytes(&self) -> usize {
+        self.all_shared().map(|shared| shared.state.changed.memory_bytes()).sum()
     }
 
-    /// `None` if the fields are damaged, or of another version.
-    pub(super) fn from_fields(fields: &[Bytes], seed: u64) -> Option<Site> {
-        let Some((head, rest)) = fields.split_first() else { return Some(Site::default()) };
-        let (parts, rest) = rest.split_at_checked(Reader(head.strip_prefix(&[FORMAT])?).index()?)?;
-        let shared = Reader(&rest.concat()).option(|from| {
-            let (mut state, lists) = (State::read(from, seed)?, ListIds::read(from, seed)?);
-            let definitions = from.list(|from| Some((from.string()?.to_vec(), from.string()?.to_vec())))?;
-            let home = from.text()?;
-            state.ledger.is_upgraded = from.flag().unwrap_or(false);
-            Some(Shared {
-                state,
-                beside: BesideKeys { lists, definitions, evictions: Evictions::read(from)? },
-                home,
+    pub(super) fn free_later(&mut self, shared: Option<Shared>) {
+        self.garbage.extend(shared.map(|shared| Box::new(shared.into_pieces()) as _));
+    }
+
+    pub(crate) fn has_work(&self) -> bool {
+        !self.garbage.is_empty() || self.all_shared().any(|shared| shared.state.versions.is_sweeping())
+    }
+
+    /// Drops some versions that are stable, or frees some of a replaced dataset.
+    pub(crate) fn free_step(&mut self) {
+        let mut states = self.ranges.iter_mut().filter_map(|range| Some(&mut range.shared.as_mut()?.state));
+        if let Some(state) = states.find(|state| state.versions.is_sweeping()) {
+            return state.versions.sweep();
+        }
+        let mut freed = 0;
+        self.garbage.pop_if(|pieces| {
+            pieces.all(|piece| {
+                freed += piece.len() + size_of::<Vec<u8>>();
+                freed < FREED_BYTES
             })
-        })?;
-        Some(Site { shared, copy: IncomingCopy { parts: parts.to_vec(), decoded: None }, ..Site::default() })
+        });
+    }
+}
+
+impl Dataset {
+    #[inline]
+    pub(super) fn site_mut(&mut self) -> &mut Site {
+        self.site.get_or_insert_with(|| Site::new(self.config.cluster_enabled))
+    }
+
+    /// The slot that decides the range of a key. `None` outside a cluster.
+    #[inline]
+    pub fn site_slot(&self, db: usize, name: &[u8]) -> Option<Slot> {
+        self.config.cluster_enabled.then(|| self.slot_of_key(db, name))
+    }
+
+    /// Effects go to the range of this slot from now on. Without one, to the first.
+    #[inline]
+    pub(super) fn select_range(&mut self, slot: Option<Slot>) {
+        let site = self.site_mut();
+        site.selected = slot.map_or(0, |slot| site.index_of(slot));
+    }
+
+    /// Selects the range of a key. False unless it takes writes.
+    pub(super) fn select_range_of(&mut self, key: Key<'_>) -> bool {
+        self.select_range(self.site_slot(key.db, key.name));
+        self.site_mut().may_write()
+    }
+
+    /// For what concerns all slots.
+    pub(super) fn in_each_range(&mut self, mut act: impl FnMut(&mut Dataset)) {
+        for at in (0..self.site_mut().ranges.len()).rev() {
+            self.site_mut().selected = at;
+            act(self);
+        }
+    }
+
+    /// Whether changes of the key are propagated as effects. Those of slots that arrive or leave are not.
+    pub(crate) fn is_sent_by_site(&self, db: usize, name: &[u8]) -> bool {
+        let has_writer =
+            |site: &Site, slot| site.range_with(slot).is_some_and(|range| range.writer.is_some());
+        self.site
+            .as_deref()
+            .is_some_and(|site| self.site_slot(db, name).is_none_or(|slot| has_writer(site, slot)))
+    }
+
+    /// Whether the key is in these slots. Definitions are in all.
+    #[inline]
+    pub(super) fn is_in(&self, slots: SlotRange, key: Key<'_>) -> bool {
+        slots.is_all()
+            || key.db >= self.keyspace.databases()
+            || slots.contains(self.slot_of_key(key.db, key.name))
     }
 }

@@ -10,7 +10,10 @@ use crate::Dataset;
 impl Dataset {
     /// With `element`, only the values of that one.
     pub fn reply_values(&mut self, reply: &mut Reply<'_>, key: Key<'_>, element: Option<&[u8]>) {
-        let Some(mut shared) = self.site_mut().shared.take() else {
+        self.select_range_of(key);
+        let site = self.site_mut();
+        let at = site.selected;
+        let Some(mut shared) = site.ranges.get_mut(at).and_then(|range| range.shared.take()) else {
             reply.array(0);
             return;
         };
@@ -34,6 +37,6 @@ impl Dataset {
             reply.bulk_str("unix-ms");
             reply.integer(value.version.unix_ms as i64);
         }
-        self.site_mut().shared = Some(shared);
+        self.site_mut().ranges[at].shared = Some(shared);
     }
 }

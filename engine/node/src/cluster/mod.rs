@@ -49,6 +49,8 @@ pub(crate) struct ClusterState {
     /// Clients that wait until the nodes.conf of that generation is durable.
     pub waiting_for_save: Vec<(u64, ClientId)>,
     pub routes_version: Option<(u64, bool, bool)>,
+    /// How often the engine has got new routes.
+    pub routes_changes: u64,
     /// The group that is this node's shard, and whether this node leads it, as the protocol was told last.
     pub told_group: Option<(GroupId, bool)>,
     /// The records of slot migrations that the protocol was told last.
@@ -152,6 +154,7 @@ impl ClusterState {
             lost_slots: VecDeque::new(),
             waiting_for_save: Vec::new(),
             routes_version: None,
+            routes_changes: 0,
             told_group: None,
             told_notes: BTreeMap::new(),
         }

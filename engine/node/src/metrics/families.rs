@@ -401,6 +401,12 @@ fn expose_sites(info: &Info<'_>, page: &mut Exposition) {
         ("site_log_bytes", Kind::Gauge, "The writes that are kept because a site may lack them."),
         ("site_log_max_bytes", Kind::Gauge, "The directive site-log-max-size."),
         ("site_versions", Kind::Gauge, "Keys with values that a site may lack."),
+        ("site_version_bytes", Kind::Gauge, "Their size. It shares the limit with the log."),
+        (
+            "site_changed_keys",
+            Kind::Gauge,
+            "Keys with writes that a site may lack, and that have left the log.",
+        ),
         ("site_conflicts", Kind::Counter, "Writes that met another one, of which only one is shown."),
         ("site_whole_value_bytes", Kind::Counter, "Whole values that were sent because a part changed."),
     ];

@@ -344,7 +344,7 @@ impl ClientControl for Subsystems {
         self.replication.unblock(engine, &mut self.effects, client, with_error)
             || self.proxy.unblock(engine, &mut self.effects, client, with_error)
             || self.site.as_deref_mut().is_some_and(|site| {
-                site.requests.unblock(engine, &mut self.effects, &site.exchange, client, with_error)
+                site.requests.unblock(engine, &mut self.effects, &site.writers, client, with_error)
             })
     }
 }
@@ -358,9 +358,7 @@ impl ProcessControl for Subsystems {
             }
             NodeSection::Persistence => self.persistence.info(engine, self.replication.incoming(), text),
             NodeSection::Synchronisations => replication::info_of_synchronisations(engine, text),
-            NodeSection::Sites => {
-                site::status::info(engine, self.site.as_ref().map(|site| &site.exchange), text)
-            }
+            NodeSection::Sites => site::status::info(engine, self.site.as_deref(), text),
             NodeSection::BusLinks => {
                 text.push_str(&format!(
                     "cluster_connections:{}\r\n",

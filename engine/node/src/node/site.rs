@@ -1,11 +1,12 @@
 //! The site within a turn: when this server is its writer, when other sites' writes may be applied, and what is safe.
 
 use squall_clock::Mono;
-use squall_commands::node_control::SitesRequest;
+use squall_commands::node_control::{ClusterControl as _, SitesRequest};
 use squall_commands::session::Peer;
+use squall_commands::sites::SlotScan;
 use squall_commands::{CommandError, CommandResult, Engine, Role, Session, Writer};
 use squall_resp::Reply;
-use squall_site::Record;
+use squall_site::{Record, SlotRange};
 
 use super::turn::Subsystems;
 use crate::site::{FullSync, Reach, SitePrimary, ledger, reply_lines, status};
@@ -17,30 +18,44 @@ impl Subsystems {
             && engine.data.role == Role::Primary
             && !engine.data.loading
             && self.log_reload.is_none();
-        if !is_primary {
-            return self.end_writer(engine);
-        }
-        if self.site.is_some() || engine.data.site.is_none() {
+        let Some(site) = engine.data.site.as_ref().filter(|_| is_primary) else {
+            if let Some(mut primary) = self.site.take() {
+                primary.end_writers(engine, &mut self.effects, |_, _| true);
+                primary.requests.abort(engine, &mut self.effects);
+                engine
+                    .data
+                    .site
+                    .iter_mut()
+                    .flat_map(|site| &mut site.ranges)
+                    .for_each(|range| range.refusal = None);
+            }
             return;
-        }
+        };
+        let before = engine.data.propagation.len();
         if engine.config.site_id.is_empty() {
             self.effects.notice(
                 "The dataset was that of a site. Without site-id it is this server's own from now on",
             );
-            engine.write_site_record(&Record::Leave).expect("any dataset can be a plain one");
+            for slots in site.ranges.iter().map(|range| range.slots).collect::<Vec<_>>() {
+                engine.write_site_record(slots, &Record::Leave).expect("any dataset can be a plain one");
+            }
         } else {
-            self.site = Some(Box::new(SitePrimary::begin(engine, None)));
+            let routes = self.cluster_state.running().map_or(0, |state| state.routes_changes);
+            let may_change = engine.routing.is_none() || self.may_change_dataset(engine);
+            let primary = self.site.get_or_insert_with(|| Box::new(SitePrimary::new(engine.data.now.mono)));
+            primary.fit_writers(engine, &mut self.effects, routes, may_change);
         }
-        self.flush_writes(engine, None);
-    }
-
-    fn end_writer(&mut self, engine: &mut Engine) {
-        self.site.take().into_iter().for_each(|site| site.end(engine, &mut self.effects));
+        if engine.data.propagation.len() != before {
+            self.flush_writes(engine, None);
+        }
     }
 
     /// Applies what has come from other sites, and sends them what this turn has written.
     #[inline(never)]
     pub fn end_site_turn(&mut self, engine: &mut Engine) {
+        if engine.data.site.as_mut().is_some_and(|site| std::mem::take(&mut site.has_flushed)) {
+            self.tell_cluster(engine, |cluster, now| cluster.dataset_replaced(now));
+        }
         self.follow_role_in_site(engine);
         let Some(is_tick) = self.site.as_ref().map(|site| site.is_tick_due(engine.data.now.mono)) else {
             return;
@@ -53,35 +68,55 @@ impl Subsystems {
         if is_tick {
             site.tick(engine, &mut self.effects, may_change);
         }
-        site.has_records = false;
-        if may_change && site.apply_records(engine, &mut self.effects) {
-            self.end_writer(engine);
-            return self.follow_role_in_site(engine);
+        let (mut heard, mut replaced) = (Vec::new(), Vec::new());
+        for writer in &mut site.writers {
+            writer.has_records = false;
+            if may_change && writer.apply_records(engine, &mut self.effects, &mut heard) {
+                replaced.push(writer.slots);
+            } else {
+                writer.deliver_messages(engine, &mut heard);
+            }
         }
-        site.deliver_messages(engine);
+        site.end_writers(engine, &mut self.effects, |_, writer| replaced.contains(&writer.slots));
+        if may_change {
+            site.install_slots(engine, &mut self.effects);
+        }
+        heard.iter().for_each(|(channel, message)| self.publish_to_cluster(engine, false, channel, message));
+        self.follow_role_in_site(engine);
         if !engine.data.propagation.is_empty() {
             self.flush_writes(engine, None);
         }
         if is_tick || self.group_state.is_configured() {
             self.secure_writes(engine);
         }
-        let Some(site) = &mut self.site else { return };
-        if is_tick
-            && may_change
-            && site.full_sync.is_none()
-            && !engine.data.keyspace.snapshot_running()
-            && let Some(seen) = ledger(engine).map(|ledger| ledger.seen.clone())
-            && let Some(to) = site.exchange.take_full_sync_request()
-        {
-            self.effects.notice(format!(
-                "The site {} gets this site's dataset",
-                site.exchange.owner(to).unwrap_or_default()
-            ));
-            let aux = self.replication.snapshot_aux(engine);
-            site.full_sync = Some(FullSync::begin(engine, to, seen, &aux));
+        if is_tick && may_change {
+            self.begin_full_sync(engine);
         }
-        site.send(engine, &mut self.effects);
-        site.requests.answer(engine, &mut self.effects, &site.exchange);
+        self.site.iter_mut().for_each(|site| site.send(engine, &mut self.effects));
+    }
+
+    /// Begins to send a dataset that another site has asked for, if the snapshot cursor is free.
+    fn begin_full_sync(&mut self, engine: &mut Engine) {
+        for writer in self.site.iter_mut().flat_map(|site| &mut site.writers) {
+            if writer.full_sync.is_none()
+                && !engine.data.keyspace.snapshot_running()
+                && let Some(ledger) = ledger(engine, writer.slots)
+                && let Some(to) = writer.exchange.take_full_sync_request(ledger)
+            {
+                self.effects.notice(format!(
+                    "The site {} gets this site's dataset",
+                    writer.exchange.owner(to).unwrap_or_default()
+                ));
+                let aux = self.replication.snapshot_aux(engine);
+                writer.full_sync = Some(FullSync::begin(engine, writer.slots, to, aux));
+            }
+        }
+    }
+
+    pub fn next_site_timeout(&self, engine: &Engine) -> Option<Mono> {
+        self.site.as_ref().map(|site| {
+            site.next_timeout(engine, engine.routing.is_some() && self.may_change_dataset(engine))
+        })
     }
 
     /// Writes of other sites wait whenever those of clients do.
@@ -91,12 +126,14 @@ impl Subsystems {
 
     /// Marks how far the dataset goes, and asks the disk and the replicas to catch up.
     fn secure_writes(&mut self, engine: &mut Engine) {
-        let (Some(site), Some(ledger)) = (&mut self.site, ledger(engine)) else { return };
         let reach = Reach { log: self.persistence.log.position().0, offset: self.replication.shown_offset() };
-        if !site.exchange.is_secured(&ledger.seen)
-            && site.safety.mark(reach, &ledger.seen)
-            && !self.group_state.is_configured()
-        {
+        let mut is_new = false;
+        for writer in self.site.iter_mut().flat_map(|site| &mut site.writers) {
+            is_new |= ledger(engine, writer.slots).is_some_and(|ledger| {
+                !writer.exchange.is_secured(&ledger.seen) && writer.safety.mark(reach, &ledger.seen)
+            });
+        }
+        if is_new && !self.group_state.is_configured() {
             self.persistence.log.sync_soon();
             self.replication.ask_for_acknowledgements(engine, &mut self.effects);
             self.poll_log(engine);
@@ -109,12 +146,14 @@ impl Subsystems {
             (Some(state), _) => Reach { log: u64::MAX, offset: state.group.committed() },
             (None, Some(log)) => Reach {
                 log: log.0,
-                offset: site.safety.acknowledged(self.replication.acknowledgements(now), now),
+                offset: site.replicas.acknowledged(self.replication.acknowledgements(now), now),
             },
             (None, None) => return,
         };
-        if let Some(safe) = site.safety.reached(reach) {
-            site.exchange.secured(safe);
+        for writer in &mut site.writers {
+            if let Some(safe) = writer.safety.reached(reach) {
+                writer.exchange.secured(safe);
+            }
         }
     }
 
@@ -125,34 +164,37 @@ impl Subsystems {
         request: SitesRequest<'_>,
         reply: &mut Reply<'_>,
     ) -> CommandResult {
-        let seen = |engine: &Engine| ledger(engine).map(|ledger| ledger.seen.clone()).unwrap_or_default();
+        let may_change = self.may_change_dataset(engine);
         match (request, self.site.as_deref_mut()) {
-            (SitesRequest::Describe, site) => {
-                reply_lines(reply, &status::lines(engine, site.map(|site| &site.exchange)))
-            }
+            (SitesRequest::Describe, site) => reply_lines(reply, &status::lines(engine, site.as_deref())),
             (_, None) => {
                 return Err(CommandError::line(
                     "READONLY Only the primary of a site speaks with other sites.",
                 ));
             }
-            (SitesRequest::Link(bytes), Some(site)) => {
+            (SitesRequest::Link(bytes, slots), Some(site)) => {
+                let writer = site.writer_for(engine, slots.unwrap_or(SlotRange::all()), may_change)?;
                 (session.peer, session.no_evict) = (Peer::Site, true);
-                site.client_data(engine, session.id, bytes);
+                writer.client_data(engine, session.id, bytes);
             }
             (SitesRequest::Wait { sites, timeout }, Some(site)) => {
                 let deadline = timeout.map(|timeout| Mono(engine.data.now.mono.0.saturating_add(timeout.0)));
-                site.requests.wait(session.id, seen(engine), sites, deadline);
+                let seen = site.writers.iter().map(|writer| writer.seen(engine)).collect();
+                site.requests.wait(session.id, seen, sites, deadline);
                 session.reply_later();
             }
             (SitesRequest::Check, Some(site)) => {
-                site.requests.checks.begin(engine, &site.exchange, session.id, seen(engine));
+                for writer in &mut site.writers {
+                    let scan = SlotScan::begin(writer.slots, writer.seen(engine));
+                    writer.checks.begin(engine, &writer.exchange, session.id, scan);
+                }
+                site.requests.check(session.id);
                 session.reply_later();
             }
-            (SitesRequest::Join(source), Some(_)) => {
+            (SitesRequest::Join(source), Some(site)) => {
                 self.effects
                     .warning(format!("SITES JOIN: the dataset of the site {source} will replace this one"));
-                self.end_writer(engine);
-                self.site = Some(Box::new(SitePrimary::begin(engine, Some(source))));
+                site.join(engine, &mut self.effects, &source);
                 reply.ok();
             }
         }

@@ -73,7 +73,7 @@ impl Timer {
             Timer::Persistence => subsystems.persistence.next_timeout(engine),
             Timer::Shutdown => subsystems.shutdown.as_ref()?.deadline(now),
             Timer::Group => subsystems.group_state.next_timeout(engine),
-            Timer::Site => subsystems.site.as_ref().map(|site| site.next_timeout(now)),
+            Timer::Site => subsystems.next_site_timeout(engine),
             Timer::Proxy => subsystems.proxy.next_timeout(),
             Timer::Loopback => subsystems.loopbacks.have_work().then_some(Mono(0)),
         }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use squall_clock::{Mono, Nanos};
 use squall_commands::sites::{SlotScan, different_keys};
 use squall_commands::{ClientId, Engine};
-use squall_site::{Comparison, Connection, Exchange, Message, VersionVector};
+use squall_site::{Comparison, Connection, Exchange, Message, SlotRange, VersionVector};
 
 use super::ledger;
 
@@ -41,11 +41,11 @@ struct Question {
 }
 
 impl Checks {
-    pub fn begin(&mut self, engine: &Engine, exchange: &Exchange, client: ClientId, seen: VersionVector) {
+    pub fn begin(&mut self, engine: &Engine, exchange: &Exchange, client: ClientId, scan: SlotScan) {
         let silent =
             |site: &String| (site.clone(), vec![format!("{site} is not compared: it does not answer")]);
         let check = Check {
-            scan: SlotScan::begin(seen),
+            scan,
             request: None,
             awaited: exchange.outlets().map(|(site, _)| (site.to_owned(), None)).collect(),
             answers: BTreeMap::new(),
@@ -58,8 +58,12 @@ impl Checks {
         self.own.remove(&client);
     }
 
-    pub fn clients(&self) -> impl Iterator<Item = ClientId> {
-        self.own.keys().copied()
+    pub fn forget_all(&mut self) {
+        self.own.clear();
+    }
+
+    pub fn has(&self, client: ClientId) -> bool {
+        self.own.contains_key(&client)
     }
 
     /// Whether the last turn has left keys for the next.
@@ -67,11 +71,11 @@ impl Checks {
         self.has_slices
     }
 
-    pub fn receive(&mut self, site: String, message: Message) {
+    pub fn receive(&mut self, slots: SlotRange, site: String, message: Message) {
         match message {
             // A question is repeated over each new connection. The work on it goes on.
             Message::Check { number, seen, digests } => {
-                let question = || Question { scan: SlotScan::begin(seen.clone()), seen, digests };
+                let question = || Question { scan: SlotScan::begin(slots, seen.clone()), seen, digests };
                 self.asked.entry((site, number)).or_insert_with(question);
             }
             Message::Checked { number, comparison } => {
@@ -87,7 +91,12 @@ impl Checks {
     }
 
     /// Reads a slice for each check. Returns the requests and replies that can leave now.
-    pub fn advance(&mut self, engine: &Engine, exchange: &Exchange) -> Vec<(Connection, Message)> {
+    pub fn advance(
+        &mut self,
+        engine: &Engine,
+        slots: SlotRange,
+        exchange: &Exchange,
+    ) -> Vec<(Connection, Message)> {
         let mut messages = Vec::new();
         self.has_slices = false;
         if engine.scripts.is_suspended() {
@@ -99,7 +108,7 @@ impl Checks {
         let mut answered = Vec::new();
         for (id, question) in &mut self.asked {
             question.scan.note_writes(&engine.data);
-            if !ledger(engine).is_some_and(|ledger| ledger.seen.covers(&question.seen)) {
+            if !ledger(engine, slots).is_some_and(|ledger| ledger.seen.covers(&question.seen)) {
                 continue;
             }
             if !question.scan.step(&engine.data) {

@@ -1,9 +1,11 @@
 //! The source of a full sync: a snapshot with its versions, encoded in slices as fast as the other site takes it.
 
 use squall_commands::{Engine, access_clock};
-use squall_site::{Connection, Exchange, Message, VersionVector};
+use squall_site::{Connection, Exchange, Message, SlotRange, VersionVector};
 use squall_store::rdb::{Aux, VersionSeries};
 use squall_store::{SnapshotOptions, SnapshotState};
+
+use super::range;
 
 const SLICE_BYTES: usize = 64 << 10;
 const WINDOW_BYTES: u64 = 16 << 20;
@@ -18,11 +20,17 @@ pub(crate) struct FullSync {
 
 impl FullSync {
     /// The snapshot cursor has to be free.
-    pub fn begin(engine: &mut Engine, to: Connection, seen: VersionVector, aux: &Aux) -> FullSync {
+    pub fn begin(engine: &mut Engine, slots: SlotRange, to: Connection, mut aux: Aux) -> FullSync {
+        let range = range(engine, slots).expect("the range is served");
+        let seen = range.ledger().map(|ledger| ledger.seen.clone()).unwrap_or_default();
+        aux.attachments.site = range.to_fields();
         let access_clock = access_clock::snapshot_recency(&engine.config, engine.data.now);
         let options =
             SnapshotOptions { compress: true, checksum: true, access_clock, series: VersionSeries::Redis };
-        engine.data.keyspace.begin_snapshot(options, aux).expect("the cursor is free");
+        engine.data.keyspace.begin_snapshot(options, &aux).expect("the cursor is free");
+        if !slots.is_all() {
+            engine.data.keyspace.limit_snapshot(slots.first..=slots.last);
+        }
         FullSync { to, seen, sent_bytes: 0, uses_cursor: true }
     }
 

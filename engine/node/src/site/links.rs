@@ -1,5 +1,7 @@
 //! The connections to other sites. A primary dials each on its ordinary port, trying the site's addresses in turn, and
 //! sends its messages in pieces as `SITES LINK <bytes>`. Each answer is a bulk string, and a refusal is an error.
+//!
+//! In a cluster each piece also names its range of slots, and a node that does not own them answers MOVED.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +10,7 @@ use squall_base::Address;
 use squall_commands::config::SitePeer;
 use squall_commands::{ClientId, Engine};
 use squall_resp::{Reply, Value};
-use squall_site::{Connection, Message};
+use squall_site::{Connection, Message, SlotRange};
 
 use crate::effect::{Effect, Effects, LinkId};
 use crate::peers::{self, PeerError, PeerLink, Purpose, Retries};
@@ -26,6 +28,10 @@ const DIALING_TICKS_MAX: u32 = 20;
 
 #[derive(Default)]
 pub(super) struct SiteLinks {
+    /// In a cluster, as text.
+    slots: Option<String>,
+    /// By site: the node to which the last one has referred.
+    owners: BTreeMap<String, Address>,
     dialed: BTreeMap<u64, Dialed>,
     accepted: BTreeMap<ClientId, Accepted>,
     /// By site.
@@ -35,6 +41,8 @@ pub(super) struct SiteLinks {
 struct Dialed {
     site: String,
     peer: PeerLink,
+    /// Its address has come from MOVED.
+    is_referred: bool,
     silent_ticks: u32,
     /// The factor of this link's timeouts.
     backoff: u32,
@@ -54,6 +62,17 @@ pub(super) fn waiting_bytes(effects: &Effects, connection: Connection) -> usize 
 }
 
 impl SiteLinks {
+    pub fn new(slots: Option<SlotRange>) -> SiteLinks {
+        SiteLinks { slots: slots.map(|slots| slots.to_string()), ..SiteLinks::default() }
+    }
+
+    pub fn has(&self, connection: Connection) -> bool {
+        match connection {
+            Connection::Dialed(number) => self.dialed.contains_key(&number),
+            Connection::Accepted(id) => self.accepted.contains_key(&ClientId(id)),
+        }
+    }
+
     /// Dials the sites that have no link. Returns the connections that it has closed.
     pub fn tick(&mut self, engine: &mut Engine, effects: &mut Effects, is_syncing: bool) -> Vec<Connection> {
         let silent_ticks_max = if is_syncing { FULL_SYNC_SILENT_TICKS_MAX } else { SILENT_TICKS_MAX };
@@ -61,10 +80,9 @@ impl SiteLinks {
         for (number, link) in &mut self.dialed {
             link.silent_ticks += 1;
             let address = (link.peer.to.host.clone(), link.peer.to.port);
-            let is_listed = config
-                .site_peers
-                .iter()
-                .any(|peer| peer.site == link.site && peer.addresses.contains(&address));
+            let is_listed = config.site_peers.iter().any(|peer| {
+                peer.site == link.site && (link.is_referred || peer.addresses.contains(&address))
+            });
             let timeout = if link.peer.is_open() { silent_ticks_max } else { DIALING_TICKS_MAX };
             let has_timed_out = link.silent_ticks > timeout * link.backoff;
             if has_timed_out {
@@ -82,9 +100,23 @@ impl SiteLinks {
         for SitePeer { site, addresses } in config.other_sites() {
             if self.dialed.values().all(|link| link.site != *site) {
                 let ((host, port), backoff) = self.retries.entry(site.clone()).or_default().next(addresses);
-                let peer = PeerLink::connect(engine, effects, Purpose::Site, Address::new(host, *port));
+                let owner = self.owners.remove(site);
+                let is_referred = owner.is_some();
+                let peer = PeerLink::connect(
+                    engine,
+                    effects,
+                    Purpose::Site,
+                    owner.unwrap_or_else(|| Address::new(host, *port)),
+                );
                 let LinkId::Site(number) = peer.id else { unreachable!("the purpose names the link") };
-                let link = Dialed { site: site.clone(), peer, silent_ticks: 0, backoff, unsent: Vec::new() };
+                let link = Dialed {
+                    site: site.clone(),
+                    peer,
+                    is_referred,
+                    silent_ticks: 0,
+                    backoff,
+                    unsent: Vec::new(),
+                };
                 self.dialed.insert(number, link);
             }
         }
@@ -163,7 +195,9 @@ impl SiteLinks {
     pub fn flush(&mut self, effects: &mut Effects) {
         for link in self.dialed.values_mut().filter(|link| !link.unsent.is_empty()) {
             for piece in link.unsent.chunks(PIECE_BYTES) {
-                link.peer.command(effects, [b"SITES", &b"LINK"[..], piece].into_iter());
+                let words =
+                    [b"SITES", &b"LINK"[..], piece, self.slots.as_deref().unwrap_or_default().as_bytes()];
+                link.peer.command(effects, words.into_iter().take(3 + usize::from(self.slots.is_some())));
             }
             link.unsent.clear();
             link.unsent.shrink_to(KEPT_BYTES_MAX);
@@ -188,7 +222,11 @@ impl SiteLinks {
                     let message = Message::take(&mut frame[..].into(), STATUS_BYTES_MAX)?;
                     return Ok(Some(message.ok_or_else(foreign)?));
                 }
-                Ok(Some(Value::Error(line))) => return Err(reason_of(&line)),
+                Ok(Some(Value::Error(line))) => {
+                    self.owners
+                        .extend(owner_in(&line, &link.peer.to).map(|owner| (link.site.clone(), owner)));
+                    return Err(reason_of(&line));
+                }
                 Err(PeerError::Tls(advice)) => return Err(Some(advice)),
                 _ => return Err(Some(foreign())),
             }
@@ -214,12 +252,21 @@ impl SiteLinks {
     }
 }
 
+/// The address in `MOVED <slot> <host>:<port>`. Without a host, it is that of the node that was asked.
+fn owner_in(error: &str, asked: &Address) -> Option<Address> {
+    let (host, port) = error.strip_prefix("MOVED ")?.split_once(' ')?.1.rsplit_once(':')?;
+    Some(Address::new(if host.is_empty() { &asked.host } else { host }, port.parse().ok()?))
+}
+
 fn reason_of(error: &str) -> Option<String> {
     let reason = match error.split_once(' ').unwrap_or((error, "")) {
-        ("READONLY" | "LOADING", _) => return None,
+        ("READONLY" | "LOADING" | "MOVED" | "TRYAGAIN", _) => return None,
         _ if let Some(advice) = peers::login_advice(error) => advice,
         ("ERR", rest) if rest.starts_with("unknown command") => {
             "its server does not know sites: run the same version"
+        }
+        ("ERR", rest) if rest.starts_with("wrong number of arguments") => {
+            "its server does not know clusters as sites: run the same version"
         }
         ("ERR", rest) if rest.contains("belongs to no site") => "its server has no site-id",
         ("ERR", rest) => rest,

@@ -1,238 +1,149 @@
 //! The primary of a site among the other sites. `squall-site` decides, and this folder carries it out.
 //!
+//! - `writer`: one range of slots, which outside a cluster has all; `ranges`: which ranges have a writer;
 //! - `links`: the connections; `safety`: what no failover can take; `full_sync`: the dataset, sent to another site;
 //! - `requests`: SITES WAIT; `checks`: SITES CHECK; `status`: SITES and INFO.
 
 mod checks;
 mod full_sync;
 mod links;
+mod ranges;
 mod requests;
 mod safety;
 pub(crate) mod status;
+mod writer;
 
 use std::io;
 
 use bytes::BytesMut;
-use rand_core::Rng;
 use squall_clock::{Mono, Nanos, UnixMs};
-use squall_commands::config::Config;
+use squall_commands::sites::SiteRange;
 use squall_commands::{ClientId, Engine};
-use squall_site::{Action, Connection, Exchange, Ledger, Message, Options, Record, Standing, Writer};
+use squall_site::{Connection, Ledger, SlotRange};
 
 pub(crate) use self::full_sync::FullSync;
-use self::links::SiteLinks;
 use self::requests::Requests;
 pub(crate) use self::requests::reply_lines;
 pub(crate) use self::safety::Reach;
-use self::safety::Safety;
-use crate::effect::{Effects, LinkId};
-use crate::peers;
+use self::safety::Replicas;
+pub(crate) use self::writer::RangeWriter;
+use crate::effect::Effects;
 
 const TICK: Nanos = Nanos::from_millis(100);
-/// Records applied in one turn: about a millisecond of work.
-const RECORD_BYTES_PER_TURN: usize = 128 << 10;
-/// The others are told after so many bytes, so that their windows stay open.
-const UNTOLD_BYTES_MAX: usize = 1 << 20;
 const EXPIRE_ENTRIES_PER_TICK: usize = 20_000;
-/// Messages of PUBLISH wait while more than this is on its way to a site.
-const PUBLISH_BACKLOG_BYTES_MAX: usize = 16 << 20;
 
-/// Exists while this server is the primary of a site.
+/// Exists while this server is a primary of a site.
 pub(crate) struct SitePrimary {
-    pub exchange: Exchange,
-    links: SiteLinks,
-    pub safety: Safety,
-    pub full_sync: Option<FullSync>,
+    pub writers: Vec<RangeWriter>,
+    pub replicas: Replicas,
     pub requests: Requests,
     next_tick: Mono,
-    /// The last turn has left records for the next.
-    pub has_records: bool,
-    untold_bytes: usize,
+    /// The version of the cluster's routes that the writers fit. `None` if the ranges have changed since.
+    pub fitted: Option<u64>,
 }
 
-pub(crate) fn ledger(engine: &Engine) -> Option<&Ledger> {
-    engine.data.site.as_ref()?.ledger()
+fn range(engine: &Engine, slots: SlotRange) -> Option<&SiteRange> {
+    engine.data.site.as_ref()?.range(slots)
 }
 
-fn options(config: &Config, databases: usize) -> Options {
-    Options {
-        site: config.site_id.clone(),
-        peers: config.other_sites().map(|peer| peer.site.clone()).collect(),
-        databases,
-        log_bytes_max: config.site_log_bytes_max,
-        sends_only_safe: !config.group_members.is_empty(),
-    }
+fn all_ranges(engine: &Engine) -> &[SiteRange] {
+    engine.data.site.as_ref().map_or(&[], |site| &site.ranges)
+}
+
+pub(crate) fn ledger(engine: &Engine, slots: SlotRange) -> Option<&Ledger> {
+    range(engine, slots)?.ledger()
 }
 
 impl SitePrimary {
-    /// Begins as a new writer. With `joins`, the dataset of that site is to replace this one.
-    pub fn begin(engine: &mut Engine, joins: Option<String>) -> SitePrimary {
-        let random = engine.data.rng.next_u64();
-        let has_data = !engine.data.keyspace.is_empty() || !engine.data.indexes.is_empty();
-        if engine.data.site.as_ref().is_some_and(|site| site.has_copy_parts()) {
-            engine.write_site_record(&Record::FullSyncBroken).expect("parts can always be dropped");
-        }
-        if ledger(engine).is_none() && has_data {
-            engine.write_site_record(&Record::Found(random)).expect("any dataset can become a site's");
-        }
-        let era = ledger(engine).map_or(0, |ledger| ledger.next_era(&engine.config.site_id));
-        let writer = Writer::new(era, random);
-        let primary = SitePrimary {
-            exchange: Exchange::new(options(&engine.config, engine.data.keyspace.databases()), writer, joins),
-            links: SiteLinks::default(),
-            safety: Safety::default(),
-            full_sync: None,
+    pub fn new(now: Mono) -> SitePrimary {
+        SitePrimary {
+            writers: Vec::new(),
+            replicas: Replicas::default(),
             requests: Requests::default(),
-            next_tick: engine.data.now.mono,
-            has_records: false,
-            untold_bytes: 0,
-        };
-        primary.inform(engine);
-        primary
+            next_tick: now,
+            fitted: None,
+        }
     }
 
-    pub fn end(mut self, engine: &mut Engine, effects: &mut Effects) {
-        if let Some(full_sync) = self.full_sync.take() {
-            full_sync.abort(engine);
+    /// Ends the writers of these ranges. Those that are still this server's get new ones.
+    pub fn end_writers(
+        &mut self,
+        engine: &mut Engine,
+        effects: &mut Effects,
+        ends: impl Fn(&Engine, &RangeWriter) -> bool,
+    ) {
+        while let Some(at) = self.writers.iter().position(|writer| ends(engine, writer)) {
+            self.writers.remove(at).end(engine, effects);
+            std::mem::take(&mut self.requests).abort(engine, effects);
+            self.writers.iter_mut().for_each(|writer| writer.checks.forget_all());
+            self.fitted = None;
         }
-        self.links.close_all(engine, effects);
-        if let Some(site) = &mut engine.data.site {
-            (site.writer, site.refusal) = (None, None);
-        }
-        self.requests.abort(engine, effects);
     }
 
     /// Frees the snapshot cursor. The other site asks again.
     pub fn abort_full_sync(&mut self, engine: &mut Engine) {
-        if let Some(full_sync) = self.full_sync.take() {
-            self.exchange.close(full_sync.to);
-            full_sync.abort(engine);
-        }
-    }
-
-    /// Tells the commands whether they may write.
-    fn inform(&self, engine: &mut Engine) {
-        let own = ledger(engine);
-        let refusal = (!self.exchange.may_write(own))
-            .then(|| format!("MASTERDOWN This site {}.", self.exchange.standing(own)));
-        if let Some(site) = &mut engine.data.site {
-            (site.writer, site.refusal) = (Some(self.exchange.writer()), refusal);
-        }
+        self.writers.iter_mut().for_each(|writer| writer.abort_full_sync(engine));
     }
 
     pub fn config_changed(&mut self, engine: &Engine) {
-        self.exchange.set_options(options(&engine.config, engine.data.keyspace.databases()));
+        self.writers.iter_mut().for_each(|writer| writer.config_changed(engine));
     }
 
-    pub fn next_timeout(&self, now: Mono) -> Mono {
-        let has_slice =
-            self.full_sync.as_ref().is_some_and(|full_sync| full_sync.wants_slice(&self.exchange));
-        if self.has_records || has_slice || self.requests.checks.has_slices() { now } else { self.next_tick }
+    /// `may_change`: nothing holds writes back.
+    pub fn next_timeout(&self, engine: &Engine, may_change: bool) -> Mono {
+        let installs = may_change && all_ranges(engine).iter().any(SiteRange::is_being_replaced);
+        if installs || self.writers.iter().any(RangeWriter::has_work) {
+            engine.data.now.mono
+        } else {
+            self.next_tick
+        }
     }
 
     pub fn is_tick_due(&self, now: Mono) -> bool {
         now >= self.next_tick
     }
 
-    /// `may_change`: nothing holds writes back.
     pub fn tick(&mut self, engine: &mut Engine, effects: &mut Effects, may_change: bool) {
         self.next_tick = engine.data.now.mono + TICK;
-        let is_syncing = self.full_sync.is_some()
-            || matches!(self.exchange.standing(ledger(engine)), Standing::Syncing(_));
-        for silent in self.links.tick(engine, effects, is_syncing) {
-            self.exchange.closed(silent);
+        // A range may have all of the limit that the others leave, and an equal share in any case.
+        let size = |range: &SiteRange| range.version_bytes() + range.ledger().map_or(0, Ledger::log_bytes);
+        let (limit, count) = (engine.config.site_log_bytes_max, self.writers.len() as u64);
+        let total: u64 = all_ranges(engine).iter().map(size).sum();
+        for writer in &mut self.writers {
+            let of_others = total - range(engine, writer.slots).map_or(0, size);
+            writer.bytes_max = limit.saturating_sub(of_others).max(limit / count);
+            writer.tick(engine, effects);
         }
-        self.exchange.tick(ledger(engine), engine.data.now);
-        self.inform(engine);
-        if may_change {
-            engine.expire_shared(UnixMs(self.exchange.expiry_horizon_ms()), EXPIRE_ENTRIES_PER_TICK);
+        let horizon = self.writers.iter().map(|writer| writer.exchange.expiry_horizon_ms()).min();
+        if let Some(horizon) = horizon.filter(|_| may_change) {
+            engine.expire_shared(UnixMs(horizon), EXPIRE_ENTRIES_PER_TICK);
             engine.data.seal_batch();
         }
     }
 
-    /// Applies what has come from other sites. True if the dataset is another one now, which needs a new writer.
-    pub fn apply_records(&mut self, engine: &mut Engine, effects: &mut Effects) -> bool {
-        let before = engine.data.propagation.len();
-        while !self.has_records
-            && let Some(record) = self.exchange.next_record(ledger(engine))
-        {
-            self.deliver_messages(engine);
-            match (engine.write_site_record(&record), record) {
-                (Ok(()), Record::Found(_)) => return true,
-                (Ok(()), Record::FullSyncEnd { .. }) => {
-                    effects.notice(format!(
-                        "The dataset of another site is in place: {} keys",
-                        engine.data.keyspace.len()
-                    ));
-                    return true;
-                }
-                (Ok(()), _) => {}
-                (Err(reason), Record::FullSyncPart(_) | Record::FullSyncEnd { .. }) => {
-                    self.exchange.refuse_full_sync(&reason)
-                }
-                (Err(reason), _) => effects.warning(format!("A write of another site is refused: {reason}")),
-            }
-            self.has_records = engine.data.propagation.len() - before > RECORD_BYTES_PER_TURN;
-        }
-        self.untold_bytes += engine.data.propagation.len() - before;
-        false
-    }
-
-    /// Gives subscribers the messages of other sites whose writes are here.
-    pub fn deliver_messages(&mut self, engine: &mut Engine) {
-        while let Some((channel, message)) = self.exchange.next_message(ledger(engine)) {
-            engine.publish_from_site(&channel, &message);
-        }
-    }
-
-    /// Sends all that is ready.
+    /// Sends all that is ready, and answers the clients that waited for other sites.
     pub fn send(&mut self, engine: &mut Engine, effects: &mut Effects) {
-        self.exchange.send_batches(ledger(engine));
         let published = engine.data.site.as_mut().map(|site| std::mem::take(&mut site.published));
-        published.iter().flatten().for_each(|message| self.exchange.publish(message, ledger(engine)));
-        self.exchange.send_messages(|to| links::waiting_bytes(effects, to) < PUBLISH_BACKLOG_BYTES_MAX);
-        if self.untold_bytes > UNTOLD_BYTES_MAX {
-            self.untold_bytes = 0;
-            self.exchange.send_statuses(ledger(engine), engine.data.now);
+        if let Some(writer) = self.writers.first_mut() {
+            published
+                .iter()
+                .flatten()
+                .for_each(|it| writer.exchange.publish(it, ledger(engine, writer.slots)));
         }
-        while let Some(action) = self.exchange.next_action() {
-            match action {
-                Action::Send(connection, message) => self.links.send(engine, effects, connection, &message),
-                Action::Close(connection) => self.links.close(engine, effects, connection),
-                Action::Log { level, message } => effects.log(level, message),
-            }
-        }
-        let mut messages = self.requests.checks.advance(engine, &self.exchange);
-        self.full_sync = self
-            .full_sync
-            .take()
-            .and_then(|full_sync| full_sync.advance(engine, &self.exchange, &mut messages));
-        for (connection, message) in messages {
-            self.links.send(engine, effects, connection, &message);
-        }
-        self.links.flush(effects);
+        self.writers.iter_mut().for_each(|writer| writer.send(engine, effects));
+        self.requests.answer(engine, effects, &mut self.writers);
+    }
+
+    fn dialer(&mut self, number: u64) -> Option<&mut RangeWriter> {
+        self.writers.iter_mut().find(|writer| writer.has(Connection::Dialed(number)))
     }
 
     pub fn link_opened(&mut self, engine: &mut Engine, effects: &mut Effects, number: u64) {
-        if let Some(site) = self.links.opened(effects, number) {
-            self.exchange.dialed(site, Connection::Dialed(number), ledger(engine), engine.data.now);
-            self.send(engine, effects);
-        }
+        self.dialer(number).into_iter().for_each(|writer| writer.link_opened(engine, effects, number));
     }
 
     pub fn link_closed(&mut self, number: u64, reason: &io::Error) {
-        self.exchange.closed(Connection::Dialed(number));
-        if let Some((site, failure)) =
-            self.links.forget(Connection::Dialed(number)).zip(peers::tls_failure(reason))
-        {
-            self.exchange.troubled(&site, &failure);
-        }
-    }
-
-    pub fn client_closed(&mut self, id: ClientId) {
-        self.exchange.closed(Connection::Accepted(id.0));
-        self.links.forget(Connection::Accepted(id.0));
-        self.requests.forget(id);
+        self.dialer(number).into_iter().for_each(|writer| writer.link_closed(number, reason));
     }
 
     /// Answers of the site that a link leads to.
@@ -243,40 +154,14 @@ impl SitePrimary {
         number: u64,
         input: &mut BytesMut,
     ) {
-        let connection = Connection::Dialed(number);
-        while effects.links.has(LinkId::Site(number)) && self.exchange.owner(connection).is_some() {
-            match self.links.next_answer(number, input) {
-                Ok(None) => return,
-                Ok(Some(message)) => self.receive(engine, connection, message),
-                Err(Some(reason)) => self.exchange.fail(connection, &reason),
-                Err(None) => self.exchange.close(connection),
-            }
-        }
-        input.clear();
-    }
-
-    /// `SITES LINK`.
-    pub fn client_data(&mut self, engine: &mut Engine, id: ClientId, bytes: &[u8]) {
-        let connection = Connection::Accepted(id.0);
-        self.links.append(id, bytes);
-        loop {
-            match self.links.next_message(id, self.exchange.owner(connection).is_some()) {
-                Ok(None) => return,
-                Ok(Some(message)) => self.receive(engine, connection, message),
-                Err(reason) => self.exchange.fail(connection, &reason),
-            }
-            if self.exchange.owner(connection).is_none() {
-                return self.links.stop_reading(id);
-            }
+        match self.dialer(number) {
+            Some(writer) => writer.link_data(engine, effects, number, input),
+            None => input.clear(),
         }
     }
 
-    fn receive(&mut self, engine: &mut Engine, connection: Connection, message: Message) {
-        let is_status = matches!(message, Message::Status(_));
-        match self.exchange.receive(connection, message, ledger(engine), engine.data.now) {
-            Some((site, other)) => self.requests.checks.receive(site, other),
-            None if is_status => self.inform(engine),
-            None => {}
-        }
+    pub fn client_closed(&mut self, id: ClientId) {
+        self.writers.iter_mut().for_each(|writer| writer.client_closed(id));
+        self.requests.forget(id);
     }
 }

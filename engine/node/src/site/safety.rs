@@ -21,9 +21,11 @@ pub(crate) struct Reach {
 #[derive(Default)]
 pub(crate) struct Safety {
     marks: VecDeque<(Reach, VersionVector)>,
-    /// By address: what a replica has acknowledged, and when it was there last.
-    replicas: BTreeMap<String, (u64, Mono)>,
 }
+
+/// By address: what a replica has acknowledged, and when it was there last.
+#[derive(Default)]
+pub(crate) struct Replicas(BTreeMap<String, (u64, Mono)>);
 
 impl Safety {
     /// `seen` is safe when everything up to `reach` is. False if that is nothing new.
@@ -45,11 +47,13 @@ impl Safety {
             .count();
         self.marks.drain(..count).next_back().map(|(_, seen)| seen)
     }
+}
 
+impl Replicas {
     /// The offset that all replicas have, given those that are connected now.
     pub fn acknowledged(&mut self, connected: impl Iterator<Item = (String, u64)>, now: Mono) -> u64 {
-        self.replicas.extend(connected.map(|(address, offset)| (address, (offset, now))));
-        self.replicas.retain(|_, (_, at)| now < *at + REPLICA_GRACE);
-        self.replicas.values().map(|(offset, _)| *offset).min().unwrap_or(u64::MAX)
+        self.0.extend(connected.map(|(address, offset)| (address, (offset, now))));
+        self.0.retain(|_, (_, at)| now < *at + REPLICA_GRACE);
+        self.0.values().map(|(offset, _)| *offset).min().unwrap_or(u64::MAX)
     }
 }

@@ -3,27 +3,62 @@
 use std::fmt::Write as _;
 
 use squall_commands::Engine;
-use squall_site::{Exchange, PeerState, PeerView, State};
+use squall_commands::sites::SiteRange;
+use squall_site::{PeerState, PeerView, Standing, State};
 
-fn state(engine: &Engine) -> Option<&State> {
-    engine.data.site.as_ref()?.state()
+use super::{SitePrimary, all_ranges, ledger};
+
+/// The sums over all ranges.
+struct Figures {
+    log_bytes: u64,
+    version_bytes: u64,
+    versions: u64,
+    changed_keys: u64,
+    conflicts: u64,
 }
 
-/// Bytes of the log, keys with versions, conflicts.
-fn figures(engine: &Engine) -> (u64, usize, u64) {
-    state(engine).map_or((0, 0, 0), |state| {
-        (state.ledger.log_bytes(), state.versions.keys_len(), state.versions.conflicts)
-    })
+fn figures(engine: &Engine) -> Figures {
+    let sum =
+        |figure: fn(&State) -> u64| all_ranges(engine).iter().filter_map(SiteRange::state).map(figure).sum();
+    Figures {
+        log_bytes: sum(|state| state.ledger.log_bytes()),
+        version_bytes: all_ranges(engine).iter().map(SiteRange::version_bytes).sum(),
+        versions: sum(|state| state.versions.keys_len() as u64),
+        changed_keys: sum(|state| state.changed.keys_len() as u64),
+        conflicts: sum(|state| state.versions.conflicts),
+    }
 }
 
-/// Only a primary has an exchange.
-pub(crate) fn lines(engine: &Engine, exchange: Option<&Exchange>) -> Vec<String> {
-    let (own, ledger) = (&engine.config.site_id, state(engine).map(|state| &state.ledger));
-    let mut lines = vec![match exchange {
-        Some(exchange) => format!("{own}, this site, {}", exchange.standing(ledger)),
+impl SitePrimary {
+    /// That of the first range that does not simply serve.
+    fn standing(&self, engine: &Engine) -> Standing {
+        let mut standings = self.writers.iter().map(|it| it.exchange.standing(ledger(engine, it.slots)));
+        standings.find(|standing| *standing != Standing::Serving).unwrap_or(Standing::Serving)
+    }
+
+    /// Each other site as it is in its worst range.
+    fn peers(&self, engine: &Engine) -> Vec<PeerView> {
+        let views =
+            self.writers.iter().map(|it| it.exchange.peers(ledger(engine, it.slots), engine.data.now));
+        let worse = |(one, other): (PeerView, PeerView)| {
+            let (lacks_batches, lag_ms) =
+                (one.lacks_batches + other.lacks_batches, one.lag_ms.max(other.lag_ms));
+            PeerView { lacks_batches, lag_ms, ..if one.state == PeerState::Connected { other } else { one } }
+        };
+        views.reduce(|all, next| all.into_iter().zip(next).map(worse).collect()).unwrap_or_default()
+    }
+}
+
+pub(crate) fn lines(engine: &Engine, primary: Option<&SitePrimary>) -> Vec<String> {
+    let own = &engine.config.site_id;
+    let mut lines = vec![match primary {
+        Some(primary) if primary.writers.is_empty() => {
+            format!("{own} is this site. This node serves no slots of it")
+        }
+        Some(primary) => format!("{own}, this site, {}", primary.standing(engine)),
         None => format!("{own} is this site. Only its primary knows how the others are"),
     }];
-    for peer in exchange.iter().flat_map(|exchange| exchange.peers(ledger, engine.data.now)) {
+    for peer in primary.iter().flat_map(|primary| primary.peers(engine)) {
         let PeerView { site, state, lacks_batches, lag_ms, clock_offset_ms, also_counts } = peer;
         let mut line = format!("{site} {state}");
         let _ = match lacks_batches {
@@ -44,32 +79,39 @@ pub(crate) fn lines(engine: &Engine, exchange: Option<&Exchange>) -> Vec<String>
         }
         lines.push(line);
     }
-    let (log_bytes, versions, conflicts) = figures(engine);
-    let [log, limit] =
-        [log_bytes, engine.config.site_log_bytes_max].map(|bytes| bytes as f64 / f64::from(1 << 20));
-    lines
-        .push(format!("log {log:.1} of {limit:.1} MB; keys with versions {versions}; conflicts {conflicts}"));
+    let Figures { log_bytes, version_bytes, versions, conflicts, .. } = figures(engine);
+    let [used, limit] = [log_bytes + version_bytes, engine.config.site_log_bytes_max]
+        .map(|bytes| bytes as f64 / f64::from(1 << 20));
+    lines.push(format!(
+        "log and versions {used:.1} of {limit:.1} MB; keys with versions {versions}; conflicts {conflicts}"
+    ));
     lines
 }
 
-pub(crate) fn info(engine: &Engine, exchange: Option<&Exchange>, text: &mut String) {
+pub(crate) fn info(engine: &Engine, primary: Option<&SitePrimary>, text: &mut String) {
     let Some(site) = engine.data.site.as_ref().filter(|_| !engine.config.site_id.is_empty()) else { return };
-    let (ledger, (log_bytes, versions, conflicts)) = (site.ledger(), figures(engine));
+    let Figures { log_bytes, version_bytes, versions, changed_keys, conflicts } = figures(engine);
     let _ = write!(
         text,
         "site_id:{}\r\nsite_state:{}\r\nsite_writes_id:{:016x}\r\nsite_log_bytes:{log_bytes}\r\nsite_log_max_bytes:{}\r\n\
-         site_versions:{versions}\r\nsite_conflicts:{conflicts}\r\nsite_copies:{}\r\nsite_whole_value_bytes:{}\r\n",
+         site_versions:{versions}\r\nsite_version_bytes:{version_bytes}\r\nsite_changed_keys:{changed_keys}\r\n\
+         site_conflicts:{conflicts}\r\nsite_copies:{}\r\nsite_whole_value_bytes:{}\r\nsite_has_evicted:{}\r\n\
+         site_slot_ranges:{}\r\n",
         engine.config.site_id,
-        exchange.map_or("replica", |exchange| exchange.standing(ledger).name()),
-        ledger.map_or(0, |ledger| ledger.writes_id()),
+        primary.map_or("replica", |primary| primary.standing(engine).name()),
+        site.ranges
+            .iter()
+            .filter_map(SiteRange::ledger)
+            .fold(0, |id, ledger| ledger.writes_id().wrapping_add(id)),
         engine.config.site_log_bytes_max,
         site.copies,
         site.whole_bytes,
+        u8::from(site.has_evicted()),
+        site.ranges.len(),
     );
-    let _ = write!(text, "site_has_evicted:{}\r\n", u8::from(site.has_evicted()));
-    let Some(exchange) = exchange else { return };
-    let _ = write!(text, "site_takes_writes:{}\r\n", u8::from(exchange.may_write(ledger)));
-    for (number, peer) in exchange.peers(ledger, engine.data.now).into_iter().enumerate() {
+    let Some(primary) = primary else { return };
+    let _ = write!(text, "site_takes_writes:{}\r\n", u8::from(site.may_write_everywhere()));
+    for (number, peer) in primary.peers(engine).into_iter().enumerate() {
         let PeerView { site, state, lacks_batches, lag_ms, clock_offset_ms, .. } = peer;
         let _ = write!(
             text,

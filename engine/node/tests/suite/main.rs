@@ -28,6 +28,8 @@ mod scripts;
 mod settings;
 mod shared_settings;
 mod site_caches;
+mod site_clusters;
+mod site_limits;
 mod sites;
 mod slot_migration;
 mod slot_orders;

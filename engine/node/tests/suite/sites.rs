@@ -8,7 +8,7 @@ use crate::mesh::{A, B, C, Mesh, port, seconds};
 const NAMES: [&str; 3] = ["fra", "nyc", "sgp"];
 
 /// Starts a server as the site `name`. Its peers are the servers `peers`, under their usual names.
-fn start_as(mesh: &mut Mesh, at: usize, name: &str, peers: &[usize]) {
+pub fn start_as(mesh: &mut Mesh, at: usize, name: &str, peers: &[usize]) {
     let peers: Vec<String> =
         peers.iter().map(|peer| format!("{}=host:{}", NAMES[*peer], port(*peer))).collect();
     mesh.restart(at, &["--site-id", name, "--site-peers", &peers.join(" ")]);
@@ -26,7 +26,7 @@ pub fn sites(count: usize) -> Mesh {
     mesh
 }
 
-fn flat(value: &Value) -> String {
+pub fn flat(value: &Value) -> String {
     match value {
         Value::Array(values) => values.iter().map(flat).collect::<Vec<_>>().join(" "),
         Value::Bulk(bytes) => String::from_utf8_lossy(bytes).into_owned(),
@@ -257,11 +257,6 @@ fn a_site_that_the_log_does_not_reach_keeps_its_writes() {
     start(mesh, B, 2);
     assert_eq!(say(mesh, B, "CONFIG SET site-log-max-size 16kb; GET n"), "501");
     assert_at_rest(mesh, &[A, B]);
-    mesh.isolate(A);
-    [A, B].into_iter().for_each(|at| drop(fill(mesh, at)));
-    heal(mesh);
-    assert_says(mesh, A, "SITES", "nyc has parted from this site");
-    assert_eq!([say(mesh, A, "GET n"), say(mesh, B, "GET n")], ["1001"; 2]);
 }
 
 #[test]

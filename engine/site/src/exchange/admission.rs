@@ -33,7 +33,7 @@ impl Exchange {
         let peer = self.peers.get_mut(&site).expect("it is listed");
         if is_successor {
             // The new writer may have lost what the old one has reported.
-            *peer = Peer { dialed: peer.dialed, ..Peer::default() };
+            *peer = Peer { dialed: peer.dialed, sent_before: peer.sent_before, ..Peer::default() };
         }
         match connection {
             Connection::Dialed(_) => (peer.is_answering, peer.trouble) = (true, None),
@@ -45,7 +45,8 @@ impl Exchange {
             if peer.answer.is_none() && status.hears.contains(&self.writer) {
                 peer.answer = Some(status.seen.clone());
             }
-            self.stable_elsewhere.unite(&status.stable);
+            peer.stable.clone_from(&status.stable);
+            self.agreed_elsewhere.unite(&status.agreed);
             peer.status = Some(status);
         }
         if is_first {
@@ -82,6 +83,9 @@ impl Exchange {
                 "{own} has {} databases and {site} has {}",
                 self.options.databases, status.databases
             ));
+        }
+        if status.whole_databases != self.options.whole_databases {
+            return Some(format!("{own} and {site} differ in cluster-whole-databases"));
         }
         if ledger.is_some_and(|ledger| ledger.is_upgraded) && !status.can_upgrade {
             return Some(format!("{site} runs an older release than {own}, and cannot read its writes"));

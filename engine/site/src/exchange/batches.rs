@@ -2,7 +2,9 @@
 //! hear: a site that is cut off from that one, or a primary that is gone. So a new primary gets back what its site has
 //! lost.
 
-use super::{Action, Exchange};
+use std::borrow::Cow;
+
+use super::{Action, Exchange, Peer};
 use crate::ledger::{Batch, Fit, Ledger};
 use crate::message::Message;
 use crate::version_vector::VersionVector;
@@ -15,11 +17,14 @@ impl Exchange {
     pub fn send_batches(&mut self, ledger: Option<&Ledger>) {
         let Some(ledger) = self.shared(ledger) else { return };
         self.update_fence(ledger);
-        if self.is_fenced {
-            return;
-        }
         let leaving = if self.options.sends_only_safe { self.safe.as_ref() } else { Some(&ledger.seen) };
-        let Some(leaving) = leaving else { return };
+        let Some(mut leaving) = leaving.map(Cow::Borrowed) else { return };
+        if self.is_fenced {
+            // What another site has will not be rebased.
+            let mut delivered = VersionVector::default();
+            self.peers.values().filter_map(Peer::connected).for_each(|status| delivered.unite(&status.seen));
+            leaving.to_mut().intersect(&delivered);
+        }
         for peer in self.peers.values_mut().filter(|peer| peer.is_answering) {
             let (Some(connection), Some(status)) = (peer.dialed, &peer.status) else { continue };
             for (writer, last) in leaving.iter().filter(|_| status.origin.is_some()) {
@@ -43,8 +48,11 @@ impl Exchange {
         }
     }
 
-    /// A batch whose causes are here.
+    /// A batch whose causes are here. A site that rebases takes none: it would write them again, and their authors not.
     pub(super) fn next_batch(&mut self, ledger: &Ledger) -> Option<Batch> {
+        if self.rebases() {
+            return None;
+        }
         for peer in self.peers.values_mut() {
             for batches in peer.waiting.values_mut() {
                 while let Some(batch) = batches.front() {

@@ -1,5 +1,5 @@
 //! Full syncs. A site takes one when it has no dataset, when it has lost data, and when batches cannot bring it up to date.
-//! Only an operator makes it take one that lacks writes which it has.
+//! The writes that the other dataset lacks are kept: see [`Recovery`]. Only an operator makes a site give them up.
 
 use std::collections::VecDeque;
 
@@ -16,13 +16,30 @@ use crate::version_vector::VersionVector;
 /// How long a site may take to connect, before its log is given up on.
 const CONNECTING_TIME: Nanos = Nanos::from_secs(5);
 
+/// How long two sites wait for a way to keep all writes, before one of them reconciles. The site whose name comes first
+/// waits longer, so that the other one does it.
+const STALL_TIMES: [Nanos; 2] = [Nanos::from_secs(2), Nanos::from_secs(6)];
+
+/// What becomes of the writes that a received dataset lacks.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub enum Recovery {
+    /// There are none, or an operator gives them up.
+    #[default]
+    Discard,
+    /// Their batches are merged into it.
+    Merge,
+    Rebase(Rebase),
+    /// Their batches are gone, or other sites have them too and would not rebase them. The keys are compared.
+    Reconcile,
+}
+
 #[derive(Clone, Debug, Default)]
 pub(super) struct IncomingSync {
     pub from: String,
     parts: VecDeque<Bytes>,
     is_complete: bool,
     pub recorded_bytes: u64,
-    rebase: Option<Rebase>,
+    recovery: Recovery,
 }
 
 impl IncomingSync {
@@ -35,18 +52,28 @@ impl IncomingSync {
 }
 
 impl Exchange {
-    /// Whether the site has all values whose versions others have dropped. A write without them could not be merged.
+    /// Whether the site has all that it has once reported.
     pub fn may_write(&self, ledger: Option<&Ledger>) -> bool {
-        self.shared(ledger).is_some_and(|ledger| ledger.seen.covers(&self.stable_elsewhere))
+        self.shared(ledger).is_some_and(|ledger| ledger.seen.covers(&self.agreed_elsewhere))
     }
 
-    /// An outdated site sends no batch, since it may have to rebase them. It dials all sites again, so that their
-    /// statuses tell for good which of its batches they have.
+    /// The batches whose versions other sites have dropped. A write without them cannot be merged there.
+    fn stable_elsewhere(&self) -> VersionVector {
+        let mut stable = self.agreed_elsewhere.clone();
+        self.peers.values().for_each(|peer| stable.unite(&peer.stable));
+        stable
+    }
+
+    pub(super) fn rebases(&self) -> bool {
+        self.sync.as_ref().is_some_and(|sync| matches!(sync.recovery, Recovery::Rebase(_)))
+    }
+
+    /// A site that lacks stable values sends no new batch, since it may have to rebase them. It dials all sites again, so
+    /// that their statuses tell for good which of its batches they have.
     pub(super) fn update_fence(&mut self, ledger: &Ledger) {
-        let rebases = self.sync.as_ref().is_some_and(|sync| sync.rebase.is_some());
-        let was_fenced =
-            std::mem::replace(&mut self.is_fenced, rebases || !ledger.seen.covers(&self.stable_elsewhere));
-        if self.is_fenced && !was_fenced {
+        let lacks = |peer: &Peer| !ledger.seen.covers(&peer.stable);
+        let is_fenced = self.rebases() || !self.may_write(Some(ledger)) || self.peers.values().any(lacks);
+        if !std::mem::replace(&mut self.is_fenced, is_fenced) && is_fenced {
             let dialed: Vec<Connection> = self.peers.values().filter_map(|peer| peer.dialed).collect();
             dialed.into_iter().for_each(|connection| self.close(connection));
         }
@@ -55,10 +82,19 @@ impl Exchange {
     /// What a dataset must have so that this site's other batches can be rebased on it. `None` if there are no others.
     fn plan_rebase(&self, ledger: &Ledger) -> Option<Rebase> {
         let mut delivered = VersionVector::default();
-        self.peers.values().filter_map(Peer::connected).for_each(|status| delivered.unite(&status.seen));
+        for peer in self.peers.values() {
+            delivered.unite(&peer.served);
+            match peer.connected() {
+                Some(status) => delivered.unite(&status.seen),
+                // It may have anything but the batches of this writer that were never sent.
+                None => ledger.seen.iter().for_each(|(writer, number)| {
+                    delivered.raise(writer, if writer == self.writer { peer.sent_before } else { number })
+                }),
+            }
+        }
         delivered.intersect(&ledger.seen);
         let has_others = self.is_fenced && !delivered.covers(&ledger.seen);
-        has_others.then(|| Rebase { onto: self.stable_elsewhere.clone(), delivered })
+        has_others.then(|| Rebase { onto: self.stable_elsewhere(), delivered })
     }
 
     /// The sites that may still drop versions without this writer's word.
@@ -83,6 +119,7 @@ impl Exchange {
             self.peers.values().filter_map(Peer::connected).any(has)
         };
         peer.has_late_batch
+            || !ledger.seen.covers(&status.stable) && !status.seen.covers(&ledger.stable)
             || status.dropped.beyond(&ledger.seen).iter().any(|(writer, number)| !is_logged(writer, number))
     }
 
@@ -95,21 +132,42 @@ impl Exchange {
     }
 
     pub(super) fn request_full_sync(&mut self, ledger: Option<&Ledger>, now: Mono) {
+        for peer in
+            self.peers.values_mut().filter(|it| it.heard_at.is_some_and(|at| now >= at + CONNECTING_TIME))
+        {
+            peer.stable = VersionVector::default();
+        }
         self.shared(ledger).into_iter().for_each(|ledger| self.update_fence(ledger));
+        self.break_deadlock();
         let waits =
             if self.may_write(ledger) { self.awaits_a_log(now) } else { !self.unaware_sites().is_empty() };
         if self.sync.is_some() || waits {
             return;
         }
-        let rebase = self.shared(ledger).and_then(|ledger| self.plan_rebase(ledger));
+        let ledger = self.shared(ledger);
+        let found = self.find_source(ledger).or_else(|| {
+            let site = self.find_stalled(ledger.filter(|ledger| ledger.is_upgraded)?, now)?;
+            Some((site, Recovery::Reconcile))
+        });
+        if let Some((from, recovery)) = found
+            && let Some(connection) = self.peers[&from].accepted
+        {
+            self.actions.push_back(Action::Send(connection, Message::FullSyncWanted));
+            self.peers.values_mut().for_each(|peer| peer.stalled = None);
+            self.sync = Some(IncomingSync { from, recovery, ..IncomingSync::default() });
+        }
+    }
+
+    /// A site whose dataset this one needs, and can take without the loss of a write.
+    fn find_source(&mut self, ledger: Option<&Ledger>) -> Option<(String, Recovery)> {
+        let (rebase, stable) = (ledger.and_then(|ledger| self.plan_rebase(ledger)), self.stable_elsewhere());
         for site in self.options.peers.clone() {
-            let ledger = self.shared(ledger);
             let needs = ledger.is_some_and(|ledger| self.needs_full_sync_from(&self.peers[&site], ledger));
             let peer = self.peers.get_mut(&site).expect("it is listed");
             peer.owed = ledger
                 .filter(|_| needs)
                 .map(|ledger| peer.owed.take().unwrap_or_else(|| ledger.seen.clone()));
-            let (Some(status), Some(connection)) = (peer.connected(), peer.accepted) else { continue };
+            let Some(status) = peer.connected() else { continue };
             let is_source = match (ledger, &peer.owed) {
                 (None, _) => self.joins.as_ref().is_none_or(|named| *named == site),
                 (Some(ledger), Some(owed)) => {
@@ -118,11 +176,47 @@ impl Exchange {
                 }
                 (Some(_), None) => false,
             };
-            if is_source && status.origin.is_some() && status.seen.covers(&self.stable_elsewhere) {
-                self.actions.push_back(Action::Send(connection, Message::FullSyncWanted));
-                self.sync = Some(IncomingSync { from: site, rebase, ..IncomingSync::default() });
-                return;
+            if is_source && status.origin.is_some() && status.seen.covers(&stable) {
+                let keeps_own = ledger.is_some();
+                let recovery = rebase.map_or(Recovery::Merge, Recovery::Rebase);
+                return Some((site, if keeps_own { recovery } else { Recovery::Discard }));
             }
+        }
+        None
+    }
+
+    /// A site whose dataset this one needs, and that for some time has come no nearer to being a source.
+    fn find_stalled(&mut self, ledger: &Ledger, now: Mono) -> Option<String> {
+        let mut found = None;
+        for (site, peer) in &mut self.peers {
+            let is_stalled = |status: &&Status| {
+                let takes_batches =
+                    !self.is_fenced && !status.is_stuck && status.seen.covers(&ledger.dropped);
+                peer.owed.is_some() && !takes_batches && status.synced_bytes == 0 && !peer.wants_full_sync
+            };
+            let lacked = peer.connected().filter(is_stalled).map(|it| ledger.dropped.count_beyond(&it.seen));
+            peer.stalled = lacked.map(|lacked| match peer.stalled {
+                Some((since, before)) if lacked >= before => (since, lacked),
+                _ => (now, lacked),
+            });
+            let time = STALL_TIMES[usize::from(self.options.site < *site)];
+            if peer.stalled.is_some_and(|(since, _)| now >= since + time) {
+                found.get_or_insert_with(|| site.clone());
+            }
+        }
+        found
+    }
+
+    /// A site that rebases serves no full sync. Of sites that wait for each other, one with a later name gives way.
+    fn break_deadlock(&mut self) {
+        let is_awaited =
+            self.peers.iter().any(|(site, peer)| peer.wants_full_sync && *site < self.options.site);
+        let unanswered = self.sync.as_ref().filter(|sync| sync.recorded_bytes == 0 && sync.parts.is_empty());
+        if let Some(connection) = unanswered.and_then(|sync| self.peers.get(&sync.from)?.accepted)
+            && is_awaited
+            && self.rebases()
+        {
+            self.close(connection);
         }
     }
 
@@ -130,18 +224,17 @@ impl Exchange {
         if std::mem::take(&mut self.has_broken_sync) {
             return Some(Record::FullSyncBroken);
         }
-        let keeps_own = self.shared(ledger).is_some();
         let Some(sync) = &mut self.sync else {
             return (ledger.is_none() && self.is_founder()).then_some(Record::Found(self.writer.0));
         };
-        match sync.parts.pop_front() {
-            Some(part) => {
-                sync.recorded_bytes += part.len() as u64;
-                Some(Record::FullSyncPart(part))
-            }
-            None => std::mem::take(&mut sync.is_complete)
-                .then(|| Record::FullSyncEnd { keeps_own, rebase: sync.rebase.clone() }),
-        }
+        let part = sync.parts.pop_front()?;
+        sync.recorded_bytes += part.len() as u64;
+        Some(Record::FullSyncPart(part))
+    }
+
+    /// Once all parts of a full sync are recorded: what is to be done before the dataset replaces this one.
+    pub fn recovery(&self) -> Option<&Recovery> {
+        self.sync.as_ref().filter(|sync| sync.is_complete && sync.parts.is_empty()).map(|sync| &sync.recovery)
     }
 
     /// Of sites that all have no data, the first by name begins.
@@ -162,9 +255,10 @@ impl Exchange {
 
     /// A connection over which the dataset is to be sent now. Its origin has to be safe: a founder that lost it would
     /// choose another one.
-    pub fn take_full_sync_request(&mut self) -> Option<Connection> {
-        let peer = self.peers.values_mut().find(|peer| peer.wants_full_sync && self.safe.is_some())?;
-        peer.wants_full_sync = false;
+    pub fn take_full_sync_request(&mut self, ledger: &Ledger) -> Option<Connection> {
+        let may_serve = self.safe.is_some() && !self.rebases();
+        let peer = self.peers.values_mut().find(|peer| peer.wants_full_sync && may_serve)?;
+        (peer.wants_full_sync, peer.served) = (false, ledger.seen.clone());
         peer.dialed
     }
 

@@ -2,7 +2,7 @@
 //! both ways over both connections.
 //!
 //! - `admission`: whose connections count; `batches`: which batches leave, and when one that came is applied;
-//! - `stability`: when versions are dropped; `full_sync`: founding, joining, and sites that the log does not reach;
+//! - `stability`: when versions and batches are dropped; `full_sync`: founding, joining, and sites that the log does not reach;
 //! - `messages`: PUBLISH; `view`: what an operator is told.
 //!
 //! The calling contract: after any call, apply each [`Exchange::next_record`] while the dataset may change, call
@@ -22,9 +22,10 @@ use squall_base::LogLevel;
 use squall_clock::{Mono, Now};
 
 use self::full_sync::IncomingSync;
+pub use self::full_sync::Recovery;
 use self::messages::MessageQueue;
 pub use self::messages::Published;
-use self::stability::Report;
+use self::stability::{Memory, Report};
 pub use self::view::{PeerState, PeerView, Standing};
 use crate::ledger::{Batch, Ledger};
 use crate::message::{Message, Status};
@@ -36,7 +37,7 @@ pub struct Options {
     pub site: String,
     pub peers: Vec<String>,
     pub databases: usize,
-    pub log_bytes_max: u64,
+    pub whole_databases: Vec<usize>,
     /// Batches leave only when they are safe. So other sites never see a write that a group has not committed.
     pub sends_only_safe: bool,
 }
@@ -71,9 +72,10 @@ pub struct Exchange {
     is_whole: bool,
     /// The site whose dataset an operator wants in place of this one.
     joins: Option<String>,
-    /// What is stable at other sites. A site that lacks some of it has lost data.
-    stable_elsewhere: VersionVector,
-    /// No batch leaves, since this site is outdated.
+    /// What other sites know to be at every site. A site that lacks some of it has lost data.
+    agreed_elsewhere: VersionVector,
+    memory: Memory,
+    /// No new batch leaves, since this site lacks values whose versions another one has dropped.
     is_fenced: bool,
     sync: Option<IncomingSync>,
     /// Parts of a full sync were recorded whose end will not come.
@@ -94,8 +96,14 @@ struct Peer {
     status: Option<Box<Status>>,
     heard_at: Option<Mono>,
     lead_ms: i64,
+    /// What is stable there, until it has been away for a while. It must not fence this site from the others for good.
+    stable: VersionVector,
     /// What went over `dialed`.
     sent: VersionVector,
+    /// What a full sync over `dialed` has.
+    served: VersionVector,
+    /// The last batch of this writer that went over any earlier connection.
+    sent_before: u64,
     /// Batches that came over `accepted` and wait for their causes.
     waiting: BTreeMap<Writer, VecDeque<Batch>>,
     outgoing: MessageQueue,
@@ -107,6 +115,10 @@ struct Peer {
     report: Option<Report>,
     /// A report that has overtaken batches.
     early_report: Option<Report>,
+    /// What it had at a moment of which all its batches are here.
+    settled: VersionVector,
+    /// Since when this site needs its dataset and cannot take it, and how many dropped batches it lacked then.
+    stalled: Option<(Mono, u64)>,
     /// What this site had when it found that it needs the other's dataset.
     owed: Option<VersionVector>,
     wants_full_sync: bool,
@@ -137,7 +149,8 @@ impl Exchange {
             safe: None,
             is_whole: false,
             joins,
-            stable_elsewhere: VersionVector::default(),
+            agreed_elsewhere: VersionVector::default(),
+            memory: Memory::unlimited(),
             is_fenced: false,
             sync: None,
             has_broken_sync: false,
@@ -182,6 +195,8 @@ impl Exchange {
         let peer = self.peers.get_mut(&site).expect("it owns the connection");
         let was_connected = peer.connected().is_some();
         if peer.dialed == Some(connection) {
+            let served = std::mem::take(&mut peer.served).of(self.writer);
+            peer.sent_before = peer.sent_before.max(peer.sent.of(self.writer)).max(served);
             (peer.dialed, peer.is_answering, peer.sent, peer.wants_full_sync) =
                 (None, false, VersionVector::default(), false);
             peer.outgoing = MessageQueue::default();
@@ -240,6 +255,7 @@ impl Exchange {
     /// To be called ten times a second.
     pub fn tick(&mut self, ledger: Option<&Ledger>, now: Now) {
         self.may_stabilize = true;
+        self.memory.tick();
         if let Some(ledger) = ledger {
             self.take_reports(ledger);
         }
@@ -268,7 +284,10 @@ impl Exchange {
         if !ledger.is_upgraded && self.peers.values().all(can_upgrade) {
             return Some(Record::Upgrade);
         }
-        self.next_batch(ledger).map(Record::Batch).or_else(|| self.next_stable_record(ledger))
+        let trimming = self.next_trimming_record(ledger);
+        trimming
+            .or_else(|| self.next_batch(ledger).map(Record::Batch))
+            .or_else(|| self.next_stable_record(ledger))
     }
 
     pub fn next_action(&mut self) -> Option<Action> {
@@ -318,6 +337,8 @@ impl Exchange {
             synced_bytes: self.sync.as_ref().map_or(0, |sync| sync.recorded_bytes),
             is_stuck: self.peers[to].has_late_batch,
             can_upgrade: true,
+            agreed: of_ledger(|ledger| &ledger.agreed),
+            whole_databases: self.options.whole_databases.clone(),
         };
         self.actions.push_back(Action::Send(connection, Message::Status(Box::new(status))));
     }

@@ -1,14 +1,26 @@
 //! Causal stability: versions are dropped, and batches leave the log, when every site has reported them as safe.
+//!
+//! While a site is away, both grow up to their common limit. Then, as far as needed:
+//!
+//! 1. Batches leave the log. That site will need a full sync.
+//! 2. At three quarters of the limit, versions are forced stable. That site will have to rebase.
+//! 3. If versions stay above the limit, this site forks. All others will have to rebase.
 
-use super::Exchange;
+use super::{Exchange, Peer};
 use crate::ledger::Ledger;
 use crate::message::Status;
 use crate::record::Record;
-use crate::version_vector::VersionVector;
+use crate::version_vector::{VersionVector, Writer};
+
+/// How much leaves the log with one record.
+const DROPPED_BYTES_MAX: u64 = 1 << 20;
+/// Versions may exceed the limit for so many ticks before the site forks.
+const EXCESS_TICKS_MAX: u32 = 10;
 
 #[derive(Clone, Debug)]
 pub(super) struct Report {
-    safe: VersionVector,
+    /// `None` if its sender reports nothing yet.
+    safe: Option<VersionVector>,
     /// The report counts when these batches are here. Some of them are concurrent with `safe`.
     after: VersionVector,
     unix_ms: u64,
@@ -16,10 +28,32 @@ pub(super) struct Report {
     peers: Vec<String>,
 }
 
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Memory {
+    /// For the log and the versions together.
+    pub bytes_max: u64,
+    pub version_bytes: u64,
+    /// How many ticks have found the versions above the limit.
+    excess_ticks: u32,
+    /// Versions are forced stable once in a tick.
+    may_force: bool,
+}
+
+impl Memory {
+    pub fn unlimited() -> Memory {
+        Memory { bytes_max: u64::MAX, ..Memory::default() }
+    }
+
+    pub fn tick(&mut self) {
+        self.excess_ticks += u32::from(self.version_bytes > self.bytes_max);
+        self.may_force = true;
+    }
+}
+
 impl Report {
-    fn of(status: &Status) -> Option<Report> {
+    fn of(status: &Status) -> Report {
         let Status { safe, seen, unix_ms, peers, .. } = status;
-        Some(Report { safe: safe.clone()?, after: seen.clone(), unix_ms: *unix_ms, peers: peers.clone() })
+        Report { safe: safe.clone(), after: seen.clone(), unix_ms: *unix_ms, peers: peers.clone() }
     }
 }
 
@@ -34,10 +68,11 @@ impl Exchange {
         self.is_whole |= self.peers.values().all(|peer| peer.answer.as_ref().is_some_and(is_here));
         for peer in self.peers.values_mut() {
             // Under load the newest report is always early, so an older one has to be kept.
-            let newest = peer.status.as_deref().and_then(Report::of);
+            let newest = peer.status.as_deref().map(Report::of);
             for report in peer.early_report.take().into_iter().chain(newest) {
                 if is_here(&report.after) {
-                    peer.report = Some(report);
+                    peer.settled.clone_from(&report.after);
+                    peer.report = Some(report).filter(|report| report.safe.is_some()).or(peer.report.take());
                 } else {
                     peer.early_report.get_or_insert(report);
                 }
@@ -62,21 +97,53 @@ impl Exchange {
         self.reports().map_or(0, earliest)
     }
 
+    /// The limit of the log and the versions, and the size of the versions unless some are being dropped. To be called
+    /// before each [`Exchange::next_record`].
+    pub fn set_memory(&mut self, bytes_max: u64, version_bytes: Option<u64>) {
+        (self.memory.bytes_max, self.memory.version_bytes) = (bytes_max, version_bytes.unwrap_or(0));
+        if version_bytes.is_some_and(|bytes| bytes <= bytes_max) {
+            self.memory.excess_ticks = 0;
+        }
+    }
+
     pub(super) fn next_stable_record(&mut self, ledger: &Ledger) -> Option<Record> {
+        let mut stable = ledger.agreed.clone();
         if std::mem::take(&mut self.may_stabilize)
             && let (Some(own), Some(reports)) = (self.own_report(Some(ledger)), self.reports())
         {
-            let mut stable = own.clone();
-            reports.iter().for_each(|report| stable.intersect(&report.safe));
+            let mut safe = own.clone();
+            reports.iter().filter_map(|report| report.safe.as_ref()).for_each(|other| safe.intersect(other));
+            stable.unite(&safe);
+        }
+        (stable != ledger.agreed || !ledger.dropped.covers(&stable)).then(|| Record::Stable {
+            dropped: ledger.dropping(&stable, &self.options.site, DROPPED_BYTES_MAX).beyond(&ledger.dropped),
+            stable: stable.beyond(&ledger.agreed),
+        })
+    }
+
+    /// What keeps the log and the versions within their limit.
+    pub(super) fn next_trimming_record(&mut self, ledger: &Ledger) -> Option<Record> {
+        let Memory { bytes_max, version_bytes, excess_ticks, may_force } = self.memory;
+        let forks = ledger.is_upgraded && excess_ticks > EXCESS_TICKS_MAX && version_bytes > bytes_max;
+        if forks && ledger.log_bytes() <= DROPPED_BYTES_MAX {
+            let nobody = Writer::new(0, !self.writer.0);
+            self.memory.excess_ticks = 0;
+            return Some(Record::Fork(vec![(nobody, self.options.site.clone(), ledger.seen.of(nobody) + 1)]));
+        }
+        if ledger.is_upgraded && may_force && version_bytes > bytes_max / 4 * 3 {
+            // The sites that keep up go on merging with this one.
+            let mut stable = ledger.seen.clone();
+            let keeps_up = |peer: &&Peer| peer.connected().is_some_and(|it| it.seen.covers(&ledger.stable));
+            self.peers.values().filter(keeps_up).for_each(|peer| stable.intersect(&peer.settled));
+            self.memory.may_force = false;
             if !ledger.stable.covers(&stable) {
-                let stable = stable.beyond(&ledger.stable);
-                return Some(Record::Stable { dropped: stable.clone(), stable });
+                return Some(Record::ForcedStable(stable));
             }
         }
-        let bytes_max = self.options.log_bytes_max;
-        (ledger.log_bytes() > bytes_max).then(|| Record::Stable {
-            stable: VersionVector::default(),
-            dropped: ledger.overflow(&self.options.site, bytes_max - bytes_max / 16),
-        })
+        let room = if forks { 0 } else { bytes_max - version_bytes.min(bytes_max / 8 * 7) };
+        let excess = ledger.log_bytes().checked_sub(room).filter(|excess| *excess > 0)? + bytes_max / 16;
+        let within = if ledger.dropped.covers(&ledger.agreed) { &ledger.seen } else { &ledger.agreed };
+        let dropped = ledger.dropping(within, &self.options.site, excess.min(DROPPED_BYTES_MAX));
+        Some(Record::Stable { stable: VersionVector::default(), dropped })
     }
 }

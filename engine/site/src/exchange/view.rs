@@ -101,8 +101,8 @@ impl fmt::Display for PeerState {
             PeerState::Joining => f.write_str("needs a whole dataset"),
             PeerState::Outdated => f.write_str("has less than it once reported, as after a restored backup, and needs a whole dataset"),
             PeerState::Parted => f.write_str(
-                "has parted from this site: each has writes that the other cannot take any more. SITES JOIN at one \
-                 of them gives up those that only it has",
+                "has parted from this site: each has writes that the other cannot merge any more. The two reconcile \
+                 their keys, unless a site runs an older release",
             ),
         }
     }
@@ -123,7 +123,7 @@ impl Exchange {
         let own = self.shared(ledger).unwrap_or(&none);
         let view = |(site, peer): (&String, &Peer)| {
             let status = peer.status.as_deref();
-            let has = status.map_or(&own.stable, |status| &status.seen);
+            let has = status.map_or(&own.agreed, |status| &status.seen);
             let counted = status.into_iter().flat_map(|status| &status.peers);
             PeerView {
                 site: site.clone(),
@@ -145,10 +145,10 @@ impl Exchange {
             let away = PeerState::Away(peer.heard_at.map(|at| now.mono.since(at)));
             return peer.trouble.clone().map_or(away, PeerState::Refused);
         };
-        let is_unreached = !status.seen.covers(&ledger.dropped);
+        let is_unreached = !status.seen.covers(&ledger.dropped) || !status.seen.covers(&ledger.stable);
         match status.origin {
             None => PeerState::Joining,
-            Some(_) if !status.seen.covers(&ledger.stable) => PeerState::Outdated,
+            Some(_) if !status.seen.covers(&ledger.agreed) => PeerState::Outdated,
             Some(_) if (is_unreached || status.is_stuck) && self.needs_full_sync_from(peer, ledger) => {
                 PeerState::Parted
             }
@@ -186,9 +186,9 @@ impl Exchange {
             }
         }
         let Some(ledger) = ledger else { return };
-        let line = if !ledger.stable.covers(&ledger.dropped) {
+        let line = if !ledger.agreed.covers(&ledger.dropped) || ledger.agreed != ledger.stable {
             "The log for other sites has reached site-log-max-size: a site that is away will need a whole dataset"
-        } else if ledger.log_bytes() > self.options.log_bytes_max / 2 {
+        } else if ledger.log_bytes() + self.memory.version_bytes > self.memory.bytes_max / 2 {
             "The log for other sites takes more than half of site-log-max-size"
         } else {
             return drop(self.told.remove("the log"));

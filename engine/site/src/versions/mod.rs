@@ -13,19 +13,23 @@ mod kinds;
 mod name;
 
 use std::hash::BuildHasher;
+use std::sync::Arc;
 
 use foldhash::fast::FixedState;
-use hashbrown::HashTable;
-use hashbrown::hash_table::Entry;
+use squall_base::allocation::{allocation_bytes, arc_bytes, box_bytes, btree_bytes};
 
 use self::element::Element;
 pub use self::element::Value;
 use self::key::{KeyVersions, Merge};
 use self::name::Name;
-use crate::codec::{Put, Reader};
+use crate::codec::{Put, Reader, piece};
 use crate::effect::{Change, Effect, Kind, Merging, Step};
 use crate::store::{Key, Store};
+use crate::table::Table;
 use crate::version_vector::{Version, VersionVector};
+
+/// Rows that a sweep looks at in one step: a few milliseconds of work.
+const SWEPT_ROWS: usize = 20_000;
 
 /// The batch that is being merged, and what its author had seen.
 #[derive(Clone, Copy)]
@@ -36,14 +40,34 @@ pub(crate) struct Author<'a> {
 
 #[derive(Clone, Debug)]
 pub struct Versions {
-    keys: HashTable<Row>,
+    keys: Table<Row>,
     hasher: FixedState,
+    bytes: usize,
     period: u64,
+    sweep: Sweep,
     /// With so many rows, small ones are packed.
     #[doc(hidden)]
     pub packs_from: usize,
     /// How often a write has met another one that hides it or that it hides, since this process has had the dataset.
     pub conflicts: u64,
+}
+
+/// The pass over the table that drops versions.
+#[derive(Clone, Copy, Debug, Default)]
+struct Sweep {
+    until: Over,
+    /// The pages before this one are left.
+    end: usize,
+    /// `until` when the pass began, and the number of pages after its last step. If either grows, another pass follows.
+    began: (Over, usize),
+}
+
+/// The last periods whose versions go.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+struct Over {
+    stable: u64,
+    /// For keys with concurrent values. Making one value of them is safe only when no site can remove a part.
+    agreed: u64,
 }
 
 #[derive(Clone, Debug)]
@@ -66,7 +90,7 @@ enum Form {
         bytes: Box<[u8]>,
         oldest_period: u64,
     },
-    General(Box<KeyVersions>),
+    General(Arc<KeyVersions>),
 }
 
 impl Row {
@@ -74,29 +98,90 @@ impl Row {
     fn key(&self) -> Key<'_> {
         Key { db: self.db, name: &self.name }
     }
+
+    #[inline]
+    fn memory_bytes(&self) -> usize {
+        let of_name = if let Name::Long(name) = &self.name { allocation_bytes(name.len()) } else { 0 };
+        Table::<Row>::ROW_BYTES + of_name + self.form.heap_bytes()
+    }
+
+    fn write(&self, out: &mut Vec<u8>) {
+        out.number(self.db as u64);
+        out.string(&self.name);
+        out.flag(!matches!(self.form, Form::Set { .. }));
+        match &self.form {
+            Form::General(versions) => versions.write(out),
+            Form::Packed { bytes, .. } => out.extend_from_slice(bytes),
+            Form::Set { version, expires, period } => {
+                version.write(out);
+                out.time(*expires);
+                out.number(*period);
+            }
+        }
+    }
 }
 
 impl Form {
-    fn into_general(self) -> Box<KeyVersions> {
+    /// Without long names of elements, and without the values that conflicts keep.
+    #[inline]
+    fn heap_bytes(&self) -> usize {
+        match self {
+            Form::Set { .. } => 0,
+            Form::Packed { bytes, .. } => allocation_bytes(bytes.len()),
+            Form::General(versions) => {
+                let elements = versions.elements.len();
+                arc_bytes(size_of::<KeyVersions>())
+                    + btree_bytes::<(Kind, Name), Element>(elements)
+                    + elements * box_bytes::<Value>()
+            }
+        }
+    }
+
+    fn into_general(self) -> Arc<KeyVersions> {
         match self {
             Form::General(versions) => versions,
-            Form::Packed { bytes, .. } => Box::new(unpack(&bytes)),
+            Form::Packed { bytes, .. } => Arc::new(unpack(&bytes)),
             Form::Set { version, expires, period } => {
-                let mut versions = Box::<KeyVersions>::default();
+                let mut versions = KeyVersions::default();
                 versions.note(Change::Set { bytes: b"", expires }, version, period);
-                versions
+                Arc::new(versions)
             }
         }
     }
 
     /// `packs`: the table is so large that its memory matters more than the time of a write.
-    fn of(versions: Box<KeyVersions>, packs: bool) -> Form {
+    fn of(versions: Arc<KeyVersions>, packs: bool) -> Form {
         if !packs || !versions.is_plain() {
             return Form::General(versions);
         }
         let mut bytes = Vec::with_capacity(128);
         versions.write(&mut bytes);
         Form::Packed { bytes: bytes[..].into(), oldest_period: versions.oldest_period() }
+    }
+
+    /// False if no version is left.
+    fn drop_until(&mut self, over: Over) -> bool {
+        let last = over.stable;
+        match self {
+            Form::Set { period, .. } => *period > last,
+            Form::Packed { oldest_period, .. } if *oldest_period > last => true,
+            Form::Packed { bytes, .. } => {
+                let mut versions = unpack(bytes);
+                versions.drop_until(last);
+                let is_left = !versions.is_empty();
+                if is_left {
+                    *self = Form::of(Arc::new(versions), true);
+                }
+                is_left
+            }
+            Form::General(versions) => {
+                let is_single =
+                    |element: &Element| matches!(element.values[..], [Value { content: None, .. }]);
+                let is_early = over.agreed < last && !versions.elements.values().all(is_single);
+                Arc::make_mut(versions).drop_until(if is_early { over.agreed } else { last });
+                !versions.is_empty()
+            }
+        }
     }
 
     /// Looks at an element. `None` if it has no versions.
@@ -119,10 +204,12 @@ fn unpack(bytes: &[u8]) -> KeyVersions {
 impl Versions {
     pub(crate) fn new(seed: u64) -> Versions {
         Versions {
-            keys: HashTable::new(),
+            keys: Table::default(),
+            bytes: 0,
+            sweep: Sweep::default(),
             hasher: FixedState::with_seed(seed),
             period: 1,
-            packs_from: 4_096,
+            packs_from: 256,
             conflicts: 0,
         }
     }
@@ -130,6 +217,14 @@ impl Versions {
     /// How many keys have versions.
     pub fn keys_len(&self) -> usize {
         self.keys.len()
+    }
+
+    pub fn memory_bytes(&self) -> usize {
+        self.bytes
+    }
+
+    pub(crate) fn keys(&self) -> impl Iterator<Item = Key<'_>> {
+        self.keys.iter().map(Row::key)
     }
 
     pub fn has(&self, key: Key<'_>) -> bool {
@@ -165,7 +260,7 @@ impl Versions {
         let values = |((kind, name), element): ((Kind, Name), Element)| {
             element.values.into_iter().map(move |value| (kind, name.to_vec(), value))
         };
-        versions.elements.into_iter().flat_map(values).collect()
+        Arc::unwrap_or_clone(versions).elements.into_iter().flat_map(values).collect()
     }
 
     /// An effect of this site. The store shows it already.
@@ -174,12 +269,12 @@ impl Versions {
         let (key, period) = (effect.key, self.period);
         match effect.change {
             Change::Set { expires, .. } => self.insert(key, Form::Set { version, expires, period }),
-            Change::Flush => self.keys.retain(|row| row.db != key.db),
+            Change::Flush => self.retain(|other| other.db != key.db),
             Change::Delete { .. } => drop(self.take(key)),
             Change::Step { .. } if !matches!(self.find(key), Some(Form::General(_))) => {}
             change => {
                 let mut versions = self.take(key).map(Form::into_general).unwrap_or_default();
-                versions.note(change, version, period);
+                Arc::make_mut(&mut versions).note(change, version, period);
                 self.keep(key, versions);
             }
         }
@@ -211,7 +306,7 @@ impl Versions {
     ) {
         let mut versions = self.take(key).map(Form::into_general).unwrap_or_default();
         let (period, conflicts) = (self.period, &mut self.conflicts);
-        act(&mut Merge { key, versions: &mut versions, store, author, period, conflicts });
+        act(&mut Merge { key, versions: Arc::make_mut(&mut versions), store, author, period, conflicts });
         self.keep(key, versions);
     }
 
@@ -241,38 +336,64 @@ impl Versions {
         self.period - 1
     }
 
-    pub(crate) fn drop_until(&mut self, last: u64) {
-        let before = self.keys.len();
-        self.keys.retain(|row| match &mut row.form {
-            Form::Set { period, .. } => *period > last,
-            Form::Packed { oldest_period, .. } if *oldest_period > last => true,
-            Form::Packed { bytes, .. } => {
-                let mut versions = Box::new(unpack(bytes));
-                versions.drop_until(last);
-                let is_left = !versions.is_empty();
-                if is_left {
-                    row.form = Form::of(versions, true);
-                }
-                is_left
-            }
-            Form::General(versions) => {
-                versions.drop_until(last);
-                !versions.is_empty()
-            }
+    /// The versions of the periods up to this one go, in steps of [`Versions::sweep`].
+    pub(crate) fn sweep_until(&mut self, period: u64) {
+        self.sweep.until.stable = period;
+    }
+
+    /// No batch that is concurrent with those periods will be merged, here or with what this site writes.
+    pub(crate) fn agree(&mut self) {
+        self.sweep.until.agreed = self.sweep.until.stable;
+    }
+
+    pub(crate) fn swept_periods(&self) -> [u64; 2] {
+        [self.sweep.until.agreed, self.sweep.until.stable]
+    }
+
+    pub fn is_sweeping(&self) -> bool {
+        self.sweep.end > 0 || self.sweep.began.0 != self.sweep.until
+    }
+
+    pub fn sweep(&mut self) {
+        if !self.is_sweeping() {
+            return;
+        }
+        let (Sweep { until, end, began }, pages) = (&mut self.sweep, self.keys.pages_len());
+        if *end == 0 {
+            (*end, *began) = (pages, (*until, pages));
+        }
+        if pages > began.1 {
+            began.0 = Over::default();
+        }
+        *end = self.keys.retain_some(*end, SWEPT_ROWS, |row| {
+            self.bytes -= row.memory_bytes();
+            let is_left = row.form.drop_until(*until);
+            self.bytes += if is_left { row.memory_bytes() } else { 0 };
+            is_left
         });
-        let needed = if self.keys.is_empty() { 0 } else { 4 * before };
-        self.keys.shrink_to(needed, |row| hash(&self.hasher, row.key()));
+        began.1 = self.keys.pages_len();
+    }
+
+    /// Forgets the versions of all other keys.
+    pub fn retain(&mut self, keeps: impl Fn(Key<'_>) -> bool) {
+        self.keys.retain(|row| {
+            let is_kept = keeps(row.key());
+            self.bytes -= if is_kept { 0 } else { row.memory_bytes() };
+            is_kept
+        });
     }
 
     fn find(&self, key: Key<'_>) -> Option<&Form> {
-        self.keys.find(hash(&self.hasher, key), |row| row.key() == key).map(|row| &row.form)
+        self.keys.get(hash(&self.hasher, key), |row| row.key() == key).map(|row| &row.form)
     }
 
     fn take(&mut self, key: Key<'_>) -> Option<Form> {
-        Some(self.keys.find_entry(hash(&self.hasher, key), |row| row.key() == key).ok()?.remove().0.form)
+        let row = self.keys.remove(hash(&self.hasher, key), |row| row.key() == key)?;
+        self.bytes -= row.memory_bytes();
+        Some(row.form)
     }
 
-    fn keep(&mut self, key: Key<'_>, versions: Box<KeyVersions>) {
+    fn keep(&mut self, key: Key<'_>, versions: Arc<KeyVersions>) {
         if !versions.is_empty() {
             self.insert(key, Form::of(versions, self.keys.len() >= self.packs_from));
         }
@@ -280,50 +401,40 @@ impl Versions {
 
     #[inline]
     fn insert(&mut self, key: Key<'_>, form: Form) {
-        let hasher = &self.hasher;
-        match self.keys.entry(hash(hasher, key), |row| row.key() == key, |row| hash(hasher, row.key())) {
-            Entry::Occupied(row) => row.into_mut().form = form,
-            Entry::Vacant(place) => _ = place.insert(Row { db: key.db, name: key.name.into(), form }),
+        let hash = hash(&self.hasher, key);
+        if let Some(row) = self.keys.get_mut(hash, |row| row.key() == key) {
+            self.bytes = self.bytes + form.heap_bytes() - row.form.heap_bytes();
+            row.form = form;
+        } else {
+            let row = Row { db: key.db, name: key.name.into(), form };
+            self.bytes += row.memory_bytes();
+            self.keys.insert(hash, row);
         }
     }
 
-    pub(crate) fn write(&self, out: &mut Vec<u8>) {
-        // The order of the table differs between processors.
-        let mut rows: Vec<&Row> = self.keys.iter().collect();
-        rows.sort_unstable_by_key(|row| (row.db, &row.name));
-        out.number(self.period);
-        out.list(rows, |out, row| {
-            out.number(row.db as u64);
-            out.string(&row.name);
-            out.flag(!matches!(row.form, Form::Set { .. }));
-            match &row.form {
-                Form::General(versions) => versions.write(out),
-                Form::Packed { bytes, .. } => out.extend_from_slice(bytes),
-                Form::Set { version, expires, period } => {
-                    version.write(out);
-                    out.time(*expires);
-                    out.number(*period);
-                }
+    pub(crate) fn into_pieces(self) -> impl Iterator<Item = Vec<u8>> {
+        let head =
+            piece(|out| [self.period, self.keys.len() as u64].into_iter().for_each(|it| out.number(it)));
+        head.chain(self.keys.into_pieces(|out, row| row.write(out)))
+    }
+
+    /// Returns the number of rows that follow.
+    pub(crate) fn read_head(&mut self, from: &mut Reader<'_>) -> Option<u64> {
+        let (period, rows) = (from.number().filter(|period| *period < 1 << 62)?, from.number()?);
+        self.period = period;
+        Some(rows)
+    }
+
+    pub(crate) fn read_row(&mut self, from: &mut Reader<'_>) -> Option<()> {
+        let key = Key { db: from.index()?, name: from.string()? };
+        let form = match from.flag()? {
+            true => Form::of(Arc::new(KeyVersions::read(from)?), self.keys.len() >= self.packs_from),
+            false => {
+                Form::Set { version: Version::read(from)?, expires: from.time()?, period: from.number()? }
             }
-        });
-    }
-
-    pub(crate) fn read(from: &mut Reader<'_>, seed: u64) -> Option<Versions> {
-        let period = from.number().filter(|period| *period < 1 << 62)?;
-        let mut versions = Versions { period, ..Versions::new(seed) };
-        for _ in 0..from.number()? {
-            let key = Key { db: from.index()?, name: from.string()? };
-            let form = match from.flag()? {
-                true => {
-                    Form::of(Box::new(KeyVersions::read(from)?), versions.keys.len() >= versions.packs_from)
-                }
-                false => {
-                    Form::Set { version: Version::read(from)?, expires: from.time()?, period: from.number()? }
-                }
-            };
-            versions.insert(key, form);
-        }
-        Some(versions)
+        };
+        self.insert(key, form);
+        Some(())
     }
 }
 

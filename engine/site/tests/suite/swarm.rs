@@ -9,7 +9,8 @@ use rand_core::{Rng, SeedableRng};
 use squall_clock::{Mono, Now};
 use squall_site::codec::Reader;
 use squall_site::{
-    Action, Connection, Exchange, Ledger, Message, Options, Rebaser, Record, State, VersionVector, Writer,
+    Action, Connection, Exchange, Ledger, Message, Options, Rebaser, Record, Recovery, State, VersionVector,
+    Writer,
 };
 
 use crate::meaning::Command::{Delete, Expire, Flush, Increment, Put, Remove};
@@ -36,10 +37,14 @@ enum Story {
     Backup,
     /// The log of the first site is short.
     FullLog,
+    /// All logs are short, and versions count, too.
+    FullLogs,
 }
 
 struct Site {
     options: Options,
+    /// The limit of the log and the versions, and what the versions of the key count for it.
+    memory: (u64, u64),
     exchange: Exchange,
     /// The dataset after each change. No failover goes back before `safe`.
     past: Vec<Option<Data>>,
@@ -81,8 +86,9 @@ fn connection(number: u64, end: usize) -> Connection {
 
 impl World {
     fn new(seed: u64) -> World {
-        use Story::{Backup, Failovers, FullLog, Join, Leave, LostDisk};
-        let story = [Failovers, Join, Leave, LostDisk, Backup, FullLog][seed as usize % 6];
+        use Story::{Backup, Failovers, FullLog, FullLogs, Join, Leave, LostDisk};
+        let story =
+            [Failovers, Join, Leave, LostDisk, Backup, FullLog, FullLogs, FullLogs][seed as usize % 8];
         let mut rng = ChaCha8Rng::seed_from_u64(seed);
         let count = [2, 3, 3, 3, 3, 4][rng.next_u32() as usize % 6];
         let listed = count - usize::from(story == Join);
@@ -94,11 +100,16 @@ impl World {
                     .map(|other| NAMES[other].to_owned())
                     .collect(),
                 databases: 1,
-                log_bytes_max: if story == FullLog && at == 0 { 200 } else { u64::MAX },
+                whole_databases: Vec::new(),
                 sends_only_safe: rng.next_u32() % 5 == 0,
             };
             let exchange = Exchange::new(options.clone(), Writer::new(0, rng.next_u64()), None);
-            Site { options, exchange, past: vec![None], safe: 0, copy: 0, is_up: at < listed }
+            let memory = match story {
+                FullLog if at == 0 => (200, 0),
+                FullLogs => (400, [100, 320, 320, 500][rng.next_u32() as usize % 4]),
+                _ => (u64::MAX, 0),
+            };
+            Site { options, memory, exchange, past: vec![None], safe: 0, copy: 0, is_up: at < listed }
         };
         let sites = (0..count).map(site).collect();
         let (wires, copies, writes, promised) = Default::default();
@@ -156,48 +167,69 @@ impl World {
         let mut data = self.data(at).unwrap_or_else(|| Data::new(0));
         match record {
             Record::Found(origin) => data = Data::new(*origin),
-            Record::Upgrade => data.state.ledger.is_upgraded = true,
             Record::Batch(batch) => data.merge(batch),
-            Record::Stable { stable, dropped } => assert!(data.state.mark_stable(stable, dropped)),
             Record::FullSyncPart(bytes) => return self.sites[at].copy = usize::from(bytes[0]),
-            Record::FullSyncBroken | Record::Leave => return,
-            Record::FullSyncEnd { keeps_own, rebase } => {
-                assert!(
-                    !keeps_own || matches!(self.story, Story::Backup | Story::FullLog),
-                    "a copy without need"
-                );
-                let own = std::mem::replace(&mut data, self.copies[self.sites[at].copy].clone());
-                match own.state.ledger.batches_for(&data.state.ledger, rebase.as_ref()) {
-                    _ if !keeps_own => {}
-                    Some(batches) if let Some(rebase) = rebase => {
-                        self.has_rebased = true;
-                        let mut rebaser = Rebaser::new(rebase, &data.state);
-                        for batch in batches {
-                            data.merge(&rebaser.rebase(&batch, &data.state, &data.store));
-                        }
-                    }
-                    Some(batches) => batches.iter().for_each(|batch| data.merge(batch)),
-                    None => return self.sites[at].exchange.refuse_full_sync("it lacks writes"),
-                }
-            }
+            Record::FullSyncBroken => return,
+            other => assert!(data.state.settle(other, &data.store)),
         }
         self.changed(at, data);
-        if matches!(record, Record::Found(_) | Record::FullSyncEnd { .. }) {
+        if matches!(record, Record::Found(_)) {
             self.begin_writer(at);
         }
     }
 
+    /// The dataset that a site has received replaces its own.
+    fn recover(&mut self, at: usize, recovery: &Recovery) -> Result<(), &'static str> {
+        let may_need_it = matches!(self.story, Story::Backup | Story::FullLog | Story::FullLogs);
+        assert!(*recovery == Recovery::Discard || may_need_it, "a copy without need");
+        let (own, mut data) = (self.data(at), self.copies[self.sites[at].copy].clone());
+        let own = own.map(|own| own.state.ledger).unwrap_or_default();
+        match recovery {
+            Recovery::Discard => {}
+            Recovery::Merge => {
+                while let Some(batch) = own.next_batch_for(&data.state.ledger, None)? {
+                    data.merge(&batch);
+                }
+            }
+            Recovery::Rebase(rebase) => {
+                let mut rebaser = Rebaser::new(rebase, &data.state);
+                while let Some(batch) = own.next_batch_for(&data.state.ledger, Some(rebase))? {
+                    self.has_rebased = true;
+                    data.merge(&rebaser.rebase(&batch, &data.state, &data.store));
+                }
+            }
+            // The other site's value stays.
+            Recovery::Reconcile => {
+                assert!(self.story != Story::FullLog || self.sites.len() > 2, "one full log loses no write");
+                self.has_rebased = true;
+                let mut writers = own.writers();
+                writers.push((Writer::new(0, self.rng.next_u64()), NAMES[at].to_owned(), 1));
+                assert!(data.state.settle(&Record::Fork(writers), &data.store));
+            }
+        }
+        self.changed(at, data);
+        self.begin_writer(at);
+        Ok(())
+    }
+
     /// What a node does at the end of a turn.
     fn serve(&mut self, at: usize) {
-        while let Site { exchange, past, .. } = &mut self.sites[at]
-            && let Some(record) = exchange.next_record(ledger(past))
-        {
+        loop {
+            let Site { exchange, past, memory, .. } = &mut self.sites[at];
+            let keys = past.last().and_then(Option::as_ref).map_or(0, |data| data.state.versions.keys_len());
+            exchange.set_memory(memory.0, Some(memory.1 * keys as u64));
+            let Some(record) = exchange.next_record(ledger(past)) else { break };
             self.apply(at, &record);
+        }
+        if let Some(recovery) = self.sites[at].exchange.recovery().cloned()
+            && let Err(reason) = self.recover(at, &recovery)
+        {
+            self.sites[at].exchange.refuse_full_sync(reason);
         }
         let site = &mut self.sites[at];
         site.exchange.send_batches(ledger(&site.past));
         let mut actions: Vec<Action> = std::iter::from_fn(|| site.exchange.next_action()).collect();
-        if let Some(to) = site.exchange.take_full_sync_request() {
+        if let Some(to) = ledger(&site.past).and_then(|ledger| site.exchange.take_full_sync_request(ledger)) {
             let part = Message::FullSyncPart(vec![self.copies.len() as u8].into());
             actions.extend([part, Message::FullSyncEnd].map(|message| Action::Send(to, message)));
             self.copies.extend(self.data(at));
@@ -322,9 +354,20 @@ impl World {
         (0..self.sites.len()).filter(|at| self.sites[*at].is_up).collect()
     }
 
+    fn describe(&self) -> String {
+        let line = |at: usize| {
+            let Site { exchange, past, memory, .. } = &self.sites[at];
+            let peers: Vec<_> =
+                exchange.peers(ledger(past), self.now(at)).into_iter().map(|it| it.state).collect();
+            let vectors = ledger(past).map(|it| [&it.seen, &it.stable, &it.agreed, &it.dropped]);
+            format!("{} {memory:?} {}, {peers:?}, {vectors:?}\n", NAMES[at], exchange.standing(ledger(past)))
+        };
+        self.up().into_iter().map(line).collect()
+    }
+
     fn comes_to_rest(&mut self) -> bool {
         self.stalled = 0;
-        (0..40).any(|_| {
+        (0..400).any(|_| {
             for at in self.up() {
                 self.receive(at, usize::MAX);
                 self.secure(at);
@@ -335,7 +378,7 @@ impl World {
                 let Some((own, first)) = ledger(past).zip(ledger(&self.sites[0].past)) else { return false };
                 exchange.may_write(Some(own))
                     && own.writes_id() == first.writes_id()
-                    && own.stable == own.seen
+                    && own.agreed == own.seen
             })
         })
     }
@@ -353,13 +396,16 @@ fn run(seed: u64) {
     let held: Vec<VersionVector> =
         world.up().into_iter().filter_map(|at| Some(ledger(&world.sites[at].past)?.seen.clone())).collect();
     held.iter().for_each(|seen| world.promised.unite(seen));
-    assert!(world.comes_to_rest(), "the sites do not come to rest");
+    assert!(world.comes_to_rest(), "the sites do not come to rest:\n{}", world.describe());
     let shown: Vec<_> =
         world.up().into_iter().filter_map(|at| world.data(at)).map(|data| data.store.0).collect();
     assert!(shown.iter().all(|one| *one == shown[0]), "the sites differ: {shown:?}");
     for state in world.up().into_iter().filter_map(|at| world.data(at)).map(|data| data.state) {
         assert!(state.ledger.seen.covers(&world.promised), "a safe write is lost");
-        assert_eq!((state.versions.keys_len(), state.ledger.log_bytes()), (0, 0));
+        assert_eq!(
+            (state.versions.memory_bytes(), state.changed.keys_len(), state.ledger.log_bytes()),
+            (0, 0, 0)
+        );
     }
 }
 

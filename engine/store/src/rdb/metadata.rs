@@ -3,6 +3,7 @@
 use bytes::{Bytes, BytesMut};
 
 use super::graphs::{GRAPH_FIELD, Graphs};
+use super::long_fields::{Fields, LongFields};
 use super::write::{put_aux, put_string};
 use super::{opcode, put_plain_start};
 use crate::number::parse_i64;
@@ -50,7 +51,7 @@ pub struct Attachments {
     /// The vector graphs of these indexes. Only Squall writes these fields.
     pub graphs: Graphs,
     /// What a site keeps beside its keys. Only Squall writes these fields.
-    pub site: Vec<Bytes>,
+    pub site: LongFields,
 }
 
 /// A position in the replication stream.
@@ -93,13 +94,13 @@ impl Aux {
     }
 
     /// The fields that may be too long to be written in one step, without a copy.
-    pub(crate) fn long_fields(&self) -> impl Iterator<Item = Bytes> {
-        self.attachments.site.iter().flat_map(|value| {
+    pub(crate) fn long_fields(&self) -> Fields {
+        Box::new(self.attachments.site.iter().flat_map(|value| {
             let mut head = BytesMut::from(&[opcode::AUX][..]);
             put_string(&mut head, SITE_FIELD, false);
             put_plain_start(&mut head, value.len());
-            [head.freeze(), value.clone()]
-        })
+            [head.freeze(), value]
+        }))
     }
 
     /// Reads one field. Unknown fields are ignored, as the format demands.
@@ -120,7 +121,7 @@ impl Aux {
             b"squall-group" => self.attachments.group_records = text().lines().map(str::to_owned).collect(),
             b"squall-index" => self.attachments.indexes.extend(words_of(value)),
             GRAPH_FIELD => self.attachments.graphs.loaded.push(Bytes::copy_from_slice(value)),
-            SITE_FIELD => self.attachments.site.push(Bytes::copy_from_slice(value)),
+            SITE_FIELD => self.attachments.site.loaded.push(Bytes::copy_from_slice(value)),
             b"squall-lineage" => self.dataset_id = Some(text()),
             b"squall-hash-seed" => self.hash_seed = u64::from_str_radix(&text(), 16).ok(),
             _ => {}

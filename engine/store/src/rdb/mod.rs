@@ -22,6 +22,7 @@
 mod crc64;
 mod graphs;
 mod load;
+mod long_fields;
 mod long_string;
 #[doc(hidden)]
 pub mod lzf;
@@ -41,6 +42,7 @@ pub use crc64::crc64;
 pub(crate) use graphs::GraphWriter;
 pub use graphs::{GraphSource, Graphs};
 pub use load::{LoadOptions, Loaded, Loader, Loading};
+pub use long_fields::{FieldSource, Fields, LongFields};
 pub(crate) use long_string::{Compressed, LongString};
 pub use metadata::{Attachments, Aux, NO_DATASET_ID, ReplicationAux};
 pub(crate) use module_data::{

@@ -5,6 +5,7 @@
 //! waits for one small value to be encoded, or for those of a segment if it splits the segment.
 
 use std::collections::VecDeque;
+use std::ops::RangeInclusive;
 
 use bytes::{Bytes, BytesMut};
 
@@ -12,6 +13,7 @@ use super::{Loan, Loans, SnapshotOptions};
 use crate::dict::{SEGMENT_ENTRIES_MAX, Segment};
 use crate::entry::{Entry, Value};
 use crate::rdb::{has_to_be_sliced, put_entry_head, put_value};
+use crate::{Slot, slot_of};
 
 /// Larger strings and collections are encoded later.
 const IMMEDIATE_BYTES_MAX: usize = 1024;
@@ -33,6 +35,8 @@ pub(crate) struct Capture {
     /// Entries whose values still have to be encoded.
     pub(super) deferred: Vec<DeferredEntry>,
     pub loans: Loans,
+    /// Only the keys of these slots are written.
+    pub slots: Option<RangeInclusive<Slot>>,
     /// The cursor: all entries at lower positions are captured.
     position: u64,
 }
@@ -70,6 +74,7 @@ impl Capture {
             encoded,
             deferred,
             loans: Loans::default(),
+            slots: None,
             position: 0,
         }
     }
@@ -112,6 +117,9 @@ impl Capture {
     }
 
     fn capture_entry(&mut self, entry: &Entry, compress: bool) {
+        if self.slots.as_ref().is_some_and(|slots| !slots.contains(&slot_of(entry.key()))) {
+            return;
+        }
         let SnapshotOptions { access_clock, series, .. } = self.options;
         let value = match (entry.string(), entry.object()) {
             (Some(string), _) if has_to_be_sliced(string.len()) => {

@@ -23,8 +23,8 @@ use crate::db::Db;
 use crate::entry::Value;
 use crate::lazy_free::LazyFreeQueue;
 use crate::rdb::{
-    Aux, Compressed, LongString, RDB_VERSION, VersionSeries, magic, put_compressed_start, put_file_end,
-    put_file_start, put_piece, put_plain_start, put_resize, put_select, put_string,
+    Aux, Compressed, Fields, LongString, RDB_VERSION, VersionSeries, magic, put_compressed_start,
+    put_file_end, put_file_start, put_piece, put_plain_start, put_resize, put_select, put_string,
 };
 use capture::{DeferredEntry, DeferredValue};
 use stream::Stream;
@@ -73,6 +73,8 @@ pub(crate) struct Snapshot {
     announced: Vec<bool>,
     /// A long string that is being compressed. It has to be written next.
     long_string: Option<LongString>,
+    /// What is left of the auxiliary fields. They come before all keys.
+    long_fields: Option<Fields>,
     /// The rest of a long string, which has to be written next.
     string_rest: VecDeque<Bytes>,
     /// The same for one that is not compressed, from this offset on.
@@ -105,7 +107,8 @@ impl Snapshot {
             selected: None,
             announced: vec![false; dbs.len()],
             long_string: None,
-            string_rest: aux.long_fields().collect(),
+            long_fields: Some(aux.long_fields()),
+            string_rest: VecDeque::new(),
             plain_rest: None,
             graphs: crate::rdb::GraphWriter::of(&aux.attachments.graphs),
             collection_rest: None,
@@ -157,6 +160,11 @@ impl Snapshot {
             let len = slice.len();
             self.stream.push(slice);
             return len;
+        }
+        if let Some(fields) = &mut self.long_fields {
+            self.string_rest.extend(fields.next());
+            self.long_fields.take_if(|_| self.string_rest.is_empty());
+            return 0;
         }
         if let Some((string, from)) = self.plain_rest.take() {
             self.stream.push(string.read(from, SLICE_BYTES).into());

@@ -12,12 +12,17 @@
 //! The libraries of functions go first, because clients call them for these keys.
 //! A command's keys share a slot, so what is sent as it is finds at the target all that it reads. Nothing else is
 //! kept for long: what waits is bounded by the connection, not by how long the copy takes.
+//!
+//! A site writes batches in place of commands. So its changed keys are sent again as they are: once when all slots are
+//! copied, and once more at the end, with what the site keeps of these slots beside their keys.
 
 use std::collections::{BTreeSet, VecDeque};
 
 use bytes::BytesMut;
+use squall_commands::sites::{SiteRange, record_name};
 use squall_commands::{Change, Engine};
 use squall_resp::encode_command;
+use squall_site::{Record, SlotRange};
 use squall_store::rdb::VersionSeries;
 use squall_store::{Cursor, LazyFreeQueue, Slot};
 
@@ -54,6 +59,8 @@ pub(crate) struct Copier {
     found: Vec<(usize, Vec<u8>)>,
     /// Keys of that slot that have changed since its copy began, and its large ones.
     changed: BTreeSet<(usize, Vec<u8>)>,
+    /// At a site: keys that have changed since they were sent. The first are being sent again.
+    stale: [BTreeSet<(usize, Vec<u8>)>; 2],
     /// Slots whose commands were sent since the last changes came.
     forwarded: BTreeSet<Slot>,
     has_sent_functions: bool,
@@ -85,6 +92,7 @@ impl Copier {
             begun: false,
             found: Vec::new(),
             changed: BTreeSet::new(),
+            stale: Default::default(),
             forwarded: BTreeSet::new(),
             // Valkey moves none.
             has_sent_functions: series != VersionSeries::Redis,
@@ -99,7 +107,10 @@ impl Copier {
     }
 
     pub fn is_done(&self) -> bool {
-        self.at == self.slots.len() && self.rest.is_empty() && self.sent_clones.is_empty()
+        self.at == self.slots.len()
+            && self.rest.is_empty()
+            && self.sent_clones.is_empty()
+            && self.stale[0].is_empty()
     }
 
     /// The length of the writes that wait behind large keys.
@@ -129,7 +140,42 @@ impl Copier {
                 false => self.send_rest(out),
             }
         }
+        while out.len() < end && self.send_stale(engine, out) {}
         self.longest_slice_bytes = self.longest_slice_bytes.max(out.len() + SLICE_BYTES - end);
+    }
+
+    /// False if there is none.
+    fn send_stale(&mut self, engine: &Engine, out: &mut BytesMut) -> bool {
+        let Some((db, key)) = self.stale[0].pop_first() else { return false };
+        self.select(db, out);
+        put_key(engine, db, &key, Form::Cheapest(self.series), out);
+        true
+    }
+
+    /// At a site: whether some of the slots are being replaced by those of another site, so that they cannot move now.
+    pub fn awaits_site(&self, engine: &Engine) -> bool {
+        self.site_ranges(engine).any(SiteRange::is_being_replaced)
+    }
+
+    fn site_ranges<'a>(&self, engine: &'a Engine) -> impl Iterator<Item = &'a SiteRange> {
+        let ranges = engine.data.site.iter().flat_map(|site| &site.ranges);
+        ranges.filter(|range| range.slots.slots().any(|slot| self.place_of(slot).is_some()))
+    }
+
+    /// Sends what is left when the slots take no more writes.
+    pub fn finish(mut self, engine: &mut Engine, out: &mut BytesMut) {
+        for run in self.slots.chunk_by(|one, next| one.index() + 1 == next.index()) {
+            engine.split_site_around(SlotRange { first: run[0], last: run[run.len() - 1] });
+        }
+        self.stale.swap(0, 1);
+        while self.send_stale(engine, out) {}
+        for range in self.site_ranges(engine) {
+            let (name, content) = Record::Import(range.to_fields().iter().collect()).to_words();
+            encode_command(
+                out,
+                [b"SITES", &b"RECORD"[..], &record_name(name, range.slots), &content].into_iter(),
+            );
+        }
     }
 
     /// Sends a part of the next large key, or the next writes that have waited.
@@ -177,6 +223,9 @@ impl Copier {
             }
         }
         (self.at, self.db, self.cursor, self.begun) = (self.at + 1, 0, Cursor::START, false);
+        if self.at == self.slots.len() {
+            self.stale.swap(0, 1);
+        }
     }
 
     /// What follows goes over another connection, which has the first database selected.
@@ -252,6 +301,9 @@ impl Copier {
                 Some(place) if place < self.at && !forwarded.contains(&slot) => _ = missed.insert((db, key)),
                 _ => {}
             }
+        }
+        if engine.data.site.is_some() {
+            return self.stale[1].extend(missed.into_iter().map(|(db, key)| (db, key.to_vec())));
         }
         for (db, key) in missed {
             let mut copy = BytesMut::new();

@@ -128,9 +128,11 @@ impl SlotMigrator {
 
     fn send(&mut self, cx: &mut Context<'_>, link: MigrationLink, message: MigrationMessage) {
         match self.link_ends.get(&link).copied() {
-            Some(LinkEnd::Dialed(id)) => {
-                self.outgoing.get_mut(&id).expect("it was dialed").send_message(&message, cx.effects)
-            }
+            Some(LinkEnd::Dialed(id)) => self
+                .outgoing
+                .get_mut(&id)
+                .expect("it was dialed")
+                .send_message(&message, cx.engine, cx.effects),
             Some(LinkEnd::Client(id)) if self.asking == Some(id) => self.answer = Some(message),
             Some(LinkEnd::Client(id)) => {
                 cx.effects.answer(cx.engine, id, |reply| write_answer(&message, reply))
@@ -147,9 +149,13 @@ impl SlotMigrator {
         let engine = &*cx.engine;
         let mut whole =
             engine.config.cluster_whole_databases.iter().filter_map(|db| engine.slot_of_database(*db));
-        if self.bridges.contains_key(&link) && whole.any(|slot| slots.contains(slot)) {
+        let only_squall_takes = match engine.data.site {
+            Some(_) => Some("the slots of a site"),
+            None => whole.any(|slot| slots.contains(slot)).then_some("a whole database"),
+        };
+        if let Some(what) = only_squall_takes.filter(|_| self.bridges.contains_key(&link)) {
             self.close_bridge(cx.effects, link);
-            return cx.cluster.migration_failed(link, "only Squall takes a whole database", true, cx.now);
+            return cx.cluster.migration_failed(link, &format!("only Squall takes {what}"), true, cx.now);
         }
         self.stream_db = engine.data.propagation.stream_database().unwrap_or(0);
         let copier = |series| Some(Copier::of(engine, slots.iter().collect(), series));

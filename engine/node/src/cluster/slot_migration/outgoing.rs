@@ -85,7 +85,8 @@ impl SlotMigrator {
             }
             outgoing.pack(cx.effects);
             cx.effects.push(Effect::WakeLink(*id));
-            let is_done = outgoing.copier.as_ref().is_some_and(Copier::is_done);
+            let is_done =
+                outgoing.copier.as_ref().is_some_and(|it| it.is_done() && !it.awaits_site(cx.engine));
             if is_done && outgoing.is_report_due(cx.effects.links.waiting_bytes(*id)) {
                 outgoing.reported = true;
                 cx.cluster.migration_copied(outgoing.link, cx.now);
@@ -153,8 +154,10 @@ impl Outgoing {
         !self.reported && waiting_bytes <= self.rest_bytes_max
     }
 
-    pub fn send_message(&mut self, message: &MigrationMessage, effects: &mut Effects) {
-        self.copier.take_if(|_| *message == MigrationMessage::Complete);
+    pub fn send_message(&mut self, message: &MigrationMessage, engine: &mut Engine, effects: &mut Effects) {
+        if let Some(copier) = self.copier.take_if(|_| *message == MigrationMessage::Complete) {
+            copier.finish(engine, &mut self.commands);
+        }
         self.pack(effects);
         let mut args = message.to_args();
         args.splice(0..0, ["CLUSTER".to_owned(), "SYNCSLOTS".to_owned()]);

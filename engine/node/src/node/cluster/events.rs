@@ -98,6 +98,7 @@ impl Subsystems {
         let version = (cluster.version(), cluster.is_ok(), awaits_successor);
         if cluster_state.routes_version != Some(version) {
             cluster_state.routes_version = Some(version);
+            cluster_state.routes_changes += 1;
             let mut routing = routes::routing(cluster, &engine.config);
             if awaits_successor {
                 routing.paused_slots.extend(cluster.myself().slots.iter());

@@ -23,6 +23,12 @@ impl Subsystems {
         }
         let has_replicas = in_group || self.replication.replicas_in_sync().next().is_some();
         let (slot, step, timeout) = parse(args)?;
+        if !engine.config.site_id.is_empty() && matches!(step, SetSlot::Importing(_) | SetSlot::Migrating(_))
+        {
+            return Err(CommandError::line(
+                "ERR With site-id, slots move only as a whole: use CLUSTER MIGRATESLOTS",
+            ));
+        }
         let cluster = &mut self.cluster_state.for_command()?.cluster;
         let has_keys = engine.data.keys_in_slot(slot) > 0;
         cluster.check_set_slot(slot, step, has_keys).map_err(CommandError::line)?;

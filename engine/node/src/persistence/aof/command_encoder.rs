@@ -113,7 +113,7 @@ mod tests {
     #[test]
     fn what_travels_beside_the_keys_is_in_the_base() {
         let attachments = Attachments {
-            site: Vec::new(),
+            site: Default::default(),
             functions: vec!["#!lua name=a".into()],
             slot_migrations: vec!["job IMPORTING peer 1 2".to_owned()],
             group_records: Vec::new(),

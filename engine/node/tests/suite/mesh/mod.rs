@@ -18,6 +18,8 @@ pub struct Mesh {
     /// Connections, numbered in the order in which they opened. The server that dials counts as their replica.
     pub wires: BTreeMap<usize, Wire>,
     opened: usize,
+    /// The servers before this one do not reach the others.
+    border: Option<usize>,
 }
 
 pub struct Server {
@@ -97,7 +99,8 @@ impl Mesh {
     /// Several servers that differ only in their ports. Full synchronisations start at once, and there are no automatic
     /// saves.
     pub fn of(count: usize, settings: &[&str]) -> Mesh {
-        let mut mesh = Mesh { now: START, servers: Vec::new(), wires: BTreeMap::new(), opened: 0 };
+        let mut mesh =
+            Mesh { now: START, servers: Vec::new(), wires: BTreeMap::new(), opened: 0, border: None };
         for at in 0..count {
             let own = port(at);
             let common = [
@@ -292,6 +295,21 @@ impl Mesh {
         for number in self.wires_of(at) {
             self.cut(number);
         }
+    }
+
+    /// Breaks the connections between the servers before `border` and the others, and lets them open none.
+    pub fn divide(&mut self, border: Option<usize>) {
+        self.border = border;
+        let crossing = self.wires.iter().filter(|(_, wire)| self.crosses_border(wire.replica, wire.primary));
+        crossing
+            .map(|(number, _)| *number)
+            .collect::<Vec<_>>()
+            .into_iter()
+            .for_each(|number| self.cut(number));
+    }
+
+    fn crosses_border(&self, one: usize, other: usize) -> bool {
+        self.border.is_some_and(|border| (one < border) != (other < border))
     }
 
     pub fn cut(&mut self, number: usize) {
@@ -534,7 +552,11 @@ impl Mesh {
 
     fn connect(&mut self, replica: usize, link: LinkId, port: usize) {
         let primary = port % BUS_PORT_OFFSET;
-        if self.servers[primary].deaf || self.servers[primary].isolated || self.servers[replica].isolated {
+        if self.crosses_border(replica, primary)
+            || self.servers[primary].deaf
+            || self.servers[primary].isolated
+            || self.servers[replica].isolated
+        {
             return self.servers[replica].node.link_closed(
                 link,
                 &ErrorKind::ConnectionRefused.into(),

@@ -1,0 +1,204 @@
+//! The dataset of another site, from its first part until it has replaced this one. It is loaded beside the keys that
+//! clients see, and gets the writes that it lacks there.
+
+use std::sync::Arc;
+
+use bytes::{Bytes, BytesMut};
+use squall_site::{Rebase, Record, SlotRange};
+use squall_store::rdb::{LoadOptions, Loader, Loading};
+use squall_store::{Entry, Slot};
+
+use super::records::{FindLocalCommand, UNREADABLE};
+use super::recovery::{Changes, catch_up};
+use super::site::{Shared, SiteRange};
+use super::stored::RangeReader;
+use crate::removal::Removal;
+use crate::{Dataset, Role, access_clock};
+
+/// The keys of whole slots are installed, until they are so many.
+const INSTALLED_KEYS: usize = 2_000;
+
+#[derive(Default)]
+pub(super) struct IncomingCopy {
+    /// A snapshot that begins meanwhile needs these two.
+    pub parts: Vec<Bytes>,
+    pub changes: Vec<Bytes>,
+    /// In a cluster: the keys of the slots up to this one have replaced those that were here.
+    pub installed_until: Option<Slot>,
+    decoder: Option<Box<Decoder>>,
+    received: Option<Box<Received>>,
+}
+
+struct Decoder {
+    data: Dataset,
+    loader: Loader,
+    input: BytesMut,
+    range: RangeReader,
+    /// How many parts and fields it has got.
+    parts: usize,
+    fields: usize,
+}
+
+/// A complete dataset, which no client uses.
+pub(super) struct Received {
+    pub data: Dataset,
+    pub shared: Shared,
+    /// How many of the copy's changes it has.
+    pub changes: usize,
+}
+
+impl Received {
+    pub fn change(&mut self, record: &Record, find: FindLocalCommand) -> Result<(), String> {
+        let result = self.data.change_shared(&mut self.shared, record, find);
+        self.data.notifications.clear();
+        result.map(drop)
+    }
+}
+
+impl IncomingCopy {
+    /// Reads the parts and the changes that are new. `live` is the dataset that clients see.
+    pub fn decode(&mut self, live: &mut Dataset, find: FindLocalCommand) -> Result<(), String> {
+        if self.received.is_none() {
+            let decoder = self.decoder.get_or_insert_with(|| Decoder::beside(live));
+            if !decoder.feed(&self.parts)? {
+                return Ok(());
+            }
+            let Decoder { data, range, .. } = *self.decoder.take().expect("it was just used");
+            let shared = range.finish().and_then(|range| range.shared).ok_or(UNREADABLE)?;
+            self.received = Some(Box::new(Received { data, shared, changes: 0 }));
+        }
+        let received = self.received.as_mut().expect("it is complete");
+        while let Some(bytes) = self.changes.get(received.changes) {
+            received.changes += 1;
+            let Some(Record::FullSyncChanges(changes)) = Record::from_words(Record::CHANGES, bytes) else {
+                return Err(UNREADABLE.to_owned());
+            };
+            changes.iter().try_for_each(|change| received.change(change, find))?;
+        }
+        Ok(())
+    }
+
+    pub fn received(&mut self, live: &mut Dataset, find: FindLocalCommand) -> Result<&mut Received, String> {
+        self.decode(live, find)?;
+        self.received.as_deref_mut().ok_or_else(|| "it is not complete".to_owned())
+    }
+}
+
+impl Decoder {
+    fn beside(live: &mut Dataset) -> Box<Decoder> {
+        let mut data = Dataset::new(Arc::clone(&live.config), [0; 32], live.now);
+        (data.keyspace, data.site, data.role) = (live.create_keyspace(), None, Role::Replica);
+        data.caller = Dataset::merging_caller();
+        let access_clock = access_clock::stored_recency(&live.config, live.now);
+        Box::new(Decoder {
+            range: RangeReader::new(data.keyspace.hash_seed()),
+            data,
+            loader: Loader::new(LoadOptions { drop_expired_at: None, verify_checksum: true, access_clock }),
+            input: BytesMut::new(),
+            parts: 0,
+            fields: 0,
+        })
+    }
+
+    /// True at the end of the file.
+    fn feed(&mut self, parts: &[Bytes]) -> Result<bool, String> {
+        while let Some(part) = parts.get(self.parts) {
+            self.parts += 1;
+            self.input.extend_from_slice(part);
+            let fed =
+                self.loader.feed(&mut self.input, &mut self.data.keyspace).map_err(|it| it.to_string())?;
+            let loaded = if let Loading::Done(loaded) = &fed { loaded } else { self.loader.progress() };
+            let fields = &loaded.aux.attachments.site.loaded;
+            fields[self.fields..].iter().try_for_each(|field| self.range.feed(field)).ok_or(UNREADABLE)?;
+            self.fields = fields.len();
+            if fed != Loading::NeedMore {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+}
+
+impl Dataset {
+    /// Frees what is left of a received dataset, and returns what it had beside its keys.
+    pub(super) fn discard_copy(&mut self, copy: IncomingCopy) -> Option<Shared> {
+        let (received, shared) = copy.received.map(|received| (received.data, received.shared)).unzip();
+        if let Some(mut data) = received.or(copy.decoder.map(|decoder| decoder.data)) {
+            self.free_later(data.keyspace.flush_all());
+            self.free_later(data.lazy_free_queue);
+        }
+        shared
+    }
+
+    /// In a cluster, the keys of a received dataset are installed in several records. Returns the next one.
+    pub fn next_installing_record(&self, slots: SlotRange) -> Record {
+        let copy = self.site.as_ref().and_then(|site| site.range(slots)).map(|range| &range.copy);
+        let installed = copy.and_then(|copy| copy.installed_until);
+        let received = copy.and_then(|copy| copy.received.as_ref());
+        let (mut keys, mut last) = (0, None);
+        for slot in slots.slots().filter(|slot| Some(*slot) > installed && !slots.is_all()) {
+            keys += self.keys_in_slot(slot) + received.map_or(0, |it| it.data.keys_in_slot(slot));
+            last = Some(slot);
+            if keys >= INSTALLED_KEYS {
+                break;
+            }
+        }
+        last.map_or(Record::FullSyncEnd { keeps_own: false, rebase: None }, Record::FullSyncSlots)
+    }
+
+    /// Replaces the keys of the slots up to `last`.
+    pub(super) fn install_slots(
+        &mut self,
+        range: &mut SiteRange,
+        last: Slot,
+        find: FindLocalCommand,
+    ) -> Result<(), String> {
+        let installed = range.copy.installed_until;
+        let received = range.copy.received(self, find)?;
+        if !self.config.cluster_enabled || received.shared.beside.slots != range.slots {
+            return Err("it has other slots".to_owned());
+        }
+        for slot in range.slots.slots().filter(|slot| Some(*slot) > installed && *slot <= last) {
+            for db in 0..self.keyspace.databases() {
+                let theirs = received.data.keyspace.db(db);
+                let own = self.keyspace.db(db).slot_iter(slot).map(Entry::key);
+                let gone: Vec<Vec<u8>> =
+                    own.filter(|name| !theirs.contains(name)).map(<[u8]>::to_vec).collect();
+                gone.iter().for_each(|name| _ = self.remove(db, name, Removal::Command));
+                for entry in theirs.slot_iter(slot) {
+                    self.insert(db, entry.key(), entry.clone_value(), entry.expire_at());
+                }
+            }
+        }
+        range.copy.installed_until = installed.max(Some(last));
+        Ok(())
+    }
+
+    /// With `keeps_own`, the batches that the received dataset still lacks are applied to it first. Returns what the range
+    /// had beside its keys.
+    pub(super) fn install_copy(
+        &mut self,
+        range: &mut SiteRange,
+        (keeps_own, rebase): (bool, Option<&Rebase>),
+        home: &str,
+        find: FindLocalCommand,
+    ) -> Result<Option<Shared>, String> {
+        let received = range.copy.received(self, find)?;
+        home.clone_into(&mut received.shared.home);
+        if let Some(own) = range.shared.as_ref().filter(|_| keeps_own) {
+            let mut rebaser = None;
+            while !catch_up(&own.state.ledger, rebase, &mut rebaser, &mut Changes::to(received, find))? {}
+        }
+        if range.slots.is_all() {
+            self.dirty += received.data.keyspace.len() as u64;
+            let empty = squall_store::Keyspace::new(0, 0, squall_store::Partitioning::ByHash);
+            let old = self.keyspace.take_keys_of(std::mem::replace(&mut received.data.keyspace, empty));
+            self.free_later(old);
+            self.note_replaced_keys();
+        } else {
+            self.install_slots(range, range.slots.last, find)?;
+        }
+        let shared = self.discard_copy(std::mem::take(&mut range.copy));
+        Ok(std::mem::replace(&mut range.shared, shared))
+    }
+}

@@ -1,0 +1,214 @@
+//! Reconciliation: this site's changes go into the dataset of another one key by key, since their batches are gone.
+//!
+//! | the key was changed | result |
+//! | --- | --- |
+//! | at one site | that site's value, or none if it has deleted the key |
+//! | at both, and is a hash, a set, a sorted set or a stream | the elements of both; of equal names, that of the later site |
+//! | at both, otherwise | the value of the site that has changed it last. A value outlasts a delete |
+//!
+//! A site knows its changes from its log and its [`ChangedKeys`]. Deletes need no record: a key that the other site has not
+//! changed, and that is missing here, was deleted here.
+
+use std::collections::BTreeMap;
+
+use squall_site::{
+    Batch, Change, ChangedKeys, Effect, Key, Kind, Record, State, Store, Version, VersionVector, Writer,
+};
+use squall_store::Cursor;
+
+use super::author::Author;
+use super::copy::Received;
+use super::definitions::DEFINITIONS_DB;
+use super::elements::kind_of;
+use super::keys::Keys;
+use super::recovery::Changes;
+use super::site::{BesideKeys, Shared};
+use crate::Dataset;
+
+/// A slice looks at so many keys, and at so much of a log.
+const SLICE_KEYS: usize = 1_000;
+const SLICE_LOG_BYTES: usize = 256 << 10;
+const KEYS_PER_SCAN: usize = 50;
+
+pub(super) struct Reconciler {
+    /// Writes the batches that carry keys over.
+    writer: Writer,
+    /// What the other dataset had when it came.
+    their_batches: VersionVector,
+    /// The keys that it had changed, once its log is dropped.
+    their_keys: Option<ChangedKeys>,
+    /// This site's batches whose keys are in `pending`, or have been carried over.
+    read: VersionVector,
+    pending: BTreeMap<(usize, Vec<u8>), Version>,
+    /// The pass over the keys: first this site's databases, then the other's.
+    scan: (usize, Cursor),
+}
+
+impl Reconciler {
+    pub fn new(writer: Writer, own: &Shared, changes: &Changes<'_>) -> Reconciler {
+        let definitions = [own, &changes.received.shared].map(|shared| shared.beside.definitions.keys());
+        Reconciler {
+            writer,
+            their_batches: changes.ledger().seen.clone(),
+            their_keys: None,
+            read: changes.ledger().seen.clone(),
+            pending: definitions
+                .into_iter()
+                .flatten()
+                .map(|name| ((DEFINITIONS_DB, name.clone()), Version::STABLE))
+                .collect(),
+            scan: (0, Cursor::START),
+        }
+    }
+
+    /// True when the other dataset has all that `data` has changed until now.
+    pub fn step(&mut self, data: &Dataset, own: &Shared, changes: &mut Changes<'_>) -> Result<bool, String> {
+        if changes.ledger().origin != own.state.ledger.origin {
+            return Err("it comes from another dataset".to_owned());
+        }
+        let pending_before = self.pending.len();
+        if !self.read_log(own) || !self.drop_their_log(changes)? {
+            return Ok(false);
+        }
+        let mut budget = SLICE_KEYS + (self.pending.len() - pending_before);
+        let mut scratch = Shared {
+            state: State::new(0, 0),
+            beside: BesideKeys::new(own.beside.slots, 0),
+            home: String::new(),
+        };
+        while budget > 0 && !changes.is_full() {
+            let keys = match self.scan_keys(data, &changes.received.data) {
+                Some(keys) => keys.into_iter().map(|key| (key, Version::STABLE)).collect(),
+                None if self.pending.is_empty() => {
+                    let mut writers = own.state.ledger.writers();
+                    writers.push((self.writer, own.home.clone(), changes.ledger().seen.of(self.writer) + 1));
+                    return changes.make(Record::Fork(writers)).map(|()| true);
+                }
+                None => Vec::from_iter(self.pending.pop_first()),
+            };
+            budget = budget.saturating_sub(keys.len().max(1));
+            for ((db, name), version) in
+                keys.iter().filter(|((db, name), _)| data.is_in(own.beside.slots, Key { db: *db, name }))
+            {
+                self.carry(Key { db: *db, name }, *version, (data, own, &mut scratch), changes)?;
+            }
+        }
+        // The batches so far need neither versions nor a log.
+        let seen = changes.ledger().seen.clone();
+        if seen != changes.ledger().dropped {
+            changes.make(Record::Stable { stable: VersionVector::default(), dropped: seen.clone() })?;
+            changes.make(Record::ForcedStable(seen))?;
+        }
+        Ok(false)
+    }
+
+    /// Notes the keys of a slice of this site's log. True at its end.
+    fn read_log(&mut self, own: &Shared) -> bool {
+        let ledger = &own.state.ledger;
+        if !self.read.covers(&ledger.dropped) {
+            // These batches have become changed keys, maybe behind the pass.
+            self.read.unite(&ledger.dropped);
+            self.scan = (0, Cursor::START);
+        }
+        let (read, mut bytes) = (self.read.clone(), 0);
+        for batch in ledger.batches_beyond(&read).into_iter().flatten() {
+            for Effect { key, change } in batch.effects() {
+                match change {
+                    Change::WithinSite(_) => {}
+                    Change::Flush => self.scan = (0, Cursor::START),
+                    _ => {
+                        let version =
+                            self.pending.entry((key.db, key.name.to_vec())).or_insert(batch.version);
+                        *version = batch.version.max(*version);
+                    }
+                }
+            }
+            self.read.raise(batch.version.writer, batch.version.number);
+            bytes += batch.bytes.len();
+            if bytes >= SLICE_LOG_BYTES {
+                break;
+            }
+        }
+        self.read.covers(&ledger.seen)
+    }
+
+    /// Turns a slice of the other dataset's log into changed keys. True at its end.
+    fn drop_their_log(&mut self, changes: &mut Changes<'_>) -> Result<bool, String> {
+        let ledger = changes.ledger();
+        if self.their_keys.is_none() && ledger.dropped != ledger.seen {
+            let dropped = ledger.dropping(&ledger.seen, "", SLICE_LOG_BYTES as u64);
+            return changes
+                .make(Record::Stable { stable: VersionVector::default(), dropped })
+                .map(|()| false);
+        }
+        self.their_keys.get_or_insert_with(|| changes.received.shared.state.changed.clone());
+        Ok(true)
+    }
+
+    /// The next keys of the pass. `None` at its end.
+    fn scan_keys(&mut self, own: &Dataset, theirs: &Dataset) -> Option<Vec<(usize, Vec<u8>)>> {
+        let ((at, cursor), databases, mut keys) = (&mut self.scan, own.keyspace.databases(), Vec::new());
+        let (data, db) = ([own, theirs].get(*at / databases).copied()?, *at % databases);
+        *cursor = data.keyspace.db(db).scan(*cursor, KEYS_PER_SCAN, |entry| {
+            if *at < databases || !own.keyspace.db(db).contains(entry.key()) {
+                keys.push((db, entry.key().to_vec()));
+            }
+        });
+        *at += usize::from(*cursor == Cursor::START);
+        Some(keys)
+    }
+
+    /// `logged` is the newest batch in this site's log that has changed the key, if one is known.
+    fn carry(
+        &self,
+        key: Key<'_>,
+        logged: Version,
+        (data, own, scratch): (&Dataset, &Shared, &mut Shared),
+        changes: &mut Changes<'_>,
+    ) -> Result<(), String> {
+        let own_change =
+            own.state.changed.version(key).max(Some(logged)).filter(|it| !self.their_batches.has(*it));
+        let their_change = self.their_keys.as_ref().and_then(|keys| keys.version(key));
+        let their_change = their_change.filter(|it| !own.state.ledger.seen.has(*it));
+        let (definition, entry) = match key.db {
+            DEFINITIONS_DB => (own.beside.definitions.get(key.name), None),
+            db => (None, data.keyspace.db(db).lookup(key.name)),
+        };
+        let Received { data: their_data, shared, .. } = &mut *changes.received;
+        // A key may also be missing because this site has lost or evicted it.
+        let has_all = own.state.ledger.seen.covers(&shared.state.ledger.agreed)
+            && (!own.beside.evictions.has_evicted() || shared.beside.evictions.has_evicted());
+        let theirs = Keys { data: their_data, beside: &mut shared.beside, list_event: "" };
+        let (their_kind, is_newer) = (theirs.head(key).map(|(kind, _)| kind), own_change > their_change);
+        let unites = their_change.is_some()
+            && entry.map(kind_of) == their_kind
+            && matches!(their_kind, Some(Kind::Hash | Kind::Set | Kind::SortedSet | Kind::Stream));
+        let is_carried = match definition.is_some() || entry.is_some() {
+            true => own_change.is_some() && (is_newer || unites || their_kind.is_none()),
+            false => their_kind.is_some() && (is_newer || their_change.is_none() && has_all),
+        };
+        if !is_carried {
+            return Ok(());
+        }
+        let whole = Author::describe(data, scratch, self.writer, |author| match definition {
+            Some(bytes) => author.note(key, Change::Set { bytes, expires: None }),
+            None if entry.is_none() => author.note(key, Change::Delete { has_expired: false }),
+            None => author.replace(key),
+        });
+        let effects = whole.effects().filter(|effect| match effect.change {
+            _ if !unites => true,
+            Change::Delete { .. } => false,
+            Change::Put { element, .. } => is_newer || theirs.get(key, element).is_none(),
+            _ => is_newer,
+        });
+        // It keeps its time, for a third site that has changed it too.
+        let (seen, unix_ms) =
+            (&shared.state.ledger.seen, own_change.max(their_change).map_or(0, |it| it.unix_ms));
+        let version = Version { unix_ms, writer: self.writer, number: seen.of(self.writer) + 1 };
+        let batch = match version.number {
+            1 => Batch::new(version, &own.home, seen, effects),
+            _ => Batch::new(version, "", &VersionVector::default(), effects),
+        };
+        changes.make(Record::Batch(batch))
+    }
+}

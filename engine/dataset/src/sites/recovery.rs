@@ -1,0 +1,116 @@
+//! The primary adds its site's writes to a dataset that it has received, in slices, while clients go on with the old one.
+//! Its replicas get the same changes as records.
+
+use rand_core::Rng;
+use squall_site::{Ledger, Rebase, Rebaser, Record, Recovery, SlotRange, Writer};
+
+use super::copy::Received;
+use super::keys::Keys;
+use super::reconciliation::Reconciler;
+use super::records::{FindLocalCommand, NO_DATASET};
+use crate::Dataset;
+
+/// A slice ends when its batches are so long: a few milliseconds of work.
+const SLICE_BYTES: usize = 128 << 10;
+
+/// How far a [`Recovery`] has come.
+#[derive(Default)]
+pub struct RecoveryProgress {
+    rebaser: Option<Rebaser>,
+    reconciler: Option<Reconciler>,
+}
+
+/// The changes of one slice.
+pub(super) struct Changes<'a> {
+    pub received: &'a mut Received,
+    find: FindLocalCommand,
+    made: Vec<Record>,
+    bytes: usize,
+}
+
+impl<'a> Changes<'a> {
+    pub fn to(received: &'a mut Received, find: FindLocalCommand) -> Changes<'a> {
+        Changes { received, find, made: Vec::new(), bytes: 0 }
+    }
+
+    pub fn ledger(&self) -> &Ledger {
+        &self.received.shared.state.ledger
+    }
+
+    pub fn make(&mut self, record: Record) -> Result<(), String> {
+        self.received.change(&record, self.find)?;
+        self.bytes += if let Record::Batch(batch) = &record { batch.bytes.len() } else { 0 };
+        self.made.push(record);
+        Ok(())
+    }
+
+    pub fn is_full(&self) -> bool {
+        self.bytes >= SLICE_BYTES
+    }
+}
+
+/// Merges a slice of the batches of `own` into a received dataset. True when that has all.
+pub(super) fn catch_up(
+    own: &Ledger,
+    rebase: Option<&Rebase>,
+    rebaser: &mut Option<Rebaser>,
+    changes: &mut Changes<'_>,
+) -> Result<bool, String> {
+    while !changes.is_full() {
+        let Some(mut batch) = own.next_batch_for(changes.ledger(), rebase)? else { return Ok(true) };
+        if let Some(rebase) = rebase {
+            let Received { data, shared, .. } = &mut *changes.received;
+            let keys = Keys { data, beside: &mut shared.beside, list_event: "" };
+            batch = rebaser.get_or_insert_with(|| Rebaser::new(rebase, &shared.state)).rebase(
+                &batch,
+                &shared.state,
+                &keys,
+            );
+        }
+        changes.make(Record::Batch(batch))?;
+    }
+    Ok(false)
+}
+
+impl Dataset {
+    /// Does a slice of the recovery, and propagates it. Once that is complete, returns the record that has to follow in the
+    /// same turn.
+    pub fn recover(
+        &mut self,
+        slots: SlotRange,
+        (recovery, progress): (&Recovery, &mut RecoveryProgress),
+        find: FindLocalCommand,
+    ) -> Result<Option<Record>, String> {
+        self.seal_batch();
+        let range = self.site_mut().range_mut(slots).ok_or(NO_DATASET)?;
+        let rebase = if let Recovery::Rebase(rebase) = recovery { Some(rebase) } else { None };
+        if *recovery != Recovery::Discard
+            && slots.is_all()
+            && range.ledger().is_some_and(|it| !it.is_upgraded)
+        {
+            // A replica of the first release knows only this record.
+            return Ok(Some(Record::FullSyncEnd { keeps_own: true, rebase: rebase.cloned() }));
+        }
+        let mut copy = std::mem::take(&mut range.copy);
+        let mut changes = Changes::to(copy.received(self, find)?, find);
+        let token = (*recovery == Recovery::Reconcile).then(|| Writer::new(0, self.rng.next_u64()));
+        let own = self.site.as_ref().and_then(|site| site.range(slots)?.shared.as_ref());
+        let is_complete = match (own.filter(|_| *recovery != Recovery::Discard), token) {
+            (None, _) => Ok(true),
+            (Some(own), None) => catch_up(&own.state.ledger, rebase, &mut progress.rebaser, &mut changes),
+            (Some(own), Some(writer)) => {
+                let reconciler =
+                    progress.reconciler.get_or_insert_with(|| Reconciler::new(writer, own, &changes));
+                reconciler.step(self, own, &mut changes)
+            }
+        };
+        if !changes.made.is_empty() {
+            changes.received.changes += 1;
+            let record = Record::FullSyncChanges(changes.made);
+            copy.changes.push(record.to_words().1);
+            self.propagate_record(slots, &record);
+        }
+        self.site_mut().range_mut(slots).expect("it was there above").copy = copy;
+        Ok(is_complete?.then(|| self.next_installing_record(slots)))
+    }
+}

@@ -1,0 +1,312 @@
+//! The writer of one range of slots: its exchange with the other sites, and its connections to them.
+
+use std::io;
+
+use bytes::BytesMut;
+use rand_core::Rng;
+use squall_commands::sites::RecoveryProgress;
+use squall_commands::{ClientId, Engine};
+use squall_site::{
+    Action, Connection, Exchange, Message, Options, Published, Record, Recovery, SlotRange, Standing,
+    VersionVector, Writer,
+};
+
+use super::checks::Checks;
+use super::full_sync::FullSync;
+use super::links::{self, SiteLinks};
+use super::safety::Safety;
+use super::{ledger, range};
+use crate::effect::{Effects, LinkId};
+use crate::peers;
+
+/// Records applied in one turn: about a millisecond of work.
+const RECORD_BYTES_PER_TURN: usize = 128 << 10;
+/// The others are told after so many bytes, so that their windows stay open.
+const UNTOLD_BYTES_MAX: usize = 1 << 20;
+/// Messages of PUBLISH wait while more than this is on its way to a site.
+const PUBLISH_BACKLOG_BYTES_MAX: usize = 16 << 20;
+
+pub(crate) struct RangeWriter {
+    pub slots: SlotRange,
+    pub exchange: Exchange,
+    links: SiteLinks,
+    pub safety: Safety,
+    pub full_sync: Option<FullSync>,
+    recovery: RecoveryProgress,
+    pub checks: Checks,
+    /// Its part of `site-log-max-size`.
+    pub bytes_max: u64,
+    /// The last turn has left records for the next.
+    pub has_records: bool,
+    untold_bytes: usize,
+}
+
+fn options(engine: &Engine) -> Options {
+    let config = &engine.config;
+    Options {
+        site: config.site_id.clone(),
+        peers: config.other_sites().map(|peer| peer.site.clone()).collect(),
+        databases: engine.data.keyspace.databases(),
+        whole_databases: config
+            .cluster_whole_databases
+            .iter()
+            .copied()
+            .filter(|_| config.cluster_enabled)
+            .collect(),
+        sends_only_safe: !config.group_members.is_empty(),
+    }
+}
+
+impl RangeWriter {
+    /// With `joins`, the dataset of that site is to replace this one.
+    pub fn begin(engine: &mut Engine, slots: SlotRange, joins: Option<String>) -> RangeWriter {
+        let random = engine.data.rng.next_u64();
+        if range(engine, slots).is_some_and(|range| range.has_copy_parts()) {
+            engine.write_site_record(slots, &Record::FullSyncBroken).expect("parts can always be dropped");
+        }
+        let era = ledger(engine, slots).map_or(0, |ledger| ledger.next_era(&engine.config.site_id));
+        let writer = Writer::new(era, random);
+        let begun = RangeWriter {
+            slots,
+            exchange: Exchange::new(options(engine), writer, joins),
+            links: SiteLinks::new(Some(slots).filter(|_| engine.config.cluster_enabled)),
+            safety: Safety::default(),
+            full_sync: None,
+            recovery: RecoveryProgress::default(),
+            checks: Checks::default(),
+            bytes_max: engine.config.site_log_bytes_max,
+            has_records: false,
+            untold_bytes: 0,
+        };
+        if let Some(range) = engine.data.site.as_mut().and_then(|site| site.range_mut(slots)) {
+            range.writer = Some(writer);
+        }
+        begun.inform(engine);
+        begun
+    }
+
+    pub fn end(mut self, engine: &mut Engine, effects: &mut Effects) {
+        self.abort_full_sync(engine);
+        self.links.close_all(engine, effects);
+        if let Some(range) = engine.data.site.as_mut().and_then(|site| site.range_mut(self.slots)) {
+            (range.writer, range.refusal) = (None, None);
+        }
+    }
+
+    pub fn abort_full_sync(&mut self, engine: &mut Engine) {
+        if let Some(full_sync) = self.full_sync.take() {
+            self.exchange.close(full_sync.to);
+            full_sync.abort(engine);
+        }
+    }
+
+    pub fn seen(&self, engine: &Engine) -> VersionVector {
+        ledger(engine, self.slots).map(|ledger| ledger.seen.clone()).unwrap_or_default()
+    }
+
+    /// Tells the commands whether they may write.
+    fn inform(&self, engine: &mut Engine) {
+        let own = ledger(engine, self.slots);
+        let refusal = (!self.exchange.may_write(own))
+            .then(|| format!("MASTERDOWN This site {}.", self.exchange.standing(own)));
+        if let Some(range) = engine.data.site.as_mut().and_then(|site| site.range_mut(self.slots)) {
+            range.refusal = refusal;
+        }
+    }
+
+    pub fn config_changed(&mut self, engine: &Engine) {
+        self.exchange.set_options(options(engine));
+        self.bytes_max = engine.config.site_log_bytes_max;
+    }
+
+    /// Whether the next turn is due at once.
+    pub fn has_work(&self) -> bool {
+        let has_slice =
+            self.full_sync.as_ref().is_some_and(|full_sync| full_sync.wants_slice(&self.exchange));
+        self.has_records || has_slice || self.checks.has_slices()
+    }
+
+    pub fn has(&self, connection: Connection) -> bool {
+        self.links.has(connection)
+    }
+
+    pub fn tick(&mut self, engine: &mut Engine, effects: &mut Effects) {
+        let is_syncing = self.full_sync.is_some()
+            || matches!(self.exchange.standing(ledger(engine, self.slots)), Standing::Syncing(_));
+        for silent in self.links.tick(engine, effects, is_syncing) {
+            self.exchange.closed(silent);
+        }
+        self.exchange.tick(ledger(engine, self.slots), engine.data.now);
+        self.inform(engine);
+    }
+
+    fn next_record(&mut self, engine: &Engine) -> Option<Record> {
+        let range = range(engine, self.slots)?;
+        let is_sweeping = range.state().is_some_and(|state| state.versions.is_sweeping());
+        self.exchange.set_memory(self.bytes_max, Some(range.version_bytes()).filter(|_| !is_sweeping));
+        self.exchange.next_record(range.ledger())
+    }
+
+    /// Applies what has come from other sites, and delivers their messages. True if the dataset is another one now, which
+    /// needs a new writer.
+    pub fn apply_records(
+        &mut self,
+        engine: &mut Engine,
+        effects: &mut Effects,
+        heard: &mut Vec<Published>,
+    ) -> bool {
+        let (before, mut has_settled) = (engine.data.propagation.len(), false);
+        while !self.has_records
+            && let Some(record) = self.next_record(engine)
+        {
+            self.deliver_messages(engine, heard);
+            match (engine.write_site_record(self.slots, &record), record) {
+                (Ok(()), Record::Found(_)) => return true,
+                (Ok(()), Record::FullSyncBroken) => self.recovery = RecoveryProgress::default(),
+                // Such a record is short, and may be much work.
+                (Ok(()), Record::Stable { .. }) => {
+                    self.has_records = std::mem::replace(&mut has_settled, true)
+                }
+                (Ok(()), _) => {}
+                (Err(reason), Record::FullSyncPart(_)) => self.exchange.refuse_full_sync(&reason),
+                (Err(reason), _) => effects.warning(format!("A write of another site is refused: {reason}")),
+            }
+            self.has_records |= engine.data.propagation.len() - before > RECORD_BYTES_PER_TURN;
+        }
+        self.untold_bytes += engine.data.propagation.len() - before;
+        self.recover(engine, effects)
+    }
+
+    /// Adds a slice of this site's writes to a dataset that has arrived. True once that replaces this one.
+    fn recover(&mut self, engine: &mut Engine, effects: &mut Effects) -> bool {
+        let Some(recovery) = self.exchange.recovery() else { return false };
+        match engine.recover_site(self.slots, recovery, &mut self.recovery) {
+            Ok(false) => self.has_records = true,
+            Ok(true) => {
+                if *recovery == Recovery::Reconcile {
+                    effects.warning(
+                        "This site has reconciled its keys with those of another. Of a key that both had changed, a change may be lost",
+                    );
+                }
+                effects.notice(match self.slots.is_all() {
+                    true => format!(
+                        "The dataset of another site is in place: {} keys",
+                        engine.data.keyspace.len()
+                    ),
+                    false => {
+                        format!("The dataset of another site takes the place of the slots {}", self.slots)
+                    }
+                });
+                return true;
+            }
+            Err(reason) => self.exchange.refuse_full_sync(&reason),
+        }
+        false
+    }
+
+    /// Gives subscribers the messages of other sites whose writes are here. Those for the other nodes of a cluster go to
+    /// `heard`.
+    pub fn deliver_messages(&mut self, engine: &mut Engine, heard: &mut Vec<Published>) {
+        while let Some((channel, message)) = self.exchange.next_message(ledger(engine, self.slots)) {
+            engine.publish_from_site(&channel, &message);
+            heard.extend(engine.config.cluster_enabled.then_some((channel, message)));
+        }
+    }
+
+    /// Sends all that is ready.
+    pub fn send(&mut self, engine: &mut Engine, effects: &mut Effects) {
+        self.exchange.send_batches(ledger(engine, self.slots));
+        self.exchange.send_messages(|to| links::waiting_bytes(effects, to) < PUBLISH_BACKLOG_BYTES_MAX);
+        if self.untold_bytes > UNTOLD_BYTES_MAX {
+            self.untold_bytes = 0;
+            self.exchange.send_statuses(ledger(engine, self.slots), engine.data.now);
+        }
+        while let Some(action) = self.exchange.next_action() {
+            match action {
+                Action::Send(connection, message) => self.links.send(engine, effects, connection, &message),
+                Action::Close(connection) => self.links.close(engine, effects, connection),
+                Action::Log { level, message } => effects.log(level, message),
+            }
+        }
+        let mut messages = self.checks.advance(engine, self.slots, &self.exchange);
+        self.full_sync = self
+            .full_sync
+            .take()
+            .and_then(|full_sync| full_sync.advance(engine, &self.exchange, &mut messages));
+        for (connection, message) in messages {
+            self.links.send(engine, effects, connection, &message);
+        }
+        self.links.flush(effects);
+    }
+
+    pub fn link_opened(&mut self, engine: &mut Engine, effects: &mut Effects, number: u64) {
+        if let Some(site) = self.links.opened(effects, number) {
+            self.exchange.dialed(
+                site,
+                Connection::Dialed(number),
+                ledger(engine, self.slots),
+                engine.data.now,
+            );
+            self.send(engine, effects);
+        }
+    }
+
+    pub fn link_closed(&mut self, number: u64, reason: &io::Error) {
+        self.exchange.closed(Connection::Dialed(number));
+        if let Some((site, failure)) =
+            self.links.forget(Connection::Dialed(number)).zip(peers::tls_failure(reason))
+        {
+            self.exchange.troubled(&site, &failure);
+        }
+    }
+
+    pub fn client_closed(&mut self, id: ClientId) {
+        self.exchange.closed(Connection::Accepted(id.0));
+        self.links.forget(Connection::Accepted(id.0));
+        self.checks.forget(id);
+    }
+
+    pub fn link_data(
+        &mut self,
+        engine: &mut Engine,
+        effects: &mut Effects,
+        number: u64,
+        input: &mut BytesMut,
+    ) {
+        let connection = Connection::Dialed(number);
+        while effects.links.has(LinkId::Site(number)) && self.exchange.owner(connection).is_some() {
+            match self.links.next_answer(number, input) {
+                Ok(None) => return,
+                Ok(Some(message)) => self.receive(engine, connection, message),
+                Err(Some(reason)) => self.exchange.fail(connection, &reason),
+                Err(None) => self.exchange.close(connection),
+            }
+        }
+        input.clear();
+    }
+
+    /// `SITES LINK`.
+    pub fn client_data(&mut self, engine: &mut Engine, id: ClientId, bytes: &[u8]) {
+        let connection = Connection::Accepted(id.0);
+        self.links.append(id, bytes);
+        loop {
+            match self.links.next_message(id, self.exchange.owner(connection).is_some()) {
+                Ok(None) => return,
+                Ok(Some(message)) => self.receive(engine, connection, message),
+                Err(reason) => self.exchange.fail(connection, &reason),
+            }
+            if self.exchange.owner(connection).is_none() {
+                return self.links.stop_reading(id);
+            }
+        }
+    }
+
+    fn receive(&mut self, engine: &mut Engine, connection: Connection, message: Message) {
+        let is_status = matches!(message, Message::Status(_));
+        match self.exchange.receive(connection, message, ledger(engine, self.slots), engine.data.now) {
+            Some((site, other)) => self.checks.receive(self.slots, site, other),
+            None if is_status => self.inform(engine),
+            None => {}
+        }
+    }
+}

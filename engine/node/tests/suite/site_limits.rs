@@ -1,0 +1,173 @@
+//! Sites that are apart for longer than `site-log-max-size` lasts.
+
+use squall_clock::Nanos;
+
+use crate::mesh::{A, B, C, Mesh, port, seconds};
+use crate::sites::{assert_at_rest, assert_says, heal, say, sites, start, start_as};
+
+const LIMIT: u64 = 256 << 10;
+
+fn limited(count: usize) -> Mesh {
+    let mut mesh = sites(count);
+    (0..count).for_each(|at| _ = say(&mut mesh, at, &format!("CONFIG SET site-log-max-size {LIMIT}")));
+    mesh
+}
+
+fn figure(mesh: &mut Mesh, at: usize, field: &str) -> u64 {
+    mesh.info(at, field).parse().expect("a number")
+}
+
+/// Runs a command for each of `count` numbers, which is `n` in it. The limit holds meanwhile.
+fn repeat(mesh: &mut Mesh, at: usize, count: usize, command: &str) {
+    for first in (0..count).step_by(100) {
+        let script = format!("for n = {first}, {first} + 99 do redis.call({command}) end");
+        assert_eq!(mesh.call(at, &["EVAL", &script, "0"]), squall_resp::Value::Null);
+        mesh.run(Nanos::from_millis(100));
+        let used = figure(mesh, at, "site_log_bytes") + figure(mesh, at, "site_version_bytes");
+        assert!(used <= figure(mesh, at, "site_log_max_bytes"), "{used}");
+    }
+}
+
+fn reconcile(mesh: &mut Mesh) {
+    (0..10).for_each(|_| heal(mesh));
+}
+
+#[test]
+fn a_small_key_takes_at_most_200_bytes_of_versions() {
+    for command in [
+        "'SET', 'session:' .. n, 'x', 'EX', 1000",
+        "'HSET', 'user:' .. n, 'name', 'x'",
+        "'INCR', 'count:' .. n",
+        "'SADD', 'tags:' .. n, 'x'",
+    ] {
+        let mesh = &mut sites(2);
+        mesh.isolate(B);
+        repeat(mesh, A, 6_000, command);
+        let bytes = figure(mesh, A, "site_version_bytes") / figure(mesh, A, "site_versions");
+        assert!((100..=200).contains(&bytes), "{command}: {bytes}");
+    }
+}
+
+#[test]
+fn a_site_that_has_dropped_versions_gets_all_writes_of_the_other() {
+    let mesh = &mut limited(2);
+    say(mesh, A, "SET n 10; SET gone 1");
+    heal(mesh);
+    mesh.isolate(B);
+    say(mesh, A, "INCR n");
+    say(mesh, B, "INCRBY n 100; DEL gone; RPUSH l b");
+    repeat(mesh, A, 5_000, "'SET', 'a' .. n, n");
+    assert!(figure(mesh, A, "site_versions") < 2_500);
+    mesh.servers[B].isolated = false;
+    // Both take writes all the time.
+    for _ in 0..100 {
+        [A, B].into_iter().for_each(|at| assert!(say(mesh, at, "INCR n").parse::<u64>().is_ok()));
+        mesh.run(Nanos::from_millis(30));
+    }
+    reconcile(mesh);
+    start(mesh, B, 2);
+    heal(mesh);
+    assert_eq!([say(mesh, A, "MGET n gone a4999"), say(mesh, A, "LRANGE l 0 -1")], ["311 nil 4999", "b"]);
+    assert_at_rest(mesh, &[A, B]);
+}
+
+#[test]
+fn sites_whose_logs_have_both_overflowed_reconcile_by_key() {
+    let mesh = &mut limited(2);
+    // The site that reconciles has a replica, which has to arrive at the same.
+    start_as(mesh, C, "nyc", &[A]);
+    say(mesh, C, &format!("REPLICAOF host {}", port(B)));
+    say(
+        mesh,
+        A,
+        "MSET same 0 a-sets 0 b-sets 0 a-deletes 0 b-deletes 0 a-last 0 b-last 0 outlasts 0 a-counts 1 b-counts 1",
+    );
+    say(mesh, A, "HSET h old 0; RPUSH l x; FT.CREATE old SCHEMA t TAG");
+    heal(mesh);
+    mesh.isolate(A);
+    say(mesh, B, "SET a-last b; SET outlasts b; HSET h both b b 1; SADD s b; FT.DROPINDEX old");
+    mesh.run(seconds(1));
+    say(
+        mesh,
+        A,
+        "MSET a-sets a a-last a b-last a; DEL a-deletes outlasts; INCR a-counts; HSET h both a a 1; SADD s a",
+    );
+    mesh.run(seconds(1));
+    say(
+        mesh,
+        B,
+        "MSET b-sets b b-last b; DEL b-deletes; INCR b-counts; RPUSH l y; EXPIRE l 1000; FT.CREATE new SCHEMA t TAG",
+    );
+    repeat(mesh, A, 5_000, "'SET', 'a' .. n, string.rep('x', 100)");
+    repeat(mesh, B, 5_000, "'HSET', 'b' .. n, 't', n, 'more', string.rep('x', 100)");
+    // What a site knows of its changes outlasts a restart.
+    say(mesh, B, "BGREWRITEAOF");
+    mesh.run(seconds(1));
+    start(mesh, B, 2);
+    mesh.servers[A].isolated = false;
+    for n in 0..100 {
+        assert_eq!(
+            [(A, 'a'), (B, 'b')].map(|(at, name)| say(mesh, at, &format!("SET late-{name}{n} 1"))),
+            ["OK"; 2]
+        );
+        assert_eq!(say(mesh, B, "MGET b-sets b-deletes"), "b nil", "a site never loses sight of its writes");
+        mesh.run(Nanos::from_millis(50));
+    }
+    reconcile(mesh);
+    let reconciled = [A, B].map(|at| mesh.has_logged(at, "has reconciled its keys"));
+    assert_eq!(reconciled, [false, true], "{:#?}", [A, B].map(|at| &mesh.servers[at].logs));
+    assert_eq!(mesh.digest(C), mesh.digest(B));
+    start(mesh, B, 2);
+    heal(mesh);
+    for (read, expected) in [
+        (
+            "MGET same a-sets b-sets a-deletes b-deletes a-last b-last outlasts a-counts b-counts",
+            "0 a b nil nil a b b 2 2",
+        ),
+        ("HMGET h old both a b", "0 a 1 1"),
+        ("SCARD s", "2"),
+        ("LRANGE l 0 -1", "x y"),
+        ("PERSIST l", "1"),
+        ("FT._LIST", "new"),
+        ("FT.SEARCH new @t:{7} NOCONTENT", "1 b7"),
+        ("DBSIZE", "10211"),
+    ] {
+        assert_eq!(say(mesh, A, read), expected, "{read}");
+    }
+    heal(mesh);
+    assert_at_rest(mesh, &[A, B, C]);
+    assert_eq!([A, B, C].map(|at| figure(mesh, at, "site_changed_keys")), [0; 3]);
+}
+
+#[test]
+fn two_sites_go_on_merging_while_the_third_is_away_for_too_long() {
+    let mesh = &mut limited(3);
+    mesh.isolate(C);
+    say(mesh, C, "INCR n");
+    for round in 0..25 {
+        repeat(mesh, A, 100, &format!("'SET', 'a{round}-' .. n, n"));
+        repeat(mesh, B, 100, &format!("'SET', 'b{round}-' .. n, n"));
+        [A, B].into_iter().for_each(|at| _ = say(mesh, at, "INCR n"));
+    }
+    assert_eq!([say(mesh, A, "GET n"), say(mesh, B, "DBSIZE")], ["50", "5001"]);
+    assert_eq!([A, B].map(|at| figure(mesh, at, "site_copies")), [0; 2]);
+    reconcile(mesh);
+    assert_eq!(say(mesh, A, "GET n"), "51");
+    assert_at_rest(mesh, &[A, B, C]);
+}
+
+#[test]
+fn three_sites_that_were_all_apart_keep_the_keys_of_each() {
+    let mesh = &mut limited(3);
+    [A, B].into_iter().for_each(|at| mesh.isolate(at));
+    for at in [A, B, C] {
+        say(mesh, at, &format!("SET last {at}"));
+        repeat(mesh, at, 3_000, &format!("'SET', '{at}-' .. n, string.rep('x', 100)"));
+    }
+    mesh.servers.iter_mut().for_each(|server| server.isolated = false);
+    mesh.run(seconds(1));
+    assert_says(mesh, A, "SITES", "has parted from this site");
+    reconcile(mesh);
+    assert_eq!([say(mesh, A, "DBSIZE"), say(mesh, A, "GET last")], ["9001", "2"]);
+    assert_at_rest(mesh, &[A, B, C]);
+}

@@ -1,0 +1,57 @@
+//! A cluster merges with other sites range by range. Each range of slots has its own batches, versions and writers.
+
+use std::fmt;
+
+use squall_base::{SLOT_COUNT, Slot};
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
+pub struct SlotRange {
+    pub first: Slot,
+    pub last: Slot,
+}
+
+impl SlotRange {
+    /// The one range of a site that is no cluster.
+    pub fn all() -> SlotRange {
+        SlotRange { first: Slot::at(0), last: Slot::at(SLOT_COUNT - 1) }
+    }
+
+    pub fn of(first: u64, last: u64) -> Option<SlotRange> {
+        Some(SlotRange { first: Slot::checked(first)?, last: Slot::checked(last)? }).filter(|_| first <= last)
+    }
+
+    /// Reads what `Display` writes.
+    pub fn parse(text: &[u8]) -> Option<SlotRange> {
+        let (first, last) = std::str::from_utf8(text).ok()?.split_once('-')?;
+        SlotRange::of(first.parse().ok()?, last.parse().ok()?)
+    }
+
+    #[inline]
+    pub fn is_all(self) -> bool {
+        self == SlotRange::all()
+    }
+
+    pub fn contains(self, slot: Slot) -> bool {
+        (self.first..=self.last).contains(&slot)
+    }
+
+    pub fn overlaps(self, other: SlotRange) -> bool {
+        self.first <= other.last && other.first <= self.last
+    }
+
+    pub fn slots(self) -> impl Iterator<Item = Slot> {
+        (self.first.index()..=self.last.index()).map(Slot::at)
+    }
+
+    /// The slots before `at`, and the others. `None` if either has none.
+    pub fn split(self, at: Slot) -> Option<[SlotRange; 2]> {
+        (self.first < at && at <= self.last)
+            .then(|| [SlotRange { last: Slot::at(at.index() - 1), ..self }, SlotRange { first: at, ..self }])
+    }
+}
+
+impl fmt::Display for SlotRange {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}-{}", self.first.number(), self.last.number())
+    }
+}

@@ -1,0 +1,118 @@
+//! The [`State`] in snapshots, written and read in small steps.
+//!
+//! ```text
+//! first part:   head of the ledger | writers, each with its log | versions | periods
+//! second part:  whether it is upgraded | what is stable at all sites | the periods that are over | changed keys
+//! ```
+//!
+//! The first release has written the first part only, and ignores the second.
+
+use crate::codec::{Put, Reader, piece};
+use crate::ledger::Ledger;
+use crate::state::State;
+use crate::version_vector::{VersionVector, Writer};
+
+impl State {
+    /// The two parts, each in pieces.
+    pub fn into_pieces(self) -> (impl Iterator<Item = Vec<u8>>, impl Iterator<Item = Vec<u8>>) {
+        let periods = piece(|out| {
+            out.list(&self.periods, |out, (period, seen)| {
+                out.number(*period);
+                seen.write(out);
+            })
+        });
+        let second = piece(|out| {
+            out.flag(self.ledger.is_upgraded);
+            self.ledger.agreed.write(out);
+            self.versions.swept_periods().into_iter().for_each(|period| out.number(period));
+            out.number(self.changed.keys_len() as u64);
+        });
+        (
+            self.ledger.into_pieces().chain(self.versions.into_pieces()).chain(periods),
+            second.chain(self.changed.into_pieces()),
+        )
+    }
+
+    pub fn write(&self, out: &mut Vec<u8>) {
+        let (first, second) = self.clone().into_pieces();
+        out.extend(first.chain(second).flatten());
+    }
+
+    pub fn read(from: &mut Reader<'_>, seed: u64) -> Option<State> {
+        let mut reader = StateReader::new(seed);
+        while !(reader.is_at_end_of_part() && from.0.is_empty()) {
+            reader.step(from)?;
+        }
+        Some(reader.state)
+    }
+}
+
+pub struct StateReader {
+    pub state: State,
+    next: Item,
+}
+
+/// What comes next. The numbers say how many are left.
+#[derive(Clone, Copy)]
+enum Item {
+    Ledger,
+    Writers(u64),
+    Batches { writers: u64, of: Writer, left: u64 },
+    Versions(u64),
+    SecondPart,
+    ChangedKeys(u64),
+}
+
+impl StateReader {
+    /// `seed` is for the table of versions.
+    pub fn new(seed: u64) -> StateReader {
+        StateReader { state: State::new(0, seed), next: Item::Ledger }
+    }
+
+    pub fn is_at_end_of_part(&self) -> bool {
+        matches!(self.next, Item::SecondPart | Item::ChangedKeys(0))
+    }
+
+    /// Reads one item. `None`, and nothing has changed, if it is incomplete or damaged.
+    pub fn step(&mut self, from: &mut Reader<'_>) -> Option<()> {
+        let State { ledger, versions, changed, periods, .. } = &mut self.state;
+        self.next = match self.next {
+            Item::Ledger => {
+                let (head, writers) = (Ledger::read_head(from)?, from.number()?);
+                *ledger = head;
+                Item::Writers(writers)
+            }
+            Item::Writers(0) if !ledger.is_consistent() => return None,
+            Item::Writers(0) => Item::Versions(versions.read_head(from)?),
+            Item::Writers(writers) => {
+                let (of, left) = ledger.read_writer(from)?;
+                Item::Batches { writers: writers - 1, of, left }
+            }
+            Item::Batches { writers, left: 0, .. } => Item::Writers(writers),
+            Item::Batches { writers, of, left } => {
+                ledger.read_batch(of, from)?;
+                Item::Batches { writers, of, left: left - 1 }
+            }
+            Item::Versions(0) => {
+                *periods = from.list(|from| Some((from.number()?, VersionVector::read(from)?)))?;
+                Item::SecondPart
+            }
+            Item::Versions(left) => versions.read_row(from).map(|()| Item::Versions(left - 1))?,
+            Item::SecondPart => {
+                let (is_upgraded, agreed) = (from.flag()?, VersionVector::read(from)?);
+                let (last_agreed, last_stable, keys) = (from.number()?, from.number()?, from.number()?);
+                ledger.stable.covers(&agreed).then_some(())?;
+                (ledger.is_upgraded, ledger.agreed) = (is_upgraded, agreed);
+                versions.sweep_until(last_agreed);
+                versions.agree();
+                versions.sweep_until(last_stable);
+                Item::ChangedKeys(keys)
+            }
+            Item::ChangedKeys(left) => {
+                let left = left.checked_sub(1)?;
+                changed.read_row(from).map(|()| Item::ChangedKeys(left))?
+            }
+        };
+        Some(())
+    }
+}

@@ -1,0 +1,195 @@
+//! A hash table in pages that its clones share until they write to them. It grows page by page (linear hashing). So neither
+//! growing, nor a snapshot, nor a pass over all rows has to be done in one piece.
+
+use std::sync::Arc;
+
+use hashbrown::HashTable;
+
+/// The average number of rows at which a page is added.
+const PAGE_ROWS: usize = 128;
+
+#[derive(Clone, Debug)]
+pub struct Table<T> {
+    pages: Vec<Arc<Page<T>>>,
+    len: usize,
+}
+
+/// The rows lie in a vector, whose order is the same on every machine.
+#[derive(Clone, Debug)]
+struct Page<T> {
+    rows: Vec<T>,
+    hashes: Vec<u32>,
+    index: HashTable<u32>,
+}
+
+/// The low bits have chosen the page, so the index mixes all.
+fn spread(hash: u32) -> u64 {
+    u64::from(hash).wrapping_mul(0x9e37_79b9_7f4a_7c15).rotate_left(24)
+}
+
+impl<T> Default for Page<T> {
+    fn default() -> Page<T> {
+        Page { rows: Vec::new(), hashes: Vec::new(), index: HashTable::new() }
+    }
+}
+
+impl<T> Page<T> {
+    #[inline]
+    fn position(&self, hash: u32, is_it: impl Fn(&T) -> bool) -> Option<usize> {
+        self.index.find(spread(hash), |at| is_it(&self.rows[*at as usize])).map(|at| *at as usize)
+    }
+
+    #[inline]
+    fn push(&mut self, hash: u32, row: T) {
+        if self.rows.len() == self.rows.capacity() {
+            self.rows.reserve_exact(self.rows.len() / 8 + 8);
+        }
+        self.index
+            .insert_unique(spread(hash), self.rows.len() as u32, |at| spread(self.hashes[*at as usize]));
+        self.rows.push(row);
+        self.hashes.push(hash);
+    }
+
+    fn remove(&mut self, at: usize) -> T {
+        let last = self.rows.len() - 1;
+        if let Ok(entry) = self.index.find_entry(spread(self.hashes[at]), |it| *it as usize == at) {
+            entry.remove();
+        }
+        if let Some(moved) = self.index.find_mut(spread(self.hashes[last]), |it| *it as usize == last) {
+            *moved = at as u32;
+        }
+        self.hashes.swap_remove(at);
+        self.rows.swap_remove(at)
+    }
+
+    fn retain(&mut self, mut keeps: impl FnMut(&mut T) -> bool) {
+        let (hashes, mut seen, mut kept) = (&mut self.hashes, 0, 0);
+        self.rows.retain_mut(|row| {
+            let is_kept = keeps(row);
+            hashes[kept] = hashes[seen];
+            (seen, kept) = (seen + 1, kept + usize::from(is_kept));
+            is_kept
+        });
+        if kept < seen {
+            hashes.truncate(kept);
+            self.rows.shrink_to(2 * kept + PAGE_ROWS * usize::from(kept > 0));
+            self.index.clear();
+            for (at, hash) in (0..).zip(&*hashes) {
+                self.index.insert_unique(spread(*hash), at, |at| spread(hashes[*at as usize]));
+            }
+        }
+    }
+}
+
+impl<T> Default for Table<T> {
+    fn default() -> Table<T> {
+        Table { pages: vec![Arc::default()], len: 0 }
+    }
+}
+
+impl<T: Clone> Table<T> {
+    /// What a row takes besides its own allocations, on average.
+    pub const ROW_BYTES: usize = size_of::<T>() + size_of::<T>() / 16 + 14;
+
+    pub fn len(&self) -> usize {
+        self.len
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.len == 0
+    }
+
+    #[inline]
+    fn page_of(&self, hash: u32) -> usize {
+        let mask = self.pages.len().next_power_of_two() - 1;
+        Some(hash as usize & mask)
+            .filter(|page| *page < self.pages.len())
+            .unwrap_or(hash as usize & mask >> 1)
+    }
+
+    #[inline]
+    pub fn get(&self, hash: u64, is_it: impl Fn(&T) -> bool) -> Option<&T> {
+        let page = &self.pages[self.page_of(hash as u32)];
+        Some(&page.rows[page.position(hash as u32, is_it)?])
+    }
+
+    #[inline]
+    pub fn get_mut(&mut self, hash: u64, is_it: impl Fn(&T) -> bool) -> Option<&mut T> {
+        let page = self.page_of(hash as u32);
+        let at = self.pages[page].position(hash as u32, is_it)?;
+        Some(&mut Arc::make_mut(&mut self.pages[page]).rows[at])
+    }
+
+    /// The row must not be there yet.
+    #[inline]
+    pub fn insert(&mut self, hash: u64, row: T) {
+        self.len += 1;
+        if self.len > self.pages.len() * PAGE_ROWS {
+            self.pages.push(Arc::default());
+            let divided = self.pages.len() - 1 - self.pages.len().next_power_of_two() / 2;
+            let old = std::mem::take(&mut self.pages[divided]);
+            self.put_back(old);
+        }
+        self.push(hash as u32, row);
+    }
+
+    #[inline]
+    fn push(&mut self, hash: u32, row: T) {
+        let page = self.page_of(hash);
+        Arc::make_mut(&mut self.pages[page]).push(hash, row);
+    }
+
+    fn put_back(&mut self, page: Arc<Page<T>>) {
+        let Page { rows, hashes, .. } = Arc::unwrap_or_clone(page);
+        hashes.into_iter().zip(rows).for_each(|(hash, row)| self.push(hash, row));
+    }
+
+    #[inline]
+    pub fn remove(&mut self, hash: u64, is_it: impl Fn(&T) -> bool) -> Option<T> {
+        let page = self.page_of(hash as u32);
+        let at = self.pages[page].position(hash as u32, is_it)?;
+        self.len -= 1;
+        Some(Arc::make_mut(&mut self.pages[page]).remove(at))
+    }
+
+    /// Removes rows from the pages before `end`, last first, until it has looked at about `budget` of them. Returns the
+    /// next `end`. A pass begins with `usize::MAX` and ends with zero. It may miss rows if pages are added meanwhile.
+    pub fn retain_some(&mut self, end: usize, budget: usize, mut keeps: impl FnMut(&mut T) -> bool) -> usize {
+        let (mut end, mut looked_at) = (end.min(self.pages.len()), 0);
+        while end > 0 && looked_at < budget {
+            end -= 1;
+            let page = Arc::make_mut(&mut self.pages[end]);
+            let before = page.rows.len();
+            page.retain(&mut keeps);
+            self.len -= before - page.rows.len();
+            looked_at += before + 1;
+            while self.pages.len() > end.max(1) && self.len < self.pages.len() * PAGE_ROWS / 8 {
+                let last = self.pages.pop().expect("there are several");
+                looked_at += last.rows.len() + 1;
+                self.put_back(last);
+            }
+        }
+        end
+    }
+
+    pub fn retain(&mut self, keeps: impl FnMut(&mut T) -> bool) {
+        self.retain_some(usize::MAX, usize::MAX, keeps);
+    }
+
+    pub fn pages_len(&self) -> usize {
+        self.pages.len()
+    }
+
+    pub fn iter(&self) -> impl Iterator<Item = &T> {
+        self.pages.iter().flat_map(|page| &page.rows)
+    }
+
+    /// The rows as `write` writes them, a page at a time. Each page is let go when it is written.
+    pub fn into_pieces(self, write: impl Fn(&mut Vec<u8>, &T)) -> impl Iterator<Item = Vec<u8>> {
+        self.pages.into_iter().map(move |page| {
+            let mut piece = Vec::new();
+            page.rows.iter().for_each(|row| write(&mut piece, row));
+            piece
+        })
+    }
+}
