@@ -22,6 +22,7 @@ writes if RDB snapshotting fails (stop-writes-on-bgsave-error option). Please ch
 the RDB error.";
 
 pub(crate) const NO_AUTH: &str = "NOAUTH Authentication required.";
+pub(crate) const NO_DATASET: &str = "MASTERDOWN This site has no dataset yet: SITES says why.";
 pub(crate) const NOT_IN_TRANSACTION: &str = "ERR Command not allowed inside a transaction";
 
 pub(crate) fn not_while_subscribed(row: &Row) -> CommandError {
@@ -199,14 +200,18 @@ impl Engine {
     fn check_site(&self, request: &Request<'_>) -> CommandResult {
         let Some(site) = self.data.site.as_ref().filter(|site| !site.is_serving()) else { return Ok(()) };
         let writes = request.any(|call| call.has(Flag::Write) && call.row.sending != Sending::NotAtAll);
-        let reads = request.any(|call| call.has(Flag::ReadOnly) && call.row.full_name != "dbsize");
         match &site.refusal {
             Some(refusal) if writes => Err(CommandError::line(refusal.clone())),
-            _ if reads && site.state().is_none() => {
-                Err(CommandError::line("MASTERDOWN This site has no dataset yet: SITES says why."))
-            }
+            _ if request.any(|call| self.lacks_dataset_for(call.row)) => Err(CommandError::line(NO_DATASET)),
             _ => Ok(()),
         }
+    }
+
+    /// Whether the command reads keys at a site that has no dataset.
+    pub(crate) fn lacks_dataset_for(&self, row: &Row) -> bool {
+        self.data.site.as_ref().is_some_and(|site| site.state().is_none())
+            && row.command.flags.has(Flag::ReadOnly)
+            && row.full_name != "dbsize"
     }
 
     fn check_memory(&mut self, request: &Request<'_>, db: usize) -> CommandResult {

@@ -20,7 +20,7 @@ use super::api::SPARE_BYTES_MAX;
 use super::coroutine::{ScriptCoroutine, Step};
 use super::vm::{EngineResponse, ScriptCall, ScriptRequest, VmKind};
 use super::{Scripts, flags};
-use crate::admission::{Admission, OUT_OF_MEMORY};
+use crate::admission::{Admission, NO_DATASET, OUT_OF_MEMORY};
 use crate::clients::Client;
 use crate::dispatch::RunningCommand;
 use crate::engine::Engine;
@@ -372,6 +372,9 @@ impl Engine {
             && !command_flags.has(Flag::Stale)
         {
             return Err(CommandError::line("ERR Can not execute the command on a stale replica"));
+        }
+        if self.lacks_dataset_for(row) {
+            return Err(CommandError::line(NO_DATASET));
         }
         let in_script = std::mem::replace(&mut self.data.caller.in_script, true);
         let allowed = self.check_permission(session, &Call::new(row, args));

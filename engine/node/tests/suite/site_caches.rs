@@ -1,4 +1,4 @@
-//! Keys that a site evicts, and keys that have expired.
+//! Keys that a site lacks: evicted ones, expired ones, and all of them while it joins.
 
 use squall_clock::Nanos;
 
@@ -184,4 +184,19 @@ fn a_delete_of_a_hidden_key_counts_where_it_was_prolonged() {
     heal(mesh);
     assert_eq!(say(mesh, B, "EXISTS session"), "0");
     assert_at_rest(mesh, &[A, B]);
+}
+
+#[test]
+fn sites_that_have_joined_each_other_say_how_to_go_on() {
+    let mesh = &mut sites(2);
+    say(mesh, A, "SET k v");
+    heal(mesh);
+    mesh.isolate(A);
+    say(mesh, A, "SITES JOIN nyc");
+    say(mesh, B, "SITES JOIN fra");
+    heal(mesh);
+    assert_says(mesh, A, "SITES", "restart the one whose data is to stay");
+    start(mesh, A, 2);
+    heal(mesh);
+    assert_eq!([say(mesh, B, "GET k"), say(mesh, B, "SET k w")], ["v", "OK"]);
 }

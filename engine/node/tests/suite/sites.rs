@@ -159,6 +159,7 @@ fn a_site_without_a_dataset_refuses_reads_and_transactions() {
     start(mesh, A, 2);
     mesh.run(seconds(1));
     assert_says(mesh, A, "GET k", "MASTERDOWN This site has no dataset yet");
+    assert_says(mesh, A, "EVAL return(redis.call('GET','k')) 0", "MASTERDOWN This site has no dataset yet");
     assert_says(mesh, A, "MULTI; SET k v; EXEC", "EXECABORT");
     assert_eq!(say(mesh, A, "PING"), "PONG");
 }
