@@ -222,6 +222,7 @@ pub const BUILTIN_SCENARIOS: &[BuiltinScenario] = entries![
     "site-flush-during-a-copy",
     "site-log-fills-the-disk",
     "site-out-of-memory",
+    "site-cache-evicts-alone",
     "site-clock-an-hour-ahead",
     "site-increment-of-a-deleted-value",
 ];

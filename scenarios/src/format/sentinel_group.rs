@@ -22,6 +22,9 @@ pub struct SentinelGroup {
     pub count: u32,
     /// The primary that they watch, under its own name. Default: the first node that is no replica, as `mymaster`.
     pub watch: Option<String>,
+    /// The name under which they know it, in place of that.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub monitor: Option<String>,
     /// How many have to agree that the primary is down. Default: a majority.
     pub quorum: Option<u32>,
     /// A real server for them, in place of those of `binaries`.
@@ -37,6 +40,7 @@ impl Default for SentinelGroup {
             name: "s".to_owned(),
             count: 3,
             watch: None,
+            monitor: None,
             quorum: None,
             binary: None,
             config: BTreeMap::new(),
@@ -51,7 +55,7 @@ impl SentinelGroup {
 
     /// The name under which the primary is monitored.
     pub(crate) fn group(&self) -> &str {
-        self.watch.as_deref().unwrap_or(DEFAULT_GROUP)
+        self.monitor.as_deref().or(self.watch.as_deref()).unwrap_or(DEFAULT_GROUP)
     }
 
     /// The file with which a sentinel starts for the first time.

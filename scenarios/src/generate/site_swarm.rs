@@ -5,12 +5,15 @@ use std::collections::BTreeMap;
 
 use rand_chacha::ChaCha8Rng;
 use squall_sim::random::{below, chance, seeded_rng};
-use squall_sim::{DiskFault, Fault, FaultPlan, FaultStep, RandomPlanOptions, Span, Workload, WorkloadKind};
+use squall_sim::{
+    DiskFault, Fault, FaultPlan, FaultStep, RandomPlanOptions, Size, Span, Workload, WorkloadKind,
+};
 
 use super::group_swarm::breaks_promise;
 use super::lasting;
 use super::swarm::{draw_each, expect_zero, family_of, pick, scenario_of_course, unspanned};
 use crate::format::file::{ClientGroup, OperatorStep, Order, Scenario, Setting};
+use crate::format::sentinel_group::{DEFAULT_GROUP, SentinelGroup};
 use crate::format::site_spec::SiteSpec;
 
 const SITES: [(&str, char); 4] = [("fra", 'a'), ("nyc", 'b'), ("sgp", 'c'), ("rio", 'd')];
@@ -33,11 +36,31 @@ enum Story {
     FullLog,
     /// It has no clients, and writes once, at a moment at which a single rule decides.
     OneWrite,
+    /// All sites have Sentinels, with one name for their primaries. Its primary crashes, and then maybe the next one.
+    Sentinels,
+    /// It is a cache that evicts, and so are some of the others.
+    Caches,
+    /// It is away while the first site, with a `maxmemory`, takes keys that expire.
+    LongAbsence,
+    /// Values of a quarter of a megabyte meet the faults.
+    LargeValues,
+    /// It loses its disk, and its clients read while it joins.
+    EarlyReaders,
+}
+
+impl Story {
+    /// Whether its last site keeps all that it has acknowledged, and has no orders.
+    fn keeps_writes(self) -> bool {
+        matches!(self, Story::None | Story::FullLog | Story::Caches | Story::LongAbsence | Story::LargeValues)
+    }
 }
 
 /// Generates the scenario of a seed.
 pub fn draw(seed: u64) -> Scenario {
-    use Story::{Backup, Failover, FullLog, LostDisk, LostSite, LostWrites};
+    use Story::{
+        Backup, Caches, EarlyReaders, Failover, FullLog, LargeValues, LongAbsence, LostDisk, LostSite,
+        LostWrites, Sentinels,
+    };
     let family = &mut seeded_rng(family_of(seed), "site swarm shape", 0);
     let story = *pick(
         family,
@@ -50,9 +73,13 @@ pub fn draw(seed: u64) -> Scenario {
     } else {
         story
     };
+    let operation = &mut seeded_rng(family_of(seed), "site swarm operation", 0);
+    let stories = [Sentinels, Sentinels, Caches, Caches, LongAbsence, LargeValues, EarlyReaders];
+    let story =
+        if story != Story::OneWrite && chance(operation, 0.4) { *pick(operation, &stories) } else { story };
     let sites = sites(family, story);
     let busy = &sites[..sites.len() - usize::from(story == Story::OneWrite)];
-    let (clients, lasting) = (client_groups(family, busy), Span::from_millis(LASTING_MS));
+    let (clients, lasting) = (client_groups(family, busy, story), Span::from_millis(LASTING_MS));
     let mut scenario = Scenario {
         sites,
         ..scenario_of_course(seed, clients, Vec::new(), Vec::new(), lasting, Span::from_secs(90))
@@ -68,17 +95,20 @@ pub fn draw(seed: u64) -> Scenario {
     scenario.server.insert("repl-diskless-sync-delay".to_owned(), Setting::Number(0));
     scenario.form_sites();
     scenario.nodes[0].get_mut().keys = *pick(family, &[0, 0, 300]);
+    equip(family, story, &mut scenario);
     let course = &mut seeded_rng(seed, "site swarm course", 0);
     if story == Story::OneWrite {
         write_once(course, &mut scenario);
     } else {
-        scenario.faults = faults(course, seed, &scenario.sites, story).into_iter().map(unspanned).collect();
+        scenario.faults = faults(course, seed, &scenario, story).into_iter().map(unspanned).collect();
         tell(course, story, &mut scenario);
     }
     scenario.faults.sort_by_key(|step| step.get_ref().at);
     let mut zeros = vec!["diverging-nodes"];
-    zeros.extend(matches!(story, Story::None | FullLog).then_some("lost-writes"));
-    zeros.extend((!matches!(story, Backup | FullLog | Story::TwoPrimaries)).then_some("site-copies"));
+    zeros.extend(story.keeps_writes().then_some("lost-writes"));
+    zeros.extend(
+        (!matches!(story, Backup | FullLog | Story::TwoPrimaries | Sentinels)).then_some("site-copies"),
+    );
     scenario.expectations = zeros.into_iter().map(expect_zero).map(unspanned).collect();
     if matches!(story, Story::None | FullLog) { lasting::vary(seed, scenario) } else { scenario }
 }
@@ -88,9 +118,8 @@ fn sites(rng: &mut ChaCha8Rng, story: Story) -> Vec<SiteSpec> {
     let site = |(at, (name, letter)): (usize, &(&str, char))| {
         let size = match story {
             Story::OneWrite => 1,
-            _ if at + 1 < count || matches!(story, Story::None | Story::FullLog) => {
-                *pick(rng, &[1, 1, 1, 1, 2, 3])
-            }
+            Story::Sentinels => 2,
+            _ if at + 1 < count || story.keeps_writes() => *pick(rng, &[1, 1, 1, 1, 2, 3]),
             Story::Failover | Story::TwoPrimaries => 2,
             _ => 1,
         };
@@ -102,7 +131,7 @@ fn sites(rng: &mut ChaCha8Rng, story: Story) -> Vec<SiteSpec> {
 }
 
 /// Each site has clients of each kind that is drawn. Some of them turn to other sites when theirs fails.
-fn client_groups(rng: &mut ChaCha8Rng, sites: &[SiteSpec]) -> Vec<ClientGroup> {
+fn client_groups(rng: &mut ChaCha8Rng, sites: &[SiteSpec], story: Story) -> Vec<ClientGroup> {
     use WorkloadKind::{
         Counters, Lists, MixedCommands, Promises, Races, Scripts, Sets, Streams, Transactions,
     };
@@ -112,6 +141,10 @@ fn client_groups(rng: &mut ChaCha8Rng, sites: &[SiteSpec]) -> Vec<ClientGroup> {
         [(Races, 40.0), (*pick(rng, &[Promises, Promises, MixedCommands]), 15.0), (kept, 10.0)]
     {
         let (keys, wanders) = (*pick(rng, &[1, 3, 8]), chance(rng, 0.2));
+        // Under `maxmemory` a key may go although it was prolonged.
+        if kind == Promises && matches!(story, Story::Caches | Story::LongAbsence) {
+            continue;
+        }
         for (at, site) in sites.iter().enumerate() {
             let reached = sites.iter().cycle().skip(at).take(if wanders { sites.len() } else { 1 });
             let nodes = reached.flat_map(|site| site.nodes.clone()).collect();
@@ -126,19 +159,81 @@ fn client_groups(rng: &mut ChaCha8Rng, sites: &[SiteSpec]) -> Vec<ClientGroup> {
     groups
 }
 
+/// Adds the Sentinels, limits and clients that a story needs.
+fn equip(rng: &mut ChaCha8Rng, story: Story, scenario: &mut Scenario) {
+    for (at, site) in scenario.sites.clone().iter().enumerate() {
+        let is_last = at + 1 == scenario.sites.len();
+        let of = |kind, rate, keys, bytes| Workload {
+            rate,
+            keys,
+            value: Size(bytes),
+            lease: Span::from_secs(30 * 86_400),
+            ..Workload::on_nodes(kind, site.nodes.clone(), 500)
+        };
+        let (work, policy) = match story {
+            Story::Sentinels => {
+                scenario.sentinels.push(unspanned(sentinels_of(site)));
+                continue;
+            }
+            Story::Caches => {
+                let policy = *pick(rng, &["volatile-lru", "volatile-lfu", "volatile-random"]);
+                (of(WorkloadKind::Caches, 30.0, 40, 8 << 10), (is_last || chance(rng, 0.5)).then_some(policy))
+            }
+            Story::LongAbsence if at == 0 => {
+                let work = of(WorkloadKind::Caches, 30.0, 1 << 40, 8 << 10);
+                (Workload { lease: Span::from_millis(300), ..work }, Some("noeviction"))
+            }
+            Story::LargeValues => (of(WorkloadKind::Lists, 0.5, 1, 256 << 10), None),
+            Story::EarlyReaders if is_last => (of(WorkloadKind::Caches, 50.0, 3, 0), None),
+            _ => continue,
+        };
+        scenario.clients.push(unspanned(ClientGroup {
+            name: format!("{}-story", site.name),
+            count: 1,
+            work,
+        }));
+        if let Some(policy) = policy {
+            configure(scenario, &site.nodes, &[("maxmemory", "500kb"), ("maxmemory-policy", policy)]);
+        }
+    }
+}
+
+fn sentinels_of(site: &SiteSpec) -> SentinelGroup {
+    let timeouts = [("down-after-milliseconds", 1_000), ("failover-timeout", 3_000)];
+    SentinelGroup {
+        name: format!("{}-s", site.name),
+        watch: Some(site.nodes[0].clone()),
+        monitor: Some(DEFAULT_GROUP.to_owned()),
+        config: timeouts.map(|(name, ms)| (name.to_owned(), Setting::Number(ms))).into(),
+        ..SentinelGroup::default()
+    }
+}
+
+fn configure(scenario: &mut Scenario, nodes: &[String], lines: &[(&str, &str)]) {
+    for spec in scenario.nodes.iter_mut().filter(|spec| nodes.contains(&spec.get_ref().name)) {
+        let lines =
+            lines.iter().map(|(name, value)| ((*name).to_owned(), Setting::Text((*value).to_owned())));
+        spec.get_mut().config.extend(lines);
+    }
+}
+
 fn step(at: u64, lasting: u64, fault: Fault) -> FaultStep {
     FaultStep { at: Span::from_millis(at), lasting: Some(Span::from_millis(lasting)), fault }
 }
 
-fn faults(rng: &mut ChaCha8Rng, seed: u64, sites: &[SiteSpec], story: Story) -> Vec<FaultStep> {
-    let nodes: Vec<String> = sites.iter().flat_map(|site| site.nodes.clone()).collect();
-    let (within, steps) =
-        (Span::from_millis(LASTING_MS), below(rng, if story == Story::None { 12 } else { 3 }) as usize);
+fn faults(rng: &mut ChaCha8Rng, seed: u64, scenario: &Scenario, story: Story) -> Vec<FaultStep> {
+    let (sites, sentinels) =
+        (&scenario.sites, scenario.sentinels.iter().flat_map(|it| it.get_ref().machine_names()));
+    let nodes: Vec<String> = sites.iter().flat_map(|site| site.nodes.clone()).chain(sentinels).collect();
+    let is_rough = matches!(story, Story::None | Story::Sentinels | Story::Caches | Story::LargeValues);
+    let (within, steps) = (Span::from_millis(LASTING_MS), below(rng, if is_rough { 12 } else { 3 }) as usize);
     let mut faults =
         FaultPlan::random(seed, &RandomPlanOptions { nodes: nodes.clone(), within, steps }).steps;
     // A restart would undo an order.
     let has_orders = matches!(story, Story::Failover | Story::TwoPrimaries | Story::LostSite | Story::Backup);
     faults.retain(|step| match &step.fault {
+        // Sentinels know servers by their addresses.
+        Fault::ChangeAddress { .. } if story == Story::Sentinels => false,
         Fault::Crash { .. } | Fault::PowerLoss { .. } | Fault::ChangeAddress { .. } | Fault::Disk { .. } => {
             !has_orders
         }
@@ -155,6 +250,10 @@ fn faults(rng: &mut ChaCha8Rng, seed: u64, sites: &[SiteSpec], story: Story) -> 
         };
         faults.push(step(below(rng, LASTING_MS / 2), 200 + below(rng, 4_000), fault));
     }
+    // Keys whose time does not come would rightly fill the memory.
+    let stops_expiry =
+        |fault: &Fault| matches!(fault, Fault::ClockJump { node, .. } if sites[0].nodes.contains(node));
+    faults.retain(|step| story != Story::LongAbsence || !stops_expiry(&step.fault));
     faults
 }
 
@@ -170,7 +269,7 @@ fn tell(rng: &mut ChaCha8Rng, story: Story, scenario: &mut Scenario) {
         words: words.split(' ').map(str::to_owned).collect(),
     };
     let line = |name: &str, value: &str| BTreeMap::from([(name.to_owned(), Setting::Text(value.to_owned()))]);
-    let (mut faults, mut orders, mut config) = (Vec::new(), Vec::new(), BTreeMap::new());
+    let (mut faults, mut orders, mut config) = (Vec::new(), Vec::new(), None);
     if story != Story::None && others.len() > 1 {
         // The first site misses the last one's last writes, and then the second one, which has them, is away.
         faults.push(step(at - before, before, cut(&last.nodes, &others[0].nodes)));
@@ -181,9 +280,16 @@ fn tell(rng: &mut ChaCha8Rng, story: Story, scenario: &mut Scenario) {
         );
     }
     match story {
-        Story::None | Story::OneWrite => {}
+        Story::None | Story::OneWrite | Story::Caches | Story::LargeValues => {}
+        Story::Sentinels => {
+            // It may return before, during or after the failover.
+            faults.push(step(at - 1_500, 500 + after, Fault::Crash { node }));
+            let again = step(at + below(rng, 3_000), 2_000, Fault::Crash { node: last.nodes[1].clone() });
+            faults.extend(chance(rng, 0.6).then_some(again));
+        }
+        Story::LongAbsence => faults.push(step(1_000, 7_000, cut(&last.nodes, &other_nodes))),
         Story::LostWrites => {
-            config = line("appendfsync", "everysec");
+            config = Some(("appendfsync", "everysec"));
             let state = DiskFault { latency: Some(Span::from_millis(before / 2)), ..DiskFault::default() };
             faults.push(step(at - before - 500, before + 500, Fault::Disk { node: node.clone(), state }));
             faults.push(step(at - 1, 50, Fault::PowerLoss { node, empty_disk: false }));
@@ -202,7 +308,9 @@ fn tell(rng: &mut ChaCha8Rng, story: Story, scenario: &mut Scenario) {
             ));
             orders = two_primaries(rng, &last.nodes, [at - before, at, at + after]);
         }
-        Story::LostDisk => faults.push(step(at, 50, Fault::PowerLoss { node, empty_disk: true })),
+        Story::LostDisk | Story::EarlyReaders => {
+            faults.push(step(at, 50, Fault::PowerLoss { node, empty_disk: true }))
+        }
         Story::LostSite => {
             faults.push(step(at, LASTING_MS - at, Fault::Crash { node }));
             let remove = format!("SITES REMOVE {}", last.name);
@@ -216,13 +324,11 @@ fn tell(rng: &mut ChaCha8Rng, story: Story, scenario: &mut Scenario) {
                 .push((at, Order::Restart { node: node.clone(), config: line("appenddirname", "restored") }));
         }
         Story::FullLog => {
-            config = line("site-log-max-size", "32kb");
+            config = Some(("site-log-max-size", "32kb"));
             faults.push(step(1_000, 7_000, cut(&last.nodes, &other_nodes)));
         }
     }
-    for spec in scenario.nodes.iter_mut().filter(|spec| last.nodes.contains(&spec.get_ref().name)) {
-        spec.get_mut().config.extend(config.clone());
-    }
+    configure(scenario, &last.nodes.clone(), config.as_slice());
     scenario.faults.extend(faults.into_iter().map(unspanned));
     scenario.operator.extend(
         orders.into_iter().map(|(at, order)| unspanned(OperatorStep { at: Span::from_millis(at), order })),

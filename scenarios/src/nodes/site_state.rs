@@ -13,6 +13,8 @@ pub struct SiteState {
     pub copies: u64,
     /// Of the site that is furthest behind.
     pub lag_ms: u64,
+    /// It may lack keys that other sites have.
+    pub has_evicted: bool,
     /// Why it does not exchange writes with all others.
     pub trouble: Option<String>,
 }
@@ -29,6 +31,7 @@ impl SiteState {
                 "site_log_bytes" => state.log_bytes = number(),
                 "site_conflicts" => state.conflicts = number(),
                 "site_copies" => state.copies = number(),
+                "site_has_evicted" => state.has_evicted = number() > 0,
                 "site_state" if !matches!(value, "serving" | "replica") => {
                     state.trouble = Some(format!("{name}:{value}"))
                 }
@@ -52,8 +55,12 @@ impl SiteState {
         self.writes.contains(|digit| digit != '0')
     }
 
-    /// The same digest under the name of its writes, so that it is compared with those of other sites.
+    /// The same digest under the name of its writes, so that it is compared with those of other sites. That of a
+    /// cache keeps its name, and is compared within its site.
     pub(crate) fn by_writes(&self, sample: &DatasetSample) -> Option<DatasetSample> {
+        if self.has_evicted {
+            return Some(sample.clone()).filter(|sample| sample.offset > 0);
+        }
         self.has_dataset().then(|| DatasetSample {
             replid: format!("sites-{}", self.writes),
             offset: 0,

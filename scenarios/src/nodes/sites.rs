@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use squall_sim::{Latency, LinkChange, Testbed};
+use squall_clock::Mono;
+use squall_sim::{Action, History, Latency, LinkChange, Testbed};
 use toml::Spanned;
 
 use crate::format::file::{NodeSpec, Scenario, Setting};
@@ -56,10 +57,8 @@ impl Scenario {
     /// What is wrong with the sites, if anything.
     pub(crate) fn site_fault(&self) -> Option<String> {
         self.sites.first()?;
-        if self.cluster.is_some() || !self.sentinels.is_empty() || self.has_group() {
-            return Some(
-                "sites go with neither a [cluster], [[sentinel]] nor one group of all nodes".to_owned(),
-            );
+        if self.cluster.is_some() || self.has_group() {
+            return Some("sites go with neither a [cluster] nor one group of all nodes".to_owned());
         }
         let names = self.machine_names().into_iter().chain(self.sites.iter().map(|site| site.name.clone()));
         let is_wrong = |site: &&SiteSpec| {
@@ -78,6 +77,24 @@ impl Scenario {
             .iter()
             .find(|site| site.nodes.iter().any(|name| name == node))
             .map(|site| site.name.as_str())
+    }
+
+    /// Whether each site that has writers of its own has acknowledged a write that began after `since`.
+    pub(crate) fn have_all_sites_written(&self, history: &History, since: Mono) -> bool {
+        let has_writers = |site: &&SiteSpec| {
+            let is_own = |node: &String| site.nodes.contains(node) && !self.recovery.without.contains(node);
+            let mut works = self.clients.iter().map(|group| &group.get_ref().work);
+            works
+                .any(|work| work.reads < 1.0 && !work.write_to.is_empty() && work.write_to.iter().all(is_own))
+        };
+        self.sites.iter().filter(has_writers).all(|site| {
+            history.inspect(|operations| {
+                let mut later = operations.iter().rev().take_while(|operation| operation.invoked > since);
+                later.any(|it| {
+                    it.action != Action::Read && it.is_acknowledged() && site.nodes.contains(&it.node)
+                })
+            })
+        })
     }
 
     pub(crate) fn apply_site_links(&self, world: &impl Testbed) {

@@ -420,7 +420,10 @@ impl<W: Testbed> Runner<W> {
             self.trace_node_tables().await;
         }
         let reason = self.disagreement.borrow_mut().take();
-        let reason = reason.unwrap_or_else(|| "no write was acknowledged".to_owned());
+        let reason = reason.unwrap_or_else(|| {
+            let place = if self.scenario.sites.is_empty() { "" } else { " at one of the sites" };
+            format!("no write was acknowledged{place}")
+        });
         let seconds = self.scenario.recovery.within.0.as_secs();
         format!("the nodes did not agree again within {seconds} s: {reason}")
     }
@@ -458,8 +461,9 @@ impl<W: Testbed> Runner<W> {
                 let mut nodes = clients_of_observer(&host, &scenario);
                 let since = host.world().now();
                 loop {
-                    let served =
-                        served.as_ref().is_none_or(|(history, since)| history.has_write_since(*since));
+                    let served = served.as_ref().is_none_or(|(history, since)| {
+                        history.has_write_since(*since) && scenario.have_all_sites_written(history, *since)
+                    });
                     // The directly sampled states avoid useless requests, but only the nodes' replies count.
                     let seen = samples.roles.states();
                     let mut reason = disagreement(&scenario, &seen).filter(|_| !seen.is_empty());

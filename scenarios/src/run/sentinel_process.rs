@@ -79,7 +79,7 @@ pub(crate) async fn sentinel_disagreement<H: TestbedHost>(
     let groups = || scenario.sentinels.iter().map(|group| group.get_ref());
     let real = scenario.real_servers();
     for group in groups() {
-        let others = groups().filter(|other| other.group() == group.group());
+        let others = groups().filter(|other| other.group() == group.group() && other.watch == group.watch);
         let count: u32 = others.map(|other| other.count).sum();
         for name in group.machine_names() {
             let mut client = client(host, &name, ANSWER_TIMEOUT);

@@ -38,6 +38,7 @@ fn every_workload_runs_without_violations() {
                     | WorkloadKind::MixedCommands
                     | WorkloadKind::Races
                     | WorkloadKind::Promises
+                    | WorkloadKind::Caches
                     | WorkloadKind::CompareAndSwap
             );
         let reads = if only_writes { "0.0" } else { "0.5" };

@@ -228,6 +228,7 @@ impl<H: TestbedHost> WorkloadClient<H> {
             WorkloadKind::Races => {
                 return vec![merging::race(&mut self.rng, key, id.0, self.host.world().now())];
             }
+            WorkloadKind::Caches => return vec![merging::cache(&self.workload, key, id.0, &self.name)],
             WorkloadKind::Promises => return vec![merging::promise(&mut self.rng, key, id.0, &self.name)],
             _ => {}
         }

@@ -1,12 +1,13 @@
-//! The requests of `races` and `promises`, the workloads for servers that take writes at once and merge them.
+//! The requests of `races`, `promises` and `caches`, the workloads for servers that take writes at once and merge them.
 
 use rand_chacha::ChaCha8Rng;
 use squall_clock::Mono;
 
+use super::Workload;
 use super::requests::{Request, words};
 use crate::random::below;
 
-/// The reason of an operation of `promises` that has found one broken begins with this.
+/// The reason of an operation of `promises` or `caches` that has found one broken begins with this.
 pub const BROKEN_PROMISE: &str = "BROKEN";
 
 /// Clients race for a key for this long. Then nobody writes it again, so a difference stays to the end.
@@ -62,6 +63,20 @@ const CHANGES: [&str; 5] = [
      if session and call('PERSIST', k(session)) == 1 then call('SADD', k'kept', session) end",
 ];
 
+/// Checks the hashes of all clients, and adds to this one's. Each has one writer, so no merge explains a part of it.
+const CACHE: &str = "local call, own = redis.call, KEYS[1] .. ':' .. ARGV[2]
+local is_new = call('EXISTS', own) == 0
+if call('INFO', 'sites'):find('site_writes_id:0+\\r') then return 'BROKEN: a site without data answers a read' end
+for _, key in ipairs(call('KEYS', KEYS[1] .. ':*')) do
+  if call('PTTL', key) == -1 or call('HLEN', key) ~= tonumber(call('HGET', key, 'count') or 0) + 2 then
+    return 'BROKEN: a part of a key is shown'
+  end
+end
+local added = redis.pcall('HSET', own, ARGV[1], 1)
+if type(added) == 'table' then return added.err:find('OOM') and 'BROKEN: no room is made' or added end
+call('HINCRBY', own, 'count', 1)
+if is_new then call('HSET', own, 'body', ('x'):rep(ARGV[3])) call('PEXPIRE', own, ARGV[4]) end";
+
 fn pick<T: Copy>(rng: &mut ChaCha8Rng, choices: &[T]) -> T {
     choices[below(rng, choices.len() as u64) as usize]
 }
@@ -80,6 +95,12 @@ pub(super) fn race(rng: &mut ChaCha8Rng, key: &str, id: u64, now: Mono) -> Reque
 pub(super) fn promise(rng: &mut ChaCha8Rng, key: &str, id: u64, client: &str) -> Request {
     let key = tagged(key);
     words(&["EVAL", &[CHECK, pick(rng, &CHANGES)].concat(), "1", &key, &id.to_string(), client])
+}
+
+pub(super) fn cache(workload: &Workload, key: &str, id: u64, client: &str) -> Request {
+    let [id, bytes, lease] =
+        [id, workload.value.0, workload.lease.0.as_millis()].map(|number| number.to_string());
+    words(&["EVAL", CACHE, "1", &tagged(key), &id, client, &bytes, &lease])
 }
 
 /// Whether an error only says that another client has changed the key.

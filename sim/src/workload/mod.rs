@@ -163,6 +163,8 @@ pub enum WorkloadKind {
     Promises,
     /// Memcached's `gets` and `cas` on counters.
     CompareAndSwap,
+    /// Scripts that fill hashes with an expiry time, and check that none is there in part.
+    Caches,
 }
 
 /// A larger table of weights would dominate the memory of a run.
@@ -313,7 +315,7 @@ impl Workload {
 
 impl WorkloadKind {
     /// In the order of the documentation.
-    pub const ALL: [WorkloadKind; 19] = [
+    pub const ALL: [WorkloadKind; 20] = [
         WorkloadKind::Registers,
         WorkloadKind::Counters,
         WorkloadKind::Transactions,
@@ -333,6 +335,7 @@ impl WorkloadKind {
         WorkloadKind::Races,
         WorkloadKind::Promises,
         WorkloadKind::CompareAndSwap,
+        WorkloadKind::Caches,
     ];
 
     /// The name in scenario files, and a description of the operations and the checks.
@@ -388,6 +391,10 @@ impl WorkloadKind {
                 "promises",
                 "scripts add, delete and prolong: causes come first, nothing returns or vanishes",
             ),
+            WorkloadKind::Caches => (
+                "caches",
+                "scripts add to hashes of each client that live for `lease`: each is whole or missing, and finds room",
+            ),
             WorkloadKind::CompareAndSwap => (
                 "compare-and-swap",
                 "Memcached's gets and cas increment the keys of `counters`, at `memcached-port` 11211: linearizability",
@@ -424,7 +431,10 @@ impl WorkloadKind {
         match self {
             WorkloadKind::Locks | WorkloadKind::FencedLocks | WorkloadKind::RateLimits => Action::Acquire,
             WorkloadKind::Channels | WorkloadKind::ShardChannels => Action::Publish,
-            WorkloadKind::Races | WorkloadKind::Promises | WorkloadKind::MixedCommands => Action::Change,
+            WorkloadKind::Races
+            | WorkloadKind::Promises
+            | WorkloadKind::Caches
+            | WorkloadKind::MixedCommands => Action::Change,
             WorkloadKind::Queues if reads => Action::Pop,
             WorkloadKind::ReliableQueues | WorkloadKind::Streams if reads => Action::Claim,
             WorkloadKind::Queues | WorkloadKind::ReliableQueues => Action::Put,
@@ -471,6 +481,7 @@ impl WorkloadKind {
             WorkloadKind::MixedCommands => "medley",
             WorkloadKind::Races => "race",
             WorkloadKind::Promises => "promise",
+            WorkloadKind::Caches => "cache",
         }
     }
 }
