@@ -191,15 +191,15 @@ impl Engine {
         if self.data.loading && request.any_flags(|flags| !flags.has(Flag::Loading)) {
             return Err(CommandError::line("LOADING Redis is loading the dataset in memory"));
         }
-        self.check_site(request, session.db)
+        self.check_site(request.calls(), session.db)
     }
 
     /// A site that takes no writes refuses them when they are queued.
-    fn check_site(&self, request: &Request<'_>, db: usize) -> CommandResult {
+    pub(crate) fn check_site(&self, calls: &[Call<'_>], db: usize) -> CommandResult {
         let Some(site) = self.data.site.as_ref().filter(|site| !site.serves_all_slots()) else {
             return Ok(());
         };
-        let refusal = request.calls().iter().find_map(|call| {
+        let refusal = calls.iter().find_map(|call| {
             let writes = call.has(Flag::Write) && call.row.sending != Sending::NotAtAll;
             let reads = call.has(Flag::ReadOnly) && call.row.full_name != "dbsize";
             let slot = || self.data.site_slot(db, call.key_names().next()?);

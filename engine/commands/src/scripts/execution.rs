@@ -373,8 +373,10 @@ impl Engine {
         {
             return Err(CommandError::line("ERR Can not execute the command on a stale replica"));
         }
+        let call = Call::new(row, args);
+        self.check_site(std::slice::from_ref(&call), session.db)?;
         let in_script = std::mem::replace(&mut self.data.caller.in_script, true);
-        let allowed = self.check_permission(session, &Call::new(row, args));
+        let allowed = self.check_permission(session, &call);
         self.data.caller.in_script = in_script;
         allowed?;
         let writes = command_flags.has(Flag::Write)
