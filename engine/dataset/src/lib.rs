@@ -99,6 +99,8 @@ pub struct Dataset {
     pub journal: Journal,
     /// With `site-id`, and while the data comes from a server that has one.
     pub site: Option<Box<Site>>,
+    /// Libraries of functions that sites have changed, until the server has put them in force.
+    pub changed_libraries: Vec<Vec<u8>>,
     pub watches: Watches,
     pub blocked_clients: BlockedClients,
     pub tracking: Tracking,
@@ -167,6 +169,7 @@ impl Dataset {
         Dataset {
             keyspace: new_keyspace(&config, databases, rng.next_u64(), now),
             site: (!config.site_id.is_empty()).then(Box::default),
+            changed_libraries: Vec::new(),
             indexes: Indexes::new(crate::indexes::text_settings(&config)),
             config,
             now,

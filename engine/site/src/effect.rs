@@ -5,6 +5,7 @@
 //! ```
 
 use crate::codec::{Put, Reader};
+use crate::edit::{Edit, Stamp};
 use crate::store::Key;
 use crate::version_vector::Version;
 
@@ -18,7 +19,7 @@ pub enum Kind {
     SortedSet,
     /// The names of the elements are ids, which give their order.
     List,
-    /// Any other type: one element without a name, which is the whole value. The last writer wins.
+    /// Any other type: one element without a name, which is the whole value. Edits change its parts.
     Whole,
     /// The names of the entries are their ids. The element without a name is the stream itself.
     Stream,
@@ -35,18 +36,22 @@ pub enum Merging {
     Bits,
     /// A HyperLogLog. It is united with others of its sort.
     Sketch,
+    /// It has begun a key of a type with edits. It is united with others of its sort, and shares their edits.
+    First,
 }
 
 /// A change of a value that commutes with others of its sort.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Step {
     Add(i64),
+    /// In the units of [`crate::Content::decimal`].
+    AddDecimal(i128),
     /// Only for strings that are longer than [`Step::NUMBER_BYTES_MAX`], so that no value gets steps of both sorts.
     SetBit(u32),
 }
 
 impl Step {
-    pub const NUMBER_BYTES_MAX: usize = 20;
+    pub const NUMBER_BYTES_MAX: usize = 40;
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -78,6 +83,13 @@ pub enum Change<'a> {
         on: Version,
         step: Step,
     },
+    /// The bytes of an [`Edit`]. It goes with the values that its author had seen.
+    Edit {
+        kind: Kind,
+        element: &'a [u8],
+        stamp: Stamp,
+        edit: &'a [u8],
+    },
     Remove {
         kind: Kind,
         element: &'a [u8],
@@ -95,16 +107,35 @@ pub enum Change<'a> {
     WithinSite(&'a [u8]),
 }
 
+impl<'a> Change<'a> {
+    /// The one element that it changes.
+    pub fn element(self) -> Option<(Kind, &'a [u8])> {
+        match self {
+            Change::Put { kind, element, .. }
+            | Change::Step { kind, element, .. }
+            | Change::Edit { kind, element, .. }
+            | Change::Remove { kind, element } => Some((kind, element)),
+            _ => None,
+        }
+    }
+}
+
 impl Kind {
     pub(crate) fn read(from: &mut Reader<'_>) -> Option<Kind> {
+        Kind::numbered(from.index()?)
+    }
+
+    pub(crate) fn numbered(number: usize) -> Option<Kind> {
         use Kind::{Hash, List, Set, SortedSet, Stream, String, Whole};
-        [String, Hash, Set, SortedSet, List, Whole, Stream].get(from.index()?).copied()
+        [String, Hash, Set, SortedSet, List, Whole, Stream].get(number).copied()
     }
 }
 
 impl Merging {
     pub(crate) fn read(from: &mut Reader<'_>) -> Option<Merging> {
-        [Merging::Newest, Merging::Counter, Merging::Bits, Merging::Sketch].get(from.index()?).copied()
+        [Merging::Newest, Merging::Counter, Merging::Bits, Merging::Sketch, Merging::First]
+            .get(from.index()?)
+            .copied()
     }
 }
 
@@ -139,6 +170,17 @@ impl<'a> Effect<'a> {
                 on.write(out);
                 out.number(u64::from(bit));
             }
+            Change::Step { kind, element, on, step: Step::AddDecimal(amount) } => {
+                begin(10, kind, element);
+                on.write(out);
+                out.signed((amount >> 64) as i64);
+                out.number(amount as u64);
+            }
+            Change::Edit { kind, element, stamp, edit } => {
+                begin(11, kind, element);
+                out.number(stamp.0);
+                out.string(edit);
+            }
             Change::Remove { kind, element } => begin(4, kind, element),
             Change::Expire(expires) => {
                 out.push(5);
@@ -166,13 +208,14 @@ impl<'a> Effect<'a> {
                 expires: from.time()?,
                 merging: Merging::read(from)?,
             },
-            sort @ (2 | 3) => Change::Step {
+            sort @ (2 | 3 | 10) => Change::Step {
                 kind: Kind::read(from)?,
                 element: from.string()?,
                 on: Version::read(from)?,
                 step: match sort {
                     2 => Step::Add(from.signed()?),
-                    _ => Step::SetBit(from.number()?.try_into().ok()?),
+                    3 => Step::SetBit(from.number()?.try_into().ok()?),
+                    _ => Step::AddDecimal(i128::from(from.signed()?) << 64 | i128::from(from.number()?)),
                 },
             },
             4 => Change::Remove { kind: Kind::read(from)?, element: from.string()? },
@@ -181,6 +224,12 @@ impl<'a> Effect<'a> {
             7 => Change::Delete { has_expired: from.flag()? },
             8 => Change::Flush,
             9 => Change::WithinSite(from.string()?),
+            11 => Change::Edit {
+                kind: Kind::read(from)?,
+                element: from.string()?,
+                stamp: Stamp(from.number()?),
+                edit: from.string().filter(|edit| Edit::read(edit).is_some())?,
+            },
             _ => return None,
         };
         Some(Effect { key, change })

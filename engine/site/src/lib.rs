@@ -8,6 +8,7 @@
 //! | --- | --- |
 //! | writer | one primary of a site, from its promotion or start to its end |
 //! | effect | what a command did to one element: it put a value, added to a number, or removed something |
+//! | edit | an effect on one place within an element, such as a member of a JSON document |
 //! | batch | the effects of one turn. Each writer numbers its batches, and a batch is applied atomically |
 //! | version vector | for each writer, the number of its last batch that is applied |
 //! | stable | causally stable: every site has it, and no failover can lose it |
@@ -20,6 +21,7 @@
 #![forbid(unsafe_code)]
 
 pub mod codec;
+mod edit;
 mod effect;
 mod exchange;
 mod ledger;
@@ -31,6 +33,7 @@ mod store;
 mod version_vector;
 mod versions;
 
+pub use edit::{Edit, Number, Operation, Patch, Segment, Stamp, Undo};
 pub use effect::{Change, Effect, Effects, Kind, Merging, Step};
 pub use exchange::{Action, Connection, Exchange, Options, PeerState, PeerView, Published, Standing};
 pub use ledger::{Batch, Fit, Ledger};

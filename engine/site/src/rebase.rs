@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 
-use crate::effect::{Change, Effect, Kind, Merging, Step};
+use crate::effect::{Change, Effect, Kind, Merging};
 use crate::ledger::Batch;
 use crate::state::State;
 use crate::store::{Content, Store};
@@ -49,6 +49,7 @@ impl Rebaser {
         Batch::write_head(&mut bytes, batch.version, &batch.site, &learned);
         // What the batch itself has changed. The store does not show that yet.
         let (mut keys, mut elements, mut has_flushed) = (BTreeSet::new(), BTreeSet::new(), false);
+        let (mut clock, is_upgraded) = (state.clock, state.ledger.is_upgraded);
         for Effect { key, change } in batch.effects() {
             let place = |version, element: &[u8]| (version, key.db, key.name.to_vec(), element.to_vec());
             let is_changed = |element| {
@@ -58,7 +59,9 @@ impl Rebaser {
             };
             let has_number = |kind: Kind, element| {
                 store.head(key).is_some_and(|(shown, _)| shown == kind)
-                    && store.get(key, element).is_some_and(|content| content.number().is_some())
+                    && store.get(key, element).is_some_and(|content| {
+                        content.number().is_some() || is_upgraded && content.decimal().is_some()
+                    })
                     && state.versions.has_seen_a_value(key, kind, element, &knew)
             };
             let change = match change {
@@ -71,10 +74,14 @@ impl Rebaser {
                 Change::Put { kind, element, bytes, merging: Merging::Counter, .. }
                     if !is_changed(element)
                         && has_number(kind, element)
-                        && let Some(amount) = Content::of(bytes).number() =>
+                        && let Some(step) = Content::of(bytes).as_step() =>
                 {
                     self.steps.insert(place(batch.version, element));
-                    Change::Step { kind, element, on: Version::STABLE, step: Step::Add(amount) }
+                    Change::Step { kind, element, on: Version::STABLE, step }
+                }
+                Change::Edit { kind, element, stamp, edit } => {
+                    clock = stamp.max(clock.next(0));
+                    Change::Edit { kind, element, stamp: clock, edit }
                 }
                 other => other,
             };

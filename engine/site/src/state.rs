@@ -5,6 +5,7 @@ use std::collections::VecDeque;
 use bytes::Bytes;
 
 use crate::codec::{Put, Reader};
+use crate::edit::Stamp;
 use crate::effect::Effect;
 use crate::ledger::{Batch, Ledger};
 use crate::store::Store;
@@ -20,6 +21,8 @@ const KEPT_BYTES_MAX: usize = 256 << 10;
 pub struct State {
     pub ledger: Ledger,
     pub versions: Versions,
+    /// The greatest stamp of any edit so far.
+    pub clock: Stamp,
     /// Periods that have ended, each with what had been applied at its end. Versions go period by period, in the order
     /// in which writes were applied here: a value that all have may be concurrent with one whose removal not all have.
     periods: VecDeque<(u64, VersionVector)>,
@@ -32,7 +35,7 @@ impl State {
     /// `seed` is for the table of versions.
     pub fn new(origin: u64, seed: u64) -> State {
         let (ledger, versions) = (Ledger::new(origin), Versions::new(seed));
-        State { ledger, versions, periods: VecDeque::new(), open: None, written: Vec::new() }
+        State { ledger, versions, clock: Stamp(0), periods: VecDeque::new(), open: None, written: Vec::new() }
     }
 
     /// Begins a batch of this site, unless one is open.
@@ -53,6 +56,7 @@ impl State {
     #[inline]
     pub fn note(&mut self, effect: &Effect<'_>) {
         effect.write(&mut self.written);
+        self.clock.observe(effect);
         self.versions.note(effect, self.open.as_ref().expect("a batch is open").version);
     }
 
@@ -82,6 +86,7 @@ impl State {
         let author = Author { version: batch.version, knew: self.ledger.enter(batch) };
         for effect in batch.effects() {
             self.versions.merge(&effect, author, store);
+            self.clock.observe(&effect);
             merged(store, &effect);
         }
     }
@@ -113,6 +118,6 @@ impl State {
     pub fn read(from: &mut Reader<'_>, seed: u64) -> Option<State> {
         let (ledger, versions) = (Ledger::read(from)?, Versions::read(from, seed)?);
         let periods = from.list(|from| Some((from.number()?, VersionVector::read(from)?)))?;
-        Some(State { ledger, versions, periods, open: None, written: Vec::new() })
+        Some(State { ledger, versions, clock: Stamp(0), periods, open: None, written: Vec::new() })
     }
 }

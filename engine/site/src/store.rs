@@ -1,6 +1,14 @@
 //! The keys as merging needs them: each has a kind, an expiry time, and elements with names.
 
-use crate::effect::{Kind, Step};
+use crate::edit::{Edit, Number, Patch, Segment};
+use crate::effect::{Kind, Merging, Step};
+
+/// Whole scores below this are exact, also with all counters beside them.
+const WHOLE_SCORE_MAX: f64 = (1_u64 << 52) as f64;
+/// INCRBYFLOAT writes so many digits after the point.
+const DECIMALS: usize = 17;
+/// Decimals wrap around where whole numbers do.
+const DECIMAL_RANGE: i128 = Content::ONE << 64;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Key<'a> {
@@ -17,8 +25,27 @@ pub struct Content {
 }
 
 impl Content {
+    /// One, as [`Content::decimal`] returns it.
+    pub const ONE: i128 = 10_i128.pow(DECIMALS as u32);
+
     pub fn of(bytes: impl Into<Vec<u8>>) -> Content {
         Content { bytes: bytes.into(), expires: None }
+    }
+
+    /// A whole score as text, any other as `f` and its bits.
+    pub fn of_score(score: f64) -> Content {
+        match score.abs() < WHOLE_SCORE_MAX && score.fract() == 0.0 && score.to_bits() != (-0.0_f64).to_bits()
+        {
+            true => Content::of((score as i64).to_string()),
+            false => Content::of([&b"f"[..], &score.to_be_bytes()].concat()),
+        }
+    }
+
+    pub fn score(&self) -> Option<f64> {
+        match self.bytes.strip_prefix(b"f") {
+            Some(bits) => Some(f64::from_be_bytes(bits.try_into().ok()?)).filter(|score| !score.is_nan()),
+            None => self.number().map(|number| number as f64),
+        }
     }
 
     /// The number, if the bytes are its only spelling.
@@ -28,19 +55,43 @@ impl Content {
             .then_some(number)
     }
 
+    /// The number in units of 10^-17, if it is written without an exponent. Sums of such are exact.
+    pub fn decimal(&self) -> Option<i128> {
+        let text = std::str::from_utf8(&self.bytes).ok().filter(|it| it.len() <= Step::NUMBER_BYTES_MAX)?;
+        let (sign, digits) = text.strip_prefix('-').map_or((1, text), |digits| (-1, digits));
+        let (whole, fraction) = digits.split_once('.').unwrap_or((digits, "0"));
+        let unit = 10_i128.pow(DECIMALS.checked_sub(fraction.len())? as u32);
+        let [whole, fraction] = [whole, fraction].map(|digits| digits.parse::<u64>().map(i128::from));
+        Some(sign * (whole.ok()? * Content::ONE + fraction.ok()? * unit))
+    }
+
+    /// The step that adds this number.
+    pub(crate) fn as_step(&self) -> Option<Step> {
+        self.number().map(Step::Add).or_else(|| self.decimal().map(Step::AddDecimal))
+    }
+
+    fn add_decimal(&mut self, amount: i128) {
+        let Some(number) = self.decimal() else { return };
+        let sum = (number + amount % DECIMAL_RANGE + DECIMAL_RANGE / 2).rem_euclid(DECIMAL_RANGE)
+            - DECIMAL_RANGE / 2;
+        let text = format!(
+            "{}{}.{:0DECIMALS$}",
+            if sum < 0 { "-" } else { "" },
+            sum.abs() / Content::ONE,
+            sum.abs() % Content::ONE
+        );
+        self.bytes = text.trim_end_matches('0').trim_end_matches('.').into();
+    }
+
     /// Sums wrap around, so that they commute.
     pub fn take_step(&mut self, step: Step) {
         match step {
-            Step::Add(amount) => {
-                if let Some(number) = self.number() {
-                    self.bytes = number.wrapping_add(amount).to_string().into_bytes();
-                }
-            }
-            Step::SetBit(bit) => {
-                let byte = bit as usize / 8;
-                self.bytes.resize(self.bytes.len().max(byte + 1), 0);
-                self.bytes[byte] |= 0x80 >> (bit % 8);
-            }
+            Step::Add(amount) => match self.number() {
+                Some(number) => self.bytes = number.wrapping_add(amount).to_string().into_bytes(),
+                None => self.add_decimal(i128::from(amount) * Content::ONE),
+            },
+            Step::AddDecimal(amount) => self.add_decimal(amount),
+            Step::SetBit(bit) => Patch::Bit(bit, true).apply(&mut self.bytes),
         }
     }
 }
@@ -52,11 +103,26 @@ pub trait Store {
 
     fn get(&self, key: Key<'_>, element: &[u8]) -> Option<Content>;
 
+    /// Whether [`Store::get`] would find it.
+    fn has(&self, key: Key<'_>, element: &[u8]) -> bool;
+
     /// The key is of this kind, or does not exist.
     fn put(&mut self, key: Key<'_>, kind: Kind, element: &[u8], content: &Content);
 
     /// Changes an element, if it exists, as [`Content::take_step`] does.
     fn step(&mut self, key: Key<'_>, kind: Kind, element: &[u8], step: Step);
+
+    /// Changes a place within an element. False if there is no such place. If that empties a value and so deletes its key,
+    /// `remains` keeps what a concurrent edit needs to bring it back.
+    fn edit(&mut self, key: Key<'_>, element: &[u8], edit: &Edit<'_>, remains: &mut Vec<u8>) -> bool;
+
+    /// Changes a string in place, if the key has one.
+    fn edit_string(&mut self, key: Key<'_>, change: impl FnOnce(&mut Vec<u8>));
+
+    /// The number at a place within an element.
+    fn number(&self, key: Key<'_>, element: &[u8], path: &[Segment<'_>]) -> Option<Number>;
+
+    fn set_number(&mut self, key: Key<'_>, element: &[u8], path: &[Segment<'_>], number: Number);
 
     /// A key goes with its last element.
     fn remove(&mut self, key: Key<'_>, element: &[u8]);
@@ -70,6 +136,6 @@ pub trait Store {
 
     fn flush(&mut self, db: usize);
 
-    /// The HyperLogLog that counts what all of these count. `None` if one of them is none.
-    fn unite_sketches(&self, sketches: &[&[u8]]) -> Option<Vec<u8>>;
+    /// What concurrent values of this sort are together. The newest comes first. `None` if it stands for all.
+    fn unite(&self, merging: Merging, values: &[&[u8]]) -> Option<Vec<u8>>;
 }

@@ -33,11 +33,93 @@ const BY_CHANCE: &[&str] = &[
     "SETBIT {} 3 1",
 ];
 
+/// Writes that often meet at one place. `#` stands for a small number.
+const CROWDED: &[&[&str]] = &[
+    &[
+        r#"JSON.SET k $ {"n":#,"a":[#,{"x":#}],"o":{"k#":1}} NX"#,
+        r#"JSON.SET k $.o.k# {"x":[#]}"#,
+        "JSON.SET k $.a[#] [#]",
+        "JSON.SET k $.k# 0.#",
+        "JSON.DEL k $..k#",
+        "JSON.DEL k $.a[#]",
+        "JSON.NUMINCRBY k $..* #",
+        "JSON.NUMINCRBY k $.n 0.#",
+        r#"JSON.ARRAPPEND k $..a # {"x":#}"#,
+        "JSON.ARRINSERT k $..x 0 #",
+        "JSON.ARRINSERT k $.a # #",
+        "JSON.ARRTRIM k $.a 1 -2",
+        r#"JSON.MERGE k $.o {"k#":null,"k#":{"a":[]}}"#,
+    ],
+    &[
+        "TS.ADD k ## 0.# ON_DUPLICATE SUM CHUNK_SIZE 48",
+        "TS.ADD k ### # RETENTION 150",
+        "TS.INCRBY k 0.# TIMESTAMP 3#",
+        "TS.DEL k ## ##",
+        "TS.ALTER k LABELS a #",
+        "TS.CREATE d#",
+        "TS.CREATERULE k d0 AGGREGATION avg 1#",
+        "TS.CREATERULE k d1 AGGREGATION twa 2#",
+        "TS.CREATERULE k d2 AGGREGATION std.p 2##",
+        "TS.DELETERULE k d#",
+    ],
+    &[
+        "BF.INSERT k CAPACITY 1# ITEMS ### ### ### ###",
+        "BF.ADD k ###",
+        "CMS.INITBYDIM k 1# 2",
+        "CMS.INCRBY k # #",
+    ],
+    &["VADD k VALUES 2 # 1 e#", "VADD k VALUES 3 # 1 2 e#", "VREM k e#", "VREM k e#", "VSETATTR k e# #"],
+    &["ARSET k # #", "ARDEL k #", "ARDELRANGE k # #", "ARINSERT k #", "ARRING k 3 #", "ARSEEK k #"],
+    &["ZINCRBY k 0.# m", "ZINCRBY k 0.5 m", "ZINCRBY k 0.5 m", "ZINCRBY k # m", "ZADD k # m", "ZREM k m"],
+    &[
+        "SETRANGE k 4# a#",
+        "APPEND k b#",
+        "SETBIT k 33# 0",
+        "SETBIT k 33# 1",
+        "SETBIT k 3#1 1",
+        "SETBIT k 4#1 1",
+    ],
+    &["INCRBYFLOAT k 0.#", "INCRBYFLOAT k -0.5", "INCRBY k #", "INCR k", "SET k #", "SET k 0.5"],
+    &[
+        "HINCRBYFLOAT k f 0.5",
+        "HINCRBY k f #",
+        "HPEXPIRE k 1# FIELDS 1 f",
+        "HPERSIST k FIELDS 1 f",
+        "HSET k f #",
+    ],
+];
+const RARE: &[&str] =
+    &["DEL k", "HSET k f 1", "PEXPIRE k 9#", "FLUSHALL", "COPY k c REPLACE", "COPY c k REPLACE"];
+
+/// Writes whose result is the same in any order, and a read that shows it. `@` stands for a number of its own.
+const COMMUTING: &[(&[&str], &str)] = &[
+    (
+        &[
+            r#"JSON.SET k $ {"n":0,"a":[]} NX; JSON.NUMINCRBY k $.n #.5; JSON.ARRAPPEND k $.a @; JSON.SET k $.m@ #"#,
+        ],
+        "JSON.RESP k",
+    ),
+    (&[r#"JSON.MERGE k $ {"o":{"m@":#}}"#], "JSON.RESP k"),
+    (&["TS.ADD k @ #"], "TS.RANGE k - +"),
+    (
+        &["BF.INSERT k CAPACITY 1# ERROR 0.00001 ITEMS @"],
+        "BF.MEXISTS k 1 2 3 4 100 101 102 130 200 201 202 230",
+    ),
+    (&["CMS.INITBYDIM k 100 4; CMS.INCRBY k # #"], "CMS.QUERY k 0 1 2 3"),
+    (&["VADD k VALUES 2 # 1 e@"], "VRANGE k - + -1"),
+    (&["SETBIT k 9999 1; SETBIT k 1@ 1; SETBIT k 2@ 1; SETBIT k 1@ 0"], "BITCOUNT k"),
+    (&["ARSET k @ #"], "ARSCAN k 0 999"),
+    (&["INCRBYFLOAT k #.25", "INCRBYFLOAT k -0.5"], "GET k"),
+    (&["ZINCRBY k 1.5 m", "ZINCRBY k # m"], "ZSCORE k m"),
+    (&["HINCRBY k f #; HEXPIRE k 100 FIELDS 1 f", "HINCRBYFLOAT k g 0.25"], "HMGET k f g"),
+];
+
 struct Site {
     primary: Engine,
     client: Client,
     replica: Engine,
     link: Session,
+    /// The last one comes first.
     requests: Vec<Request>,
 }
 
@@ -47,6 +129,8 @@ struct Sites {
     units: Vec<(Batch, VersionVector)>,
     data_by_writes: BTreeMap<u64, Data>,
     story: String,
+    /// Commands of [`BY_CHANCE`] are mixed in, and sites are upgraded one by one.
+    is_rough: bool,
 }
 
 /// The digest and the expiry time of each key.
@@ -58,7 +142,10 @@ fn data_of(engine: &Engine) -> Data {
         (0..keyspace.databases()).flat_map(|db| keyspace.db(db).iter().map(move |entry| (db, entry)));
     entries
         .map(|(db, it)| {
-            ((db, it.key().escape_ascii().to_string()), (it.digest(), it.expire_at(), it.next_field_expiry()))
+            (
+                (db, it.key().escape_ascii().to_string()),
+                (it.digest(), it.expire_at(), it.next_field_expiry()),
+            )
         })
         .collect()
 }
@@ -68,14 +155,12 @@ fn ledger(engine: &Engine) -> &Ledger {
 }
 
 impl Site {
-    fn new(at: usize, sequence: Sequence) -> Site {
+    fn new(at: usize, settings: &[(&[u8], &[u8])], requests: Vec<Request>) -> Site {
         let site_peers =
             (0..at).map(|other| SitePeer { site: other.to_string(), addresses: Vec::new() }).collect();
         let mut config =
             Config { site_id: at.to_string(), site_peers, appendonly: true, ..Config::default() };
-        let settings: Vec<_> =
-            sequence.settings.iter().map(|(name, value)| (name.as_bytes(), value.as_bytes())).collect();
-        config.set_all(&settings, false).expect("the generator's settings");
+        config.set_all(settings, false).expect("the generator's settings");
         let [mut primary, mut replica] =
             [1, 2].map(|role| Engine::new(config.clone(), [at as u8 * 2 + role; 32], START));
         (primary.data.propagation.feeds_aof, replica.data.role) = (true, Role::Replica);
@@ -84,11 +169,36 @@ impl Site {
         primary.data.site.as_mut().expect("it has a site-id").writer = Some(Writer::new(1, at as u64));
         let client = Client::new(primary.open_session("127.0.0.1:1".into(), "127.0.0.1:2".into()));
         let link = Session::primary_link(replica.clients.next_id(), String::new(), START);
-        let steps = sequence.steps.into_iter().rev().filter(|step| step.client < CLIENTS);
-        Site { primary, client, replica, link, requests: steps.map(|step| step.words).collect() }
+        Site { primary, client, replica, link, requests }
     }
 
-    fn ask(&mut self, words: &Request) {
+    fn of_sequence(at: usize, sequence: Sequence) -> Site {
+        let settings: Vec<_> =
+            sequence.settings.iter().map(|(name, value)| (name.as_bytes(), value.as_bytes())).collect();
+        let steps = sequence.steps.iter().rev().filter(|step| step.client < CLIENTS);
+        Site::new(at, &settings, steps.map(|step| step.words.clone()).collect())
+    }
+
+    fn of_patterns(
+        at: usize,
+        random: &mut Random,
+        mut pick: impl FnMut(&mut Random) -> &'static str,
+    ) -> Site {
+        let mut requests = Vec::new();
+        for number in 100 * at..100 * at + 40 {
+            let pattern = pick(random).replace('@', &number.to_string());
+            let digit = |it| if it == '#' { char::from(b'0' + random.below(4) as u8) } else { it };
+            requests.extend(pattern.chars().map(digit).collect::<String>().split("; ").map(parse_command));
+        }
+        requests.reverse();
+        Site::new(at, &[], requests)
+    }
+
+    fn upgrade(&mut self) {
+        self.primary.write_site_record(&Record::Upgrade).expect("it has a dataset");
+    }
+
+    fn ask(&mut self, words: &Request) -> String {
         let args = OwnedArgs::from_slices(&words.iter().map(Vec::as_slice).collect::<Vec<_>>());
         let Client { session, output, .. } = &mut self.client;
         session.deny_blocking = true;
@@ -96,7 +206,9 @@ impl Site {
         while self.primary.scripts.is_suspended() {
             self.primary.resume_script(&mut self.client, &mut UnreachableNode);
         }
+        let reply = String::from_utf8_lossy(self.client.output.contiguous()).into_owned();
         self.client.output.clear();
+        reply
     }
 }
 
@@ -148,9 +260,10 @@ impl Sites {
                 site.primary.expire_shared(UnixMs(site.primary.data.now.unix_ms().0 - 5), 100);
             }
             1 if random.one_in(8) => site.primary.adopt(&site.primary.attachments()).expect("its own"),
+            2 if random.one_in(4) && !ledger(&site.primary).is_upgraded => site.upgrade(),
             1..6 => {
                 let key = site.requests.last().and_then(|words| words.get(1)).cloned();
-                let words = match key.filter(|_| random.one_in(5)) {
+                let words = match key.filter(|_| self.is_rough && random.one_in(5)) {
                     Some(key) => parse_command(random.pick(BY_CHANCE))
                         .into_iter()
                         .map(|word| if word == b"{}" { key.clone() } else { word })
@@ -182,27 +295,28 @@ impl Sites {
     }
 }
 
-/// Returns the number of units.
-fn play(family: &Family, seed: u64, info: &ServerInfo) -> usize {
-    let mut random = Random::from_seed(seed);
-    let sites = (0..2 + random.below(3))
-        .map(|at| Site::new(at, Sequence::draw(family, 4 * seed + at as u64, info)))
-        .collect();
-    let mut all = Sites {
-        sites,
-        units: Vec::new(),
-        data_by_writes: BTreeMap::new(),
-        story: format!("{}, seed {seed}", family.name),
-    };
+/// Lets the sites run their requests, until all have all units.
+fn play(sites: Vec<Site>, story: String, is_rough: bool, random: &mut Random) -> Sites {
+    let mut all = Sites { sites, units: Vec::new(), data_by_writes: BTreeMap::new(), story, is_rough };
+    all.sites.iter_mut().filter(|_| !is_rough || random.one_in(2)).for_each(Site::upgrade);
     let arrivals = [1, 6, 30][random.below(3)];
     let has_all = |site: &Site, units: usize| {
         ledger(&site.primary).seen.count_beyond(&VersionVector::default()) == units as u64
     };
     while !all.sites.iter().all(|site| site.requests.is_empty() && has_all(site, all.units.len())) {
         let at = random.below(all.sites.len());
-        all.step(at, &mut random, if all.sites[at].requests.is_empty() { 100 } else { arrivals });
+        all.step(at, random, if all.sites[at].requests.is_empty() { 100 } else { arrivals });
     }
-    all.units.len()
+    all
+}
+
+/// Returns the number of units.
+fn play_family(family: &Family, seed: u64, info: &ServerInfo) -> usize {
+    let mut random = Random::from_seed(seed);
+    let sites = (0..2 + random.below(3))
+        .map(|at| Site::of_sequence(at, Sequence::draw(family, 4 * seed + at as u64, info)))
+        .collect();
+    play(sites, format!("{}, seed {seed}", family.name), true, &mut random).units.len()
 }
 
 fn play_all(seeds: std::ops::Range<u64>) {
@@ -211,7 +325,7 @@ fn play_all(seeds: std::ops::Range<u64>) {
     let (mut units, mut failed) = (0, Vec::new());
     for family in FAMILIES.iter().filter(|family| ![rights::FAMILY, "connection"].contains(&family.name)) {
         for seed in seeds.clone() {
-            let Ok(count) = std::panic::catch_unwind(|| play(family, seed, &info)) else {
+            let Ok(count) = std::panic::catch_unwind(|| play_family(family, seed, &info)) else {
                 failed.push((family.name, seed));
                 break;
             };
@@ -223,7 +337,85 @@ fn play_all(seeds: std::ops::Range<u64>) {
     assert!(units > 1_000, "only {units} units were written");
 }
 
+fn seeds(usual: u64) -> std::ops::Range<u64> {
+    0..usual * if std::env::var_os("SQUALL_LONG").is_some() { 30 } else { 1 }
+}
+
 #[test]
 fn sites_with_the_same_writes_have_the_same_data() {
-    play_all(0..if std::env::var_os("SQUALL_LONG").is_some() { 60 } else { 2 });
+    play_all(seeds(2));
+}
+
+#[test]
+fn writes_that_meet_at_one_place_converge() {
+    for (seed, patterns) in seeds(8).flat_map(|seed| CROWDED.iter().map(move |patterns| (seed, patterns))) {
+        let random = &mut Random::from_seed(seed);
+        let pick = |random: &mut Random| {
+            let is_rare = seed % 2 == 0 && random.one_in(12);
+            random.pick(if is_rare { RARE } else { patterns })
+        };
+        let sites = (0..2 + random.below(2)).map(|at| Site::of_patterns(at, random, pick)).collect();
+        assert!(play(sites, format!("seed {seed}"), seed % 4 == 0, random).units.len() > 10);
+    }
+}
+
+/// The meaning of writes that commute is what one server makes of them all. Replies are compared as sets of lines.
+#[test]
+fn no_write_that_commutes_is_lost() {
+    for (seed, (patterns, read)) in seeds(3).flat_map(|seed| COMMUTING.iter().map(move |it| (seed, it))) {
+        let random = &mut Random::from_seed(seed);
+        let sites: Vec<Site> =
+            (0..3).map(|at| Site::of_patterns(at, random, |it| it.pick(patterns))).collect();
+        let mut alone = Site::new(0, &[], Vec::new());
+        sites.iter().flat_map(|site| site.requests.iter().rev()).for_each(|words| drop(alone.ask(words)));
+        let lines = |site: &mut Site| {
+            let mut lines: Vec<String> = site.ask(&parse_command(read)).lines().map(str::to_owned).collect();
+            lines.sort();
+            lines
+        };
+        let Sites { mut sites, story, .. } = play(sites, format!("seed {seed}"), false, random);
+        assert!(!lines(&mut alone)[0].starts_with('-'), "{read}");
+        assert_eq!(lines(&mut sites[0]), lines(&mut alone), "{story}");
+    }
+}
+
+#[test]
+fn a_small_change_of_a_large_value_sends_little() {
+    let members: Vec<String> = (0..20_000).map(|number| format!(r#""m{number}":[{number}]"#)).collect();
+    let many = |each: fn(usize) -> String| (0..20_000).map(each).collect::<Vec<_>>().join(" ");
+    let vectors: Vec<String> =
+        (0..200).map(|number| format!("VADD k VALUES 2 {number} 1 e{number}")).collect();
+    let cases = [
+        (format!("JSON.SET k $ {{{}}}", members.join(",")), r#"JSON.SET k $.m777[0] {"a":[1,2,3],"b":"c"}"#),
+        (
+            format!("TS.CREATE k; TS.MADD {}", many(|number| format!("k {number} 0.{number}"))),
+            "TS.ADD k 20000 1",
+        ),
+        (
+            format!("BF.RESERVE k 0.01 1000000; BF.MADD k {}", many(|number| number.to_string())),
+            "BF.ADD k item",
+        ),
+        (
+            format!("CMS.INITBYDIM k 20000 5; CMS.INCRBY k {}", many(|number| format!("{number} 1"))),
+            "CMS.INCRBY k item 1",
+        ),
+        (vectors.join("; "), "VADD k VALUES 2 1 2 new"),
+        (format!("ARSET k 0 {}", many(|number| number.to_string())), "ARSET k 5 x"),
+        ("SETBIT k 10000000 1".to_owned(), "SETBIT k 10000000 0"),
+        ("SETBIT k 10000000 1".to_owned(), "SETRANGE k 1000 some"),
+        ("SETBIT k 10000000 1".to_owned(), "APPEND k more"),
+    ];
+    for (first, change) in cases {
+        let mut site = Site::new(0, &[], Vec::new());
+        site.upgrade();
+        first.split("; ").for_each(|command| drop(site.ask(&parse_command(command))));
+        site.primary.data.seal_batch();
+        let (before, words) = (ledger(&site.primary).seen.clone(), parse_command(change));
+        site.ask(&words);
+        site.primary.data.seal_batch();
+        let sent: usize =
+            ledger(&site.primary).batches_beyond(&before).expect("a log").map(|it| it.bytes.len()).sum();
+        println!("{change}: {sent} bytes");
+        assert!((1..=words[1..].concat().len() + 100).contains(&sent), "{change}: {sent} bytes");
+    }
 }

@@ -3,7 +3,6 @@
 use squall_clock::Nanos;
 use squall_site::{Key, Record};
 
-use super::execution::find_local_command;
 use crate::context::ServerHandler;
 use crate::node_control::SitesRequest;
 use crate::table::{Argument, Category, Command, Flag, Group, KeyFlag, KeySpec};
@@ -109,8 +108,7 @@ fn record(context: &mut Context<'_>) -> CommandResult {
     context.engine.data.propagation.suppress();
     context
         .engine
-        .data
-        .apply_site_record(&record, &home, find_local_command)
+        .apply_site_record(&record, &home)
         .map_err(|reason| CommandError::line(format!("ERR {reason}")))?;
     context.reply.ok();
     Ok(())

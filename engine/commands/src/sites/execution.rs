@@ -25,10 +25,23 @@ impl Engine {
         args: Args<'_>,
         node: &mut dyn NodeControl,
     ) -> CommandResult {
-        let sending = if session.is_primary_link() { Sending::NotAtAll } else { row.sending };
+        let sending = match row.sending {
+            _ if session.is_primary_link() => Sending::NotAtAll,
+            // Until all sites are upgraded, libraries are each site's own.
+            Sending::Libraries if !self.data.is_upgraded_site() => Sending::NotAtAll,
+            sending => sending,
+        };
         let request =
             SiteCommand { command: row.command, full_name: &row.full_name, sending, db: session.db, args };
-        run_at_site(self, request, |engine| engine.run_handler(row, session, output, args, node))
+        if sending != Sending::Libraries {
+            return run_at_site(self, request, |engine| engine.run_handler(row, session, output, args, node));
+        }
+        run_at_site(self, request, |engine| {
+            let (before, result) =
+                (engine.function_libraries(), engine.run_handler(row, session, output, args, node));
+            engine.send_libraries(&before, result.is_ok() && row.command.name == "flush");
+            result
+        })
     }
 
     /// Deletes what had expired at `horizon`, examining about `budget` entries in each database.
@@ -40,11 +53,22 @@ impl Engine {
     /// Applies a record at the site's primary, and propagates it. After an error the keys are as they were.
     pub fn write_site_record(&mut self, record: &Record) -> Result<(), String> {
         self.data.seal_batch();
-        self.data.apply_site_record(record, &self.config.site_id, find_local_command)?;
+        self.apply_site_record(record, &self.config.clone().site_id)?;
         self.data.propagate_record(record);
         if self.data.has_notifications() {
             self.deliver_notifications();
         }
+        Ok(())
+    }
+
+    /// `home` is the site of the primary that has written the record.
+    pub(super) fn apply_site_record(&mut self, record: &Record, home: &str) -> Result<(), String> {
+        self.data.apply_site_record(record, home, find_local_command)?;
+        if matches!(record, Record::FullSyncEnd { .. }) && self.data.is_upgraded_site() {
+            let shared = self.data.shared_libraries().map(|(name, _)| name.to_vec());
+            self.data.changed_libraries = shared.chain(self.function_libraries().into_keys()).collect();
+        }
+        self.follow_libraries();
         Ok(())
     }
 
@@ -59,7 +83,7 @@ impl Engine {
     }
 }
 
-pub(super) fn find_local_command(args: Args<'_>) -> Option<(CommandId, DataHandler)> {
+fn find_local_command(args: Args<'_>) -> Option<(CommandId, DataHandler)> {
     let CommandLookup::Row(row) = CommandTable::shared().find(args) else { return None };
     let Handler::Data(run) = row.command.handler else { return None };
     (row.sending == Sending::WithinSite && row.command.accepts(args.len())).then_some((row.id, run))

@@ -160,7 +160,7 @@ pub const COMMANDS: &[Command] = &[
         .summary("Returns a bit of a string.")
         .arguments(&[KEY, Argument::integer("offset")]),
     bitmap("setbit", 4, setbit)
-        .sending(Sending::Within(Part::Bit))
+        .sending(Sending::Within(Part::Patch))
         .flags(&[Flag::DenyOom, Flag::Write])
         .keys(READ_UPDATE)
         .since("2.2.0")

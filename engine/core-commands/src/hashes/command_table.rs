@@ -100,7 +100,7 @@ pub const COMMANDS: &[Command] = &[
         .summary("Increments the integer in a field; a missing field counts as zero.")
         .arguments(&[KEY, Argument::string("field"), Argument::integer("increment")]),
     hash("hincrbyfloat", 4, hincrbyfloat)
-        .sending(Sending::Within(Part::Named))
+        .sending(Sending::Within(Part::Float(Some(2))))
         .flags(&[Flag::DenyOom, Flag::Fast, Flag::Write])
         .keys(READ_UPDATE)
         .since("2.6.0")

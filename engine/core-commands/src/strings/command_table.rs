@@ -1,6 +1,6 @@
 //! The commands of the string family, as data. Arity, flags, key positions and tips equal those of Redis.
 
-use squall_dataset::sites::{Merging, Part, Sending};
+use squall_dataset::sites::{Part, Sending};
 use squall_dataset::table::common::*;
 use squall_dataset::table::{
     Argument, BeginSearch, Category, Command, DataHandler, FindKeys, Flag, Group, KeyFlag, KeySpec,
@@ -22,7 +22,7 @@ const fn string(name: &'static str, arity: i32, handler: DataHandler) -> Command
 
 pub const COMMANDS: &[Command] = &[
     string("append", 3, append)
-        .sending(Sending::Within(Part::Value(Merging::Newest)))
+        .sending(Sending::Within(Part::Patch))
         .flags(&[Flag::DenyOom, Flag::Fast, Flag::Write])
         .keys(&[KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Insert])])
         .since("2.0.0")
@@ -119,7 +119,7 @@ pub const COMMANDS: &[Command] = &[
         .summary("Increments an integer by a number; a missing key counts as zero.")
         .arguments(&[KEY, Argument::integer("increment")]),
     string("incrbyfloat", 3, incrbyfloat)
-        .sending(Sending::Within(Part::Value(Merging::Newest)))
+        .sending(Sending::Within(Part::Float(None)))
         .flags(&[Flag::DenyOom, Flag::Fast, Flag::Write])
         .keys(READ_UPDATE)
         .since("2.6.0")
@@ -264,7 +264,7 @@ pub const COMMANDS: &[Command] = &[
         .deprecated("2.6.12", "`SET` with `NX`")
         .arguments(&[KEY, Argument::string("value")]),
     string("setrange", 4, setrange)
-        .sending(Sending::Within(Part::Value(Merging::Newest)))
+        .sending(Sending::Within(Part::Patch))
         .flags(&[Flag::DenyOom, Flag::Write])
         .keys(UPDATE)
         .since("2.2.0")

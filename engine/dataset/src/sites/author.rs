@@ -1,10 +1,10 @@
 //! Writes effects of this site into the open batch. The keyspace shows them already.
 
 use squall_config::Config;
-use squall_site::{Change, Content, Effect, Key, Kind, Merging, Step, Writer};
+use squall_site::{Change, Content, Edit, Effect, Key, Kind, Merging, Operation, Step, Writer};
 use squall_store::{End, Entry, Keyspace, List, Stream, ZSet};
 
-use super::elements::{content_of, expiry_of, kind_of, names_of, score_in};
+use super::elements::{content_of, expiry_of, kind_of, names_of};
 use super::site::Shared;
 use crate::Dataset;
 
@@ -44,6 +44,11 @@ impl Dataset {
         }
     }
 
+    /// Whether this is a site, and every site reads what the first release of sites did not have.
+    pub fn is_upgraded_site(&self) -> bool {
+        self.site.as_ref().and_then(|site| site.ledger()).is_some_and(|ledger| ledger.is_upgraded)
+    }
+
     /// What makes this server's ids in lists and streams differ from those of other sites.
     pub fn site_mark(&mut self) -> Option<u16> {
         self.author().map(|author| author.mark())
@@ -58,7 +63,6 @@ impl<'a> Author<'a> {
     }
 
     /// Whether every site reads the effects that the first release of sites did not have.
-    #[allow(dead_code)]
     pub fn is_upgraded(&self) -> bool {
         self.shared.state.ledger.is_upgraded
     }
@@ -81,7 +85,7 @@ impl<'a> Author<'a> {
 
     pub fn put(&mut self, key: Key<'_>, kind: Kind, element: &[u8], content: &Content, merging: Merging) {
         if kind == Kind::SortedSet
-            && score_in(content).is_some_and(|score| score == 0.0 && score.is_sign_negative())
+            && content.score().is_some_and(|score| score == 0.0 && score.is_sign_negative())
         {
             self.minus_zeros.push((key.db, key.name.to_vec(), element.to_vec()));
             return self.put(key, kind, element, &Content::of("0"), merging);
@@ -98,8 +102,35 @@ impl<'a> Author<'a> {
         on.inspect(|&on| self.note(key, Change::Step { kind, element, on, step })).is_some()
     }
 
+    /// Whether the changes of a key of [`Kind::Whole`] may be sent as edits.
+    pub fn is_editable(&self, key: Key<'_>) -> bool {
+        self.shared.state.versions.is_editable(key, Kind::Whole, b"")
+    }
+
+    /// Whether an edit of this site can only ever be shown in the value that the key has now.
+    pub fn has_one_value(&self, key: Key<'_>) -> bool {
+        match &self.shared.state.versions.values(key)[..] {
+            [(.., only)] => only.merging != Merging::First,
+            values => values.is_empty(),
+        }
+    }
+
+    pub fn edit(&mut self, key: Key<'_>, kind: Kind, element: &[u8], edit: &[u8]) {
+        let stamp = self.shared.state.clock.next(self.now_ms);
+        self.note(key, Change::Edit { kind, element, stamp, edit });
+    }
+
+    /// An edit of an element that has no places within it.
+    pub fn edit_element(&mut self, key: Key<'_>, kind: Kind, element: &[u8], operation: Operation<'_>) {
+        self.edit(key, kind, element, &Edit { path: Vec::new(), operation }.to_bytes());
+    }
+
     /// Deletes what this site has seen of the key, and puts what it holds now.
     pub fn replace(&mut self, key: Key<'_>) {
+        self.replace_as(key, Merging::Newest);
+    }
+
+    pub fn replace_as(&mut self, key: Key<'_>, merging: Merging) {
         let entry = self.entry(key);
         let expires = entry.and_then(expiry_of);
         if let Some(string) = entry.and_then(Entry::string) {
@@ -114,7 +145,7 @@ impl<'a> Author<'a> {
         } else {
             for name in names_of(entry) {
                 let content = content_of(entry, &name).expect("it was listed");
-                self.put(key, kind_of(entry), &name, &content, Merging::Newest);
+                self.put(key, kind_of(entry), &name, &content, merging);
             }
         }
         if expires.is_some() {

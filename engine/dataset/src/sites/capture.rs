@@ -1,23 +1,20 @@
 //! Finds the effects of a command: looks at its keys, runs its handler, and looks again.
 
 use squall_resp::{Args, Limits, Parsed, RequestParser, encode_command};
-use squall_site::{Change, Content, Key, Kind, Merging, Step};
-use squall_store::{Entry, List, Stream, parse_i64};
+use squall_site::{Change, Content, Key, Kind, Merging, Operation, Patch, Step, Undo};
+use squall_store::{Entry, List, Stream, parse_i64, rdb};
 
 use super::author::Author;
-use super::definitions::DEFINITIONS_DB;
+use super::edits;
 use super::elements::{content_of, expiry_of, kind_of, len_of};
 use super::list_effects;
+use super::numbers::COUNTER_MAX;
 use super::sending::{Part, Sending};
 use super::site::Site;
 use crate::error::READONLY;
 use crate::table::{Command, Group, Handler};
 use crate::{CommandError, CommandResult, Dataset};
 
-/// No sum of eight sites' counters below this overflows.
-const COUNTER_MAX: u128 = 1 << 59;
-/// No such sum of scores is rounded.
-const SCORE_COUNTER_MAX: u64 = 1 << 47;
 /// A batch that is longer ends with its request.
 const BATCH_BYTES: usize = 64 << 10;
 
@@ -37,8 +34,10 @@ struct Before<'a> {
     kind: Option<Kind>,
     has_expired: bool,
     expires: Option<u64>,
-    /// The number of elements; for SETBIT that of bytes.
+    /// The number of elements; for a string that of bytes.
     len: usize,
+    /// The bytes that a patch replaces.
+    overwritten: Vec<u8>,
     named: Vec<(&'a [u8], Option<Content>)>,
     matches: Vec<usize>,
     stream: Option<Box<Stream>>,
@@ -136,7 +135,9 @@ fn run_write<S: AsMut<Dataset>, H: Copy>(
         Sending::Within(part) => {
             let call = Call::of(full_name, args, part);
             let befores = server.as_mut().look_before(command, db, call)?;
+            server.as_mut().site_mut().takes_edits = server.as_mut().is_upgraded_site();
             result = run_muted(server);
+            server.as_mut().site_mut().takes_edits = false;
             let propagated = server.as_mut().propagation.take_since(mark);
             let members = &mut server.as_mut().site_mut().removed_members;
             for_each_command(&propagated.filter(|_| call.name == "spop").unwrap_or_default(), |srem| {
@@ -164,10 +165,8 @@ fn run_write<S: AsMut<Dataset>, H: Copy>(
                 db..db + 1
             };
             if let Some(mut author) = server.as_mut().author().filter(|_| result.is_ok()) {
-                author.shared.beside.definitions.clear();
-                flushed
-                    .chain([DEFINITIONS_DB])
-                    .for_each(|db| author.note(Key { db, name: b"" }, Change::Flush));
+                author.flush_definitions();
+                flushed.for_each(|db| author.note(Key { db, name: b"" }, Change::Flush));
             }
         }
         Sending::Definitions => {
@@ -213,13 +212,25 @@ impl<'a> Call<'a> {
     /// The arguments that may name an element which the command changes.
     fn names(self) -> Vec<&'a [u8]> {
         let mut names = match self.part {
-            Part::Number(at) => vec![at.map_or(&[][..], |at| self.args.at(at))],
+            Part::Number(at) | Part::Float(at) => vec![at.map_or(&[][..], |at| self.args.at(at))],
             Part::Named => self.args.iter().skip(2).collect(),
             _ => Vec::new(),
         };
         names.sort_unstable();
         names.dedup();
         names
+    }
+
+    fn patch(self) -> Option<Patch<'a>> {
+        let offset = || u32::try_from(parse_i64(self.args.at(2))?).ok();
+        match self.name {
+            "append" => Some(Patch::Append(self.args.at(2))),
+            "setrange" => {
+                Some(Patch::Range(offset().filter(|it| *it <= Patch::OFFSET_MAX)?, self.args.at(3)))
+            }
+            "setbit" => Some(Patch::Bit(offset()?, self.args.at(3) == b"1")),
+            _ => None,
+        }
     }
 
     fn check_counter(self, before: &Before<'_>) -> CommandResult {
@@ -266,22 +277,6 @@ impl Dataset {
         self.replace_minus_zeros();
     }
 
-    fn send_definitions(&mut self, before: &super::definitions::Definitions) {
-        let after = self.definitions();
-        let Some(mut author) = self.author() else { return };
-        for name in before.keys().filter(|name| !after.contains_key(*name)) {
-            author.note(Key { db: DEFINITIONS_DB, name }, Change::Delete { has_expired: false });
-            author.shared.beside.definitions.remove(name);
-        }
-        for (name, bytes) in after.into_iter().filter(|(name, bytes)| before.get(name) != Some(bytes)) {
-            author
-                .note(Key { db: DEFINITIONS_DB, name: &name }, Change::Set { bytes: &bytes, expires: None });
-            author.shared.beside.definitions.insert(name, bytes);
-        }
-        let wanted = author.shared.beside.definitions.clone();
-        self.follow_definitions(&wanted);
-    }
-
     fn look_before<'a, H: Copy>(
         &mut self,
         command: &Command<H>,
@@ -306,6 +301,12 @@ impl Dataset {
                 expires: live.and_then(expiry_of),
                 len: live
                     .map_or(0, |entry| entry.string().map_or_else(|| len_of(entry), |string| string.len())),
+                overwritten: call.patch().zip(live.and_then(Entry::string)).map_or(
+                    Vec::new(),
+                    |(patch, string)| {
+                        patch.undo_for(string.as_bytes(&mut itoa::Buffer::new())).overwritten.to_vec()
+                    },
+                ),
                 named: call.names().into_iter().map(|name| (name, content(name))).collect(),
                 matches: live
                     .and_then(Entry::collection::<List>)
@@ -320,11 +321,26 @@ impl Dataset {
 
     fn send_parts(&mut self, db: usize, call: Call<'_>, befores: &[Before<'_>]) {
         let (changed, members) = (self.take_changed(), std::mem::take(&mut self.site_mut().removed_members));
+        let mut edits = std::mem::take(&mut self.site_mut().edits);
         let Some(mut author) = self.author() else { return };
-        for (changed_db, name) in &changed {
+        for place @ (changed_db, name) in &changed {
             let key = Key { db: *changed_db, name };
             let before = befores.iter().find(|before| key == Key { db, name: before.name });
-            if before.and_then(|before| author.key_changed(key, call, before, &members)).is_none() {
+            let edits = edits.remove(place).and_then(|edits| edits.into_list(&author, key));
+            let is_sent = match (before, edits) {
+                (None | Some(Before { kind: Some(_), .. }), Some(edits)) if author.entry(key).is_some() => {
+                    edits.iter().for_each(|edit| author.edit(key, Kind::Whole, b"", edit));
+                    true
+                }
+                (Some(before), edits) => author.key_changed(key, call, before, (&members, edits)).is_some(),
+                // The target of a default rule begins with its series.
+                (None, _) if author.is_upgraded() && author.entry(key).is_some_and(edits::has_edits) => {
+                    author.replace_as(key, Merging::First);
+                    true
+                }
+                (None, _) => false,
+            };
+            if !is_sent {
                 author.replace(key);
             }
         }
@@ -338,7 +354,7 @@ impl Author<'_> {
         key: Key<'_>,
         call: Call<'_>,
         before: &Before<'_>,
-        members: &[Vec<u8>],
+        (members, edits): (&[Vec<u8>], Option<Vec<Vec<u8>>>),
     ) -> Option<()> {
         let entry = self.entry(key);
         let kind = before
@@ -352,15 +368,20 @@ impl Author<'_> {
         }
         match call.part {
             Part::Expiry => _ = entry?,
-            Part::Value(merging) => self.value_changed(key, merging)?,
-            Part::Bit => {
-                let bit = parse_i64(call.args.at(2))?.try_into().ok()?;
-                let is_step = call.args.at(3) == b"1" && before.len > Step::NUMBER_BYTES_MAX;
-                if !is_step || !self.step(key, kind, b"", Step::SetBit(bit)) {
-                    self.value_changed(key, Merging::Bits)?;
-                }
+            Part::Value(_) if before.kind.is_none() && self.is_upgraded() && edits::has_edits(entry?) => {
+                self.value_begun(key, entry?, edits)
             }
-            Part::Number(_) => self.number_changed(key, entry?, before.named.first()?)?,
+            Part::Value(merging) => self.value_changed(key, merging)?,
+            Part::Patch => self.patched(key, call.patch()?, before)?,
+            Part::Number(_) => {
+                let (element, old) = before.named.first()?;
+                let amount = call.args.at(call.args.len() - 2);
+                self.number_changed(key, kind, element, (old.as_ref(), &content_of(entry?, element)?), amount)
+            }
+            Part::Float(_) => {
+                let (element, old) = before.named.first()?;
+                self.decimal_changed(key, kind, element, (old.as_ref(), &content_of(entry?, element)?))
+            }
             Part::Pairs => {
                 for (element, bytes) in call.args.iter().skip(2).zip(call.args.iter().skip(3)).step_by(2) {
                     self.note(
@@ -373,6 +394,7 @@ impl Author<'_> {
                 for (element, old) in &before.named {
                     match entry.and_then(|entry| content_of(entry, element)) {
                         same if same == *old => {}
+                        Some(content) if self.time_changed(key, element, (old.as_ref(), &content)) => {}
                         Some(content) => self.put(key, kind, element, &content, Merging::Newest),
                         None => self.note(key, Change::Remove { kind, element }),
                     }
@@ -400,28 +422,35 @@ impl Author<'_> {
         Some(())
     }
 
+    /// A short string is sent whole, since it may be a number.
+    fn patched(&mut self, key: Key<'_>, patch: Patch<'_>, before: &Before<'_>) -> Option<()> {
+        let is_long = before.len > Step::NUMBER_BYTES_MAX;
+        match patch {
+            Patch::Bit(bit, true) if is_long && self.step(key, Kind::String, b"", Step::SetBit(bit)) => {}
+            _ if is_long && self.is_upgraded() => {
+                let undo = Undo { len: before.len, overwritten: &before.overwritten };
+                self.edit_element(key, Kind::String, b"", Operation::Patch(patch, undo));
+            }
+            Patch::Bit(..) => self.value_changed(key, Merging::Bits)?,
+            _ => self.value_changed(key, Merging::Newest)?,
+        }
+        Some(())
+    }
+
+    fn value_begun(&mut self, key: Key<'_>, entry: &Entry, edits: Option<Vec<Vec<u8>>>) {
+        let (first, edits) = match edits.and_then(|edits| Some((edits::blank_of(entry)?, edits))) {
+            Some(blank) => blank,
+            None => (rdb::dump(entry), Vec::new()),
+        };
+        self.put(key, Kind::Whole, b"", &Content::of(first), Merging::First);
+        edits.iter().for_each(|edit| self.edit(key, Kind::Whole, b"", edit));
+    }
+
     fn value_changed(&mut self, key: Key<'_>, merging: Merging) -> Option<()> {
         let entry = self.entry(key).filter(|entry| matches!(kind_of(entry), Kind::String | Kind::Whole))?;
         let content = content_of(entry, b"")?;
         *self.whole_bytes += content.bytes.len() as u64;
         self.put(key, kind_of(entry), b"", &content, merging);
-        Some(())
-    }
-
-    fn number_changed(
-        &mut self,
-        key: Key<'_>,
-        entry: &Entry,
-        (element, old): &(&[u8], Option<Content>),
-    ) -> Option<()> {
-        let (kind, new) = (kind_of(entry), content_of(entry, element)?);
-        let counts = |number: &i64| kind != Kind::SortedSet || number.unsigned_abs() < SCORE_COUNTER_MAX;
-        match (old.as_ref().map(|old| old.number().filter(counts)), new.number().filter(counts)) {
-            (None, Some(_)) => self.put(key, kind, element, &new, Merging::Counter),
-            (Some(Some(old)), Some(sum))
-                if self.step(key, kind, element, Step::Add(sum.wrapping_sub(old))) => {}
-            _ => self.put(key, kind, element, &new, Merging::Newest),
-        }
         Some(())
     }
 }

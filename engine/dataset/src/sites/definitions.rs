@@ -1,10 +1,13 @@
-//! Search indexes, aliases and dictionaries between sites. Each merges like a string, in a database that clients do not
-//! see. Its name begins with its sort, and its value is the commands that make it. Each site indexes its own keys.
+//! Search indexes, aliases, dictionaries and libraries of functions between sites. Each merges like a string, in a database
+//! that clients do not see. Its name begins with its sort, and its value is the commands that make it, or a library's code.
+//! Each site indexes its own keys.
 
 use std::collections::BTreeMap;
 
 use squall_site::codec::{Put, Reader};
+use squall_site::{Change, Key};
 
+use super::author::Author;
 use crate::Dataset;
 
 pub(super) const DEFINITIONS_DB: usize = u32::MAX as usize;
@@ -13,10 +16,66 @@ pub(super) const DEFINITIONS_DB: usize = u32::MAX as usize;
 const INDEX: u8 = 0;
 const ALIAS: u8 = 1;
 const DICTIONARY: u8 = 2;
+const LIBRARY: u8 = 3;
 
 pub(super) type Definitions = BTreeMap<Vec<u8>, Vec<u8>>;
 
+fn library_name(name: &[u8]) -> Option<&[u8]> {
+    name.strip_prefix(&[LIBRARY])
+}
+
+impl Author<'_> {
+    /// `None` deletes it.
+    fn define(&mut self, name: &[u8], value: Option<&[u8]>) {
+        let change =
+            value.map_or(Change::Delete { has_expired: false }, |bytes| Change::Set { bytes, expires: None });
+        self.note(Key { db: DEFINITIONS_DB, name }, change);
+        let definitions = &mut self.shared.beside.definitions;
+        match value {
+            Some(bytes) => definitions.insert(name.to_vec(), bytes.to_vec()),
+            None => definitions.remove(name),
+        };
+    }
+
+    /// A flush drops all but the libraries.
+    pub(super) fn flush_definitions(&mut self) {
+        let names = self.shared.beside.definitions.keys().filter(|name| library_name(name).is_none());
+        names.cloned().collect::<Vec<_>>().iter().for_each(|name| self.define(name, None));
+    }
+}
+
 impl Dataset {
+    /// The name and the code of each library that the sites share.
+    pub fn shared_libraries(&self) -> impl Iterator<Item = (&[u8], &[u8])> {
+        let shared = self.site.iter().flat_map(|site| &site.shared);
+        let definitions = shared.flat_map(|shared| &shared.beside.definitions);
+        definitions.filter_map(|(name, code)| Some((library_name(name)?, &code[..])))
+    }
+
+    /// `None` deletes it.
+    pub fn send_library(&mut self, name: &[u8], code: Option<&[u8]>) {
+        if let Some(mut author) = self.author() {
+            author.define(&[&[LIBRARY], name].concat(), code);
+            self.changed_libraries.push(name.to_vec());
+        }
+    }
+
+    /// Another server has changed the definition with this name.
+    pub(super) fn note_definition(&mut self, name: &[u8]) {
+        self.changed_libraries.extend(library_name(name).map(<[u8]>::to_vec));
+    }
+
+    pub(super) fn send_definitions(&mut self, before: &Definitions) {
+        let after = self.definitions();
+        let Some(mut author) = self.author() else { return };
+        before.keys().filter(|name| !after.contains_key(*name)).for_each(|name| author.define(name, None));
+        for (name, bytes) in after.iter().filter(|(name, bytes)| before.get(*name) != Some(bytes)) {
+            author.define(name, Some(bytes));
+        }
+        let wanted = author.shared.beside.definitions.clone();
+        self.follow_definitions(&wanted);
+    }
+
     /// What is in force.
     pub(super) fn definitions(&self) -> Definitions {
         let (mut definitions, mut last_name) = (Definitions::new(), Vec::new());
@@ -53,7 +112,9 @@ impl Dataset {
             }
         }
         let kept = self.definitions();
-        for (_, commands) in wanted.iter().filter(|(name, _)| !kept.contains_key(*name)) {
+        for (_, commands) in
+            wanted.iter().filter(|(name, _)| !kept.contains_key(*name) && library_name(name).is_none())
+        {
             let mut from = Reader(commands);
             while let Some(words) = from.list::<_, Vec<_>>(Reader::string) {
                 _ = self.indexes.apply(&words);

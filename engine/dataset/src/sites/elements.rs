@@ -5,7 +5,7 @@
 //! | string | none | the string |
 //! | hash | the field | its value and expiry time |
 //! | set | the member | none |
-//! | sorted set | the member | a whole score as text, any other as `f` and its bits |
+//! | sorted set | the member | the score |
 //! | list | an id | the element |
 //! | stream | none; `e` and an id; `g` and a name | its last id; the entry's fields and values; where the group begins |
 //! | any other | none | what DUMP returns |
@@ -14,9 +14,6 @@ use squall_site::codec::Put;
 use squall_site::{Content, Kind};
 use squall_store::stream::{StreamEntry, StreamId};
 use squall_store::{DataType, Entry, Set, Stream, Value, ZSet, rdb};
-
-/// Whole scores below this are exact, also with all counters beside them.
-const WHOLE_SCORE_MAX: f64 = (1_u64 << 52) as f64;
 
 pub(super) const ENTRY: u8 = b'e';
 pub(super) const GROUP: u8 = b'g';
@@ -55,7 +52,7 @@ pub(super) fn content_of(entry: &Entry, name: &[u8]) -> Option<Content> {
             Content { bytes: hash.get(name)?.to_vec(), expires: hash.expiry(name).map(|at| at.0) }
         }
         Kind::Set => entry.collection::<Set>()?.contains(name).then(Content::default)?,
-        Kind::SortedSet => of_score(entry.collection::<ZSet>()?.score(name)?),
+        Kind::SortedSet => Content::of_score(entry.collection::<ZSet>()?.score(name)?),
         Kind::Whole => Content::of(rdb::dump(entry)),
         Kind::List => return None,
         Kind::Stream => {
@@ -76,20 +73,6 @@ pub(super) fn names_of(entry: &Entry) -> Vec<Vec<u8>> {
         (_, Some(Value::Set(set))) => set.iter().map(|member| member.to_vec()).collect(),
         (_, Some(Value::ZSet(zset))) => zset.iter().map(|(member, _)| member.to_vec()).collect(),
         _ => vec![Vec::new()],
-    }
-}
-
-fn of_score(score: f64) -> Content {
-    match score.abs() < WHOLE_SCORE_MAX && score.fract() == 0.0 && score.to_bits() != (-0.0_f64).to_bits() {
-        true => Content::of((score as i64).to_string()),
-        false => Content::of([&b"f"[..], &score.to_be_bytes()].concat()),
-    }
-}
-
-pub(super) fn score_in(content: &Content) -> Option<f64> {
-    match content.bytes.strip_prefix(b"f") {
-        Some(bits) => Some(f64::from_be_bytes(bits.try_into().ok()?)).filter(|score| !score.is_nan()),
-        None => content.number().map(|number| number as f64),
     }
 }
 

@@ -3,14 +3,17 @@
 use squall_clock::UnixMs;
 use squall_config::EventClass;
 use squall_site::codec::Reader;
-use squall_site::{Change, Content, Effect, Key, Kind, Merging, Step, Store};
+use squall_site::{
+    Change, Content, Edit, Effect, Key, Kind, Merging, Number, Operation, Segment, Step, Store,
+};
 use squall_store::stream::{Group, References};
 use squall_store::{
     Collection, EncodingLimits, End, Entry, FIELD_EXPIRY_MAX, Hash, List, Set, Stream, ZSet, rdb,
 };
 
 use super::definitions::DEFINITIONS_DB;
-use super::elements::{ENTRY, content_of, expiry_of, kind_of, score_in, stream_id};
+use super::edits;
+use super::elements::{ENTRY, content_of, expiry_of, kind_of, stream_id};
 use super::list_ids::{self, Id};
 use super::site::BesideKeys;
 use crate::removal::Removal;
@@ -28,7 +31,7 @@ impl Keys<'_> {
         (key.db != DEFINITIONS_DB).then(|| self.data.keyspace.db(key.db).lookup(key.name))?
     }
 
-    fn edit<T: Collection>(&mut self, key: Key<'_>, change: impl FnOnce(&mut T, &EncodingLimits)) {
+    fn change<T: Collection>(&mut self, key: Key<'_>, change: impl FnOnce(&mut T, &EncodingLimits)) {
         if self.data.edit_or_create(key.db, key.name, change).is_ok() {
             self.data.record_change(key.db, key.name);
         }
@@ -46,7 +49,7 @@ impl Keys<'_> {
         if let Err(at) = place {
             list_ids::insert(ids, at, id);
         }
-        self.edit(key, |list: &mut List, limits| match place {
+        self.change(key, |list: &mut List, limits| match place {
             Ok(at) => _ = list.set(at, bytes, limits),
             Err(at) if at >= list.len() => list.push(End::Tail, bytes, limits),
             Err(0) => list.push(End::Head, bytes, limits),
@@ -67,7 +70,7 @@ impl Keys<'_> {
         if ids.is_empty() {
             self.beside.lists.forget(key);
         }
-        self.edit(key, |list: &mut List, limits| list.remove_range(at, 1, limits));
+        self.change(key, |list: &mut List, limits| list.remove_range(at, 1, limits));
     }
 
     /// Publishes the event of an effect that has changed something.
@@ -89,6 +92,11 @@ impl Keys<'_> {
             }
             Change::Put { merging: Merging::Sketch, .. } => {
                 return self.data.notify(EventClass::String, "pfadd", db, name);
+            }
+            Change::Edit { kind, element, edit, .. } => {
+                let Some((class, event)) = edits::event_of(kind, edit) else { return };
+                self.data.name_subkeys((kind == Kind::Hash).then_some(element));
+                return self.data.notify_edited(db, name, class, event);
             }
             Change::Set { .. } => (Kind::String, &[][..], 0),
             Change::Put { kind, element, merging, .. } => {
@@ -138,19 +146,23 @@ impl Store for Keys<'_> {
         }
     }
 
+    fn has(&self, key: Key<'_>, element: &[u8]) -> bool {
+        self.head(key).is_some_and(|(kind, _)| kind == Kind::Whole || self.get(key, element).is_some())
+    }
+
     fn put(&mut self, key: Key<'_>, kind: Kind, element: &[u8], content: &Content) {
         let bytes = &content.bytes[..];
         match kind {
             _ if key.db == DEFINITIONS_DB => self.set_string(key, bytes, None),
             Kind::String => self.set_string(key, bytes, self.entry(key).and_then(expiry_of)),
-            Kind::Hash => self.edit(key, |hash: &mut Hash, limits| {
+            Kind::Hash => self.change(key, |hash: &mut Hash, limits| {
                 hash.set(element, bytes, limits);
                 hash.set_expiry(element, content.expires.map(|at| UnixMs(at).min(FIELD_EXPIRY_MAX)), limits);
             }),
-            Kind::Set => self.edit(key, |set: &mut Set, limits| _ = set.add(element, limits)),
+            Kind::Set => self.change(key, |set: &mut Set, limits| _ = set.add(element, limits)),
             Kind::SortedSet => {
-                let Some(score) = score_in(content) else { return };
-                self.edit(key, |zset: &mut ZSet, limits| {
+                let Some(score) = content.score() else { return };
+                self.change(key, |zset: &mut ZSet, limits| {
                     // Zero and minus zero are equal, so one would not replace the other.
                     if score == 0.0 {
                         zset.remove(element);
@@ -163,7 +175,7 @@ impl Store for Keys<'_> {
                 self.put_in_list(key, id, bytes);
             }
             Kind::Stream => {
-                self.edit(key, |stream, limits| _ = put_in_stream(stream, element, bytes, limits))
+                self.change(key, |stream, limits| _ = put_in_stream(stream, element, bytes, limits))
             }
             Kind::Whole => {
                 let Ok(value) = rdb::restore(bytes, self.data.keyspace.limits()) else { return };
@@ -186,7 +198,7 @@ impl Store for Keys<'_> {
                 }
                 self.data.record_change(key.db, key.name);
             }
-            (Kind::SortedSet, Step::Add(amount)) => self.edit(key, |zset: &mut ZSet, limits| {
+            (Kind::SortedSet, Step::Add(amount)) => self.change(key, |zset: &mut ZSet, limits| {
                 if let Some(score) = zset.score(element) {
                     zset.insert(element, score + amount as f64, limits);
                 }
@@ -199,15 +211,54 @@ impl Store for Keys<'_> {
         }
     }
 
+    fn edit(&mut self, key: Key<'_>, element: &[u8], edit: &Edit<'_>, remains: &mut Vec<u8>) -> bool {
+        match (self.head(key), edit.operation) {
+            (Some((Kind::Hash, _)), Operation::Set(time)) => {
+                let Some((content, expires)) = self.get(key, element).zip(Reader(time).time()) else {
+                    return false;
+                };
+                self.put(key, Kind::Hash, element, &Content { expires, ..content });
+                true
+            }
+            _ => key.db != DEFINITIONS_DB && self.data.apply_edit(key, edit, remains).is_some(),
+        }
+    }
+
+    fn edit_string(&mut self, key: Key<'_>, change: impl FnOnce(&mut Vec<u8>)) {
+        if self.entry(key).map(kind_of) == Some(Kind::String) {
+            if let Some(mut entry) = self.data.lookup_write(key.db, key.name) {
+                change(entry.string_bytes_mut(0));
+            }
+            self.data.record_change(key.db, key.name);
+        }
+    }
+
+    fn number(&self, key: Key<'_>, element: &[u8], path: &[Segment<'_>]) -> Option<Number> {
+        match self.entry(key)?.collection::<ZSet>() {
+            Some(zset) => zset.score(element).filter(|score| score.is_finite()).map(Number::Float),
+            None => edits::number_at(self.data, key, path),
+        }
+    }
+
+    fn set_number(&mut self, key: Key<'_>, element: &[u8], path: &[Segment<'_>], number: Number) {
+        match self.entry(key).map(kind_of) {
+            Some(Kind::SortedSet) => {
+                self.put(key, Kind::SortedSet, element, &Content::of_score(number.to_f64()))
+            }
+            Some(Kind::Whole) => edits::set_number_at(self.data, key, path, number),
+            _ => {}
+        }
+    }
+
     fn remove(&mut self, key: Key<'_>, element: &[u8]) {
-        let Some((kind, _)) = self.head(key).filter(|_| self.get(key, element).is_some()) else { return };
+        let Some((kind, _)) = self.head(key).filter(|_| self.has(key, element)) else { return };
         match kind {
             Kind::String | Kind::Whole => self.delete(key),
-            Kind::Hash => self.edit(key, |hash: &mut Hash, _| _ = hash.remove(element)),
-            Kind::Set => self.edit(key, |set: &mut Set, _| _ = set.remove(element)),
-            Kind::SortedSet => self.edit(key, |zset: &mut ZSet, _| _ = zset.remove(element)),
+            Kind::Hash => self.change(key, |hash: &mut Hash, _| _ = hash.remove(element)),
+            Kind::Set => self.change(key, |set: &mut Set, _| _ = set.remove(element)),
+            Kind::SortedSet => self.change(key, |zset: &mut ZSet, _| _ = zset.remove(element)),
             Kind::List => self.remove_from_list(key, element),
-            Kind::Stream => self.edit(key, |stream: &mut Stream, _| match element.split_first() {
+            Kind::Stream => self.change(key, |stream: &mut Stream, _| match element.split_first() {
                 Some((&ENTRY, id)) => _ = stream_id(id).map(|id| stream.delete(id, References::Keep)),
                 Some((_, group)) => _ = stream.remove_group(group),
                 None => {}
@@ -218,7 +269,10 @@ impl Store for Keys<'_> {
     fn set_string(&mut self, key: Key<'_>, bytes: &[u8], expires: Option<u64>) {
         self.beside.lists.forget(key);
         match key.db {
-            DEFINITIONS_DB => drop(self.beside.definitions.insert(key.name.to_vec(), bytes.to_vec())),
+            DEFINITIONS_DB => {
+                self.beside.definitions.insert(key.name.to_vec(), bytes.to_vec());
+                self.data.note_definition(key.name);
+            }
             db => self.data.set_string(db, key.name, bytes, expires.map(UnixMs)),
         }
     }
@@ -232,7 +286,10 @@ impl Store for Keys<'_> {
     fn delete(&mut self, key: Key<'_>) {
         self.beside.lists.forget(key);
         match key.db {
-            DEFINITIONS_DB => drop(self.beside.definitions.remove(key.name)),
+            DEFINITIONS_DB => {
+                self.beside.definitions.remove(key.name);
+                self.data.note_definition(key.name);
+            }
             db => _ = self.data.remove(db, key.name, Removal::Command),
         }
     }
@@ -251,8 +308,11 @@ impl Store for Keys<'_> {
         }
     }
 
-    fn unite_sketches(&self, sketches: &[&[u8]]) -> Option<Vec<u8>> {
-        hyperloglog::union(sketches).ok()
+    fn unite(&self, merging: Merging, values: &[&[u8]]) -> Option<Vec<u8>> {
+        match merging {
+            Merging::Sketch => hyperloglog::union(values).ok(),
+            _ => edits::unite(values, self.data.keyspace.limits()),
+        }
     }
 }
 

@@ -6,17 +6,20 @@
 //!   `list_effects`, `stream_effects`: those of two types; `expiry`: those of the time;
 //! - `elements`: values as elements with names; `keys`: the keyspace while effects merge into it; `definitions`:
 //!   search indexes;
+//! - `edits`: changes within documents, series and the other types of modules; `numbers`: increments;
 //! - `records`: the records of the replication stream; `check`: comparing two sites; `values`: SITES VALUES.
 
 mod author;
 mod capture;
 mod check;
 mod definitions;
+mod edits;
 mod elements;
 mod expiry;
 mod keys;
 mod list_effects;
 mod list_ids;
+mod numbers;
 mod records;
 mod sending;
 pub mod site;
@@ -25,6 +28,7 @@ mod values;
 
 pub use capture::{SiteCommand, run_at_site};
 pub use check::{SlotScan, different_keys};
+pub use edits::{Editor, Edits};
 pub use records::FindLocalCommand;
 pub use sending::{Part, Sending};
 pub use site::Site;

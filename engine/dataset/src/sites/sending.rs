@@ -18,6 +18,8 @@ pub enum Sending {
     FlushAll,
     /// It changes search indexes, aliases or dictionaries.
     Definitions,
+    /// It changes libraries of functions.
+    Libraries,
     /// It moves a consumer group, which has its own place at each site.
     WithinSite,
     /// SET, which needs no look at the key if it has no options.
@@ -32,11 +34,14 @@ pub enum Sending {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Part {
     Expiry,
-    /// The one element of a string or of a type without elements.
+    /// The one element of a string or of a type of a module, unless the handler notes edits.
     Value(Merging),
-    Bit,
+    /// Some bytes of a string.
+    Patch,
     /// The number of a string, or of the element with this argument as its name.
     Number(Option<usize>),
+    /// The same for a float that is text.
+    Float(Option<usize>),
     /// Every second argument names a field that is written, also if its value stays the same.
     Pairs,
     /// Elements that arguments name.
@@ -53,7 +58,7 @@ impl Sending {
     pub fn of<S>(command: &Command<S>) -> Sending {
         command.sending.unwrap_or(match command.group {
             _ if !command.flags.has(Flag::Write) => Sending::NotAtAll,
-            Group::Scripting => Sending::NotAtAll,
+            Group::Scripting => Sending::Libraries,
             Group::List => Sending::Within(Part::List),
             Group::Stream => Sending::Within(Part::Stream),
             Group::Module | Group::Array => Sending::Within(Part::Value(Merging::Newest)),

@@ -34,6 +34,9 @@ pub struct Site {
     pub(super) minus_zeros: Vec<(usize, Vec<u8>, Vec<u8>)>,
     /// The running command's arguments say all about its change.
     pub(super) knows_change: bool,
+    /// The running command may tell its changes as edits, and has told these.
+    pub(super) takes_edits: bool,
+    pub(super) edits: BTreeMap<(usize, Vec<u8>), super::Edits>,
     /// Members that the running command has removed without naming them.
     pub removed_members: Vec<Vec<u8>>,
     /// Commands that the site's replicas have to run after the effects of the running one.
@@ -114,6 +117,7 @@ impl Site {
             });
             out.string(home.as_bytes());
             out.flag(state.ledger.is_upgraded);
+            out.number(state.clock.0);
         });
         let rest = Bytes::from(rest);
         let pieces = rest.chunks(PIECE_BYTES).map(|piece| rest.slice_ref(piece));
@@ -129,6 +133,7 @@ impl Site {
             let definitions = from.list(|from| Some((from.string()?.to_vec(), from.string()?.to_vec())))?;
             let home = from.text()?;
             state.ledger.is_upgraded = from.flag().unwrap_or(false);
+            state.clock.0 = from.number().unwrap_or(0);
             Some(Shared { state, beside: BesideKeys { lists, definitions }, home })
         })?;
         Some(Site { shared, copy: IncomingCopy { parts: parts.to_vec(), decoded: None }, ..Site::default() })

@@ -3,7 +3,6 @@
 use squall_resp::Reply;
 use squall_site::{Key, Kind, Merging, Store};
 
-use super::elements::score_in;
 use super::keys::Keys;
 use crate::Dataset;
 
@@ -25,7 +24,7 @@ impl Dataset {
             reply.bulk_str("element");
             reply.bulk(&name);
             reply.bulk_str(if value.merging == Merging::Counter { "counter" } else { "value" });
-            match score_in(&content).filter(|_| kind == Kind::SortedSet) {
+            match content.score().filter(|_| kind == Kind::SortedSet) {
                 Some(score) => reply.double(score),
                 None => reply.bulk(&content.bytes),
             }

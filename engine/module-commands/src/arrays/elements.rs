@@ -38,9 +38,12 @@ fn set_all<'v>(
     event: &'static str,
 ) -> CommandResult {
     let (db, key, changes) = (context.db, context.arg(1), elements.len() as u64);
+    let mut edits = context.data.edits();
+    let elements = elements.inspect(|(index, value)| edits.put_in_array(*index, value));
     let new = context.data.edit_or_create(db, key, |array: &mut Array, _| {
         elements.map(|(index, value)| u64::from(array.set(index, value))).sum::<u64>()
     })?;
+    context.data.send_edits(db, key, edits);
     context.data.record_write(db, key, changes, EventClass::Array, event);
     context.reply.integer(new as i64);
     Ok(())
@@ -146,9 +149,15 @@ fn delete_ranges(
     event: &'static str,
 ) -> CommandResult {
     let (db, key) = (context.db, context.arg(1));
-    let deleted = context
-        .data
-        .edit(db, key, |array: &mut Array, _| ranges.map(|(from, to)| array.remove(from, to)).sum::<u64>())?;
+    let mut edits = context.data.edits();
+    let deleted = context.data.edit(db, key, |array: &mut Array, _| {
+        let remove = |(from, to)| {
+            edits.remove_from_array(array, from, to);
+            array.remove(from, to)
+        };
+        ranges.map(remove).sum::<u64>()
+    })?;
+    context.data.send_edits(db, key, edits);
     let deleted = deleted.unwrap_or(0);
     context.data.record_write(db, key, deleted, EventClass::Array, event);
     context.reply.integer(deleted as i64);

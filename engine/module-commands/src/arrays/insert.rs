@@ -11,16 +11,20 @@ use super::{INVALID_INDEX, reply_index};
 /// `ARINSERT key value [value ...]`
 pub(super) fn arinsert(context: &mut DataContext<'_>) -> CommandResult {
     let (db, key, values) = (context.db, context.arg(1), context.args.skip(2));
+    let mut edits = context.data.edits();
     let last = context.data.edit_or_create(db, key, |array: &mut Array, _| {
         let first = array.next_index()?;
         let last = first.checked_add(values.len() as u64 - 1).filter(|last| *last < u64::MAX)?;
         for (index, value) in (first..=last).zip(values) {
             array.set(index, value);
+            edits.put_in_array(index, value);
         }
         array.last_inserted = Some(last);
+        edits.put_last_inserted(array);
         Some(last)
     })?;
     let last = last.ok_or(CommandError::line("ERR insert index overflow"))?;
+    context.data.send_edits(db, key, edits);
     context.data.record_write(db, key, values.len() as u64, EventClass::Array, "arinsert");
     reply_index(&mut context.reply, last);
     Ok(())
@@ -32,15 +36,21 @@ pub(super) fn arring(context: &mut DataContext<'_>) -> CommandResult {
     let size = parse_i64(context.arg(2)).ok_or(CommandError::line("ERR invalid size"))?;
     let size = u64::try_from(size).ok().filter(|size| *size > 0);
     let size = size.ok_or(CommandError::line("ERR size must be positive"))?;
+    let mut edits = context.data.edits();
     let last = context.data.edit_or_create(db, key, |array: &mut Array, _| {
-        array.fit_ring(size);
+        if array.fit_ring(size) {
+            edits.give_up();
+        }
         for value in values {
             let index = array.last_inserted.map_or(0, |last| last.wrapping_add(1)) % size;
             array.set(index, value);
+            edits.put_in_array(index, value);
             array.last_inserted = Some(index);
         }
+        edits.put_last_inserted(array);
         array.last_inserted.expect("there is at least one value")
     })?;
+    context.data.send_edits(db, key, edits);
     context.data.record_write(db, key, values.len() as u64, EventClass::Array, "arring");
     reply_index(&mut context.reply, last);
     Ok(())
@@ -59,8 +69,12 @@ pub(super) fn arnext(context: &mut DataContext<'_>) -> CommandResult {
 pub(super) fn arseek(context: &mut DataContext<'_>) -> CommandResult {
     let (db, key) = (context.db, context.arg(1));
     let index = parse_u64(context.arg(2)).ok_or(INVALID_INDEX)?;
-    let found =
-        context.data.edit(db, key, |array: &mut Array, _| array.last_inserted = index.checked_sub(1))?;
+    let mut edits = context.data.edits();
+    let found = context.data.edit(db, key, |array: &mut Array, _| {
+        array.last_inserted = index.checked_sub(1);
+        edits.put_last_inserted(array);
+    })?;
+    context.data.send_edits(db, key, edits);
     context.data.record_write(db, key, u64::from(found.is_some()), EventClass::Array, "arseek");
     context.reply.integer(i64::from(found.is_some()));
     Ok(())

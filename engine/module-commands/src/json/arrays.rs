@@ -2,6 +2,7 @@
 
 use std::borrow::Cow;
 
+use squall_dataset::sites::Editor;
 use squall_dataset::{CommandError, CommandResult, DataContext};
 use squall_store::document::{Document, View};
 use squall_store::parse_i64;
@@ -48,7 +49,7 @@ fn values(context: &DataContext<'_>, first: usize) -> Result<(Vec<Document>, usi
     Ok((parsed.into_iter().map(|parsed| parsed.value).collect(), depth))
 }
 
-fn insert(document: &mut Document, location: &[u32], at: usize, values: &[Document]) {
+fn insert(document: &mut Editor<'_>, location: &[u32], at: usize, values: &[Document]) {
     let children = values.iter().map(|value| (&[][..], value.clone())).collect();
     document.splice(location, at..at, children);
 }

@@ -2,6 +2,7 @@
 //! another, and telling others.
 
 use squall_config::EventClass;
+use squall_dataset::sites::{Editor, Edits};
 use squall_dataset::{CommandError, DataContext};
 use squall_store::document::path::Locations;
 use squall_store::document::{DEPTH_MAX, Document, JsonValue};
@@ -24,10 +25,12 @@ pub(super) struct Refusal {
 pub(super) fn edit<R>(
     context: &mut DataContext<'_>,
     event: &'static str,
-    change: impl FnOnce(&mut Document) -> Result<(R, bool), CommandError>,
+    change: impl FnOnce(&mut Editor<'_>) -> Result<(R, bool), CommandError>,
 ) -> Result<Option<R>, CommandError> {
     let (db, key) = (context.db, context.arg(1));
-    let edited = context.data.edit(db, key, |document: &mut Document, _| change(document));
+    let mut edits = context.data.edits();
+    let edited = context.data.edit(db, key, |document, _| change(&mut Editor::new(document, &mut edits)));
+    context.data.send_edits(db, key, edits);
     let Some((result, is_changed)) = edited.map_err(wrong_type)?.transpose()? else { return Ok(None) };
     if is_changed {
         context.data.record_write(db, key, 1, EventClass::Module, event);
@@ -42,7 +45,7 @@ pub(super) fn edit_matches<R>(
     path: &PathArgument<'_>,
     event: &'static str,
     refusal: &Refusal,
-    change: impl FnMut(&mut Document, &[u32]) -> Option<R>,
+    change: impl FnMut(&mut Editor<'_>, &[u32]) -> Option<R>,
 ) -> Result<Vec<Option<R>>, CommandError> {
     edit_some_matches(context, path, event, refusal, |_| true, change)
 }
@@ -54,7 +57,7 @@ pub(super) fn edit_some_matches<R>(
     event: &'static str,
     refusal: &Refusal,
     is_change: fn(&R) -> bool,
-    mut change: impl FnMut(&mut Document, &[u32]) -> Option<R>,
+    mut change: impl FnMut(&mut Editor<'_>, &[u32]) -> Option<R>,
 ) -> Result<Vec<Option<R>>, CommandError> {
     let edited = edit(context, event, |document| {
         let locations = path.path.locations(document.value());
@@ -80,13 +83,14 @@ pub(super) fn edit_some_matches<R>(
 
 /// Changes the values at these places, which go from the last to the first. `change` gets a document and the place in it.
 pub(super) fn change_each(
-    document: &mut Document,
+    document: &mut Editor<'_>,
     places: &[&[u32]],
-    mut change: impl FnMut(&mut Document, &[u32]),
+    mut change: impl FnMut(&mut Editor<'_>, &[u32]),
 ) {
     for siblings in places.chunk_by(are_siblings) {
-        let change_child =
-            |child: &mut Option<Document>| child.iter_mut().for_each(|child| change(child, &[]));
+        let change_child = |child: &mut Option<Document>| {
+            child.iter_mut().for_each(|child| change(&mut Editor::new(child, &mut Edits::default()), &[]))
+        };
         if !change_together(document, siblings, change_child) {
             siblings.iter().for_each(|place| change(document, place));
         }
@@ -94,7 +98,7 @@ pub(super) fn change_each(
 }
 
 /// Removes the values at these places, which are different and go from the last to the first.
-pub(super) fn remove_each(document: &mut Document, places: &[&[u32]]) {
+pub(super) fn remove_each(document: &mut Editor<'_>, places: &[&[u32]]) {
     for siblings in places.chunk_by(are_siblings) {
         if !change_together(document, siblings, |child| *child = None) {
             for (&number, parent) in siblings.iter().filter_map(|place| place.split_last()) {
@@ -111,7 +115,7 @@ fn are_siblings(one: &&[u32], other: &&[u32]) -> bool {
 /// Finding a child passes thousands of small ones before it. So many children that lie close together are taken out, changed, and
 /// put back at once. False if these are not such children.
 fn change_together(
-    document: &mut Document,
+    document: &mut Editor<'_>,
     siblings: &[&[u32]],
     mut change: impl FnMut(&mut Option<Document>),
 ) -> bool {
@@ -122,7 +126,8 @@ fn change_together(
         return false;
     };
     let range = first as usize..last as usize + 1;
-    if siblings.len() < MANY || range.len() > MANY * siblings.len() {
+    if siblings.len() < MANY || range.len() > MANY * siblings.len() || document.needs_each_of(siblings.len())
+    {
         return false;
     }
     let children = value_at(document, parent).children().take(range.end).skip(range.start);

@@ -1,5 +1,6 @@
 //! JSON.MERGE: a value is merged into those that a path means (RFC 7396). A `null` removes a member.
 
+use squall_dataset::sites::{Editor, Edits};
 use squall_dataset::{CommandError, CommandResult, DataContext};
 use squall_store::document::{Document, JsonValue, View};
 
@@ -42,7 +43,7 @@ pub(super) fn merge(context: &mut DataContext<'_>) -> CommandResult {
 }
 
 /// Merges into the value at this place. Members that the patch does not name are not touched.
-fn merge_at(document: &mut Document, location: &mut Vec<u32>, patch: JsonValue<'_>) {
+fn merge_at(document: &mut Editor<'_>, location: &mut Vec<u32>, patch: JsonValue<'_>) {
     let View::Object(members) = patch.view() else {
         return document.replace(location, Document::copy(patch));
     };
@@ -63,7 +64,7 @@ fn merge_at(document: &mut Document, location: &mut Vec<u32>, patch: JsonValue<'
             None if is_removed => {}
             None => {
                 let mut member = Document::default();
-                merge_at(&mut member, &mut Vec::new(), patch);
+                merge_at(&mut Editor::new(&mut member, &mut Edits::default()), &mut Vec::new(), patch);
                 added.push((key, member));
             }
         }

@@ -119,7 +119,10 @@ fn calculate(context: &mut DataContext<'_>, operation: &Operation) -> CommandRes
     let results = edit_matches(context, &path, operation.event, &refusal, |document, location| {
         let View::Number(number) = value_at(document, location).view() else { return None };
         let result = operation.apply(number, operand, in_arrays)?;
-        document.replace(location, Document::number(result));
+        match operation.event {
+            "json.numincrby" => document.increment(location, operand, result),
+            _ => document.replace(location, Document::number(result)),
+        }
         Some(result)
     });
     reply_results(context, &path, results)

@@ -1,6 +1,7 @@
 //! JSON.SET, JSON.MSET, JSON.DEL and JSON.CLEAR.
 
 use squall_config::EventClass;
+use squall_dataset::sites::Editor;
 use squall_dataset::{CommandError, CommandResult, DataContext, Dataset};
 use squall_resp::one_of;
 use squall_store::document::path::{Missing, Path};
@@ -119,14 +120,14 @@ fn free_later(data: &mut Dataset, replaced: Option<Document>) -> bool {
 /// Sets what the path means, or adds the member that it names. Returns the old document if it was replaced as a whole, and
 /// else `null`; `None` if nothing was set.
 fn set_at(
-    document: &mut Document,
+    document: &mut Editor<'_>,
     path: &Path,
     parsed: Parsed,
     condition: Condition,
 ) -> Result<Option<Document>, CommandError> {
     if path.is_root() {
         let is_set = condition != Condition::Missing;
-        return Ok(is_set.then(|| std::mem::replace(document, parsed.value)));
+        return Ok(is_set.then(|| document.replace_root(parsed.value)));
     }
     let locations = path.locations(document.value());
     if locations.is_empty() {
@@ -160,7 +161,11 @@ fn missing_member(path: &Path) -> Result<&[u8], CommandError> {
 }
 
 /// Adds the member that a path without matches names. Returns false if there is no object for it.
-pub(super) fn add_member(document: &mut Document, path: &Path, parsed: Parsed) -> Result<bool, CommandError> {
+pub(super) fn add_member(
+    document: &mut Editor<'_>,
+    path: &Path,
+    parsed: Parsed,
+) -> Result<bool, CommandError> {
     let name = missing_member(path)?;
     let Some(parent) = path.parent_location(document.value()) else { return Ok(false) };
     let View::Object(members) = value_at(document, &parent).view() else { return Ok(false) };
@@ -210,8 +215,12 @@ pub(super) fn mset(context: &mut DataContext<'_>) -> CommandResult {
     let (changes_before, mut is_all_set) = (context.data.dirty, true);
     for (key, path, parsed) in writes {
         if context.data.lookup_no_notify(db, key).is_some() {
-            let set = |document: &mut Document, _: &_| set_at(document, &path, parsed, Condition::Always);
+            let mut edits = context.data.edits();
+            let set = |document: &mut Document, _: &_| {
+                set_at(&mut Editor::new(document, &mut edits), &path, parsed, Condition::Always)
+            };
             let replaced = context.data.edit(db, key, set).map_err(wrong_type)?;
+            context.data.send_edits(db, key, edits);
             if free_later(context.data, replaced.and_then(Result::ok).flatten()) {
                 context.data.record_write(db, key, 1, EventClass::Module, "json.mset");
             } else {

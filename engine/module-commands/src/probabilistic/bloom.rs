@@ -151,7 +151,7 @@ fn add_items(
     creates: bool,
 ) -> Result<Vec<Result<bool, BloomFull>>, CommandError> {
     let create = || if creates { promise.reserve() } else { Err(NOT_FOUND) };
-    let (budget, bytes_max) = (context.budget, bytes_max(context));
+    let (budget, bytes_max, mut edits) = (context.budget, bytes_max(context), context.data.edits());
     let (results, is_new) = edit_or_insert(context, create, |filter: &mut BloomFilter| {
         let (layers, bytes) = filter.growth_for(items.len() as u64);
         charge_rows(budget, items.len(), filter.layers().len() + layers)?;
@@ -163,13 +163,16 @@ fn add_items(
         let mut results = Vec::with_capacity(items.len());
         for item in items.iter() {
             results.push(filter.add(item));
-            if results.last().is_some_and(Result::is_err) {
-                break;
+            match results.last() {
+                Some(Ok(true)) => edits.add_to_filter(filter, item),
+                Some(Ok(false)) => {}
+                _ => break,
             }
         }
         // RedisBloom replicates also what was refused.
         Ok((results, true))
     })?;
+    context.data.send_edits(context.db, context.arg(1), edits);
     if is_new {
         propagate_verbatim(context);
     }

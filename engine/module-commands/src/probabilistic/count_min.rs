@@ -71,12 +71,15 @@ pub(super) fn incrby(context: &mut DataContext<'_>) -> CommandResult {
         let by = u64::try_from(by).map_err(|_| CommandError::line("CMS: Number cannot be negative"))?;
         increments.push((pairs.at(at), by));
     }
+    let mut edits = context.data.edits();
+    increments.iter().for_each(|(item, by)| edits.count(item, *by));
     let increment = |sketch: &mut CountMinSketch, _: &_| {
         charge_rows(context.budget, increments.len(), sketch.depth() as usize).map(|()| {
             increments.into_iter().map(|(item, by)| sketch.increment(item, by)).collect::<Vec<u32>>()
         })
     };
     let estimates = context.data.edit(db, key, increment)?.expect("the key exists")?;
+    context.data.send_edits(db, key, edits);
     context.data.record_change(db, key);
     context.reply.array(estimates.len());
     for estimate in estimates {

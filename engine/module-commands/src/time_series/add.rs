@@ -133,6 +133,7 @@ fn add_sample(
     let configured = data.config.ts_duplicate_policy;
     let is_replaying = data.is_replaying();
     let may_adopt = configured != DuplicatePolicy::Block && !is_replaying;
+    let mut edits = data.edits();
     let add = |series: &mut TimeSeries, _: &_| {
         let policy = policy?.or(series.options.duplicates).unwrap_or(configured);
         let is_last = series.last().is_none_or(|last| last.time < sample.time);
@@ -145,6 +146,10 @@ fn add_sample(
         let adopts = may_adopt && series.options.duplicates.is_none() && matches!(added, Added::Done(_));
         if adopts {
             series.options.duplicates = Some(configured);
+            edits.put_settings(series);
+        }
+        if matches!(added, Added::Done(_)) {
+            edits.put_sample(series, sample.time);
         }
         Ok::<_, CommandError>((added, is_last, adopts))
     };
@@ -159,6 +164,7 @@ fn add_sample(
             if !compacted.is_empty() {
                 compaction::apply(data, db, key, compacted, is_last);
             }
+            data.send_edits(db, key, edits);
             data.record_change(db, key);
             Ok(Some(sample.time))
         }

@@ -2,8 +2,8 @@
 //! source, so that deleting, copying or replacing either key ends it.
 
 use squall_config::EventClass;
-use squall_dataset::Dataset;
-use squall_store::time_series::{Compacted, CompactedTargets, DuplicatePolicy, Rule, TimeSeries};
+use squall_dataset::{CommandError, Dataset};
+use squall_store::time_series::{Added, Compacted, CompactedTargets, DuplicatePolicy, Rule, TimeSeries};
 
 /// Whether the target of a rule names this key as its source.
 pub(super) fn is_in_force(data: &Dataset, db: usize, key: &[u8], target: &[u8]) -> bool {
@@ -25,19 +25,45 @@ pub(super) fn apply(data: &mut Dataset, db: usize, key: &[u8], compacted: Compac
         if !is_in_force(data, db, key, &target) {
             continue;
         }
+        let mut edits = data.edits();
         let change = |series: &mut TimeSeries, _: &_| match compacted {
             // Nobody else's samples are expected here, and a target has no rules of its own.
-            Compacted::Sample(sample) => drop(series.add(sample, DuplicatePolicy::Last)),
-            Compacted::Deleted(from, to) => drop(series.delete(from, to)),
+            Compacted::Sample(sample) => {
+                if let Ok(Added::Done(_)) = series.add(sample, DuplicatePolicy::Last) {
+                    edits.put_sample(series, sample.time);
+                }
+            }
+            Compacted::Deleted(from, to) => drop(edits.delete_samples(series, from, to)),
         };
         let changed = data.edit(db, &target, change);
         if changed.is_ok_and(|changed| changed.is_some()) {
+            data.send_edits(db, &target, edits);
             data.signal_modified(db, &target);
         }
         if is_end {
             data.notify(EventClass::Module, "ts.add:dest", db, &target);
         }
     }
+}
+
+/// Changes anything of a series but its samples.
+pub(super) fn alter(
+    data: &mut Dataset,
+    db: usize,
+    key: &[u8],
+    change: impl FnOnce(&mut TimeSeries),
+) -> Result<(), CommandError> {
+    let mut edits = data.edits();
+    data.edit(db, key, |series: &mut TimeSeries, _| {
+        let retention = series.options.retention;
+        change(series);
+        match series.options.retention == retention {
+            true => edits.put_settings(series),
+            false => edits.give_up(),
+        }
+    })?;
+    data.send_edits(db, key, edits);
+    Ok(())
 }
 
 /// Gives a series a rule, and drops those of its rules that are no longer in force. Both series exist.
@@ -47,11 +73,11 @@ pub(super) fn link(data: &mut Dataset, db: usize, source: &[u8], rule: Rule) {
     rules.retain(|old| is_in_force(data, db, source, &old.target));
     let target = rule.target.clone();
     rules.push(rule);
-    let _ = data.edit(db, source, |series: &mut TimeSeries, _| {
+    let _ = alter(data, db, source, |series| {
         *series.rules_mut() = rules;
         series.key = Some(source.into());
     });
-    let _ = data.edit(db, &target, |series: &mut TimeSeries, _| {
+    let _ = alter(data, db, &target, |series| {
         series.source = Some(source.into());
         series.key = Some(target.clone());
         series.rules_mut().clear();

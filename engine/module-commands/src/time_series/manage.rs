@@ -35,13 +35,13 @@ pub(super) fn alter(context: &mut DataContext<'_>) -> CommandResult {
     let mut options = before;
     parse_options(args.skip(2), &mut options)?;
     options.is_compressed = before.is_compressed;
-    let alter = |series: &mut TimeSeries, _: &_| {
+    let alter = |series: &mut TimeSeries| {
         series.options = options;
         if let Some(labels) = labels {
             series.set_labels(labels);
         }
     };
-    context.data.edit(db, key, alter)?;
+    compaction::alter(context.data, db, key, alter)?;
     context.data.record_write(db, key, 1, EventClass::Module, "ts.alter");
     context.reply.ok();
     Ok(())
@@ -68,9 +68,12 @@ pub(super) fn del(context: &mut DataContext<'_>) -> CommandResult {
              retention period is not possible",
         ));
     }
-    let delete =
-        |series: &mut TimeSeries, _: &_| if from <= to { series.delete(from, to) } else { (0, Vec::new()) };
+    let mut edits = context.data.edits();
+    let delete = |series: &mut TimeSeries, _: &_| {
+        if from <= to { edits.delete_samples(series, from, to) } else { (0, Vec::new()) }
+    };
     let (deleted, compacted) = context.data.edit(db, key, delete)?.ok_or(NO_KEY)?;
+    context.data.send_edits(db, key, edits);
     compaction::apply(context.data, db, key, compacted, false);
     context.data.record_write(db, key, 1, EventClass::Module, "ts.del");
     context.reply.integer(deleted as i64);
@@ -132,11 +135,9 @@ pub(super) fn delete_rule(context: &mut DataContext<'_>) -> CommandResult {
     if compaction::filling_rule(data, db, target).is_none_or(|(own, _)| own != source) {
         return Err(CommandError::line("ERR TSDB: compaction rule does not exist"));
     }
-    data.edit(db, source, |series: &mut TimeSeries, _| {
-        series.rules_mut().retain(|rule| *rule.target != *target)
-    })
-    .map_err(wrong_type)?;
-    data.edit(db, target, |series: &mut TimeSeries, _| series.source = None)?;
+    compaction::alter(data, db, source, |series| series.rules_mut().retain(|rule| *rule.target != *target))
+        .map_err(wrong_type)?;
+    compaction::alter(data, db, target, |series| series.source = None)?;
     record_rule(context, "ts.deleterule:src", "ts.deleterule:dest");
     Ok(())
 }

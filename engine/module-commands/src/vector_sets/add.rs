@@ -64,15 +64,19 @@ pub(super) fn vadd(context: &mut DataContext<'_>) -> CommandResult {
         _ => components,
     };
     let vector = UnitVector::of(components).ok_or(INVALID)?;
+    let mut edits = context.data.edits();
     let add = |set: &mut VectorSet, limits: &EncodingLimits| {
         if let Some(options) = set_options {
             *set = VectorSet::empty(options, &limits.hasher);
         }
-        set.insert(name, &vector, options.attributes, options.candidates)
+        let added = set.insert(name, &vector, options.attributes, options.candidates);
+        edits.put_vector(set, name, options.candidates);
+        added
     };
     let added = context.data.edit_or_create(db, key, add)?;
     // Redis neither replicates nor logs a change of an element that exists, and so loses it.
     if added != Added::Same {
+        context.data.send_edits(db, key, edits);
         context.data.record_change(db, key);
         if !options.cas_positions.is_empty() {
             propagate_without_cas(context, at + 1, &options.cas_positions);

@@ -146,6 +146,7 @@ impl SitePrimary {
         self.inform(engine);
         if may_change {
             engine.expire_shared(UnixMs(self.exchange.expiry_horizon_ms()), EXPIRE_ENTRIES_PER_TICK);
+            engine.share_libraries();
             engine.data.seal_batch();
         }
     }

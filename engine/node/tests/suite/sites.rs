@@ -88,6 +88,41 @@ fn the_table_of_the_manual_is_true() {
     }
 }
 
+fn load(mesh: &mut Mesh, at: usize, library: &str, function: &str) {
+    let code = format!(
+        "#!lua name={library}\nredis.register_function('{function}', function() return '{library}' end)"
+    );
+    assert_eq!(flat(&mesh.call(at, &["FUNCTION", "LOAD", &code])), library);
+}
+
+#[test]
+fn functions_reach_all_sites() {
+    let mesh = &mut sites(0);
+    load(mesh, A, "early", "f");
+    say(mesh, A, "SET k v");
+    [A, B].into_iter().for_each(|at| start(mesh, at, 2));
+    heal(mesh);
+    heal(mesh);
+    assert_eq!(say(mesh, B, "FLUSHALL; FCALL f 0"), "early");
+    mesh.isolate(A);
+    load(mesh, A, "two", "g");
+    load(mesh, B, "one", "g");
+    say(mesh, B, "FUNCTION DELETE early");
+    heal(mesh);
+    heal(mesh);
+    for at in [A, B] {
+        assert_eq!(
+            [say(mesh, at, "FCALL f 0"), say(mesh, at, "FCALL g 0")],
+            ["ERR Function not found", "one"]
+        );
+    }
+    say(mesh, A, "FUNCTION DELETE one");
+    [A, B, C].into_iter().for_each(|at| start(mesh, at, 3));
+    heal(mesh);
+    heal(mesh);
+    assert_eq!([A, B, C].map(|at| say(mesh, at, "FCALL g 0")), ["two"; 3]);
+}
+
 #[test]
 fn a_server_becomes_a_site_and_a_plain_server_again() {
     let mesh = &mut sites(0);

@@ -1,10 +1,13 @@
 //! An element as a multi-value register: its concurrent values, and what a client sees of them.
 
+use std::cmp::Reverse;
+
 use super::Author;
+use super::edits::Edits;
 use crate::codec::{Put, Reader};
 use crate::effect::{Merging, Step};
 use crate::store::{Content, Store};
-use crate::version_vector::Version;
+use crate::version_vector::{Version, VersionVector};
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Value {
@@ -18,13 +21,35 @@ pub struct Value {
 pub(super) struct Element {
     /// When a value came or went last.
     pub period: u64,
+    /// None if only edits are not stable.
     pub values: Vec<Value>,
+    pub edits: Option<Box<Edits>>,
 }
 
 impl Element {
     /// An element with one value, which the store has.
     pub fn of(version: Version, merging: Merging, period: u64) -> Element {
-        Element { period, values: vec![Value { version, merging, content: None }] }
+        Element { period, values: vec![Value { version, merging, content: None }], edits: None }
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.values.is_empty() && self.edits.is_none()
+    }
+
+    /// Whether each value holds its content.
+    pub fn is_held(&self) -> bool {
+        self.values.iter().all(|value| value.content.is_some())
+    }
+
+    /// The values of which [`Element::shown`] is made.
+    pub fn shown_values(&self) -> impl Iterator<Item = &Value> {
+        let main = self.main().map(|main| (main.version, main.merging));
+        self.values.iter().filter(move |value| {
+            main.is_some_and(|(version, merging)| match merging {
+                Merging::Newest => value.version == version || value.merging == Merging::Counter,
+                _ => value.merging == merging,
+            })
+        })
     }
 
     /// The value that is shown, and on which steps count: the newest that was put, or else the newest counter.
@@ -34,10 +59,17 @@ impl Element {
 
     /// The version on which a step counts. `None` if the step does not do to what is shown what it does to that value.
     pub fn base_of(&self, step: Step) -> Option<Version> {
-        let main = self.main()?;
+        self.carrier_of(step).filter(|_| !self.edits.as_ref().is_some_and(|edits| edits.are_ordered))
+    }
+
+    /// The same without regard to edits.
+    pub fn carrier_of(&self, step: Step) -> Option<Version> {
+        let Some(main) = self.main() else { return Some(Version::STABLE) };
         let is_long = main.content.as_ref().is_some_and(|it| it.bytes.len() > Step::NUMBER_BYTES_MAX);
         let carries_over = match (step, main.merging) {
             (Step::Add(_), Merging::Newest | Merging::Counter) => true,
+            (Step::AddDecimal(_), Merging::Newest) => self.shown_values().count() == 1,
+            (Step::AddDecimal(_), Merging::Counter) => true,
             (Step::SetBit(_), Merging::Newest | Merging::Bits) => is_long,
             _ => false,
         };
@@ -61,14 +93,28 @@ impl Element {
         true
     }
 
+    /// Whether an author has seen any value. All have seen one without a version.
+    pub fn is_partly_known(&self, knew: &VersionVector) -> bool {
+        self.values.is_empty() || self.values.iter().any(|value| knew.has(value.version))
+    }
+
+    pub fn is_known_to(&self, author: Author<'_>) -> bool {
+        self.values.iter().all(|value| author.knew.has(value.version))
+    }
+
     pub fn remove_seen(&mut self, author: Author<'_>) {
         self.values.retain(|value| !author.knew.has(value.version));
+        self.drop_orphans();
     }
 
     /// Takes the content that the store has, before the store shows something else.
     pub fn hold(&mut self, stored: impl FnOnce() -> Option<Content>) {
         if let [Value { content: content @ None, .. }] = &mut self.values[..] {
             *content = stored().map(Box::new);
+            self.edits
+                .iter()
+                .zip(content)
+                .for_each(|(edits, content)| edits.patches.undo(&mut content.bytes));
         }
     }
 
@@ -76,7 +122,7 @@ impl Element {
     /// same, and returns the version that stands for them.
     pub fn fold_seen(&mut self, author: Author<'_>, store: &impl Store) -> Option<Version> {
         let values = self.values.extract_if(.., |value| author.knew.has(value.version)).collect();
-        let seen = Element { period: self.period, values };
+        let seen = Element { period: self.period, values, edits: None };
         let &Value { version, merging, .. } = seen.main()?;
         self.values.push(Value { version, merging, content: seen.shown(store).map(Box::new) });
         Some(version)
@@ -86,27 +132,27 @@ impl Element {
     pub fn shown(&self, store: &impl Store) -> Option<Content> {
         let main = self.main()?;
         let mut shown = Content::clone(main.content.as_ref()?);
-        let others = |merging: Merging| {
-            let is_such = move |value: &&Value| value.merging == merging && value.version != main.version;
-            self.values.iter().filter(is_such).filter_map(|value| value.content.as_deref())
-        };
+        let mut others: Vec<&Value> = self.shown_values().filter(|it| it.version != main.version).collect();
+        others.sort_by_key(|value| Reverse(value.version));
+        let others = others.iter().filter_map(|value| value.content.as_deref());
         match main.merging {
+            Merging::Newest if shown.number().is_none() => {}
             Merging::Newest | Merging::Counter => {
-                for amount in others(Merging::Counter).filter_map(Content::number) {
-                    shown.take_step(Step::Add(amount));
+                for step in others.filter_map(Content::as_step) {
+                    shown.take_step(step);
                 }
             }
             Merging::Bits => {
-                for other in others(Merging::Bits) {
+                for other in others {
                     shown.bytes.resize(shown.bytes.len().max(other.bytes.len()), 0);
                     shown.bytes.iter_mut().zip(&other.bytes).for_each(|(byte, other)| *byte |= other);
                 }
             }
-            Merging::Sketch => {
-                let mut sketches = vec![&shown.bytes[..]];
-                sketches.extend(others(Merging::Sketch).map(|other| &other.bytes[..]));
-                if sketches.len() > 1
-                    && let Some(united) = store.unite_sketches(&sketches)
+            Merging::Sketch | Merging::First => {
+                let mut all = vec![&shown.bytes[..]];
+                all.extend(others.map(|other| &other.bytes[..]));
+                if all.len() > 1
+                    && let Some(united) = store.unite(main.merging, &all)
                 {
                     shown.bytes = united;
                 }
@@ -138,6 +184,6 @@ impl Element {
                 content: from.option(content)?,
             })
         };
-        Some(Element { period: from.number()?, values: from.list(value)? })
+        Some(Element { period: from.number()?, values: from.list(value)?, edits: None })
     }
 }

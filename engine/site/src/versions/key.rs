@@ -6,16 +6,20 @@
 use std::collections::BTreeMap;
 
 use super::Author;
+use super::edits::{Edits, Stored};
 use super::element::{Element, Value};
 use super::kinds::KindSummary;
 use super::name::Name;
+use super::places::Mark;
 use crate::codec::{Put, Reader};
-use crate::effect::{Change, Kind, Merging};
+use crate::effect::{Change, Kind, Merging, Step};
 use crate::store::{Content, Key, Store};
 use crate::version_vector::Version;
 
 /// Unpacking more elements for each write would take too long.
 const PLAIN_ELEMENTS_MAX: usize = 8;
+/// Added to the kind of a stored element that has edits.
+const HAS_EDITS: u8 = 64;
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct KeyVersions {
@@ -37,6 +41,10 @@ impl KeyVersions {
         kinds.next().zip(kinds.next_back()).is_some_and(|(first, last)| first != last)
     }
 
+    fn has_other_kind(&self, kind: Kind) -> bool {
+        self.has_several_kinds() || self.elements.keys().next().is_some_and(|first| first.0 != kind)
+    }
+
     /// Whether it is small, and the store has the content of each of its values.
     pub fn is_plain(&self) -> bool {
         let is_stored = |element: &Element| matches!(element.values[..], [Value { content: None, .. }]);
@@ -52,8 +60,8 @@ impl KeyVersions {
     /// A change of this site, which has seen everything here. The store shows it already.
     pub fn note(&mut self, change: Change<'_>, version: Version, period: u64) {
         self.summary = None;
-        if let Change::Put { kind, .. } | Change::Step { kind, .. } | Change::Remove { kind, .. } = change
-            && (self.has_several_kinds() || self.elements.keys().next().is_some_and(|first| first.0 != kind))
+        if let Some((kind, _)) = change.element()
+            && self.has_other_kind(kind)
         {
             self.elements.retain(|(other, _), _| *other == kind);
         }
@@ -61,8 +69,15 @@ impl KeyVersions {
             Change::Set { bytes, expires } => {
                 parts_of_set(bytes, expires).into_iter().for_each(|part| self.note(part, version, period));
             }
-            Change::Put { kind, element, merging, .. } => {
-                self.elements.insert((kind, element.into()), Element::of(version, merging, period));
+            Change::Put { kind, element: name, bytes, merging, .. } => {
+                let mut element = Element::of(version, merging, period);
+                // Once this site has edited it, the store has the first content no more.
+                element.hold(|| (kind == Kind::Whole).then(|| Content::of(bytes)));
+                self.elements.insert((kind, name.into()), element);
+            }
+            Change::Edit { kind, element, stamp, edit } => {
+                let element = self.elements.entry((kind, element.into())).or_default();
+                element.note_edit(edit, Mark { stamp, version, period });
             }
             Change::Step { kind, element, on, step } => {
                 if let Some(element) = self.elements.get_mut(&(kind, element.into())) {
@@ -80,7 +95,7 @@ impl KeyVersions {
     /// Drops the versions of the periods up to `period`. What is not shown goes with them.
     pub fn drop_until(&mut self, period: u64) {
         if !self.has_several_kinds() || self.elements.values().all(|element| element.period <= period) {
-            self.elements.retain(|_, element| element.period > period);
+            self.elements.retain(|_, element| element.drop_until(period));
             self.summary = None;
         }
         if self.times_period <= period {
@@ -90,9 +105,10 @@ impl KeyVersions {
 
     pub fn write(&self, out: &mut Vec<u8>) {
         out.list(&self.elements, |out, ((kind, name), element)| {
-            out.push(*kind as u8);
+            out.push(*kind as u8 + element.edits.as_ref().map_or(0, |_| HAS_EDITS));
             out.string(name);
             element.write(out);
+            element.edits.iter().for_each(|edits| edits.write(out));
         });
         out.list(&self.times, |out, (version, time)| {
             version.write(out);
@@ -102,9 +118,16 @@ impl KeyVersions {
     }
 
     pub fn read(from: &mut Reader<'_>) -> Option<KeyVersions> {
+        let element = |from: &mut Reader<'_>| {
+            let (kind, name, mut element) =
+                (*from.0.split_off_first()?, from.string()?, Element::read(from)?);
+            if kind & HAS_EDITS != 0 {
+                element.edits = Some(Box::new(Edits::read(from)?));
+            }
+            Some(((Kind::numbered(usize::from(kind & !HAS_EDITS))?, name.into()), element))
+        };
         Some(KeyVersions {
-            elements: from
-                .list(|from| Some(((Kind::read(from)?, from.string()?.into()), Element::read(from)?)))?,
+            elements: from.list(element)?,
             times: from.list(|from| Some((Version::read(from)?, from.time()?)))?,
             times_period: from.number()?,
             summary: None,
@@ -136,8 +159,9 @@ impl<S: Store> Merge<'_, S> {
             }
             Change::Put { kind, element, .. }
             | Change::Step { kind, element, .. }
+            | Change::Edit { kind, element, .. }
             | Change::Remove { kind, element } => {
-                if self.versions.has_several_kinds() || head.is_some_and(|(shown, _)| shown != kind) {
+                if self.versions.has_other_kind(kind) || head.is_some_and(|(shown, _)| shown != kind) {
                     self.change_among_kinds(kind, element, change);
                     *self.conflicts += u64::from(self.versions.has_several_kinds());
                 } else {
@@ -165,6 +189,17 @@ impl<S: Store> Merge<'_, S> {
             self.versions.summary.take().filter(|it| !it.may_know_other_kinds(kind, self.author.knew));
         if summary.is_none() {
             self.take_out(Some(kind));
+            if matches!(change, Change::Step { .. }) && !self.versions.has_other_kind(kind) {
+                self.put_back();
+                return self.change_element(kind, name, change, true);
+            }
+        }
+        if matches!(change, Change::Edit { .. })
+            && let Some(summary) = summary
+        {
+            self.change_element(kind, name, change, kind == summary.newest.1);
+            self.versions.summary = Some(summary);
+            return;
         }
         self.change_element(kind, name, change, false);
         if let Some(summary) = summary {
@@ -190,8 +225,8 @@ impl<S: Store> Merge<'_, S> {
         }
         summary.add_value(kind, self.author.version);
         if kind == shown {
-            match element.and_then(|element| element.shown(self.store)) {
-                Some(content) => self.store.put(self.key, kind, name, &content),
+            match self.versions.elements.get_mut(&(kind, name.into())) {
+                Some(element) => element.show(&mut Stored { store: self.store, key: self.key, kind, name }),
                 None => self.store.remove(self.key, name),
             }
             if let Some(main) = main.filter(|main| *main > newest) {
@@ -233,6 +268,7 @@ impl<S: Store> Merge<'_, S> {
             }
             element.hold(|| self.store.get(self.key, name));
             element.period = self.period;
+            element.hide();
             !element.values.is_empty()
         });
         self.store.delete(self.key);
@@ -240,17 +276,15 @@ impl<S: Store> Merge<'_, S> {
 
     /// Shows the elements of the kind of the newest value.
     pub fn put_back(&mut self) {
-        let elements = &self.versions.elements;
+        let elements = &mut self.versions.elements;
         let mains = elements.iter().filter_map(|((kind, name), it)| Some((it.main()?.version, *kind, name)));
         let Some((version, newest, name)) = mains.max() else { return };
-        for ((_, name), element) in elements.iter().filter(|((kind, _), _)| *kind == newest) {
-            if let Some(content) = element.shown(self.store) {
-                self.store.put(self.key, newest, name, &content);
-            }
+        let mut summary = KindSummary::new((version, newest, name.clone()));
+        for ((_, name), element) in elements.iter_mut().filter(|((kind, _), _)| *kind == newest) {
+            element.show(&mut Stored { store: self.store, key: self.key, kind: newest, name });
         }
         if self.versions.has_several_kinds() {
-            let mut summary = KindSummary::new((version, newest, name.clone()));
-            for ((kind, _), element) in elements {
+            for ((kind, _), element) in &self.versions.elements {
                 element.values.iter().for_each(|value| summary.add_value(*kind, value.version));
             }
             self.versions.summary = Some(Box::new(summary));
@@ -261,29 +295,72 @@ impl<S: Store> Merge<'_, S> {
     fn change_element(&mut self, kind: Kind, name: &[u8], change: Change<'_>, is_shown: bool) {
         let place = (kind, Name::from(name));
         let mut element = self.versions.elements.remove(&place).unwrap_or_default();
-        if let Change::Step { on, step, .. } = change {
-            if element.values.is_empty() {
-                if is_shown {
-                    self.store.step(self.key, kind, name, step);
-                }
-                return;
+        let is_outdated = match change {
+            Change::Edit { stamp, edit, .. } => {
+                let mark = Mark { stamp, version: self.author.version, period: self.period };
+                let stored = &mut Stored { store: self.store, key: self.key, kind, name };
+                *self.conflicts +=
+                    u64::from(!element.merge_edit((edit, mark, self.author.knew), stored, is_shown));
+                false
             }
+            Change::Step { on, step, .. } => self.step(&mut element, (kind, name), (on, step), is_shown),
+            _ => {
+                self.replace(&mut element, name, change);
+                true
+            }
+        };
+        if is_shown && is_outdated {
+            match &mut element.values[..] {
+                [] => self.store.remove(self.key, name),
+                [only] if kind != Kind::Whole && element.edits.is_none() => {
+                    only.content.take().inspect(|content| self.store.put(self.key, kind, name, content));
+                }
+                _ => element.show(&mut Stored { store: self.store, key: self.key, kind, name }),
+            }
+        }
+        if !element.is_empty() {
+            self.versions.elements.insert(place, element);
+        }
+    }
+
+    /// True if the element has to be shown anew. A long string is not put together anew for one bit.
+    fn step(
+        &mut self,
+        element: &mut Element,
+        (kind, name): (Kind, &[u8]),
+        (on, step): (Version, Step),
+        is_shown: bool,
+    ) -> bool {
+        if element.edits.is_some() {
+            // Stable values are one with the edits that the author had seen, and the step comes after those.
+            if is_shown && on == Version::STABLE && element.is_known_to(self.author) {
+                element.drop_values();
+            }
+            element.hold(|| self.store.get(self.key, name));
+        }
+        if !element.values.is_empty() {
             let on =
                 if on == Version::STABLE { element.fold_seen(self.author, self.store) } else { Some(on) };
             let counts = on.is_some_and(|on| element.take_step(on, step));
             *self.conflicts += u64::from(!counts);
-            // A long string is not put together anew for one bit.
-            if is_shown && (!counts || element.base_of(step) == on || element.shows_bits_of(on, step)) {
-                if counts {
-                    self.store.step(self.key, kind, name, step);
-                }
-                self.versions.elements.insert(place, element);
-                return;
+            if !counts || element.carrier_of(step) != on && !element.shows_bits_of(on, step) {
+                return counts;
             }
-        } else {
-            element.remove_seen(self.author);
-            element.period = self.period;
         }
+        if is_shown {
+            element.merge_step(
+                step,
+                self.author.knew,
+                &mut Stored { store: self.store, key: self.key, kind, name },
+            );
+        }
+        false
+    }
+
+    /// A put or a removal.
+    fn replace(&mut self, element: &mut Element, name: &[u8], change: Change<'_>) {
+        element.remove_seen(self.author);
+        element.period = self.period;
         if let Change::Put { bytes, expires, merging, .. } = change {
             element.hold(|| self.store.get(self.key, name));
             let content = Some(Box::new(Content { bytes: bytes.to_vec(), expires }));
@@ -292,22 +369,6 @@ impl<S: Store> Merge<'_, S> {
             element.values.reserve_exact(1);
             element.values.push(Value { version: self.author.version, merging, content });
         }
-        if element.values.is_empty() {
-            if is_shown {
-                self.store.remove(self.key, name);
-            }
-            return;
-        }
-        if is_shown {
-            let shown = match &mut element.values[..] {
-                [only] => only.content.take().map(|content| *content),
-                _ => element.shown(self.store),
-            };
-            if let Some(content) = shown {
-                self.store.put(self.key, kind, name, &content);
-            }
-        }
-        self.versions.elements.insert(place, element);
     }
 }
 

@@ -7,10 +7,14 @@
 //! shown         the newest value, and all concurrent counters
 //! ```
 
+mod edits;
 mod element;
 mod key;
 mod kinds;
 mod name;
+mod patches;
+mod places;
+mod sum;
 
 use std::hash::BuildHasher;
 
@@ -147,6 +151,11 @@ impl Versions {
         }
     }
 
+    /// Whether this site may send an edit of an element in place of its result.
+    pub fn is_editable(&self, key: Key<'_>, kind: Kind, element: &[u8]) -> bool {
+        self.find(key).and_then(|form| form.with_element(kind, element, Element::is_held)).unwrap_or(true)
+    }
+
     /// Whether an author has seen any value of an element that the store has.
     pub(crate) fn has_seen_a_value(
         &self,
@@ -155,7 +164,7 @@ impl Versions {
         name: &[u8],
         knew: &VersionVector,
     ) -> bool {
-        let is_seen = |element: &Element| element.values.iter().any(|value| knew.has(value.version));
+        let is_seen = |element: &Element| element.is_partly_known(knew);
         self.find(key).and_then(|form| form.with_element(kind, name, is_seen)).unwrap_or(true)
     }
 

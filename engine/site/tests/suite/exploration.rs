@@ -5,10 +5,14 @@ use std::collections::BTreeSet;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::rc::Rc;
 
-use squall_site::{Batch, Fit, VersionVector, Writer};
+use rand_chacha::ChaCha8Rng;
+use rand_core::{Rng, SeedableRng};
+use squall_site::codec::Reader;
+use squall_site::{Batch, Fit, State, VersionVector, Writer};
 
-use crate::meaning::Command::{Delete, Expire, Flush, Increment, Put, Remove};
-use crate::meaning::{Command, STRING, Write, X, Y};
+use crate::document::Action;
+use crate::meaning::Command::{Delete, Edit, Expire, Flush, Increment, Put, Remove};
+use crate::meaning::{Command, DOCUMENT, STRING, Write, X, Y};
 use crate::one_key::Data;
 
 #[derive(Clone, Default)]
@@ -26,6 +30,24 @@ fn hash(value: impl Hash) -> u64 {
 }
 
 impl World {
+    fn of(sites: usize) -> World {
+        World { sites: vec![(Rc::new(Data::new(0)), 0); sites], ..World::default() }
+    }
+
+    /// All sites have a document, which is stable.
+    fn with_document(sites: usize) -> World {
+        let mut next = Vec::new();
+        World::of(sites).steps_of(0, &[Put(DOCUMENT)], 0, &mut next);
+        loop {
+            let world = next.swap_remove(0);
+            next.clear();
+            (0..sites).for_each(|at| world.steps_of(at, &[], 0, &mut next));
+            if next.is_empty() {
+                return world;
+            }
+        }
+    }
+
     fn with(mut self, at: usize, mut data: Data) -> World {
         data.check(&self.writes);
         // Each batch has a period of its own, so that versions go as early as they may.
@@ -76,8 +98,11 @@ impl World {
 
 /// `ahead_ms`: by how many writes the first site's clock is wrong.
 fn explore(sites: usize, writes: usize, commands: &[Command], ahead_ms: u64) {
-    let writes = writes + usize::from(crate::is_long());
-    let first = World { sites: vec![(Rc::new(Data::new(0)), 0); sites], ..World::default() };
+    explore_from(World::of(sites), writes, commands, ahead_ms);
+}
+
+fn explore_from(first: World, writes: usize, commands: &[Command], ahead_ms: u64) {
+    let (sites, writes) = (first.sites.len(), first.writes.len() + writes + usize::from(crate::is_long()));
     let (mut open, mut known) = (vec![first], BTreeSet::new());
     while let Some(world) = open.pop() {
         if known.insert(hash((
@@ -106,4 +131,55 @@ fn every_order_of_writes_to_a_string() {
 fn every_order_of_writes_to_two_kinds_and_to_the_expiry() {
     explore(2, 3, ON_TWO_KINDS, 0);
     explore(2, 3, ON_EXPIRY, 0);
+}
+
+const ON_MEMBERS: &[Command] = &[
+    Edit(Action::Add(b"m")),
+    Edit(Action::Add(b"n")),
+    Edit(Action::Set(b"m")),
+    Edit(Action::Increment(b"m")),
+    Edit(Action::Remove(b"m")),
+];
+const ON_ITEMS: &[Command] = &[
+    Edit(Action::Insert(0)),
+    Edit(Action::Insert(1)),
+    Edit(Action::SetItem(1)),
+    Edit(Action::RemoveItem(0)),
+];
+const ON_A_DOCUMENT: &[Command] = &[Put(DOCUMENT), Edit(Action::Insert(0)), Delete, Put(X)];
+
+#[test]
+fn every_order_of_edits() {
+    explore_from(World::with_document(2), 3, ON_MEMBERS, 2);
+    explore_from(World::with_document(2), 3, ON_ITEMS, 2);
+    explore(2, 3, ON_A_DOCUMENT, 0);
+}
+
+/// More writes than can be tried in every order. The state is written and read in between.
+#[test]
+fn random_orders_of_many_edits() {
+    let deeper = [Edit(Action::Insert(2)), Edit(Action::RemoveItem(1)), Edit(Action::Remove(b"n"))];
+    let mixes = [
+        [ON_MEMBERS, &deeper[2..]].concat(),
+        [ON_ITEMS, &deeper[..2]].concat(),
+        [ON_MEMBERS, ON_ITEMS, ON_A_DOCUMENT, &[Expire(Some(5)), Flush]].concat(),
+    ];
+    for seed in 0..if crate::is_long() { 30_000 } else { 900 } {
+        let (mut random, commands) = (ChaCha8Rng::seed_from_u64(seed), &mixes[seed as usize % 3]);
+        let mut below = |len: usize| random.next_u32() as usize % len;
+        let mut world = if seed % 6 == 2 { World::of(3) } else { World::with_document(2 + below(2)) };
+        let (ahead_ms, patience) = (5 * below(2) as u64, 2 + below(4));
+        for _ in 0..120 {
+            let (at, command, mut next) =
+                (below(world.sites.len()), commands[below(commands.len())], Vec::new());
+            let commands = [command].into_iter().filter(|_| world.writes.len() < 16 && below(patience) == 0);
+            world.steps_of(at, &commands.collect::<Vec<_>>(), ahead_ms, &mut next);
+            if !next.is_empty() {
+                world = next.swap_remove(below(next.len()));
+                let data = Rc::make_mut(&mut world.sites[at].0);
+                let read = State::read(&mut Reader(&data.encoded()), 0).expect("it is whole");
+                data.state.versions = read.versions;
+            }
+        }
+    }
 }

@@ -4,7 +4,8 @@ use bytes::BytesMut;
 use squall_site::codec::Reader;
 use squall_site::{Batch, Comparison, FORMAT, Message, Record, State, Status, Writer};
 
-use crate::meaning::{Command, STRING, X};
+use crate::document::Action;
+use crate::meaning::{Command, DOCUMENT, STRING, X};
 use crate::one_key::Data;
 
 /// A dataset with values of two kinds, and its last batch.
@@ -49,6 +50,20 @@ fn messages_are_read_as_they_were_written() {
         assert_eq!(Message::take(&mut bytes[..].into(), 999), Ok(Some(message)));
     }
     assert!(Message::take(&mut BytesMut::from(&[FORMAT + 1][..]), 999).unwrap_err().contains("same version"));
+}
+
+#[test]
+fn edits_are_stored_and_damaged_ones_cause_no_panic() {
+    let (mut data, mut writes) = (Data::new(7), Vec::new());
+    let edits = [Action::Increment(b"m"), Action::Add(b"n"), Action::RemoveItem(1)].map(Command::Edit);
+    for command in [Command::Put(DOCUMENT)].into_iter().chain(edits) {
+        let batch = data.write(command, ("a", Writer(1)), 5, &mut writes).expect("a write");
+        damaged(&batch.bytes).for_each(|bytes| drop(Record::from_words(b"unit", &bytes)));
+    }
+    let bytes = data.encoded();
+    damaged(&bytes).for_each(|bytes| drop(State::read(&mut Reader(&bytes), 0)));
+    let state = State::read(&mut Reader(&bytes), 3).expect("it is whole");
+    assert_eq!(Data { state, ..data }.encoded(), bytes);
 }
 
 #[test]

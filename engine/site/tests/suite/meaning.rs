@@ -2,12 +2,15 @@
 
 use std::collections::BTreeMap;
 
-use squall_site::{Kind, Version, VersionVector};
+use squall_site::{Kind, Stamp, Version, VersionVector};
 
-/// A string, or a field of a hash.
+use crate::document::{self, Action, Document};
+
+/// A string, a field of a hash, or a document.
 pub type Element = (Kind, &'static [u8]);
 
 pub const STRING: Element = (Kind::String, b"");
+pub const DOCUMENT: Element = (Kind::Whole, b"");
 pub const X: Element = (Kind::Hash, b"x");
 pub const Y: Element = (Kind::Hash, b"y");
 
@@ -16,6 +19,7 @@ pub enum Command {
     Put(Element),
     Increment(Element),
     Remove(Element),
+    Edit(Action),
     Expire(Option<u64>),
     Delete,
     Flush,
@@ -30,6 +34,7 @@ pub struct Write {
     pub knew: VersionVector,
     /// The write on whose value an increment counts.
     pub on: Option<Version>,
+    pub stamp: Stamp,
     pub begins_or_ends_key: bool,
 }
 
@@ -41,6 +46,7 @@ impl Write {
         match self.command {
             Command::Put(own) | Command::Remove(own) => own == element || own.0 != element.0,
             Command::Increment(own) => own.0 != element.0,
+            Command::Edit(_) => element != DOCUMENT,
             Command::Expire(_) => false,
             Command::Delete | Command::Flush => true,
         }
@@ -71,13 +77,26 @@ pub fn values<'w>(writes: &[&'w Write], element: Element) -> Vec<&'w Write> {
     values
 }
 
+/// The document, if one is shown. All that began the key are one, and have the edits of whoever had seen any of them.
+pub fn document(writes: &[&Write]) -> Document {
+    let mut values = values(writes, DOCUMENT);
+    let Some(main) = values.last().copied() else { return Document::default() };
+    values.retain(|value| *value == main || value.begins_or_ends_key && main.begins_or_ends_key);
+    let counts = |write: &&&Write| values.iter().any(|value| write.knew.has(value.version));
+    let edits = writes.iter().filter(counts).filter_map(|write| match write.command {
+        Command::Edit(action) => Some((write.stamp, action, *write)),
+        _ => None,
+    });
+    document::meaning(edits.collect())
+}
+
 pub fn shown(writes: &[&Write]) -> Shown {
     let total = |value: &Write| {
         value.amount
             + writes.iter().filter(|it| it.on == Some(value.version)).map(|it| it.amount).sum::<i64>()
     };
     let (mut numbers, mut newest) = (BTreeMap::new(), None);
-    for element in [STRING, X, Y] {
+    for element in [STRING, X, Y, DOCUMENT] {
         if let Some((main, others)) = values(writes, element).split_last() {
             let counters = others.iter().filter(|value| !value.is_put());
             numbers.insert(element, total(main) + counters.map(|value| total(value)).sum::<i64>());

@@ -1,13 +1,17 @@
 //! A dataset of one key, and the commands on it.
 
-use squall_site::{Batch, Change, Content, Effect, Key, Kind, Merging, State, Step, Store, Version, Writer};
+use squall_site::{
+    Batch, Change, Content, Edit, Effect, Key, Kind, Merging, Number, Segment, State, Step, Store, Version,
+    VersionVector, Writer,
+};
 
-use crate::meaning::{self, Command, Element, STRING, Shown, Write, X, Y};
+use crate::document::Document;
+use crate::meaning::{self, Command, DOCUMENT, Element, STRING, Shown, Write, X, Y};
 
 const KEY: Key<'static> = Key { db: 0, name: b"k" };
 
 #[derive(Clone, Default, Debug)]
-pub struct OneKey(pub Shown);
+pub struct OneKey(pub Shown, Document);
 
 #[derive(Clone, Debug)]
 pub struct Data {
@@ -15,8 +19,11 @@ pub struct Data {
     pub store: OneKey,
 }
 
-fn element(name: &[u8]) -> Element {
-    [STRING, X, Y].into_iter().find(|element| element.1 == name).expect("a known element")
+impl OneKey {
+    fn element(&self, name: &[u8]) -> Element {
+        let whole = if self.0.0.contains_key(&DOCUMENT) { DOCUMENT } else { STRING };
+        [whole, X, Y].into_iter().find(|element| element.1 == name).expect("a known element")
+    }
 }
 
 impl Store for OneKey {
@@ -25,21 +32,44 @@ impl Store for OneKey {
     }
 
     fn get(&self, _: Key<'_>, name: &[u8]) -> Option<Content> {
-        self.0.0.get(&element(name)).map(|number| Content::of(number.to_string()))
+        self.0.0.get(&self.element(name)).map(|number| Content::of(number.to_string()))
     }
 
     fn put(&mut self, key: Key<'_>, kind: Kind, name: &[u8], content: &Content) {
         assert!(self.head(key).is_none_or(|head| head.0 == kind), "a key has one kind");
-        self.0.0.insert(element(name), content.number().expect("a number"));
+        let element = if kind == Kind::Whole { DOCUMENT } else { self.element(name) };
+        self.0.0.insert(element, content.number().expect("a number"));
+        self.1 = Document::first();
+    }
+
+    fn has(&self, key: Key<'_>, name: &[u8]) -> bool {
+        self.get(key, name).is_some()
+    }
+
+    fn edit(&mut self, _: Key<'_>, _: &[u8], edit: &Edit<'_>, _: &mut Vec<u8>) -> bool {
+        assert!(self.0.0.contains_key(&DOCUMENT), "only a document is edited");
+        self.1.apply(edit).is_some()
+    }
+
+    fn edit_string(&mut self, _: Key<'_>, _: impl FnOnce(&mut Vec<u8>)) {
+        unreachable!("no command patches a string")
+    }
+
+    fn number(&self, _: Key<'_>, _: &[u8], path: &[Segment<'_>]) -> Option<Number> {
+        self.1.number(path)
+    }
+
+    fn set_number(&mut self, _: Key<'_>, _: &[u8], path: &[Segment<'_>], number: Number) {
+        self.1.set_number(path, number);
     }
 
     fn step(&mut self, _: Key<'_>, _: Kind, name: &[u8], step: Step) {
         let Step::Add(amount) = step else { unreachable!("no command sets a bit") };
-        self.0.0.entry(element(name)).and_modify(|number| *number += amount);
+        self.0.0.entry(self.element(name)).and_modify(|number| *number += amount);
     }
 
     fn remove(&mut self, key: Key<'_>, name: &[u8]) {
-        self.0.0.remove(&element(name));
+        self.0.0.remove(&self.element(name));
         if self.0.0.is_empty() {
             self.delete(key);
         }
@@ -62,7 +92,7 @@ impl Store for OneKey {
         self.delete(KEY);
     }
 
-    fn unite_sketches(&self, _: &[&[u8]]) -> Option<Vec<u8>> {
+    fn unite(&self, _: Merging, _: &[&[u8]]) -> Option<Vec<u8>> {
         None
     }
 }
@@ -84,7 +114,13 @@ impl Data {
     ) -> Option<Batch> {
         let (amount, knew) = (1_i64 << writes.len(), self.state.ledger.seen.clone());
         let (content, before, mut on) = (Content::of(amount.to_string()), self.store.head(KEY), None);
+        let (stamp, edit) = (self.state.clock.next(unix_ms), &mut Vec::new());
         let change = match command {
+            Command::Edit(action) => {
+                *edit = before.filter(|it| it.0 == Kind::Whole).and(self.store.1.edit_for(action, amount))?;
+                self.store.1.apply(&Edit::read(edit)?)?;
+                Change::Edit { kind: Kind::Whole, element: b"", stamp, edit }
+            }
             Command::Put(STRING) => {
                 self.store.set_string(KEY, &content.bytes, None);
                 Change::Set { bytes: &content.bytes, expires: None }
@@ -107,8 +143,11 @@ impl Data {
             }
             Command::Put((kind, element)) | Command::Increment((kind, element)) => {
                 self.store.put(KEY, kind, element, &content);
-                let merging =
-                    if matches!(command, Command::Put(_)) { Merging::Newest } else { Merging::Counter };
+                let merging = match command {
+                    Command::Put(DOCUMENT) if before.is_none() => Merging::First,
+                    Command::Put(_) => Merging::Newest,
+                    _ => Merging::Counter,
+                };
                 Change::Put { kind, element, bytes: &content.bytes, expires: None, merging }
             }
             Command::Remove((kind, element)) => {
@@ -133,7 +172,7 @@ impl Data {
             self.state.note(&Effect { key: KEY, change: Change::DropExpiry });
         }
         let batch = self.state.seal()?;
-        writes.push(Write { command, amount, version: batch.version, knew, on, begins_or_ends_key });
+        writes.push(Write { command, amount, version: batch.version, knew, on, stamp, begins_or_ends_key });
         Some(batch)
     }
 
@@ -150,12 +189,16 @@ impl Data {
         let known = self.known(writes);
         assert!(known.iter().all(|write| self.state.ledger.seen.covers(&write.knew)), "a cause is missing");
         assert_eq!(self.store.0, meaning::shown(&known), "{known:#?}");
+        if self.store.0.0.contains_key(&DOCUMENT) {
+            assert_eq!(self.store.1, meaning::document(&known), "{known:#?}");
+        }
     }
 
-    /// Whether the key has versions, and those of its values.
-    pub fn versions(&self) -> (bool, Vec<Version>) {
+    /// Whether the key has versions, those of its values, and which edits may have lost theirs.
+    pub fn versions(&self) -> (bool, Vec<Version>, Option<&VersionVector>) {
         let versions = &self.state.versions;
-        (versions.has(KEY), versions.values(KEY).iter().map(|value| value.2.version).collect())
+        let stable = (self.state.clock.0 > 0).then_some(&self.state.ledger.stable);
+        (versions.has(KEY), versions.values(KEY).iter().map(|value| value.2.version).collect(), stable)
     }
 
     pub fn encoded(&self) -> Vec<u8> {

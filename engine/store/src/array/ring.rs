@@ -18,12 +18,12 @@ impl Array {
     }
 
     /// Prepares the array for a ring of `size` elements. If it was one of another size, the newest elements are put in
-    /// order from 0 on, as far as they have no gap, and the others are dropped.
-    pub fn fit_ring(&mut self, size: u64) {
+    /// order from 0 on, as far as they have no gap, and the others are dropped. False if it fits as it is.
+    pub fn fit_ring(&mut self, size: u64) -> bool {
         let len = self.end();
         let has_wrapped = self.last_inserted.is_some_and(|last| last.saturating_add(1) < len);
         if len == 0 || !(len > size || (len < size && has_wrapped)) {
-            return;
+            return false;
         }
         let mut place = self.last_inserted.map_or(len - 1, |last| last % len);
         let mut newest = Vec::new();
@@ -38,5 +38,6 @@ impl Array {
             self.set(place, value);
         }
         self.last_inserted = (newest.len() as u64).checked_sub(1);
+        true
     }
 }

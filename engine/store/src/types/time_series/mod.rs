@@ -227,6 +227,35 @@ impl TimeSeries {
         }
     }
 
+    /// Makes a sample what another server has for its time. The targets of rules are that server's to change.
+    pub fn put(&mut self, sample: Sample) {
+        let last = self.last();
+        if last.is_none_or(|last| last.time < sample.time) {
+            self.append(sample);
+            self.compact_appended(last, sample);
+        } else if sample.time >= self.oldest_kept() && self.upsert(sample, DuplicatePolicy::Last) == Ok(true)
+        {
+            self.compact_changed(sample.time, sample.time);
+        }
+    }
+
+    /// The series without its samples.
+    pub fn settings(&self) -> TimeSeries {
+        let mut settings = TimeSeries::new(self.options, self.labels.clone());
+        settings.take_settings(self);
+        settings
+    }
+
+    /// Takes over all but the samples, and the options that decide which of them are kept and how.
+    pub fn take_settings(&mut self, other: &TimeSeries) {
+        let SeriesOptions { retention, is_compressed, .. } = self.options;
+        self.options = SeriesOptions { retention, is_compressed, ..other.options };
+        (self.labels, self.source, self.key) =
+            (other.labels.clone(), other.source.clone(), other.key.clone());
+        self.rules =
+            other.rules.iter().map(|rule| Rule::new(&rule.target, rule.buckets, rule.aggregation)).collect();
+    }
+
     fn ignores(&self, last: Sample, sample: Sample, policy: DuplicatePolicy) -> bool {
         let SeriesOptions { ignored_distance, ignored_change, .. } = self.options;
         policy == DuplicatePolicy::Last
@@ -395,10 +424,12 @@ impl ModuleValue for TimeSeries {
             digest.mix(name);
             digest.mix(value);
         }
-        for chunk in self.chunks() {
-            let samples = chunk.samples();
+        // Where chunks end, and so which hidden samples are left, depends on the order in which samples came.
+        let mut samples = self.samples(0, u64::MAX).peekable();
+        while samples.peek().is_some() {
+            let block = samples.by_ref().take(256);
             let bytes =
-                samples.flat_map(|sample| [sample.time, sample.value.to_bits()]).flat_map(u64::to_le_bytes);
+                block.flat_map(|sample| [sample.time, sample.value.to_bits()]).flat_map(u64::to_le_bytes);
             digest.mix(&bytes.collect::<Vec<u8>>());
         }
         for rule in &self.rules {

@@ -18,6 +18,8 @@ pub struct Rule {
     /// The start of the last bucket. `None`: no sample has been appended since the rule was created.
     pub(super) start: Option<u64>,
     pub(super) state: Aggregator,
+    /// The state is known to be that of all samples of the last bucket.
+    pub(super) is_aligned: bool,
 }
 
 /// What has to happen to the target of a rule.
@@ -34,7 +36,14 @@ pub type CompactedTargets = Vec<(Arc<[u8]>, Compacted)>;
 
 impl Rule {
     pub fn new(target: &[u8], buckets: Buckets, aggregation: Aggregation) -> Rule {
-        Rule { target: target.into(), buckets, aggregation, start: None, state: Aggregator::new(aggregation) }
+        Rule {
+            target: target.into(),
+            buckets,
+            aggregation,
+            start: None,
+            state: Aggregator::new(aggregation),
+            is_aligned: false,
+        }
     }
 
     /// The result of the last bucket so far.
@@ -96,6 +105,28 @@ impl TimeSeries {
 
     pub fn rules_mut(&mut self) -> &mut Vec<Rule> {
         &mut self.rules
+    }
+
+    /// Whether the retention is so long that the last bucket of each rule has all its samples.
+    pub fn keeps_open_buckets(&self) -> bool {
+        let retention = self.options.retention;
+        retention == 0 || self.rules.iter().all(|rule| rule.buckets.duration <= retention)
+    }
+
+    /// Gives each rule the state that follows from the samples, whenever it was created and in whichever order they came.
+    pub fn align_rules(&mut self) {
+        let (keeps_all, mut rules) = (self.keeps_open_buckets(), std::mem::take(&mut self.rules));
+        for rule in &mut rules {
+            let is_weighted = rule.aggregation == Aggregation::Twa;
+            if !rule.is_aligned || rule.start.is_none() || is_weighted || !keeps_all {
+                let newest = if is_weighted { self.number_until(u64::MAX) } else { self.last() };
+                rule.start = newest.map(|last| rule.buckets.start_of(last.time));
+                let state = |start| self.aggregate_bucket(start, rule.buckets.next(start), rule.aggregation);
+                rule.state = rule.start.and_then(state).unwrap_or(Aggregator::new(rule.aggregation));
+                rule.is_aligned = true;
+            }
+        }
+        self.rules = rules;
     }
 
     /// Makes rules begin anew whose state, read from outside, is about samples that the series does not have.

@@ -25,7 +25,7 @@ use crate::sampling::{below, sample};
 use crate::table::SeededHasher;
 use crate::types::{ModuleType, ModuleValue};
 use element::Element;
-use format::{Format, Rows, codes, range, uid};
+use format::{Format, Rows, codes, finite, range, uid};
 pub use format::{Quantization, UnitVector};
 use names::Names;
 pub use projection::Projection;
@@ -82,6 +82,13 @@ pub enum Added {
     Changed,
     /// The element had this vector and these attributes.
     Same,
+}
+
+impl VectorSetOptions {
+    /// No element can have more dimensions than a string has bytes.
+    pub fn are_possible(&self) -> bool {
+        rdb::LINKS_MAX.contains(&self.links_max) && (1..=u32::MAX as usize).contains(&self.dim)
+    }
 }
 
 impl VectorSet {
@@ -152,13 +159,46 @@ impl VectorSet {
         attributes: Option<&[u8]>,
         kept: usize,
     ) -> Added {
+        self.insert_row(
+            name,
+            (self.rows.format.encode(self.uid_max + 1, vector), vector.length),
+            attributes,
+            kept,
+        )
+    }
+
+    /// The same with a vector as another set has stored it. False if it is of another size.
+    pub fn insert_stored(
+        &mut self,
+        name: &[u8],
+        vector: StoredVector<'_>,
+        attributes: &[u8],
+        kept: usize,
+    ) -> bool {
+        let fits = vector.codes.len() == self.rows.format.code_bytes();
+        if fits {
+            let row = self.rows.format.row(self.uid_max + 1, vector.range, vector.codes);
+            self.insert_row(name, (row, finite(vector.length)), Some(attributes), kept);
+        }
+        fits
+    }
+
+    /// `vector`: the row with the next uid, and the length.
+    fn insert_row(
+        &mut self,
+        name: &[u8],
+        vector: (Vec<u8>, f32),
+        attributes: Option<&[u8]>,
+        kept: usize,
+    ) -> Added {
         let Some(old) = self.names.find(name) else {
             self.push(name, vector, attributes.unwrap_or_default(), kept);
             return Added::New;
         };
-        let row = self.rows.vector(old);
-        let is_same_vector =
-            self.rows.format.encode(uid(row), vector) == row && self.element(old).length == vector.length;
+        let (row, stored) = (&vector.0[..], self.stored(old));
+        let has_range = self.quantization() == Quantization::Int8;
+        let is_same_vector = (stored.codes, stored.length) == (codes(row), vector.1)
+            && (!has_range || stored.range == range(row));
         let known = self.element(old).attributes().unwrap_or_default();
         let attributes = attributes.unwrap_or(known).to_vec();
         match is_same_vector {
@@ -245,11 +285,36 @@ impl VectorSet {
         numbers.into_iter().map(|number| self.element(number as u32).name()).collect()
     }
 
+    /// The matrix of the projection, as [`Projection::with_matrix`] reads it.
+    pub fn matrix_bytes(&self) -> Vec<u8> {
+        let rows = self.projection.iter().flat_map(|it| (0..self.dim()).flat_map(|row| it.row(row)));
+        rows.flat_map(f32::to_le_bytes).collect()
+    }
+
+    fn mix_elements(&self, digest: &mut Mixer, with_links: bool) {
+        for number in 0..self.len() as u32 {
+            let (element, stored) = (self.element(number), self.stored(number));
+            let mut mixed = digest.part();
+            mixed.mix(element.name());
+            mixed.mix(stored.codes);
+            // Files keep the range only where it has a meaning.
+            let range = if self.quantization() == Quantization::Int8 { stored.range } else { 0.0 };
+            mixed.mix(&[stored.length.to_le_bytes(), range.to_le_bytes()].concat());
+            mixed.mix(element.attributes().unwrap_or_default());
+            for level in (0..=self.graph.level(number)).filter(|_| with_links) {
+                let mut linked = digest.part();
+                let links = self.graph.links(number, level).iter();
+                links.for_each(|link| linked.add(self.element(*link).name()));
+                mixed.mix(linked.bytes());
+            }
+            digest.add(mixed.bytes());
+        }
+    }
+
     /// Adds a new element, and links it.
-    fn push(&mut self, name: &[u8], vector: &UnitVector, attributes: &[u8], kept: usize) {
-        let row = self.rows.format.encode(self.uid_max + 1, vector);
+    fn push(&mut self, name: &[u8], (row, length): (Vec<u8>, f32), attributes: &[u8], kept: usize) {
         let level = self.graph.drawn_level(name);
-        let number = self.push_unlinked(row, Element::new(name, attributes, vector.length), level);
+        let number = self.push_unlinked(row, Element::new(name, attributes, length), level);
         Arc::make_mut(&mut self.graph).link_new(&*self.rows, number, kept);
     }
 
@@ -314,25 +379,9 @@ impl ModuleValue for VectorSet {
         rdb::put_piece(self, number, out, compress_strings)
     }
 
-    /// Includes the links, so that a digest tells whether two graphs are equal.
+    /// Without the links, which depend on the order in which elements came. Sites get them in different orders.
     fn mix_into(&self, digest: &mut Mixer) {
-        for number in 0..self.len() as u32 {
-            let (element, stored) = (self.element(number), self.stored(number));
-            let mut mixed = digest.part();
-            mixed.mix(element.name());
-            mixed.mix(stored.codes);
-            // Files keep the range only where it has a meaning.
-            let range = if self.quantization() == Quantization::Int8 { stored.range } else { 0.0 };
-            mixed.mix(&[stored.length.to_le_bytes(), range.to_le_bytes()].concat());
-            mixed.mix(element.attributes().unwrap_or_default());
-            for level in 0..=self.graph.level(number) {
-                let mut linked = digest.part();
-                let links = self.graph.links(number, level).iter();
-                links.for_each(|link| linked.add(self.element(*link).name()));
-                mixed.mix(linked.bytes());
-            }
-            digest.add(mixed.bytes());
-        }
+        self.mix_elements(digest, false);
     }
 }
 
@@ -354,7 +403,7 @@ impl PartialEq for VectorSet {
     fn eq(&self, other: &VectorSet) -> bool {
         let digest = |set: &VectorSet| {
             let mut digest = Mixer::quick();
-            set.mix_into(&mut digest);
+            set.mix_elements(&mut digest, true);
             *digest.bytes()
         };
         self.rows.format == other.rows.format

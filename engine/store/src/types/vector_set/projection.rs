@@ -25,7 +25,7 @@ impl Projection {
     }
 
     /// The projection with this matrix of `f32` in little-endian bytes.
-    pub(super) fn with_matrix(input_dim: usize, dim: usize, bytes: &[u8]) -> Option<Projection> {
+    pub fn with_matrix(input_dim: usize, dim: usize, bytes: &[u8]) -> Option<Projection> {
         let projection = Projection::new(input_dim, dim)?;
         let (cells, rest) = bytes.as_chunks::<4>();
         if cells.len() != input_dim * dim || !rest.is_empty() {

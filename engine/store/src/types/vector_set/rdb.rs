@@ -136,11 +136,10 @@ pub(crate) fn begin(
     } else {
         None
     };
-    // No element can have more dimensions than a string has bytes.
-    if !LINKS_MAX.contains(&links_max) || dim == 0 || dim > u32::MAX as usize {
+    let options = VectorSetOptions { dim, quantization, links_max, projection };
+    if !options.are_possible() {
         return Err(MALFORMED.into());
     }
-    let options = VectorSetOptions { dim, quantization, links_max, projection };
     Ok(ValueRead::Partial(Box::new(VectorSetReader {
         set: VectorSet::empty(options, &limits.hasher),
         left: elements,

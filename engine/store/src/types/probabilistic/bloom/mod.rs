@@ -115,15 +115,41 @@ impl BloomFilter {
         let items = self.items.checked_add(1).ok_or(BloomFull::TooLarge)?;
         let last = self.layers.last().expect("a filter has a layer");
         if last.items >= last.capacity {
-            let Growth::By(factor) = self.growth else { return Err(BloomFull::Fixed) };
-            let (error, capacity) = (last.error * TIGHTENING, last.capacity.checked_mul(factor.into()));
-            let room = BYTES_MAX - self.data_bytes();
-            let layer = capacity.ok_or(TooLarge).and_then(|capacity| BloomLayer::new(error, capacity, room));
-            self.push(layer.map_err(|TooLarge| BloomFull::TooLarge)?);
+            self.grow()?;
         }
         self.layers.last_mut().expect("a filter has a layer").insert(hash);
         self.items = items;
         Ok(true)
+    }
+
+    /// Adds an item where another filter has put it, or to the last layer that this one can have. Such additions commute.
+    pub fn add_to_layer(&mut self, layer: usize, item: &[u8]) {
+        const LAYERS_MAX: usize = 1 << 16;
+        let layer = layer.min(LAYERS_MAX);
+        while self.layers.len() <= layer && self.grow().is_ok() {}
+        if let Some(items) = self.items.checked_add(1) {
+            let layer = layer.min(self.layers.len() - 1);
+            self.layers[layer].insert(ItemHash::of(item));
+            self.items = items;
+        }
+    }
+
+    fn grow(&mut self) -> Result<(), BloomFull> {
+        let Growth::By(factor) = self.growth else { return Err(BloomFull::Fixed) };
+        let last = self.layers.last().expect("a filter has a layer");
+        let (error, capacity) = (last.error * TIGHTENING, last.capacity.checked_mul(factor.into()));
+        let room = BYTES_MAX - self.data_bytes();
+        let layer = capacity.ok_or(TooLarge).and_then(|capacity| BloomLayer::new(error, capacity, room));
+        self.push(layer.map_err(|TooLarge| BloomFull::TooLarge)?);
+        Ok(())
+    }
+
+    /// The filter before its first item.
+    pub fn blank(&self) -> BloomFilter {
+        let (first, mut blank) =
+            (&self.layers[0], BloomFilter { growth: self.growth, ..BloomFilter::default() });
+        blank.push(BloomLayer { bits: Pages::empty(first.bits.len()), items: 0, ..*first });
+        blank
     }
 
     /// How many layers, and about how many bytes, so many new items add.

@@ -1,0 +1,55 @@
+//! Libraries of functions between sites. Each merges like a string, as a definition of the dataset.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+
+use crate::Engine;
+use crate::functions::add_library;
+
+impl Engine {
+    /// Sends the libraries that this site had before sites shared them.
+    pub fn share_libraries(&mut self) {
+        if self.data.is_upgraded_site() && self.data.site.as_ref().is_some_and(|site| site.may_write()) {
+            for (name, code) in self.function_libraries() {
+                if !self.data.shared_libraries().any(|(shared, _)| shared == name) {
+                    self.data.send_library(&name, Some(&code));
+                }
+            }
+            self.follow_libraries();
+        }
+    }
+
+    /// Sends what a command has made of these libraries.
+    pub(super) fn send_libraries(&mut self, before: &BTreeMap<Vec<u8>, Bytes>, is_flush: bool) {
+        let after = self.function_libraries();
+        let hidden = self.data.shared_libraries().map(|(name, _)| name.to_vec());
+        let hidden: Vec<Vec<u8>> = hidden.filter(|name| is_flush && !before.contains_key(name)).collect();
+        for name in before.keys().chain(&hidden).filter(|name| !after.contains_key(*name)) {
+            self.data.send_library(name, None);
+        }
+        for (name, code) in after.iter().filter(|(name, code)| before.get(*name) != Some(code)) {
+            self.data.send_library(name, Some(code));
+        }
+        self.follow_libraries();
+    }
+
+    /// Puts the shared libraries in force. Of two that have a function in common, the first by name counts.
+    pub(super) fn follow_libraries(&mut self) {
+        let changed = std::mem::take(&mut self.data.changed_libraries);
+        if changed.is_empty() {
+            return;
+        }
+        let shared = self.data.shared_libraries();
+        let wanted: BTreeMap<_, _> =
+            shared.map(|(name, code)| (name.to_vec(), Bytes::copy_from_slice(code))).collect();
+        for name in changed.iter().filter(|name| !wanted.contains_key(*name)) {
+            self.scripts.libraries.remove(name);
+        }
+        let in_force = self.function_libraries();
+        if wanted.iter().any(|(name, code)| in_force.get(name) != Some(code)) {
+            wanted.keys().for_each(|name| _ = self.scripts.libraries.remove(name));
+            wanted.values().for_each(|code| _ = add_library(self, code, true));
+        }
+    }
+}

@@ -1,0 +1,212 @@
+//! Edits of the types whose key is one element. A handler notes them in [`Edits`] while it changes a value, and the other
+//! servers apply them. The first segment of a path names the type, and each type has a file for the rest.
+
+mod array;
+mod document;
+mod series;
+mod sketches;
+mod vector_set;
+
+use squall_config::EventClass;
+use squall_site::{Edit, Key, Kind, Operation, Patch, Segment};
+use squall_store::probabilistic::BloomFilter;
+use squall_store::rdb::{self, VersionSeries};
+use squall_store::{Collection, DataType, EncodingLimits, Entry, ModuleType, Value};
+
+pub use self::document::Editor;
+pub(super) use self::document::{number_at, set_number_at};
+use super::author::Author;
+use crate::Dataset;
+
+/// A command that would make more edits by a range or a wildcard sends the whole value.
+const MATCHES_MAX: usize = 4096;
+
+/// What a command has changed within one value.
+#[derive(Default)]
+pub struct Edits {
+    /// `None` if nobody needs them, or if the whole value has to be sent.
+    list: Option<Vec<Vec<u8>>>,
+    /// They are right only for the value that the command has changed, not for a concurrent one.
+    fit_one_value: bool,
+}
+
+/// A type that has edits.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Type {
+    Document,
+    Series,
+    Bloom,
+    CountMin,
+    VectorSet,
+    Array,
+}
+
+impl Type {
+    const ALL: [(Type, &[u8]); 6] = [
+        (Type::Document, b"j"),
+        (Type::Series, b"t"),
+        (Type::Bloom, b"b"),
+        (Type::CountMin, b"c"),
+        (Type::VectorSet, b"v"),
+        (Type::Array, b"a"),
+    ];
+
+    fn of(data_type: DataType) -> Option<Type> {
+        Some(match data_type {
+            DataType::Module(ModuleType::Json) => Type::Document,
+            DataType::Module(ModuleType::TimeSeries) => Type::Series,
+            DataType::Module(ModuleType::BloomFilter) => Type::Bloom,
+            DataType::Module(ModuleType::CountMinSketch) => Type::CountMin,
+            DataType::Module(ModuleType::VectorSet) => Type::VectorSet,
+            DataType::Array => Type::Array,
+            _ => return None,
+        })
+    }
+
+    fn segment(self) -> Segment<'static> {
+        Segment::Name(Type::ALL[self as usize].1)
+    }
+
+    /// The type that a path begins with, and the rest.
+    fn split<'p, 'a>(path: &'p [Segment<'a>]) -> Option<(Type, &'p [Segment<'a>])> {
+        let (first, rest) = path.split_first()?;
+        Type::ALL.into_iter().find(|(_, name)| *first == Segment::Name(name)).map(|(found, _)| (found, rest))
+    }
+}
+
+impl Edits {
+    pub fn are_wanted(&self) -> bool {
+        self.list.is_some()
+    }
+
+    /// The change is such that the whole value has to be sent.
+    pub fn give_up(&mut self) {
+        self.list = None;
+    }
+
+    /// `None` if the whole value has to be sent.
+    pub(super) fn into_list(self, author: &Author<'_>, key: Key<'_>) -> Option<Vec<Vec<u8>>> {
+        self.list.filter(|_| author.is_editable(key) && (!self.fit_one_value || author.has_one_value(key)))
+    }
+
+    fn push(&mut self, of: Type, path: &[Segment<'_>], operation: Operation<'_>) {
+        if let Some(list) = &mut self.list {
+            list.push(Edit { path: [&[of.segment()], path].concat(), operation }.to_bytes());
+        }
+    }
+
+    /// The elements with these numbers as names are removed.
+    fn remove_numbered(&mut self, of: Type, numbers: impl Iterator<Item = u64>) {
+        for (count, number) in numbers.take(MATCHES_MAX + 1).enumerate() {
+            self.push(of, &[Segment::Name(&number.to_be_bytes())], Operation::Remove);
+            self.list.take_if(|_| count == MATCHES_MAX);
+        }
+    }
+}
+
+impl Dataset {
+    /// Where a handler notes its edits of one value. It gives them to [`Dataset::send_edits`].
+    #[inline]
+    pub fn edits(&self) -> Edits {
+        Edits {
+            list: self.site.as_ref().is_some_and(|site| site.takes_edits).then(Vec::new),
+            fit_one_value: false,
+        }
+    }
+
+    /// A command that calls this for a key has to tell all its changes of that key so. Otherwise it is sent whole.
+    #[inline]
+    pub fn send_edits(&mut self, db: usize, key: &[u8], edits: Edits) {
+        if let Some(site) = self.site.as_mut().filter(|site| site.takes_edits) {
+            let all = site
+                .edits
+                .entry((db, key.to_vec()))
+                .or_insert(Edits { list: Some(Vec::new()), fit_one_value: false });
+            all.fit_one_value |= edits.fit_one_value;
+            all.list = all.list.take().zip(edits.list).map(|(mut earlier, later)| {
+                earlier.extend(later);
+                earlier
+            });
+        }
+    }
+
+    /// See [`squall_site::Store::edit`].
+    pub(super) fn apply_edit(&mut self, key: Key<'_>, edit: &Edit<'_>, remains: &mut Vec<u8>) -> Option<()> {
+        let ((of, path), operation) = (Type::split(&edit.path)?, edit.operation);
+        let Key { db, name } = key;
+        match of {
+            Type::Document => self.edit(db, name, |it, _| document::apply(it, path, operation)),
+            Type::Series => self.edit(db, name, |it, limits| series::apply(it, path, operation, limits)),
+            Type::Bloom => self.edit(db, name, |it, _| sketches::add_to_filter(it, operation)),
+            Type::CountMin => self.edit(db, name, |it, _| sketches::count(it, operation)),
+            Type::VectorSet => self
+                .edit_or_create(db, name, |it, limits| {
+                    vector_set::apply(it, path, operation, remains, limits)
+                })
+                .map(Some),
+            Type::Array => {
+                self.edit_or_create(db, name, |it, _| array::apply(it, path, operation, remains)).map(Some)
+            }
+        }
+        .ok()???;
+        self.record_change(db, name);
+        Some(())
+    }
+}
+
+pub(super) fn has_edits(entry: &Entry) -> bool {
+    Type::of(entry.data_type()).is_some()
+}
+
+/// The keyspace event of an edit.
+pub(super) fn event_of(kind: Kind, edit: &[u8]) -> Option<(EventClass, &'static str)> {
+    let Edit { path, operation } = Edit::read(edit)?;
+    let either = |put, removed| if operation == Operation::Remove { removed } else { put };
+    Some(match (kind, operation, Type::split(&path)) {
+        (_, Operation::Patch(Patch::Append(_), _), _) => (EventClass::String, "append"),
+        (_, Operation::Patch(Patch::Range(..), _), _) => (EventClass::String, "setrange"),
+        (_, Operation::Patch(Patch::Bit(..), _), _) => (EventClass::String, "setbit"),
+        (Kind::Hash, Operation::Set([0]), _) => (EventClass::Hash, "hpersist"),
+        (Kind::Hash, ..) => (EventClass::Hash, "hexpire"),
+        (Kind::SortedSet, ..) => (EventClass::ZSet, "zincr"),
+        (.., Some((Type::Document, _))) => (EventClass::Module, either("json.set", "json.del")),
+        (.., Some((Type::Series, [Segment::Name([])]))) => (EventClass::Module, "ts.alter"),
+        (.., Some((Type::Series, _))) => (EventClass::Module, either("ts.add", "ts.del")),
+        (.., Some((Type::Array, [Segment::Name([_, ..])]))) => (EventClass::Array, either("arset", "ardel")),
+        _ => return None,
+    })
+}
+
+/// A new Bloom filter is sent without its items, which follow as edits. So they count in a filter of any size.
+pub(super) fn blank_of(entry: &Entry) -> Option<Vec<u8>> {
+    Some(dump(entry.collection::<BloomFilter>()?.blank().into_value()))
+}
+
+/// Adds to the first of concurrent values what only the others have.
+pub(super) fn unite(payloads: &[&[u8]], limits: &EncodingLimits) -> Option<Vec<u8>> {
+    let mut values = payloads.iter().filter_map(|payload| rdb::restore(payload, limits).ok());
+    let mut united = values.next()?;
+    let add = match Type::of(united.data_type())? {
+        Type::Document => |to: &mut _, from| unite_as(to, from, document::unite),
+        Type::Series => |to: &mut _, from| unite_as(to, from, series::unite),
+        Type::VectorSet => |to: &mut _, from| unite_as(to, from, vector_set::unite),
+        Type::Array => |to: &mut _, from| unite_as(to, from, array::unite),
+        Type::Bloom | Type::CountMin => return None,
+    };
+    values.for_each(|other| add(&mut united, other));
+    Some(dump(united))
+}
+
+fn unite_as<T: Collection>(united: &mut Value, mut other: Value, unite: fn(&mut T, &T)) {
+    if let (Some(united), Some(other)) = (T::downcast_mut(united), T::downcast_mut(&mut other)) {
+        unite(united, other);
+    }
+}
+
+fn dump(value: Value) -> Vec<u8> {
+    rdb::dump_value(value, VersionSeries::Redis)
+}
+
+fn number_in(bytes: &[u8]) -> Option<u64> {
+    bytes.try_into().ok().map(u64::from_be_bytes)
+}

@@ -1,0 +1,240 @@
+//! Edits: changes of one place within a value, such as a member of a JSON document or a sample of a time series.
+//!
+//! ```text
+//! edit:  segments of the path | number of the operation | its fields, in their order
+//! ```
+
+use std::ops::Range;
+
+use crate::codec::{Put, Reader};
+use crate::effect::{Change, Effect};
+
+/// A path is no longer than a document is deep, with one segment for the type.
+pub(crate) const PATH_MAX: usize = 520;
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Segment<'a> {
+    Name(&'a [u8]),
+    /// The item of a sequence, or the gap in it, that has so many items behind it.
+    FromEnd(usize),
+}
+
+#[derive(Clone, Copy, PartialEq, Debug)]
+pub enum Number {
+    Int(i64),
+    Float(f64),
+}
+
+#[derive(Clone, Copy, PartialEq, Debug)]
+pub enum Operation<'a> {
+    /// Gives a name a content, whether it had one or not.
+    Put(&'a [u8]),
+    /// The same where names keep the order in which they came. So many have come later.
+    Add(&'a [u8], usize),
+    /// Replaces the content of a place that exists.
+    Set(&'a [u8]),
+    /// A new item in a gap.
+    Insert(&'a [u8]),
+    Remove,
+    /// Adds to the number that the author had there.
+    Increment {
+        from: Number,
+        by: Number,
+    },
+    /// Commutes with all other edits of its value.
+    Commuting(&'a [u8]),
+    /// With what undoes it at its author.
+    Patch(Patch<'a>, Undo<'a>),
+}
+
+/// A change of some bytes of a string, which grows as far as it needs to.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Patch<'a> {
+    Append(&'a [u8]),
+    Range(u32, &'a [u8]),
+    Bit(u32, bool),
+}
+
+/// A string before a patch.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Undo<'a> {
+    pub len: usize,
+    pub overwritten: &'a [u8],
+}
+
+#[derive(Clone, PartialEq, Debug)]
+pub struct Edit<'a> {
+    pub path: Vec<Segment<'a>>,
+    pub operation: Operation<'a>,
+}
+
+/// A hybrid logical clock. It orders edits by their time, and never before one that their author had seen.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
+pub struct Stamp(pub u64);
+
+impl Stamp {
+    const PER_MS: u64 = 1 << 7;
+    const MAX: u64 = 1 << 62;
+
+    /// The stamp of an edit whose author has seen none after this one.
+    pub fn next(self, unix_ms: u64) -> Stamp {
+        Stamp(self.0.saturating_add(1).max(unix_ms.saturating_mul(Stamp::PER_MS)).min(Stamp::MAX))
+    }
+
+    #[inline]
+    pub(crate) fn observe(&mut self, effect: &Effect<'_>) {
+        if let Change::Edit { stamp, .. } = effect.change {
+            *self = stamp.max(*self);
+        }
+    }
+}
+
+impl Number {
+    /// Whole sums wrap around, so that they commute. An amount that would make a float infinite is left out.
+    pub fn plus(self, amount: Number) -> Number {
+        match (self, amount) {
+            (Number::Int(one), Number::Int(other)) => Number::Int(one.wrapping_add(other)),
+            _ => Some(self.to_f64() + amount.to_f64())
+                .filter(|sum| sum.is_finite())
+                .map_or(self, Number::Float),
+        }
+    }
+
+    pub fn to_f64(self) -> f64 {
+        match self {
+            Number::Int(number) => number as f64,
+            Number::Float(number) => number,
+        }
+    }
+
+    pub(crate) fn write(self, out: &mut Vec<u8>) {
+        out.flag(matches!(self, Number::Float(_)));
+        match self {
+            Number::Int(number) => out.signed(number),
+            // Round numbers end in zeros.
+            Number::Float(number) => out.number(number.to_bits().swap_bytes()),
+        }
+    }
+
+    pub(crate) fn read(from: &mut Reader<'_>) -> Option<Number> {
+        match from.flag()? {
+            false => from.signed().map(Number::Int),
+            true => Some(f64::from_bits(from.number()?.swap_bytes()))
+                .filter(|it| it.is_finite())
+                .map(Number::Float),
+        }
+    }
+}
+
+impl<'a> Patch<'a> {
+    /// As far as a bit can be.
+    pub const OFFSET_MAX: u32 = u32::MAX / 8;
+
+    fn range(self, len: usize) -> Range<usize> {
+        match self {
+            Patch::Append(bytes) => len..len + bytes.len(),
+            Patch::Range(offset, bytes) => offset as usize..offset as usize + bytes.len(),
+            Patch::Bit(bit, _) => bit as usize / 8..bit as usize / 8 + 1,
+        }
+    }
+
+    pub fn undo_for(self, string: &[u8]) -> Undo<'_> {
+        let (len, range) = (string.len(), self.range(string.len()));
+        Undo { len, overwritten: &string[range.start.min(len)..range.end.min(len)] }
+    }
+
+    pub(crate) fn undo(self, string: &mut Vec<u8>, undo: Undo<'_>) {
+        string.truncate(undo.len);
+        let start = self.range(string.len()).start;
+        string.iter_mut().skip(start).zip(undo.overwritten).for_each(|(byte, old)| *byte = *old);
+    }
+
+    pub(crate) fn apply(self, string: &mut Vec<u8>) {
+        let range = self.range(string.len());
+        string.resize(string.len().max(range.end), 0);
+        match self {
+            Patch::Append(bytes) | Patch::Range(_, bytes) => string[range].copy_from_slice(bytes),
+            Patch::Bit(bit, true) => string[range.start] |= 0x80 >> (bit % 8),
+            Patch::Bit(bit, false) => string[range.start] &= !(0x80 >> (bit % 8)),
+        }
+    }
+
+    pub(crate) fn write(self, out: &mut Vec<u8>) {
+        let (sort, offset, bytes) = match self {
+            Patch::Bit(bit, is_set) => (u8::from(is_set), bit, &[][..]),
+            Patch::Append(bytes) => (2, 0, bytes),
+            Patch::Range(offset, bytes) => (3, offset, bytes),
+        };
+        out.push(sort);
+        out.number(offset.into());
+        out.string(bytes);
+    }
+
+    pub(crate) fn read(from: &mut Reader<'a>) -> Option<Patch<'a>> {
+        match (from.number()?, u32::try_from(from.number()?).ok()?, from.string()?) {
+            (is_set @ (0 | 1), bit, _) => Some(Patch::Bit(bit, is_set == 1)),
+            (2, _, bytes) => Some(Patch::Append(bytes)),
+            (3, offset @ ..=Patch::OFFSET_MAX, bytes) => Some(Patch::Range(offset, bytes)),
+            _ => None,
+        }
+    }
+}
+
+impl<'a> Edit<'a> {
+    pub fn to_bytes(&self) -> Vec<u8> {
+        let mut out = Vec::with_capacity(64);
+        out.list(&self.path, |out, segment| match *segment {
+            Segment::Name(name) => {
+                out.number(2 * name.len() as u64);
+                out.extend_from_slice(name);
+            }
+            Segment::FromEnd(behind) => out.number(2 * behind as u64 + 1),
+        });
+        let (number, bytes) = match self.operation {
+            Operation::Put(bytes) => (0, bytes),
+            Operation::Add(bytes, _) => (1, bytes),
+            Operation::Set(bytes) => (2, bytes),
+            Operation::Insert(bytes) => (3, bytes),
+            Operation::Commuting(bytes) => (4, bytes),
+            Operation::Remove => (5, &[][..]),
+            Operation::Increment { .. } => (6, &[][..]),
+            Operation::Patch(..) => (7, &[][..]),
+        };
+        out.push(number);
+        out.extend_from_slice(bytes);
+        match self.operation {
+            Operation::Increment { from, by } => {
+                [from, by].into_iter().for_each(|number| number.write(&mut out))
+            }
+            Operation::Patch(patch, undo) => {
+                patch.write(&mut out);
+                out.number(undo.len as u64);
+                out.string(undo.overwritten);
+            }
+            _ => {}
+        }
+        out
+    }
+
+    pub fn read(bytes: &'a [u8]) -> Option<Edit<'a>> {
+        let from = &mut Reader(bytes);
+        let path: Vec<Segment<'a>> = from.list(|from| match from.index()? {
+            even if even % 2 == 0 => from.0.split_off(..even / 2).map(Segment::Name),
+            odd => u32::try_from(odd / 2).ok().map(|behind| Segment::FromEnd(behind as usize)),
+        })?;
+        let operation = match from.number()? {
+            0 => Operation::Put(from.0),
+            1 => Operation::Add(from.0, 0),
+            2 => Operation::Set(from.0),
+            3 => Operation::Insert(from.0),
+            4 => Operation::Commuting(from.0),
+            5 => Operation::Remove,
+            6 => Operation::Increment { from: Number::read(from)?, by: Number::read(from)? },
+            7 => {
+                Operation::Patch(Patch::read(from)?, Undo { len: from.index()?, overwritten: from.string()? })
+            }
+            _ => return None,
+        };
+        (path.len() <= PATH_MAX).then_some(Edit { path, operation })
+    }
+}

@@ -1,0 +1,243 @@
+//! The edits of an element. An edit goes with the values that its author had seen, and is shown while one of them is.
+//!
+//! While values have versions, another one may come to be shown. So they hold their first content, and their edits are
+//! logged, to be merged again.
+
+use super::element::{Element, Value};
+use super::patches::Patches;
+use super::places::{Mark, Place, Target};
+use crate::codec::{Put, Reader};
+use crate::edit::{Edit, Number, Operation, Segment};
+use crate::effect::{Kind, Step};
+use crate::store::{Content, Key, Store};
+use crate::version_vector::VersionVector;
+
+#[derive(Clone, Debug, Default)]
+pub(super) struct Edits {
+    root: Place,
+    pub patches: Patches,
+    /// Some do not commute with steps. So this site sends its steps as edits, which have a stamp.
+    pub are_ordered: bool,
+    /// The batches of all edits here.
+    seen: VersionVector,
+    log: Vec<Logged>,
+    /// See [`Store::edit`].
+    remains: Vec<u8>,
+}
+
+#[derive(Clone, Debug)]
+struct Logged {
+    mark: Mark,
+    knew: VersionVector,
+    edit: Box<[u8]>,
+}
+
+/// An element in the store.
+pub(super) struct Stored<'a, S> {
+    pub store: &'a mut S,
+    pub key: Key<'a>,
+    pub kind: Kind,
+    pub name: &'a [u8],
+}
+
+impl<S: Store> Target for (&mut Stored<'_, S>, &mut Vec<u8>) {
+    fn edit(&mut self, edit: &Edit<'_>) -> bool {
+        self.0.store.edit(self.0.key, self.0.name, edit, self.1)
+    }
+
+    fn number(&self, path: &[Segment<'_>], _: Number) -> Option<Number> {
+        self.0.store.number(self.0.key, self.0.name, path)
+    }
+
+    fn set_number(&mut self, path: &[Segment<'_>], number: Number) {
+        self.0.store.set_number(self.0.key, self.0.name, path, number);
+    }
+}
+
+/// The store of an edit's author, which shows it already.
+struct Done;
+
+impl Target for Done {
+    fn edit(&mut self, _: &Edit<'_>) -> bool {
+        true
+    }
+
+    fn number(&self, _: &[Segment<'_>], from: Number) -> Option<Number> {
+        Some(from)
+    }
+
+    fn set_number(&mut self, _: &[Segment<'_>], _: Number) {}
+}
+
+fn knows_any<'v>(knew: &VersionVector, mut values: impl Iterator<Item = &'v Value>) -> bool {
+    values.any(|value| knew.has(value.version))
+}
+
+impl Element {
+    /// An edit of this site, which has seen everything here.
+    pub fn note_edit(&mut self, bytes: &[u8], mark: Mark) {
+        let Some(edit) = Edit::read(bytes) else { return };
+        if let ([], Operation::Increment { from, .. }) = (&edit.path[..], edit.operation) {
+            self.hold(|| Some(Content::of_score(from.to_f64())));
+        }
+        let edits = self.edits.get_or_insert_default();
+        edits.enter(&edit, mark);
+        match edit.operation {
+            Operation::Patch(patch, undo) => edits.patches.add(mark, (patch, undo), None),
+            _ => _ = edits.root.merge(edit, mark, &edits.seen, &mut Done),
+        }
+        if !self.values.is_empty() {
+            let mut knew = edits.seen.clone();
+            self.values.iter().for_each(|value| knew.raise(value.version.writer, value.version.number));
+            edits.log.push(Logged { mark, knew, edit: bytes.into() });
+        }
+    }
+
+    /// False if the edit is void or hidden. `is_shown`: the store has the element, and has to show the result.
+    pub fn merge_edit<S: Store>(
+        &mut self,
+        (bytes, mark, knew): (&[u8], Mark, &VersionVector),
+        stored: &mut Stored<'_, S>,
+        is_shown: bool,
+    ) -> bool {
+        let is_stable = self.values.is_empty();
+        let has_value = match is_stable {
+            true => is_shown && (self.edits.is_some() || stored.store.has(stored.key, stored.name)),
+            false => knows_any(knew, self.values.iter()),
+        };
+        let Some(edit) = Edit::read(bytes).filter(|_| has_value) else { return false };
+        self.hold(|| stored.store.get(stored.key, stored.name));
+        let is_shown = is_shown && (is_stable || knows_any(knew, self.shown_values()));
+        let edits = self.edits.get_or_insert_default();
+        edits.enter(&edit, mark);
+        if !is_stable {
+            edits.log.push(Logged { mark, knew: knew.clone(), edit: bytes.into() });
+        }
+        is_shown && edits.show(edit, mark, knew, stored)
+    }
+
+    /// Shows a step. It comes before all edits that its author had not seen.
+    pub fn merge_step<S: Store>(&mut self, step: Step, knew: &VersionVector, stored: &mut Stored<'_, S>) {
+        match (step, self.edits.as_mut().map(|edits| (edits.root.sum(), &mut edits.patches))) {
+            (_, Some((_, patches))) if !patches.is_empty() => {
+                stored.store.edit_string(stored.key, |string| {
+                    patches.add_first(knew, string, |string| {
+                        let mut content = Content::of(std::mem::take(string));
+                        content.take_step(step);
+                        *string = content.bytes;
+                    });
+                })
+            }
+            (Step::Add(amount), Some((Some(sum), _))) => {
+                let total = sum.add_first(Number::Int(amount), knew);
+                stored.store.set_number(stored.key, stored.name, &[], total);
+            }
+            _ => stored.store.step(stored.key, stored.kind, stored.name, step),
+        }
+    }
+
+    /// The store has the element no more.
+    pub fn hide(&mut self) {
+        if let Some(edits) = &mut self.edits {
+            (edits.root, edits.patches, edits.remains) = Default::default();
+        }
+    }
+
+    /// Shows the values, and merges their edits into them.
+    pub fn show<S: Store>(&mut self, stored: &mut Stored<'_, S>) {
+        self.hold(|| stored.store.get(stored.key, stored.name));
+        let Some(content) = self.shown(stored.store) else { return };
+        stored.store.put(stored.key, stored.kind, stored.name, &content);
+        self.hide();
+        let Some(mut edits) = self.edits.take() else { return };
+        let log = std::mem::take(&mut edits.log);
+        for Logged { mark, knew, edit } in log.iter().filter(|it| knows_any(&it.knew, self.shown_values())) {
+            if let Some(edit) = Edit::read(edit) {
+                edits.show(edit, *mark, knew, stored);
+            }
+        }
+        edits.log = log;
+        self.edits = Some(edits);
+    }
+
+    /// Forgets the edits whose values are gone.
+    pub fn drop_orphans(&mut self) {
+        if let Some(edits) = &mut self.edits {
+            edits.log.retain(|logged| knows_any(&logged.knew, self.values.iter()));
+        }
+        self.edits.take_if(|edits| edits.log.is_empty());
+    }
+
+    pub fn drop_values(&mut self) {
+        self.values = Vec::new();
+        self.edits.iter_mut().for_each(|edits| edits.log = Vec::new());
+    }
+
+    /// Drops the versions of the periods up to `period`. False if none is left.
+    pub fn drop_until(&mut self, period: u64) -> bool {
+        if self.period <= period {
+            self.drop_values();
+        }
+        if self.values.is_empty() {
+            self.edits.take_if(|edits| {
+                edits.root.drop_until(period);
+                edits.patches.drop_while(|mark| mark.period <= period);
+                edits.root.is_empty() && edits.patches.is_empty()
+            });
+        }
+        !self.is_empty()
+    }
+}
+
+impl Edits {
+    fn enter(&mut self, edit: &Edit<'_>, mark: Mark) {
+        self.seen.raise(mark.version.writer, mark.version.number);
+        self.are_ordered |= matches!(edit.operation, Operation::Increment { .. } | Operation::Patch(..));
+    }
+
+    /// False if the edit is void.
+    fn show<S: Store>(
+        &mut self,
+        edit: Edit<'_>,
+        mark: Mark,
+        knew: &VersionVector,
+        stored: &mut Stored<'_, S>,
+    ) -> bool {
+        let Operation::Patch(patch, undo) = edit.operation else {
+            return self.root.merge(edit, mark, knew, &mut (stored, &mut self.remains));
+        };
+        stored.store.edit_string(stored.key, |string| self.patches.add(mark, (patch, undo), Some(string)));
+        true
+    }
+
+    pub fn write(&self, out: &mut Vec<u8>) {
+        self.root.write(out);
+        self.patches.write(out);
+        out.flag(self.are_ordered);
+        self.seen.write(out);
+        out.list(&self.log, |out, logged| {
+            logged.mark.write(out);
+            logged.knew.write(out);
+            out.string(&logged.edit);
+        });
+        out.string(&self.remains);
+    }
+
+    pub fn read(from: &mut Reader<'_>) -> Option<Edits> {
+        let logged = |from: &mut Reader<'_>| {
+            Some(Logged {
+                mark: Mark::read(from)?,
+                knew: VersionVector::read(from)?,
+                edit: from.string()?.into(),
+            })
+        };
+        Some(Edits {
+            root: Place::read(from, 0)?,
+            patches: Patches::read(from)?,
+            are_ordered: from.flag()?,
+            seen: VersionVector::read(from)?,
+            log: from.list(logged)?,
+            remains: from.string()?.to_vec(),
+        })
+    }
+}
