@@ -219,6 +219,7 @@ pub const BUILTIN_SCENARIOS: &[BuiltinScenario] = entries![
     "site-remove-in-three-steps",
     "site-stream-entries",
     "site-list-order",
+    "site-edits-meet",
     "site-flush-during-a-copy",
     "site-log-fills-the-disk",
     "site-out-of-memory",

@@ -37,6 +37,7 @@ fn every_workload_runs_without_violations() {
                 WorkloadKind::RateLimits
                     | WorkloadKind::MixedCommands
                     | WorkloadKind::Races
+                    | WorkloadKind::EditRaces
                     | WorkloadKind::Promises
                     | WorkloadKind::CompareAndSwap
             );

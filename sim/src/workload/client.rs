@@ -225,8 +225,9 @@ impl<H: TestbedHost> WorkloadClient<H> {
             return mixed_commands::requests(&mut self.rng, key, cluster == Some(true), &value);
         }
         match kind {
-            WorkloadKind::Races => {
-                return vec![merging::race(&mut self.rng, key, id.0, self.host.world().now())];
+            WorkloadKind::Races | WorkloadKind::EditRaces => {
+                let races = if kind == WorkloadKind::Races { merging::RACES } else { merging::EDIT_RACES };
+                return vec![merging::race(&mut self.rng, races, key, id.0, self.host.world().now())];
             }
             WorkloadKind::Promises => return vec![merging::promise(&mut self.rng, key, id.0, &self.name)],
             _ => {}
@@ -258,7 +259,10 @@ impl<H: TestbedHost> WorkloadClient<H> {
         let replies = client.pipeline(key.as_bytes(), &requests, at_replicas).await;
         let reply = replies.map(|mut replies| replies.pop().expect("there is a reply to each request"));
         match reply {
-            Ok(Value::Error(message)) if kind == WorkloadKind::Races && merging::is_lost_race(&message) => {
+            Ok(Value::Error(message))
+                if matches!(kind, WorkloadKind::Races | WorkloadKind::EditRaces)
+                    && merging::is_lost_race(&message) =>
+            {
                 AttemptResult::Completed(Outcome::Done(Answer::Acknowledged))
             }
             Ok(Value::Error(message)) => {

@@ -1,4 +1,4 @@
-//! The requests of `races` and `promises`, the workloads for servers that take writes at once and merge them.
+//! The requests of `races`, `edit-races` and `promises`, the workloads for servers that take writes at once and merge them.
 
 use rand_chacha::ChaCha8Rng;
 use squall_clock::Mono;
@@ -12,7 +12,7 @@ pub const BROKEN_PROMISE: &str = "BROKEN";
 /// Clients race for a key for this long. Then nobody writes it again, so a difference stays to the end.
 const RACE_NANOS: u64 = 1_500_000_000;
 
-const RACES: [&[&str]; 4] = [
+pub(super) const RACES: &[&[&str]] = &[
     &["SET k #", "INCRBY k #", "INCRBY k #", "DEL k"],
     &["INCRBY k #", "INCRBY k #", "INCRBY k #", "DEL k"],
     &[
@@ -36,6 +36,20 @@ const RACES: [&[&str]; 4] = [
         "LREM k 1 job",
         "LMOVE k k LEFT RIGHT",
     ],
+];
+
+pub(super) const EDIT_RACES: &[&[&str]] = &[
+    &[
+        r#"JSON.SET k $ {"n":0,"o":{"n":0}} NX"#,
+        r#"JSON.SET k $.o {"n":#}"#,
+        "JSON.SET k $.m# 1",
+        "JSON.NUMINCRBY k $..n 0.#",
+    ],
+    &["JSON.SET k $ [1,2,3] NX", "JSON.ARRAPPEND k $ #", "JSON.ARRAPPEND k $ #", "JSON.ARRPOP k $ -2"],
+    &["BF.INSERT k CAPACITY 4 ITEMS #"],
+    &["ARSET k 0 #", "ARSET k 1 #", "ARDEL k 0", "ARDEL k 1"],
+    &["ZINCRBY k 0.# m", "ZINCRBY k 1 m"],
+    &["SETRANGE k 50 #", "APPEND k #", "APPEND k #", "APPEND k #", "SETBIT k 400 1", "DEL k"],
 ];
 
 /// What holds in every state that has the causes of each of its writes. `k` names a key, and `id` is unique.
@@ -66,14 +80,11 @@ fn pick<T: Copy>(rng: &mut ChaCha8Rng, choices: &[T]) -> T {
     choices[below(rng, choices.len() as u64) as usize]
 }
 
-pub(super) fn race(rng: &mut ChaCha8Rng, key: &str, id: u64, now: Mono) -> Request {
-    let sort = below(rng, RACES.len() as u64) as usize;
+pub(super) fn race(rng: &mut ChaCha8Rng, races: &[&[&str]], key: &str, id: u64, now: Mono) -> Request {
+    let sort = below(rng, races.len() as u64) as usize;
     let (key, id) = (format!("{}:{sort}:{}", tagged(key), now.0 / RACE_NANOS), id.to_string());
-    let filled = pick(rng, RACES[sort]).split(' ').map(|word| match word {
-        "k" => &key[..],
-        "#" => &id[..],
-        other => other,
-    });
+    let line = pick(rng, races[sort]).replace('#', &id);
+    let filled = line.split(' ').map(|word| if word == "k" { &key[..] } else { word });
     words(&filled.collect::<Vec<_>>())
 }
 
@@ -84,7 +95,10 @@ pub(super) fn promise(rng: &mut ChaCha8Rng, key: &str, id: u64, client: &str) ->
 
 /// Whether an error only says that another client has changed the key.
 pub(super) fn is_lost_race(error: &str) -> bool {
-    error.starts_with("WRONGTYPE") || error == "ERR no such key"
+    error.starts_with("WRONGTYPE")
+        || error == "ERR no such key"
+        || error.ends_with("at the root")
+        || error.ends_with("doesn't exist")
 }
 
 /// Keys that begin with this are in the slot of `key`.

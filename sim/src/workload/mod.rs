@@ -159,6 +159,8 @@ pub enum WorkloadKind {
     RateLimits,
     /// A few writes of all clients to one key after another.
     Races,
+    /// The same with changes of parts of documents, filters, arrays, scores and strings.
+    EditRaces,
     /// Scripts that check what holds however writes merge.
     Promises,
     /// Memcached's `gets` and `cas` on counters.
@@ -313,7 +315,7 @@ impl Workload {
 
 impl WorkloadKind {
     /// In the order of the documentation.
-    pub const ALL: [WorkloadKind; 19] = [
+    pub const ALL: [WorkloadKind; 20] = [
         WorkloadKind::Registers,
         WorkloadKind::Counters,
         WorkloadKind::Transactions,
@@ -331,6 +333,7 @@ impl WorkloadKind {
         WorkloadKind::ShardChannels,
         WorkloadKind::MixedCommands,
         WorkloadKind::Races,
+        WorkloadKind::EditRaces,
         WorkloadKind::Promises,
         WorkloadKind::CompareAndSwap,
     ];
@@ -384,6 +387,7 @@ impl WorkloadKind {
             WorkloadKind::Races => {
                 ("races", "a few writes of all clients to one key after another: equal data at all sites")
             }
+            WorkloadKind::EditRaces => ("edit-races", "the same with changes of parts of values"),
             WorkloadKind::Promises => (
                 "promises",
                 "scripts add, delete and prolong: causes come first, nothing returns or vanishes",
@@ -424,7 +428,10 @@ impl WorkloadKind {
         match self {
             WorkloadKind::Locks | WorkloadKind::FencedLocks | WorkloadKind::RateLimits => Action::Acquire,
             WorkloadKind::Channels | WorkloadKind::ShardChannels => Action::Publish,
-            WorkloadKind::Races | WorkloadKind::Promises | WorkloadKind::MixedCommands => Action::Change,
+            WorkloadKind::Races
+            | WorkloadKind::EditRaces
+            | WorkloadKind::Promises
+            | WorkloadKind::MixedCommands => Action::Change,
             WorkloadKind::Queues if reads => Action::Pop,
             WorkloadKind::ReliableQueues | WorkloadKind::Streams if reads => Action::Claim,
             WorkloadKind::Queues | WorkloadKind::ReliableQueues => Action::Put,
@@ -470,6 +477,7 @@ impl WorkloadKind {
             WorkloadKind::ShardChannels => "shard-channel",
             WorkloadKind::MixedCommands => "medley",
             WorkloadKind::Races => "race",
+            WorkloadKind::EditRaces => "edit",
             WorkloadKind::Promises => "promise",
         }
     }
