@@ -11,7 +11,7 @@ use squall_resp::Protocol;
 
 use crate::cluster::Redirect;
 use crate::eviction::EvictionOutcome;
-use crate::request::Request;
+use crate::request::{Call, Request};
 use crate::session::Via;
 use crate::table::{Flag, Preconditions, Row};
 use crate::{CommandError, CommandResult, Engine, Hold, Role, Session};

@@ -3,12 +3,16 @@
 //! A promoted replica or a restored backup may lack values whose versions the other sites have dropped. What it writes
 //! meanwhile cannot merge as concurrent with them. So its batches keep their numbers and effects, but say that their author
 //! had seen those values, as if they had been written a little later. Increments still add up.
+//!
+//! So does a site that was away for so long that the others have forced versions stable. It knows which keys they have
+//! changed, and leaves out what would replace a later value.
 
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
 
-use crate::effect::{Change, Effect, Kind, Merging, Step};
+use crate::changed_keys::ChangedKeys;
+use crate::effect::{Change, Effect, Kind, Merging};
 use crate::ledger::Batch;
 use crate::state::State;
 use crate::store::{Content, Store};
@@ -23,11 +27,21 @@ pub struct Rebase {
     pub delivered: VersionVector,
 }
 
+/// The version, the database, the key and the element of a value.
+type Place = (Version, usize, Vec<u8>, Vec<u8>);
+
 /// Rebases the batches of one dataset, in an order in which they can be merged.
 pub struct Rebaser {
     onto: VersionVector,
-    /// Values with which a counter began, and which have become steps: version, database, key and element.
-    steps: BTreeSet<(Version, usize, Vec<u8>, Vec<u8>)>,
+    /// It includes what this site had got from the others.
+    delivered: VersionVector,
+    /// Values with which a counter began, and which have become steps.
+    steps: BTreeSet<Place>,
+    /// Values that were left out.
+    replaced: BTreeSet<Place>,
+    /// The keys of the batches that were forced stable, and the batches whose keys are among them.
+    changed: ChangedKeys,
+    read: VersionVector,
 }
 
 impl Rebaser {
@@ -35,7 +49,53 @@ impl Rebaser {
     pub fn new(rebase: &Rebase, state: &State) -> Rebaser {
         let mut onto = rebase.onto.clone();
         onto.unite(&state.ledger.stable);
-        Rebaser { onto, steps: BTreeSet::new() }
+        let (changed, read) = (state.changed.clone(), state.ledger.dropped.clone());
+        Rebaser {
+            onto,
+            delivered: rebase.delivered.clone(),
+            steps: BTreeSet::new(),
+            replaced: BTreeSet::new(),
+            changed,
+            read,
+        }
+    }
+
+    /// Reads about `bytes` of the other site's log. True once that is done, which has to be before the first batch is rebased.
+    pub fn prepare(&mut self, state: &State, store: &impl Store, mut bytes: usize) -> bool {
+        for (writer, last) in state.ledger.stable.beyond(&state.ledger.agreed).iter() {
+            for batch in
+                (self.read.of(writer) + 1..=last).map_while(|number| state.ledger.batch(writer, number))
+            {
+                self.changed.note(&batch, store);
+                self.read.raise(writer, batch.version.number);
+                let Some(left) = bytes.checked_sub(batch.bytes.len()) else { return false };
+                bytes = left;
+            }
+        }
+        true
+    }
+
+    /// Whether an effect of this version would replace a later value that this site had not seen, or counts on one that did.
+    fn is_overtaken(
+        &mut self,
+        Effect { key, change }: Effect<'_>,
+        version: Version,
+        store: &impl Store,
+    ) -> bool {
+        let place = |version| (version, key.db, key.name.to_vec(), Vec::new());
+        let is_later = || {
+            self.changed
+                .version(key)
+                .is_some_and(|other| other > version && self.onto.has(other) && !self.delivered.has(other))
+        };
+        match change {
+            Change::Set { .. } if is_later() => _ = self.replaced.insert(place(version)),
+            Change::Delete { .. } if is_later() && store.head(key).is_some_and(|it| it.0 == Kind::String) => {
+            }
+            Change::Step { kind: Kind::String, on, .. } if self.replaced.contains(&place(on)) => {}
+            _ => return false,
+        }
+        true
     }
 
     /// The batch as it is to be merged next into `state` and `store`.
@@ -50,9 +110,13 @@ impl Rebaser {
         // What the batch itself has changed. The store does not show that yet.
         let (mut keys, mut elements, mut has_flushed) = (BTreeSet::new(), BTreeSet::new(), false);
         let mut missing = BTreeSet::new();
-        for Effect { key, change } in batch.effects() {
+        let (mut clock, is_upgraded) = (state.clock, state.ledger.is_upgraded);
+        for effect @ Effect { key, change } in batch.effects() {
+            if is_upgraded && self.is_overtaken(effect, batch.version, store) {
+                continue;
+            }
             // The author took the key for one that exists, so it may have left an expiry time that some sites still know.
-            if state.ledger.is_upgraded && store.head(key).is_none() && missing.insert((key.db, key.name)) {
+            if is_upgraded && store.head(key).is_none() && missing.insert((key.db, key.name)) {
                 Effect { key, change: Change::DropExpiry }.write(&mut bytes);
             }
             let place = |version, element: &[u8]| (version, key.db, key.name.to_vec(), element.to_vec());
@@ -63,7 +127,9 @@ impl Rebaser {
             };
             let has_number = |kind: Kind, element| {
                 store.head(key).is_some_and(|(shown, _)| shown == kind)
-                    && store.get(key, element).is_some_and(|content| content.number().is_some())
+                    && store.get(key, element).is_some_and(|content| {
+                        content.number().is_some() || is_upgraded && content.decimal().is_some()
+                    })
                     && state.versions.has_seen_a_value(key, kind, element, &knew)
             };
             let change = match change {
@@ -76,10 +142,14 @@ impl Rebaser {
                 Change::Put { kind, element, bytes, merging: Merging::Counter, .. }
                     if !is_changed(element)
                         && has_number(kind, element)
-                        && let Some(amount) = Content::of(bytes).number() =>
+                        && let Some(step) = Content::of(bytes).as_step() =>
                 {
                     self.steps.insert(place(batch.version, element));
-                    Change::Step { kind, element, on: Version::STABLE, step: Step::Add(amount) }
+                    Change::Step { kind, element, on: Version::STABLE, step }
+                }
+                Change::Edit { kind, element, stamp, edit } => {
+                    clock = stamp.max(clock.next(0));
+                    Change::Edit { kind, element, stamp: clock, edit }
                 }
                 other => other,
             };

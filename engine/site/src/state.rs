@@ -5,6 +5,7 @@ use std::collections::VecDeque;
 use bytes::Bytes;
 
 use crate::changed_keys::ChangedKeys;
+use crate::edit::Stamp;
 use crate::effect::{Change, Effect};
 use crate::ledger::{Batch, Ledger};
 use crate::record::Record;
@@ -22,6 +23,8 @@ pub struct State {
     pub ledger: Ledger,
     pub versions: Versions,
     pub changed: ChangedKeys,
+    /// The greatest stamp of any edit so far.
+    pub clock: Stamp,
     /// Periods that have ended, each with what had been applied at its end. Versions go period by period, in the order
     /// in which writes were applied here: a value that all have may be concurrent with one whose removal not all have.
     pub(crate) periods: VecDeque<(u64, VersionVector)>,
@@ -35,7 +38,7 @@ impl State {
     pub fn new(origin: u64, seed: u64) -> State {
         let (ledger, versions) = (Ledger::new(origin), Versions::new(seed));
         let (changed, periods) = Default::default();
-        State { ledger, versions, changed, periods, open: None, written: Vec::new() }
+        State { ledger, versions, changed, clock: Stamp(0), periods, open: None, written: Vec::new() }
     }
 
     /// Begins a batch of this site, unless one is open.
@@ -56,6 +59,7 @@ impl State {
     #[inline]
     pub fn note(&mut self, effect: &Effect<'_>) {
         effect.write(&mut self.written);
+        self.clock.observe(effect);
         self.versions.note(effect, self.open.as_ref().expect("a batch is open").version);
     }
 
@@ -88,6 +92,7 @@ impl State {
                 continue;
             }
             self.versions.merge(&effect, author, store);
+            self.clock.observe(&effect);
             merged(store, &effect);
         }
     }

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! first part:   head of the ledger | writers, each with its log | versions | periods
-//! second part:  whether it is upgraded | what is stable at all sites | the periods that are over | changed keys
+//! second part:  whether it is upgraded | clock | what is stable at all sites | the periods that are over | changed keys
 //! ```
 //!
 //! The first release has written the first part only, and ignores the second.
@@ -23,6 +23,7 @@ impl State {
         });
         let second = piece(|out| {
             out.flag(self.ledger.is_upgraded);
+            out.number(self.clock.0);
             self.ledger.agreed.write(out);
             self.versions.swept_periods().into_iter().for_each(|period| out.number(period));
             out.number(self.changed.keys_len() as u64);
@@ -75,7 +76,7 @@ impl StateReader {
 
     /// Reads one item. `None`, and nothing has changed, if it is incomplete or damaged.
     pub fn step(&mut self, from: &mut Reader<'_>) -> Option<()> {
-        let State { ledger, versions, changed, periods, .. } = &mut self.state;
+        let State { ledger, versions, changed, clock, periods, .. } = &mut self.state;
         self.next = match self.next {
             Item::Ledger => {
                 let (head, writers) = (Ledger::read_head(from)?, from.number()?);
@@ -99,10 +100,10 @@ impl StateReader {
             }
             Item::Versions(left) => versions.read_row(from).map(|()| Item::Versions(left - 1))?,
             Item::SecondPart => {
-                let (is_upgraded, agreed) = (from.flag()?, VersionVector::read(from)?);
+                let (is_upgraded, stamp, agreed) = (from.flag()?, from.number()?, VersionVector::read(from)?);
                 let (last_agreed, last_stable, keys) = (from.number()?, from.number()?, from.number()?);
                 ledger.stable.covers(&agreed).then_some(())?;
-                (ledger.is_upgraded, ledger.agreed) = (is_upgraded, agreed);
+                (ledger.is_upgraded, clock.0, ledger.agreed) = (is_upgraded, stamp, agreed);
                 versions.sweep_until(last_agreed);
                 versions.agree();
                 versions.sweep_until(last_stable);

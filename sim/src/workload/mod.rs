@@ -159,6 +159,8 @@ pub enum WorkloadKind {
     RateLimits,
     /// A few writes of all clients to one key after another.
     Races,
+    /// The same with changes of parts of documents, filters, arrays, scores and strings.
+    EditRaces,
     /// Scripts that check what holds however writes merge.
     Promises,
     /// Memcached's `gets` and `cas` on counters.
@@ -333,6 +335,7 @@ impl WorkloadKind {
         WorkloadKind::ShardChannels,
         WorkloadKind::MixedCommands,
         WorkloadKind::Races,
+        WorkloadKind::EditRaces,
         WorkloadKind::Promises,
         WorkloadKind::CompareAndSwap,
         WorkloadKind::Caches,
@@ -387,6 +390,7 @@ impl WorkloadKind {
             WorkloadKind::Races => {
                 ("races", "a few writes of all clients to one key after another: equal data at all sites")
             }
+            WorkloadKind::EditRaces => ("edit-races", "the same with changes of parts of values"),
             WorkloadKind::Promises => (
                 "promises",
                 "scripts add, delete and prolong: causes come first, nothing returns or vanishes",
@@ -432,6 +436,7 @@ impl WorkloadKind {
             WorkloadKind::Locks | WorkloadKind::FencedLocks | WorkloadKind::RateLimits => Action::Acquire,
             WorkloadKind::Channels | WorkloadKind::ShardChannels => Action::Publish,
             WorkloadKind::Races
+            | WorkloadKind::EditRaces
             | WorkloadKind::Promises
             | WorkloadKind::Caches
             | WorkloadKind::MixedCommands => Action::Change,
@@ -480,6 +485,7 @@ impl WorkloadKind {
             WorkloadKind::ShardChannels => "shard-channel",
             WorkloadKind::MixedCommands => "medley",
             WorkloadKind::Races => "race",
+            WorkloadKind::EditRaces => "edit",
             WorkloadKind::Promises => "promise",
             WorkloadKind::Caches => "cache",
         }

@@ -4,7 +4,6 @@ use squall_clock::Nanos;
 use squall_dataset::sites::parse_record;
 use squall_site::{Key, SlotRange};
 
-use super::execution::find_local_command;
 use crate::cluster::{EndpointKind, SlotOwner};
 use crate::context::ServerHandler;
 use crate::node_control::SitesRequest;
@@ -137,8 +136,7 @@ fn record(context: &mut Context<'_>) -> CommandResult {
     }
     context
         .engine
-        .data
-        .apply_site_record(slots, &record, &home, find_local_command)
+        .apply_site_record(slots, &record, &home)
         .map_err(|reason| CommandError::line(format!("ERR {reason}")))?;
     context.reply.ok();
     Ok(())

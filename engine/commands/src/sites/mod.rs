@@ -1,8 +1,10 @@
 //! The server's part in active-active replication: `commands` has SITES, and `execution` runs commands and records at a
-//! site. `ranges` fits it to the slots of a shard. `squall_dataset::sites` finds and merges their effects.
+//! site. `ranges` fits it to the slots of a shard, and `libraries` shares functions.
+//! `squall_dataset::sites` finds and merges their effects.
 
 mod commands;
 mod execution;
+mod libraries;
 mod ranges;
 
 pub use commands::COMMANDS;

@@ -4,10 +4,11 @@
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
-use squall_site::{Rebase, Record, SlotRange};
+use squall_site::{Rebase, Record, SlotRange, State};
 use squall_store::rdb::{LoadOptions, Loader, Loading};
 use squall_store::{Entry, Slot};
 
+use super::keys::Keys;
 use super::records::{FindLocalCommand, UNREADABLE};
 use super::recovery::{Changes, catch_up};
 use super::site::{Shared, SiteRange};
@@ -48,6 +49,10 @@ pub(super) struct Received {
 }
 
 impl Received {
+    pub fn state_and_keys(&mut self) -> (&State, Keys<'_>) {
+        (&self.shared.state, Keys { data: &mut self.data, beside: &mut self.shared.beside, list_event: "" })
+    }
+
     pub fn change(&mut self, record: &Record, find: FindLocalCommand) -> Result<(), String> {
         let result = self.data.change_shared(&mut self.shared, record, find);
         self.data.notifications.clear();

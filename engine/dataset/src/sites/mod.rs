@@ -6,6 +6,7 @@
 //!   `list_effects`, `stream_effects`: those of two types; `expiry`: those of the time;
 //! - `elements`: values as elements with names; `keys`: the keyspace while effects merge into it; `definitions`:
 //!   search indexes;
+//! - `edits`: changes within documents, series and the other types of modules; `numbers`: increments;
 //! - `eviction`: keys that only this site drops; `expired_keys`: those that must not come back;
 //! - `copy`: the dataset of another site; `recovery`, `reconciliation`: this site's writes are added to it;
 //! - `records`: the records of the replication stream; `check`: comparing two sites; `values`: SITES VALUES.
@@ -15,6 +16,7 @@ mod capture;
 mod check;
 mod copy;
 mod definitions;
+mod edits;
 mod elements;
 mod eviction;
 mod expired_keys;
@@ -22,6 +24,7 @@ mod expiry;
 mod keys;
 mod list_effects;
 mod list_ids;
+mod numbers;
 mod reconciliation;
 mod records;
 mod recovery;
@@ -33,6 +36,7 @@ mod values;
 
 pub use capture::{SiteCommand, run_at_site};
 pub use check::{SlotScan, different_keys};
+pub use edits::{Editor, Edits};
 pub use records::{FindLocalCommand, parse_record, record_name};
 pub use recovery::RecoveryProgress;
 pub use sending::{Part, Sending};

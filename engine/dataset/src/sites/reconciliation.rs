@@ -17,10 +17,8 @@ use squall_site::{
 use squall_store::Cursor;
 
 use super::author::Author;
-use super::copy::Received;
 use super::definitions::DEFINITIONS_DB;
 use super::elements::kind_of;
-use super::keys::Keys;
 use super::recovery::Changes;
 use super::site::{BesideKeys, Shared};
 use crate::Dataset;
@@ -174,11 +172,11 @@ impl Reconciler {
             DEFINITIONS_DB => (own.beside.definitions.get(key.name), None),
             db => (None, data.keyspace.db(db).lookup(key.name)),
         };
-        let Received { data: their_data, shared, .. } = &mut *changes.received;
+        let have_evicted = changes.received.shared.beside.evictions.has_evicted();
+        let (their_state, theirs) = changes.received.state_and_keys();
         // A key may also be missing because this site has lost or evicted it.
-        let has_all = own.state.ledger.seen.covers(&shared.state.ledger.agreed)
-            && (!own.beside.evictions.has_evicted() || shared.beside.evictions.has_evicted());
-        let theirs = Keys { data: their_data, beside: &mut shared.beside, list_event: "" };
+        let has_all = own.state.ledger.seen.covers(&their_state.ledger.agreed)
+            && (have_evicted || !own.beside.evictions.has_evicted());
         let (their_kind, is_newer) = (theirs.head(key).map(|(kind, _)| kind), own_change > their_change);
         let unites = their_change.is_some()
             && entry.map(kind_of) == their_kind
@@ -203,7 +201,7 @@ impl Reconciler {
         });
         // It keeps its time, for a third site that has changed it too.
         let (seen, unix_ms) =
-            (&shared.state.ledger.seen, own_change.max(their_change).map_or(0, |it| it.unix_ms));
+            (&their_state.ledger.seen, own_change.max(their_change).map_or(0, |it| it.unix_ms));
         let version = Version { unix_ms, writer: self.writer, number: seen.of(self.writer) + 1 };
         let batch = match version.number {
             1 => Batch::new(version, &own.home, seen, effects),

@@ -5,7 +5,6 @@ use rand_core::Rng;
 use squall_site::{Ledger, Rebase, Rebaser, Record, Recovery, SlotRange, Writer};
 
 use super::copy::Received;
-use super::keys::Keys;
 use super::reconciliation::Reconciler;
 use super::records::{FindLocalCommand, NO_DATASET};
 use crate::Dataset;
@@ -56,16 +55,17 @@ pub(super) fn catch_up(
     rebaser: &mut Option<Rebaser>,
     changes: &mut Changes<'_>,
 ) -> Result<bool, String> {
+    if let Some(rebase) = rebase {
+        let (state, keys) = changes.received.state_and_keys();
+        if !rebaser.get_or_insert_with(|| Rebaser::new(rebase, state)).prepare(state, &keys, SLICE_BYTES) {
+            return Ok(false);
+        }
+    }
     while !changes.is_full() {
         let Some(mut batch) = own.next_batch_for(changes.ledger(), rebase)? else { return Ok(true) };
-        if let Some(rebase) = rebase {
-            let Received { data, shared, .. } = &mut *changes.received;
-            let keys = Keys { data, beside: &mut shared.beside, list_event: "" };
-            batch = rebaser.get_or_insert_with(|| Rebaser::new(rebase, &shared.state)).rebase(
-                &batch,
-                &shared.state,
-                &keys,
-            );
+        if let Some(rebaser) = rebaser {
+            let (state, keys) = changes.received.state_and_keys();
+            batch = rebaser.rebase(&batch, state, &keys);
         }
         changes.make(Record::Batch(batch))?;
     }

@@ -36,6 +36,9 @@ pub struct Site {
     pub(super) minus_zeros: Vec<(usize, Vec<u8>, Vec<u8>)>,
     /// The running command's arguments say all about its change.
     pub(super) knows_change: bool,
+    /// The running command may tell its changes as edits, and has told these.
+    pub(super) takes_edits: bool,
+    pub(super) edits: BTreeMap<(usize, Vec<u8>), super::Edits>,
     /// Members that the running command has removed without naming them.
     pub removed_members: Vec<Vec<u8>>,
     /// Commands that the site's replicas have to run after the effects of the running one.

@@ -117,6 +117,7 @@ impl SitePrimary {
         let horizon = self.writers.iter().map(|writer| writer.exchange.expiry_horizon_ms()).min();
         if let Some(horizon) = horizon.filter(|_| may_change) {
             engine.expire_shared(UnixMs(horizon), EXPIRE_ENTRIES_PER_TICK);
+            engine.share_libraries();
             engine.data.seal_batch();
         }
     }

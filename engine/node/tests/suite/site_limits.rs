@@ -54,8 +54,11 @@ fn a_site_that_has_dropped_versions_gets_all_writes_of_the_other() {
     say(mesh, A, "SET n 10; SET gone 1");
     heal(mesh);
     mesh.isolate(B);
-    say(mesh, A, "INCR n");
-    say(mesh, B, "INCRBY n 100; DEL gone; RPUSH l b");
+    say(mesh, A, "INCR n; SET b-last a");
+    mesh.run(seconds(1));
+    say(mesh, B, "INCRBY n 100; DEL gone; RPUSH l b; MSET a-last 1 b-last b; INCR a-last");
+    mesh.run(seconds(1));
+    say(mesh, A, "SET a-last 7");
     repeat(mesh, A, 5_000, "'SET', 'a' .. n, n");
     assert!(figure(mesh, A, "site_versions") < 2_500);
     mesh.servers[B].isolated = false;
@@ -67,7 +70,10 @@ fn a_site_that_has_dropped_versions_gets_all_writes_of_the_other() {
     reconcile(mesh);
     start(mesh, B, 2);
     heal(mesh);
-    assert_eq!([say(mesh, A, "MGET n gone a4999"), say(mesh, A, "LRANGE l 0 -1")], ["311 nil 4999", "b"]);
+    assert_eq!(
+        [say(mesh, A, "MGET n gone a4999 a-last b-last"), say(mesh, A, "LRANGE l 0 -1")],
+        ["311 nil 4999 7 b", "b"]
+    );
     assert_at_rest(mesh, &[A, B]);
 }
 
@@ -137,6 +143,29 @@ fn sites_whose_logs_have_both_overflowed_reconcile_by_key() {
     heal(mesh);
     assert_at_rest(mesh, &[A, B, C]);
     assert_eq!([A, B, C].map(|at| figure(mesh, at, "site_changed_keys")), [0; 3]);
+}
+
+#[test]
+fn edits_stay_within_the_limit_too() {
+    let mesh = &mut limited(2);
+    say(mesh, A, "TS.CREATE t; JSON.SET j $ {}");
+    heal(mesh);
+    mesh.isolate(B);
+    say(mesh, B, "TS.ADD t 1000000 1; JSON.SET j $.b 1");
+    for n in 1..=100 {
+        mesh.call(
+            A,
+            &["EVAL", &format!("for i = 0, 99 do redis.call('TS.ADD', 't', {n} * 100 + i, 1) end"), "0"],
+        );
+        mesh.run(Nanos::from_millis(300));
+        // Versions may exceed it for a second.
+        assert!(figure(mesh, A, "site_version_bytes") < LIMIT * 3 / 2);
+    }
+    say(mesh, A, "JSON.SET j $.a 1");
+    reconcile(mesh);
+    assert_says(mesh, A, "TS.INFO t", "totalSamples 10001");
+    assert_eq!(say(mesh, A, "JSON.OBJLEN j"), "2");
+    assert_at_rest(mesh, &[A, B]);
 }
 
 #[test]

@@ -7,10 +7,14 @@
 //! shown         the newest value, and all concurrent counters
 //! ```
 
+mod edits;
 mod element;
 mod key;
 mod kinds;
 mod name;
+mod patches;
+mod places;
+mod sum;
 
 use std::hash::BuildHasher;
 use std::sync::Arc;
@@ -66,7 +70,8 @@ struct Sweep {
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 struct Over {
     stable: u64,
-    /// For keys with concurrent values. Making one value of them is safe only when no site can remove a part.
+    /// For keys with concurrent values or edits. What this site writes after it has forgotten them would merge
+    /// differently at a site that has a write which this one lacks.
     agreed: u64,
 }
 
@@ -122,7 +127,6 @@ impl Row {
 }
 
 impl Form {
-    /// Without long names of elements, and without the values that conflicts keep.
     #[inline]
     fn heap_bytes(&self) -> usize {
         match self {
@@ -133,6 +137,7 @@ impl Form {
                 arc_bytes(size_of::<KeyVersions>())
                     + btree_bytes::<(Kind, Name), Element>(elements)
                     + elements * box_bytes::<Value>()
+                    + versions.held_bytes
             }
         }
     }
@@ -175,10 +180,11 @@ impl Form {
                 is_left
             }
             Form::General(versions) => {
-                let is_single =
-                    |element: &Element| matches!(element.values[..], [Value { content: None, .. }]);
-                let is_early = over.agreed < last && !versions.elements.values().all(is_single);
-                Arc::make_mut(versions).drop_until(if is_early { over.agreed } else { last });
+                let is_early = over.agreed < last && !versions.has_single_values();
+                let versions = Arc::make_mut(versions);
+                versions.drop_until(if is_early { over.agreed } else { last });
+                // Nearly all of it has become stable.
+                versions.held_bytes *= usize::from(is_early);
                 !versions.is_empty()
             }
         }
@@ -242,6 +248,11 @@ impl Versions {
         }
     }
 
+    /// Whether this site may send an edit of an element in place of its result.
+    pub fn is_editable(&self, key: Key<'_>, kind: Kind, element: &[u8]) -> bool {
+        self.find(key).and_then(|form| form.with_element(kind, element, Element::is_held)).unwrap_or(true)
+    }
+
     /// Whether an author has seen any value of an element that the store has.
     pub(crate) fn has_seen_a_value(
         &self,
@@ -250,7 +261,7 @@ impl Versions {
         name: &[u8],
         knew: &VersionVector,
     ) -> bool {
-        let is_seen = |element: &Element| element.values.iter().any(|value| knew.has(value.version));
+        let is_seen = |element: &Element| element.is_partly_known(knew);
         self.find(key).and_then(|form| form.with_element(kind, name, is_seen)).unwrap_or(true)
     }
 
@@ -428,7 +439,13 @@ impl Versions {
     pub(crate) fn read_row(&mut self, from: &mut Reader<'_>) -> Option<()> {
         let key = Key { db: from.index()?, name: from.string()? };
         let form = match from.flag()? {
-            true => Form::of(Arc::new(KeyVersions::read(from)?), self.keys.len() >= self.packs_from),
+            true => {
+                let before = from.0.len();
+                let mut versions = KeyVersions::read(from)?;
+                versions.held_bytes =
+                    2 * (before - from.0.len()) * usize::from(!versions.has_single_values());
+                Form::of(Arc::new(versions), self.keys.len() >= self.packs_from)
+            }
             false => {
                 Form::Set { version: Version::read(from)?, expires: from.time()?, period: from.number()? }
             }
