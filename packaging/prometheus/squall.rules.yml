@@ -85,11 +85,11 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} writes faster than the site {{ $labels.site }} follows"
       - alert: SquallSiteLogFills
-        expr: squall_site_log_bytes > squall_site_log_max_bytes / 2
+        expr: squall_site_log_bytes + squall_site_version_bytes > squall_site_log_max_bytes / 2
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: "{{ $labels.instance }} has used half of site-log-max-size; two sites with full logs cannot merge"
+          summary: "{{ $labels.instance }} has used half of site-log-max-size; two sites with full logs can lose concurrent changes"
       - alert: SquallSiteClockDiffers
         expr: abs(squall_site_clock_offset_seconds) > 1
         for: 5m

@@ -393,7 +393,7 @@ parameters! {
     site_id: String = String::new(), "site-id", SiteName, Immutable;
     /// The other sites, each as `name=host:port`, with further addresses after commas. Squall only.
     site_peers: Vec<SitePeer> = Vec::new(), "site-peers", SitePeers;
-    /// Most bytes of writes that are kept for sites that lack them. Squall only.
+    /// Most bytes of writes and versions that are kept for sites that lack them. Squall only.
     site_log_bytes_max: u64 = 1 << 30, "site-log-max-size", Memory::from(1 << 14);
     /// Seconds between a primary's pings in the replication stream.
     repl_ping_replica_period_seconds: u64 = 10, "repl-ping-replica-period" ("repl-ping-slave-period"), Integer::from(1);

@@ -14,8 +14,8 @@ use squall_store::{
 use super::definitions::DEFINITIONS_DB;
 use super::edits;
 use super::elements::{ENTRY, content_of, expiry_of, kind_of, stream_id};
-use super::list_ids::{self, Id};
 use super::site::BesideKeys;
+use super::sorted_ids::Id;
 use crate::removal::Removal;
 use crate::{Dataset, hyperloglog};
 
@@ -39,7 +39,7 @@ impl Keys<'_> {
 
     fn put_in_list(&mut self, key: Key<'_>, id: Id, bytes: &[u8]) {
         let ids = self.beside.lists.edit(key);
-        let place = ids.binary_search(&id);
+        let place = ids.search(&id);
         self.list_event = match place {
             Ok(_) => "lset",
             Err(at) if at == ids.len() => "rpush",
@@ -47,7 +47,7 @@ impl Keys<'_> {
             Err(_) => "linsert",
         };
         if let Err(at) = place {
-            list_ids::insert(ids, at, id);
+            ids.insert(at, id);
         }
         self.change(key, |list: &mut List, limits| match place {
             Ok(at) => _ = list.set(at, bytes, limits),
@@ -61,7 +61,6 @@ impl Keys<'_> {
         let Some(at) = self.beside.lists.index(key, id) else { return };
         let ids = self.beside.lists.edit(key);
         ids.remove(at);
-        list_ids::shrink(ids);
         self.list_event = match at {
             0 => "lpop",
             _ if at == ids.len() => "rpop",

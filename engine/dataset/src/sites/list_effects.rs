@@ -7,7 +7,8 @@ use squall_site::{Change, Content, Key, Kind, Merging};
 use squall_store::{End, List, parse_i64};
 
 use super::author::Author;
-use super::list_ids::{self, Id};
+use super::list_ids;
+use super::sorted_ids::Id;
 
 /// Where the elements are that LREM or LINSERT will find, in the order in which they find them.
 pub(super) fn matches(name: &str, args: Args<'_>, list: &List) -> Vec<usize> {
@@ -58,7 +59,7 @@ impl Author<'_> {
             || parse_i64(args.at(2)).map(|at| if at < 0 { (at + before as i64).max(0) } else { at } as usize);
         match name {
             "lset" => {
-                let id = *ids.get(index()?)?;
+                let id = ids.get(index()?)?;
                 self.put_element(key, id, args.at(3));
             }
             "ltrim" => {
@@ -67,12 +68,11 @@ impl Author<'_> {
                 self.popped(key, End::Tail, before - len - first);
             }
             "lrem" => {
-                let mut gone: Vec<Id> =
-                    matches.iter().map(|at| ids.get(*at).copied()).collect::<Option<_>>()?;
+                let mut gone: Vec<Id> = matches.iter().map(|at| ids.get(*at)).collect::<Option<_>>()?;
                 gone.sort_unstable();
                 match matches {
                     [only] => drop(ids.remove(*only)),
-                    _ => ids.retain(|id| gone.binary_search(id).is_err()),
+                    _ => *ids = ids.iter().copied().filter(|id| gone.binary_search(id).is_err()).collect(),
                 }
                 self.removed(key, &gone);
             }
@@ -80,8 +80,8 @@ impl Author<'_> {
                 0 => self.pushed(key, list, End::Head, 1),
                 at if at >= before => self.pushed(key, list, End::Tail, 1),
                 at => {
-                    let id = list_ids::between(&ids[at - 1], &ids[at], mark)?;
-                    list_ids::insert(ids, at, id);
+                    let id = list_ids::between(&ids.get(at - 1)?, &ids.get(at)?, mark)?;
+                    ids.insert(at, id);
                     self.put_element(key, id, args.at(4));
                 }
             },
@@ -112,13 +112,12 @@ impl Author<'_> {
     fn popped(&mut self, key: Key<'_>, end: End, count: usize) {
         let ids = self.shared.beside.lists.edit(key);
         let gone: Vec<Id> = (0..count)
-            .map_while(|_| if end == End::Head { ids.pop_front() } else { ids.pop_back() })
+            .map_while(|_| ids.remove(if end == End::Head { 0 } else { ids.len().checked_sub(1)? }))
             .collect();
         self.removed(key, &gone);
     }
 
     fn removed(&mut self, key: Key<'_>, gone: &[Id]) {
-        list_ids::shrink(self.shared.beside.lists.edit(key));
         gone.iter().for_each(|id| self.note(key, Change::Remove { kind: Kind::List, element: id }));
     }
 

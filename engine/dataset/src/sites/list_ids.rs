@@ -5,7 +5,6 @@
 //! id:  position, 7 bytes | mark of the writer, 2 bytes
 //! ```
 
-use std::collections::VecDeque;
 use std::hash::BuildHasher;
 use std::sync::Arc;
 
@@ -14,7 +13,7 @@ use squall_site::codec::{Put, Reader, piece};
 use squall_site::{Key, Table};
 use squall_store::{End, Keyspace, List};
 
-pub(super) type Id = [u8; 9];
+use super::sorted_ids::{Id, SortedIds};
 
 const MIDDLE: u64 = 1 << 55;
 /// Positions in one millisecond, and between two neighbours.
@@ -31,7 +30,7 @@ pub(super) struct ListIds {
 struct Row {
     db: usize,
     name: Box<[u8]>,
-    ids: Arc<VecDeque<Id>>,
+    ids: Arc<SortedIds>,
 }
 
 impl Row {
@@ -50,32 +49,19 @@ fn position(id: &Id) -> u64 {
 }
 
 /// Adds an id at an end: the later, the further out.
-pub(super) fn push(ids: &mut VecDeque<Id>, end: End, now_ms: u64, mark: u16) -> Id {
+pub(super) fn push(ids: &mut SortedIds, end: End, now_ms: u64, mark: u16) -> Id {
     let time = now_ms.saturating_mul(PER_MS).min(MIDDLE / 2);
     let id = match end {
-        End::Tail => id_at(ids.back().map_or(0, |last| position(last) + GAP).max(MIDDLE + time), mark),
+        End::Tail => {
+            id_at(ids.iter().next_back().map_or(0, |last| position(last) + GAP).max(MIDDLE + time), mark)
+        }
         End::Head => {
-            let before = ids.front().map_or(MIDDLE, |first| position(first).saturating_sub(GAP));
+            let before = ids.iter().next().map_or(MIDDLE, |first| position(first).saturating_sub(GAP));
             id_at(before.min(MIDDLE - time), mark)
         }
     };
-    insert(ids, if end == End::Head { 0 } else { ids.len() }, id);
+    ids.insert(if end == End::Head { 0 } else { ids.len() }, id);
     id
-}
-
-/// The ids grow by an eighth, where a `VecDeque` would double.
-pub(super) fn insert(ids: &mut VecDeque<Id>, at: usize, id: Id) {
-    if ids.len() == ids.capacity() {
-        ids.reserve_exact(ids.len() / 8 + 1);
-    }
-    ids.insert(at, id);
-}
-
-/// Gives memory back after removals.
-pub(super) fn shrink(ids: &mut VecDeque<Id>) {
-    if ids.len() < ids.capacity() / 2 {
-        ids.shrink_to_fit();
-    }
 }
 
 /// `None` if there is no room.
@@ -106,10 +92,10 @@ impl ListIds {
     }
 
     pub fn index(&self, key: Key<'_>, id: &[u8]) -> Option<usize> {
-        self.lists.get(self.hash(key), |row| row.key() == key)?.ids.binary_search(id.try_into().ok()?).ok()
+        self.lists.get(self.hash(key), |row| row.key() == key)?.ids.search(id.try_into().ok()?).ok()
     }
 
-    pub fn edit(&mut self, key: Key<'_>) -> &mut VecDeque<Id> {
+    pub fn edit(&mut self, key: Key<'_>) -> &mut SortedIds {
         let (hash, is_it) = (self.hash(key), |row: &Row| row.key() == key);
         if self.lists.get(hash, is_it).is_none() {
             self.lists.insert(hash, Row { db: key.db, name: key.name.into(), ids: Arc::default() });
@@ -136,7 +122,8 @@ impl ListIds {
         piece(|out| out.number(self.lists.len() as u64)).chain(self.lists.into_pieces(|out, row| {
             out.number(row.db as u64);
             out.string(&row.name);
-            out.list(&*row.ids, |out, id| out.extend(id));
+            out.number(row.ids.len() as u64);
+            out.extend(row.ids.iter().flatten());
         }))
     }
 

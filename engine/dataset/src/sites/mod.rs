@@ -1,7 +1,7 @@
 //! A dataset that several sites share. Commands run as ever. What they did becomes effects, which replicas, the
 //! append-only file and the other sites get in place of the commands. `squall-site` decides how effects merge.
 //!
-//! - `site`: what the dataset keeps for it; `stored`: its form in snapshots; `list_ids`: the names of the elements of lists;
+//! - `site`: what the dataset keeps for it; `stored`: its form in snapshots; `list_ids`, `sorted_ids`: the names of the elements of lists;
 //! - `sending`: how each command is sent; `capture`: the effects of a command; `author`: those of a key's content;
 //!   `list_effects`, `stream_effects`: those of two types; `expiry`: those of the time;
 //! - `elements`: values as elements with names; `keys`: the keyspace while effects merge into it; `definitions`:
@@ -30,6 +30,7 @@ mod records;
 mod recovery;
 mod sending;
 pub mod site;
+mod sorted_ids;
 mod stored;
 mod stream_effects;
 mod values;

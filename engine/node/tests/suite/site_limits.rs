@@ -21,8 +21,9 @@ fn figure(mesh: &mut Mesh, at: usize, field: &str) -> u64 {
 fn repeat(mesh: &mut Mesh, at: usize, count: usize, command: &str) {
     for first in (0..count).step_by(100) {
         let script = format!("for n = {first}, {first} + 99 do redis.call({command}) end");
-        assert_eq!(mesh.call(at, &["EVAL", &script, "0"]), squall_resp::Value::Null);
+        mesh.send(at, &["EVAL", &script, "0"]);
         mesh.run(Nanos::from_millis(100));
+        assert_eq!(mesh.reply(at), Some(squall_resp::Value::Null));
         let used = figure(mesh, at, "site_log_bytes") + figure(mesh, at, "site_version_bytes");
         assert!(used <= figure(mesh, at, "site_log_max_bytes"), "{used}");
     }
@@ -143,6 +144,23 @@ fn sites_whose_logs_have_both_overflowed_reconcile_by_key() {
     heal(mesh);
     assert_at_rest(mesh, &[A, B, C]);
     assert_eq!([A, B, C].map(|at| figure(mesh, at, "site_changed_keys")), [0; 3]);
+}
+
+#[test]
+fn long_lists_interleave() {
+    let mesh = &mut sites(2);
+    mesh.isolate(B);
+    for round in 0..15 {
+        repeat(mesh, A, 100, &format!("'RPUSH', 'l', {round} * 200 + n"));
+        repeat(mesh, B, 100, &format!("'RPUSH', 'l', {round} * 200 + 100 + n"));
+    }
+    reconcile(mesh);
+    say(mesh, B, "LREM l 1 700; LSET l 2000 x; LPOP l 600; RPOP l 600");
+    heal(mesh);
+    let expected =
+        (600..2_400).filter(|n| *n != 700).map(|n| if n == 2_001 { "x".to_owned() } else { n.to_string() });
+    assert_eq!(say(mesh, A, "LRANGE l 0 -1"), expected.collect::<Vec<_>>().join(" "));
+    assert_at_rest(mesh, &[A, B]);
 }
 
 #[test]
