@@ -1,7 +1,7 @@
 """Django's cache: each site keeps the keys that it reads, and a delete reaches all sites."""
 
 from django.core.cache.backends.redis import RedisCache  # type: ignore[import-untyped]
-from two_sites import show, two_sites, wait_until
+from two_sites import show, two_sites
 
 PAGE = "x" * 10_000
 
@@ -9,8 +9,7 @@ with two_sites("--maxmemory", "2mb", "--maxmemory-policy", "allkeys-lfu", "--max
     fra, nyc = (RedisCache(site.url, {"TIMEOUT": 600}) for site in (sites.fra, sites.nyc))
     hot = [f"hot:{number}" for number in range(50)]
     fra.set_many(dict.fromkeys(hot, PAGE))
-    # A new site evicts alone once the other has confirmed its first writes.
-    wait_until(lambda: all(site.client.info("sites")["site_log_bytes"] == 0 for site in (sites.fra, sites.nyc)))
+    sites.sync()
     misses = 0
     for turn in range(100):
         misses += len(hot) - len(fra.get_many(hot))

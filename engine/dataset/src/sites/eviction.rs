@@ -24,7 +24,7 @@ use super::capture::SiteCommand;
 use super::definitions::DEFINITIONS_DB;
 use super::keys::Keys;
 use super::sending::Sending;
-use super::site::{BesideKeys, Site};
+use super::site::{BesideKeys, Shared, Site};
 use crate::Dataset;
 use crate::removal::Removal;
 use crate::table::KeyFlag;
@@ -38,7 +38,7 @@ const EVICT: Change<'static> = Change::WithinSite(b"evict");
 enum Phase {
     #[default]
     Off,
-    /// Some deletes that it does not remember are not stable yet.
+    /// Until the batch with PREPARE has ended.
     Preparing,
     Ready,
     HasEvicted,
@@ -98,15 +98,19 @@ impl Evictions {
         }
     }
 
+    /// Remembers the changes from before PREPARE that are not stable.
+    fn read_log(&mut self, ledger: &Ledger) {
+        self.phase = Phase::Ready;
+        for batch in ledger.batches_beyond(&ledger.dropped).into_iter().flatten() {
+            batch.effects().for_each(|effect| self.note(&effect));
+        }
+    }
+
     /// Forgets the keys whose changes are all stable.
     pub fn forget_stable(&mut self, ledger: &Ledger) {
         for _ in 0..2 {
             if self.phase == Phase::Off || !ledger.stable.covers(&self.old_until) {
                 return;
-            }
-            // The changes from before PREPARE are stable when the first generation is.
-            if self.old_until != VersionVector::default() {
-                self.phase = self.phase.max(Phase::Ready);
             }
             (self.old, self.old_until) = (std::mem::take(&mut self.young), ledger.seen.clone());
         }
@@ -171,18 +175,21 @@ impl Dataset {
         self.config.maxmemory_bytes > 0 && self.config.maxmemory_policy != EvictionPolicy::NoEviction
     }
 
-    /// Called regularly, so that a cache is ready before it is full.
+    /// Also called regularly, so that a cache gets ready while its log is short.
     pub fn prepare_eviction(&mut self) {
         if self.is_cache()
-            && self.site_mut().may_write()
+            && self.site.as_ref().is_some_and(|site| site.may_write())
+            && !self.propagation.has_unfinished_request()
             && let Some(mut author) = self.author().filter(|it| it.phase() == Phase::Off && it.is_upgraded())
         {
             author.note(Key { db: 0, name: b"" }, PREPARE);
-            author.shared.beside.evictions.phase = Phase::Preparing;
+            self.seal_batch();
+            let Shared { state, beside, .. } = self.site_mut().shared.as_mut().expect("it has an author");
+            beside.evictions.read_log(&state.ledger);
         }
     }
 
-    /// Evicts a key. A site that is not ready deletes it everywhere.
+    /// Evicts a key. A site deletes it everywhere while another one runs an older release.
     pub fn evict(&mut self, db: usize, name: &[u8]) {
         if !self.evict_within_site(Key { db, name }, Removal::Evicted) {
             self.remove(db, name, Removal::Evicted);
@@ -198,6 +205,7 @@ impl Dataset {
 
     /// False, and nothing is done, unless this is a site that is a cache, and ready.
     fn evict_within_site(&mut self, key: Key<'_>, why: Removal) -> bool {
+        self.prepare_eviction();
         if !self.is_cache() || self.author().is_none_or(|author| author.phase() < Phase::Ready) {
             return false;
         }
@@ -273,6 +281,9 @@ impl Keys<'_> {
 
     /// After a batch has merged: evicts the keys of which this site may have a part only.
     pub fn evict_incomplete(&mut self, missing: Missing<'_>, batch: &Batch, state: &State) {
+        if self.beside.evictions.phase == Phase::Preparing {
+            self.beside.evictions.read_log(&state.ledger);
+        }
         for ((db, name), is_new) in missing {
             let key = Key { db, name };
             if !is_new || state.versions.values(key).iter().any(|(.., value)| value.version != batch.version)

@@ -5,20 +5,19 @@ use squall_clock::Nanos;
 use crate::mesh::{A, B, C, Mesh, port, seconds};
 use crate::sites::{assert_at_rest, assert_says, heal, say, sites, start};
 
-/// Two sites. The first evicts keys with an expiry time, and has a replica.
+/// Two sites, of which the first has a replica.
 fn cache_and_store() -> Mesh {
     let mut mesh = sites(2);
     mesh.restart(C, &["--site-id", "fra", "--site-peers", &format!("nyc=host:{}", port(B))]);
     say(&mut mesh, C, &format!("REPLICAOF host {}", port(A)));
-    say(&mut mesh, A, "CONFIG SET maxmemory 1gb maxmemory-policy volatile-lru");
     mesh.run(seconds(8));
     assert_eq!(mesh.info(C, "master_link_status"), "up");
     mesh
 }
 
-/// Has the first site evict all that it may.
+/// Has the first site evict all keys with an expiry time.
 fn evict(mesh: &mut Mesh) {
-    assert_says(mesh, A, "CONFIG SET maxmemory 1; SET more 1", "OOM");
+    assert_says(mesh, A, "CONFIG SET maxmemory 1 maxmemory-policy volatile-lru; SET more 1", "OOM");
     say(mesh, A, "CONFIG SET maxmemory 1gb");
 }
 
