@@ -46,20 +46,30 @@ enum Story {
     LargeValues,
     /// It loses its disk, and its clients read while it joins.
     EarlyReaders,
+    /// It is away for longer than the logs of all sites. Keys that only one site writes lose nothing.
+    AllLogsFull,
 }
 
 impl Story {
     /// Whether its last site keeps all that it has acknowledged, and has no orders.
     fn keeps_writes(self) -> bool {
-        matches!(self, Story::None | Story::FullLog | Story::Caches | Story::LongAbsence | Story::LargeValues)
+        matches!(
+            self,
+            Story::None
+                | Story::FullLog
+                | Story::AllLogsFull
+                | Story::Caches
+                | Story::LongAbsence
+                | Story::LargeValues
+        )
     }
 }
 
 /// Generates the scenario of a seed.
 pub fn draw(seed: u64) -> Scenario {
     use Story::{
-        Backup, Caches, EarlyReaders, Failover, FullLog, LargeValues, LongAbsence, LostDisk, LostSite,
-        LostWrites, Sentinels,
+        AllLogsFull, Backup, Caches, EarlyReaders, Failover, FullLog, LargeValues, LongAbsence, LostDisk,
+        LostSite, LostWrites, Sentinels,
     };
     let family = &mut seeded_rng(family_of(seed), "site swarm shape", 0);
     let story = *pick(
@@ -77,6 +87,7 @@ pub fn draw(seed: u64) -> Scenario {
     let stories = [Sentinels, Sentinels, Caches, Caches, LongAbsence, LargeValues, EarlyReaders];
     let story =
         if story != Story::OneWrite && chance(operation, 0.4) { *pick(operation, &stories) } else { story };
+    let story = if story != Story::OneWrite && chance(operation, 0.1) { AllLogsFull } else { story };
     let sites = sites(family, story);
     let busy = &sites[..sites.len() - usize::from(story == Story::OneWrite)];
     let (clients, lasting) = (client_groups(family, busy, story), Span::from_millis(LASTING_MS));
@@ -107,7 +118,8 @@ pub fn draw(seed: u64) -> Scenario {
     let mut zeros = vec!["diverging-nodes"];
     zeros.extend(story.keeps_writes().then_some("lost-writes"));
     zeros.extend(
-        (!matches!(story, Backup | FullLog | Story::TwoPrimaries | Sentinels)).then_some("site-copies"),
+        (!matches!(story, Backup | FullLog | AllLogsFull | Story::TwoPrimaries | Sentinels))
+            .then_some("site-copies"),
     );
     scenario.expectations = zeros.into_iter().map(expect_zero).map(unspanned).collect();
     if matches!(story, Story::None | FullLog) { lasting::vary(seed, scenario) } else { scenario }
@@ -136,13 +148,17 @@ fn client_groups(rng: &mut ChaCha8Rng, sites: &[SiteSpec], story: Story) -> Vec<
         Counters, Lists, MixedCommands, Promises, Races, Scripts, Sets, Streams, Transactions,
     };
     let mut groups = Vec::new();
-    let kept = *pick(rng, &[Counters, Transactions, Scripts, Lists, Sets, Streams]);
+    // Of a key that both sides have written, a reconciliation may keep only one value.
+    let reconciles = story == Story::AllLogsFull;
+    let kept: &[_] =
+        if reconciles { &[Lists, Sets] } else { &[Counters, Transactions, Scripts, Lists, Sets, Streams] };
+    let kept = *pick(rng, kept);
     for (kind, rate) in
         [(Races, 40.0), (*pick(rng, &[Promises, Promises, MixedCommands]), 15.0), (kept, 10.0)]
     {
-        let (keys, wanders) = (*pick(rng, &[1, 3, 8]), chance(rng, 0.2));
+        let (keys, wanders) = (*pick(rng, &[1, 3, 8]), chance(rng, 0.2) && !reconciles);
         // Under `maxmemory` a key may go although it was prolonged.
-        if kind == Promises && matches!(story, Story::Caches | Story::LongAbsence) {
+        if kind == Promises && (reconciles || matches!(story, Story::Caches | Story::LongAbsence)) {
             continue;
         }
         for (at, site) in sites.iter().enumerate() {
@@ -182,6 +198,10 @@ fn equip(rng: &mut ChaCha8Rng, story: Story, scenario: &mut Scenario) {
             Story::LongAbsence if at == 0 => {
                 let work = of(WorkloadKind::Caches, 30.0, 1 << 40, 8 << 10);
                 (Workload { lease: Span::from_millis(300), ..work }, Some("noeviction"))
+            }
+            Story::AllLogsFull => {
+                configure(scenario, &site.nodes, &[("site-log-max-size", "16kb")]);
+                continue;
             }
             Story::LargeValues => (of(WorkloadKind::Lists, 0.5, 1, 256 << 10), None),
             Story::EarlyReaders if is_last => (of(WorkloadKind::Caches, 50.0, 3, 0), None),
@@ -287,7 +307,9 @@ fn tell(rng: &mut ChaCha8Rng, story: Story, scenario: &mut Scenario) {
             let again = step(at + below(rng, 3_000), 2_000, Fault::Crash { node: last.nodes[1].clone() });
             faults.extend(chance(rng, 0.6).then_some(again));
         }
-        Story::LongAbsence => faults.push(step(1_000, 7_000, cut(&last.nodes, &other_nodes))),
+        Story::LongAbsence | Story::AllLogsFull => {
+            faults.push(step(1_000, 7_000, cut(&last.nodes, &other_nodes)))
+        }
         Story::LostWrites => {
             config = Some(("appendfsync", "everysec"));
             let state = DiskFault { latency: Some(Span::from_millis(before / 2)), ..DiskFault::default() };
