@@ -24,7 +24,7 @@ use super::capture::SiteCommand;
 use super::definitions::DEFINITIONS_DB;
 use super::keys::Keys;
 use super::sending::Sending;
-use super::site::{BesideKeys, Site};
+use super::site::{BesideKeys, Shared, Site};
 use crate::Dataset;
 use crate::removal::Removal;
 use crate::table::KeyFlag;
@@ -38,7 +38,7 @@ const EVICT: Change<'static> = Change::WithinSite(b"evict");
 enum Phase {
     #[default]
     Off,
-    /// Some deletes that it does not remember are not stable yet.
+    /// Until the batch with PREPARE has ended.
     Preparing,
     Ready,
     HasEvicted,
@@ -102,15 +102,19 @@ impl Evictions {
         }
     }
 
+    /// Remembers the changes from before PREPARE that are not stable.
+    fn read_log(&mut self, ledger: &Ledger) {
+        self.phase = Phase::Ready;
+        for batch in ledger.batches_beyond(&ledger.dropped).into_iter().flatten() {
+            batch.effects().for_each(|effect| self.note(&effect));
+        }
+    }
+
     /// Forgets the keys whose changes are all stable.
     pub fn forget_stable(&mut self, ledger: &Ledger) {
         for _ in 0..2 {
             if self.phase == Phase::Off || !ledger.stable.covers(&self.old_until) {
                 return;
-            }
-            // The changes from before PREPARE are stable when the first generation is.
-            if self.old_until != VersionVector::default() {
-                self.phase = self.phase.max(Phase::Ready);
             }
             (self.old, self.old_until) = (std::mem::take(&mut self.young), ledger.seen.clone());
         }
@@ -171,21 +175,24 @@ impl Dataset {
         self.config.maxmemory_bytes > 0 && self.config.maxmemory_policy != EvictionPolicy::NoEviction
     }
 
-    /// Called regularly, so that a cache is ready before it is full.
+    /// Also called regularly, so that a cache gets ready while its log is short.
     pub fn prepare_eviction(&mut self) {
+        if self.site.is_none() || !self.is_cache() || self.propagation.has_unfinished_request() {
+            return;
+        }
         self.in_each_range(|data| {
-            if data.is_cache()
-                && data.site_mut().may_write()
-                && let Some(mut author) =
-                    data.author().filter(|it| it.phase() == Phase::Off && it.is_upgraded())
+            if data.site_mut().may_write()
+                && let Some(mut author) = data.author().filter(|it| it.phase() == Phase::Off && it.is_upgraded())
             {
                 author.note(Key { db: 0, name: b"" }, PREPARE);
-                author.shared.beside.evictions.phase = Phase::Preparing;
+                data.seal_batch();
+                let Shared { state, beside, .. } = data.author().expect("it was there above").shared;
+                beside.evictions.read_log(&state.ledger);
             }
         });
     }
 
-    /// Evicts a key. A site that is not ready deletes it everywhere.
+    /// Evicts a key. A site deletes it everywhere while another one runs an older release.
     pub fn evict(&mut self, db: usize, name: &[u8]) {
         if !self.evict_within_site(Key { db, name }, Removal::Evicted) {
             self.remove(db, name, Removal::Evicted);
@@ -201,6 +208,7 @@ impl Dataset {
 
     /// False, and nothing is done, unless this is a site that is a cache, and ready.
     fn evict_within_site(&mut self, key: Key<'_>, why: Removal) -> bool {
+self.prepare_eviction();
         if self.site.is_none()
             || !self.is_cache()
             || !self.select_range_of(key)
@@ -290,6 +298,9 @@ impl Keys<'_> {
 
     /// After a batch has merged: evicts the keys of which this site may have a part only.
     pub fn evict_incomplete(&mut self, missing: Missing<'_>, batch: &Batch, state: &State) {
+        if self.beside.evictions.phase == Phase::Preparing {
+            self.beside.evictions.read_log(&state.ledger);
+        }
         for ((db, name), is_new) in missing {
             let key = Key { db, name };
             if !is_new || state.versions.values(key).iter().any(|(.., value)| value.version != batch.version)
