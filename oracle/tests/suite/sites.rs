@@ -348,6 +348,7 @@ fn sites_with_the_same_writes_have_the_same_data() {
 
 #[test]
 fn writes_that_meet_at_one_place_converge() {
+    let mut units = 0;
     for (seed, patterns) in seeds(8).flat_map(|seed| CROWDED.iter().map(move |patterns| (seed, patterns))) {
         let random = &mut Random::from_seed(seed);
         let pick = |random: &mut Random| {
@@ -355,8 +356,9 @@ fn writes_that_meet_at_one_place_converge() {
             random.pick(if is_rare { RARE } else { patterns })
         };
         let sites = (0..2 + random.below(2)).map(|at| Site::of_patterns(at, random, pick)).collect();
-        assert!(play(sites, format!("seed {seed}"), seed % 4 == 0, random).units.len() > 10);
+        units += play(sites, format!("seed {seed}"), seed % 4 == 0, random).units.len();
     }
+    assert!(units > 1_000, "only {units} units were written");
 }
 
 /// The meaning of writes that commute is what one server makes of them all. Replies are compared as sets of lines.
