@@ -127,7 +127,9 @@ fn run_write<S: AsMut<Dataset>, H: Copy>(
             .as_mut()
             .propagation
             .pause_recording(!matches!(sending, Sending::WithinSite | Sending::Within(Part::Chosen)));
-        let result = run(server);
+        // Making room for a large value may select the ranges of other keys.
+        let (selected, result) = (server.as_mut().site_mut().selected, run(server));
+        server.as_mut().site_mut().selected = selected;
         server.as_mut().propagation.resume_recording(muted);
         result
     };

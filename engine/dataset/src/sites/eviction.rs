@@ -12,11 +12,9 @@
 
 use std::collections::BTreeMap;
 
-use foldhash::fast::FixedState;
-use hashbrown::HashMap;
 use squall_config::EvictionPolicy;
-use squall_site::codec::{Put, Reader};
-use squall_site::{Batch, Change, Effect, Key, Ledger, State, Store, VersionVector};
+use squall_site::codec::{Put, Reader, piece};
+use squall_site::{Batch, Change, Effect, Key, Ledger, State, Store, Table, VersionVector};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::author::Author;
@@ -45,7 +43,21 @@ enum Phase {
 }
 
 /// Whether a key is complete here, by the hash of its name. A flushed database is there by its number.
-type Generation = HashMap<u64, bool, FixedState>;
+#[derive(Clone, Default)]
+struct Generation(Table<(u64, bool)>);
+
+impl Generation {
+    fn get(&self, id: u64) -> Option<bool> {
+        self.0.get(id, |row| row.0 == id).map(|row| row.1)
+    }
+
+    fn insert(&mut self, id: u64, is_complete: bool) {
+        match self.0.get_mut(id, |row| row.0 == id) {
+            Some(row) => row.1 = is_complete,
+            None => self.0.insert(id, (id, is_complete)),
+        }
+    }
+}
 
 #[derive(Clone, Default)]
 pub(super) struct Evictions {
@@ -76,7 +88,7 @@ impl Evictions {
     }
 
     fn is_complete(&self, id: u64) -> Option<bool> {
-        self.young.get(&id).or_else(|| self.old.get(&id)).copied()
+        self.young.get(id).or_else(|| self.old.get(id))
     }
 
     /// Of a key that is missing here.
@@ -93,12 +105,12 @@ impl Evictions {
             _ if self.phase == Phase::Off => {}
             Change::Flush => {
                 // An evicted key may have outlasted it, and must not be forgotten before it.
-                for (id, _) in self.old.iter().filter(|(_, is_complete)| !**is_complete) {
-                    self.young.entry(*id).or_insert(false);
+                for (id, _) in self.old.0.iter().filter(|(_, is_complete)| !is_complete) {
+                    self.young.insert(*id, self.young.get(*id).unwrap_or(false));
                 }
                 self.young.insert(effect.key.db as u64, true);
             }
-            _ => _ = self.young.insert(id(effect.key), true),
+            _ => self.young.insert(id(effect.key), true),
         }
     }
 
@@ -120,27 +132,38 @@ impl Evictions {
         }
     }
 
-    pub fn write(&self, out: &mut Vec<u8>) {
-        out.push(self.phase as u8);
-        out.flag(self.is_anywhere);
-        self.old_until.write(out);
-        for generation in [&self.young, &self.old] {
-            out.list(generation.iter().collect::<BTreeMap<_, _>>(), |out, (id, is_complete)| {
-                out.number(*id);
-                out.flag(*is_complete);
-            });
-        }
+    pub fn memory_bytes(&self) -> usize {
+        (self.young.0.len() + self.old.0.len()) * Table::<(u64, bool)>::ROW_BYTES
     }
 
-    pub fn read(from: &mut Reader<'_>) -> Option<Evictions> {
-        let generation = |from: &mut Reader<'_>| from.list(|from| Some((from.number()?, from.flag()?)));
-        Some(Evictions {
-            phase: *[Phase::Off, Phase::Preparing, Phase::Ready, Phase::HasEvicted].get(from.index()?)?,
-            is_anywhere: from.flag()?,
-            old_until: VersionVector::read(from)?,
-            young: generation(from)?,
-            old: generation(from)?,
-        })
+    pub fn into_pieces(self) -> impl Iterator<Item = Vec<u8>> {
+        let head = piece(|out| {
+            out.push(self.phase as u8);
+            out.flag(self.is_anywhere);
+            self.old_until.write(out);
+            out.number((self.young.0.len() + self.old.0.len()) as u64);
+        });
+        head.chain([(true, self.young), (false, self.old)].into_iter().flat_map(|(is_young, generation)| {
+            generation.0.into_pieces(move |out, (id, is_complete)| {
+                out.number(*id);
+                out.flag(is_young);
+                out.flag(*is_complete);
+            })
+        }))
+    }
+
+    /// Returns the number of rows that follow.
+    pub fn read_head(&mut self, from: &mut Reader<'_>) -> Option<u64> {
+        let phase = *[Phase::Off, Phase::Preparing, Phase::Ready, Phase::HasEvicted].get(from.index()?)?;
+        let (is_anywhere, old_until, rows) = (from.flag()?, VersionVector::read(from)?, from.number()?);
+        *self = Evictions { phase, is_anywhere, old_until, ..Evictions::default() };
+        Some(rows)
+    }
+
+    pub fn read_row(&mut self, from: &mut Reader<'_>) -> Option<()> {
+        let (id, is_young, is_complete) = (from.number()?, from.flag()?, from.flag()?);
+        if is_young { &mut self.young } else { &mut self.old }.insert(id, is_complete);
+        Some(())
     }
 }
 
@@ -182,7 +205,8 @@ impl Dataset {
         }
         self.in_each_range(|data| {
             if data.site_mut().may_write()
-                && let Some(mut author) = data.author().filter(|it| it.phase() == Phase::Off && it.is_upgraded())
+                && let Some(mut author) =
+                    data.author().filter(|it| it.phase() == Phase::Off && it.is_upgraded())
             {
                 author.note(Key { db: 0, name: b"" }, PREPARE);
                 data.seal_batch();
@@ -208,7 +232,7 @@ impl Dataset {
 
     /// False, and nothing is done, unless this is a site that is a cache, and ready.
     fn evict_within_site(&mut self, key: Key<'_>, why: Removal) -> bool {
-self.prepare_eviction();
+        self.prepare_eviction();
         if self.site.is_none()
             || !self.is_cache()
             || !self.select_range_of(key)

@@ -105,7 +105,10 @@ impl SiteRange {
 
     /// What counts for `site-log-max-size` beside the log.
     pub fn version_bytes(&self) -> u64 {
-        self.shared.as_ref().map_or(0, |shared| shared.state.versions.memory_bytes() as u64)
+        self.shared
+            .as_ref()
+            .map_or(0, |it| it.state.versions.memory_bytes() + it.beside.evictions.memory_bytes())
+            as u64
     }
 
     pub fn has_copy_parts(&self) -> bool {

@@ -17,7 +17,6 @@ use squall_store::Slot;
 use squall_store::rdb::{FieldSource, Fields, LongFields};
 
 use super::copy::IncomingCopy;
-use super::eviction::Evictions;
 use super::site::{BesideKeys, Shared, Site, SiteRange};
 
 /// The size of one field.
@@ -34,7 +33,7 @@ impl Shared {
             });
             out.string(home.as_bytes());
         });
-        first.chain(lists.into_pieces()).chain(middle).chain(second).chain(piece(|out| evictions.write(out)))
+        first.chain(lists.into_pieces()).chain(middle).chain(second).chain(evictions.into_pieces())
     }
 }
 
@@ -130,9 +129,8 @@ enum Item {
     /// The end of what the first release has written.
     SecondPart,
     RestOfSecondPart,
-    End {
-        has_dataset: bool,
-    },
+    Evictions(u64),
+    NoDataset,
 }
 
 impl RangeReader {
@@ -174,7 +172,8 @@ impl RangeReader {
         let RangeReader { next, copy, state: StateReader { mut state, .. }, beside, home, input, .. } = self;
         let has_dataset = match next {
             _ if !input.is_empty() => return None,
-            Item::End { has_dataset } => has_dataset,
+            Item::NoDataset => false,
+            Item::Evictions(0) => true,
             Item::SecondPart => {
                 state.recover_changed_keys();
                 true
@@ -212,9 +211,9 @@ impl RangeReader {
     /// `None`, and nothing has changed, if the item is incomplete or damaged.
     fn read_item(&mut self, from: &mut Reader<'_>) -> Option<Item> {
         Some(match self.next {
-            Item::Head | Item::End { .. } => return None,
+            Item::Head | Item::NoDataset | Item::Evictions(0) => return None,
             Item::Copy { .. } if from.flag()? => Item::FirstPart,
-            Item::Copy { .. } => Item::End { has_dataset: false },
+            Item::Copy { .. } => Item::NoDataset,
             Item::FirstPart if self.state.is_at_end_of_part() => Item::Lists(from.number()?),
             Item::FirstPart => self.state.step(from).map(|()| Item::FirstPart)?,
             Item::Lists(0) => {
@@ -225,8 +224,10 @@ impl RangeReader {
             }
             Item::Lists(left) => self.beside.lists.read_row(from).map(|()| Item::Lists(left - 1))?,
             Item::RestOfSecondPart if self.state.is_at_end_of_part() => {
-                self.beside.evictions = Evictions::read(from)?;
-                Item::End { has_dataset: true }
+                Item::Evictions(self.beside.evictions.read_head(from)?)
+            }
+            Item::Evictions(left) => {
+                self.beside.evictions.read_row(from).map(|()| Item::Evictions(left - 1))?
             }
             Item::SecondPart | Item::RestOfSecondPart => {
                 self.state.step(from).map(|()| Item::RestOfSecondPart)?
