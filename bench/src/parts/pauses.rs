@@ -172,14 +172,14 @@ fn await_reply(
     })
 }
 
-fn await_true(
+pub(super) fn await_true(
     comparison: &Comparison<'_>,
     mut holds: impl FnMut() -> Result<bool, Failure>,
 ) -> Result<(), Failure> {
     let deadline = Instant::now() + WAIT_MAX;
     while !holds()? {
         if Instant::now() > deadline {
-            return Err("a step with a large value did not end in time".into());
+            return Err("a step did not end in time".into());
         }
         comparison.interrupt.sleep(POLL_INTERVAL)?;
     }
@@ -204,6 +204,14 @@ fn watched(ports: &[u16], work: impl FnOnce() -> Result<(), Failure>) -> Result<
             watchers.into_iter().map(|watcher| watcher.join().expect("a watcher does not panic")).collect();
         worked.and(costs)
     })
+}
+
+/// The longest pause of any of the servers at these ports during `work`.
+pub(super) fn longest_pause_ms(
+    ports: &[u16],
+    work: impl FnOnce() -> Result<(), Failure>,
+) -> Result<f64, Failure> {
+    Ok(watched(ports, work)?.iter().map(|cost| cost.pause_ms).fold(0.0, f64::max))
 }
 
 fn watch(port: u16, is_over: &AtomicBool) -> Result<Cost, Failure> {

@@ -2,10 +2,11 @@
 
 use std::time::Instant;
 
+use super::pauses::{await_true, longest_pause_ms};
 use super::{Comparison, take_turns};
 use crate::Failure;
 use crate::client::Client;
-use crate::dataset::fill_strings;
+use crate::dataset::{DataType, fill_integers, fill_small, fill_strings};
 use crate::figures::{Goal, Row, Table};
 use crate::launch::{Server, free_ports};
 use crate::load::{self, Load};
@@ -16,56 +17,137 @@ const CPU_RATIO_MAX: f64 = 1.25;
 const SET: &[&str] = &["SET", "key:__rand_int__", "value:00000000000000000000000000"];
 const MISSED_WRITES: usize = 1_000_000;
 const CATCHING_UP_SECONDS_MAX: f64 = 10.0;
+const PAUSED_KEYS: usize = 5_000_000;
+const PAUSE_MS_MAX: f64 = 50.0;
 /// Rewrites are off; they are measured elsewhere.
 const LOG: [&str; 4] = ["--appendonly", "yes", "--auto-aof-rewrite-percentage", "0"];
 
+/// Two sites at the first two ports. Nothing listens on the last one.
+struct Sites {
+    servers: [Server; 2],
+    ports: Vec<u16>,
+}
+
+impl Sites {
+    fn start(comparison: &Comparison<'_>) -> Result<Sites, Failure> {
+        let ports = free_ports(3)?;
+        let start = |at: usize| {
+            let (name, peer) = (at.to_string(), format!("{}=127.0.0.1:{}", 1 - at, ports[1 - at]));
+            comparison.start_squall_at(
+                ports[at],
+                &[&LOG[..], &["--site-id", &name, "--site-peers", &peer]].concat(),
+            )
+        };
+        let servers = [start(0)?, start(1)?];
+        for port in &ports[..2] {
+            Client::connect(*port)?.await_info("sites", "site_takes_writes", "1", &comparison.interrupt)?;
+        }
+        Ok(Sites { servers, ports })
+    }
+
+    fn call(&self, at: usize, words: &[&str]) -> Result<(), Failure> {
+        Client::connect(self.ports[at])?.call(words).map(drop)
+    }
+
+    fn set_connected(&self, is_connected: bool) -> Result<(), Failure> {
+        (0..2).try_for_each(|at| {
+            let port = self.ports[if is_connected { 1 - at } else { 2 }];
+            self.call(at, &["CONFIG", "SET", "site-peers", &format!("{}=127.0.0.1:{port}", 1 - at)])
+        })
+    }
+
+    /// Ends a partition, and waits until both have the same writes and no versions.
+    fn heal(&self, comparison: &Comparison<'_>) -> Result<(), Failure> {
+        self.set_connected(true)?;
+        let mut clients = [Client::connect(self.ports[0])?, Client::connect(self.ports[1])?];
+        await_true(comparison, || {
+            let mut both = |field| {
+                Ok::<_, Failure>([clients[0].info("sites", field)?, clients[1].info("sites", field)?])
+            };
+            let [one, other] = both("site_writes_id")?;
+            Ok(one == other && both("site_versions")? == ["0"; 2] && both("site_changed_keys")? == ["0"; 2])
+        })
+    }
+}
+
 pub fn measure(comparison: &Comparison<'_>) -> Result<Vec<Table>, Failure> {
+    Ok(vec![costs(comparison)?, pauses(comparison)?])
+}
+
+fn costs(comparison: &Comparison<'_>) -> Result<Table, Failure> {
     let (options, interrupt) = (comparison.options, &comparison.interrupt);
-    let ports = free_ports(5)?;
+    let (sites, ports) = (Sites::start(comparison)?, free_ports(3)?);
     let start =
         |at: usize, arguments: &[&str]| comparison.start_squall_at(ports[at], &[&LOG, arguments].concat());
-    let peer = |name: &str, at: usize| format!("{name}=127.0.0.1:{}", ports[at]);
-    let sites = [
-        start(0, &["--site-id", "a", "--site-peers", &peer("b", 1)])?,
-        start(1, &["--site-id", "b", "--site-peers", &peer("a", 0)])?,
-    ];
-    let plain = [start(2, &[])?, start(3, &["--replicaof", "127.0.0.1", &ports[2].to_string()])?];
-    Client::connect(ports[3])?.await_info("replication", "master_link_status", "up", interrupt)?;
-    Client::connect(ports[0])?.await_info("sites", "site_state", "serving", interrupt)?;
+    let plain = [start(0, &[])?, start(1, &["--replicaof", "127.0.0.1", &ports[0].to_string()])?];
+    Client::connect(ports[1])?.await_info("replication", "master_link_status", "up", interrupt)?;
     let mut rows = Vec::new();
     for &pipeline in &options.pipelines {
         let requests = options.requests_in_pipelines_of(pipeline);
         let load = Load { command: SET, pipeline, clients: options.clients, requests, tls: None };
         let rounds = take_turns(options.rounds, 2, |side| {
-            Ok(load::run(&load, [&sites[0], &plain[0]][side], interrupt)?.cpu_us_per_request)
+            Ok(load::run(&load, [&sites.servers[0], &plain[0]][side], interrupt)?.cpu_us_per_request)
         })?;
         let name = format!("CPU time of a SET in a pipeline of {pipeline}, µs");
         rows.push(Row::new(&[&name], &rounds).with_goal(Some(Goal::RatioAtMost(CPU_RATIO_MAX))));
     }
-    let site_peers = |server: &Server, peers: String| {
-        Client::connect(server.port())?.call(&["CONFIG", "SET", "site-peers", &peers]).map(drop)
-    };
-    // Nothing listens on the last port.
-    site_peers(&sites[0], peer("b", 4)).and_then(|()| site_peers(&sites[1], peer("a", 4)))?;
-    Client::connect(ports[3])?.call(&["REPLICAOF", "127.0.0.1", &ports[4].to_string()])?;
-    [&sites[0], &plain[0]]
+    sites.set_connected(false)?;
+    Client::connect(ports[1])?.call(&["REPLICAOF", "127.0.0.1", &ports[2].to_string()])?;
+    [&sites.servers[0], &plain[0]]
         .into_iter()
         .try_for_each(|server| fill_strings(server, MISSED_WRITES, interrupt))?;
     let seconds = [
         seconds_of(|| {
-            site_peers(&sites[0], peer("b", 1)).and_then(|()| site_peers(&sites[1], peer("a", 0)))?;
-            Client::connect(ports[0])?.call(&["SITES", "WAIT", "1", "0"]).map(drop)
+            sites.set_connected(true)?;
+            sites.call(0, &["SITES", "WAIT", "1", "0"])
         })?,
         seconds_of(|| {
-            Client::connect(ports[2])?.call(&["CONFIG", "SET", "repl-diskless-sync-delay", "0"])?;
-            let mut replica = Client::connect(ports[3])?;
-            replica.call(&["REPLICAOF", "127.0.0.1", &ports[2].to_string()])?;
+            Client::connect(ports[0])?.call(&["CONFIG", "SET", "repl-diskless-sync-delay", "0"])?;
+            let mut replica = Client::connect(ports[1])?;
+            replica.call(&["REPLICAOF", "127.0.0.1", &ports[0].to_string()])?;
             replica.await_info("replication", "master_link_status", "up", interrupt)
         })?,
     ];
     let name = format!("{MISSED_WRITES} writes that were missed in a cut arrive, s");
     rows.push(Row::new(&[&name], &seconds).with_goal(Some(Goal::AtMost(CATCHING_UP_SECONDS_MAX))));
-    Ok(vec![Table { title: "What a site costs".to_owned(), labels: vec!["figure"], rows }])
+    Ok(Table { title: "What a site costs".to_owned(), labels: vec!["figure"], rows })
+}
+
+fn pauses(comparison: &Comparison<'_>) -> Result<Table, Failure> {
+    let (sites, interrupt, mut rows) = (Sites::start(comparison)?, &comparison.interrupt, Vec::new());
+    let [one, other] = &sites.servers;
+    let mut step = |name: &str, work: &dyn Fn() -> Result<(), Failure>| {
+        let pause = longest_pause_ms(&sites.ports[..2], work)?;
+        eprintln!("{name}: done");
+        rows.push(
+            Row::new(&[name], &[vec![pause], vec![f64::NAN]]).with_goal(Some(Goal::AtMost(PAUSE_MS_MAX))),
+        );
+        Ok::<_, Failure>(())
+    };
+    let set_limit =
+        |size| (0..2).try_for_each(|at| sites.call(at, &["CONFIG", "SET", "site-log-max-size", size]));
+    set_limit("2gb").and_then(|()| sites.set_connected(false))?;
+    step("writes during a partition", &|| {
+        fill_strings(one, PAUSED_KEYS, interrupt)?;
+        fill_small(other, DataType::List, PAUSED_KEYS / 5, interrupt)
+    })?;
+    step("snapshot with their log and versions", &|| {
+        sites.call(0, &["BGREWRITEAOF"])?;
+        Client::connect(one.port())?.await_info("persistence", "aof_rewrite_in_progress", "0", interrupt)
+    })?;
+    step("merge", &|| sites.heal(comparison))?;
+    step("SITES CHECK", &|| sites.call(0, &["SITES", "CHECK"]))?;
+    set_limit("32mb").and_then(|()| sites.set_connected(false))?;
+    step("writes beyond the limit", &|| {
+        fill_strings(other, PAUSED_KEYS / 2, interrupt)
+            .and_then(|()| fill_integers(one, PAUSED_KEYS / 3, interrupt))
+    })?;
+    step("reconciliation and full sync", &|| sites.heal(comparison))?;
+    Ok(Table {
+        title: format!("Longest pause with {PAUSED_KEYS} keys, ms of CPU time"),
+        labels: vec!["step"],
+        rows,
+    })
 }
 
 /// As the figures of one round.
