@@ -29,6 +29,7 @@ mod settings;
 mod shared_settings;
 mod site_caches;
 mod site_clusters;
+mod site_files;
 mod site_limits;
 mod sites;
 mod slot_migration;

@@ -1,0 +1,49 @@
+//! The files of the first release of sites open, with the writes that they still owe. `released-sites/` has what two such
+//! servers wrote for these commands, the last ones during a partition:
+//!
+//! ```text
+//! fra:  SET n 10; RPUSH l a b; HSET h a 1; SET gone 1; JSON.SET j $ {}; FT.CREATE i SCHEMA t TAG
+//! fra:  INCR n; LPOP l; HSET h t x; SET fra 1
+//! nyc:  DEL gone; JSON.SET j $.b 2; SET nyc 1
+//! ```
+
+use std::fs;
+use std::path::Path;
+
+use crate::mesh::{A, B, Mesh};
+use crate::sites::{assert_at_rest, heal, say, sites, start};
+
+fn open(case: &str) -> Mesh {
+    let mut mesh = sites(0);
+    for (at, site) in [(A, "fra"), (B, "nyc")] {
+        let folder =
+            Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/suite/released-sites").join(case).join(site);
+        let files = fs::read_dir(folder).expect("the folder").map(|entry| {
+            let entry = entry.expect("a file");
+            (
+                format!("appendonlydir/{}", entry.file_name().display()),
+                fs::read(entry.path()).expect("its bytes"),
+            )
+        });
+        mesh.servers[at].disk.files = files.collect();
+        start(&mut mesh, at, 2);
+    }
+    (0..8).for_each(|_| heal(&mut mesh));
+    assert_at_rest(&mut mesh, &[A, B]);
+    let reads = ["MGET gone fra nyc", "JSON.GET j", "FT.SEARCH i @t:{x} NOCONTENT"];
+    assert_eq!(reads.map(|read| say(&mut mesh, A, read)), ["nil 1 1", r#"{"b":2}"#, "1 h"]);
+    mesh
+}
+
+/// Then fra has rewritten its file and added 100, and nyc has added 1000 and pushed `c`.
+#[test]
+fn owed_writes_arrive() {
+    let mesh = &mut open("owing");
+    assert_eq!([say(mesh, B, "GET n"), say(mesh, B, "LRANGE l 0 -1")], ["1111", "b c"]);
+}
+
+/// Then both logs have overflowed. That release has kept no record of increments and pops that had left the log.
+#[test]
+fn sites_that_had_parted_reconcile() {
+    assert!(open("parted").has_logged(B, "has reconciled its keys"));
+}
