@@ -317,7 +317,7 @@ impl Workload {
 
 impl WorkloadKind {
     /// In the order of the documentation.
-    pub const ALL: [WorkloadKind; 20] = [
+    pub const ALL: [WorkloadKind; 21] = [
         WorkloadKind::Registers,
         WorkloadKind::Counters,
         WorkloadKind::Transactions,
