@@ -142,10 +142,7 @@ fn data_of(engine: &Engine) -> Data {
         (0..keyspace.databases()).flat_map(|db| keyspace.db(db).iter().map(move |entry| (db, entry)));
     entries
         .map(|(db, it)| {
-            (
-                (db, it.key().escape_ascii().to_string()),
-                (it.digest(), it.expire_at(), it.next_field_expiry()),
-            )
+            ((db, it.key().escape_ascii().to_string()), (it.digest(), it.expire_at(), it.next_field_expiry()))
         })
         .collect()
 }
