@@ -10,7 +10,7 @@ use std::sync::mpsc;
 use std::thread::{self, JoinHandle};
 
 use squall_clock::Nanos;
-use squall_driver::{CONFIG_READER, Config, LogLevel, ProcessInfo, RunningServer, ServerOptions, start};
+use squall_driver::{CONFIG_READER, Config, LogLevel, ProcessInfo, ServerOptions, start};
 use squall_net::Host;
 use squall_net::real::RealHost;
 use tempfile::TempDir;
@@ -148,7 +148,9 @@ async fn serve(
         if !running.listening().await {
             return std::future::pending().await;
         }
-        loaded(&host, &running).await;
+        while !running.inspect(|node| node.is_ready()) {
+            host.sleep_until(host.now().mono + LOADING_POLL).await;
+        }
         warnings.take();
         let _ = report.send(Ok(()));
         let _ = stopped.await;
@@ -158,14 +160,5 @@ async fn serve(
     futures_util::future::select(std::pin::pin!(running.exited()), std::pin::pin!(life)).await;
     if let Some(lines) = warnings.take() {
         let _ = report.send(Err(io::Error::other(lines.join(" "))));
-    }
-}
-
-/// Waits for the dataset and for nodes.conf, which are read side by side.
-async fn loaded(host: &RealHost, running: &RunningServer<RealHost>) {
-    while running.inspect(|node| {
-        node.replication_status().is_none() || node.config().cluster_enabled && node.cluster().is_none()
-    }) {
-        host.sleep_until(host.now().mono + LOADING_POLL).await;
     }
 }

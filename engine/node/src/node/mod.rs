@@ -241,9 +241,9 @@ impl Node {
         self.subsystems.listeners.has_begun()
     }
 
-    /// Whether clients can connect and the dataset is loaded.
+    /// Whether clients can connect and the dataset and nodes.conf are loaded.
     pub fn is_ready(&self) -> bool {
-        !self.engine.data.loading && self.is_listening()
+        !self.engine.data.loading && self.subsystems.has_started()
     }
 
     /// A new connection. If it is refused, its output is the error, and it is closed afterwards.

@@ -7,6 +7,7 @@ use squall_commands::group::MemberState;
 use squall_commands::node_status::GroupService;
 
 use super::turn::Subsystems;
+use crate::cluster::ClusterPart;
 use crate::persistence::NOTE_PERIOD;
 
 /// What the log has told of indexes that are being restored.
@@ -17,6 +18,18 @@ pub(crate) struct IndexNotes {
 }
 
 impl Subsystems {
+    /// Whether the node listens, and has read the dataset and nodes.conf. These happen in any order.
+    pub(super) fn has_started(&self) -> bool {
+        self.is_up && self.listeners.has_begun() && !matches!(self.cluster_state, ClusterPart::Reading(_))
+    }
+
+    /// The last log line of a start.
+    pub(super) fn log_readiness(&mut self) {
+        if self.has_started() {
+            self.effects.notice("Ready to accept connections");
+        }
+    }
+
     /// The error says what is missing.
     pub(super) fn check_readiness(&self, engine: &Engine) -> Result<(), &'static str> {
         if self.shutdown.is_some() {

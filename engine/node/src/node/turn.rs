@@ -478,13 +478,6 @@ impl Subsystems {
         }
     }
 
-    /// The last log line of a start: the dataset is loaded, and the node listens.
-    pub fn log_readiness(&mut self) {
-        if self.is_up && self.listeners.has_begun() {
-            self.effects.notice("Ready to accept connections");
-        }
-    }
-
     fn persistence_disk_done(&mut self, engine: &mut Engine, done: DiskDone) {
         let mut outcome = self.persistence.disk_done(engine, &mut self.effects, done);
         if let Some(Outcome::LogCommands(mut load)) = outcome {

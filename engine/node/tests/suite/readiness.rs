@@ -23,6 +23,18 @@ fn a_server_with_a_password_tells_anybody_that_it_is_loading() {
 }
 
 #[test]
+fn a_start_ends_when_nodes_conf_is_read() {
+    let mut world =
+        World::holding(&[DiskQueue::Meta], &["--cluster-enabled", "yes"], Default::default(), START);
+    let told = |world: &World| world.logs.iter().filter(|line| line.contains("Ready to accept")).count();
+    assert!(world.node.is_listening() && world.node.replication_status().is_some());
+    assert_eq!((world.node.is_ready(), told(&world)), (false, 0));
+    world.held.clear();
+    world.settle();
+    assert_eq!((world.node.is_ready(), told(&world)), (true, 1));
+}
+
+#[test]
 fn a_replica_is_ready_when_it_could_take_over() {
     let mut mesh = Mesh::of(2, &["--repl-diskless-sync-delay", "5"]);
     mesh.call(A, &["SET", "k", "1"]);
