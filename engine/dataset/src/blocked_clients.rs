@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use bytes::Bytes;
-use squall_clock::{Mono, soonest};
+use squall_clock::{Mono, Nanos, soonest};
 use squall_resp::OwnedArgs;
 use squall_store::DataType;
 
@@ -129,6 +129,15 @@ impl BlockedClients {
     pub fn next_deadline(&self) -> Option<Mono> {
         let first = |times: &BTreeSet<(Mono, ClientId)>| times.first().map(|(at, _)| *at);
         soonest([first(&self.deadlines), first(&self.retries)])
+    }
+
+    /// Counts time that a client has waited elsewhere against its timeout.
+    pub fn shorten_timeout(&mut self, client: ClientId, waited: Nanos) {
+        if let Some(deadline) = self.by_client.get_mut(&client).and_then(|it| it.wait.deadline.as_mut()) {
+            self.deadlines.remove(&(*deadline, client));
+            *deadline = Mono(deadline.0.saturating_sub(waited.0));
+            self.deadlines.insert((*deadline, client));
+        }
     }
 
     /// Serves a blocked client at this time, even if none of its keys changes.

@@ -7,6 +7,7 @@
 //! no effect. So that it cannot be overtaken when it is sent again, all later requests of the link are refused too, until
 //! [`RESUME`].
 
+use squall_clock::Nanos;
 use squall_resp::{Args, Output, Protocol, Reply};
 use squall_store::{Slot, parse_i64};
 
@@ -35,6 +36,8 @@ pub const TRUSTED: &[u8] = b"@trusted";
 pub const SLOT: &[u8] = b"@slot";
 /// `@owns digest`: the next request needs this node to own exactly the slots with that digest.
 pub const OWNS: &[u8] = b"@owns";
+/// `@waited nanoseconds`: if the next request blocks, so much of its timeout has passed.
+pub const WAITED: &[u8] = b"@waited";
 
 /// A request that does nothing.
 pub const SYNC: &[u8] = b"@sync";
@@ -68,6 +71,7 @@ struct NextRequest {
     is_trusted: bool,
     slot: Option<Slot>,
     owns: Option<i64>,
+    waited: Option<Nanos>,
 }
 
 impl Engine {
@@ -105,7 +109,11 @@ impl Engine {
                 .error("NOPERM The server that has the keys does not know this user");
         } else {
             match self.dispatch_by_original_name(session, output, args, node) {
-                Dispatched::Done => {}
+                Dispatched::Done => {
+                    if let Some(waited) = session.link.next.waited {
+                        self.data.blocked_clients.shorten_timeout(session.id, waited);
+                    }
+                }
                 postponed @ Dispatched::Postponed(_) => return postponed,
                 Dispatched::Misrouted { ask } => {
                     let target = ask.zip(self.routing.as_ref()).map(|(to, routing)| routing.address(to));
@@ -203,6 +211,7 @@ impl Engine {
             TRUSTED => session.link.next.is_trusted = true,
             SLOT => session.link.next.slot = Some(Slot::checked(u64::try_from(number(1)?).ok()?)?),
             OWNS => session.link.next.owns = Some(number(1)?),
+            WAITED => session.link.next.waited = Some(Nanos(u64::try_from(number(1)?).ok()?)),
             _ => return None,
         }
         Some(())

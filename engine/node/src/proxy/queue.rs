@@ -116,6 +116,8 @@ pub(super) struct Part {
     /// What its EVALSHAs need.
     pub scripts: Vec<ScriptDigest>,
     pub state: State,
+    /// When the first attempt to send it was, if it may block. Its timeout counts from then.
+    pub began: Option<Mono>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -407,7 +409,7 @@ impl State {
 
 impl Part {
     pub fn of(target: Target, lane: Lane, repeat: Repeat, request: Bytes) -> Part {
-        Part { target, lane, repeat, request, scripts: Vec::new(), state: State::Unsent }
+        Part { target, lane, repeat, request, scripts: Vec::new(), state: State::Unsent, began: None }
     }
 
     /// A part that this server has answered in the client's own session.

@@ -2,7 +2,7 @@
 
 use bytes::{BufMut, Bytes, BytesMut};
 use squall_clock::{Mono, Nanos};
-use squall_commands::proxy::forwarded::{AS, DO, OWNS, RESUME, SCRIPT, UNBLOCK};
+use squall_commands::proxy::forwarded::{AS, DO, OWNS, RESUME, SCRIPT, UNBLOCK, WAITED};
 use squall_commands::{ClientId, Engine, Session};
 use squall_resp::{Protocol, encode_command};
 
@@ -153,7 +153,11 @@ impl Proxy {
         let (now, entry) = (engine.data.now.mono, client.queue.first + index as u64);
         let kind = &mut client.queue.entries[index].kind;
         let is_optional = matches!(kind, Kind::Gather(gather) if gather.deadline.is_some_and(|at| at <= now + OPTIONAL_WAIT));
-        let part = &kind.parts()[number];
+        let part = &mut kind.parts()[number];
+        let waited = part.began.map(|began| now.since(began));
+        if part.lane == Lane::Blocking {
+            part.began.get_or_insert(now);
+        }
         let (asked, target, lane) =
             (if let State::Asked(to) = part.state { Some(to) } else { None }, part.target, part.lane);
         let server = asked.or(self.server_of(target));
@@ -187,6 +191,9 @@ impl Proxy {
                 .for_each(|text| put(out, &[SCRIPT, text]));
             if asked.is_some() {
                 put(out, &[DO, b"ASKING"]);
+            }
+            if let Some(waited) = waited {
+                put_number(out, WAITED, waited.0 as i64);
             }
             out.put_slice(&part.request);
         });

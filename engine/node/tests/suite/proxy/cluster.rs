@@ -197,6 +197,20 @@ fn listeners_hear_all_shards_once() {
 }
 
 #[test]
+fn a_blocked_request_takes_the_rest_of_its_timeout_along() {
+    for request in ["BLPOP b 10", "BLMPOP 10 1 b LEFT", "XREAD BLOCK 10000 STREAMS b 0"] {
+        let mesh = &mut cluster(&[]);
+        let blocked = &mut Plain::at(mesh, C);
+        blocked.send(mesh, request);
+        mesh.run(seconds(5));
+        migrate(mesh, A, B, "3300 3300");
+        assert_eq!(blocked.receive(mesh, seconds(4)), "", "{request}");
+        assert_eq!(mesh.info(B, "blocked_clients"), "1", "{request}");
+        assert_eq!(blocked.receive(mesh, seconds(2)), "nil", "{request}");
+    }
+}
+
+#[test]
 fn client_unblock_reaches_the_shard() {
     let mesh = &mut cluster(&[]);
     let (blocked, client) = (&mut Plain::at(mesh, A), &mut Plain::at(mesh, A));
