@@ -1,12 +1,12 @@
 //! Starts a server for a measurement, and stops it in every case.
 
 use std::io::{self, Read, Write};
-use std::net::{TcpListener, TcpStream};
+use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
-use squall_testkit::Address;
+use squall_testkit::{Address, free_port};
 use tempfile::TempDir;
 
 use crate::Failure;
@@ -60,14 +60,6 @@ pub struct StartOptions<'a> {
     pub arguments: &'a [&'a str],
 }
 
-/// Ports of 127.0.0.1 on which nothing listens.
-pub fn free_ports(count: usize) -> Result<Vec<u16>, Failure> {
-    let listeners: Vec<TcpListener> =
-        (0..count).map(|_| TcpListener::bind("127.0.0.1:0")).collect::<Result<_, _>>()?;
-    let port = |listener: &TcpListener| listener.local_addr().map(|address| address.port());
-    Ok(listeners.iter().map(port).collect::<Result<_, _>>()?)
-}
-
 impl Server {
     /// Starts a server without persistence, pinned to `core`; returns when it accepts requests.
     pub fn start(program: &ServerProgram, core: usize, interrupt: &Interrupt) -> Result<Server, Failure> {
@@ -84,7 +76,7 @@ impl Server {
         options: &StartOptions<'_>,
         interrupt: &Interrupt,
     ) -> Result<Server, Failure> {
-        Server::start_at(free_ports(1)?[0], program, options, interrupt)
+        Server::start_at(free_port(), program, options, interrupt)
     }
 
     pub fn start_at(

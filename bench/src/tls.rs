@@ -7,10 +7,10 @@ use std::sync::Arc;
 
 use rustls::pki_types::ServerName;
 use rustls::{ClientConfig, ClientConnection, RootCertStore, StreamOwned};
+use squall_testkit::free_port;
 use tempfile::TempDir;
 
 use crate::Failure;
-use crate::launch::free_ports;
 
 const CERTIFICATE: &str = "server.crt";
 const KEY: &str = "server.key";
@@ -33,7 +33,7 @@ impl Tls {
         let mut trusted = RootCertStore::empty();
         trusted.add(made.cert.der().clone())?;
         let client = ClientConfig::builder().with_root_certificates(trusted).with_no_client_auth();
-        let port = free_ports(1)?[0];
+        let port = free_port();
         Ok(Tls { port, directory, client: Arc::new(client) })
     }
 

@@ -1,12 +1,11 @@
 //! Several Squall servers within this process, which the tester reaches at the `proxy-port` of one.
 
 use std::io;
-use std::net::TcpListener;
 use std::thread;
 use std::time::{Duration, Instant};
 
 use squall_server::Embedded;
-use squall_testkit::{Address, Connection, Request, parse_command};
+use squall_testkit::{Address, Connection, Request, Value, free_port, parse_command};
 
 const START_TIMEOUT: Duration = Duration::from_secs(60);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
@@ -32,7 +31,7 @@ pub struct Deployment {
 impl Deployment {
     /// Returns when the proxy serves all keys.
     pub fn start(topology: Topology, parameters: &[String]) -> io::Result<Deployment> {
-        let proxy_port = free_port()?;
+        let proxy_port = free_port();
         let start = |own: &str| {
             let common =
                 "--enable-debug-command yes --repl-diskless-sync-delay 0 --repl-timeout 100000 --hz 100";
@@ -53,15 +52,15 @@ impl Deployment {
             Topology::Cluster => {
                 let mut meet = None;
                 for slots in SLOTS {
-                    let (bus, port) = (free_port()?, if meet.is_none() { proxy_port } else { 0 });
+                    let (bus, port) = (free_port(), if meet.is_none() { proxy_port } else { 0 });
                     let server = start(&format!(
                         "--cluster-enabled yes --cluster-databases 16 --cluster-port {bus} --proxy-port {port}"
                     ))?;
                     let mut connection = address(&server).connect()?;
-                    connection.call(&parse_command(&format!("CLUSTER ADDSLOTSRANGE {slots}")))?;
+                    order(&mut connection, &format!("CLUSTER ADDSLOTSRANGE {slots}"))?;
                     let first = meet
                         .get_or_insert(format!("CLUSTER MEET 127.0.0.1 {} {bus}", server.address().port()));
-                    connection.call(&parse_command(first))?;
+                    order(&mut connection, first)?;
                     servers.push(server);
                 }
                 for server in &servers {
@@ -76,8 +75,12 @@ impl Deployment {
     }
 }
 
-fn free_port() -> io::Result<u16> {
-    Ok(TcpListener::bind("127.0.0.1:0")?.local_addr()?.port())
+/// An error reply is an error.
+fn order(connection: &mut Connection, request: &str) -> io::Result<()> {
+    match connection.call(&parse_command(request))? {
+        Value::Error(error) => Err(io::Error::other(format!("{request}: {error}"))),
+        _ => Ok(()),
+    }
 }
 
 fn await_reply(connection: &mut Connection, request: &str, part: &str) -> io::Result<()> {

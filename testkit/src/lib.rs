@@ -15,9 +15,11 @@
 #![allow(clippy::disallowed_methods, reason = "it talks to real servers, over sockets and in real time")]
 
 mod connection;
+mod port;
 mod server;
 
 pub use connection::{Connection, ReplicationStream, Request, decode_frame, parse_command};
+pub use port::free_port;
 pub use server::{Address, Server};
 pub use squall_resp::Value;
 

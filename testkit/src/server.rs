@@ -2,7 +2,7 @@
 
 use std::fs::{self, File};
 use std::io;
-use std::net::{TcpListener, TcpStream};
+use std::net::TcpStream;
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
@@ -49,7 +49,7 @@ impl Server {
     /// Starts `program` without persistence on a free port of 127.0.0.1. `options` are those of redis-server. Returns
     /// when the server accepts requests.
     pub fn start(program: &Path, options: &[&str]) -> io::Result<Server> {
-        let port = TcpListener::bind("127.0.0.1:0")?.local_addr()?.port().to_string();
+        let port = crate::free_port().to_string();
         let mut process = Command::new(program);
         process
             .args(["--port", &port, "--bind", "127.0.0.1", "--save", "", "--appendonly", "no"])

@@ -3,12 +3,14 @@
 
 use std::time::Duration;
 
+use squall_testkit::free_port;
+
 use super::commands::SET;
 use super::{Comparison, take_turns};
 use crate::Failure;
 use crate::client::Client;
 use crate::figures::{Goal, Row, Table};
-use crate::launch::{Server, free_ports};
+use crate::launch::Server;
 use crate::load::{self, Load, LoadResult};
 
 /// What is compared, in place of programs.
@@ -51,7 +53,7 @@ pub fn measure(comparison: &Comparison<'_>) -> Result<Vec<Table>, Failure> {
 }
 
 fn group(comparison: &Comparison<'_>) -> Result<Replicated, Failure> {
-    let ports = free_ports(SERVERS)?;
+    let ports = [(); SERVERS].map(|()| free_port());
     let members: Vec<String> = ports.iter().map(|port| format!("127.0.0.1:{port}")).collect();
     let arguments: Vec<&str> =
         ["--group-members"].into_iter().chain(members.iter().map(String::as_str)).collect();
@@ -70,7 +72,7 @@ fn group(comparison: &Comparison<'_>) -> Result<Replicated, Failure> {
 }
 
 fn asynchronous(comparison: &Comparison<'_>) -> Result<Replicated, Failure> {
-    let ports = free_ports(SERVERS)?;
+    let ports = [(); SERVERS].map(|()| free_port());
     let primary = ports[0].to_string();
     let replica = ["--replicaof", "127.0.0.1", &primary];
     let mut servers = vec![comparison.start_squall_at(ports[0], &[])?];

@@ -6,10 +6,12 @@ use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
+use squall_testkit::free_port;
+
 use super::memory::SETTLING_TIME;
 use super::{Comparison, take_turns};
 use crate::figures::{Goal, Row, Table};
-use crate::launch::{Server, ServerProgram, StartOptions, free_ports};
+use crate::launch::{Server, ServerProgram, StartOptions};
 use crate::load::{self, TextLoad};
 use crate::{Failure, process};
 
@@ -35,7 +37,7 @@ struct Pair {
 
 impl Pair {
     fn start(comparison: &Comparison<'_>) -> Result<Pair, Failure> {
-        let (ports, core) = (free_ports(3)?, comparison.options.server_core);
+        let (ports, core) = ([(); 3].map(|()| free_port()), comparison.options.server_core);
         let arguments = ["--memcached-port", &ports[0].to_string()];
         let options = StartOptions { core, second_core: None, directory: None, arguments: &arguments };
         let squall = Server::start_at(ports[2], &comparison.servers[0], &options, &comparison.interrupt)?;

@@ -8,12 +8,13 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use squall_resp::Value;
+use squall_testkit::free_port;
 
 use super::Comparison;
 use crate::client::Client;
 use crate::dataset::DataType;
 use crate::figures::{Goal, Row, Table};
-use crate::launch::{Server, ServerProgram, StartOptions, free_ports};
+use crate::launch::{Server, ServerProgram, StartOptions};
 use crate::{Failure, process};
 
 const ELEMENTS: [usize; 2] = [1_000_000, 10_000_000];
@@ -104,7 +105,7 @@ fn play_collection(
     kind: DataType,
     elements: usize,
 ) -> Result<Vec<Cost>, Failure> {
-    let (directory, ports) = (tempfile::tempdir()?, free_ports(3)?);
+    let (directory, ports) = (tempfile::tempdir()?, [(); 3].map(|()| free_port()));
     let start_node = |bus: u16, directory| {
         let bus = bus.to_string();
         let arguments = [&ARGUMENTS[..], &["--cluster-enabled", "yes", "--cluster-port", &bus]].concat();

@@ -5,10 +5,12 @@ use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
+use squall_testkit::free_port;
+
 use super::{Comparison, take_turns};
 use crate::client::Client;
 use crate::figures::{Goal, Row, Table};
-use crate::launch::{Server, ServerProgram, StartOptions, free_ports};
+use crate::launch::{Server, ServerProgram, StartOptions};
 use crate::load::{self, Load};
 use crate::{Failure, process};
 
@@ -58,7 +60,7 @@ pub fn measure(comparison: &Comparison<'_>) -> Result<Vec<Table>, Failure> {
 
 /// Clients connect to the first server.
 fn cluster(comparison: &Comparison<'_>) -> Result<Vec<Server>, Failure> {
-    let (ports, mut servers) = (free_ports(3 * SLOTS.len())?, Vec::new());
+    let (ports, mut servers) = ([(); 3 * SLOTS.len()].map(|()| free_port()), Vec::new());
     for (own, [first, last]) in ports.chunks(3).zip(SLOTS) {
         let [_, bus, proxy] = [0, 1, 2].map(|index| own[index].to_string());
         let arguments = ["--cluster-enabled", "yes", "--cluster-port", &bus, "--proxy-port", &proxy];
@@ -89,7 +91,7 @@ fn twemproxy(comparison: &Comparison<'_>) -> Result<Vec<Server>, Failure> {
         (comparison.options.server_core, comparison.servers.get(1).ok_or("this part needs a peer")?);
     let mut servers: Vec<_> =
         SLOTS.iter().map(|_| Server::start(peer, core, &comparison.interrupt)).collect::<Result<_, _>>()?;
-    let (ports, directory) = (free_ports(2)?, tempfile::tempdir()?);
+    let (ports, directory) = ([(); 2].map(|()| free_port()), tempfile::tempdir()?);
     let pool: String =
         servers.iter().map(|server| format!("    - 127.0.0.1:{}:1\n", server.port())).collect();
     let text = format!(

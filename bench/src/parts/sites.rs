@@ -2,12 +2,14 @@
 
 use std::time::Instant;
 
+use squall_testkit::free_port;
+
 use super::{Comparison, take_turns};
 use crate::Failure;
 use crate::client::Client;
 use crate::dataset::fill_strings;
 use crate::figures::{Goal, Row, Table};
-use crate::launch::{Server, free_ports};
+use crate::launch::Server;
 use crate::load::{self, Load};
 
 /// What is compared, in place of programs.
@@ -21,7 +23,7 @@ const LOG: [&str; 4] = ["--appendonly", "yes", "--auto-aof-rewrite-percentage", 
 
 pub fn measure(comparison: &Comparison<'_>) -> Result<Vec<Table>, Failure> {
     let (options, interrupt) = (comparison.options, &comparison.interrupt);
-    let ports = free_ports(5)?;
+    let ports = [(); 5].map(|()| free_port());
     let start =
         |at: usize, arguments: &[&str]| comparison.start_squall_at(ports[at], &[&LOG, arguments].concat());
     let peer = |name: &str, at: usize| format!("{name}=127.0.0.1:{}", ports[at]);

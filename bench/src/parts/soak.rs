@@ -2,10 +2,11 @@
 
 use std::time::{Duration, Instant};
 
+use squall_testkit::free_port;
+
 use super::Comparison;
 use crate::client::Client;
 use crate::figures::{Goal, Row, Table};
-use crate::launch::free_ports;
 use crate::{Failure, process};
 
 pub const COLUMNS: [&str; 1] = ["squall"];
@@ -47,7 +48,7 @@ const REQUESTS: [&str; 20] = [
 
 pub fn measure(comparison: &Comparison<'_>) -> Result<Vec<Table>, Failure> {
     let interrupt = &comparison.interrupt;
-    let (ports, limit) = (free_ports(2)?, MAXMEMORY_BYTES.to_string());
+    let (ports, limit) = ([(); 2].map(|()| free_port()), MAXMEMORY_BYTES.to_string());
     let primary = comparison
         .start_squall_at(ports[0], &["--maxmemory", &limit, "--maxmemory-policy", "allkeys-lru"])?;
     let replica =

@@ -3,16 +3,15 @@
 use std::ffi::OsStr;
 use std::fmt::Display;
 use std::fs;
-use std::net::{TcpListener, TcpStream};
-use std::ops::Range;
+use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Output, Stdio};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU32, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
 use squall_resp::Value;
+pub use squall_testkit::free_port;
 use tempfile::TempDir;
 
 use crate::client::Client;
@@ -20,9 +19,6 @@ use crate::client::Client;
 /// Longest wait on a busy machine. A test fails after it.
 pub const PATIENCE: Duration = Duration::from_secs(30);
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
-/// Below the ports that Linux uses for outgoing connections. The bus ports are as well.
-const PORTS: Range<u16> = 10_240..20_240;
-const PORTS_PER_PROCESS: u32 = 1_000;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Program {
@@ -262,19 +258,4 @@ pub fn path_text(path: &Path) -> &str {
 /// Whether the port accepts connections.
 pub fn is_listening(port: u16) -> bool {
     TcpStream::connect(("127.0.0.1", port)).is_ok()
-}
-
-/// A free port that neither another test nor the system uses for an outgoing connection. The bus port lies ten thousand
-/// above it.
-pub fn free_port() -> u16 {
-    static TAKEN: AtomicU32 = AtomicU32::new(0);
-    loop {
-        // Several processes may run tests at once.
-        let number =
-            std::process::id().wrapping_mul(PORTS_PER_PROCESS) + TAKEN.fetch_add(1, Ordering::Relaxed);
-        let port = PORTS.start + (number % PORTS.len() as u32) as u16;
-        if TcpListener::bind(("0.0.0.0", port)).is_ok() {
-            return port;
-        }
-    }
 }
