@@ -1,189 +1,68 @@
-//! Sets of hash slots in the format of the bus: 16384 bits, slot `n` being bit `n % 8` of byte `n / 8`. Most
-//! nodes of a large cluster are replicas without slots, so the empty set takes no memory. Copies share their
-//! memory until one of them is changed.
+//! Sets of hash slots, kept as ranges: every node has one set for each other node, and most have one range or none.
+//! Copies share their memory until one of them is changed. On the bus a set is 16384 bits, slot `n` being bit `n % 8`
+//! of byte `n / 8`.
 
 use std::fmt;
 use std::ops::Range;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 
 use squall_base::{SLOT_COUNT, Slot};
 
 /// Length of a set on the bus.
 pub const SET_BYTES: usize = SLOT_COUNT / 8;
 
-#[derive(Clone, Default)]
-pub struct SlotSet {
-    /// `None`: the set is empty.
-    bits: Option<Arc<Bits>>,
-}
+#[derive(Clone, Default, PartialEq, Eq)]
+pub struct SlotSet(Ranges);
 
-struct Bits {
-    wire: [u8; SET_BYTES],
-    /// Computed on demand and kept, since clients and peers ask for the ranges often.
-    ranges: OnceLock<Vec<SlotRange>>,
+#[derive(Clone, Default, PartialEq, Eq)]
+enum Ranges {
+    #[default]
+    None,
+    One([SlotRange; 1]),
+    /// In ascending order, with gaps between them.
+    Many(Arc<Vec<SlotRange>>),
 }
 
 /// The first and the last slot of a range.
 pub type SlotRange = (Slot, Slot);
 
 impl SlotSet {
+    fn of(ranges: Vec<SlotRange>) -> SlotSet {
+        SlotSet(match ranges[..] {
+            [] => Ranges::None,
+            [range] => Ranges::One([range]),
+            _ => Ranges::Many(Arc::new(ranges)),
+        })
+    }
+
+    fn take_ranges(&mut self) -> Vec<SlotRange> {
+        match std::mem::take(&mut self.0) {
+            Ranges::Many(ranges) => Arc::unwrap_or_clone(ranges),
+            few => SlotSet(few).ranges().to_vec(),
+        }
+    }
+
     pub fn from_wire(bytes: &[u8; SET_BYTES]) -> SlotSet {
-        let is_empty = bytes == &[0; SET_BYTES];
-        SlotSet { bits: (!is_empty).then(|| Arc::new(Bits::new(*bytes))) }
-    }
-
-    pub fn wire(&self) -> &[u8; SET_BYTES] {
-        const EMPTY: [u8; SET_BYTES] = [0; SET_BYTES];
-        self.bits.as_ref().map_or(&EMPTY, |bits| &bits.wire)
-    }
-
-    pub fn len(&self) -> usize {
-        self.ranges().iter().map(|(first, last)| last.index() - first.index() + 1).sum()
-    }
-
-    pub fn is_empty(&self) -> bool {
-        self.bits.is_none()
-    }
-
-    pub fn contains(&self, slot: Slot) -> bool {
-        let (byte, bit) = byte_and_bit(slot);
-        self.bits.as_ref().is_some_and(|bits| bits.wire[byte] & bit != 0)
-    }
-
-    /// Returns false if the set contained the slot before.
-    pub fn insert(&mut self, slot: Slot) -> bool {
-        let (byte, bit) = byte_and_bit(slot);
-        if self.contains(slot) {
-            return false;
+        const BLOCK_BYTES: usize = 128;
+        let mut ranges = Vec::new();
+        let blocks = bytes.as_chunks::<BLOCK_BYTES>().0.iter().enumerate();
+        for (number, block) in blocks.filter(|(_, block)| **block != [0; BLOCK_BYTES]) {
+            for (index, word) in block.as_chunks().0.iter().enumerate() {
+                let (mut word, base) = (u64::from_le_bytes(*word), number * BLOCK_BYTES * 8 + index * 64);
+                while word != 0 {
+                    let bit = word.trailing_zeros();
+                    let end = bit + (word >> bit).trailing_ones();
+                    append(&mut ranges, range_at(base + bit as usize..base + end as usize));
+                    word &= u64::MAX.checked_shl(end).unwrap_or(0);
+                }
+            }
         }
-        let bits = self.bits.get_or_insert_with(|| Arc::new(Bits::new([0; SET_BYTES])));
-        Arc::make_mut(bits).bits_mut()[byte] |= bit;
-        true
+        SlotSet::of(ranges)
     }
 
-    /// Returns false if the set did not contain the slot.
-    pub fn remove(&mut self, slot: Slot) -> bool {
-        let (byte, bit) = byte_and_bit(slot);
-        if !self.contains(slot) {
-            return false;
-        }
-        let bits = self.bits.as_mut().expect("it contains a slot");
-        let left = Arc::make_mut(bits).bits_mut();
-        left[byte] &= !bit;
-        if words(left).all(|word| word == 0) {
-            self.bits = None;
-        }
-        true
-    }
-
-    /// Adds the slots of `other`.
-    pub fn unite(&mut self, other: &SlotSet) {
-        if self.is_empty() {
-            *self = other.clone();
-        } else if !other.is_within(self) {
-            self.combine(other, |mine, theirs| mine | theirs);
-        }
-    }
-
-    /// Removes the slots of `other`.
-    pub fn subtract(&mut self, other: &SlotSet) {
-        if self.overlaps(other) {
-            self.combine(other, |mine, theirs| mine & !theirs);
-        }
-    }
-
-    /// Keeps only the slots that `other` has, too.
-    pub fn intersect(&mut self, other: &SlotSet) {
-        if !self.is_within(other) {
-            self.combine(other, |mine, theirs| mine & theirs);
-        }
-    }
-
-    fn is_within(&self, other: &SlotSet) -> bool {
-        self == other || words(self.wire()).zip(words(other.wire())).all(|(mine, theirs)| mine & !theirs == 0)
-    }
-
-    /// Whether the sets have a slot in common.
-    pub fn overlaps(&self, other: &SlotSet) -> bool {
-        let mut pairs = words(self.wire()).zip(words(other.wire()));
-        !self.is_empty() && !other.is_empty() && pairs.any(|(mine, theirs)| mine & theirs != 0)
-    }
-
-    fn combine(&mut self, other: &SlotSet, join: impl Fn(u64, u64) -> u64) {
-        let mut bytes = [0; SET_BYTES];
-        let joined = words(self.wire()).zip(words(other.wire())).map(|(mine, theirs)| join(mine, theirs));
-        for (target, word) in bytes.chunks_exact_mut(8).zip(joined) {
-            target.copy_from_slice(&word.to_le_bytes());
-        }
-        *self = SlotSet::from_wire(&bytes);
-    }
-
-    /// The slots in ascending order.
-    pub fn iter(&self) -> impl Iterator<Item = Slot> + '_ {
-        words(self.wire())
-            .enumerate()
-            .flat_map(|(index, word)| SetBits(word).map(move |bit| slot_at(index, bit)))
-    }
-
-    /// The slots of this set that are not in `other`.
-    pub fn without<'a>(&'a self, other: &'a SlotSet) -> impl Iterator<Item = Slot> + 'a {
-        words(self.wire())
-            .zip(words(other.wire()))
-            .enumerate()
-            .flat_map(|(index, (mine, theirs))| SetBits(mine & !theirs).map(move |bit| slot_at(index, bit)))
-    }
-
-    /// The ranges of adjacent slots, in ascending order.
-    pub fn ranges(&self) -> &[SlotRange] {
-        self.bits.as_ref().map_or(&[], |bits| bits.ranges.get_or_init(|| find_ranges(&bits.wire)))
-    }
-}
-
-impl Bits {
-    fn new(wire: [u8; SET_BYTES]) -> Bits {
-        Bits { wire, ranges: OnceLock::new() }
-    }
-
-    /// The bits, for a change; drops the ranges, which would be outdated.
-    fn bits_mut(&mut self) -> &mut [u8; SET_BYTES] {
-        self.ranges.take();
-        &mut self.wire
-    }
-}
-
-/// A copy is made only to be changed, so it does not take the ranges along.
-impl Clone for Bits {
-    fn clone(&self) -> Bits {
-        Bits::new(self.wire)
-    }
-}
-
-impl PartialEq for SlotSet {
-    fn eq(&self, other: &SlotSet) -> bool {
-        match (&self.bits, &other.bits) {
-            (Some(mine), Some(theirs)) => Arc::ptr_eq(mine, theirs) || mine.wire == theirs.wire,
-            (mine, theirs) => mine.is_none() && theirs.is_none(),
-        }
-    }
-}
-
-impl Eq for SlotSet {}
-
-impl FromIterator<Slot> for SlotSet {
-    fn from_iter<I: IntoIterator<Item = Slot>>(slots: I) -> SlotSet {
+    pub fn wire(&self) -> [u8; SET_BYTES] {
         let mut wire = [0; SET_BYTES];
-        for slot in slots {
-            let (byte, bit) = byte_and_bit(slot);
-            wire[byte] |= bit;
-        }
-        SlotSet::from_wire(&wire)
-    }
-}
-
-impl FromIterator<SlotRange> for SlotSet {
-    fn from_iter<I: IntoIterator<Item = SlotRange>>(ranges: I) -> SlotSet {
-        let mut wire = [0; SET_BYTES];
-        for (first, last) in ranges {
+        for (first, last) in self.ranges() {
             let (begin, end) = (first.index() / 8, last.index() / 8);
             let (from, to) = (0xff << (first.number() % 8), 0xff >> (7 - last.number() % 8));
             if begin == end {
@@ -194,7 +73,144 @@ impl FromIterator<SlotRange> for SlotSet {
                 wire[end] |= to;
             }
         }
-        SlotSet::from_wire(&wire)
+        wire
+    }
+
+    pub fn len(&self) -> usize {
+        self.ranges().iter().map(|(first, last)| last.index() - first.index() + 1).sum()
+    }
+
+    pub fn is_empty(&self) -> bool {
+        matches!(self.0, Ranges::None)
+    }
+
+    pub fn contains(&self, slot: Slot) -> bool {
+        self.touches((slot, slot))
+    }
+
+    fn touches(&self, (first, last): SlotRange) -> bool {
+        self.ranges().get(self.place_of(first)).is_some_and(|(begin, _)| *begin <= last)
+    }
+
+    /// The place of the first range that does not end before the slot.
+    fn place_of(&self, slot: Slot) -> usize {
+        self.ranges().partition_point(|(_, last)| *last < slot)
+    }
+
+    /// Returns false if the set contained the slot before.
+    pub fn insert(&mut self, slot: Slot) -> bool {
+        if self.contains(slot) {
+            return false;
+        }
+        let place = self.place_of(slot);
+        let mut ranges = self.take_ranges();
+        ranges.insert(place, (slot, slot));
+        for next in [place + 1, place] {
+            if (1..ranges.len()).contains(&next) && ranges[next - 1].1.index() + 1 == ranges[next].0.index() {
+                ranges[next - 1].1 = ranges.remove(next).1;
+            }
+        }
+        *self = SlotSet::of(ranges);
+        true
+    }
+
+    /// Returns false if the set did not contain the slot.
+    pub fn remove(&mut self, slot: Slot) -> bool {
+        if !self.contains(slot) {
+            return false;
+        }
+        let place = self.place_of(slot);
+        let mut ranges = self.take_ranges();
+        let (first, last) = ranges[place];
+        let sides = [first.index()..slot.index(), slot.index() + 1..last.index() + 1];
+        ranges.splice(place..=place, sides.into_iter().filter(|side| !side.is_empty()).map(range_at));
+        *self = SlotSet::of(ranges);
+        true
+    }
+
+    /// Adds the slots of `other`.
+    pub fn unite(&mut self, other: &SlotSet) {
+        if self.is_empty() {
+            *self = other.clone();
+        } else if !other.is_empty() {
+            *self = SlotSet::of(self.combined(other, |mine, theirs| mine || theirs));
+        }
+    }
+
+    /// Removes the slots of `other`.
+    pub fn subtract(&mut self, other: &SlotSet) {
+        if self.overlaps(other) {
+            *self = SlotSet::of(self.combined(other, |mine, theirs| mine && !theirs));
+        }
+    }
+
+    /// Keeps only the slots that `other` has, too.
+    pub fn intersect(&mut self, other: &SlotSet) {
+        if self != other {
+            *self = SlotSet::of(self.combined(other, |mine, theirs| mine && theirs));
+        }
+    }
+
+    /// Whether the sets have a slot in common.
+    pub fn overlaps(&self, other: &SlotSet) -> bool {
+        self.ranges().iter().any(|range| other.touches(*range))
+    }
+
+    /// The ranges of the slots that `keeps` accepts. It is told which of the two sets has them.
+    fn combined(&self, other: &SlotSet, keeps: impl Fn(bool, bool) -> bool) -> Vec<SlotRange> {
+        let (mut sets, mut ranges, mut at) = ([self.ranges(), other.ranges()], Vec::new(), 0);
+        while at < SLOT_COUNT {
+            // For each set: whether it has the slot, and where that changes.
+            let [mine, theirs] = sets.each_mut().map(|set| {
+                *set = &set[usize::from(set.first().is_some_and(|(_, last)| last.index() < at))..];
+                match set.first() {
+                    Some((first, _)) if first.index() > at => (false, first.index()),
+                    Some((_, last)) => (true, last.index() + 1),
+                    None => (false, SLOT_COUNT),
+                }
+            });
+            let end = mine.1.min(theirs.1);
+            if keeps(mine.0, theirs.0) {
+                append(&mut ranges, range_at(at..end));
+            }
+            at = end;
+        }
+        ranges
+    }
+
+    /// The slots in ascending order.
+    pub fn iter(&self) -> impl Iterator<Item = Slot> + '_ {
+        self.ranges().iter().copied().flat_map(slots_of)
+    }
+
+    /// The slots of this set that are not in `other`.
+    pub fn without(&self, other: &SlotSet) -> impl Iterator<Item = Slot> + use<> {
+        self.combined(other, |mine, theirs| mine && !theirs).into_iter().flat_map(slots_of)
+    }
+
+    /// The ranges of adjacent slots, in ascending order.
+    pub fn ranges(&self) -> &[SlotRange] {
+        match &self.0 {
+            Ranges::None => &[],
+            Ranges::One(range) => range,
+            Ranges::Many(ranges) => ranges,
+        }
+    }
+}
+
+impl FromIterator<Slot> for SlotSet {
+    fn from_iter<I: IntoIterator<Item = Slot>>(slots: I) -> SlotSet {
+        slots.into_iter().map(|slot| (slot, slot)).collect()
+    }
+}
+
+impl FromIterator<SlotRange> for SlotSet {
+    fn from_iter<I: IntoIterator<Item = SlotRange>>(ranges: I) -> SlotSet {
+        let mut sorted: Vec<SlotRange> = ranges.into_iter().collect();
+        sorted.sort_unstable();
+        let mut ranges = Vec::new();
+        sorted.into_iter().for_each(|range| append(&mut ranges, range));
+        SlotSet::of(ranges)
     }
 }
 
@@ -221,54 +237,21 @@ impl fmt::Debug for SlotSet {
     }
 }
 
-fn find_ranges(bytes: &[u8; SET_BYTES]) -> Vec<SlotRange> {
-    let mut ranges: Vec<SlotRange> = Vec::new();
-    for (index, mut word) in words(bytes).enumerate() {
-        while word != 0 {
-            let bit = word.trailing_zeros();
-            let end = bit + (word >> bit).trailing_ones();
-            let (first, last) = (slot_at(index, bit), slot_at(index, end - 1));
-            match ranges.last_mut() {
-                Some((_, before)) if before.index() + 1 == first.index() => *before = last,
-                _ => ranges.push((first, last)),
-            }
-            word &= u64::MAX.checked_shl(end).unwrap_or(0);
-        }
-    }
-    ranges
-}
-
-/// The indexes of the bits that are set in a word.
-struct SetBits(u64);
-
-impl Iterator for SetBits {
-    type Item = u32;
-
-    fn next(&mut self) -> Option<u32> {
-        if self.0 == 0 {
-            return None;
-        }
-        let bit = self.0.trailing_zeros();
-        self.0 &= self.0 - 1;
-        Some(bit)
+/// Adds a range that does not begin before the last one.
+fn append(ranges: &mut Vec<SlotRange>, (first, last): SlotRange) {
+    match ranges.last_mut() {
+        Some((_, end)) if first.index() <= end.index() + 1 => *end = last.max(*end),
+        _ => ranges.push((first, last)),
     }
 }
 
-fn words(bytes: &[u8; SET_BYTES]) -> impl Iterator<Item = u64> + '_ {
-    bytes.chunks_exact(8).map(|word| u64::from_le_bytes(word.try_into().expect("eight bytes")))
+fn slots_of((first, last): SlotRange) -> impl Iterator<Item = Slot> {
+    (first.index()..last.index() + 1).map(Slot::at)
 }
 
 /// The slots with these indexes.
 pub(super) fn range_at(indexes: Range<usize>) -> SlotRange {
     (Slot::at(indexes.start), Slot::at(indexes.end - 1))
-}
-
-fn slot_at(word: usize, bit: u32) -> Slot {
-    Slot::at(word * 64 + bit as usize)
-}
-
-fn byte_and_bit(slot: Slot) -> (usize, u8) {
-    (slot.index() / 8, 1 << (slot.number() % 8))
 }
 
 #[cfg(test)]
@@ -282,7 +265,10 @@ mod tests {
     proptest! {
         #[test]
         fn a_set_behaves_like_a_btree_set(
-            changes in prop::collection::vec((0..SLOT_COUNT as u64, any::<bool>()), 0..200)
+            changes in prop::collection::vec(
+                (prop_oneof![0..SLOT_COUNT as u64, 0..8_u64, 1_020..1_028_u64, 16_378..16_384_u64], any::<bool>()),
+                0..200,
+            )
         ) {
             let (mut set, mut model) = (SlotSet::default(), BTreeSet::new());
             for (number, insert) in changes {
@@ -295,7 +281,7 @@ mod tests {
             }
             prop_assert_eq!(set.len(), model.len());
             prop_assert!(set.iter().eq(model.iter().copied()));
-            let again = SlotSet::from_wire(set.wire());
+            let again = SlotSet::from_wire(&set.wire());
             prop_assert_eq!(&again, &set);
             let half: SlotSet = model.iter().copied().filter(|slot| slot.number() % 2 == 0).collect();
             prop_assert!(set.without(&half).eq(model.iter().copied().filter(|slot| slot.number() % 2 == 1)));
@@ -318,8 +304,6 @@ mod tests {
             let slots = runs.iter().flat_map(|(first, len)| *first..*first + *len);
             let mut set = SlotSet::default();
             for slot in slots.filter_map(Slot::checked) {
-                // The ranges before a change must not be returned after it.
-                set.ranges();
                 set.insert(slot);
             }
             let mut model: Vec<(u16, u16)> = Vec::new();

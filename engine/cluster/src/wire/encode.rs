@@ -29,7 +29,7 @@ pub fn encode(header: &Header, body: &Body) -> Bytes {
         Body::Update { config_epoch, node, slots } => {
             output.put_u64(config_epoch.0);
             output.put_slice(&node.text());
-            output.put_slice(slots.wire());
+            output.put_slice(&slots.wire());
         }
         Body::Management(bytes) => output.put_slice(bytes),
         Body::VoteRequest | Body::Vote | Body::ManualFailoverStart | Body::Module | Body::Unknown(_) => {}
@@ -64,7 +64,7 @@ fn put_header(output: &mut BytesMut, header: &Header, kind: u16, entries: u16, e
     output.put_u64(header.config_epoch.0);
     output.put_u64(header.repl_offset);
     output.put_slice(&header.sender.text());
-    output.put_slice(header.slots.wire());
+    output.put_slice(&header.slots.wire());
     put_node_id(output, header.primary);
     put_address(output, &header.host);
     output.put_u16(extensions);
