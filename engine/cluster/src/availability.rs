@@ -8,6 +8,7 @@ use squall_clock::{Mono, Nanos};
 use crate::cluster::Cluster;
 use crate::event::Event;
 use crate::probes::ClusterProbe;
+use crate::summary::Tally;
 
 /// How long a primary serves no client after a start, at least.
 const START_DELAY: Nanos = Nanos::from_secs(2);
@@ -48,24 +49,17 @@ impl Cluster {
     pub(crate) fn may_have_been_replaced(&self) -> bool {
         let now = self.now.mono;
         let me = self.members.me();
-        let has_voted = me.last_vote.is_some_and(|vote| now.since(vote.granted_at) < self.vote_lease(vote));
+        let has_voted =
+            me.last_vote.as_deref().is_some_and(|vote| now.since(vote.granted_at) < self.vote_lease(*vote));
         let may_step_down = self.failover_pause.is_some() || has_voted || self.follows_in_group();
         !me.slots.is_empty() && (may_step_down || self.availability.is_rejoining(now))
     }
 
     pub(crate) fn update_availability(&mut self) {
         let now = self.now.mono;
-        let myself = self.my_id();
-        let (mut voters, mut reachable, mut heard, mut failed_owners) = (0, 0, 0, 0);
-        for owner in self.members.owners() {
-            failed_owners += usize::from(owner.is_failed());
-            if owner.is_voter() {
-                voters += 1;
-                reachable += usize::from(owner.is_healthy());
-                heard += usize::from(owner.id == myself || owner.data_received.is_some());
-            }
-        }
-        voters += self.members.pending_successors();
+        let Tally { voters, healthy_voters: reachable, heard_voters: heard, failed_owners, .. } =
+            self.members.tally();
+        let voters = voters + self.members.pending_successors();
         let is_majority = |count: usize| count > voters / 2;
         if is_majority(heard) {
             self.availability.majority_since.get_or_insert(now);

@@ -20,6 +20,7 @@ use crate::member::{JoinState, Member};
 use crate::members::Members;
 use crate::nodes_conf::{self, NodesConfError};
 use crate::options::Options;
+use crate::partial_mesh::PartialMesh;
 use crate::probes::{ClusterProbe, ClusterProbes};
 use crate::shard_group::ShardGroup;
 use crate::slot_migration::SlotMigrations;
@@ -29,6 +30,8 @@ use crate::{Epoch, NodeId, ShardId};
 
 /// How often conditions are checked that change with time alone.
 pub(crate) const TICK: Nanos = Nanos::from_millis(100);
+/// After a broadcast, the queue of events keeps room for so many.
+const KEPT_EVENTS_MAX: usize = 64;
 
 pub struct Cluster {
     pub(crate) options: Options,
@@ -70,6 +73,7 @@ pub struct Cluster {
     /// Whether the shorter timeouts apply: all voters are Squall nodes, and `quick_failover` is set.
     pub(crate) is_quick_failover: bool,
     pub(crate) sparse_gossip: SparseGossip,
+    pub(crate) partial_mesh: PartialMesh,
     pub(crate) probes: ClusterProbes,
     /// None unless this node's shard elects its primary itself.
     pub(crate) group: Option<ShardGroup>,
@@ -164,6 +168,7 @@ impl Cluster {
             ticks: 0,
             is_quick_failover: options.quick_failover,
             sparse_gossip: SparseGossip::default(),
+            partial_mesh: PartialMesh::default(),
             probes: ClusterProbes::default(),
             group: None,
             management: Management::default(),
@@ -179,6 +184,9 @@ impl Cluster {
     // --- Calls from outside: after any of them, poll events until there are none ---
 
     pub fn poll_event(&mut self) -> Option<Event> {
+        if self.events.is_empty() {
+            self.events.shrink_to(KEPT_EVENTS_MAX);
+        }
         self.events.pop_front()
     }
 
@@ -258,18 +266,17 @@ impl Cluster {
     // --- Internal ---
 
     fn tick(&mut self) {
-        self.note_calm();
-        self.is_quick_failover = self.options.quick_failover
-            && self.members.restless_peers().filter(|node| node.is_voter()).all(|node| node.is_squall);
-        self.drop_unanswered_handshakes();
+        self.choose_mesh();
         self.forgotten.retain(|_, until| *until > self.now.mono);
         self.expire_unconfirmed_nodes();
-        self.dial_unlinked();
-        self.ping_random_member();
-        self.ping_silent_members();
-        self.suspect_silent_members();
-        self.poll_sparse_gossip();
-        if self.is_table_due() {
+        let is_watch_due = self.is_watch_due();
+        if is_watch_due {
+            self.watch_members();
+        }
+        self.publish_findings();
+        if self.is_partial_mesh() {
+            self.poll_partial_mesh();
+        } else if self.is_table_due() {
             self.rebroadcast_failures();
         }
         self.poll_restarted_primary();
@@ -281,11 +288,33 @@ impl Cluster {
             self.poll_group();
         }
         self.repeat_vote_request();
+        if !is_watch_due && !self.is_surveying() {
+            return;
+        }
         self.poll_management();
         if self.is_table_due() {
-            self.track_orphaned_primaries();
-            self.migrate_to_orphan();
+            if !self.is_partial_mesh() {
+                self.track_orphaned_primaries();
+                self.migrate_to_orphan();
+            }
             self.update_availability();
+        }
+    }
+
+    /// Dials, pings and suspects.
+    fn watch_members(&mut self) {
+        self.note_calm();
+        let voters = || self.members.restless_peers().filter(|node| node.is_voter());
+        self.is_quick_failover =
+            self.options.quick_failover && (self.is_partial_mesh() || voters().all(|node| node.is_squall));
+        self.drop_unanswered_handshakes();
+        self.dial_unlinked();
+        self.ping_random_member();
+        self.ping_silent_members();
+        self.suspect_silent_members();
+        self.poll_sparse_gossip();
+        if self.is_partial_mesh() {
+            self.report_doubts();
         }
     }
 
@@ -293,7 +322,7 @@ impl Cluster {
     pub(crate) fn save_if_due(&mut self, is_tick: bool) {
         if self.durability.is_save_due(is_tick, self.now.mono) {
             let generation = self.durability.begin_save(self.state_to_save());
-            let text = nodes_conf::file_text(self);
+            let text = if self.options.formats_nodes_conf { self.nodes_conf_text() } else { String::new() };
             self.push(Event::Persist { generation, text });
         }
     }
@@ -313,7 +342,7 @@ impl Cluster {
         let options = self.options.clone();
         let me = self.members.me_mut();
         me.ports = options.ports;
-        me.announced = options.announced;
+        me.announced = options.announced.into();
         me.no_failover = options.no_failover;
         me.is_squall = true;
         me.is_managed = options.management.is_some();

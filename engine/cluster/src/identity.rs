@@ -81,6 +81,11 @@ impl NodeId {
         &self.0
     }
 
+    /// The first eight bytes. Ids are random, so these serve as a hash.
+    pub(crate) fn prefix(self) -> u64 {
+        u64::from_be_bytes(*self.0.first_chunk().expect("an id is longer"))
+    }
+
     fn number(&self) -> (u128, u32) {
         let [high @ .., a, b, c, d] = self.0;
         (u128::from_be_bytes(high), u32::from_be_bytes([a, b, c, d]))
@@ -112,6 +117,10 @@ impl ShardId {
 
     pub fn text(self) -> [u8; ID_TEXT_BYTES] {
         id_text(&self.0)
+    }
+
+    pub(crate) fn prefix(self) -> u64 {
+        NodeId(self.0).prefix()
     }
 }
 

@@ -3,14 +3,15 @@
 //! what [`ReplicationInfo`] says.
 //!
 //! - `cluster`: the state machine and its calls; `event`: its output;
-//! - `identity`, `member`, `members`: ids; what is known of one node; the table of all nodes;
+//! - `identity`, `member`, `members`: ids; what is known of one node; the table of all nodes; `summary`: its
+//!   counts and indexes;
 //! - `slots`: sets and owners of hash slots, the rules for claims, SETSLOT;
 //! - `wire`: format of the bus messages; `links`: the bus connections; `gossip`: which node is sent what;
 //! - `failure`: PFAIL and FAIL; `availability`: `cluster_state`;
 //! - `election`: votes, automatic and manual failover; `replica_migration`: replicas that move to orphaned
 //!   primaries;
 //! - `shard_group`: shards whose nodes elect their primary among themselves;
-//! - `management`: a cluster that founds, grows and repairs itself;
+//! - `management`: a cluster that founds, grows and repairs itself; `partial_mesh`: what differs when it is large;
 //! - `durability`: what must be on disk before it is announced; `nodes_conf`: the file nodes.conf;
 //! - `slot_migration`: atomic migration of whole slots (CLUSTER MIGRATESLOTS);
 //! - `admin`: orders of operators; `status`: answers to CLUSTER INFO, NODES and the like; `probes`: rare events that
@@ -44,12 +45,14 @@ mod member;
 mod members;
 mod nodes_conf;
 mod options;
+mod partial_mesh;
 mod probes;
 mod replica_migration;
 mod shard_group;
 mod slot_migration;
 pub mod slots;
 mod status;
+mod summary;
 pub mod wire;
 
 pub use admin::OrderResult;

@@ -1,5 +1,6 @@
 //! The connections of the cluster bus. Each pair of nodes has two: each node opens one, sends its pings
-//! there, and gets the answers on the same connection. Unknown senders may only send small messages.
+//! there, and gets the answers on the same connection. In a partial mesh a node opens its one when it has something
+//! to send. Unknown senders may only send small messages.
 
 use std::collections::BTreeMap;
 
@@ -20,6 +21,8 @@ use crate::{NodeId, wire};
 const UNKNOWN_SENDER_BYTES_MAX: usize = 8 * 1024 * 1024;
 /// Least time that a handshake may take.
 const HANDSHAKE_TIMEOUT_MIN: Nanos = Nanos::from_secs(1);
+/// So many messages wait for a link to open. Further ones are dropped.
+const WAITING_MESSAGES_MAX: usize = 4_096;
 
 #[derive(Debug)]
 pub struct Link {
@@ -28,6 +31,8 @@ pub struct Link {
     /// The node at the other end, once it is known.
     pub node: Option<NodeId>,
     pub created: Now,
+    /// When it has last carried a message.
+    pub used: Mono,
     /// The addresses of both ends; `local_host` is only known for inbound links.
     pub peer_host: String,
     pub local_host: String,
@@ -52,6 +57,8 @@ pub enum CloseReason {
 pub(crate) struct Links {
     by_id: BTreeMap<BusLink, Link>,
     last_id: u64,
+    /// The messages for links that are not open yet.
+    waiting: BTreeMap<BusLink, Vec<(MessageKind, Bytes)>>,
 }
 
 impl Links {
@@ -59,6 +66,11 @@ impl Links {
         self.last_id += 1;
         self.by_id.insert(BusLink(self.last_id), link);
         BusLink(self.last_id)
+    }
+
+    fn remove(&mut self, id: BusLink) -> Option<Link> {
+        self.waiting.remove(&id);
+        self.by_id.remove(&id)
     }
 
     pub fn get(&self, id: BusLink) -> Option<&Link> {
@@ -85,6 +97,7 @@ impl Cluster {
             direction: Direction::Inbound,
             node: None,
             created: now,
+            used: now.mono,
             peer_host,
             local_host,
         })
@@ -101,7 +114,13 @@ impl Cluster {
         node.refused_since = None;
         let (node_id, unanswered) = (node.id, node.ping_sent);
         let meet = matches!(node.join_state, JoinState::Handshake { meet: true, .. });
-        self.ping(node_id, if meet { wire::GossipKind::Meet } else { wire::GossipKind::Ping });
+        // These are older than the ping.
+        for (kind, bytes) in self.links.waiting.remove(&id).unwrap_or_default() {
+            self.transmit(id, kind, bytes);
+        }
+        if unanswered.is_some() || !self.is_partial_mesh() {
+            self.ping(node_id, if meet { wire::GossipKind::Meet } else { wire::GossipKind::Ping });
+        }
         // A ping that was lost with an earlier connection still counts: the node has been silent since then.
         if let (Some(before), Some(node)) = (unanswered, self.members.get_mut(node_id)) {
             node.ping_sent = Some(before);
@@ -111,7 +130,7 @@ impl Cluster {
 
     pub fn link_closed(&mut self, id: BusLink, reason: CloseReason, now: Now) {
         self.now = now;
-        let Some(link) = self.links.by_id.remove(&id) else { return };
+        let Some(link) = self.links.remove(id) else { return };
         let Some(node) = link.node.and_then(|node| self.members.get_mut(node)) else { return };
         if node.inbound_link == Some(id) {
             node.inbound_link = None;
@@ -138,7 +157,8 @@ impl Cluster {
     /// Handles the complete messages in `input`; an incomplete one stays there.
     pub fn data(&mut self, id: BusLink, input: &mut BytesMut, now: Now) {
         self.now = now;
-        while let Some(link) = self.links.get(id) {
+        while let Some(link) = self.links.by_id.get_mut(&id) {
+            link.used = now.mono;
             let is_member = link.node.is_some_and(|node| self.members.joined(node).is_some());
             let bytes_max = if is_member { MESSAGE_BYTES_MAX } else { UNKNOWN_SENDER_BYTES_MAX };
             let len = match message_bytes(input, bytes_max) {
@@ -190,7 +210,7 @@ impl Cluster {
     }
 
     pub(crate) fn close(&mut self, id: BusLink) {
-        let Some(link) = self.links.by_id.remove(&id) else { return };
+        let Some(link) = self.links.remove(id) else { return };
         if let Some(node) = link.node.and_then(|node| self.members.get_mut(node)) {
             if node.outbound_link == Some(id) {
                 node.outbound_link = None;
@@ -227,13 +247,20 @@ impl Cluster {
         }
         // A node that cannot be reached counts as silent from the first attempt, also one without an address.
         node.ping_sent.get_or_insert(now.mono);
-        if node.dialled_host().is_empty() {
-            return;
+        self.open_link(id);
+    }
+
+    /// The link that this node has opened to a member, or else a new one. `None` without an address.
+    fn open_link(&mut self, id: NodeId) -> Option<BusLink> {
+        let node = self.members.get(id)?;
+        if node.outbound_link.is_some() || node.dialled_host().is_empty() {
+            return node.outbound_link;
         }
         let address = Address::new(node.dialled_host(), node.ports.bus);
         let link = self.dial_address(&address);
         self.set_link_node(link, id);
         self.members.get_mut(id).expect("looked up above").outbound_link = Some(link);
+        Some(link)
     }
 
     pub(crate) fn dial_address(&mut self, Address { host, port }: &Address) -> BusLink {
@@ -241,6 +268,7 @@ impl Cluster {
             direction: Direction::Outbound,
             node: None,
             created: self.now,
+            used: self.now.mono,
             peer_host: host.clone(),
             local_host: String::new(),
         });
@@ -269,16 +297,50 @@ impl Cluster {
 
     /// Sends on the link, if it is still open.
     pub(crate) fn send_on(&mut self, link: BusLink, header: &Header, body: &Body) {
-        *self.messages_sent.entry(body.kind()).or_default() += 1;
         let bytes = encode(header, body);
         debug_assert!(bytes.len() >= HEADER_BYTES);
+        self.transmit(link, body.kind(), bytes);
+    }
+
+    fn transmit(&mut self, link: BusLink, kind: MessageKind, bytes: Bytes) {
+        *self.messages_sent.entry(kind).or_default() += 1;
+        if let Some(link) = self.links.by_id.get_mut(&link) {
+            link.used = self.now.mono;
+        }
         self.push(Event::Send { link, bytes });
     }
 
-    /// Sends on any open link of the node; without one the message is dropped.
+    /// Sends on any open link of the node. Without one a partial mesh opens one, and a full mesh drops the message.
     pub(crate) fn send_to(&mut self, node: NodeId, header: &Header, body: &Body) {
-        if let Some(link) = self.members.get(node).and_then(Member::any_link) {
-            self.send_on(link, header, body);
+        match self.members.get(node).and_then(Member::any_link) {
+            Some(link) => self.send_on(link, header, body),
+            None => self.send_encoded(node, body.kind(), encode(header, body)),
+        }
+    }
+
+    /// A partial mesh uses the link that this node opens, since the peer may close its own at any time.
+    fn send_encoded(&mut self, id: NodeId, kind: MessageKind, bytes: Bytes) {
+        let Some(node) = self.members.get(id) else { return };
+        if node.outbound_is_open || !self.is_partial_mesh() {
+            return node.any_link().into_iter().for_each(|link| self.transmit(link, kind, bytes.clone()));
+        }
+        if !node.is_failed()
+            && let Some(link) = self.open_link(id)
+        {
+            // The peer takes a light or a long message only when it knows whose link this is.
+            let is_published = matches!(kind, MessageKind::Publish | MessageKind::PublishSharded);
+            let header = self.header().filter(|_| is_published && !self.links.waiting.contains_key(&link));
+            let greeting = header.map(|header| (MessageKind::Pong, encode(&header, &self.bare_pong())));
+            let waiting = self.links.waiting.entry(link).or_default();
+            waiting.extend(greeting);
+            waiting.extend((waiting.len() < WAITING_MESSAGES_MAX).then_some((kind, bytes)));
+        }
+    }
+
+    /// Sends one message to each of these members.
+    pub(crate) fn multicast(&mut self, body: &Body, receivers: impl IntoIterator<Item = NodeId>) {
+        if let Some(bytes) = self.header().map(|header| encode(&header, body)) {
+            receivers.into_iter().for_each(|id| self.send_encoded(id, body.kind(), bytes.clone()));
         }
     }
 
@@ -301,14 +363,11 @@ impl Cluster {
         encoded: impl FnOnce(&Cluster) -> Option<Bytes>,
     ) {
         let receivers = self.members.peers().filter(|node| node.has_joined() && wanted(node));
-        let links: Vec<BusLink> = receivers.filter_map(Member::any_link).collect();
-        if links.is_empty() {
-            return;
-        }
-        let Some(bytes) = encoded(self) else { return };
-        *self.messages_sent.entry(kind).or_default() += links.len() as u64;
-        for link in links {
-            self.push(Event::Send { link, bytes: bytes.clone() });
+        let receivers: Vec<NodeId> = receivers.map(|node| node.id).collect();
+        if !receivers.is_empty()
+            && let Some(bytes) = encoded(self)
+        {
+            receivers.into_iter().for_each(|id| self.send_encoded(id, kind, bytes.clone()));
         }
     }
 

@@ -1,6 +1,7 @@
 //! What is known of one node of the cluster; this node has such an entry, too.
 
 use std::collections::BTreeMap;
+use std::sync::{Arc, LazyLock};
 
 use squall_clock::Mono;
 
@@ -75,6 +76,7 @@ impl Dialect {
     }
 }
 
+/// Every node has one for each other node, so what is large and rarely set is behind a pointer.
 #[derive(Clone, Debug)]
 pub struct Member {
     pub id: NodeId,
@@ -90,8 +92,8 @@ pub struct Member {
     /// The address did not answer: the next attempt resolves the announced hostname, which may lead to a new one.
     pub is_dialled_by_name: bool,
     /// Another address of this node in gossip; it is used once gossip repeats it.
-    pub gossiped_address: Option<(String, Ports)>,
-    pub announced: Announced,
+    pub gossiped_address: Option<Box<(String, Ports)>>,
+    pub announced: Arc<Announced>,
     pub no_failover: bool,
     /// Replicas of other primaries may move to it when it has lost all of its own.
     pub migrate_to: bool,
@@ -131,7 +133,7 @@ pub struct Member {
     /// The node reads published messages with a light header (Valkey).
     pub reads_light: bool,
     /// This node's last vote for a replica of the member.
-    pub last_vote: Option<Vote>,
+    pub last_vote: Option<Box<Vote>>,
     /// Since when it has no healthy replica.
     pub orphaned_since: Option<Mono>,
     /// Another node that has answered at its address.
@@ -140,6 +142,7 @@ pub struct Member {
 
 impl Member {
     pub fn new(id: NodeId, join_state: JoinState) -> Member {
+        static NOTHING_ANNOUNCED: LazyLock<Arc<Announced>> = LazyLock::new(Arc::default);
         Member {
             id,
             join_state,
@@ -150,7 +153,7 @@ impl Member {
             ports: Ports::default(),
             is_dialled_by_name: false,
             gossiped_address: None,
-            announced: Announced::default(),
+            announced: NOTHING_ANNOUNCED.clone(),
             no_failover: false,
             migrate_to: false,
             is_meet_pending: false,
@@ -214,7 +217,11 @@ impl Member {
     }
 
     /// A healthy Squall node that is connected and owes no answer. The passing of time changes nothing about it.
-    pub(crate) fn is_quiet(&self) -> bool {
+    /// In a partial mesh a node needs no link for that, and few nodes wait for one that has failed.
+    pub(crate) fn is_quiet(&self, is_partial_mesh: bool) -> bool {
+        if is_partial_mesh {
+            return self.has_joined() && (self.is_failed() || self.is_healthy() && self.ping_sent.is_none());
+        }
         let is_waited_for =
             self.outbound_link.is_none() || self.ping_sent.is_some() || self.refused_since.is_some();
         self.has_joined() && self.is_healthy() && self.is_squall && !is_waited_for

@@ -3,20 +3,35 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
+use std::sync::Arc;
 
+use hashbrown::HashTable;
 use rand_core::Rng;
 
-use crate::NodeId;
+use crate::announced::Announced;
 use crate::member::Member;
 use crate::slots::{Slot, SlotMap, SlotRange, SlotSet};
+use crate::summary::{Contribution, Summary, Tally};
+use crate::{NodeId, ShardId};
+
+/// So many different announcements are kept for other nodes that make the same.
+const SHARED_ANNOUNCEMENTS_MAX: usize = 8;
 
 pub struct Members {
     /// This node first, then the others in the order in which they became known.
     nodes: Vec<Member>,
     /// The place of each node in `nodes`.
     places: BTreeMap<NodeId, usize>,
-    /// All nodes that are not quiet, and those that may have changed since the last tick.
+    /// The same for lookups, of which each message makes many.
+    hashed_places: HashTable<u32>,
+    /// All peers that are not quiet, and the one that is lent.
     restless: BTreeSet<NodeId>,
+    is_partial_mesh: bool,
+    /// Of all nodes but this one.
+    summary: Summary,
+    /// The place of the peer that was last lent for a change, and what `summary` still holds of it.
+    lent: Option<(usize, Contribution)>,
+    announcements: Vec<Arc<Announced>>,
     slots: SlotMap,
     /// Slots that their owner no longer claims: any claim of another node wins.
     unclaimed: SlotSet,
@@ -29,7 +44,12 @@ impl Members {
         let mut members = Members {
             nodes: Vec::new(),
             places: BTreeMap::new(),
+            hashed_places: HashTable::new(),
             restless: BTreeSet::new(),
+            is_partial_mesh: false,
+            summary: Summary::default(),
+            lent: None,
+            announcements: Vec::new(),
             slots: SlotMap::default(),
             unclaimed: SlotSet::default(),
             awaiting_successor: BTreeMap::new(),
@@ -51,13 +71,74 @@ impl Members {
     }
 
     pub fn get(&self, id: NodeId) -> Option<&Member> {
-        self.places.get(&id).map(|place| &self.nodes[*place])
+        self.place_of(id).map(|place| &self.nodes[place])
     }
 
     pub fn get_mut(&mut self, id: NodeId) -> Option<&mut Member> {
-        let place = *self.places.get(&id)?;
-        self.restless.insert(id);
+        let place = self.place_of(id)?;
+        if place != 0 && self.lent_place() != Some(place) {
+            self.take_back();
+            self.lent = Some((place, Contribution::of(&self.nodes[place])));
+            self.restless.insert(id);
+        }
         Some(&mut self.nodes[place])
+    }
+
+    fn place_of(&self, id: NodeId) -> Option<usize> {
+        let place = self.hashed_places.find(id.prefix(), |place| self.nodes[*place as usize].id == id)?;
+        Some(*place as usize)
+    }
+
+    fn hash_place(&mut self, place: usize) {
+        let hash = |place: &u32| self.nodes[*place as usize].id.prefix();
+        self.hashed_places.insert_unique(hash(&(place as u32)), place as u32, hash);
+    }
+
+    fn lent_place(&self) -> Option<usize> {
+        self.lent.as_ref().map(|(place, _)| *place)
+    }
+
+    /// Takes note of the changes of the peer that was lent.
+    fn take_back(&mut self) {
+        let Some((place, old)) = self.lent.take() else { return };
+        let node = &self.nodes[place];
+        self.summary.replace(place, old, Contribution::of(node));
+        if node.is_quiet(self.is_partial_mesh) {
+            self.restless.remove(&node.id);
+        }
+    }
+
+    pub fn tally(&self) -> Tally {
+        let peers = match &self.lent {
+            Some((place, old)) => self.summary.tally_after(old, &self.nodes[*place]),
+            None => self.summary.tally,
+        };
+        peers.plus(Tally::of(self.me(), true))
+    }
+
+    /// How many owners of slots are suspected or failed, and have a smaller id.
+    pub fn unhealthy_owners_before(&mut self, id: NodeId) -> usize {
+        self.take_back();
+        self.summary.unhealthy_owners.range(..id).count()
+    }
+
+    /// The nodes whose primary or shard may have an id with this prefix, in the order of their ids.
+    fn related(&self, prefix: u64) -> impl Iterator<Item = &Member> {
+        let places = self.summary.places(prefix).chain([0]).chain(self.lent_place());
+        let mut nodes: Vec<&Member> = places.map(|place| &self.nodes[place]).collect();
+        nodes.sort_unstable_by_key(|node| node.id);
+        nodes.dedup_by_key(|node| node.id);
+        nodes.into_iter()
+    }
+
+    /// Many nodes announce nothing but their zone, and share one copy of that.
+    pub fn share(&mut self, announced: Arc<Announced>) -> Arc<Announced> {
+        if let Some(known) = self.announcements.iter().find(|known| **known == announced) {
+            return known.clone();
+        }
+        self.announcements.truncate(SHARED_ANNOUNCEMENTS_MAX - 1);
+        self.announcements.insert(0, announced.clone());
+        announced
     }
 
     fn known(&self, id: NodeId) -> &Member {
@@ -95,15 +176,27 @@ impl Members {
         self.places.values().filter(|place| **place != 0).map(|place| &self.nodes[*place])
     }
 
-    /// The peers that are not [quiet](Member::is_quiet), and some that are, in the order of their ids. A tick looks at
-    /// these only, so that it does not grow with the cluster.
+    /// The peers that are not [quiet](Member::is_quiet), and perhaps one that is, in the order of their ids. A tick
+    /// looks at these only, so that it does not grow with the cluster.
     pub fn restless_peers(&self) -> impl Iterator<Item = &Member> {
-        self.restless.iter().filter(|id| **id != self.my_id()).filter_map(|id| self.get(*id))
+        self.restless.iter().filter_map(|id| self.get(*id))
     }
 
-    pub fn drop_quiet_from_restless(&mut self) {
-        let Members { restless, places, nodes, .. } = self;
-        restless.retain(|id| places.get(id).is_some_and(|place| !nodes[*place].is_quiet()));
+    pub fn restless_len(&self) -> usize {
+        self.restless.len()
+    }
+
+    pub fn is_partial_mesh(&self) -> bool {
+        self.is_partial_mesh
+    }
+
+    /// Begins a tick. The kind of mesh decides which nodes are quiet.
+    pub fn set_partial_mesh(&mut self, is_partial: bool) {
+        self.take_back();
+        if std::mem::replace(&mut self.is_partial_mesh, is_partial) != is_partial {
+            self.restless =
+                self.peers().filter(|node| !node.is_quiet(is_partial)).map(|node| node.id).collect();
+        }
     }
 
     /// A random node; all are equally likely.
@@ -114,12 +207,19 @@ impl Members {
 
     pub fn insert(&mut self, mut node: Member) {
         let (id, slots) = (node.id, std::mem::take(&mut node.slots));
+        node.announced = self.share(node.announced);
         match self.get_mut(id) {
             Some(known) => *known = node,
             None => {
-                self.places.insert(id, self.nodes.len());
-                self.restless.insert(id);
+                self.take_back();
+                let place = self.nodes.len();
+                self.places.insert(id, place);
                 self.nodes.push(node);
+                self.hash_place(place);
+                if place != 0 {
+                    self.lent = Some((place, Contribution::default()));
+                    self.restless.insert(id);
+                }
             }
         }
         self.assign(&slots, Some(id));
@@ -130,6 +230,8 @@ impl Members {
         assert_ne!(id, self.my_id(), "a node never forgets itself");
         let slots = self.get(id)?.slots.clone();
         self.assign(&slots, None);
+        self.take_back();
+        self.restless.remove(&id);
         let place = self.places.remove(&id)?;
         let node = self.nodes.remove(place);
         self.places.values_mut().filter(|later| **later > place).for_each(|later| *later -= 1);
@@ -141,6 +243,12 @@ impl Members {
                 other.primary = None;
             }
         }
+        self.hashed_places.clear();
+        (0..self.nodes.len()).for_each(|place| self.hash_place(place));
+        self.summary = Summary::default();
+        for (place, other) in self.nodes.iter().enumerate().skip(1) {
+            self.summary.replace(place, Contribution::default(), Contribution::of(other));
+        }
         Some(node)
     }
 
@@ -149,10 +257,17 @@ impl Members {
         assert!(!self.places.contains_key(&to), "ids are unique");
         let slots = self.known(from).slots.clone();
         self.assign(&slots, None);
+        self.get_mut(from).expect("looked at above").id = to;
         let place = self.places.remove(&from).expect("looked at above");
         self.places.insert(to, place);
-        self.restless.insert(to);
-        self.nodes[place].id = to;
+        self.hashed_places
+            .find_entry(from.prefix(), |it| *it as usize == place)
+            .expect("it has a place")
+            .remove();
+        self.hash_place(place);
+        if self.restless.remove(&from) {
+            self.restless.insert(to);
+        }
         self.assign(&slots, Some(to));
     }
 
@@ -199,7 +314,8 @@ impl Members {
 
     /// Makes `owner` the owner of the slots; `None`: no node owns them.
     pub fn assign(&mut self, slots: &SlotSet, owner: Option<NodeId>) {
-        for loser in self.slots.assign(slots, owner) {
+        let owned = owner.and_then(|owner| self.get(owner)?.slots.iter().next());
+        for loser in self.slots.assign(slots, owner, owned) {
             if let Some(loser) = self.get_mut(loser) {
                 loser.slots.subtract(slots);
             }
@@ -259,7 +375,7 @@ impl Members {
 
     /// How many primaries own slots.
     pub fn voter_count(&self) -> usize {
-        self.owners().filter(|node| node.is_voter()).count()
+        self.tally().voters
     }
 
     /// How many voters are missing because their successor is not known yet.
@@ -273,7 +389,12 @@ impl Members {
     }
 
     pub fn replicas_of(&self, primary: NodeId) -> impl Iterator<Item = &Member> {
-        self.iter().filter(move |node| node.primary == Some(primary) && node.has_joined())
+        self.related(primary.prefix()).filter(move |node| node.primary == Some(primary) && node.has_joined())
+    }
+
+    /// The nodes that have announced this shard.
+    pub fn of_shard(&self, shard: ShardId) -> impl Iterator<Item = &Member> {
+        self.related(shard.prefix()).filter(move |node| node.shard == Some(shard))
     }
 
     /// The node's primary, or the node itself if it is one: the node whose configuration epoch applies.
@@ -301,8 +422,10 @@ impl Members {
 
 #[cfg(test)]
 mod tests {
+    use proptest::prelude::*;
+
     use super::*;
-    use crate::member::JoinState;
+    use crate::member::{Health, JoinState};
 
     #[test]
     fn nodes_are_found_by_id_after_others_were_removed_or_renamed() {
@@ -318,5 +441,37 @@ mod tests {
         assert!(known.iter().all(|id| members.get(*id).is_some_and(|node| node.id == *id)));
         assert!(members.peers().map(|node| node.id).eq([1, 3, 9].map(id)));
         assert_eq!(members.my_id(), id(4));
+    }
+
+    proptest! {
+        #[test]
+        fn the_summary_follows_every_change(
+            changes in prop::collection::vec((0..6_u8, 0..8_u8, 0..8_u8), 0..100)
+        ) {
+            let id = |number| NodeId::from_bytes([number; 20]);
+            let shard = |number| ShardId::parse(&id(number).text());
+            let mut members = Members::new(Member::new(id(0), JoinState::Joined));
+            for (kind, one, other) in changes {
+                match (kind, members.get_mut(id(one))) {
+                    (_, None) => members.insert(Member::new(id(one), JoinState::Joined)),
+                    (0, Some(node)) => node.primary = Some(id(other)).filter(|_| other < 4),
+                    (1, Some(node)) => node.shard = shard(other),
+                    (2, _) => members.set_owner(Slot::at(other.into()), Some(id(one))),
+                    _ if one == 0 => {}
+                    (3, Some(node)) => node.health = [Health::Ok, Health::Suspected][usize::from(other % 2)],
+                    (4, _) => drop(members.remove(id(one))),
+                    _ => prop_assert_eq!(
+                        members.unhealthy_owners_before(id(other)),
+                        members.owners().filter(|node| !node.is_healthy() && node.id < id(other)).count()
+                    ),
+                }
+                let tallies = members.iter().map(|node| Tally::of(node, node.id == id(0)));
+                prop_assert_eq!(members.tally(), tallies.fold(Tally::default(), Tally::plus));
+                let replicas = members.iter().filter(|node| node.primary == Some(id(other)));
+                prop_assert!(members.replicas_of(id(other)).map(|node| node.id).eq(replicas.map(|node| node.id)));
+                let of_shard = members.iter().filter(|node| node.shard == shard(other)).count();
+                prop_assert_eq!(members.of_shard(shard(other).unwrap()).count(), of_shard);
+            }
+        }
     }
 }

@@ -35,12 +35,17 @@ pub struct Options {
     /// `cluster-full-gossip-nodes-max`: in clusters with more nodes, all of them Squall's, a node is pinged by a few
     /// nodes instead of by all.
     pub full_gossip_nodes_max: usize,
+    /// `cluster-full-mesh-nodes-max`: a cluster with more nodes that runs itself opens links on demand.
+    pub full_mesh_nodes_max: usize,
     /// `cluster-announce-ip`; empty: the address at which other nodes reach this node.
     pub announced_host: String,
     pub ports: Ports,
     pub announced: Announced,
     /// None without `cluster-seeds`.
     pub management: Option<ManagementOptions>,
+    /// Whether `Event::Persist` has the text. A simulation of thousands of nodes has no memory for all their files, and
+    /// asks for `nodes_conf_text` when a process ends.
+    pub formats_nodes_conf: bool,
 }
 
 impl Default for Options {
@@ -59,10 +64,12 @@ impl Default for Options {
             no_failover: false,
             quick_failover: true,
             full_gossip_nodes_max: 32,
+            full_mesh_nodes_max: 100,
             announced_host: String::new(),
             ports: Ports { client: 6379, bus: 16_379, other_client: 0 },
             announced: Announced::default(),
             management: None,
+            formats_nodes_conf: true,
         }
     }
 }

@@ -96,9 +96,7 @@ impl Cluster {
             self.durability.save_now();
         }
         let me = self.members.me();
-        let is_of_shard =
-            |node: &&Member| node.id != me.id && node.shard == Some(group.shard) && node.is_voter();
-        let owner = self.members.owners().filter(is_of_shard).max_by_key(|node| node.config_epoch);
+        let owner = self.other_primaries(group.shard, me.id).max_by_key(|node| node.config_epoch);
         match owner.map(|node| node.id) {
             Some(owner) if me.slots.is_empty() && me.primary != Some(owner) => {
                 self.log(LogLevel::Notice, format!("{owner} is the primary of my group, and I follow it"));
@@ -121,7 +119,8 @@ impl Cluster {
             let is_gone = node.host.is_empty() && node.slots.is_empty() && (leads || node.is_failed());
             is_gone && is_of_shard(node.id) && node.replaced_by.is_some_and(is_of_shard)
         };
-        let replaced: Vec<NodeId> = self.members.peers().filter(is_replaced).map(|node| node.id).collect();
+        let replaced: Vec<NodeId> =
+            self.members.of_shard(shard).filter(is_replaced).map(|node| node.id).collect();
         for id in replaced {
             self.log(LogLevel::Notice, format!("{id} has returned under another id, and is forgotten"));
             self.forget_member(id, self.now.mono + self.options.blacklist_ttl);
@@ -134,7 +133,7 @@ impl Cluster {
             node.leads_group && node.is_primary() && node.is_healthy() && node.shard == Some(shard)
         };
         let is_following = self.members.me().primary.and_then(|id| self.members.get(id)).is_some_and(leads);
-        let leader = self.members.peers().find(|node| leads(node)).map(|node| node.id);
+        let leader = self.members.of_shard(shard).find(|node| leads(node)).map(|node| node.id);
         if let Some(leader) = leader.filter(|_| !is_following) {
             self.follow(leader);
             self.announce_when_durable();

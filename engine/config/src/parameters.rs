@@ -486,6 +486,8 @@ parameters! {
     cluster_quick_failover: bool = true, "cluster-quick-failover", YesNo;
     /// Largest cluster in which every node pings all others; in larger ones it pings a few. Squall only.
     cluster_full_gossip_nodes_max: u32 = 32, "cluster-full-gossip-nodes-max", COUNT;
+    /// Largest cluster with `cluster-seeds` in which all nodes are linked; larger ones open links on demand. Squall only.
+    cluster_full_mesh_nodes_max: u32 = 100, "cluster-full-mesh-nodes-max", COUNT;
     /// IP address that this node announces to the cluster, as needed behind NAT.
     cluster_announce_ip: String = String::new(), "cluster-announce-ip", Text;
     /// Client port that this node announces; 0 for `port`.

@@ -25,6 +25,8 @@ pub struct Machine {
     pub votes: Vec<(u64, NodeId)>,
     pub lost_slots: usize,
     pub promotions: usize,
+    /// The published messages that it has taken from other nodes.
+    pub published: usize,
     pub migration: SlotData,
     pub(crate) timer_at: u64,
     /// Until then the process is paused; its kernel still accepts bytes.
@@ -51,10 +53,7 @@ impl World {
                 connection.stalled = true;
             }
         }
-        for other in 0..self.machines.len() {
-            self.cut.insert((machine, other));
-            self.cut.insert((other, machine));
-        }
+        self.paths.unpowered.insert(machine);
     }
 
     /// Pauses the process for `ms` milliseconds. Input waits.
@@ -80,7 +79,12 @@ impl World {
 
     fn stop_process(&mut self, machine: usize) {
         self.migration_process_stopped(machine);
-        self.machines[machine].cluster = None;
+        // Without the texts of its saves, the disk gets one last save.
+        if let Some(cluster) =
+            self.machines[machine].cluster.take().filter(|_| !self.options.formats_nodes_conf)
+        {
+            self.machines[machine].nodes_conf = Some(cluster.nodes_conf_text());
+        }
         self.machines[machine].incarnation += 1;
         self.machines[machine].paused_until = 0;
         self.log(format!("{machine} ends"));
@@ -89,11 +93,8 @@ impl World {
     /// Starts the process with the data on its disk.
     pub fn start(&mut self, machine: usize) {
         let now = self.time();
-        let others: Vec<usize> = (0..self.machines.len()).collect();
-        for other in others {
-            self.cut.remove(&(machine, other));
-            self.cut.remove(&(other, machine));
-        }
+        self.paths.cut.retain(|(from, to)| *from != machine && *to != machine);
+        self.paths.unpowered.remove(&machine);
         let port = FIRST_PORT + machine as u16;
         let mut options = Options {
             ports: Ports { client: port, bus: port + BUS_OFFSET, other_client: 0 },
@@ -173,7 +174,8 @@ impl World {
                 }
                 Event::SlotMigration(order) => self.execute_migration_order(machine, order),
                 Event::Management(order) => self.execute_management_order(machine, order),
-                Event::Published(_) | Event::Log { .. } => {}
+                Event::Published(_) => self.machines[machine].published += 1,
+                Event::Log { .. } => {}
             }
         }
         let Some(cluster) = &self.machines[machine].cluster else { return };
@@ -190,8 +192,8 @@ impl World {
         let followed = self.machines[machine].primary.and_then(|id| self.machine_of(id));
         let reached = followed.filter(|primary| {
             self.machines[*primary].cluster.is_some()
-                && !self.cut.contains(&(*primary, machine))
-                && !self.cut.contains(&(machine, *primary))
+                && !self.paths.is_cut(*primary, machine)
+                && !self.paths.is_cut(machine, *primary)
         });
         if let Some(primary) = reached {
             self.replicate_data(primary, machine);

@@ -1,7 +1,7 @@
 //! Clusters that run themselves: machines in three zones, with the first one as their seed.
 
 use squall_clock::Nanos;
-use squall_cluster::{Address, ManagementOptions, ManagementOrder, ServerFacts};
+use squall_cluster::{Address, Cluster, ManagementOptions, ManagementOrder, Options, ServerFacts};
 
 use crate::bootstrap::{BUS_OFFSET, FIRST_PORT, HOST};
 use crate::world::World;
@@ -10,9 +10,10 @@ pub(crate) const ZONES: usize = 3;
 
 impl World {
     /// Starts empty machines that found a cluster with one replica for each primary.
-    pub fn with_seeds(seed: u64, machines: usize, node_timeout_ms: u64) -> World {
+    /// `options` has what differs from the defaults in other respects.
+    pub fn with_seeds(seed: u64, machines: usize, options: Options) -> World {
         let mut world = World::empty(seed, machines);
-        world.options.node_timeout = Nanos::from_millis(node_timeout_ms);
+        world.options = options;
         world.options.allow_replica_migration = false;
         world.options.management = Some(ManagementOptions {
             seeds: vec![Address::new(HOST, FIRST_PORT + BUS_OFFSET)],
@@ -35,6 +36,19 @@ impl World {
     /// Whether all running machines serve, and have no plan left.
     pub fn is_settled(&self) -> bool {
         self.running().all(|cluster| cluster.is_ok() && cluster.plan()[0].starts_with("settled"))
+    }
+
+    /// The running machines that own slots.
+    pub fn primaries_by_zone(&self) -> [usize; ZONES] {
+        let is_primary = |machine: &usize| {
+            self.machines[*machine].cluster.as_ref().is_some_and(|cluster| cluster.myself().is_voter())
+        };
+        std::array::from_fn(|zone| self.machines_in_zone(zone).filter(is_primary).count())
+    }
+
+    /// Whether so many running machines own slots, and all running machines serve.
+    pub fn serves_with(&self, primaries: usize) -> bool {
+        self.running().all(Cluster::is_ok) && self.primaries_by_zone().iter().sum::<usize>() == primaries
     }
 
     /// The machines have no keys.

@@ -1,6 +1,8 @@
 //! Connections between machines. A message arrives whole, in order and after a latency. If the path is cut or the
 //! machine has no power, neither this message nor any later one on the connection arrives.
 
+use std::collections::BTreeSet;
+
 use bytes::{Bytes, BytesMut};
 use rand_core::Rng;
 use squall_cluster::wire::{Message, decode};
@@ -25,24 +27,38 @@ pub(crate) struct Connection {
     pub(crate) stalled: bool,
 }
 
+#[derive(Default)]
+pub(crate) struct Paths {
+    /// One direction each.
+    pub cut: BTreeSet<(usize, usize)>,
+    /// Machines whose paths are all cut.
+    pub unpowered: BTreeSet<usize>,
+}
+
+impl Paths {
+    pub fn is_cut(&self, from: usize, to: usize) -> bool {
+        self.cut.contains(&(from, to)) || self.unpowered.contains(&from) || self.unpowered.contains(&to)
+    }
+}
+
 impl World {
     pub fn cut(&mut self, from: usize, to: usize) {
-        self.cut.insert((from, to));
+        self.paths.cut.insert((from, to));
     }
 
     /// Cuts all paths between the two groups.
     pub fn partition(&mut self, one: &[usize], other: &[usize]) {
         for a in one {
             for b in other {
-                self.cut.insert((*a, *b));
-                self.cut.insert((*b, *a));
+                self.paths.cut.insert((*a, *b));
+                self.paths.cut.insert((*b, *a));
             }
         }
         self.log(format!("parted: {one:?} | {other:?}"));
     }
 
     pub fn heal(&mut self) {
-        self.cut.clear();
+        self.paths = Paths::default();
         self.log("healed".to_owned());
     }
 
@@ -55,8 +71,8 @@ impl World {
         }
         let target = usize::from(port - BUS_OFFSET - FIRST_PORT);
         if target >= self.machines.len()
-            || self.cut.contains(&(machine, target))
-            || self.cut.contains(&(target, machine))
+            || self.paths.is_cut(machine, target)
+            || self.paths.is_cut(target, machine)
         {
             let then = match knocks + 1 {
                 CONNECT_ATTEMPTS_MAX => Action::Close { machine, incarnation, link, how: CloseReason::Lost },
@@ -94,7 +110,7 @@ impl World {
         let from = usize::from(connection.ends[0] != (machine, link));
         let side = 1 - from;
         let target = connection.ends[side].0;
-        if connection.stalled || self.cut.contains(&(machine, target)) {
+        if connection.stalled || self.paths.is_cut(machine, target) {
             connection.stalled = true;
             return;
         }
@@ -118,17 +134,17 @@ impl World {
         }
     }
 
-    pub(crate) fn receive(&mut self, id: u64, side: usize, bytes: &Bytes) {
+    pub(crate) fn receive(&mut self, id: u64, side: usize, bytes: Bytes) {
         let Some(connection) = self.connections.get_mut(&id) else { return };
         let (machine, link) = connection.ends[side];
         let from = connection.ends[1 - side].0;
-        if connection.stalled || self.cut.contains(&(from, machine)) {
+        if connection.stalled || self.paths.is_cut(from, machine) {
             connection.stalled = true;
             return;
         }
         let now = self.time();
         if let Some(cluster) = self.machines[machine].cluster.as_mut() {
-            cluster.data(link, &mut BytesMut::from(&bytes[..]), now);
+            cluster.data(link, &mut BytesMut::from(bytes), now);
         }
         self.handle_events(machine);
     }
@@ -136,7 +152,7 @@ impl World {
     pub(crate) fn close_connection(&mut self, id: u64, by: usize, how: CloseReason) {
         let Some(connection) = self.connections.remove(&id) else { return };
         for (machine, link) in connection.ends {
-            if machine != by && !connection.stalled && !self.cut.contains(&(by, machine)) {
+            if machine != by && !connection.stalled && !self.paths.is_cut(by, machine) {
                 let (at, incarnation) =
                     (self.now + self.settings.latency_min, self.machines[machine].incarnation);
                 self.schedule(

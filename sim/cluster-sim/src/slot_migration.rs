@@ -90,7 +90,7 @@ impl World {
     }
 
     pub(crate) fn replicate_data(&mut self, primary: usize, replica: usize) {
-        let cut = self.cut.contains(&(primary, replica)) || self.cut.contains(&(replica, primary));
+        let cut = self.paths.is_cut(primary, replica) || self.paths.is_cut(replica, primary);
         if cut || self.machines[replica].cluster.is_none() || self.machines[primary].cluster.is_none() {
             return;
         }
@@ -217,8 +217,7 @@ impl World {
 
     pub fn followers_reached(&self, machine: usize) -> Vec<usize> {
         let id = self.machines[machine].id;
-        let is_cut =
-            |other: usize| self.cut.contains(&(machine, other)) || self.cut.contains(&(other, machine));
+        let is_cut = |other: usize| self.paths.is_cut(machine, other) || self.paths.is_cut(other, machine);
         let follows = |other: &usize| {
             let follower = &self.machines[*other];
             follower.primary.is_some() && follower.primary == id && follower.cluster.is_some()
@@ -258,7 +257,7 @@ impl World {
         let Some(connection) = self.migration_connections.get_mut(&id) else { return };
         let side = usize::from(connection.ends[0] == (machine, Some(link)));
         let target = connection.ends[side].0;
-        if self.cut.contains(&(machine, target)) {
+        if self.paths.is_cut(machine, target) {
             return;
         }
         let at = (now + latency).max(connection.arrives[side]);
@@ -270,7 +269,7 @@ impl World {
     fn connect_to_target(&mut self, machine: usize, link: MigrationLink, port: u16) {
         let now = self.time();
         let target = usize::from(port - FIRST_PORT);
-        let cut = self.cut.contains(&(machine, target)) || self.cut.contains(&(target, machine));
+        let cut = self.paths.is_cut(machine, target) || self.paths.is_cut(target, machine);
         if cut || self.machines[target].cluster.is_none() {
             return self.notify(machine, |cluster| cluster.migration_closed(link, now));
         }
@@ -317,9 +316,7 @@ impl World {
             .migration_connections
             .iter()
             .map(|(id, connection)| (*id, connection.ends[0].0, connection.ends[1].0))
-            .filter(|(_, one, other)| {
-                self.cut.contains(&(*one, *other)) || self.cut.contains(&(*other, *one))
-            })
+            .filter(|(_, one, other)| self.paths.is_cut(*one, *other) || self.paths.is_cut(*other, *one))
             .collect();
         for (id, one, other) in broken {
             let now = self.time();

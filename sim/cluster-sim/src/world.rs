@@ -9,7 +9,7 @@ use squall_clock::{Mono, Nanos, Now};
 use squall_cluster::{BusLink, CloseReason, NodeId, Options};
 
 use crate::machine::Machine;
-use crate::network::Connection;
+use crate::network::{Connection, Paths};
 use crate::slot_migration::{MigrationConnection, MigrationStep};
 use crate::transcript;
 
@@ -28,8 +28,7 @@ pub struct World {
     pub(crate) connections: BTreeMap<u64, Connection>,
     pub(crate) migration_connections: BTreeMap<u64, MigrationConnection>,
     pub(crate) rng: ChaCha8Rng,
-    /// Cut paths, one direction each.
-    pub(crate) cut: BTreeSet<(usize, usize)>,
+    pub(crate) paths: Paths,
     pub options: Options,
     pub settings: Settings,
     pub transcript: Vec<String>,
@@ -90,7 +89,7 @@ impl World {
             connections: BTreeMap::new(),
             migration_connections: BTreeMap::new(),
             rng: ChaCha8Rng::seed_from_u64(seed),
-            cut: BTreeSet::new(),
+            paths: Paths::default(),
             options: Options { node_timeout: Nanos::from_millis(2_000), ..Options::default() },
             settings: Settings::default(),
             transcript: Vec::new(),
@@ -142,7 +141,7 @@ impl World {
             {
                 self.connect(machine, link, port, knocks);
             }
-            Action::Receive { connection, side, bytes } => self.receive(connection, side, &bytes),
+            Action::Receive { connection, side, bytes } => self.receive(connection, side, bytes),
             Action::Close { machine, incarnation, link, how } if self.is_running(machine, incarnation) => {
                 self.machines[machine].links.remove(&link);
                 let now = self.time();
@@ -152,7 +151,7 @@ impl World {
             Action::Persisted { machine, incarnation, generation, text }
                 if self.is_running(machine, incarnation) =>
             {
-                self.machines[machine].nodes_conf = Some(text);
+                self.machines[machine].nodes_conf = Some(text).filter(|_| self.options.formats_nodes_conf);
                 let now = self.time();
                 self.machines[machine].cluster.as_mut().expect("it lives").persisted(generation, now);
                 self.handle_events(machine);

@@ -25,6 +25,8 @@ const ELECTION_JITTER_MS: u64 = 500;
 const DELAY_PER_RANK: Nanos = Nanos::from_secs(1);
 /// Delay between the elections of different shards among Squall nodes, so that each of them can get all votes.
 const SHARD_STAGGER: Nanos = Nanos::from_millis(20);
+/// In a partial mesh that delay is given once more for so many nodes, to which a candidate has to open links.
+const NODES_PER_STAGGER: u64 = 200;
 /// How long a candidate first waits for votes among Squall nodes; they take a round trip and two writes to disk. The
 /// time doubles as elections keep expiring, or else late votes would always be for an abandoned epoch.
 const QUICK_ELECTION_TIMEOUT: Nanos = Nanos::from_secs(1);
@@ -43,6 +45,8 @@ pub(crate) struct Election {
     /// The primary to replace.
     primary: NodeId,
     starts_at: Mono,
+    /// In a partial mesh: how many shards go first, and when this one stops waiting for them.
+    turn: Option<(usize, Mono)>,
     rank: usize,
     /// By a manual failover, although the primary is healthy.
     is_manual: bool,
@@ -64,12 +68,18 @@ impl Election {
     pub fn has_started(&self) -> bool {
         self.epoch.is_some()
     }
+
+    fn start(&self) -> Mono {
+        let turn =
+            |(_, at)| at + Nanos(DELAY_PER_RANK.0 * if self.is_immediate { 0 } else { self.rank as u64 });
+        self.starts_at.max(self.turn.map_or(Mono(0), turn))
+    }
 }
 
 impl Cluster {
     pub(crate) fn election_deadline(&self) -> Option<Mono> {
         let election = self.election.as_ref()?;
-        Some(if election.has_started() { self.next_election_at } else { election.starts_at })
+        Some(if election.has_started() { self.next_election_at } else { election.start() })
     }
 
     /// Schedules, starts, restarts or cancels the election, depending on the time and on the primary's state.
@@ -107,7 +117,10 @@ impl Cluster {
             self.schedule_election(primary, is_manual, timeouts, splits);
         }
         self.update_rank();
-        if self.election.as_ref().is_some_and(|election| election.starts_at <= now) {
+        if self.is_partial_mesh() && !is_manual {
+            self.update_turn(primary);
+        }
+        if self.election.as_ref().is_some_and(|election| election.start() <= now) {
             self.start_election();
         }
     }
@@ -143,8 +156,7 @@ impl Cluster {
 
     /// A candidate in a minority does not back off, so that it wins soon after the partition heals.
     fn reaches_majority(&self) -> bool {
-        let reachable = self.members.owners().filter(|node| node.is_voter() && node.is_healthy());
-        reachable.count() + usize::from(self.leads_group()) >= self.members.quorum()
+        self.members.tally().healthy_voters + usize::from(self.leads_group()) >= self.members.quorum()
     }
 
     fn schedule_election(&mut self, primary: NodeId, is_manual: bool, timeouts: u32, splits: u32) {
@@ -160,6 +172,7 @@ impl Cluster {
         self.election = Some(Election {
             primary,
             starts_at: now + delay,
+            turn: None,
             rank,
             is_manual,
             is_immediate,
@@ -193,11 +206,24 @@ impl Cluster {
             starts_at = starts_at + Nanos(DELAY_PER_RANK.0 * (rank - election.rank) as u64);
         }
         if self.is_quick_failover && rank == 0 && self.have_siblings_reported(election.primary) {
-            starts_at = starts_at.min(self.turn_of_shard(election.primary));
+            let turn =
+                if self.is_partial_mesh() { self.now.mono } else { self.turn_of_shard(election.primary) };
+            starts_at = starts_at.min(turn);
         }
         let election = self.election.as_mut().expect("looked at above");
         election.rank = election.rank.max(rank);
         election.starts_at = starts_at;
+    }
+
+    /// Hundreds of shards may have failed together, and a voter has one vote in an epoch. So each shard starts when the
+    /// one before it has won. The time only passes over those that do not win.
+    fn update_turn(&mut self, primary: NodeId) {
+        let ahead = self.members.unhealthy_owners_before(primary);
+        let stagger = SHARD_STAGGER.0 * (1 + self.members.len() as u64 / NODES_PER_STAGGER);
+        let election = self.election.as_mut().expect("an election was scheduled");
+        if election.turn.is_none_or(|(before, _)| before != ahead) {
+            election.turn = Some((ahead, self.now.mono + Nanos(stagger * ahead as u64)));
+        }
     }
 
     /// How many replicas of the primary go before this one: those with a higher offset and, where all voters
@@ -287,10 +313,13 @@ impl Cluster {
         let Some(election) = self.election.clone().filter(|election| election.epoch == Some(epoch)) else {
             return;
         };
+        // Any member of a group may speak for its voter.
+        let asks_all = !self.is_partial_mesh() || self.group.is_some();
+        let is_asked = |node: &Member| asks_all || node.is_voter();
         if self.has_current_failure(election.primary) {
-            self.broadcast(&Body::Fail(election.primary), |_| true);
+            self.broadcast(&Body::Fail(election.primary), is_asked);
         }
-        self.broadcast(&Body::VoteRequest, |_| true);
+        self.broadcast(&Body::VoteRequest, is_asked);
         if self.leads_group() {
             // This node speaks for the former primary of its group.
             self.add_vote(election.primary);
@@ -360,7 +389,8 @@ impl Cluster {
         let epoch = self.members.me().config_epoch;
         self.log(LogLevel::Notice, format!("configEpoch set to {epoch} after successful failover"));
         self.push(Event::Promote);
-        self.announce();
+        // Also in a partial mesh: the manager may be the node that has failed.
+        self.broadcast_pong(|_| true);
         self.update_availability();
     }
 }

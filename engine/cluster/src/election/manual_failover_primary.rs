@@ -111,7 +111,7 @@ impl Cluster {
         }
         // Only the answer to a ping that is sent after the deadline says what holds then.
         let is_unpinged = |node: &&crate::Member| {
-            node.outbound_is_open && node.ping_sent.is_none() && !pause.pinged.contains(&node.id)
+            self.can_ping(node) && node.ping_sent.is_none() && !pause.pinged.contains(&node.id)
         };
         let can_decide = |node: &&crate::Member| node.is_voter() || node.id == pause.replica;
         let targets: Vec<NodeId> =

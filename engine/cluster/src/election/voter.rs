@@ -37,19 +37,19 @@ impl Cluster {
                 self.last_vote_epoch = self.current_epoch;
                 let failed = self.failed_since(primary);
                 if let Some(node) = self.members.get_mut(primary) {
-                    let previous =
-                        node.last_vote.filter(|vote| failed.is_some_and(|at| at <= vote.granted_at));
+                    let last_vote = node.last_vote.as_deref();
+                    let previous = last_vote.filter(|vote| failed.is_some_and(|at| at <= vote.granted_at));
                     let earlier_votes = previous.map_or(0, |vote| vote.earlier_votes.saturating_add(1));
-                    let earlier = node.last_vote.filter(|vote| vote.candidate == candidate);
+                    let earlier = last_vote.filter(|vote| vote.candidate == candidate);
                     let renewals =
                         earlier.map_or(0, |vote| vote.renewals + u32::from(vote.other_candidate.is_some()));
-                    node.last_vote = Some(Vote {
+                    node.last_vote = Some(Box::new(Vote {
                         candidate,
                         granted_at: now,
                         renewals,
                         earlier_votes,
                         other_candidate: None,
-                    });
+                    }));
                 }
                 let epoch = self.current_epoch;
                 self.log(
@@ -103,7 +103,7 @@ impl Cluster {
     /// `RENEWALS_MAX` renewals: a candidate that is not heard by all voters may never win.
     fn refusal_by_earlier_vote(&mut self, request: &Header, primary: NodeId) -> Option<String> {
         let candidate = request.sender;
-        let vote = self.members.get(primary)?.last_vote?;
+        let vote = *self.members.get(primary)?.last_vote.as_deref()?;
         let (now, lease) = (self.now.mono, self.vote_lease(vote));
         let is_healthy = |id: NodeId| self.members.get(id).is_some_and(Member::is_healthy);
         if vote.candidate != candidate {
@@ -111,7 +111,7 @@ impl Cluster {
             if age >= lease || !is_healthy(vote.candidate) {
                 return None;
             }
-            let voted = Some(Vote { other_candidate: Some((candidate, now)), ..vote });
+            let voted = Some(Box::new(Vote { other_candidate: Some((candidate, now)), ..vote }));
             self.members.get_mut(primary).expect("looked up above").last_vote = voted;
             let wait = lease.as_millis() - age.as_millis();
             return Some(format!("can't vote about this master before {wait} milliseconds"));
@@ -135,7 +135,12 @@ impl Cluster {
     /// the later epoch.
     pub(crate) fn send_vote(&mut self, candidate: NodeId, epoch: Epoch) {
         if let Some(header) = self.header().filter(|header| header.current_epoch == epoch) {
-            self.send_to(candidate, &header, &Body::Vote);
+            // A link that was opened on demand has not shown which node is at its other end.
+            let inbound = self.members.get(candidate).and_then(|node| node.inbound_link);
+            match self.is_partial_mesh() {
+                true => inbound.into_iter().for_each(|link| self.send_on(link, &header, &Body::Vote)),
+                false => self.send_to(candidate, &header, &Body::Vote),
+            }
         }
     }
 }

@@ -79,8 +79,12 @@ impl Cluster {
         let (now, validity) = (self.now.mono, self.report_validity());
         let needed = self.members.quorum();
         let my_report = usize::from(self.members.me().is_voter());
+        let is_partial_mesh = self.is_partial_mesh();
         let Some(node) = self.members.get_mut(id) else { return };
-        if node.health != Health::Suspected {
+        // A collector would otherwise read all reports for each one that comes.
+        if node.health != Health::Suspected
+            || is_partial_mesh && node.failure_reports.len() + my_report < needed
+        {
             return;
         }
         node.failure_reports.retain(|_, reported| now.since(*reported) <= validity);
@@ -91,7 +95,10 @@ impl Cluster {
         self.probe(ClusterProbe::Failed);
         self.log(LogLevel::Notice, format!("Marking node {id} as failing (quorum reached)."));
         self.durability.save_soon();
-        self.broadcast(&Body::Fail(id), |_| true);
+        match is_partial_mesh {
+            true => self.partial_mesh.collector.failed.push(id),
+            false => self.broadcast(&Body::Fail(id), |_| true),
+        }
         self.update_availability();
     }
 

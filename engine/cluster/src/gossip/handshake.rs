@@ -67,7 +67,7 @@ impl Cluster {
         if host.is_empty()
             || ports.bus == 0
             || self.members.len() >= MEMBERS_MAX
-            || self.members.iter().any(pending)
+            || self.members.restless_peers().any(pending)
         {
             return false;
         }
@@ -145,7 +145,7 @@ impl Cluster {
         if !usable || self.forgotten.contains_key(&entry.node) || self.members.len() >= MEMBERS_MAX {
             return;
         }
-        if self.is_buried(entry.node) {
+        if self.is_buried(entry.node) || self.is_partial_mesh() {
             return;
         }
         if self.unconfirmed_nodes.get(&entry.node).is_none_or(|(first, _)| *first == sender) {
@@ -191,7 +191,7 @@ impl Cluster {
         let moved = node.host != entry.host || node.ports.bus != entry.ports.bus;
         let usable = !entry.host.is_empty() && !entry.flags.has(NodeFlags::NO_ADDRESS);
         if unreachable && moved && usable && !self.is_my_address(&entry.host, entry.ports) {
-            let address = Some((entry.host.clone(), entry.ports));
+            let address = Some(Box::new((entry.host.clone(), entry.ports)));
             match address == node.gossiped_address {
                 true => self.change_address(entry.node, entry.host.clone(), entry.ports),
                 false => {
@@ -201,7 +201,7 @@ impl Cluster {
         }
     }
 
-    fn change_address(&mut self, id: NodeId, host: String, ports: Ports) {
+    pub(crate) fn change_address(&mut self, id: NodeId, host: String, ports: Ports) {
         let Some(node) = self.members.get_mut(id) else { return };
         let bus_moved = node.host != host || node.ports.bus != ports.bus;
         node.host = host;

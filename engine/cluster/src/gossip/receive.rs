@@ -11,7 +11,7 @@ use crate::event::{BusLink, Event};
 use crate::member::{Dialect, Health, JoinState, Member};
 use crate::slots::SlotSet;
 use crate::wire::{Body, Extension, GossipEntry, GossipKind, Header, Message, NodeFlags};
-use crate::{ClusterId, Epoch, NodeId};
+use crate::{ClusterId, Epoch, NodeId, ShardId};
 
 /// How far ahead another node's clock may be; times that lie further ahead are ignored.
 const CLOCK_AHEAD_MAX: Nanos = Nanos::from_millis(500);
@@ -205,14 +205,7 @@ impl Cluster {
         for extension in extensions {
             match extension {
                 Extension::Forgotten { node, seconds } => self.handle_forgotten(*node, *seconds),
-                Extension::Shard(shard) => {
-                    let node = self.members.get_mut(sender).expect("a member");
-                    if node.shard != Some(*shard) {
-                        let is_first = node.shard.replace(*shard).is_none();
-                        self.durability.save_soon();
-                        self.handle_shard_id(sender, is_first);
-                    }
-                }
+                Extension::Shard(shard) => self.set_shard(sender, *shard),
                 Extension::Secret(said) => secret = Some(*said),
                 other => announced.apply_extension(other),
             }
@@ -221,9 +214,19 @@ impl Cluster {
         if !extensions.is_empty() {
             node.secret = secret;
         }
-        if !extensions.is_empty() && node.announced != announced {
-            node.announced = announced;
+        if !extensions.is_empty() && *node.announced != announced {
+            let shared = self.members.share(announced.into());
+            self.members.get_mut(sender).expect("a member").announced = shared;
             self.durability.save_soon();
+        }
+    }
+
+    pub(crate) fn set_shard(&mut self, id: NodeId, shard: ShardId) {
+        let node = self.members.get_mut(id).expect("a member");
+        if node.shard != Some(shard) {
+            let is_first = node.shard.replace(shard).is_none();
+            self.durability.save_soon();
+            self.handle_shard_id(id, is_first);
         }
     }
 
@@ -335,7 +338,7 @@ impl Cluster {
     }
 
     /// UPDATE: a node that refused an outdated claim sends the newer claim of the slots' owner.
-    fn apply_update(&mut self, config_epoch: Epoch, id: NodeId, slots: &SlotSet) {
+    pub(crate) fn apply_update(&mut self, config_epoch: Epoch, id: NodeId, slots: &SlotSet) {
         let Some(node) = self.members.joined(id) else { return };
         let is_possible = self.current_epoch.can_lead_to(config_epoch);
         if id == self.my_id() || node.config_epoch >= config_epoch || !is_possible {

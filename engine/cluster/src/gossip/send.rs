@@ -18,6 +18,8 @@ use crate::wire::{
 const RANDOM_PING_CANDIDATES: usize = 5;
 /// Least number of gossip entries in a message.
 const ENTRIES_MIN: usize = 3;
+/// Most doubted nodes in a message of a partial mesh. The collectors name all of them.
+const DOUBTED_ENTRIES_MAX: usize = 3;
 /// Ticks between two random pings: one second.
 const TICKS_PER_RANDOM_PING: u64 = 10;
 
@@ -62,8 +64,17 @@ impl Cluster {
         })
     }
 
+    pub(crate) fn can_ping(&self, node: &Member) -> bool {
+        node.outbound_is_open || self.is_partial_mesh()
+    }
+
     pub(crate) fn ping(&mut self, to: NodeId, kind: GossipKind) {
-        let Some(node) = self.members.get(to).filter(|node| node.outbound_is_open) else { return };
+        let Some(node) = self.members.get(to).filter(|node| self.can_ping(node)) else { return };
+        if !node.outbound_is_open {
+            // A link that opens begins with the ping that is owed.
+            self.members.get_mut(to).expect("looked up above").ping_sent.get_or_insert(self.now.mono);
+            return self.dial(to);
+        }
         let Some(link) = node.outbound_link else { return };
         // The peer's attempt to dial back may have failed, so MEET is repeated until it has succeeded.
         let kind = if node.is_meet_pending { GossipKind::Meet } else { kind };
@@ -84,9 +95,20 @@ impl Cluster {
         Some(encode(&self.header()?, &Body::Gossip { kind, entries: Vec::new(), extensions }))
     }
 
-    /// Sends this node's state to all nodes at once.
+    /// Sends this node's state to all nodes at once. In a partial mesh the manager passes it on to other shards.
     pub(crate) fn announce(&mut self) {
-        self.broadcast_pong(|_| true);
+        if !self.is_partial_mesh() {
+            return self.broadcast_pong(|_| true);
+        }
+        let mut receivers = self.shard_peers();
+        receivers.extend(self.manager().filter(|id| *id != self.my_id()));
+        self.multicast(&self.bare_pong(), receivers);
+    }
+
+    /// A PONG without gossip, for a partial mesh. All its nodes read all extensions.
+    pub(crate) fn bare_pong(&self) -> Body {
+        let (kind, extensions) = (GossipKind::Pong, self.extensions_for(Dialect::Valkey));
+        Body::Gossip { kind, entries: Vec::new(), extensions }
     }
 
     /// Sends this node's replication offset to the nodes of its shard.
@@ -98,6 +120,9 @@ impl Cluster {
     /// Sends a PONG to each member for which `wanted` is true, with the extensions that it can read. Each
     /// message carries all of them, because a receiver forgets what a message does not repeat.
     pub(crate) fn broadcast_pong(&mut self, wanted: impl Fn(&Member) -> bool) {
+        if self.is_partial_mesh() {
+            return self.broadcast(&self.bare_pong(), wanted);
+        }
         let entries = self.gossip_entries(None);
         for dialect in [Dialect::Plain, Dialect::Redis, Dialect::Valkey] {
             let (kind, extensions) = (GossipKind::Pong, self.extensions_for(dialect));
@@ -108,6 +133,11 @@ impl Cluster {
 
     pub(crate) fn gossip_body(&mut self, to: NodeId, dialect: Dialect, kind: GossipKind) -> Body {
         let entries = self.gossip_entries(Some(to));
+        let dialect = if self.is_partial_mesh() && self.members.joined(to).is_some() {
+            Dialect::Valkey
+        } else {
+            dialect
+        };
         Body::Gossip { kind, entries, extensions: self.extensions_for(dialect) }
     }
 
@@ -129,7 +159,11 @@ impl Cluster {
     }
 
     fn gossip_entries(&mut self, to: Option<NodeId>) -> Vec<GossipEntry> {
-        let candidates = self.members.len().saturating_sub(2);
+        // The manager tells a partial mesh about its nodes.
+        let (candidates, doubted_max) = match self.is_partial_mesh() {
+            true => (0, DOUBTED_ENTRIES_MAX),
+            false => (self.members.len().saturating_sub(2), usize::MAX),
+        };
         let view_differs =
             to.and_then(|to| self.members.get(to)).is_some_and(|node| node.view_differs_since.is_some());
         let share = if self.pings_all_members() || view_differs { self.members.len() / 10 } else { 0 };
@@ -148,7 +182,7 @@ impl Cluster {
         let doubted = self.sparse_gossip.doubted().iter().filter_map(|id| self.members.get(*id));
         // Also nodes without an address: only these reports can make them fail.
         let doubted = doubted.filter(|node| self.is_doubted(node) && node.has_joined());
-        chosen.extend(doubted.map(|node| node.id));
+        chosen.extend(doubted.take(doubted_max).map(|node| node.id));
         chosen.iter().filter_map(|id| self.members.get(*id)).map(|node| self.gossip_entry(node)).collect()
     }
 
@@ -185,7 +219,10 @@ impl Cluster {
     // --- When to ping ---
 
     pub(crate) fn ping_random_member(&mut self) {
-        if !self.ticks.is_multiple_of(TICKS_PER_RANDOM_PING) || self.members.len() < 2 {
+        if !self.ticks.is_multiple_of(TICKS_PER_RANDOM_PING)
+            || self.members.len() < 2
+            || self.is_partial_mesh()
+        {
             return;
         }
         let mut oldest: Option<(Mono, NodeId)> = None;
@@ -221,7 +258,7 @@ impl Cluster {
         let all = self.members.peers().take(if pings_all { usize::MAX } else { 0 });
         for node in all.chain(concerned.into_iter().filter_map(|id| self.members.get(id))) {
             match node.ping_sent {
-                None if node.outbound_is_open => {
+                None if self.can_ping(node) => {
                     let silence = now.since(node.pong_received.unwrap_or(Mono(0)));
                     // Each node that holds a reachable node for failed pings it, because only its answer
                     // clears the failure.

@@ -50,8 +50,8 @@ pub(crate) struct SparseGossip {
     /// Digest of this node's view of the cluster.
     view: u64,
     reported_at: Mono,
-    /// The nodes of this node's shard.
-    shard: Vec<NodeId>,
+    /// The other nodes of this node's shard.
+    shard: BTreeSet<NodeId>,
     /// The version of the table, and the tick since which it is unchanged and all is well.
     calm: (u64, u64),
 }
@@ -59,6 +59,10 @@ pub(crate) struct SparseGossip {
 impl SparseGossip {
     pub fn view(&self) -> u64 {
         self.view
+    }
+
+    pub fn shard(&self) -> &BTreeSet<NodeId> {
+        &self.shard
     }
 
     pub fn doubted(&self) -> &[NodeId] {
@@ -69,7 +73,8 @@ impl SparseGossip {
 impl Cluster {
     /// Whether this node pings all members that have been silent for long.
     pub(crate) fn pings_all_members(&self) -> bool {
-        !self.sparse_gossip.is_active || self.now.mono < self.sparse_gossip.full_gossip_until
+        let is_full = !self.sparse_gossip.is_active || self.now.mono < self.sparse_gossip.full_gossip_until;
+        is_full && !self.is_partial_mesh()
     }
 
     /// The nodes that this node always pings, and after which silence; no nodes if it pings all members alike.
@@ -81,13 +86,23 @@ impl Cluster {
         let next =
             self.members.ring_after(self.my_id()).filter(|node| is_watchable(node)).take(WATCHED_MEMBERS);
         let shard_nodes = self.sparse_gossip.shard.iter().filter_map(|id| self.members.get(*id));
-        let shard_nodes = shard_nodes.filter(|node| node.id != self.my_id() && is_watchable(node));
+        let shard_nodes = shard_nodes.filter(|node| is_watchable(node));
         (next.chain(shard_nodes).map(|node| node.id).collect(), interval)
+    }
+
+    /// The other nodes of this node's shard. In a partial mesh also those that only its shard's id connects with it.
+    pub(crate) fn shard_peers(&self) -> BTreeSet<NodeId> {
+        let (me, primary) = (self.members.me(), self.members.my_shard_primary());
+        let shard = me.shard.filter(|_| self.is_partial_mesh());
+        let nodes = self
+            .members
+            .replicas_of(primary)
+            .chain(shard.into_iter().flat_map(|id| self.members.of_shard(id)));
+        nodes.map(|node| node.id).chain([primary]).filter(|id| *id != me.id).collect()
     }
 
     /// Begins a tick: notes whether anything has happened.
     pub(crate) fn note_calm(&mut self) {
-        self.members.drop_quiet_from_restless();
         let is_well =
             self.is_ok() && self.members.restless_peers().all(|node| node.health != Health::Suspected);
         if !(self.sparse_gossip.is_active && is_well && self.sparse_gossip.calm.0 == self.durability.version)
@@ -107,14 +122,17 @@ impl Cluster {
         let is_foreign = |node: &Member| {
             node.has_joined() && !node.is_failed() && node.data_received.is_some() && !node.is_squall
         };
-        self.sparse_gossip.is_active = is_large && !self.members.restless_peers().any(is_foreign);
+        self.sparse_gossip.is_active =
+            self.is_partial_mesh() || is_large && !self.members.restless_peers().any(is_foreign);
         self.update_doubted();
         if self.sparse_gossip.is_active && self.is_table_due() {
-            let primary = self.members.my_shard_primary();
-            self.sparse_gossip.shard =
-                self.members.replicas_of(primary).map(|node| node.id).chain([primary]).collect();
+            self.sparse_gossip.shard = self.shard_peers();
         }
-        if self.ticks.is_multiple_of(TICKS_PER_VIEW) && self.is_table_due() || self.sparse_gossip.view == 0 {
+        if self.is_partial_mesh() {
+            self.sparse_gossip.view = self.members.tally().digest;
+        } else if self.ticks.is_multiple_of(TICKS_PER_VIEW) && self.is_table_due()
+            || self.sparse_gossip.view == 0
+        {
             self.sparse_gossip.view = view_digest(&self.members);
         }
         let (watched, _) = self.watched_members();
@@ -137,6 +155,7 @@ impl Cluster {
         let limit = Nanos(self.options.node_timeout.0 / DOUBT_DIVISOR);
         match node.health {
             Health::Suspected => true,
+            Health::Ok if self.is_partial_mesh() && node.refused_since.is_some() => node.has_joined(),
             Health::Ok => self.sparse_gossip.is_active && node.has_joined() && self.silence_of(node) > limit,
             Health::Failed { .. } => false,
         }
@@ -150,24 +169,30 @@ impl Cluster {
         let silent = NodeFlags(NodeFlags::SUSPECTED | NodeFlags::DOUBTED);
         let doubted = entries.iter().filter(|entry| entry.flags.0 & silent.0 != 0);
         let doubted = doubted.filter_map(|entry| self.members.joined(entry.node));
-        let doubted: Vec<&Member> = doubted.filter(|node| is_watchable(node)).collect();
-        let is_widespread = doubted.len() >= DOUBTS_FOR_FULL_GOSSIP;
-        let (now, recently) = (self.now.mono, Nanos(self.options.node_timeout.0 / PING_DIVISOR));
-        let targets = doubted.into_iter().filter(|node| {
-            node.ping_sent.is_none() && now.since(node.pong_received.unwrap_or(Mono(0))) > recently
-        });
-        let targets: Vec<NodeId> = targets.map(|node| node.id).collect();
-        targets.into_iter().for_each(|id| self.ping(id, GossipKind::Ping));
-        if is_widespread {
+        let doubted: Vec<NodeId> = doubted.filter(|node| is_watchable(node)).map(|node| node.id).collect();
+        doubted.iter().for_each(|id| self.probe_member(*id));
+        if doubted.len() >= DOUBTS_FOR_FULL_GOSSIP {
             self.start_full_gossip();
+        }
+    }
+
+    /// Pings a node, unless it owes an answer already, or has just given one.
+    pub(crate) fn probe_member(&mut self, id: NodeId) {
+        let recently = Nanos(self.options.node_timeout.0 / PING_DIVISOR);
+        let is_due = |node: &Member| {
+            node.ping_sent.is_none() && self.now.mono.since(node.pong_received.unwrap_or(Mono(0))) > recently
+        };
+        if id != self.my_id() && self.members.joined(id).is_some_and(is_due) {
+            self.ping(id, GossipKind::Ping);
         }
     }
 
     /// Compares the sender's view of the cluster with this node's.
     pub(crate) fn compare_view(&mut self, header: &Header) {
         let (now, mine) = (self.now.mono, self.sparse_gossip.view);
+        let is_compared = header.is_squall && !self.is_partial_mesh();
         let Some(node) = self.members.get_mut(header.sender) else { return };
-        if !header.is_squall || header.view_digest == mine {
+        if !is_compared || header.view_digest == mine {
             node.view_differs_since = None;
             return;
         }
@@ -180,7 +205,9 @@ impl Cluster {
 
     /// Tells the nodes that count failure reports which nodes this voter suspects.
     pub(crate) fn report_suspects(&mut self) {
-        if !(self.sparse_gossip.is_active || self.is_quick_failover) || !self.members.me().is_voter() {
+        let is_reporting =
+            (self.sparse_gossip.is_active || self.is_quick_failover) && !self.is_partial_mesh();
+        if !is_reporting || !self.members.me().is_voter() {
             return;
         }
         let suspects = self.members.restless_peers().filter(|node| node.health == Health::Suspected);
@@ -199,6 +226,9 @@ impl Cluster {
     }
 
     fn start_full_gossip(&mut self) {
+        if self.is_partial_mesh() {
+            return self.doubt_majority();
+        }
         self.sparse_gossip.full_gossip_until =
             self.now.mono + Nanos(self.options.node_timeout.0.saturating_mul(FULL_GOSSIP_NODE_TIMEOUTS));
     }
@@ -208,15 +238,17 @@ fn is_watchable(node: &Member) -> bool {
     node.has_joined() && !node.is_failed() && !node.host.is_empty()
 }
 
-/// Digest of all members, their primaries, and the slot count and epoch of each owner: FNV-1a with 64 bits,
-/// in the order of ids. Never zero.
+pub(crate) const FNV_START: u64 = 0xcbf2_9ce4_8422_2325;
+
+/// Continues a digest: FNV-1a with 64 bits.
+pub(crate) fn fnv(digest: u64, bytes: &[u8]) -> u64 {
+    bytes.iter().fold(digest, |digest, byte| (digest ^ u64::from(*byte)).wrapping_mul(0x0100_0000_01b3))
+}
+
+/// Digest of all members, their primaries, and the slot count and epoch of each owner, in the order of ids. Never zero.
 fn view_digest(members: &Members) -> u64 {
-    let mut digest: u64 = 0xcbf2_9ce4_8422_2325;
-    let mut add = |bytes: &[u8]| {
-        for byte in bytes {
-            digest = (digest ^ u64::from(*byte)).wrapping_mul(0x0100_0000_01b3);
-        }
-    };
+    let mut digest = FNV_START;
+    let mut add = |bytes: &[u8]| digest = fnv(digest, bytes);
     for node in members.iter().filter(|node| node.has_joined()) {
         add(node.id.bytes());
         match node.primary {

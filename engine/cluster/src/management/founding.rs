@@ -64,6 +64,9 @@ impl Cluster {
             followers.insert(header.sender, self.now.mono);
         }
         self.send_hello(link, Message::Hello);
+        if self.is_partial_mesh() && self.cluster_id() == Some(header.cluster_id) {
+            self.introduce(link, header);
+        }
     }
 
     fn has_own_data(&self) -> bool {

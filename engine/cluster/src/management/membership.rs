@@ -123,17 +123,44 @@ impl Cluster {
         }
     }
 
-    /// The manager knows these nodes, so they need no handshake.
+    /// A member asks this seed because it hears no manager. It may be new, or have another address.
+    pub(super) fn introduce(&mut self, link: BusLink, header: &Header) {
+        if header.sender == self.my_id() || self.members.joined(header.sender).is_none() {
+            return;
+        }
+        self.update_address_from_ping(link, header);
+        let node = self.members.get(header.sender).expect("looked up above");
+        let message = Message::Members(vec![(node.id, node.host.clone(), node.ports)]);
+        if let Some(manager) = self.manager().filter(|id| ![self.my_id(), header.sender].contains(id)) {
+            self.tell(manager, &message);
+        }
+    }
+
+    /// Another member knows these nodes, so they need no handshake.
     pub(super) fn add_members(&mut self, members: Vec<(NodeId, String, Ports)>) {
         for (id, host, ports) in members {
-            let is_new =
-                self.members.get(id).is_none() && !self.is_buried(id) && !self.forgotten.contains_key(&id);
-            if is_new && host.parse::<std::net::IpAddr>().is_ok() && self.members.len() < MEMBERS_MAX {
-                self.members.insert(Member { host, ports, ..Member::new(id, JoinState::Joined) });
-                self.durability.save_soon();
+            if host.parse::<std::net::IpAddr>().is_ok() && self.learn_member(id, &host, ports) {
                 self.dial(id);
             }
         }
+    }
+
+    /// Adds a node, and returns true, if it is unknown. A partial mesh also takes another address for a known node,
+    /// unless that node answers at the old one.
+    pub(super) fn learn_member(&mut self, id: NodeId, host: &str, ports: Ports) -> bool {
+        if let Some(node) = self.members.get(id) {
+            let has_moved = !host.is_empty() && (node.host != host || node.ports != ports);
+            if has_moved && self.is_partial_mesh() && id != self.my_id() && !node.outbound_is_open {
+                self.change_address(id, host.to_owned(), ports);
+            }
+            return false;
+        }
+        if self.is_buried(id) || self.forgotten.contains_key(&id) || self.members.len() >= MEMBERS_MAX {
+            return false;
+        }
+        self.members.insert(Member { host: host.to_owned(), ports, ..Member::new(id, JoinState::Joined) });
+        self.durability.save_soon();
+        true
     }
 
     // --- Tombstones ---
@@ -158,12 +185,8 @@ impl Cluster {
     }
 
     pub(super) fn tombstone_digest(&self) -> u64 {
-        let number = |id: &NodeId| u64::from_be_bytes(*id.bytes().first_chunk().expect("an id is longer"));
-        self.management
-            .stored
-            .tombstones
-            .iter()
-            .fold(0, |digest, (id, at)| digest ^ number(id).wrapping_add(*at))
+        let tombstones = self.management.stored.tombstones.iter();
+        tombstones.fold(0, |digest, (id, at)| digest ^ id.prefix().wrapping_add(*at))
     }
 
     pub(super) fn merge_tombstones(&mut self, mut all: Vec<(NodeId, u64)>) {

@@ -5,12 +5,13 @@ use serde::{Deserialize, Serialize};
 
 use super::ServerFacts;
 use super::stored::Promise;
+use super::table::Table;
 use crate::slots::{Slot, SlotSet};
 use crate::wire::Ports;
 use crate::{Epoch, NodeId, ShardId};
 
 #[derive(Serialize, Deserialize)]
-pub(super) enum Message {
+pub(crate) enum Message {
     /// To a seed, which answers with `Hello`.
     Probe(Hello),
     Hello(Hello),
@@ -29,11 +30,24 @@ pub(super) enum Message {
     /// For a node that knows fewer than the manager.
     Members(Vec<(NodeId, String, Ports)>),
     Order(Ticket, Order),
+    /// In a partial mesh: what the manager knows of other nodes.
+    Table(Table),
+    /// To the manager, from a node whose table differs.
+    TableWanted,
+    /// To the collectors: the nodes that answer late, and those that are suspected.
+    Doubts {
+        doubted: Vec<NodeId>,
+        suspected: Vec<NodeId>,
+    },
+    /// From a collector to the voters.
+    Doubted(Vec<NodeId>),
+    /// FAIL for many nodes.
+    Failed(Vec<NodeId>),
 }
 
 /// What the header does not say of a node that may found a cluster.
 #[derive(Clone, Serialize, Deserialize)]
-pub(super) struct Hello {
+pub(crate) struct Hello {
     /// It is on disk.
     pub promise: Option<Promise>,
     pub may_found: bool,
@@ -43,7 +57,7 @@ pub(super) struct Hello {
 
 /// What an order assumes: the state of its node, as that node has reported it. A ticket is good for one order.
 #[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Ticket {
+pub(crate) struct Ticket {
     /// Changes with each order that the node takes, and with each start.
     pub turn: u64,
     /// By the node's own clock.
@@ -53,7 +67,7 @@ pub(super) struct Ticket {
 }
 
 #[derive(Serialize, Deserialize)]
-pub(super) struct Report {
+pub(crate) struct Report {
     pub ticket: Ticket,
     pub facts: ServerFacts,
     pub shard: Option<ShardId>,
@@ -77,7 +91,7 @@ pub(super) struct Report {
 }
 
 #[derive(Serialize, Deserialize)]
-pub(super) enum Order {
+pub(crate) enum Order {
     Replicate(NodeId),
     JoinGroup(Vec<String>),
     /// To the primary of a group.
@@ -103,13 +117,17 @@ pub(super) enum Order {
 }
 
 /// Slots, as the first and the last of each range.
-#[derive(Serialize, Deserialize)]
-pub(super) struct Ranges(Vec<(u16, u16)>);
+#[derive(Clone, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Ranges(Vec<(u16, u16)>);
 
 impl Ranges {
     pub fn of(slots: &[u16]) -> Ranges {
         let ranges = slots.chunk_by(|one, next| one + 1 == *next);
         Ranges(ranges.map(|range| (range[0], range[range.len() - 1])).collect())
+    }
+
+    pub fn of_set(slots: &SlotSet) -> Ranges {
+        Ranges(slots.ranges().iter().map(|(first, last)| (first.number(), last.number())).collect())
     }
 
     pub fn slots(&self) -> SlotSet {

@@ -4,7 +4,7 @@
 //!
 //! - `seeds`: which addresses a node asks; `founding`: how it founds a cluster or joins one;
 //! - `membership`: the cluster's id, forgotten nodes, and CLUSTER DRAIN; `stored`: what nodes.conf keeps of that;
-//! - `survey`: the manager's rounds; `view`: reports in the planner's terms;
+//! - `survey`: the manager's rounds; `view`: reports in the planner's terms; `table`: what it tells a partial mesh;
 //! - `report`: what a node says of itself; `orders`: how it checks and takes a step;
 //! - `message`: all that these send over the bus.
 
@@ -16,6 +16,7 @@ mod report;
 mod seeds;
 mod stored;
 mod survey;
+mod table;
 mod view;
 
 use bytes::Bytes;
@@ -23,7 +24,7 @@ use serde::{Deserialize, Serialize};
 use squall_base::Address;
 use squall_clock::{Mono, Nanos};
 
-use self::message::Message;
+pub(crate) use self::message::Message;
 pub(crate) use self::stored::Stored;
 use crate::NodeId;
 use crate::cluster::Cluster;
@@ -108,6 +109,7 @@ pub(crate) struct Management {
     duties: orders::Duties,
     /// The manager and the round that wait for this node's report.
     owed_report: Option<(NodeId, u64)>,
+    table: table::Received,
     /// At the manager.
     survey: Option<Box<survey::Survey>>,
     /// The lines of the latest plan, and when they came.
@@ -164,11 +166,18 @@ impl Cluster {
         // A later release may send messages that this one does not know.
         let Some(message) = Message::decode(bytes).filter(|_| self.is_managed()) else { return };
         let is_ours = self.cluster_id() == Some(header.cluster_id);
+        if is_ours && self.is_partial_mesh() && self.members.joined(header.sender).is_some() {
+            // There may be no other message on this link, and none that tells the epoch in time for an order.
+            self.identify_inbound_link(link, header.sender);
+            self.raise_epoch(header.current_epoch);
+        }
         match message {
             Message::Probe(hello) => self.answer_probe(link, header, &hello),
             Message::Hello(hello) => self.seed_answered(link, header, hello),
             _ if !is_ours => {}
             Message::Tombstones(tombstones) => self.merge_tombstones(tombstones),
+            // A new node learns from it who the manager is.
+            Message::Table(table) => self.take_table(link, header.sender, table),
             _ if self.members.joined(header.sender).is_none() => {}
             Message::Survey { round, plan, tombstones } => {
                 self.answer_survey(header.sender, round, plan, tombstones)
@@ -176,6 +185,11 @@ impl Cluster {
             Message::Report { round, report } => self.take_report(header.sender, round, *report),
             Message::Members(members) => self.add_members(members),
             Message::Order(ticket, order) => self.take_order(header.sender, ticket, order),
+            Message::TableWanted => self.note_table_wanted(header.sender),
+            Message::Doubts { doubted, suspected } => self.collect_doubts(header.sender, &doubted, suspected),
+            Message::Doubted(nodes) => self.probe_doubted(&nodes),
+            Message::Failed(_) if self.links.is_replaced(link) => {}
+            Message::Failed(nodes) => nodes.into_iter().for_each(|id| self.handle_fail(header.sender, id)),
         }
     }
 

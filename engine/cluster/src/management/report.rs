@@ -35,13 +35,18 @@ impl Cluster {
     pub fn measure_slots(&mut self, mut measure: impl FnMut(Slot) -> (u64, usize)) {
         let Some(memory) = self.management.facts.as_ref().map(|facts| facts.memory_bytes) else { return };
         let (own, sizes) = (&self.members.me().slots, &mut self.management.sizes);
-        sizes.measured.without(own).for_each(|slot| _ = sizes.bytes.remove(&slot.number()));
-        sizes.measured.intersect(own);
-        sizes.outdated.intersect(own);
+        if sizes.measured != *own {
+            sizes.measured.without(own).for_each(|slot| _ = sizes.bytes.remove(&slot.number()));
+            sizes.measured.intersect(own);
+            sizes.outdated.intersect(own);
+        }
         let weight = memory + own.len() as u64 * SLOT_WEIGHT;
         let is_old = self.now.mono.since(sizes.pass.0) >= SIZES_AGE_MAX;
         if sizes.outdated.is_empty() && (is_old || memory.abs_diff(sizes.pass.1) > weight / CHANGE_DIVISOR) {
             (sizes.outdated, sizes.pass) = (sizes.measured.clone(), (self.now.mono, memory));
+        }
+        if sizes.outdated.is_empty() && sizes.measured == *own {
+            return;
         }
         let mut fresh = own.clone();
         fresh.subtract(&sizes.measured);
@@ -99,7 +104,7 @@ impl Cluster {
             shard: me.shard,
             slot_count: me.slots.len(),
             slot_bytes: sizes.bytes.iter().map(|(slot, bytes)| (*slot, *bytes)).collect(),
-            known_nodes: self.members.iter().filter(|node| node.has_joined()).count(),
+            known_nodes: self.members.tally().joined,
             tombstones: self.tombstone_digest(),
             is_founder: self.is_founder(),
             is_paused: self.policy().is_paused,

@@ -2,13 +2,14 @@
 //! lowest slot that has not failed, or the founder while there are no slots. It remembers only for how long things have
 //! been as they are.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 
 use squall_base::LogLevel;
 use squall_clock::{Mono, Nanos};
 use squall_planner::{Plan, Step};
 
-use super::message::{Message, Order, Ranges, Report};
+use super::message::{Message, Order, Ranges, Report, Ticket};
+use super::table::Sent;
 use super::view::Census;
 use crate::NodeId;
 use crate::cluster::{Cluster, TICK};
@@ -44,6 +45,9 @@ pub(super) struct Survey {
     pub open_slots_at: Option<Mono>,
     uneven_since: Option<Mono>,
     pub is_rebalancing: bool,
+    pub table: Sent,
+    /// In a partial mesh: orders that take a new epoch. One is sent in each tick, since two would take the same.
+    paced: VecDeque<(NodeId, Ticket, Order)>,
 }
 
 impl Cluster {
@@ -51,7 +55,7 @@ impl Cluster {
         Nanos(TICK.0 * (1 + self.members.len() as u64 / NODES_PER_TICK))
     }
 
-    fn rest_period(&self) -> Nanos {
+    pub(crate) fn rest_period(&self) -> Nanos {
         Nanos(self.options.node_timeout.0 / 4).clamp(REST_MIN, REST_MAX).max(Nanos(self.work_period().0 * 4))
     }
 
@@ -69,8 +73,17 @@ impl Cluster {
                 || self.members.iter().find(|node| node.is_healthy()).is_some_and(|node| node.id == me.id);
             return self.is_founder() || stands_in && self.members.len() > 1 && is_first();
         }
+        me.is_voter() && self.manager() == Some(me.id)
+    }
+
+    /// Before there are slots, only a partial mesh knows it.
+    pub(crate) fn manager(&self) -> Option<NodeId> {
         let manages = |node: &Member| !node.is_failed() && (node.is_managed || node.data_received.is_none());
-        me.is_voter() && self.members.first_owner(manages) == Some(me.id)
+        self.members.first_owner(manages).or(self.management.table.sender)
+    }
+
+    pub(crate) fn is_surveying(&self) -> bool {
+        self.management.survey.is_some()
     }
 
     pub(super) fn poll_survey(&mut self) {
@@ -79,6 +92,9 @@ impl Cluster {
         }
         let (now, work_period) = (self.now.mono, self.work_period());
         let survey = self.management.survey.get_or_insert_default();
+        if let Some((node, ticket, order)) = survey.paced.pop_front() {
+            return self.send_order(node, ticket, order);
+        }
         let has_news = survey.version != self.durability.version && now.since(survey.began) >= work_period;
         match survey.awaited {
             Some(_) if now.since(survey.began).0 > self.options.node_timeout.0 / 2 => self.end_round(),
@@ -89,6 +105,9 @@ impl Cluster {
 
     fn begin_round(&mut self) {
         let is_asked = |node: &Member| node.is_managed && node.is_healthy() && node.any_link().is_some();
+        if self.is_partial_mesh() {
+            self.send_table(is_asked);
+        }
         let asked = self.members.peers().filter(|node| node.has_joined() && is_asked(node)).count();
         let plan = match &self.management.plan {
             Some((lines, _)) => lines.clone(),
@@ -117,9 +136,9 @@ impl Cluster {
         if tombstones != self.tombstone_digest() {
             self.tell(sender, &self.tombstones());
         }
-        let joined = || self.members.iter().filter(|node| node.has_joined());
-        if known_nodes < self.members.len() && known_nodes < joined().count() {
-            let members = joined().map(|node| (node.id, node.host.clone(), node.ports)).collect();
+        if known_nodes < self.members.tally().joined && !self.is_partial_mesh() {
+            let joined = self.members.iter().filter(|node| node.has_joined());
+            let members = joined.map(|node| (node.id, node.host.clone(), node.ports)).collect();
             self.tell(sender, &Message::Members(members));
         }
         if is_complete {
@@ -145,7 +164,7 @@ impl Cluster {
                 let census = self.census(&survey);
                 let plan = squall_planner::plan(&census.view);
                 self.note_durations(&mut survey, &plan, &census);
-                plan.steps.iter().for_each(|step| self.order_step(step, &census, &survey.reports));
+                plan.steps.iter().for_each(|step| self.order_step(step, &census, &mut survey));
                 (lines_of(&plan, &census, &survey.reports), !plan.steps.is_empty())
             }
         };
@@ -162,7 +181,7 @@ impl Cluster {
         };
         (survey.awaited, survey.next_round, survey.version) =
             (None, survey.began + period, self.durability.version);
-        survey.reports.clear();
+        survey.table.reported = std::mem::take(&mut survey.reports).into_keys().collect();
         (self.management.plan, self.management.survey) = (Some((lines, now)), Some(survey));
     }
 
@@ -181,7 +200,8 @@ impl Cluster {
             || survey.is_rebalancing && !plan.is_settled();
     }
 
-    fn order_step(&mut self, step: &Step, census: &Census, reports: &BTreeMap<NodeId, Report>) {
+    fn order_step(&mut self, step: &Step, census: &Census, survey: &mut Survey) {
+        let Survey { reports, paced, .. } = survey;
         let (view, address) = (&census.view, |node: usize| census.addresses[node].clone());
         let primary = |shard: &usize| view.shards[*shard].primary;
         let orders = match step {
@@ -225,11 +245,20 @@ impl Cluster {
         };
         for (node, order) in orders {
             let id = census.ids[node];
-            match reports.get(&id).map(|report| report.ticket) {
-                Some(ticket) if id == self.my_id() => self.take_order(id, ticket, order),
-                Some(ticket) => self.tell(id, &Message::Order(ticket, order)),
-                None => {}
+            let Some(ticket) = reports.get(&id).map(|report| report.ticket) else { continue };
+            if !self.is_partial_mesh() || !matches!(order, Order::Import { .. } | Order::TakeOver) {
+                self.send_order(id, ticket, order);
+            } else if paced.len() as u64 * TICK.0 < self.options.node_timeout.0 / 2 {
+                // Later ones would come with an expired ticket. The next plan has them again.
+                paced.push_back((id, ticket, order));
             }
+        }
+    }
+
+    fn send_order(&mut self, node: NodeId, ticket: Ticket, order: Order) {
+        match node == self.my_id() {
+            true => self.take_order(node, ticket, order),
+            false => self.tell(node, &Message::Order(ticket, order)),
         }
     }
 }

@@ -2,6 +2,7 @@
 //! it has lost.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use squall_clock::Now;
 
@@ -166,13 +167,14 @@ fn parse_address(word: &str, node: &mut Member) -> Result<(), &'static str> {
     let bus = if bus == 0 { client.saturating_add(10_000) } else { bus };
     node.host = host.to_owned();
     node.ports = Ports { client, bus, other_client: 0 };
-    node.announced.hostname = parts.next().unwrap_or_default().to_owned();
+    let announced = Arc::make_mut(&mut node.announced);
+    announced.hostname = parts.next().unwrap_or_default().to_owned();
     for part in parts {
         match part.split_once('=').ok_or("a field without a value")? {
             ("shard-id", text) => {
                 node.shard = Some(ShardId::parse(text.as_bytes()).ok_or("this is no shard's name")?);
             }
-            (name, value) => node.announced.parse_field(name, value)?,
+            (name, value) => announced.parse_field(name, value)?,
         }
     }
     Ok(())

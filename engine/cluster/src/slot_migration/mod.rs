@@ -306,16 +306,9 @@ impl Cluster {
     pub(crate) fn shard_primary_of(&self, node: NodeId) -> Option<NodeId> {
         let known = self.members.joined(node)?;
         let successor = || {
-            let is_successor = |other: &&crate::Member| {
-                other.has_joined()
-                    && other.is_primary()
-                    && known.shard.is_some()
-                    && other.shard == known.shard
-            };
-            self.members
-                .iter()
-                .filter(is_successor)
-                .max_by_key(|other| (other.is_healthy(), other.config_epoch))
+            let primaries =
+                self.members.of_shard(known.shard?).filter(|it| it.has_joined() && it.is_primary());
+            primaries.max_by_key(|other| (other.is_healthy(), other.config_epoch))
         };
         let primary = match known.primary {
             Some(primary) => self.members.joined(primary)?,

@@ -118,9 +118,8 @@ impl Cluster {
     }
 
     /// The primaries with slots in a shard, except `than`.
-    fn other_primaries(&self, shard: ShardId, than: NodeId) -> impl Iterator<Item = &Member> {
-        let is_other = move |node: &&Member| node.id != than && node.is_voter() && node.shard == Some(shard);
-        self.members.owners().filter(is_other)
+    pub(crate) fn other_primaries(&self, shard: ShardId, than: NodeId) -> impl Iterator<Item = &Member> {
+        self.members.of_shard(shard).filter(move |node| node.id != than && node.is_voter())
     }
 
     /// Whether the node that took the last slots of this shard is its new primary.
@@ -191,6 +190,9 @@ impl Cluster {
         let me = self.members.me();
         let sender_is_primary = self.members.get(header.sender).is_some_and(Member::is_primary);
         let collides = me.is_primary() && sender_is_primary && header.config_epoch == me.config_epoch;
+        // An epoch without slots decides nothing, and all new nodes have the same.
+        let is_idle = self.is_partial_mesh() && (me.slots.is_empty() || header.slots.is_empty());
+        let collides = collides && !is_idle;
         // An epoch that was won in an election is known to the voters, so it counts as announced.
         let saved = &self.durability.saved;
         let is_announced = saved.primary.is_some() || saved.config_epoch == me.config_epoch;

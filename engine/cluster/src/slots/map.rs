@@ -1,6 +1,8 @@
 //! The owner of each slot. `Members` also keeps a set of slots per owner; only `Members` changes the two, so
 //! that they agree.
 
+use std::collections::BTreeSet;
+
 use super::set::{SlotRange, range_at};
 use super::{SLOT_COUNT, Slot, SlotSet};
 use crate::NodeId;
@@ -10,6 +12,8 @@ pub struct SlotMap {
     owners: Box<[u16]>,
     owner_ids: Vec<Option<NodeId>>,
     slot_counts: Vec<u16>,
+    /// The indexes that no owner has.
+    vacant: BTreeSet<u16>,
     assigned: usize,
 }
 
@@ -18,7 +22,13 @@ const NO_OWNER: u16 = u16::MAX;
 impl Default for SlotMap {
     fn default() -> SlotMap {
         let owners = vec![NO_OWNER; SLOT_COUNT].into_boxed_slice();
-        SlotMap { owners, owner_ids: Vec::new(), slot_counts: Vec::new(), assigned: 0 }
+        SlotMap {
+            owners,
+            owner_ids: Vec::new(),
+            slot_counts: Vec::new(),
+            vacant: BTreeSet::new(),
+            assigned: 0,
+        }
     }
 }
 
@@ -59,12 +69,17 @@ impl SlotMap {
     }
 
     /// Makes `owner` the owner of the slots; `None`: no node owns them. Returns the former owners that lost slots.
-    pub fn assign(&mut self, slots: &SlotSet, owner: Option<NodeId>) -> Vec<NodeId> {
+    /// `owned` is one of the slots that `owner` has already, if it has any.
+    pub fn assign(&mut self, slots: &SlotSet, owner: Option<NodeId>, owned: Option<Slot>) -> Vec<NodeId> {
         let mut losers = Vec::new();
         if slots.is_empty() {
             return losers;
         }
-        let index = owner.map_or(NO_OWNER, |owner| self.owner_index(owner));
+        let index = match (owner, owned) {
+            (None, _) => NO_OWNER,
+            (Some(_), Some(slot)) => self.owners[slot.index()],
+            (Some(owner), None) => self.add_owner(owner),
+        };
         for (first, last) in slots.ranges() {
             let owners = &mut self.owners[first.index()..=last.index()];
             for run in owners.chunk_by_mut(|one, next| one == next) {
@@ -84,6 +99,7 @@ impl SlotMap {
                     self.slot_counts[previous] -= len as u16;
                     if self.slot_counts[previous] == 0 {
                         self.owner_ids[previous] = None;
+                        self.vacant.insert(previous as u16);
                     }
                 }
             }
@@ -95,14 +111,11 @@ impl SlotMap {
         if index == NO_OWNER { None } else { self.owner_ids[usize::from(index)] }
     }
 
-    fn owner_index(&mut self, owner: NodeId) -> u16 {
-        if let Some(index) = self.owner_ids.iter().position(|id| *id == Some(owner)) {
-            return index as u16;
-        }
-        match self.owner_ids.iter().position(Option::is_none) {
-            Some(free) => {
-                self.owner_ids[free] = Some(owner);
-                free as u16
+    fn add_owner(&mut self, owner: NodeId) -> u16 {
+        match self.vacant.pop_first() {
+            Some(index) => {
+                self.owner_ids[usize::from(index)] = Some(owner);
+                index
             }
             None => {
                 // There are never more owners than slots, so the indexes fit.
@@ -132,7 +145,8 @@ mod tests {
                 let owner = owner.map(|byte| NodeId::from_bytes([byte; 20]));
                 let indexes = first..(first + len).min(64);
                 let slots: SlotSet = indexes.clone().filter_map(Slot::checked).collect();
-                let mut losers = map.assign(&slots, owner);
+                let slots_of_owner = (0..64).map(Slot::at).filter(|slot| map.owner(*slot) == owner);
+                let mut losers = map.assign(&slots, owner, slots_of_owner.min());
                 let changed = &mut model[first as usize..indexes.end as usize];
                 let mut expected: Vec<NodeId> = changed.iter().flatten().copied().collect();
                 expected.retain(|loser| Some(*loser) != owner);

@@ -201,12 +201,16 @@ fn optional_node_id(bytes: &[u8; ID_TEXT_BYTES]) -> Result<Option<NodeId>, WireE
 /// An IP address or a hostname, up to the first zero.
 fn address(bytes: &[u8; ADDRESS_BYTES]) -> Result<String, WireError> {
     let end = bytes.iter().position(|&byte| byte == 0).ok_or(WireError::Text)?;
-    let is_allowed =
-        |&byte: &u8| byte.is_ascii_alphanumeric() || matches!(byte, b'.' | b':' | b'-' | b'_' | b'%');
-    if !bytes[..end].iter().all(is_allowed) {
+    if !is_address(&bytes[..end]) {
         return Err(WireError::Text);
     }
     Ok(String::from_utf8(bytes[..end].to_vec()).expect("ASCII"))
+}
+
+pub(crate) fn is_address(text: &[u8]) -> bool {
+    let is_allowed =
+        |&byte: &u8| byte.is_ascii_alphanumeric() || matches!(byte, b'.' | b':' | b'-' | b'_' | b'%');
+    text.len() < ADDRESS_BYTES && text.iter().all(is_allowed)
 }
 
 /// Reads fields of fixed length; the total length has been checked before.

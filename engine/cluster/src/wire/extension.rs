@@ -63,7 +63,7 @@ impl Extension {
         matches!(self.number(), 4..=7 | SQUALL_TYPE)
     }
 
-    pub(super) fn encode(&self, output: &mut BytesMut) {
+    pub(crate) fn encode(&self, output: &mut BytesMut) {
         let start = output.len();
         output.put_u32(0);
         output.put_u16(self.number());
@@ -92,7 +92,7 @@ impl Extension {
     }
 
     /// Decodes the extension at the beginning of `input`; returns it with the rest.
-    pub(super) fn decode(input: &[u8]) -> Result<(Extension, &[u8]), WireError> {
+    pub(crate) fn decode(input: &[u8]) -> Result<(Extension, &[u8]), WireError> {
         let head = input.first_chunk::<EXTENSION_HEADER_BYTES>().ok_or(WireError::Extension)?;
         let len = u32::from_be_bytes([head[0], head[1], head[2], head[3]]) as usize;
         let kind = u16::from_be_bytes([head[4], head[5]]);

@@ -45,6 +45,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::slots::SlotSet;
 use crate::{ClusterId, Epoch, NodeId};
+pub(crate) use decode::is_address;
 pub use decode::{decode, message_bytes};
 pub use encode::{encode, encode_light};
 pub use extension::Extension;

@@ -5,6 +5,7 @@ use proptest::prelude::*;
 use squall_cluster::{FailoverKind, Health, SetSlot, Slot};
 use squall_cluster_sim::{MS, World};
 
+use crate::partial_mesh;
 use crate::proptest_config::chosen_cases;
 
 #[test]
@@ -199,13 +200,17 @@ fn converges_after(seed: u64, shards: usize, is_sparse: bool, faults: Vec<Fault>
     world.options.full_gossip_nodes_max = if is_sparse { 0 } else { usize::MAX };
     (0..shards * 2).for_each(|machine| world.start(machine));
     world.form_cluster(shards);
+    check_convergence(world, faults, disk_ms);
+}
+
+fn check_convergence(mut world: World, faults: Vec<Fault>, disk_ms: u64) {
     world.settings.disk_latency = disk_ms * MS;
     world.run_ms(2_500);
     for fault in faults {
         inject(&mut world, fault);
     }
     world.heal();
-    for machine in 0..shards * 2 {
+    for machine in 0..world.machines.len() {
         if world.machines[machine].cluster.is_none() {
             world.start(machine);
         }
@@ -238,5 +243,17 @@ proptest! {
         seed in any::<u64>(), faults in prop::collection::vec(fault(12), 1..25), disk_ms in 0..40u64,
     ) {
         converges_after(seed, 6, true, faults, disk_ms);
+    }
+
+    #[test]
+    fn views_converge_after_any_faults_in_a_partial_mesh(
+        seed in any::<u64>(), faults in prop::collection::vec(fault(18), 1..25), disk_ms in 0..40u64,
+    ) {
+        let mut world = partial_mesh::formed(seed, 18);
+        // The manager would undo the moves and failovers, and the check wants a cluster at rest.
+        world.options.management.as_mut().expect("it runs itself").is_paused = true;
+        world.kill(17);
+        world.start(17);
+        check_convergence(world, faults, disk_ms);
     }
 }

@@ -91,21 +91,20 @@ fn no_primary_is_replaced_for_being_slow() {
 
 #[test]
 fn empty_nodes_form_a_cluster_that_outlives_a_zone_and_spreads_its_primaries_again() {
-    let mut world = World::with_seeds(1, 42, 2_000);
-    let primaries_in = |world: &World, zone| {
-        world.machines_in_zone(zone).filter(|it| world.cluster(*it).myself().is_voter()).count()
-    };
-    world.run_until("it is formed", 10_000, World::is_settled);
-    assert_eq!([0, 1, 2].map(|zone| primaries_in(&world, zone)), [7, 7, 7]);
-    // Long enough for the nodes to become calm.
-    world.run_ms(20_000);
-    world.machines_in_zone(0).for_each(|machine| world.power_off(machine));
-    world.run_until("the other zones serve all slots", 20_000, |world| {
-        primaries_in(world, 1) + primaries_in(world, 2) == 21
-    });
-    world.machines_in_zone(0).for_each(|machine| world.start(machine));
-    world.run_ms(1_000);
-    world.run_until("it is settled", 60_000, World::is_settled);
-    assert_eq!([0, 1, 2].map(|zone| primaries_in(&world, zone)), [7, 7, 7]);
-    world.check_invariants();
+    for full_mesh_nodes_max in [42, 41] {
+        let options =
+            Options { node_timeout: Nanos::from_secs(2), full_mesh_nodes_max, ..Options::default() };
+        let mut world = World::with_seeds(1, 42, options);
+        world.run_until("it is formed", 10_000, World::is_settled);
+        assert_eq!(world.primaries_by_zone(), [7, 7, 7]);
+        // Long enough for the nodes to become calm.
+        world.run_ms(20_000);
+        world.machines_in_zone(0).for_each(|machine| world.power_off(machine));
+        world.run_until("the other zones serve all slots", 20_000, |world| world.serves_with(21));
+        world.machines_in_zone(0).for_each(|machine| world.start(machine));
+        world.run_ms(1_000);
+        world.run_until("it is settled", 60_000, World::is_settled);
+        assert_eq!(world.primaries_by_zone(), [7, 7, 7]);
+        world.check_invariants();
+    }
 }

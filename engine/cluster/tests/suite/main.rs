@@ -10,6 +10,7 @@ mod manual_failover;
 mod messages;
 mod nodes_conf;
 mod open_slots;
+mod partial_mesh;
 mod proptest_config;
 mod publishing;
 mod restarted_primary;

@@ -44,6 +44,7 @@ const OWN: [(&str, &str); 37] = [
     ("replica-keep-dataset", "yes"),
     ("cluster-quick-failover", "yes"),
     ("cluster-full-gossip-nodes-max", "32"),
+    ("cluster-full-mesh-nodes-max", "100"),
     ("metrics-port", "0"),
     ("metrics-bind", "127.0.0.1 -::1"),
     ("cluster-election-delay", "-1"),

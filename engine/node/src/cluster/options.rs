@@ -29,6 +29,8 @@ pub(crate) fn options(config: &Config) -> Options {
         no_failover: config.cluster_replica_no_failover,
         quick_failover: config.cluster_quick_failover,
         full_gossip_nodes_max: config.cluster_full_gossip_nodes_max as usize,
+        full_mesh_nodes_max: config.cluster_full_mesh_nodes_max as usize,
+        formats_nodes_conf: true,
         announced_host: config.cluster_announce_ip.clone(),
         ports: Ports {
             client: if config.tls_cluster { encrypted } else { plain },

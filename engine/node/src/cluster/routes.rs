@@ -56,13 +56,13 @@ pub(crate) fn endpoint<'a>(node: &'a Member, config: &Config, approach: Endpoint
 
 /// The address that the node has announced for this kind of client, or the one that nodes use.
 pub(crate) fn host(node: &Member, approach: EndpointKind) -> &str {
-    let Announced { client_ipv4, client_ipv6, .. } = &node.announced;
+    let Announced { client_ipv4, client_ipv6, .. } = &*node.announced;
     let announced = if approach.uses_ipv6 { client_ipv6 } else { client_ipv4 };
     if announced.is_empty() { &node.host } else { announced }
 }
 
 pub(crate) fn port(node: &Member, config: &Config, approach: EndpointKind) -> u16 {
-    let Announced { client_port, client_tls_port, .. } = node.announced;
+    let Announced { client_port, client_tls_port, .. } = *node.announced;
     let announced = if approach.uses_tls { client_tls_port } else { client_port };
     let Ports { client, other_client: other, .. } = node.ports;
     match approach.uses_tls == config.tls_cluster {
