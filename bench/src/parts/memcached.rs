@@ -32,7 +32,7 @@ pub fn program() -> Result<ServerProgram, Failure> {
 struct Pair {
     squall: Server,
     memcached: Child,
-    ports: Vec<u16>,
+    ports: [u16; 3],
 }
 
 impl Pair {
