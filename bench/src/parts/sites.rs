@@ -2,13 +2,15 @@
 
 use std::time::Instant;
 
+use squall_testkit::free_port;
+
 use super::pauses::{await_true, longest_pause_ms};
 use super::{Comparison, take_turns};
 use crate::Failure;
 use crate::client::Client;
 use crate::dataset::{DataType, fill_integers, fill_small, fill_strings};
 use crate::figures::{Goal, Row, Table};
-use crate::launch::{Server, free_ports};
+use crate::launch::Server;
 use crate::load::{self, Load};
 
 /// What is compared, in place of programs.
@@ -25,12 +27,12 @@ const LOG: [&str; 4] = ["--appendonly", "yes", "--auto-aof-rewrite-percentage", 
 /// Two sites at the first two ports. Nothing listens on the last one.
 struct Sites {
     servers: [Server; 2],
-    ports: Vec<u16>,
+    ports: [u16; 3],
 }
 
 impl Sites {
     fn start(comparison: &Comparison<'_>) -> Result<Sites, Failure> {
-        let ports = free_ports(3)?;
+        let ports = [(); 3].map(|()| free_port());
         let start = |at: usize| {
             let (name, peer) = (at.to_string(), format!("{}=127.0.0.1:{}", 1 - at, ports[1 - at]));
             comparison.start_squall_at(
@@ -76,7 +78,7 @@ pub fn measure(comparison: &Comparison<'_>) -> Result<Vec<Table>, Failure> {
 
 fn costs(comparison: &Comparison<'_>) -> Result<Table, Failure> {
     let (options, interrupt) = (comparison.options, &comparison.interrupt);
-    let (sites, ports) = (Sites::start(comparison)?, free_ports(3)?);
+    let (sites, ports) = (Sites::start(comparison)?, [(); 3].map(|()| free_port()));
     let start =
         |at: usize, arguments: &[&str]| comparison.start_squall_at(ports[at], &[&LOG, arguments].concat());
     let plain = [start(0, &[])?, start(1, &["--replicaof", "127.0.0.1", &ports[0].to_string()])?];
