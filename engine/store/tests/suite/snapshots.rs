@@ -314,7 +314,11 @@ fn what_a_file_says_about_itself_comes_back() {
         hash_seed: Some(0x0123_4567_89ab_cdef),
         attachments: Attachments {
             graphs: Default::default(),
-            site: vec!["versions".into(), vec![7; 100_000].into()],
+            site: {
+                let mut fields = squall_store::rdb::LongFields::default();
+                fields.loaded = vec!["versions".into(), vec![7; 100_000].into()];
+                fields
+            },
             indexes: vec![vec![b"FT.CREATE".to_vec(), b"i".to_vec(), vec![0; 300]]],
             functions: vec!["#!lua name=lib\nreturn 1".into()],
             slot_migrations: vec!["job IMPORTING a b 1 2".into(), "other GRANTED c d 3 3".into()],
