@@ -13,6 +13,7 @@ use std::path::Path;
 use crate::mesh::{A, B, Mesh};
 use crate::sites::{assert_at_rest, heal, say, sites, start};
 
+#[allow(clippy::disallowed_methods, reason = "the test reads its own files")]
 fn open(case: &str) -> Mesh {
     let mut mesh = sites(0);
     for (at, site) in [(A, "fra"), (B, "nyc")] {
