@@ -9,7 +9,7 @@ use squall_commands::config::{Config, Parameter};
 
 const FACTS: &str = include_str!("facts/config-redis-8.10.txt");
 /// Parameters that only Squall has.
-const OWN: [(&str, &str); 37] = [
+const OWN: [(&str, &str); 38] = [
     ("proxy-port", "0"),
     ("proxy-timeout", "30000"),
     ("tls-proxy-port", "0"),
