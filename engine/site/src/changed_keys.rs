@@ -1,5 +1,6 @@
 //! What is left of batches that have left the log before every site had them: for each key that they have changed, and that
-//! exists, the newest of their versions. Sites reconcile by it. It is never larger than the dataset.
+//! exists, the last version of each writer. Sites reconcile by it. One version would not do: the newest one by the clocks
+//! can be the one that the other site has.
 
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
@@ -12,6 +13,10 @@ use crate::version_vector::Version;
 
 /// Higher databases share this number.
 const DB_MAX: usize = 255;
+/// With more writers of one key, the oldest version goes.
+const WRITERS_MAX: usize = 8;
+/// The clocks of sites are taken to differ by less.
+const SKEW_MS_MAX: u64 = 600_000;
 
 /// Each row has the key's database in its highest byte, and a hash of its name in the others.
 #[derive(Clone, Debug, Default)]
@@ -19,6 +24,16 @@ pub struct ChangedKeys(Table<(u64, Version)>);
 
 fn id_of(key: Key<'_>) -> u64 {
     (key.db.min(DB_MAX) as u64) << 56 | xxh3_64_with_seed(key.name, key.db as u64) >> 8
+}
+
+/// Whether the change surely came first. A batch does not name all that its author had seen.
+fn is_before(change: Version, batch: &Batch) -> bool {
+    match change.writer == batch.version.writer {
+        true => change.number < batch.version.number,
+        false => {
+            batch.learned.has(change) || change.unix_ms < batch.version.unix_ms.saturating_sub(SKEW_MS_MAX)
+        }
+    }
 }
 
 impl ChangedKeys {
@@ -30,9 +45,18 @@ impl ChangedKeys {
         self.0.len() * Table::<(u64, Version)>::ROW_BYTES
     }
 
-    pub fn version(&self, key: Key<'_>) -> Option<Version> {
-        let id = id_of(key);
-        self.0.get(id, |row| row.0 == id).map(|row| row.1)
+    /// The newest change of the key among the batches that `counts`.
+    pub fn newest(&self, key: Key<'_>, counts: impl Fn(Version) -> bool) -> Option<Version> {
+        self.versions(id_of(key)).filter(|version| counts(*version)).max()
+    }
+
+    fn versions(&self, id: u64) -> impl Iterator<Item = Version> {
+        self.0.candidates(id).filter(move |row| row.0 == id).map(|row| row.1)
+    }
+
+    fn remove_oldest(&mut self, id: u64) -> Option<(u64, Version)> {
+        let oldest = self.versions(id).min()?;
+        self.0.remove(id, |row| *row == (id, oldest))
     }
 
     pub(crate) fn note(&mut self, batch: &Batch, store: &impl Store) {
@@ -41,8 +65,8 @@ impl ChangedKeys {
             match effect.change {
                 Change::WithinSite(_) => {}
                 Change::Flush if effect.key.db >= DB_MAX => {}
-                Change::Flush => self.0.retain(|row| row.0 >> 56 != id >> 56 || row.1 >= batch.version),
-                _ if store.head(effect.key).is_none() => _ = self.0.remove(id, |row| row.0 == id),
+                Change::Flush => self.0.retain(|row| row.0 >> 56 != id >> 56 || !is_before(row.1, batch)),
+                _ if store.head(effect.key).is_none() => while self.remove_oldest(id).is_some() {},
                 _ => self.raise(id, batch.version),
             }
         }
@@ -53,10 +77,15 @@ impl ChangedKeys {
     }
 
     fn raise(&mut self, id: u64, version: Version) {
-        match self.0.get_mut(id, |row| row.0 == id) {
-            Some(row) => row.1 = row.1.max(version),
-            None => self.0.insert(id, (id, version)),
+        if let Some((_, known)) = self.0.get_mut(id, |row| row.0 == id && row.1.writer == version.writer) {
+            known.unix_ms = known.unix_ms.max(version.unix_ms);
+            known.number = known.number.max(version.number);
+            return;
         }
+        if self.versions(id).count() == WRITERS_MAX {
+            self.remove_oldest(id);
+        }
+        self.0.insert(id, (id, version));
     }
 
     pub(crate) fn into_pieces(self) -> impl Iterator<Item = Vec<u8>> {

@@ -84,9 +84,8 @@ impl Rebaser {
     ) -> bool {
         let place = |version| (version, key.db, key.name.to_vec(), Vec::new());
         let is_later = || {
-            self.changed
-                .version(key)
-                .is_some_and(|other| other > version && self.onto.has(other) && !self.delivered.has(other))
+            self.changed.newest(key, |other| self.onto.has(other) && !self.delivered.has(other))
+                > Some(version)
         };
         match change {
             Change::Set { .. } if is_later() => _ = self.replaced.insert(place(version)),

@@ -125,8 +125,8 @@ impl State {
     pub fn recover_changed_keys(&mut self) {
         if !self.ledger.agreed.covers(&self.ledger.dropped) {
             for key in self.versions.keys() {
-                let newest = self.versions.values(key).iter().map(|(.., value)| value.version).max();
-                newest.into_iter().for_each(|version| self.changed.note_key(key, version));
+                let values = self.versions.values(key);
+                values.iter().for_each(|(.., value)| self.changed.note_key(key, value.version));
             }
         }
     }

@@ -113,6 +113,12 @@ impl<T: Clone> Table<T> {
         Some(&page.rows[page.position(hash as u32, is_it)?])
     }
 
+    /// The rows with this hash, and maybe others. Their order differs between machines.
+    pub fn candidates(&self, hash: u64) -> impl Iterator<Item = &T> {
+        let page = &self.pages[self.page_of(hash as u32)];
+        page.index.iter_hash(spread(hash as u32)).map(|at| &page.rows[*at as usize])
+    }
+
     #[inline]
     pub fn get_mut(&mut self, hash: u64, is_it: impl Fn(&T) -> bool) -> Option<&mut T> {
         let page = self.page_of(hash as u32);

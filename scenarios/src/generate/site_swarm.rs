@@ -46,8 +46,14 @@ enum Story {
     LargeValues,
     /// It loses its disk, and its clients read while it joins.
     EarlyReaders,
-    /// It is away for longer than the logs of all sites. Keys that only one site writes lose nothing.
+    /// It is away for longer than the logs of all sites. They are too short even for a full sync, until the operator
+    /// raises their limit. Keys that only one site writes lose nothing.
     AllLogsFull,
+    /// It is away while it, or the first site, or each of the two takes more keys than the limit has versions for.
+    ManyKeys {
+        at_first: bool,
+        at_last: bool,
+    },
 }
 
 impl Story {
@@ -58,10 +64,16 @@ impl Story {
             Story::None
                 | Story::FullLog
                 | Story::AllLogsFull
+                | Story::ManyKeys { .. }
                 | Story::Caches
                 | Story::LongAbsence
                 | Story::LargeValues
         )
+    }
+
+    /// Of a key that both sides have written, a reconciliation may keep only one value.
+    fn reconciles(self) -> bool {
+        matches!(self, Story::AllLogsFull | Story::ManyKeys { at_first: true, at_last: true })
     }
 }
 
@@ -69,7 +81,7 @@ impl Story {
 pub fn draw(seed: u64) -> Scenario {
     use Story::{
         AllLogsFull, Backup, Caches, EarlyReaders, Failover, FullLog, LargeValues, LongAbsence, LostDisk,
-        LostSite, LostWrites, Sentinels,
+        LostSite, LostWrites, ManyKeys, Sentinels,
     };
     let family = &mut seeded_rng(family_of(seed), "site swarm shape", 0);
     let story = *pick(
@@ -87,7 +99,14 @@ pub fn draw(seed: u64) -> Scenario {
     let stories = [Sentinels, Sentinels, Caches, Caches, LongAbsence, LargeValues, EarlyReaders];
     let story =
         if story != Story::OneWrite && chance(operation, 0.4) { *pick(operation, &stories) } else { story };
-    let story = if story != Story::OneWrite && chance(operation, 0.1) { AllLogsFull } else { story };
+    let limits = [(true, false), (false, true), (true, true)]
+        .map(|(at_first, at_last)| ManyKeys { at_first, at_last });
+    let story = match below(operation, 20) {
+        _ if story == Story::OneWrite => story,
+        0 => AllLogsFull,
+        1..4 => *pick(operation, &limits),
+        _ => story,
+    };
     let sites = sites(family, story);
     let busy = &sites[..sites.len() - usize::from(story == Story::OneWrite)];
     let (clients, lasting) = (client_groups(family, busy, story), Span::from_millis(LASTING_MS));
@@ -118,8 +137,11 @@ pub fn draw(seed: u64) -> Scenario {
     let mut zeros = vec!["diverging-nodes"];
     zeros.extend(story.keeps_writes().then_some("lost-writes"));
     zeros.extend(
-        (!matches!(story, Backup | FullLog | AllLogsFull | Story::TwoPrimaries | Sentinels))
-            .then_some("site-copies"),
+        (!matches!(
+            story,
+            Backup | FullLog | AllLogsFull | ManyKeys { .. } | Story::TwoPrimaries | Sentinels
+        ))
+        .then_some("site-copies"),
     );
     scenario.expectations = zeros.into_iter().map(expect_zero).map(unspanned).collect();
     if matches!(story, Story::None | FullLog) { lasting::vary(seed, scenario) } else { scenario }
@@ -145,20 +167,22 @@ fn sites(rng: &mut ChaCha8Rng, story: Story) -> Vec<SiteSpec> {
 /// Each site has clients of each kind that is drawn. Some of them turn to other sites when theirs fails.
 fn client_groups(rng: &mut ChaCha8Rng, sites: &[SiteSpec], story: Story) -> Vec<ClientGroup> {
     use WorkloadKind::{
-        Counters, Lists, MixedCommands, Promises, Races, Scripts, Sets, Streams, Transactions,
+        Counters, EditRaces, Lists, MixedCommands, Promises, Races, Scripts, Sets, Streams, Transactions,
     };
     let mut groups = Vec::new();
-    // Of a key that both sides have written, a reconciliation may keep only one value.
-    let reconciles = story == Story::AllLogsFull;
+    let reconciles = story.reconciles();
     let kept: &[_] =
         if reconciles { &[Lists, Sets] } else { &[Counters, Transactions, Scripts, Lists, Sets, Streams] };
     let kept = *pick(rng, kept);
-    for (kind, rate) in
-        [(Races, 40.0), (*pick(rng, &[Promises, Promises, MixedCommands]), 15.0), (kept, 10.0)]
-    {
+    for (kind, rate) in [
+        (*pick(rng, &[Races, Races, EditRaces]), 40.0),
+        (*pick(rng, &[Promises, Promises, MixedCommands]), 15.0),
+        (kept, 10.0),
+    ] {
         let (keys, wanders) = (*pick(rng, &[1, 3, 8]), chance(rng, 0.2) && !reconciles);
-        // Under `maxmemory` a key may go although it was prolonged.
-        if kind == Promises && (reconciles || matches!(story, Story::Caches | Story::LongAbsence)) {
+        // Under `maxmemory` a key may go although it was prolonged. A rebased DEL takes what its author had not seen.
+        let is_inexact = matches!(story, Story::Caches | Story::LongAbsence | Story::ManyKeys { .. });
+        if kind == Promises && (reconciles || is_inexact) {
             continue;
         }
         for (at, site) in sites.iter().enumerate() {
@@ -201,6 +225,10 @@ fn equip(rng: &mut ChaCha8Rng, story: Story, scenario: &mut Scenario) {
             }
             Story::AllLogsFull => {
                 configure(scenario, &site.nodes, &[("site-log-max-size", "16kb")]);
+                continue;
+            }
+            Story::ManyKeys { at_first, at_last } if is_last && at_last || !is_last && at_first => {
+                configure(scenario, &site.nodes, &[("site-log-max-size", "1mb")]);
                 continue;
             }
             Story::LargeValues => (of(WorkloadKind::Lists, 0.5, 1, 256 << 10), None),
@@ -307,8 +335,9 @@ fn tell(rng: &mut ChaCha8Rng, story: Story, scenario: &mut Scenario) {
             let again = step(at + below(rng, 3_000), 2_000, Fault::Crash { node: last.nodes[1].clone() });
             faults.extend(chance(rng, 0.6).then_some(again));
         }
-        Story::LongAbsence | Story::AllLogsFull => {
-            faults.push(step(1_000, 7_000, cut(&last.nodes, &other_nodes)))
+        Story::LongAbsence | Story::AllLogsFull | Story::ManyKeys { .. } => {
+            faults.push(step(1_000, 7_000, cut(&last.nodes, &other_nodes)));
+            orders = overflow(story, &scenario.sites);
         }
         Story::LostWrites => {
             config = Some(("appendfsync", "everysec"));
@@ -355,6 +384,33 @@ fn tell(rng: &mut ChaCha8Rng, story: Story, scenario: &mut Scenario) {
     scenario.operator.extend(
         orders.into_iter().map(|(at, order)| unspanned(OperatorStep { at: Span::from_millis(at), order })),
     );
+}
+
+/// What the operator does about the limit.
+fn overflow(story: Story, sites: &[SiteSpec]) -> Vec<(u64, Order)> {
+    let mut orders = Vec::new();
+    for (at, site) in sites.iter().enumerate() {
+        for node in site.nodes.iter().cloned() {
+            match story {
+                Story::AllLogsFull => {
+                    let words = ["CONFIG", "SET", "site-log-max-size", "4mb"].map(str::to_owned).into();
+                    orders.push((LASTING_MS + 6_000, Order::Send { node, words }));
+                }
+                Story::ManyKeys { at_first, at_last }
+                    if at == 0 && at_first || at + 1 == sites.len() && at_last =>
+                {
+                    orders.extend((0..4).map(|turn| {
+                        let script =
+                            format!("for n = 1, 2000 do redis.call('SET', '{at}-{turn}-' .. n, n) end");
+                        let words = vec!["EVAL".to_owned(), script, "0".to_owned()];
+                        (4_500 + 700 * turn, Order::SendOnce { node: node.clone(), words })
+                    }));
+                }
+                _ => {}
+            }
+        }
+    }
+    orders
 }
 
 /// The times are those of the old primary's restart, of the promotion, and of the old primary's demotion.

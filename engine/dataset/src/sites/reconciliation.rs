@@ -19,13 +19,12 @@ use squall_store::Cursor;
 use super::author::Author;
 use super::definitions::DEFINITIONS_DB;
 use super::elements::kind_of;
-use super::recovery::Changes;
+use super::recovery::{Changes, SLICE_LOG_BYTES};
 use super::site::{BesideKeys, Shared};
 use crate::Dataset;
 
-/// A slice looks at so many keys, and at so much of a log.
+/// A slice looks at so many keys.
 const SLICE_KEYS: usize = 1_000;
-const SLICE_LOG_BYTES: usize = 256 << 10;
 const KEYS_PER_SCAN: usize = 50;
 
 pub(super) struct Reconciler {
@@ -78,9 +77,7 @@ impl Reconciler {
             let keys = match self.scan_keys(data, &changes.received.data) {
                 Some(keys) => keys.into_iter().map(|key| (key, Version::STABLE)).collect(),
                 None if self.pending.is_empty() => {
-                    let mut writers = own.state.ledger.writers();
-                    writers.push((self.writer, own.home.clone(), changes.ledger().seen.of(self.writer) + 1));
-                    return changes.make(Record::Fork(writers)).map(|()| true);
+                    return changes.fork(own, self.writer).map(|()| true);
                 }
                 None => Vec::from_iter(self.pending.pop_first()),
             };
@@ -132,12 +129,8 @@ impl Reconciler {
 
     /// Turns a slice of the other dataset's log into changed keys. True at its end.
     fn drop_their_log(&mut self, changes: &mut Changes<'_>) -> Result<bool, String> {
-        let ledger = changes.ledger();
-        if self.their_keys.is_none() && ledger.dropped != ledger.seen {
-            let dropped = ledger.dropping(&ledger.seen, "", SLICE_LOG_BYTES as u64);
-            return changes
-                .make(Record::Stable { stable: VersionVector::default(), dropped })
-                .map(|()| false);
+        if self.their_keys.is_none() && !changes.drop_log()? {
+            return Ok(false);
         }
         self.their_keys.get_or_insert_with(|| changes.received.shared.state.changed.clone());
         Ok(true)
@@ -164,10 +157,11 @@ impl Reconciler {
         (data, own, scratch): (&Dataset, &Shared, &mut Shared),
         changes: &mut Changes<'_>,
     ) -> Result<(), String> {
+        let is_new_there = |version| !self.their_batches.has(version);
         let own_change =
-            own.state.changed.version(key).max(Some(logged)).filter(|it| !self.their_batches.has(*it));
-        let their_change = self.their_keys.as_ref().and_then(|keys| keys.version(key));
-        let their_change = their_change.filter(|it| !own.state.ledger.seen.has(*it));
+            own.state.changed.newest(key, is_new_there).max(Some(logged).filter(|it| is_new_there(*it)));
+        let is_new_here = |version| !own.state.ledger.seen.has(version);
+        let their_change = self.their_keys.as_ref().and_then(|keys| keys.newest(key, is_new_here));
         let (definition, entry) = match key.db {
             DEFINITIONS_DB => (own.beside.definitions.get(key.name), None),
             db => (None, data.keyspace.db(db).lookup(key.name)),

@@ -2,21 +2,46 @@
 //! Its replicas get the same changes as records.
 
 use rand_core::Rng;
-use squall_site::{Ledger, Rebase, Rebaser, Record, Recovery, SlotRange, Writer};
+use squall_site::{Ledger, Rebase, Rebaser, Record, Recovery, SlotRange, VersionVector, Writer};
 
 use super::copy::Received;
 use super::reconciliation::Reconciler;
 use super::records::{FindLocalCommand, NO_DATASET};
+use super::site::Shared;
 use crate::Dataset;
 
 /// A slice ends when its batches are so long: a few milliseconds of work.
 const SLICE_BYTES: usize = 128 << 10;
+/// So much of a log is read or dropped in a slice.
+pub(super) const SLICE_LOG_BYTES: usize = 256 << 10;
 
 /// How far a [`Recovery`] has come.
 #[derive(Default)]
 pub struct RecoveryProgress {
     rebaser: Option<Rebaser>,
     reconciler: Option<Reconciler>,
+}
+
+impl RecoveryProgress {
+    /// With `token`, the result is a fork by that writer. True when it is complete.
+    fn step(
+        &mut self,
+        data: &Dataset,
+        own: &Shared,
+        (rebase, token): (Option<&Rebase>, Option<Writer>),
+        changes: &mut Changes<'_>,
+    ) -> Result<bool, String> {
+        if let (None, Some(writer)) = (rebase, token) {
+            let reconciler = self.reconciler.get_or_insert_with(|| Reconciler::new(writer, own, changes));
+            return reconciler.step(data, own, changes);
+        }
+        let has_all = catch_up(&own.state.ledger, rebase, &mut self.rebaser, changes)?;
+        match token.filter(|_| has_all) {
+            Some(writer) if changes.drop_log()? => changes.fork(own, writer).map(|()| true),
+            Some(_) => Ok(false),
+            None => Ok(has_all),
+        }
+    }
 }
 
 /// The changes of one slice.
@@ -45,6 +70,23 @@ impl<'a> Changes<'a> {
 
     pub fn is_full(&self) -> bool {
         self.bytes >= SLICE_BYTES
+    }
+
+    /// Drops a slice of the log. True if that was all of it.
+    pub fn drop_log(&mut self) -> Result<bool, String> {
+        let ledger = self.ledger();
+        if ledger.dropped != ledger.seen {
+            let dropped = ledger.dropping(&ledger.seen, "", SLICE_LOG_BYTES as u64);
+            self.make(Record::Stable { stable: VersionVector::default(), dropped })?;
+        }
+        Ok(self.ledger().dropped == self.ledger().seen)
+    }
+
+    /// The dataset counts all batches of `own`, and one more of `writer`, which no site has.
+    pub fn fork(&mut self, own: &Shared, writer: Writer) -> Result<(), String> {
+        let mut writers = own.state.ledger.writers();
+        writers.push((writer, own.home.clone(), self.ledger().seen.of(writer) + 1));
+        self.make(Record::Fork(writers))
     }
 }
 
@@ -83,7 +125,7 @@ impl Dataset {
     ) -> Result<Option<Record>, String> {
         self.seal_batch();
         let range = self.site_mut().range_mut(slots).ok_or(NO_DATASET)?;
-        let rebase = if let Recovery::Rebase(rebase) = recovery { Some(rebase) } else { None };
+        let rebase = recovery.rebase();
         if *recovery != Recovery::Discard
             && slots.is_all()
             && range.ledger().is_some_and(|it| !it.is_upgraded)
@@ -93,16 +135,11 @@ impl Dataset {
         }
         let mut copy = std::mem::take(&mut range.copy);
         let mut changes = Changes::to(copy.received(self, find)?, find);
-        let token = (*recovery == Recovery::Reconcile).then(|| Writer::new(0, self.rng.next_u64()));
+        let token = recovery.forks().then(|| Writer::new(0, self.rng.next_u64()));
         let own = self.site.as_ref().and_then(|site| site.range(slots)?.shared.as_ref());
-        let is_complete = match (own.filter(|_| *recovery != Recovery::Discard), token) {
-            (None, _) => Ok(true),
-            (Some(own), None) => catch_up(&own.state.ledger, rebase, &mut progress.rebaser, &mut changes),
-            (Some(own), Some(writer)) => {
-                let reconciler =
-                    progress.reconciler.get_or_insert_with(|| Reconciler::new(writer, own, &changes));
-                reconciler.step(self, own, &mut changes)
-            }
+        let is_complete = match own.filter(|_| *recovery != Recovery::Discard) {
+            None => Ok(true),
+            Some(own) => progress.step(self, own, (rebase, token), &mut changes),
         };
         if !changes.made.is_empty() {
             changes.received.changes += 1;

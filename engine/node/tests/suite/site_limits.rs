@@ -218,3 +218,33 @@ fn three_sites_that_were_all_apart_keep_the_keys_of_each() {
     assert_eq!([say(mesh, A, "DBSIZE"), say(mesh, A, "GET last")], ["9001", "2"]);
     assert_at_rest(mesh, &[A, B, C]);
 }
+
+#[test]
+fn two_sites_with_whole_logs_lose_no_increment_to_one_that_has_dropped_versions() {
+    let mesh = &mut limited(3);
+    mesh.isolate(C);
+    [A, B, C].into_iter().for_each(|at| _ = say(mesh, at, &format!("INCR n; RPUSH l {at}")));
+    repeat(mesh, C, 4_000, "'SET', 'c' .. n, n");
+    mesh.servers[C].isolated = false;
+    for _ in 0..100 {
+        [A, B, C].into_iter().for_each(|at| assert!(say(mesh, at, "INCR n").parse::<u64>().is_ok()));
+        mesh.run(Nanos::from_millis(100));
+    }
+    reconcile(mesh);
+    assert_eq!([say(mesh, A, "GET n"), say(mesh, A, "LLEN l"), say(mesh, A, "DBSIZE")], ["303", "3", "4002"]);
+    assert_at_rest(mesh, &[A, B, C]);
+}
+
+#[test]
+fn writes_travel_both_ways_while_the_logs_keep_overflowing() {
+    let mesh = &mut sites(2);
+    [A, B].into_iter().for_each(|at| _ = say(mesh, at, "CONFIG SET site-log-max-size 1"));
+    for n in 0..3_000 {
+        [A, B].into_iter().for_each(|at| _ = say(mesh, at, &format!("SET {at}-{n} 1")));
+        mesh.run(Nanos::from_millis(10));
+    }
+    assert_eq!([A, B].map(|at| say(mesh, at, "EXISTS 0-500 1-500")), ["2"; 2]);
+    reconcile(mesh);
+    assert_eq!(say(mesh, A, "DBSIZE"), "6000");
+    assert_at_rest(mesh, &[A, B]);
+}

@@ -16,9 +16,8 @@ use crate::version_vector::VersionVector;
 /// How long a site may take to connect, before its log is given up on.
 const CONNECTING_TIME: Nanos = Nanos::from_secs(5);
 
-/// How long two sites wait for a way to keep all writes, before one of them reconciles. The site whose name comes first
-/// waits longer, so that the other one does it.
-const STALL_TIMES: [Nanos; 2] = [Nanos::from_secs(2), Nanos::from_secs(6)];
+/// How long sites wait for a way without a fork, and then for each site whose turn to fork comes before their own.
+const TURN_SECONDS: u64 = 2;
 
 /// What becomes of the writes that a received dataset lacks.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -29,8 +28,23 @@ pub enum Recovery {
     /// Their batches are merged into it.
     Merge,
     Rebase(Rebase),
-    /// Their batches are gone, or other sites have them too and would not rebase them. The keys are compared.
+    /// Other sites have some of their batches too. The result is a fork, so that those sites take it in place of them.
+    RebaseAndFork(Rebase),
+    /// Their batches are gone. The keys are compared, and the result is a fork.
     Reconcile,
+}
+
+impl Recovery {
+    pub fn rebase(&self) -> Option<&Rebase> {
+        match self {
+            Recovery::Rebase(rebase) | Recovery::RebaseAndFork(rebase) => Some(rebase),
+            _ => None,
+        }
+    }
+
+    pub fn forks(&self) -> bool {
+        matches!(self, Recovery::RebaseAndFork(_) | Recovery::Reconcile)
+    }
 }
 
 #[derive(Clone, Debug, Default)]
@@ -65,7 +79,7 @@ impl Exchange {
     }
 
     pub(super) fn rebases(&self) -> bool {
-        self.sync.as_ref().is_some_and(|sync| matches!(sync.recovery, Recovery::Rebase(_)))
+        self.sync.as_ref().is_some_and(|sync| sync.recovery.rebase().is_some())
     }
 
     /// A site that lacks stable values sends no new batch, since it may have to rebase them. It dials all sites again, so
@@ -142,18 +156,16 @@ impl Exchange {
         let waits =
             if self.may_write(ledger) { self.awaits_a_log(now) } else { !self.unaware_sites().is_empty() };
         if self.sync.is_some() || waits {
-            return;
+            return self.peers.values_mut().for_each(|peer| peer.stalled = None);
         }
         let ledger = self.shared(ledger);
-        let found = self.find_source(ledger).or_else(|| {
-            let site = self.find_stalled(ledger.filter(|ledger| ledger.is_upgraded)?, now)?;
-            Some((site, Recovery::Reconcile))
-        });
+        let found = self
+            .find_source(ledger)
+            .or_else(|| self.find_stalled(ledger.filter(|ledger| ledger.is_upgraded)?, now));
         if let Some((from, recovery)) = found
             && let Some(connection) = self.peers[&from].accepted
         {
             self.actions.push_back(Action::Send(connection, Message::FullSyncWanted));
-            self.peers.values_mut().for_each(|peer| peer.stalled = None);
             self.sync = Some(IncomingSync { from, recovery, ..IncomingSync::default() });
         }
     }
@@ -186,25 +198,49 @@ impl Exchange {
     }
 
     /// A site whose dataset this one needs, and that for some time has come no nearer to being a source.
-    fn find_stalled(&mut self, ledger: &Ledger, now: Mono) -> Option<String> {
-        let mut found = None;
-        for (site, peer) in &mut self.peers {
+    fn find_stalled(&mut self, ledger: &Ledger, now: Mono) -> Option<(String, Recovery)> {
+        // What a site makes of a dataset that it is taking may help all.
+        let is_taking = |peer: &Peer| {
+            peer.wants_full_sync || peer.connected().is_some_and(|status| status.synced_bytes > 0)
+        };
+        let is_quiet = !self.peers.values().any(is_taking);
+        for peer in self.peers.values_mut() {
             let is_stalled = |status: &&Status| {
                 let takes_batches =
                     !self.is_fenced && !status.is_stuck && status.seen.covers(&ledger.dropped);
-                peer.owed.is_some() && !takes_batches && status.synced_bytes == 0 && !peer.wants_full_sync
+                is_quiet && peer.owed.is_some() && !takes_batches
             };
             let lacked = peer.connected().filter(is_stalled).map(|it| ledger.dropped.count_beyond(&it.seen));
             peer.stalled = lacked.map(|lacked| match peer.stalled {
                 Some((since, before)) if lacked >= before => (since, lacked),
                 _ => (now, lacked),
             });
-            let time = STALL_TIMES[usize::from(self.options.site < *site)];
-            if peer.stalled.is_some_and(|(since, _)| now >= since + time) {
-                found.get_or_insert_with(|| site.clone());
-            }
         }
-        found
+        let is_due = |(_, peer): &(&String, &Peer)| match (peer.stalled, peer.connected()) {
+            (Some((since, _)), Some(status)) => {
+                now >= since + Nanos::from_secs(TURN_SECONDS * self.turn(ledger, status))
+            }
+            _ => false,
+        };
+        let (site, peer) = self.peers.iter().find(is_due)?;
+        let mut delivered = peer.connected()?.seen.clone();
+        delivered.intersect(&ledger.seen);
+        let recovery = match delivered.covers(&ledger.dropped) {
+            true => Recovery::RebaseAndFork(Rebase { onto: VersionVector::default(), delivered }),
+            false => Recovery::Reconcile,
+        };
+        Some((site.clone(), recovery))
+    }
+
+    /// Sites fork one at a time, the last name first. But a site lets the other one go first if only that one has its
+    /// writes in its log, or else if that one lacks far more: it would never get anything while the logs keep overflowing.
+    fn turn(&self, ledger: &Ledger, other: &Status) -> u64 {
+        let yields = match (other.seen.covers(&ledger.dropped), ledger.seen.covers(&other.dropped)) {
+            (is_logged_here, is_logged_there) if is_logged_here != is_logged_there => is_logged_there,
+            _ => ledger.seen.count_beyond(&other.seen) > 2 * other.seen.count_beyond(&ledger.seen),
+        };
+        let later_names = self.peers.keys().filter(|site| **site > self.options.site).count();
+        (1 + later_names + if yields { self.peers.len() + 1 } else { 0 }) as u64
     }
 
     /// A site that rebases serves no full sync. Of sites that wait for each other, one with a later name gives way.

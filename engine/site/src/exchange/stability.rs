@@ -14,6 +14,8 @@ use crate::version_vector::{VersionVector, Writer};
 
 /// How much leaves the log with one record.
 const DROPPED_BYTES_MAX: u64 = 1 << 20;
+/// A smaller limit is that of the log alone.
+const COMMON_LIMIT_BYTES_MIN: u64 = 256 << 10;
 /// Versions may exceed the limit for so many ticks before the site forks.
 const EXCESS_TICKS_MAX: u32 = 10;
 
@@ -32,6 +34,7 @@ pub(super) struct Report {
 pub(super) struct Memory {
     /// For the log and the versions together.
     pub bytes_max: u64,
+    pub log_bytes_max: u64,
     pub version_bytes: u64,
     /// How many ticks have found the versions above the limit.
     excess_ticks: u32,
@@ -41,7 +44,11 @@ pub(super) struct Memory {
 
 impl Memory {
     pub fn unlimited() -> Memory {
-        Memory { bytes_max: u64::MAX, ..Memory::default() }
+        Memory { bytes_max: u64::MAX, log_bytes_max: u64::MAX, ..Memory::default() }
+    }
+
+    pub fn is_half_full(&self, log_bytes: u64) -> bool {
+        log_bytes + self.version_bytes > self.bytes_max / 2 || log_bytes > self.log_bytes_max / 2
     }
 
     pub fn tick(&mut self) {
@@ -99,8 +106,10 @@ impl Exchange {
 
     /// The limit of the log and the versions, and the size of the versions unless some are being dropped. To be called
     /// before each [`Exchange::next_record`].
-    pub fn set_memory(&mut self, bytes_max: u64, version_bytes: Option<u64>) {
-        (self.memory.bytes_max, self.memory.version_bytes) = (bytes_max, version_bytes.unwrap_or(0));
+    pub fn set_memory(&mut self, limit_bytes: u64, version_bytes: Option<u64>) {
+        let bytes_max = limit_bytes.max(COMMON_LIMIT_BYTES_MIN);
+        (self.memory.bytes_max, self.memory.log_bytes_max) = (bytes_max, limit_bytes);
+        self.memory.version_bytes = version_bytes.unwrap_or(0);
         if version_bytes.is_some_and(|bytes| bytes <= bytes_max) {
             self.memory.excess_ticks = 0;
         }
@@ -123,7 +132,7 @@ impl Exchange {
 
     /// What keeps the log and the versions within their limit.
     pub(super) fn next_trimming_record(&mut self, ledger: &Ledger) -> Option<Record> {
-        let Memory { bytes_max, version_bytes, excess_ticks, may_force } = self.memory;
+        let Memory { bytes_max, log_bytes_max, version_bytes, excess_ticks, may_force } = self.memory;
         let forks = ledger.is_upgraded && excess_ticks > EXCESS_TICKS_MAX && version_bytes > bytes_max;
         if forks && ledger.log_bytes() <= DROPPED_BYTES_MAX {
             let nobody = Writer::new(0, !self.writer.0);
@@ -141,7 +150,8 @@ impl Exchange {
             }
         }
         let room = if forks { 0 } else { bytes_max - version_bytes.min(bytes_max / 8 * 7) };
-        let excess = ledger.log_bytes().checked_sub(room).filter(|excess| *excess > 0)? + bytes_max / 16;
+        let excess = ledger.log_bytes().checked_sub(room.min(log_bytes_max)).filter(|excess| *excess > 0)?
+            + log_bytes_max / 16;
         let within = if ledger.dropped.covers(&ledger.agreed) { &ledger.seen } else { &ledger.agreed };
         let dropped = ledger.dropping(within, &self.options.site, excess.min(DROPPED_BYTES_MAX));
         Some(Record::Stable { stable: VersionVector::default(), dropped })

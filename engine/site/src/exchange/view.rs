@@ -188,7 +188,7 @@ impl Exchange {
         let Some(ledger) = ledger else { return };
         let line = if !ledger.agreed.covers(&ledger.dropped) || ledger.agreed != ledger.stable {
             "The log for other sites has reached site-log-max-size: a site that is away will need a whole dataset"
-        } else if ledger.log_bytes() + self.memory.version_bytes > self.memory.bytes_max / 2 {
+        } else if self.memory.is_half_full(ledger.log_bytes()) {
             "The log for other sites takes more than half of site-log-max-size"
         } else {
             return drop(self.told.remove("the log"));

@@ -106,7 +106,7 @@ impl World {
             let exchange = Exchange::new(options.clone(), Writer::new(0, rng.next_u64()), None);
             let memory = match story {
                 FullLog if at == 0 => (200, 0),
-                FullLogs => (400, [100, 320, 320, 500][rng.next_u32() as usize % 4]),
+                FullLogs => (400, [64, 200, 200, 320][rng.next_u32() as usize % 4] << 10),
                 _ => (u64::MAX, 0),
             };
             Site { options, memory, exchange, past: vec![None], safe: 0, copy: 0, is_up: at < listed }
@@ -191,7 +191,7 @@ impl World {
                     data.merge(&batch);
                 }
             }
-            Recovery::Rebase(rebase) => {
+            Recovery::Rebase(rebase) | Recovery::RebaseAndFork(rebase) => {
                 let mut rebaser = Rebaser::new(rebase, &data.state);
                 while let Some(batch) = own.next_batch_for(&data.state.ledger, Some(rebase))? {
                     self.has_rebased = true;
@@ -199,13 +199,13 @@ impl World {
                 }
             }
             // The other site's value stays.
-            Recovery::Reconcile => {
-                assert!(self.story != Story::FullLog || self.sites.len() > 2, "one full log loses no write");
-                self.has_rebased = true;
-                let mut writers = own.writers();
-                writers.push((Writer::new(0, self.rng.next_u64()), NAMES[at].to_owned(), 1));
-                assert!(data.state.settle(&Record::Fork(writers), &data.store));
-            }
+            Recovery::Reconcile => assert_ne!(self.story, Story::FullLog, "one full log loses no write"),
+        }
+        if recovery.forks() {
+            self.has_rebased = true;
+            let mut writers = own.writers();
+            writers.push((Writer::new(0, self.rng.next_u64()), NAMES[at].to_owned(), 1));
+            assert!(data.state.settle(&Record::Fork(writers), &data.store));
         }
         self.changed(at, data);
         self.begin_writer(at);
