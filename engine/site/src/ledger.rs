@@ -9,7 +9,8 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 
 use crate::codec::{Put, Reader, piece};
-use crate::effect::{Effect, Effects};
+use crate::edit::{Edit, Operation, Segment};
+use crate::effect::{Change, Effect, Effects};
 use crate::log::{Log, Logged, logged_size};
 use crate::rebase::Rebase;
 use crate::version_vector::{Version, VersionVector, Writer};
@@ -62,6 +63,20 @@ impl Batch {
 
     pub fn effects(&self) -> Effects<'_> {
         Effects(Reader(&self.bytes[self.effects_at..]))
+    }
+
+    /// How many of its edits take time for each later one of their value, if they come late.
+    pub fn ordered_edits(&self) -> usize {
+        let is_ordered = |edit: Edit<'_>| {
+            use Operation::{Add, Increment, Patch};
+            matches!(edit.operation, Add(..) | Increment { .. } | Patch(..))
+                || edit.path.iter().any(|segment| matches!(segment, Segment::FromEnd(_)))
+        };
+        let edits = self.effects().filter_map(|effect| match effect.change {
+            Change::Edit { edit, .. } => Edit::read(edit),
+            _ => None,
+        });
+        edits.map(is_ordered).filter(|is_ordered| *is_ordered).count()
     }
 }
 

@@ -15,6 +15,8 @@ use crate::versions::{Author, Versions};
 
 /// With more periods than this, the newest one grows.
 const PERIODS_MAX: usize = 64;
+/// Going over so many bytes of versions takes about as long as merging one byte of a batch.
+const VERSION_BYTES_PER_BYTE: usize = 1_000;
 /// Capacity of the buffer for one batch that is kept for the next.
 const KEPT_BYTES_MAX: usize = 256 << 10;
 
@@ -76,6 +78,12 @@ impl State {
         self.written.shrink_to(KEPT_BYTES_MAX);
         self.ledger.enter(&batch);
         Some(batch)
+    }
+
+    /// How long merging a batch may take, as the length of a batch of plain writes that takes as long.
+    pub fn work_bytes(&self, batch: &Batch) -> usize {
+        let for_each = self.versions.memory_bytes() / VERSION_BYTES_PER_BYTE;
+        batch.bytes.len() + if for_each > batch.bytes.len() { for_each * batch.ordered_edits() } else { 0 }
     }
 
     /// Merges a batch that [`Ledger::fit`] calls the next. `merged` is called after each effect.

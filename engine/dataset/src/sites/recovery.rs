@@ -63,7 +63,9 @@ impl<'a> Changes<'a> {
 
     pub fn make(&mut self, record: Record) -> Result<(), String> {
         self.received.change(&record, self.find)?;
-        self.bytes += if let Record::Batch(batch) = &record { batch.bytes.len() } else { 0 };
+        if let Record::Batch(batch) = &record {
+            self.bytes += self.received.shared.state.work_bytes(batch);
+        }
         self.made.push(record);
         Ok(())
     }

@@ -4,7 +4,7 @@ use std::io;
 
 use bytes::BytesMut;
 use rand_core::Rng;
-use squall_commands::sites::RecoveryProgress;
+use squall_commands::sites::{RecoveryProgress, SiteRange};
 use squall_commands::{ClientId, Engine};
 use squall_site::{
     Action, Connection, Exchange, Message, Options, Published, Record, Recovery, SlotRange, Standing,
@@ -155,7 +155,7 @@ impl RangeWriter {
         effects: &mut Effects,
         heard: &mut Vec<Published>,
     ) -> bool {
-        let (before, mut has_settled) = (engine.data.propagation.len(), false);
+        let (before, mut has_settled, mut work_bytes) = (engine.data.propagation.len(), false, 0);
         while !self.has_records
             && let Some(record) = self.next_record(engine)
         {
@@ -167,11 +167,16 @@ impl RangeWriter {
                 (Ok(()), Record::Stable { .. }) => {
                     self.has_records = std::mem::replace(&mut has_settled, true)
                 }
+                (Ok(()), Record::Batch(batch)) => {
+                    let state = range(engine, self.slots).and_then(SiteRange::state);
+                    work_bytes += state.map_or(0, |state| state.work_bytes(&batch));
+                }
                 (Ok(()), _) => {}
                 (Err(reason), Record::FullSyncPart(_)) => self.exchange.refuse_full_sync(&reason),
                 (Err(reason), _) => effects.warning(format!("A write of another site is refused: {reason}")),
             }
-            self.has_records |= engine.data.propagation.len() - before > RECORD_BYTES_PER_TURN;
+            self.has_records |=
+                work_bytes.max(engine.data.propagation.len() - before) > RECORD_BYTES_PER_TURN;
         }
         self.untold_bytes += engine.data.propagation.len() - before;
         self.recover(engine, effects)

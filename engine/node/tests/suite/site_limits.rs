@@ -5,7 +5,7 @@ use squall_clock::Nanos;
 use crate::mesh::{A, B, C, Mesh, port, seconds};
 use crate::sites::{assert_at_rest, assert_says, heal, say, sites, start, start_as};
 
-const LIMIT: u64 = 256 << 10;
+const LIMIT: u64 = 1 << 20;
 
 fn limited(count: usize) -> Mesh {
     let mut mesh = sites(count);
@@ -19,8 +19,9 @@ fn figure(mesh: &mut Mesh, at: usize, field: &str) -> u64 {
 
 /// Runs a command for each of `count` numbers, which is `n` in it. The limit holds meanwhile.
 fn repeat(mesh: &mut Mesh, at: usize, count: usize, command: &str) {
-    for first in (0..count).step_by(100) {
-        let script = format!("for n = {first}, {first} + 99 do redis.call({command}) end");
+    for first in (0..count).step_by(count.min(400)) {
+        let script =
+            format!("for n = {first}, {first} + math.min({count}, 400) - 1 do redis.call({command}) end");
         mesh.send(at, &["EVAL", &script, "0"]);
         mesh.run(Nanos::from_millis(100));
         assert_eq!(mesh.reply(at), Some(squall_resp::Value::Null));
@@ -60,8 +61,8 @@ fn a_site_that_has_dropped_versions_gets_all_writes_of_the_other() {
     say(mesh, B, "INCRBY n 100; DEL gone; RPUSH l b; MSET a-last 1 b-last b; INCR a-last");
     mesh.run(seconds(1));
     say(mesh, A, "SET a-last 7");
-    repeat(mesh, A, 5_000, "'SET', 'a' .. n, n");
-    assert!(figure(mesh, A, "site_versions") < 2_500);
+    repeat(mesh, A, 20_000, "'SET', 'a' .. n, n");
+    assert!(figure(mesh, A, "site_versions") < 10_000);
     mesh.servers[B].isolated = false;
     // Both take writes all the time.
     for _ in 0..100 {
@@ -105,8 +106,8 @@ fn sites_whose_logs_have_both_overflowed_reconcile_by_key() {
         B,
         "MSET b-sets b b-last b; DEL b-deletes; INCR b-counts; RPUSH l y; EXPIRE l 1000; FT.CREATE new SCHEMA t TAG",
     );
-    repeat(mesh, A, 5_000, "'SET', 'a' .. n, string.rep('x', 100)");
-    repeat(mesh, B, 5_000, "'HSET', 'b' .. n, 't', n, 'more', string.rep('x', 100)");
+    repeat(mesh, A, 12_000, "'SET', 'a' .. n, string.rep('x', 100)");
+    repeat(mesh, B, 12_000, "'HSET', 'b' .. n, 't', n, 'more', string.rep('x', 100)");
     // What a site knows of its changes outlasts a restart.
     say(mesh, B, "BGREWRITEAOF");
     mesh.run(seconds(1));
@@ -137,7 +138,7 @@ fn sites_whose_logs_have_both_overflowed_reconcile_by_key() {
         ("PERSIST l", "1"),
         ("FT._LIST", "new"),
         ("FT.SEARCH new @t:{7} NOCONTENT", "1 b7"),
-        ("DBSIZE", "10211"),
+        ("DBSIZE", "24211"),
     ] {
         assert_eq!(say(mesh, A, read), expected, "{read}");
     }
@@ -173,7 +174,7 @@ fn edits_stay_within_the_limit_too() {
     for n in 1..=100 {
         mesh.call(
             A,
-            &["EVAL", &format!("for i = 0, 99 do redis.call('TS.ADD', 't', {n} * 100 + i, 1) end"), "0"],
+            &["EVAL", &format!("for i = 0, 399 do redis.call('TS.ADD', 't', {n} * 400 + i, 1) end"), "0"],
         );
         mesh.run(Nanos::from_millis(300));
         // Versions may exceed it for a second.
@@ -181,7 +182,7 @@ fn edits_stay_within_the_limit_too() {
     }
     say(mesh, A, "JSON.SET j $.a 1");
     reconcile(mesh);
-    assert_says(mesh, A, "TS.INFO t", "totalSamples 10001");
+    assert_says(mesh, A, "TS.INFO t", "totalSamples 40001");
     assert_eq!(say(mesh, A, "JSON.OBJLEN j"), "2");
     assert_at_rest(mesh, &[A, B]);
 }
@@ -192,11 +193,11 @@ fn two_sites_go_on_merging_while_the_third_is_away_for_too_long() {
     mesh.isolate(C);
     say(mesh, C, "INCR n");
     for round in 0..25 {
-        repeat(mesh, A, 100, &format!("'SET', 'a{round}-' .. n, n"));
-        repeat(mesh, B, 100, &format!("'SET', 'b{round}-' .. n, n"));
+        repeat(mesh, A, 400, &format!("'SET', 'a{round}-' .. n, n"));
+        repeat(mesh, B, 400, &format!("'SET', 'b{round}-' .. n, n"));
         [A, B].into_iter().for_each(|at| _ = say(mesh, at, "INCR n"));
     }
-    assert_eq!([say(mesh, A, "GET n"), say(mesh, B, "DBSIZE")], ["50", "5001"]);
+    assert_eq!([say(mesh, A, "GET n"), say(mesh, B, "DBSIZE")], ["50", "20001"]);
     assert_eq!([A, B].map(|at| figure(mesh, at, "site_copies")), [0; 2]);
     reconcile(mesh);
     assert_eq!(say(mesh, A, "GET n"), "51");
@@ -209,13 +210,13 @@ fn three_sites_that_were_all_apart_keep_the_keys_of_each() {
     [A, B].into_iter().for_each(|at| mesh.isolate(at));
     for at in [A, B, C] {
         say(mesh, at, &format!("SET last {at}"));
-        repeat(mesh, at, 3_000, &format!("'SET', '{at}-' .. n, string.rep('x', 100)"));
+        repeat(mesh, at, 10_000, &format!("'SET', '{at}-' .. n, string.rep('x', 100)"));
     }
     mesh.servers.iter_mut().for_each(|server| server.isolated = false);
     mesh.run(seconds(1));
     assert_says(mesh, A, "SITES", "has parted from this site");
     reconcile(mesh);
-    assert_eq!([say(mesh, A, "DBSIZE"), say(mesh, A, "GET last")], ["9001", "2"]);
+    assert_eq!([say(mesh, A, "DBSIZE"), say(mesh, A, "GET last")], ["30001", "2"]);
     assert_at_rest(mesh, &[A, B, C]);
 }
 
@@ -224,14 +225,17 @@ fn two_sites_with_whole_logs_lose_no_increment_to_one_that_has_dropped_versions(
     let mesh = &mut limited(3);
     mesh.isolate(C);
     [A, B, C].into_iter().for_each(|at| _ = say(mesh, at, &format!("INCR n; RPUSH l {at}")));
-    repeat(mesh, C, 4_000, "'SET', 'c' .. n, n");
+    repeat(mesh, C, 16_000, "'SET', 'c' .. n, n");
     mesh.servers[C].isolated = false;
     for _ in 0..100 {
         [A, B, C].into_iter().for_each(|at| assert!(say(mesh, at, "INCR n").parse::<u64>().is_ok()));
         mesh.run(Nanos::from_millis(100));
     }
     reconcile(mesh);
-    assert_eq!([say(mesh, A, "GET n"), say(mesh, A, "LLEN l"), say(mesh, A, "DBSIZE")], ["303", "3", "4002"]);
+    assert_eq!(
+        [say(mesh, A, "GET n"), say(mesh, A, "LLEN l"), say(mesh, A, "DBSIZE")],
+        ["303", "3", "16002"]
+    );
     assert_at_rest(mesh, &[A, B, C]);
 }
 

@@ -15,7 +15,7 @@ use crate::version_vector::{VersionVector, Writer};
 /// How much leaves the log with one record.
 const DROPPED_BYTES_MAX: u64 = 1 << 20;
 /// A smaller limit is that of the log alone.
-const COMMON_LIMIT_BYTES_MIN: u64 = 256 << 10;
+const COMMON_LIMIT_BYTES_MIN: u64 = 1 << 20;
 /// Versions may exceed the limit for so many ticks before the site forks.
 const EXCESS_TICKS_MAX: u32 = 10;
 

@@ -106,7 +106,7 @@ impl World {
             let exchange = Exchange::new(options.clone(), Writer::new(0, rng.next_u64()), None);
             let memory = match story {
                 FullLog if at == 0 => (200, 0),
-                FullLogs => (400, [64, 200, 200, 320][rng.next_u32() as usize % 4] << 10),
+                FullLogs => (400, [256, 800, 800, 1_280][rng.next_u32() as usize % 4] << 10),
                 _ => (u64::MAX, 0),
             };
             Site { options, memory, exchange, past: vec![None], safe: 0, copy: 0, is_up: at < listed }
