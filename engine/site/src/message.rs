@@ -69,6 +69,8 @@ pub struct Status {
     pub agreed: VersionVector,
     /// `cluster-whole-databases`.
     pub whole_databases: Vec<usize>,
+    /// It is about to fork, or waits for its turn to.
+    pub will_fork: bool,
 }
 
 /// How two datasets differ.
@@ -191,6 +193,7 @@ impl Status {
         if self.can_upgrade {
             self.agreed.write(out);
             out.list(&self.whole_databases, |out, db| out.number(*db as u64));
+            out.flag(self.will_fork);
         }
     }
 
@@ -219,6 +222,7 @@ impl Status {
                 can_upgrade: true,
                 agreed: VersionVector::read(from)?,
                 whole_databases: from.list(Reader::index)?,
+                will_fork: from.flag()?,
                 ..status
             },
         })

@@ -46,6 +46,7 @@ impl Exchange {
                 peer.answer = Some(status.seen.clone());
             }
             peer.stable.clone_from(&status.stable);
+            peer.will_fork = status.will_fork;
             self.agreed_elsewhere.unite(&status.agreed);
             peer.status = Some(status);
         }

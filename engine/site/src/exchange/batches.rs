@@ -19,7 +19,7 @@ impl Exchange {
         self.update_fence(ledger);
         let leaving = if self.options.sends_only_safe { self.safe.as_ref() } else { Some(&ledger.seen) };
         let Some(mut leaving) = leaving.map(Cow::Borrowed) else { return };
-        if self.is_fenced {
+        if self.holds_batches() {
             // What another site has will not be rebased.
             let mut delivered = VersionVector::default();
             self.peers.values().filter_map(Peer::connected).for_each(|status| delivered.unite(&status.seen));

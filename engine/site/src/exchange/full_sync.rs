@@ -93,6 +93,17 @@ impl Exchange {
         }
     }
 
+    pub(super) fn will_fork(&self) -> bool {
+        self.sync.as_ref().is_some_and(|sync| sync.recovery.forks())
+            || self.peers.values().any(|peer| peer.stalled.is_some())
+    }
+
+    /// No new batch leaves before a fork either. Sites that had exchanged what the fork lacks would need another one, and
+    /// two pairs of sites would go on like that for ever.
+    pub(super) fn holds_batches(&self) -> bool {
+        self.is_fenced || self.peers.values().any(|peer| peer.will_fork)
+    }
+
     /// What a dataset must have so that this site's other batches can be rebased on it. `None` if there are no others.
     fn plan_rebase(&self, ledger: &Ledger) -> Option<Rebase> {
         let mut delivered = VersionVector::default();
@@ -149,7 +160,7 @@ impl Exchange {
         for peer in
             self.peers.values_mut().filter(|it| it.heard_at.is_some_and(|at| now >= at + CONNECTING_TIME))
         {
-            peer.stable = VersionVector::default();
+            (peer.stable, peer.will_fork) = (VersionVector::default(), false);
         }
         self.shared(ledger).into_iter().for_each(|ledger| self.update_fence(ledger));
         self.break_deadlock();
@@ -204,10 +215,10 @@ impl Exchange {
             peer.wants_full_sync || peer.connected().is_some_and(|status| status.synced_bytes > 0)
         };
         let is_quiet = !self.peers.values().any(is_taking);
+        let holds_batches = self.holds_batches();
         for peer in self.peers.values_mut() {
             let is_stalled = |status: &&Status| {
-                let takes_batches =
-                    !self.is_fenced && !status.is_stuck && status.seen.covers(&ledger.dropped);
+                let takes_batches = !holds_batches && !status.is_stuck && status.seen.covers(&ledger.dropped);
                 is_quiet && peer.owed.is_some() && !takes_batches
             };
             let lacked = peer.connected().filter(is_stalled).map(|it| ledger.dropped.count_beyond(&it.seen));

@@ -98,6 +98,8 @@ struct Peer {
     lead_ms: i64,
     /// What is stable there, until it has been away for a while. It must not fence this site from the others for good.
     stable: VersionVector,
+    /// From its status, for as long as `stable`.
+    will_fork: bool,
     /// What went over `dialed`.
     sent: VersionVector,
     /// What a full sync over `dialed` has.
@@ -339,6 +341,7 @@ impl Exchange {
             can_upgrade: true,
             agreed: of_ledger(|ledger| &ledger.agreed),
             whole_databases: self.options.whole_databases.clone(),
+            will_fork: self.will_fork(),
         };
         self.actions.push_back(Action::Send(connection, Message::Status(Box::new(status))));
     }
