@@ -10,6 +10,7 @@ const LIMIT: u64 = 1 << 20;
 fn limited(count: usize) -> Mesh {
     let mut mesh = sites(count);
     (0..count).for_each(|at| _ = say(&mut mesh, at, &format!("CONFIG SET site-log-max-size {LIMIT}")));
+    mesh.run(seconds(5));
     mesh
 }
 

@@ -14,7 +14,7 @@ use crate::record::Record;
 use crate::version_vector::VersionVector;
 
 /// How long a site may take to connect, before its log is given up on.
-const CONNECTING_TIME: Nanos = Nanos::from_secs(5);
+pub(super) const CONNECTING_TIME: Nanos = Nanos::from_secs(5);
 
 /// How long sites wait for a way without a fork, and then for each site whose turn to fork comes before their own.
 const TURN_SECONDS: u64 = 2;

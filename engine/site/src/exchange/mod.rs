@@ -21,8 +21,8 @@ use std::collections::{BTreeMap, VecDeque};
 use squall_base::LogLevel;
 use squall_clock::{Mono, Now};
 
-use self::full_sync::IncomingSync;
 pub use self::full_sync::Recovery;
+use self::full_sync::{CONNECTING_TIME, IncomingSync};
 use self::messages::MessageQueue;
 pub use self::messages::Published;
 use self::stability::{Memory, Report};
@@ -257,11 +257,11 @@ impl Exchange {
     /// To be called ten times a second.
     pub fn tick(&mut self, ledger: Option<&Ledger>, now: Now) {
         self.may_stabilize = true;
-        self.memory.tick();
+        let is_new = now.mono < *self.began.get_or_insert(now.mono) + CONNECTING_TIME;
+        self.memory.tick(is_new, self.peers.values().all(|peer| peer.connected().is_some()));
         if let Some(ledger) = ledger {
             self.take_reports(ledger);
         }
-        self.began.get_or_insert(now.mono);
         self.request_full_sync(ledger, now.mono);
         self.tell_changes(ledger, now);
         self.send_statuses(ledger, now);

@@ -51,9 +51,11 @@ impl Memory {
         log_bytes + self.version_bytes > self.bytes_max / 2 || log_bytes > self.log_bytes_max / 2
     }
 
-    pub fn tick(&mut self) {
-        self.excess_ticks += u32::from(self.version_bytes > self.bytes_max);
-        self.may_force = true;
+    /// A new writer may have taken a dataset with more versions than its limit. If it dropped them before the others have
+    /// connected, it would need that dataset again.
+    pub fn tick(&mut self, is_new: bool, has_heard_all: bool) {
+        self.excess_ticks += u32::from(self.version_bytes > self.bytes_max && !is_new);
+        self.may_force = !is_new || has_heard_all;
     }
 }
 
