@@ -243,13 +243,14 @@ fn two_sites_with_whole_logs_lose_no_increment_to_one_that_has_dropped_versions(
 #[test]
 fn writes_travel_both_ways_while_the_logs_keep_overflowing() {
     let mesh = &mut sites(2);
-    [A, B].into_iter().for_each(|at| _ = say(mesh, at, "CONFIG SET site-log-max-size 1"));
-    for n in 0..3_000 {
-        [A, B].into_iter().for_each(|at| _ = say(mesh, at, &format!("SET {at}-{n} 1")));
-        mesh.run(Nanos::from_millis(10));
+    [A, B].into_iter().for_each(|at| _ = say(mesh, at, "CONFIG SET site-log-max-size 16kb"));
+    let longer_than_the_log = "x".repeat(20_000);
+    for n in 0..300 {
+        [A, B].into_iter().for_each(|at| _ = say(mesh, at, &format!("SET {at}-{n} {longer_than_the_log}")));
+        mesh.run(Nanos::from_millis(100));
     }
-    assert_eq!([A, B].map(|at| say(mesh, at, "EXISTS 0-500 1-500")), ["2"; 2]);
+    assert_eq!([A, B].map(|at| say(mesh, at, "EXISTS 0-50 1-50")), ["2"; 2]);
     reconcile(mesh);
-    assert_eq!(say(mesh, A, "DBSIZE"), "6000");
+    assert_eq!(say(mesh, A, "DBSIZE"), "600");
     assert_at_rest(mesh, &[A, B]);
 }
