@@ -4,9 +4,9 @@
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
-use squall_site::{Rebase, Record, SlotRange, State};
+use squall_site::{Key, Rebase, Record, SlotRange, State};
 use squall_store::rdb::{LoadOptions, Loader, Loading};
-use squall_store::{Entry, Slot};
+use squall_store::{Entry, Slot, Stream};
 
 use super::keys::Keys;
 use super::records::{FindLocalCommand, UNREADABLE};
@@ -46,6 +46,7 @@ pub(super) struct Received {
     pub shared: Shared,
     /// How many of the copy's changes it has.
     pub changes: usize,
+    streams_with_groups: Vec<(usize, Vec<u8>)>,
 }
 
 impl Received {
@@ -58,6 +59,21 @@ impl Received {
         self.data.notifications.clear();
         result.map(drop)
     }
+
+    /// The consumer groups in these slots go on from where they are in `live`, which has `own` beside its keys.
+    fn resume_groups(&mut self, live: &Dataset, own: Option<&Shared>, slots: SlotRange) {
+        // The first release has taken the groups as they came, and its files count on that.
+        let origin = self.shared.state.ledger.origin;
+        if !own.is_some_and(|own| own.state.ledger.is_upgraded && own.state.ledger.origin == origin) {
+            return;
+        }
+        let is_due = |(db, name): &mut (usize, Vec<u8>)| live.is_in(slots, Key { db: *db, name });
+        for (db, name) in self.streams_with_groups.extract_if(.., is_due) {
+            if let Some(before) = live.keyspace.db(db).lookup(&name).and_then(Entry::collection::<Stream>) {
+                _ = self.data.edit(db, &name, |stream: &mut Stream, _| stream.resume_groups(before));
+            }
+        }
+    }
 }
 
 impl IncomingCopy {
@@ -68,9 +84,10 @@ impl IncomingCopy {
             if !decoder.feed(&self.parts)? {
                 return Ok(());
             }
-            let Decoder { data, range, .. } = *self.decoder.take().expect("it was just used");
+            let Decoder { data, range, loader, .. } = *self.decoder.take().expect("it was just used");
             let shared = range.finish().and_then(|range| range.shared).ok_or(UNREADABLE)?;
-            self.received = Some(Box::new(Received { data, shared, changes: 0 }));
+            let streams_with_groups = loader.streams_with_groups;
+            self.received = Some(Box::new(Received { data, shared, changes: 0, streams_with_groups }));
         }
         let received = self.received.as_mut().expect("it is complete");
         while let Some(bytes) = self.changes.get(received.changes) {
@@ -163,6 +180,7 @@ impl Dataset {
         if !self.config.cluster_enabled || received.shared.beside.slots != range.slots {
             return Err("it has other slots".to_owned());
         }
+        received.resume_groups(self, range.shared.as_ref(), SlotRange { last, ..range.slots });
         for slot in range.slots.slots().filter(|slot| Some(*slot) > installed && *slot <= last) {
             for db in 0..self.keyspace.databases() {
                 let theirs = received.data.keyspace.db(db);
@@ -195,6 +213,7 @@ impl Dataset {
             while !catch_up(&own.state.ledger, rebase, &mut rebaser, &mut Changes::to(received, find))? {}
         }
         if range.slots.is_all() {
+            received.resume_groups(self, range.shared.as_ref(), range.slots);
             self.dirty += received.data.keyspace.len() as u64;
             let empty = squall_store::Keyspace::new(0, 0, squall_store::Partitioning::ByHash);
             let old = self.keyspace.take_keys_of(std::mem::replace(&mut received.data.keyspace, empty));

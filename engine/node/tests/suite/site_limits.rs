@@ -254,3 +254,20 @@ fn writes_travel_both_ways_while_the_logs_keep_overflowing() {
     assert_eq!(say(mesh, A, "DBSIZE"), "600");
     assert_at_rest(mesh, &[A, B]);
 }
+
+#[test]
+fn a_consumer_group_keeps_its_place_in_a_full_sync() {
+    let mesh = &mut sites(2);
+    say(mesh, A, "CONFIG SET site-log-max-size 16kb; XADD s 1 f v; XADD s 2 f v; XGROUP CREATE s g 0");
+    heal(mesh);
+    mesh.isolate(B);
+    say(mesh, B, "XADD s 4 f v; XREADGROUP GROUP g c STREAMS s >; XACK s g 1 4");
+    say(mesh, A, "XADD s 3 f v; XADD s 5 f v");
+    repeat(mesh, A, 2_000, "'SET', 'a' .. n, n");
+    reconcile(mesh);
+    assert_eq!(figure(mesh, B, "site_copies"), 1);
+    start(mesh, B, 2);
+    heal(mesh);
+    assert_eq!(say(mesh, B, "XREADGROUP GROUP g c STREAMS s 0"), "s 2-0 f v");
+    assert_eq!(say(mesh, B, "XREADGROUP GROUP g c STREAMS s >"), "s 3-0 f v 5-0 f v");
+}

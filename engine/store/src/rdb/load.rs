@@ -57,6 +57,8 @@ pub struct Loader {
     /// The key of the pair that the input ends in.
     unfinished_key: Option<Vec<u8>>,
     loaded: Loaded,
+    /// The databases and the keys of the streams that have consumer groups.
+    pub streams_with_groups: Vec<(usize, Vec<u8>)>,
     /// Number of bytes consumed so far.
     offset: u64,
     /// Checksum of these bytes.
@@ -121,6 +123,7 @@ impl Loader {
             refused_key: None,
             unfinished_key: None,
             loaded: Loaded::default(),
+            streams_with_groups: Vec::new(),
             offset: 0,
             crc: 0,
             bytes_needed: 0,
@@ -415,6 +418,9 @@ impl Loader {
             (self.access_info, self.is_blessed, self.item) = (None, false, None);
             self.loaded.empty_keys += 1;
             return Ok(());
+        }
+        if matches!(&value, Value::Stream(stream) if stream.groups().len() > 0) {
+            self.streams_with_groups.push((self.db, key.to_vec()));
         }
         let inserted = keyspace.db_mut(self.db).insert(key, value, expire_at);
         self.finish_pair(inserted, key, keyspace)

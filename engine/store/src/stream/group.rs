@@ -215,6 +215,11 @@ impl Group {
         pending.consumer.map_or(b"", |consumer| &self.consumer(consumer).name)
     }
 
+    pub(super) fn add_late(&mut self, entry: StreamId) {
+        self.assign(entry, Pending { consumer: None, delivered_ms: 0, deliveries: 0 });
+        self.entries_read = self.entries_read.map(|read| read + 1);
+    }
+
     /// The pending entries that no consumer has had: they came from another site when the group had passed their ids.
     pub fn late(&self) -> impl Iterator<Item = (StreamId, Pending)> {
         let released = self.released.iter().filter_map(|entry| Some((entry, self.pending(entry)?)));

@@ -131,11 +131,27 @@ impl Stream {
         if self.len() > before {
             self.entries_added += 1;
             for group in self.groups.values_mut().filter(|group| group.last_id >= id).map(Arc::make_mut) {
-                group.assign(id, Pending { consumer: None, delivered_ms: 0, deliveries: 0 });
-                group.entries_read = group.entries_read.map(|read| read + 1);
+                group.add_late(id);
             }
             self.recount_group_bytes();
         }
+    }
+
+    /// Its groups go on as they were in `before`, an earlier state of this stream at another site. What they have passed
+    /// without having had it becomes late entries.
+    pub fn resume_groups(&mut self, before: &Stream) {
+        for (name, group) in &mut self.groups {
+            let Some(earlier) = before.groups.get(name) else { continue };
+            *group = Arc::clone(earlier);
+            let mut had = before.range(StreamId::MIN, earlier.last_id).map(|entry| entry.id).peekable();
+            for id in self.entries.range(StreamId::MIN, earlier.last_id).map(|entry| entry.id) {
+                while had.next_if(|known| *known < id).is_some() {}
+                if had.peek() != Some(&id) {
+                    Arc::make_mut(group).add_late(id);
+                }
+            }
+        }
+        self.recount_group_bytes();
     }
 
     pub fn find(&self, id: StreamId) -> Option<StreamEntry<'_>> {
