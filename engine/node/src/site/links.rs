@@ -41,8 +41,8 @@ pub(super) struct SiteLinks {
 struct Dialed {
     site: String,
     peer: PeerLink,
-    /// Its address has come from MOVED.
-    is_referred: bool,
+    /// If its address has come from MOVED: the site's addresses in `site-peers` at that time.
+    referred_by: Option<SitePeer>,
     silent_ticks: u32,
     /// The factor of this link's timeouts.
     backoff: u32,
@@ -81,7 +81,8 @@ impl SiteLinks {
             link.silent_ticks += 1;
             let address = (link.peer.to.host.clone(), link.peer.to.port);
             let is_listed = config.site_peers.iter().any(|peer| {
-                peer.site == link.site && (link.is_referred || peer.addresses.contains(&address))
+                peer.site == link.site
+                    && (link.referred_by.as_ref() == Some(peer) || peer.addresses.contains(&address))
             });
             let timeout = if link.peer.is_open() { silent_ticks_max } else { DIALING_TICKS_MAX };
             let has_timed_out = link.silent_ticks > timeout * link.backoff;
@@ -97,11 +98,11 @@ impl SiteLinks {
             closed.extend((client.silent_ticks > silent_ticks_max).then_some(Connection::Accepted(id.0)));
         }
         closed.iter().for_each(|connection| self.close(engine, effects, *connection));
-        for SitePeer { site, addresses } in config.other_sites() {
+        for listed @ SitePeer { site, addresses } in config.other_sites() {
             if self.dialed.values().all(|link| link.site != *site) {
                 let ((host, port), backoff) = self.retries.entry(site.clone()).or_default().next(addresses);
                 let owner = self.owners.remove(site);
-                let is_referred = owner.is_some();
+                let referred_by = owner.as_ref().map(|_| listed.clone());
                 let peer = PeerLink::connect(
                     engine,
                     effects,
@@ -112,7 +113,7 @@ impl SiteLinks {
                 let link = Dialed {
                     site: site.clone(),
                     peer,
-                    is_referred,
+                    referred_by,
                     silent_ticks: 0,
                     backoff,
                     unsent: Vec::new(),

@@ -104,6 +104,10 @@ impl RangeWriter {
         ledger(engine, self.slots).map(|ledger| ledger.seen.clone()).unwrap_or_default()
     }
 
+    fn about_slots(&self, line: String) -> String {
+        if self.slots.is_all() { line } else { format!("Slots {}: {line}", self.slots) }
+    }
+
     /// Tells the commands whether they may write.
     fn inform(&self, engine: &mut Engine) {
         let own = ledger(engine, self.slots);
@@ -185,13 +189,17 @@ impl RangeWriter {
     /// Adds a slice of this site's writes to a dataset that has arrived. True once that replaces this one.
     fn recover(&mut self, engine: &mut Engine, effects: &mut Effects) -> bool {
         let Some(recovery) = self.exchange.recovery() else { return false };
+        let has_evicted = |engine: &Engine| engine.data.site.as_ref().is_some_and(|site| site.has_evicted());
+        let had_evicted = has_evicted(engine);
         match engine.recover_site(self.slots, recovery, &mut self.recovery) {
             Ok(false) => self.has_records = true,
             Ok(true) => {
                 if *recovery == Recovery::Reconcile {
-                    effects.warning(
-                        "This site has reconciled its keys with those of another. Of a key that both had changed, a change may be lost",
-                    );
+                    let line = "This site has reconciled its keys with those of another. Of a key that both had changed, a change may be lost";
+                    effects.warning(self.about_slots(line.to_owned()));
+                }
+                if has_evicted(engine) && !had_evicted {
+                    effects.warning("The other site has evicted keys, which this site now lacks too");
                 }
                 effects.notice(match self.slots.is_all() {
                     true => format!(
@@ -230,7 +238,7 @@ impl RangeWriter {
             match action {
                 Action::Send(connection, message) => self.links.send(engine, effects, connection, &message),
                 Action::Close(connection) => self.links.close(engine, effects, connection),
-                Action::Log { level, message } => effects.log(level, message),
+                Action::Log { level, message } => effects.log(level, self.about_slots(message)),
             }
         }
         let mut messages = self.checks.advance(engine, self.slots, &self.exchange);

@@ -28,6 +28,10 @@ pub enum PeerState {
     Connected,
     /// For how long, if it has been heard at all.
     Away(Option<Nanos>),
+    /// Only one of the two sites reaches the other.
+    OneWay {
+        is_incoming: bool,
+    },
     Refused(String),
     /// It has no dataset, or one that the log does not reach.
     Joining,
@@ -79,7 +83,7 @@ impl PeerState {
     pub fn name(&self) -> &'static str {
         match self {
             PeerState::Connected => "connected",
-            PeerState::Away(_) => "away",
+            PeerState::Away(_) | PeerState::OneWay { .. } => "away",
             PeerState::Refused(_) => "refused",
             PeerState::Joining => "joining",
             PeerState::Outdated => "outdated",
@@ -97,6 +101,8 @@ impl fmt::Display for PeerState {
                 seconds @ ..120 => write!(f, "has been away for {seconds} s"),
                 seconds => write!(f, "has been away for {} h {} min", seconds / 3_600, seconds / 60 % 60),
             },
+            PeerState::OneWay { is_incoming: true } => f.write_str("reaches this site, but none of its addresses in site-peers answers"),
+            PeerState::OneWay { is_incoming: false } => f.write_str("answers, but does not connect to this site: check its site-peers"),
             PeerState::Refused(reason) => write!(f, "is not connected: {reason}"),
             PeerState::Joining => f.write_str("needs a whole dataset"),
             PeerState::Outdated => f.write_str("has less than it once reported, as after a restored backup, and needs a whole dataset"),
@@ -142,7 +148,10 @@ impl Exchange {
 
     fn state_of(&self, peer: &Peer, ledger: &Ledger, now: Now) -> PeerState {
         let Some(status) = peer.connected() else {
-            let away = PeerState::Away(peer.heard_at.map(|at| now.mono.since(at)));
+            let away = match peer.is_answering || peer.accepted.is_some() {
+                true => PeerState::OneWay { is_incoming: peer.accepted.is_some() },
+                false => PeerState::Away(peer.heard_at.map(|at| now.mono.since(at))),
+            };
             return peer.trouble.clone().map_or(away, PeerState::Refused);
         };
         let is_unreached = !status.seen.covers(&ledger.dropped) || !status.seen.covers(&ledger.stable);
@@ -162,7 +171,7 @@ impl Exchange {
         let level = if standing == Standing::Outdated { LogLevel::Warning } else { LogLevel::Notice };
         self.tell("this site", level, format!("This site {standing}"));
         for PeerView { site, state, clock_offset_ms, .. } in self.peers(ledger, now) {
-            if matches!(state, PeerState::Away(_) | PeerState::Refused(_)) {
+            if matches!(state, PeerState::Away(_) | PeerState::OneWay { .. } | PeerState::Refused(_)) {
                 continue;
             }
             let level = match state {
