@@ -31,6 +31,8 @@ pub enum Placement {
     Primary,
     /// The same, but cursors are kept at one primary.
     Query,
+    /// At every primary, however long that takes.
+    Shards(Merge),
     /// At the primaries that answer in time.
     Primaries(Merge),
     /// At the servers that answer in time.
@@ -116,6 +118,8 @@ impl Placement {
             "dbsize" => Database(Merge::Sum),
             "randomkey" => Database(Merge::Random),
             "flushdb" | "flushall" | "mc.flush" => Database(Merge::First),
+            "sites|wait" => Shards(Merge::Min),
+            "sites|check" => Shards(Merge::Concat),
             "ft.aggregate" | "ft.hybrid" | "ft.cursor" => Query,
             "acl|setuser" | "acl|deluser" | "config|set" | "script|load" | "script|flush" => Primary,
             "shared|forget" => Primary,

@@ -127,13 +127,14 @@ pub(crate) fn load_libraries(context: &mut Context<'_>, run: ServerHandler) -> C
     change_libraries(context, run)
 }
 
-/// Any change of libraries. Outside of a cluster, the replication stream takes it to all servers.
+/// Any change of libraries. Outside of a cluster, the replication stream takes it to all servers. At a site, libraries
+/// are a part of each shard's dataset.
 pub(crate) fn change_libraries(context: &mut Context<'_>, run: ServerHandler) -> CommandResult {
     if context.session.relays_to_replicas() {
         // The source of a slot migration sends its libraries, which may be outdated.
         context.engine.restore_shared_libraries();
     }
-    if !may_share(context) || !context.engine.config.cluster_enabled {
+    if !may_share(context) || !context.engine.config.cluster_enabled || context.engine.data.site.is_some() {
         return run(context);
     }
     let before = context.engine.function_libraries();
@@ -184,6 +185,9 @@ impl Engine {
     pub fn apply_shared_settings(&mut self, node: &mut dyn NodeControl) {
         if self.shared.unapplied.is_empty() || self.scripts.is_suspended() {
             return;
+        }
+        if self.data.site.is_some() {
+            self.shared.unapplied.retain(|name, _| name.0 != Kind::Library);
         }
         let may_write = self.data.role == Role::Primary
             && self.routing.is_some()

@@ -8,4 +8,6 @@ mod libraries;
 mod ranges;
 
 pub use commands::COMMANDS;
-pub use squall_dataset::sites::{RecoveryProgress, SiteRange, SlotScan, different_keys, record_name};
+pub use squall_dataset::sites::{
+    RecoveryProgress, Sending, SiteRange, SlotScan, different_keys, record_name,
+};

@@ -7,7 +7,19 @@ use squall_store::{SLOT_COUNT, Slot};
 use crate::Engine;
 use crate::cluster::SlotOwner;
 
+/// Slots do not move while more than this part of `site-log-max-size` is used, and more than so many bytes.
+const MOVING_LOG_PARTS: u64 = 16;
+const MOVING_LOG_BYTES_MIN: u64 = 64 << 10;
+
 impl Engine {
+    /// Each part of a split range gets a copy of the log, and so does the target. That must not make a log overflow which
+    /// still has all that another site lacks.
+    pub fn has_log_too_long_to_move(&self) -> bool {
+        let ledgers = self.data.site.iter().flat_map(|site| &site.ranges).filter_map(|range| range.ledger());
+        let bytes: u64 = ledgers.filter(|it| it.agreed.covers(&it.dropped)).map(|it| it.log_bytes()).sum();
+        bytes > (self.config.site_log_bytes_max / MOVING_LOG_PARTS).max(MOVING_LOG_BYTES_MIN)
+    }
+
     /// The runs of slots that this node owns. All slots outside a cluster.
     pub fn own_slot_ranges(&self) -> Vec<SlotRange> {
         let Some(routing) = &self.routing else { return vec![SlotRange::all()] };

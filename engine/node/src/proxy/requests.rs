@@ -6,6 +6,7 @@ use bytes::{Bytes, BytesMut};
 use squall_clock::Nanos;
 use squall_commands::proxy::forwarded::{ANYWHERE, DO, PATTERNS, RECEIVERS, SLOT, TRUSTED};
 use squall_commands::proxy::{Merge, Placement, Split};
+use squall_commands::sites::Sending;
 use squall_commands::table::{BeginSearch, FindKeys, KeySpec, Row};
 use squall_commands::{BlockedOn, CommandError, Dispatched, Engine, Flag, ReplyMode, Session};
 use squall_resp::{Args, Output, OwnedArgs, encode_command};
@@ -118,7 +119,14 @@ impl<N: Surroundings> Request<'_, N> {
             Placement::Exec => self.exec(row, args),
             Placement::Wait => self.wait_for_replicas(row, args),
             Placement::Cluster | Placement::Direct => unreachable!("screening refuses them"),
-            Placement::Primary => self.forward(row, args, to_primary(Lane::Blocking)),
+            Placement::Shards(merge) if is_cluster => self.ask_shards(row, args, merge),
+            // Each shard of a site merges libraries with the other sites by itself.
+            Placement::Primary
+                if is_cluster && row.sending == Sending::Libraries && self.engine.data.site.is_some() =>
+            {
+                self.ask_shards(row, args, Merge::First)
+            }
+            Placement::Primary | Placement::Shards(_) => self.forward(row, args, to_primary(Lane::Blocking)),
             Placement::Query => self.forward(row, args, Route::to(Target::Slot(Slot::at(0)), Lane::Blocking)),
             Placement::Primaries(_) | Placement::Servers(_) if !is_cluster => {
                 self.forward(row, args, to_primary(Lane::Blocking))
@@ -457,6 +465,13 @@ impl<N: Surroundings> Request<'_, N> {
             .map_or(LOG_ENTRIES, |count| count.try_into().unwrap_or(usize::MAX));
         let finish = if merge == Merge::Log { Finish::Log(count) } else { Finish::Merge(merge) };
         self.enqueue(self.within(wait, parts, finish), true);
+        Ok(())
+    }
+
+    fn ask_shards(&mut self, row: &'static Row, args: Args<'_>, merge: Merge) -> Taken {
+        self.drain()?;
+        let template = self.part(row, args, Route::to(Target::NearestPrimary, Lane::Blocking), &[]);
+        self.ask_primaries(template, true, Finish::Merge(merge));
         Ok(())
     }
 

@@ -178,6 +178,50 @@ fn what_a_cluster_cannot_do_as_a_site_is_refused() {
     assert_says(mesh, NYC, "SITES", "one of the two sites is a cluster");
 }
 
+#[test]
+fn functions_and_waiting_at_the_proxy_port_cover_all_shards() {
+    let mesh = &mut sites(&["--proxy-port", "6380"]);
+    let proxied = |mesh: &mut Mesh, at, words: &[&str]| {
+        mesh.proxy_client(at);
+        mesh.send(at, words);
+        mesh.run(seconds(2));
+        let reply = flat(&mesh.reply(at).expect("it has come"));
+        mesh.another_client(at);
+        reply
+    };
+    for (at, result) in [(FRA, "1"), (NYC, "2"), (1, "3")] {
+        let code = format!("#!lua name=lib\nredis.register_function('f', function() return {result} end)");
+        assert_eq!(proxied(mesh, at, &["FUNCTION", "LOAD", "REPLACE", &code]), "lib");
+        assert_eq!([0, 1, 2, 4, 5].map(|at| say(mesh, at, "FCALL f 0")), [result; 5]);
+    }
+    assert_eq!(proxied(mesh, NYC, &["FUNCTION", "DELETE", "lib"]), "OK");
+    assert_eq!([0, 1, 2, 4, 5].map(|at| say(mesh, at, "FUNCTION LIST")), [""; 5]);
+    mesh.divide(Some(NYC));
+    // The last shard has the slot of `a`.
+    assert_eq!(proxied(mesh, FRA, &["SET", "a", "1"]), "OK");
+    assert_eq!(proxied(mesh, FRA, &["SITES", "WAIT", "1", "500"]), "0");
+    mesh.divide(None);
+    mesh.run(seconds(3));
+    assert_eq!(proxied(mesh, FRA, &["SITES", "WAIT", "1", "0"]), "1");
+    assert_eq!(proxied(mesh, FRA, &["SITES", "CHECK"]).matches("has the same data").count(), 4);
+}
+
+#[test]
+fn slots_stay_while_copies_of_the_log_could_overflow() {
+    let mesh = &mut sites(&["--site-log-max-size", "1mb"]);
+    mesh.divide(Some(NYC));
+    // The slot of `b` is 3300.
+    ask(mesh, FRA, &format!("SET b {}", "x".repeat(100_000)));
+    for has_moved in [false, true] {
+        migrate(mesh, 3_000, 4_000, 1);
+        mesh.run(seconds(3));
+        assert_eq!(say(mesh, 1, "DBSIZE"), u8::from(has_moved).to_string());
+        mesh.divide(None);
+        mesh.run(seconds(5));
+    }
+    assert_at_rest(mesh);
+}
+
 /// With a short log, only the sites' own counters are exact.
 fn swarm(seed: u64) {
     let (mut rng, is_short) = (ChaCha8Rng::seed_from_u64(seed), seed % 3 == 2);

@@ -157,6 +157,10 @@ impl SlotMigrator {
             self.close_bridge(cx.effects, link);
             return cx.cluster.migration_failed(link, &format!("only Squall takes {what}"), true, cx.now);
         }
+        if engine.has_log_too_long_to_move() {
+            let reason = "another site lacks too many writes of this shard: see SITES";
+            return cx.cluster.migration_failed(link, reason, true, cx.now);
+        }
         self.stream_db = engine.data.propagation.stream_database().unwrap_or(0);
         let copier = |series| Some(Copier::of(engine, slots.iter().collect(), series));
         if let Some(bridge) = self.bridges.get_mut(&link) {
