@@ -1,10 +1,11 @@
 //! The small types that the protocols, the node and its host all need: addresses, log levels, hash slots, glob
-//! patterns, formatted numbers, size classes, budgets, and errors without passwords.
+//! patterns, formatted numbers, size classes, budgets, digests, and errors without passwords.
 #![forbid(unsafe_code)]
 
 mod address;
 pub mod allocation;
 pub mod budget;
+pub mod fnv;
 #[doc(hidden)]
 pub mod glob;
 pub mod number_format;

@@ -9,9 +9,9 @@
 
 use rand_core::Rng;
 use squall_clock::UnixMs;
-use squall_store::ItemMetadata;
+use squall_store::{ItemMetadata, fnv};
 
-use crate::{Dataset, seed_of};
+use crate::Dataset;
 
 const COUNTER_BITS: u32 = 20;
 /// Numbers stay below 2^63, even after one from a forged file.
@@ -46,7 +46,7 @@ impl CasNumbers {
     }
 
     fn loan_of(&mut self, db: usize, key: &[u8]) -> (u64, &mut (u64, u64)) {
-        let hash = seed_of(key).wrapping_add(db as u64).wrapping_mul(0x9e37_79b9_7f4a_7c15);
+        let hash = fnv::digest(key).wrapping_add(db as u64).wrapping_mul(0x9e37_79b9_7f4a_7c15);
         (hash, &mut self.loans[(hash >> (u64::BITS - LOANS.ilog2())) as usize])
     }
 }

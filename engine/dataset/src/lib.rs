@@ -51,7 +51,7 @@ use rand_core::{Rng, SeedableRng};
 use squall_clock::Now;
 use squall_config::{Config, EvictionPolicy};
 use squall_search::Indexes;
-use squall_store::{Keyspace, LazyFreeQueue, Partitioning, Slot, slot_of};
+use squall_store::{Keyspace, LazyFreeQueue, Partitioning, Slot, fnv, slot_of};
 
 use crate::blocked_clients::BlockedClients;
 use crate::cursors::Cursors;
@@ -261,7 +261,8 @@ fn new_keyspace(config: &Config, databases: usize, random_seed: u64, now: Now) -
     let mut keyspace = match config.hash_seed.as_str() {
         "" => Keyspace::new(databases, random_seed, partitioning),
         text => {
-            let mut keyspace = Keyspace::new(databases, seed_of(text.as_bytes()), partitioning);
+            // Equal seeds let a SCAN that one server began go on at another.
+            let mut keyspace = Keyspace::new(databases, fnv::digest(text.as_bytes()), partitioning);
             keyspace.keep_hash_seed();
             keyspace
         }
@@ -272,10 +273,4 @@ fn new_keyspace(config: &Config, databases: usize, random_seed: u64, now: Now) -
     keyspace.set_new_entry_access(access_clock::initial_access(config, now));
     set_encoding_limits(config, keyspace.limits_mut());
     keyspace
-}
-
-/// The same number on every machine (FNV-1a), so that a SCAN that one server began can be continued at another.
-fn seed_of(text: &[u8]) -> u64 {
-    let mix = |hash: u64, byte: u8| (hash ^ u64::from(byte)).wrapping_mul(0x100_0000_01b3);
-    text.iter().copied().fold(0xcbf2_9ce4_8422_2325, mix)
 }

@@ -11,4 +11,4 @@ mod send;
 mod sparse_gossip;
 
 pub(crate) use handshake::MEMBERS_MAX;
-pub(crate) use sparse_gossip::{FNV_START, SparseGossip, fnv};
+pub(crate) use sparse_gossip::SparseGossip;

@@ -15,6 +15,7 @@
 
 use std::collections::BTreeSet;
 
+use squall_base::fnv;
 use squall_clock::{Mono, Nanos};
 
 use crate::NodeId;
@@ -238,17 +239,10 @@ fn is_watchable(node: &Member) -> bool {
     node.has_joined() && !node.is_failed() && !node.host.is_empty()
 }
 
-pub(crate) const FNV_START: u64 = 0xcbf2_9ce4_8422_2325;
-
-/// Continues a digest: FNV-1a with 64 bits.
-pub(crate) fn fnv(digest: u64, bytes: &[u8]) -> u64 {
-    bytes.iter().fold(digest, |digest, byte| (digest ^ u64::from(*byte)).wrapping_mul(0x0100_0000_01b3))
-}
-
 /// Digest of all members, their primaries, and the slot count and epoch of each owner, in the order of ids. Never zero.
 fn view_digest(members: &Members) -> u64 {
-    let mut digest = FNV_START;
-    let mut add = |bytes: &[u8]| digest = fnv(digest, bytes);
+    let mut digest = fnv::EMPTY;
+    let mut add = |bytes: &[u8]| digest = fnv::extend(digest, bytes);
     for node in members.iter().filter(|node| node.has_joined()) {
         add(node.id.bytes());
         match node.primary {

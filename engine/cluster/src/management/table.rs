@@ -10,12 +10,12 @@ use std::sync::Arc;
 
 use bytes::BytesMut;
 use serde::{Deserialize, Serialize};
+use squall_base::fnv;
 
 use super::message::{Message, Ranges};
 use crate::announced::Announced;
 use crate::cluster::Cluster;
 use crate::event::BusLink;
-use crate::gossip::{FNV_START, fnv};
 use crate::member::{Health, Member};
 use crate::wire::{Body, EPOCH_MAX, Extension, Header, Ports, is_address};
 use crate::{Epoch, NodeId, ShardId};
@@ -88,7 +88,7 @@ impl Cluster {
             let rows: Vec<Row> = joined.map(|node| self.row_of(node, &header)).collect();
             let descriptions: Vec<&Description> = rows.iter().map(|row| &row.description).collect();
             let described =
-                fnv(FNV_START, &postcard::to_allocvec(&descriptions).expect("all lengths are known"));
+                fnv::digest(&postcard::to_allocvec(&descriptions).expect("all lengths are known"));
             // A new manager assumes that the nodes know what it knows. Its own row tells new nodes who it is.
             let is_first = sent.rows.is_empty();
             let is_told =
