@@ -191,9 +191,7 @@ impl World {
     pub(crate) fn update_replication(&mut self, machine: usize) {
         let followed = self.machines[machine].primary.and_then(|id| self.machine_of(id));
         let reached = followed.filter(|primary| {
-            self.machines[*primary].cluster.is_some()
-                && !self.paths.is_cut(*primary, machine)
-                && !self.paths.is_cut(machine, *primary)
+            self.machines[*primary].cluster.is_some() && !self.paths.is_cut_either_way(*primary, machine)
         });
         if let Some(primary) = reached {
             self.replicate_data(primary, machine);

@@ -39,6 +39,10 @@ impl Paths {
     pub fn is_cut(&self, from: usize, to: usize) -> bool {
         self.cut.contains(&(from, to)) || self.unpowered.contains(&from) || self.unpowered.contains(&to)
     }
+
+    pub fn is_cut_either_way(&self, one: usize, other: usize) -> bool {
+        self.is_cut(one, other) || self.is_cut(other, one)
+    }
 }
 
 impl World {
@@ -70,10 +74,7 @@ impl World {
             return;
         }
         let target = usize::from(port - BUS_OFFSET - FIRST_PORT);
-        if target >= self.machines.len()
-            || self.paths.is_cut(machine, target)
-            || self.paths.is_cut(target, machine)
-        {
+        if target >= self.machines.len() || self.paths.is_cut_either_way(machine, target) {
             let then = match knocks + 1 {
                 CONNECT_ATTEMPTS_MAX => Action::Close { machine, incarnation, link, how: CloseReason::Lost },
                 knocks => Action::Connect { machine, incarnation, link, port, knocks },

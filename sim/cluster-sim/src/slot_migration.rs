@@ -90,7 +90,7 @@ impl World {
     }
 
     pub(crate) fn replicate_data(&mut self, primary: usize, replica: usize) {
-        let cut = self.paths.is_cut(primary, replica) || self.paths.is_cut(replica, primary);
+        let cut = self.paths.is_cut_either_way(primary, replica);
         if cut || self.machines[replica].cluster.is_none() || self.machines[primary].cluster.is_none() {
             return;
         }
@@ -217,7 +217,7 @@ impl World {
 
     pub fn followers_reached(&self, machine: usize) -> Vec<usize> {
         let id = self.machines[machine].id;
-        let is_cut = |other: usize| self.paths.is_cut(machine, other) || self.paths.is_cut(other, machine);
+        let is_cut = |other: usize| self.paths.is_cut_either_way(machine, other);
         let follows = |other: &usize| {
             let follower = &self.machines[*other];
             follower.primary.is_some() && follower.primary == id && follower.cluster.is_some()
@@ -269,7 +269,7 @@ impl World {
     fn connect_to_target(&mut self, machine: usize, link: MigrationLink, port: u16) {
         let now = self.time();
         let target = usize::from(port - FIRST_PORT);
-        let cut = self.paths.is_cut(machine, target) || self.paths.is_cut(target, machine);
+        let cut = self.paths.is_cut_either_way(machine, target);
         if cut || self.machines[target].cluster.is_none() {
             return self.notify(machine, |cluster| cluster.migration_closed(link, now));
         }
@@ -316,7 +316,7 @@ impl World {
             .migration_connections
             .iter()
             .map(|(id, connection)| (*id, connection.ends[0].0, connection.ends[1].0))
-            .filter(|(_, one, other)| self.paths.is_cut(*one, *other) || self.paths.is_cut(*other, *one))
+            .filter(|(_, one, other)| self.paths.is_cut_either_way(*one, *other))
             .collect();
         for (id, one, other) in broken {
             let now = self.time();
