@@ -94,10 +94,10 @@ impl Group {
         self.ask_for_votes(VoteReason::Silence);
     }
 
-    /// Would this member vote for that one?
-    pub(crate) fn asked(&mut self, from: MemberId, term: Term, end: LogEnd) {
+    /// Would this member vote for that one? It does not wait for a short one, which only all members can elect.
+    pub(crate) fn asked(&mut self, from: MemberId, is_short: bool, term: Term, end: LogEnd) {
         let is_free = self.may_vote(VoteReason::Silence) && term > self.term();
-        let yes = is_free && !self.is_short() && end >= self.end;
+        let yes = is_free && !self.is_short() && !is_short && end >= self.end;
         if is_free && end < self.end && matches!(self.role, Role::Replica(_)) {
             // This member's data may be better, so it is the one to stand. With equal data it would only disturb an
             // election by all.

@@ -255,7 +255,7 @@ impl Group {
         }
         match message {
             Message::Hello(_) | Message::Welcome { .. } => {}
-            Message::PreVote { term, end } => self.asked(from, term, end),
+            Message::PreVote { term, end } => self.asked(from, is_short, term, end),
             Message::PreVoteReply { term, yes, own, end, past } => {
                 self.answered(from, is_short, term, yes, own, Remains { end, past });
             }

@@ -556,6 +556,7 @@ impl World {
     fn check_committed(&mut self, index: usize) {
         let server = &self.servers[index];
         let Some(group) = &server.group else { return };
+        assert!(!group.is_primary() || group.primary().is_some(), "s{index} leads under a former number");
         let committed = &server.log[..(group.committed() as usize).min(server.log.len())];
         let checked = server.checked.min(committed.len());
         let common = committed.len().min(self.committed.len()).max(checked);
