@@ -48,6 +48,8 @@ pub(crate) struct Writer {
     synced_position: Option<Position>,
     /// Everything up to here is synced, whatever the policy is.
     sync_up_to: LogPosition,
+    /// A sync was asked for, and none has begun since. Annotations need it too, though they have no position.
+    owes_sync: bool,
     /// The database that is selected at the end of the log.
     db: Option<usize>,
     position: Option<Position>,
@@ -120,6 +122,7 @@ impl Writer {
             written_position: None,
             synced_position: None,
             sync_up_to: start,
+            owes_sync: false,
             db: None,
             position: None,
             time_notes: TimeNotes::default(),
@@ -313,7 +316,7 @@ impl Writer {
 
     /// Syncs everything that is recorded as soon as possible.
     pub fn sync_soon(&mut self) {
-        self.sync_up_to = self.end;
+        (self.sync_up_to, self.owes_sync) = (self.end, true);
     }
 
     /// Whether everything that `sync_soon` asked for is durable.
@@ -527,7 +530,7 @@ impl Writer {
             _ if policy.suspended => false,
             AppendFsync::Always => true,
             AppendFsync::Everysec => now >= self.last_sync_began + SYNC_PERIOD,
-            AppendFsync::No => false,
+            AppendFsync::No => self.owes_sync,
         };
         by_policy || first.sealed || self.synced < self.sync_up_to
     }
@@ -536,7 +539,7 @@ impl Writer {
         let first = &self.files[0];
         let ticket =
             effects.disk(DiskOwner::AppendLog, DiskQueue::LogSync, DiskOp::Sync { file: first.file });
-        self.last_sync_began = now;
+        (self.last_sync_began, self.owes_sync) = (now, false);
         self.syncing = Some(Syncing {
             ticket,
             file: first.file,
