@@ -263,7 +263,8 @@ impl<H: TestbedHost> WorkloadClient<H> {
             }
             Ok(Value::Error(message)) => {
                 client.switch_node();
-                match message.starts_with("CLUSTERDOWN") {
+                // Behind one address there is no other node to ask.
+                match self.workload.proxy || message.starts_with("CLUSTERDOWN") {
                     true => AttemptResult::GiveUp(message),
                     false => AttemptResult::TryNextNode(message),
                 }
