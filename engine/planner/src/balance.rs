@@ -58,6 +58,10 @@ impl Layout<'_> {
         if is_forming || staying.iter().chain(&leaving).any(is_unknown) {
             return self.wait("more slots may move when all shards are ready for it".to_owned());
         }
+        if let Some(shard) = self.doubtful_shard() {
+            let name = &self.primary(shard).name;
+            return self.wait(format!("which shard leaves depends on a silent node in the shard of {name}"));
+        }
         let moves = self.choose_moves(&leaving, &staying);
         self.plan.is_uneven = !moves.is_empty();
         if self.plan.is_uneven && !is_urgent {
@@ -183,7 +187,7 @@ impl Giver {
             }
         }
         if slots.is_empty() {
-            let (slot, size) = own.iter().min_by_key(|(_, size)| *size)?;
+            let (slot, size) = own.iter().rev().min_by_key(|(_, size)| *size)?;
             let fits = size.saturating_add(SLOT_WEIGHT) <= limits.single_weight && *size < limits.room_bytes;
             return (fits && count_max > 0).then(|| (vec![*slot], *size));
         }

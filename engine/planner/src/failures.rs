@@ -41,12 +41,18 @@ impl Layout<'_> {
     pub fn handle_silent_nodes(&mut self) {
         for (number, shard) in self.view.shards.iter().enumerate() {
             let has_primary = self.primary(number).is_present();
+            let is_group = shard.is_group && self.view.policy.has_groups;
             for (place, node) in self.members(number) {
                 if node.presence == Presence::Silent {
                     self.wait(format!(
                         "{} is silent, and keeps its place for cluster-replace-after",
                         node.name
                     ));
+                } else if node.presence == Presence::Overdue && is_group && !node.is_unlisted {
+                    // A forgotten node gives up its vote, which the group may need until it has removed the node.
+                    if self.is_available(number) {
+                        self.step(&[number], Step::Release { node: place, shard: number });
+                    }
                 } else if node.is_gone()
                     && (has_primary || shard.slots.is_empty() && self.is_deserted(number))
                 {

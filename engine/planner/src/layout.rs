@@ -81,11 +81,7 @@ impl<'v> Layout<'v> {
             allowed = allowed.max(serving.min(SHARDS_FOR_FAILOVER));
         }
         shards.sort_by_cached_key(|shard| {
-            let living = self.members(*shard).filter(|(_, node)| !node.is_gone()).count();
-            let staying = self.staying_members(*shard).count();
-            let is_first = self.has_slots(*shard) && staying > 0
-                || self.members(*shard).any(|(node, _)| Some(node) == view.founder);
-            Reverse((is_first, staying.min(copies), living.min(copies), view.shards[*shard].weight()))
+            Reverse((self.rank(*shard, |node| !node.is_gone()), view.shards[*shard].weight()))
         });
         // A shard without slots is not worth repairing, and a group that is down to one member cannot grow.
         let is_sound = |shard: &&usize| {
@@ -107,6 +103,22 @@ impl<'v> Layout<'v> {
                 "too few nodes for automatic failovers: three shards need {needed}, and there are {usable}"
             ));
         }
+    }
+
+    /// How well the shard is suited to stay, with those of its members that count.
+    fn rank(&self, shard: usize, counts: fn(&Node) -> bool) -> (bool, usize, usize) {
+        let living = || self.members(shard).filter(|(_, node)| counts(node));
+        let (staying, copies) = (living().filter(|(_, node)| node.stays()).count(), self.view.policy.copies);
+        let is_first = self.has_slots(shard) && staying > 0
+            || self.members(shard).any(|(node, _)| Some(node) == self.view.founder);
+        (is_first, staying.min(copies), living().count().min(copies))
+    }
+
+    /// A shard that would leave in place of another one, if its silent nodes never returned.
+    pub fn doubtful_shard(&self) -> Option<usize> {
+        let leaving = self.leaving.iter().filter(|shard| self.has_slots(**shard));
+        let best = leaving.map(|shard| self.rank(*shard, |node| !node.is_gone())).max()?;
+        self.staying.iter().copied().find(|shard| self.rank(*shard, Node::is_present) < best)
     }
 
     /// Whether the cluster is new, and waits for its nodes, so that their zones can be mixed.

@@ -186,11 +186,12 @@ impl Layout<'_> {
         }
     }
 
-    /// A primary hands over first.
+    /// A primary hands over first. Outside a group that is an election, which needs slots.
     fn release(&mut self, node: usize, shard: usize) {
         let is_heir = |other: &usize| *other != node && self.view.nodes[*other].is_current_copy();
         let heir = self.staying_members(shard).find(is_heir);
         match heir.filter(|_| node == self.view.shards[shard].primary) {
+            Some(_) if !self.has_slots(shard) && !self.view.shards[shard].is_group => {}
             Some(heir) => self.step(&[shard], Step::HandOver { node: heir, shard }),
             None => self.step(&[shard], Step::Release { node, shard }),
         }

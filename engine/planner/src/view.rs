@@ -59,7 +59,7 @@ pub struct Node {
     pub has_keys: bool,
     /// It has been running for a while, so that it may be made a primary for no urgent reason.
     pub is_steady: bool,
-    /// It believes that it belongs to its shard's group, which does not list it.
+    /// It counts as a member of its shard's group, which does not list it.
     pub is_unlisted: bool,
     /// A shard whose group lists this node's address, though the node knows nothing of it.
     pub listed_in: Option<usize>,

@@ -95,7 +95,16 @@ impl Cluster {
         } else {
             let is_changing = !outdated.is_empty() || self.members.pending_successors() > 0;
             let is_founding = !self.is_founder() && reports.values().any(|report| report.is_founder);
-            (is_changing || is_founding).then(|| "roles or slots are changing".to_owned())
+            // The founder may serve behind a partition, or be the only one that can take the first slots.
+            let lacks_founder = self.members.assigned_slots() == 0 && !self.is_founder();
+            let reason = match is_changing || is_founding {
+                true => Some("roles or slots are changing"),
+                false => (lacks_founder && !self.policy().discards_lost_slots).then_some(
+                    "no node answers that has slots or has founded the cluster. Start it, or set \
+                     cluster-discard-lost-slots yes at all nodes",
+                ),
+            };
+            reason.map(str::to_owned)
         }
     }
 
@@ -168,9 +177,12 @@ impl Cluster {
             node.replaced_by.filter(|id| survey.reports.contains_key(id)).and_then(|id| self.members.get(id));
         let is_replaced = heir.is_some_and(|heir| heir.announced.hostname == node.announced.hostname);
         let since_outage = survey.outage_at.map_or(silence, |at: Mono| self.now.mono.since(at));
+        // A new manager may not have reached the node again since it has failed.
+        let has_tried =
+            survey.since.is_some_and(|since| self.now.mono.since(since) >= self.options.node_timeout);
         if is_replaced && node.host.is_empty() && silence > Nanos::ZERO {
             Presence::Superseded
-        } else if silence.min(since_outage) >= self.policy().replace_after {
+        } else if has_tried && silence.min(since_outage) >= self.policy().replace_after {
             Presence::Overdue
         } else {
             Presence::Silent
@@ -262,7 +274,7 @@ impl Census {
                 node.has_copy = group(place).is_some();
                 let is_dropped = leader.is_some() && !awaited().any(|listed| listed == address);
                 node.is_unlisted =
-                    node.presence == Presence::Present && (!node.has_copy || is_dropped || is_defunct);
+                    is_dropped || node.presence == Presence::Present && (!node.has_copy || is_defunct);
             }
             for address in awaited().filter(|address| {
                 shard.members.iter().all(|node| addresses[*node] != **address || group(*node).is_none())

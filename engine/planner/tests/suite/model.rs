@@ -121,6 +121,8 @@ impl Model {
                 }
                 Step::HandOver { node, shard } => {
                     assert!(shard_of[node] == shard && self.view.nodes[node].is_in_sync);
+                    let Shard { is_group, slots, .. } = &self.view.shards[shard];
+                    assert!(*is_group || !slots.is_empty(), "an election without slots");
                     self.view.shards[shard].primary = node;
                 }
                 Step::Claim { shard, mut slots } => {
