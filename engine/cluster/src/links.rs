@@ -197,7 +197,12 @@ impl Cluster {
         else {
             return;
         };
+        let is_partial_mesh = self.members.is_partial_mesh();
         let Some(known) = self.members.get_mut(node) else { return };
+        // A vote goes back over this link. Another one may have spoken in between, and be closed now.
+        if is_partial_mesh {
+            known.inbound_link = Some(id);
+        }
         if link.node == Some(node) {
             // The peer keeps using this link only if it knows this node.
             known.is_meet_pending = false;

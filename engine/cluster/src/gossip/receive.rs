@@ -97,7 +97,8 @@ impl Cluster {
         node.no_failover = header.flags.has(NodeFlags::NO_FAILOVER);
         node.migrate_to |= header.primary.is_none() && header.flags.has(NodeFlags::MIGRATE_TO);
         let is_epoch_raised = header.config_epoch > node.config_epoch;
-        if is_epoch_raised {
+        // A replica names its primary's epoch. With slots that it still has here, it would block that primary's claim.
+        if is_epoch_raised && (header.primary.is_none() || node.slots.is_empty()) {
             node.config_epoch = header.config_epoch;
         }
         if is_epoch_raised || node.primary != header.primary {
@@ -251,6 +252,7 @@ impl Cluster {
         }
         let node = self.members.get_mut(named).expect("a member");
         node.primary = header.primary;
+        node.config_epoch = node.config_epoch.max(header.config_epoch);
         node.migrate_to = false;
         node.orphaned_since = None;
         self.move_slots_to_successor(header, given_up);

@@ -53,8 +53,8 @@ impl Cluster {
         if self.management.facts.is_none() || is_unsaved && self.durability.pending_generation().is_some() {
             return;
         }
-        let may_found = self.policy().founding_nodes > 0 && !self.has_own_data();
-        let is_drained = stored.is_draining && stored.cluster_id.is_none();
+        let may_found = self.policy().founding_nodes > 0 && !self.has_own_data() && !stored.is_draining;
+        let is_drained = stored.is_drained && stored.cluster_id.is_none();
         self.tell_on(link, &message(Hello { promise: stored.promise, may_found, is_drained }));
     }
 
@@ -64,7 +64,7 @@ impl Cluster {
             followers.insert(header.sender, self.now.mono);
         }
         self.send_hello(link, Message::Hello);
-        if self.is_partial_mesh() && self.cluster_id() == Some(header.cluster_id) {
+        if self.cluster_id() == Some(header.cluster_id) {
             self.introduce(link, header);
         }
     }

@@ -45,7 +45,13 @@ impl Cluster {
         if !self.is_managed() {
             return Err("ERR Only a cluster that runs itself drains nodes: set cluster-seeds".into());
         }
-        self.management.stored.is_draining = is_draining;
+        let (myself, stored) = (self.my_id(), &mut self.management.stored);
+        stored.is_draining = is_draining;
+        stored.is_drained &= is_draining;
+        if is_draining && stored.cluster_id.is_none() {
+            // It founds no cluster now, which frees those that have promised themselves to it.
+            stored.promise.take_if(|promise| promise.founder == myself);
+        }
         self.finish_command()
     }
 
@@ -60,6 +66,11 @@ impl Cluster {
 
     pub(super) fn is_founder(&self) -> bool {
         self.cluster_id().is_some() && self.management.stored.promise.is_some()
+    }
+
+    /// A founder drains only after it has taken the slots, which no other node may do.
+    pub(super) fn gives_work_away(&self) -> bool {
+        self.management.stored.is_draining && !self.is_founder()
     }
 
     pub(super) fn poll_membership(&mut self) {
@@ -101,7 +112,10 @@ impl Cluster {
 
     /// Whether the sender may not become a member. `is_invited`: this node has asked for it with a MEET.
     pub(crate) fn is_shut_out(&self, header: &Header, is_invited: bool) -> bool {
-        let Some(own) = self.cluster_id() else { return false };
+        // Two nodes without an id would make one up, and be a second cluster. A seed may just have lost its id.
+        let Some(own) = self.cluster_id() else {
+            return self.is_managed() && header.cluster_id == ClusterId::NONE_YET;
+        };
         // Without an id it may be about to join another cluster.
         let is_undecided = header.cluster_id == ClusterId::NONE_YET && !is_invited;
         let is_foreign = header.cluster_id.if_any().is_some_and(|theirs| theirs != own);
@@ -118,6 +132,7 @@ impl Cluster {
             return;
         }
         self.tell_on(link, &self.tombstones());
+        self.tell_owners(link, &header.slots);
         if self.has_winning_claim(header) {
             self.handshake_back(link, header);
         }
@@ -125,7 +140,14 @@ impl Cluster {
 
     /// A member asks this seed because it hears no manager. It may be new, or have another address.
     pub(super) fn introduce(&mut self, link: BusLink, header: &Header) {
-        if header.sender == self.my_id() || self.members.joined(header.sender).is_none() {
+        if header.sender == self.my_id() || self.is_buried(header.sender) {
+            return;
+        }
+        // The node through which it has joined may have left before it told anybody.
+        if self.members.joined(header.sender).is_none() {
+            return self.handshake_back(link, header);
+        }
+        if !self.is_partial_mesh() {
             return;
         }
         self.update_address_from_ping(link, header);
@@ -230,7 +252,9 @@ impl Cluster {
 
     /// CLUSTER RESET: this node belongs to no cluster.
     pub(crate) fn reset_management(&mut self) {
-        let stored = Stored { is_draining: self.management.stored.is_draining, ..Stored::default() };
+        let Stored { is_draining, is_drained, cluster_id, .. } = self.management.stored;
+        let is_drained = is_drained || is_draining && cluster_id.is_some();
+        let stored = Stored { is_draining, is_drained, ..Stored::default() };
         let seeds = std::mem::take(&mut self.management.seeds);
         self.management = Management { stored, seeds, ..Management::default() };
         self.management.seeds.foreign = None;

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use super::ServerFacts;
 use super::stored::Promise;
-use super::table::Table;
+use super::table::{Row, Table};
 use crate::slots::{Slot, SlotSet};
 use crate::wire::Ports;
 use crate::{Epoch, NodeId, ShardId};
@@ -43,6 +43,8 @@ pub(crate) enum Message {
     Doubted(Vec<NodeId>),
     /// FAIL for many nodes.
     Failed(Vec<NodeId>),
+    /// To a forgotten node, which gets no table: the owners of the slots that it claims.
+    Owners(Vec<Row>),
 }
 
 /// What the header does not say of a node that may found a cluster.

@@ -167,8 +167,11 @@ impl Cluster {
         let Some(message) = Message::decode(bytes).filter(|_| self.is_managed()) else { return };
         let is_ours = self.cluster_id() == Some(header.cluster_id);
         if is_ours && self.is_partial_mesh() && self.members.joined(header.sender).is_some() {
-            // There may be no other message on this link, and none that tells the epoch in time for an order.
-            self.identify_inbound_link(link, header.sender);
+            // There may be no other message on this link, and none that tells the epoch in time for an order. A probe
+            // has a link of its own, which does not replace the member's.
+            if !matches!(message, Message::Probe(_)) {
+                self.identify_inbound_link(link, header.sender);
+            }
             self.raise_epoch(header.current_epoch);
         }
         match message {
@@ -185,6 +188,8 @@ impl Cluster {
             Message::Report { round, report } => self.take_report(header.sender, round, *report),
             Message::Members(members) => self.add_members(members),
             Message::Order(ticket, order) => self.take_order(header.sender, ticket, order),
+            Message::Owners(_) if !self.is_forgotten() => {}
+            Message::Owners(rows) => self.take_rows(header.sender, &rows),
             Message::TableWanted => self.note_table_wanted(header.sender),
             Message::Doubts { doubted, suspected } => self.collect_doubts(header.sender, &doubted, suspected),
             Message::Doubted(nodes) => self.probe_doubted(&nodes),

@@ -7,7 +7,7 @@ use squall_base::{Address, LogLevel};
 use squall_clock::{Mono, Nanos, Now};
 
 use super::message::{Message, Order, Ticket};
-use super::{GroupFacts, ManagementOrder, ServerFacts};
+use super::{GroupFacts, ManagementOptions, ManagementOrder, ServerFacts};
 use crate::cluster::Cluster;
 use crate::slots::SlotSet;
 use crate::{Epoch, FailoverKind, NodeId};
@@ -156,7 +156,15 @@ impl Cluster {
         let me = self.members.me();
         assume(me.is_primary() && me.slots.is_empty() && facts.group.is_none(), "this node has work")?;
         assume(!facts.has_keys, "this node has keys")?;
-        assume(!self.management.stored.is_draining, "this node is draining")
+        assume(!self.gives_work_away(), "this node is draining")
+    }
+
+    /// Whether the manager has yet to give this node a shard. Slots that it took would have a single copy.
+    pub(crate) fn awaits_work(&self) -> bool {
+        let me = self.members.me();
+        let is_alone = self.group.is_none() && self.members.replicas_of(me.id).next().is_none();
+        let wants_copies = |policy: &ManagementOptions| policy.replicas > 0 && !policy.is_paused;
+        me.slots.is_empty() && is_alone && self.options.management.as_ref().is_some_and(wants_copies)
     }
 
     /// The nodes of this primary's shard that have all data.

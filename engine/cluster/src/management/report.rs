@@ -108,7 +108,7 @@ impl Cluster {
             tombstones: self.tombstone_digest(),
             is_founder: self.is_founder(),
             is_paused: self.policy().is_paused,
-            is_draining: self.management.stored.is_draining,
+            is_draining: self.gives_work_away(),
             is_steady: self.now.mono.since(self.started).0 / STEADY_NODE_TIMEOUTS >= timeout.0,
             has_copy: me.is_primary() || self.replication.has_synced,
             is_linked: me.is_primary() || self.replication.link_up,

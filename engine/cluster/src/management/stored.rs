@@ -1,5 +1,5 @@
 //! What a managed node must not forget. It is kept as fields of its own line in nodes.conf:
-//! `cluster-id=ID`, `promise=FOUNDER/ID`, `draining=yes`, `forgotten=NODE/SECONDS/NODE/SECONDS...`.
+//! `cluster-id=ID`, `promise=FOUNDER/ID`, `draining=yes` or `done`, `forgotten=NODE/SECONDS/NODE/SECONDS...`.
 
 use std::collections::BTreeMap;
 
@@ -13,6 +13,8 @@ pub(crate) struct Stored {
     /// A founder keeps its promise to itself until it has taken the slots.
     pub(super) promise: Option<Promise>,
     pub(super) is_draining: bool,
+    /// It has left a cluster by draining. A node may also be told to drain before it has had one.
+    pub(super) is_drained: bool,
     /// The nodes that were forgotten last, each with the Unix time of that.
     pub(super) tombstones: BTreeMap<NodeId, u64>,
 }
@@ -32,7 +34,7 @@ impl Stored {
         let fields = [
             self.cluster_id.map(|id| format!(",cluster-id={id}")),
             self.promise.map(|promise| format!(",promise={}/{}", promise.founder, promise.cluster)),
-            self.is_draining.then(|| ",draining=yes".to_owned()),
+            self.is_draining.then(|| format!(",draining={}", if self.is_drained { "done" } else { "yes" })),
             (!tombstones.is_empty()).then(|| format!(",forgotten={}", tombstones.join("/"))),
         ];
         line.extend(fields.into_iter().flatten());
@@ -49,7 +51,10 @@ impl Stored {
                     let founder = NodeId::parse(parts.next()?.as_bytes())?;
                     stored.promise = Some(Promise { founder, cluster: ClusterId::parse(parts.next()?)? });
                 }
-                "draining" => stored.is_draining = value == "yes",
+                "draining" => {
+                    (stored.is_draining, stored.is_drained) =
+                        (matches!(value, "yes" | "done"), value == "done")
+                }
                 "forgotten" => {
                     while let Some(node) = parts.next() {
                         stored

@@ -17,6 +17,7 @@ use crate::announced::Announced;
 use crate::cluster::Cluster;
 use crate::event::BusLink;
 use crate::member::{Health, Member};
+use crate::slots::SlotSet;
 use crate::wire::{Body, EPOCH_MAX, Extension, Header, Ports, is_address};
 use crate::{Epoch, NodeId, ShardId};
 
@@ -32,7 +33,7 @@ pub(crate) struct Table {
 
 /// What the manager knows of one node.
 #[derive(Clone, PartialEq, Serialize, Deserialize)]
-struct Row {
+pub(crate) struct Row {
     id: NodeId,
     description: Description,
     primary: Option<NodeId>,
@@ -48,6 +49,8 @@ struct Description {
     host: String,
     ports: Ports,
     shard: Option<ShardId>,
+    /// Of a primary without slots. It decides nothing, but CLUSTER NODES shows it.
+    idle_epoch: Epoch,
     /// Encoded as the extensions of gossip.
     announced: Vec<u8>,
     no_failover: bool,
@@ -93,18 +96,18 @@ impl Cluster {
             let is_first = sent.rows.is_empty();
             let is_told =
                 |row: &&Row| row.id == header.sender || !is_first && sent.rows.get(&row.id) != Some(row);
-            let changed = (
-                rows.iter().filter(is_told).cloned().collect(),
-                Some(if is_first { described } else { sent.described }),
-            );
+            let changed = rows.iter().filter(is_told).cloned().collect();
+            let described_before = Some(if is_first { described } else { sent.described });
             let asked =
                 self.members.peers().filter(|node| node.has_joined() && is_asked(node)).map(|node| node.id);
             let (behind, current): (Vec<NodeId>, _) = asked.partition(|id| sent.wanting_all.contains(id));
             let digest = self.members.tally().digest;
-            for ((rows, described_before), receivers) in [(changed, current), ((rows.clone(), None), behind)]
-            {
-                let table = Table { rows, digest, described_before, described };
-                self.multicast(&Body::Management(Message::Table(table).encode()), receivers);
+            let table = |rows, described_before| {
+                Body::Management(Message::Table(Table { rows, digest, described_before, described }).encode())
+            };
+            self.multicast(&table(changed, described_before), current);
+            if !behind.is_empty() {
+                self.multicast(&table(rows.clone(), None), behind);
             }
             (sent.rows, sent.described) = (rows.into_iter().map(|row| (row.id, row)).collect(), described);
             sent.wanting_all.clear();
@@ -123,6 +126,15 @@ impl Cluster {
         }
     }
 
+    /// A forgotten node keeps its slots until it knows their owners. If its own table is large, it pings few nodes.
+    pub(super) fn tell_owners(&mut self, link: BusLink, slots: &SlotSet) {
+        let Some(header) = self.header().filter(|_| !slots.is_empty()) else { return };
+        let owners: BTreeMap<NodeId, &Member> =
+            self.members.owner_ranges(slots).filter_map(|(_, owner)| Some((owner?.id, owner?))).collect();
+        let rows = owners.into_values().map(|owner| self.row_of(owner, &header)).collect();
+        self.tell_on(link, &Message::Owners(rows));
+    }
+
     /// `own` has what this node may claim.
     fn row_of(&self, node: &Member, own: &Header) -> Row {
         let (epoch, slots) = match node.id == own.sender {
@@ -137,6 +149,7 @@ impl Cluster {
                 host: node.host.clone(),
                 ports: node.ports,
                 shard: node.shard,
+                idle_epoch: if node.is_primary() && slots.is_empty() { epoch } else { Epoch::ZERO },
                 announced: announced.into(),
                 no_failover: node.no_failover,
                 has_dataset: node.repl_offset > 0,
@@ -171,7 +184,7 @@ impl Cluster {
         }
     }
 
-    fn take_rows(&mut self, sender: NodeId, rows: &[Row]) {
+    pub(super) fn take_rows(&mut self, sender: NodeId, rows: &[Row]) {
         let (myself, own_shard) = (self.my_id(), self.shard_peers());
         let (mut without_slots, mut decoded) = (Vec::new(), BTreeMap::new());
         for row in rows.iter().filter(|row| row.id != myself && is_address(row.description.host.as_bytes())) {
@@ -233,6 +246,13 @@ impl Cluster {
                     self.durability.save_soon();
                 }
             }
+        }
+        let epoch = row.description.idle_epoch;
+        self.raise_epoch(epoch);
+        let node = self.members.get(row.id).expect("a member");
+        if epoch > node.config_epoch && epoch <= self.current_epoch && node.slots.is_empty() {
+            self.members.get_mut(row.id).expect("a member").config_epoch = epoch;
+            self.durability.save_soon();
         }
         if row.is_failed == Some(false) && self.failed_since(row.id).is_some() {
             self.take_recovery(row.id);

@@ -12,12 +12,14 @@ use crate::cluster::Cluster;
 use crate::durability::Deferred;
 use crate::probes::ClusterProbe;
 use crate::slots::SlotSet;
-use crate::{Epoch, JobId, NodeId};
+use crate::{Epoch, JobId, NodeId, ShardId};
 
 pub(crate) struct Export {
     pub slots: SlotSet,
     /// The primary that gets the slots, as far as this node knows.
     pub target: NodeId,
+    /// In a cluster that runs itself: the target's shard at the beginning.
+    shard: Option<ShardId>,
     pub link: Option<MigrationLink>,
     pub status: JobStatus,
     state: State,
@@ -123,7 +125,8 @@ impl Cluster {
         let now = self.now;
         let status = JobStatus::new(name, Operation::Export, slots.clone(), self.my_id(), target, now);
         let state = if link.is_some() { State::Establishing } else { State::Waiting { until: now.mono } };
-        let export = Export { slots, target, link, status, state, last_progress: now.mono };
+        let shard = self.members.get(target).and_then(|node| node.shard).filter(|_| self.is_managed());
+        let export = Export { slots, target, shard, link, status, state, last_progress: now.mono };
         self.probe(ClusterProbe::SlotMigrationStarted);
         self.log(LogLevel::Notice, format!("Slot migration {name}: {} to {target}", export.slots));
         self.slot_migrations.exports.insert(name, export);
@@ -144,7 +147,8 @@ impl Cluster {
         let (slots, target) = (record.slots, record.peer);
         let status = JobStatus::new(name, Operation::Export, slots.clone(), myself, target, now);
         let state = State::Asking { since: now.mono, next: now.mono };
-        let export = Export { slots, target, link: None, status, state, last_progress: now.mono };
+        let export =
+            Export { slots, target, shard: None, link: None, status, state, last_progress: now.mono };
         self.slot_migrations.exports.insert(name, export);
         self.durability.save_now();
     }
@@ -471,7 +475,10 @@ impl Cluster {
 
     fn start_attempt(&mut self, name: JobId) {
         let now = self.now;
-        let target = self.slot_migrations.exports[&name].target;
+        let Export { target, shard, .. } = self.slot_migrations.exports[&name];
+        if shard.is_some() && self.members.get(target).is_some_and(|node| node.shard != shard) {
+            return self.end_export(name, JobState::Failed, "the target has left its shard");
+        }
         match self.connect_to_shard(target, name) {
             Some((link, primary)) => {
                 let export = self.export_mut(name);

@@ -177,6 +177,10 @@ impl Cluster {
         if !self.members.me().is_primary() || self.follows_in_group() && self.members.me().slots.is_empty() {
             return Some("I am no primary");
         }
+        // The source may not know yet that this node has left the shard that was to get the slots.
+        if import.is_none() && self.awaits_work() {
+            return Some("I belong to no shard");
+        }
         if self.members.joined(source).is_none() {
             return Some("I don't know the source");
         }

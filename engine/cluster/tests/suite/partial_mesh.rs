@@ -131,3 +131,24 @@ fn all_nodes_restart_at_once() {
     assert!(world.running().all(|cluster| cluster.members().all(|node| node.is_managed)));
     world.check_invariants();
 }
+
+/// The source of a migration tries again and again, and may reach its target after that has left the shard.
+#[test]
+fn slots_do_not_follow_a_node_that_changes_its_shard() {
+    let mut world = formed(7, 6);
+    let manager = manager(&world);
+    let is_source = |machine: &usize| *machine != manager && world.cluster(*machine).myself().is_voter();
+    let source = (0..6).find(is_source).expect("there are three shards");
+    let (target, slots) = (world.followers_reached(source)[0], world.cluster(source).myself().slots.clone());
+    world.pause(manager, 500);
+    world.run_command(target, |cluster, now| cluster.leave_shard(now));
+    world.machines[target].primary = None;
+    world.run_ms(200);
+    let request = vec![(slots.iter().take(10).collect(), world.node_id(target))];
+    world.run_command(source, |cluster, now| cluster.migrate_slots(request, now).unwrap());
+    for message in ["ERR I belong to no shard", "the target has left its shard"] {
+        let says = |world: &World| world.cluster(source).slot_migration_status(1)[0].message == message;
+        world.run_until(message, 5_000, says);
+    }
+    assert_eq!(world.cluster(source).myself().slots, slots);
+}
