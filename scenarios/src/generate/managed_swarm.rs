@@ -44,7 +44,13 @@ pub fn draw(seed: u64) -> Scenario {
     clients.truncate(2);
     clients.iter_mut().for_each(|group| (group.work.rate, group.work.value) = (5.0, Size(0)));
     clients.extend(chance(family, 0.2).then(|| heavy_keys(family)));
-    let (server, mut links) = (server(family, spec), links(family));
+    let (mut server, mut links) = (server(family, spec), links(family));
+    // A partial mesh from the start, or as nodes come and go.
+    let mesh = &mut seeded_rng(seed, "managed swarm mesh", 0);
+    if chance(mesh, 0.4) {
+        let nodes_max = *pick(mesh, &[2, 2, nodes.len() - 1]);
+        server.insert("cluster-full-mesh-nodes-max".to_owned(), Setting::Text(nodes_max.to_string()));
+    }
     // The simulated bus delivers whole messages only, and a report of many slots may be long.
     links.window = links.window.max(Size(64 << 10));
 

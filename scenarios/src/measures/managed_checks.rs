@@ -2,15 +2,18 @@
 //! and few slots move. That its plan ends is part of the recovery.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
 
 use squall_clock::{Mono, Nanos};
-use squall_cluster::ShardId;
+use squall_cluster::{NodeId, ShardId, SlotSet};
 
 use crate::nodes::roles::SLOT_COUNT;
+use crate::nodes::sampler::StateSample;
+use crate::nodes::shard_log::Part;
 use crate::run::run_record::RunRecord;
 
-/// Steps follow each other faster than samples, so copies are counted this long before and after a step.
-const TOLERANCE: Nanos = Nanos::from_millis(600);
+/// A replica may learn the id of its shard a tick after its data, so copies are counted this long around a step.
+const TOLERANCE: Nanos = Nanos::from_millis(200);
 /// With less data, the number of slots says how much moves.
 const SMALL_DATASET_BYTES: u64 = 100_000;
 
@@ -36,9 +39,10 @@ struct Replay {
     owners: Vec<Option<ShardId>>,
     /// When each shard had slots last.
     served_until: BTreeMap<ShardId, Mono>,
-    shards: u64,
+    /// The shards with slots, once all slots have had an owner.
+    serving: BTreeSet<ShardId>,
     moved_slots: u64,
-    /// What the changes of the number of shards had to move.
+    /// What the shards that came and went had to move.
     least_slots: u64,
 }
 
@@ -74,50 +78,65 @@ pub(crate) fn violations(record: &RunRecord) -> Vec<String> {
     violations
 }
 
+/// Whether the node has counted as failed between these times.
+fn has_failed(record: &RunRecord, node: NodeId, times: RangeInclusive<Mono>) -> bool {
+    let samples = record.samples.iter().filter(|sample| times.contains(&sample.at));
+    let (mut views, id) = (samples.filter_map(|sample| sample.state.view.as_ref()), node.to_string());
+    views.any(|view| view.members.get(&id).is_some_and(|member| member.is_failed))
+}
+
 impl Replay {
     fn of(record: &RunRecord) -> Replay {
         let mut replay = Replay { owners: vec![None; SLOT_COUNT as usize], ..Replay::default() };
-        // Of each machine: its node's id and shard, its slots, and its place among the copies.
-        let mut machines = BTreeMap::new();
-        for sample in &record.samples {
-            let (Some(managed), Some(view)) = (&sample.state.managed, &sample.state.view) else { continue };
-            let (at, shard, slots) = (sample.at, managed.shard, &view.own_member().slots[..]);
-            let known = machines.entry(&sample.node).or_insert((&view.myself, shard, &[][..], None));
-            if (known.0, known.1) != (&view.myself, shard) {
-                let was_copy = known.3.map(|place: usize| replay.copies[place].until = at).is_some();
-                let is_forgotten = !managed.is_drained
-                    && managed.pending.as_ref().is_some_and(|line| line.contains("was forgotten"));
-                // Else, under another id, it has lost its disk, or was forgotten while it was away.
-                if was_copy
-                    && !is_forgotten
-                    && (known.0 == &view.myself || managed.is_drained)
-                    && replay.owners.contains(&Some(known.1))
-                {
-                    let what = format!("{} left its shard", sample.node);
-                    replay.changes.push(Change { at, shard: known.1, former: known.1, what });
+        // The founding would hide later waste in its many moves.
+        let is_settled =
+            |sample: &StateSample| sample.state.managed.as_ref().is_some_and(|it| it.pending.is_none());
+        let mut moments = record.samples.chunk_by(|one, next| one.at == next.at);
+        let settled = moments.find(|samples| samples.iter().all(is_settled)).map(|samples| samples[0].at);
+        // Of each machine: its latest part, and its place among the copies.
+        let mut machines: BTreeMap<&str, (&Part, Option<usize>)> = BTreeMap::new();
+        for part in &record.parts {
+            let Part { at, shard, .. } = *part;
+            let (mut copy, mut new_slots) = (None, part.slots.clone());
+            match machines.get(part.node.as_str()) {
+                Some((before, place)) if (before.id, before.shard) == (part.id, shard) => {
+                    copy = *place;
+                    new_slots.subtract(&before.slots);
                 }
-                *known = (&view.myself, shard, &[], None);
+                Some((before, Some(place))) => {
+                    replay.copies[*place].until = at;
+                    // A group removes a failed member first, which may return before it is forgotten.
+                    let was_given_up = part.is_forgotten
+                        || before.is_in_group && has_failed(record, part.id, replay.copies[*place].from..=at);
+                    // Under another id it has lost its disk.
+                    if before.id == part.id && !was_given_up && replay.owners.contains(&Some(before.shard)) {
+                        let what = format!("{} left its shard", part.node);
+                        replay.changes.push(Change { at, shard: before.shard, former: before.shard, what });
+                    }
+                }
+                _ => {}
             }
-            if known.3.is_none() && (sample.state.is_primary || sample.state.link_up) {
-                known.3 = Some(replay.copies.len());
+            if copy.is_none() && part.has_copy {
+                copy = Some(replay.copies.len());
                 replay.copies.push(Copy { shard, from: at, until: Mono(u64::MAX) });
             }
-            // A node that is alone with its slots is another cluster.
-            if known.2 != slots && view.members.len() > 1 {
-                replay.take_slots(at, shard, slots, known.2, &sample.node);
-                known.2 = slots;
+            if !new_slots.is_empty() {
+                replay.take_slots(part, &new_slots);
             }
+            if settled.is_none_or(|settled| at <= settled) {
+                (replay.moved_slots, replay.least_slots) = (0, 0);
+            }
+            machines.insert(&part.node, (part, copy));
         }
         replay
     }
 
-    fn take_slots(&mut self, at: Mono, shard: ShardId, slots: &[(u16, u16)], had: &[(u16, u16)], node: &str) {
-        let is_new = |slot: &u16| !had.iter().any(|(first, last)| (first..=last).contains(&slot));
+    fn take_slots(&mut self, taker: &Part, slots: &SlotSet) {
+        let Part { at, shard, ref node, .. } = *taker;
         let mut formers = BTreeSet::new();
-        for slot in slots.iter().flat_map(|(first, last)| *first..=*last).filter(is_new) {
-            if let Some(former) =
-                self.owners[usize::from(slot)].replace(shard).filter(|former| *former != shard)
-            {
+        for slot in slots.iter() {
+            let former = self.owners[usize::from(slot.number())].replace(shard);
+            if let Some(former) = former.filter(|former| *former != shard) {
                 self.moved_slots += 1;
                 formers.insert(former);
             }
@@ -133,10 +152,14 @@ impl Replay {
             self.changes.push(Change { at, shard, former, what: format!("{node} took slots") });
             self.served_until.extend((!serving.contains(&former)).then_some((former, at)));
         }
-        let (before, after) = (self.shards.max(u64::from(self.moved_slots > 0)), serving.len() as u64);
-        if before > 0 {
-            self.least_slots += u64::from(SLOT_COUNT) * before.abs_diff(after) / before.max(after).max(1);
+        if !self.serving.is_empty() {
+            let changed =
+                serving.difference(&self.serving).count().max(self.serving.difference(&serving).count());
+            self.least_slots +=
+                u64::from(SLOT_COUNT) * changed as u64 / serving.len().max(self.serving.len()) as u64;
         }
-        self.shards = if is_whole || before > 0 { after } else { 0 };
+        if is_whole || !self.serving.is_empty() {
+            self.serving = serving;
+        }
     }
 }

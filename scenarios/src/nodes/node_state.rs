@@ -3,7 +3,6 @@
 
 use std::sync::Arc;
 
-use squall_cluster::ShardId;
 use squall_resp::Value;
 use squall_sim::checkers::{ClusterView, DatasetSample, MemorySample, info_fields};
 
@@ -36,7 +35,6 @@ pub struct NodeState {
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ManagedState {
-    pub shard: ShardId,
     /// The primary and `cluster-replicas`.
     pub copies: usize,
     /// The first line of CLUSTER PLAN, if something is left to do.

@@ -4,8 +4,8 @@
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 
-use squall_clock::Mono;
-use squall_driver::RunningServer;
+use squall_clock::{Mono, Now};
+use squall_driver::Node;
 use squall_sim::SimHost;
 
 /// The length of a PING in the replication stream.
@@ -39,10 +39,10 @@ pub(crate) struct OffsetLog(Rc<RefCell<Vec<Track>>>);
 
 impl OffsetLog {
     /// Records every change of this process's offset.
-    pub(crate) fn observe(&self, host: &SimHost, running: &RunningServer<SimHost>) {
+    pub(crate) fn observer(&self, host: &SimHost) -> impl Fn(&Node, Now) + use<> {
         let (log, node, start) = (self.clone(), host.name(), host.world().start_count(host.machine()));
         let (last, current) = (Cell::new(None), Cell::new(0));
-        running.observe(move |server, now| {
+        move |server, now| {
             let Some((is_primary, history)) = server.replication_history() else { return };
             let before = last.replace(Some((is_primary, history.id, history.offset)));
             let mut tracks = log.0.borrow_mut();
@@ -59,7 +59,7 @@ impl OffsetLog {
             }
             let step = Step { earliest: now.mono, latest: now.mono, offset: history.offset.0 };
             tracks[current.get()].steps.push(step);
-        });
+        }
     }
 
     pub(crate) fn take(&self) -> Vec<Track> {

@@ -13,6 +13,7 @@ use crate::format::file::Observe;
 use crate::nodes::node_state::{NodeInspector, NodeState};
 use crate::nodes::offset_log::OffsetLog;
 use crate::nodes::roles::RoleDirectory;
+use crate::nodes::shard_log::ShardLog;
 
 /// One sample of one node.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -38,6 +39,7 @@ pub struct Samples {
     pub roles: RoleDirectory,
     /// Set if simulated nodes are to be observed after every turn.
     pub(crate) offsets: Option<OffsetLog>,
+    pub(crate) shards: ShardLog,
 }
 
 impl Samples {
@@ -50,6 +52,7 @@ impl Samples {
             digest_interval: observe.digest_every.0,
             roles: RoleDirectory::default(),
             offsets: None,
+            shards: ShardLog::default(),
         }
     }
 

@@ -173,7 +173,12 @@ pub(crate) fn server_program(
             let boot_id = host.world().boot_id(host.machine());
             let environment = ProcessInfo { process_id: 1, boot_id, ..ProcessInfo::default() };
             let running = start(host.clone(), ServerOptions { config, environment, log: Box::new(log) });
-            samples.offsets.iter().for_each(|offsets| offsets.observe(&host, &running));
+            let offsets = samples.offsets.as_ref().map(|offsets| offsets.observer(&host));
+            let parts = samples.shards.observer(host.name());
+            running.observe(move |server, now| {
+                offsets.iter().for_each(|observe| observe(server, now));
+                parts(server, now);
+            });
             let inspector = DirectInspector::new(running.clone(), samples.roles.is_clustered());
             let watched = inspector.clone();
             let registration = samples.roles.register(host.name(), Rc::new(move || watched.read_state()));

@@ -12,6 +12,7 @@ use squall_sim::{Action, Fault, FinalData, InjectedFault, OpId, Operation, Vote}
 
 use crate::nodes::offset_log::Track;
 use crate::nodes::sampler::StateSample;
+use crate::nodes::shard_log::Part;
 use crate::run::operator::CompletedOrder;
 use crate::run::program::ProgramRun;
 
@@ -35,6 +36,8 @@ pub struct RunRecord {
     pub(crate) received_messages: Vec<ReceivedMessage>,
     pub(crate) subscriptions: Vec<Subscription>,
     pub samples: Vec<StateSample>,
+    /// In a simulated cluster that runs itself: each change of a node's shard, copy or slots.
+    pub(crate) parts: Vec<Part>,
     /// The exact times of all replication offsets, if the nodes could be observed.
     pub(crate) offsets: Option<Vec<Track>>,
     /// Digests of the nodes' data during the run.

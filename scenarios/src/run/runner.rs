@@ -191,6 +191,7 @@ impl<W: Testbed> Runner<W> {
             received_messages: self.history.received_messages(),
             subscriptions: self.history.subscriptions(),
             samples: self.samples.take_states(),
+            parts: self.samples.shards.take(),
             offsets: self.samples.offsets.as_ref().map(OffsetLog::take),
             digests: self.samples.digests(),
             memory: self.samples.memory(),

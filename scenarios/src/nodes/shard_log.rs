@@ -1,0 +1,67 @@
+//! When each node of a cluster that runs itself had which copy and which slots. Steps follow each other faster than
+//! samples, so a simulated node is observed after every turn.
+
+use std::cell::{Cell, RefCell};
+use std::rc::Rc;
+
+use squall_clock::{Mono, Now};
+use squall_cluster::{NodeId, ShardId, SlotSet};
+use squall_driver::Node;
+
+/// The part of a node from this moment on.
+#[derive(Clone, Debug)]
+pub(crate) struct Part {
+    pub at: Mono,
+    pub node: String,
+    pub id: NodeId,
+    pub shard: ShardId,
+    /// This process has had all data of the shard.
+    pub has_copy: bool,
+    pub slots: SlotSet,
+    pub is_forgotten: bool,
+    pub is_in_group: bool,
+}
+
+/// The parts of all nodes, in the order of time.
+#[derive(Clone, Default)]
+pub(crate) struct ShardLog(Rc<RefCell<Vec<Part>>>);
+
+impl ShardLog {
+    /// Records every change of the part of one process.
+    pub(crate) fn observer(&self, node: String) -> impl Fn(&Node, Now) + use<> {
+        let (log, latest) = (self.clone(), Cell::new(None::<usize>));
+        move |server, now| {
+            let Some(cluster) = server.cluster().filter(|cluster| cluster.is_managed()) else { return };
+            let Some(shard) = cluster.my_shard() else { return };
+            let (me, mut parts) = (cluster.myself(), log.0.borrow_mut());
+            let before = latest.get().and_then(|place| parts.get(place));
+            let before = before.filter(|part| (part.id, part.shard) == (me.id, shard));
+            let has_copy = before.is_some_and(|part| part.has_copy)
+                || server.replication_status().is_some_and(|status| status.is_primary || status.link_is_up);
+            // A node that is alone with its slots is another cluster.
+            let none = SlotSet::default();
+            let slots = if cluster.members().nth(1).is_some() { &me.slots } else { &none };
+            let is_forgotten = cluster.is_forgotten();
+            if before
+                .is_none_or(|it| (it.has_copy, &it.slots, it.is_forgotten) != (has_copy, slots, is_forgotten))
+            {
+                let (node, slots, is_in_group) = (node.clone(), slots.clone(), cluster.group().is_some());
+                latest.set(Some(parts.len()));
+                parts.push(Part {
+                    at: now.mono,
+                    node,
+                    id: me.id,
+                    shard,
+                    has_copy,
+                    slots,
+                    is_forgotten,
+                    is_in_group,
+                });
+            }
+        }
+    }
+
+    pub(crate) fn take(&self) -> Vec<Part> {
+        self.0.take()
+    }
+}
