@@ -149,6 +149,8 @@ fn slots_do_not_follow_a_node_that_changes_its_shard() {
     for message in ["ERR I belong to no shard", "the target has left its shard"] {
         let says = |world: &World| world.cluster(source).slot_migration_status(1)[0].message == message;
         world.run_until(message, 5_000, says);
+        // It takes another shard id, as it would by following a primary.
+        world.run_command(target, |cluster, now| cluster.leave_shard(now));
     }
     assert_eq!(world.cluster(source).myself().slots, slots);
 }
