@@ -217,6 +217,7 @@ pub const BUILTIN_SCENARIOS: &[BuiltinScenario] = entries![
     "site-numbers-used-twice",
     "site-away-longer-than-memory",
     "site-busiest-is-cut-off",
+    "site-edits-fill-the-limit",
     "site-both-logs-overflow",
     "site-late-clock-changes-a-key",
     "site-copy-beside-a-far-site",

@@ -54,6 +54,8 @@ enum Story {
         at_first: bool,
         at_last: bool,
     },
+    /// It is away while the edits of the first site fill the limit of all others.
+    ManyEdits,
 }
 
 impl Story {
@@ -65,6 +67,7 @@ impl Story {
                 | Story::FullLog
                 | Story::AllLogsFull
                 | Story::ManyKeys { .. }
+                | Story::ManyEdits
                 | Story::Caches
                 | Story::LongAbsence
                 | Story::LargeValues
@@ -73,7 +76,10 @@ impl Story {
 
     /// Of a key that both sides have written, a reconciliation may keep only one value.
     fn reconciles(self) -> bool {
-        matches!(self, Story::AllLogsFull | Story::ManyKeys { at_first: true, at_last: true })
+        matches!(
+            self,
+            Story::AllLogsFull | Story::ManyEdits | Story::ManyKeys { at_first: true, at_last: true }
+        )
     }
 }
 
@@ -81,7 +87,7 @@ impl Story {
 pub fn draw(seed: u64) -> Scenario {
     use Story::{
         AllLogsFull, Backup, Caches, EarlyReaders, Failover, FullLog, LargeValues, LongAbsence, LostDisk,
-        LostSite, LostWrites, ManyKeys, Sentinels,
+        LostSite, LostWrites, ManyEdits, ManyKeys, Sentinels,
     };
     let family = &mut seeded_rng(family_of(seed), "site swarm shape", 0);
     let story = *pick(
@@ -105,6 +111,7 @@ pub fn draw(seed: u64) -> Scenario {
         _ if story == Story::OneWrite => story,
         0 => AllLogsFull,
         1..4 => *pick(operation, &limits),
+        4 => ManyEdits,
         _ => story,
     };
     let sites = sites(family, story);
@@ -139,7 +146,7 @@ pub fn draw(seed: u64) -> Scenario {
     zeros.extend(
         (!matches!(
             story,
-            Backup | FullLog | AllLogsFull | ManyKeys { .. } | Story::TwoPrimaries | Sentinels
+            Backup | FullLog | AllLogsFull | ManyKeys { .. } | ManyEdits | Story::TwoPrimaries | Sentinels
         ))
         .then_some("site-copies"),
     );
@@ -228,6 +235,10 @@ fn equip(rng: &mut ChaCha8Rng, story: Story, scenario: &mut Scenario) {
                 continue;
             }
             Story::ManyKeys { at_first, at_last } if is_last && at_last || !is_last && at_first => {
+                configure(scenario, &site.nodes, &[("site-log-max-size", "1mb")]);
+                continue;
+            }
+            Story::ManyEdits if !is_last => {
                 configure(scenario, &site.nodes, &[("site-log-max-size", "1mb")]);
                 continue;
             }
@@ -335,7 +346,7 @@ fn tell(rng: &mut ChaCha8Rng, story: Story, scenario: &mut Scenario) {
             let again = step(at + below(rng, 3_000), 2_000, Fault::Crash { node: last.nodes[1].clone() });
             faults.extend(chance(rng, 0.6).then_some(again));
         }
-        Story::LongAbsence | Story::AllLogsFull | Story::ManyKeys { .. } => {
+        Story::LongAbsence | Story::AllLogsFull | Story::ManyKeys { .. } | Story::ManyEdits => {
             faults.push(step(1_000, 7_000, cut(&last.nodes, &other_nodes)));
             orders = overflow(story, &scenario.sites);
         }
@@ -405,6 +416,13 @@ fn overflow(story: Story, sites: &[SiteSpec]) -> Vec<(u64, Order)> {
                         let words = vec!["EVAL".to_owned(), script, "0".to_owned()];
                         (4_500 + 700 * turn, Order::SendOnce { node: node.clone(), words })
                     }));
+                }
+                Story::ManyEdits if at == 0 => {
+                    let script = "redis.call('JSON.SET', 'edited', '$', '[0]', 'NX') \
+                                  for n = 1, 2000 do redis.call('JSON.NUMINCRBY', 'edited', '$[0]', 1) end";
+                    let words = Vec::from(["EVAL", script, "0"].map(str::to_owned));
+                    let send = || Order::SendOnce { node: node.clone(), words: words.clone() };
+                    orders.extend((0..4).map(|turn| (2_500 + 500 * turn, send())));
                 }
                 _ => {}
             }

@@ -173,12 +173,12 @@ fn edits_stay_within_the_limit_too() {
     mesh.isolate(B);
     say(mesh, B, "TS.ADD t 1000000 1; JSON.SET j $.b 1");
     for n in 1..=100 {
-        mesh.call(
+        mesh.send(
             A,
             &["EVAL", &format!("for i = 0, 399 do redis.call('TS.ADD', 't', {n} * 400 + i, 1) end"), "0"],
         );
         mesh.run(Nanos::from_millis(300));
-        // Versions may exceed it for a second.
+        // Versions may exceed it for two seconds.
         assert!(figure(mesh, A, "site_version_bytes") < LIMIT * 3 / 2);
     }
     say(mesh, A, "JSON.SET j $.a 1");
@@ -203,6 +203,24 @@ fn two_sites_go_on_merging_while_the_third_is_away_for_too_long() {
     reconcile(mesh);
     assert_eq!(say(mesh, A, "GET n"), "51");
     assert_at_rest(mesh, &[A, B, C]);
+}
+
+#[test]
+fn connected_sites_lose_no_increment_when_their_edits_fill_the_limit() {
+    let mesh = &mut limited(4);
+    say(mesh, A, r#"JSON.SET j $ {"n":0}"#);
+    heal(mesh);
+    mesh.isolate(3);
+    let script = "for i = 1, 20 do redis.call('JSON.NUMINCRBY', 'j', '$.n', 1) end redis.call('INCR', 'n')";
+    for _ in 0..300 {
+        [A, B, C].into_iter().for_each(|at| mesh.send(at, &["EVAL", script, "0"]));
+        mesh.run(Nanos::from_millis(100));
+        assert!([A, B, C].into_iter().all(|at| figure(mesh, at, "site_version_bytes") < LIMIT * 2));
+    }
+    assert!(figure(mesh, A, "site_copies") > 0, "the versions have filled the limit");
+    reconcile(mesh);
+    assert_eq!([say(mesh, A, "GET n"), say(mesh, A, "JSON.GET j")], ["900", r#"{"n":18000}"#]);
+    assert_at_rest(mesh, &[A, B, C, 3]);
 }
 
 #[test]
@@ -257,13 +275,13 @@ fn writes_travel_both_ways_while_the_logs_keep_overflowing() {
 
 #[test]
 fn a_consumer_group_keeps_its_place_in_a_full_sync() {
-    let mesh = &mut sites(2);
-    say(mesh, A, "CONFIG SET site-log-max-size 16kb; XADD s 1 f v; XADD s 2 f v; XGROUP CREATE s g 0");
+    let mesh = &mut limited(2);
+    say(mesh, A, "XADD s 1 f v; XADD s 2 f v; XGROUP CREATE s g 0");
     heal(mesh);
     mesh.isolate(B);
     say(mesh, B, "XADD s 4 f v; XREADGROUP GROUP g c STREAMS s >; XACK s g 1 4");
     say(mesh, A, "XADD s 3 f v; XADD s 5 f v");
-    repeat(mesh, A, 2_000, "'SET', 'a' .. n, n");
+    repeat(mesh, A, 2_000, "'SET', 'a', string.rep('x', 1000)");
     reconcile(mesh);
     assert_eq!(figure(mesh, B, "site_copies"), 1);
     start(mesh, B, 2);

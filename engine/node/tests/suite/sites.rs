@@ -5,7 +5,7 @@ use squall_resp::Value;
 
 use crate::mesh::{A, B, C, Mesh, port, seconds};
 
-const NAMES: [&str; 3] = ["fra", "nyc", "sgp"];
+const NAMES: [&str; 4] = ["fra", "nyc", "sgp", "syd"];
 
 /// Starts a server as the site `name`. Its peers are the servers `peers`, under their usual names.
 pub fn start_as(mesh: &mut Mesh, at: usize, name: &str, peers: &[usize]) {
@@ -18,9 +18,9 @@ pub fn start(mesh: &mut Mesh, at: usize, count: usize) {
     start_as(mesh, at, NAMES[at], &(0..count).filter(|other| *other != at).collect::<Vec<_>>());
 }
 
-/// Three servers, of which the first `count` are sites.
+/// At least three servers, of which the first `count` are sites.
 pub fn sites(count: usize) -> Mesh {
-    let mut mesh = Mesh::of(3, &["--appendonly", "yes"]);
+    let mut mesh = Mesh::of(count.max(3), &["--appendonly", "yes"]);
     (0..count).for_each(|at| start(&mut mesh, at, count));
     mesh.run(seconds(2));
     mesh

@@ -72,7 +72,7 @@ impl Exchange {
     }
 
     /// The batches whose versions other sites have dropped. A write without them cannot be merged there.
-    fn stable_elsewhere(&self) -> VersionVector {
+    pub(super) fn stable_elsewhere(&self) -> VersionVector {
         let mut stable = self.agreed_elsewhere.clone();
         self.peers.values().for_each(|peer| stable.unite(&peer.stable));
         stable
@@ -94,7 +94,8 @@ impl Exchange {
     }
 
     pub(super) fn will_fork(&self) -> bool {
-        self.sync.as_ref().is_some_and(|sync| sync.recovery.forks())
+        self.memory.needs_fork()
+            || self.sync.as_ref().is_some_and(|sync| sync.recovery.forks())
             || self.peers.values().any(|peer| peer.stalled.is_some())
     }
 

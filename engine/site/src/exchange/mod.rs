@@ -258,7 +258,8 @@ impl Exchange {
     pub fn tick(&mut self, ledger: Option<&Ledger>, now: Now) {
         self.may_stabilize = true;
         let is_new = now.mono < *self.began.get_or_insert(now.mono) + CONNECTING_TIME;
-        self.memory.tick(is_new, self.peers.values().all(|peer| peer.connected().is_some()));
+        let may_fork = self.shared(ledger).is_some_and(|ledger| ledger.is_upgraded);
+        self.memory.tick(may_fork, is_new, self.peers.values().all(|peer| peer.connected().is_some()));
         if let Some(ledger) = ledger {
             self.take_reports(ledger);
         }

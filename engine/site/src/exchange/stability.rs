@@ -4,7 +4,8 @@
 //!
 //! 1. Batches leave the log. That site will need a full sync.
 //! 2. At three quarters of the limit, versions are forced stable. That site will have to rebase.
-//! 3. If versions stay above the limit, this site forks. All others will have to rebase.
+//! 3. If versions stay above the limit, this site forks. All others will have to rebase, so only one of those that are
+//!    connected does it.
 
 use super::{Exchange, Peer};
 use crate::ledger::Ledger;
@@ -16,8 +17,10 @@ use crate::version_vector::{VersionVector, Writer};
 const DROPPED_BYTES_MAX: u64 = 1 << 20;
 /// A smaller limit is that of the log alone.
 const COMMON_LIMIT_BYTES_MIN: u64 = 1 << 20;
-/// Versions may exceed the limit for so many ticks before the site forks.
+/// Versions may exceed the limit for so many ticks before the site announces a fork.
 const EXCESS_TICKS_MAX: u32 = 10;
+/// The announcement has so many ticks to reach the others.
+const ANNOUNCING_TICKS: u32 = 10;
 
 #[derive(Clone, Debug)]
 pub(super) struct Report {
@@ -53,9 +56,13 @@ impl Memory {
 
     /// A new writer may have taken a dataset with more versions than its limit. If it dropped them before the others have
     /// connected, it would need that dataset again.
-    pub fn tick(&mut self, is_new: bool, has_heard_all: bool) {
-        self.excess_ticks += u32::from(self.version_bytes > self.bytes_max && !is_new);
+    pub fn tick(&mut self, may_fork: bool, is_new: bool, has_heard_all: bool) {
+        self.excess_ticks += u32::from(self.version_bytes > self.bytes_max && may_fork && !is_new);
         self.may_force = !is_new || has_heard_all;
+    }
+
+    pub fn needs_fork(&self) -> bool {
+        self.excess_ticks > EXCESS_TICKS_MAX
     }
 }
 
@@ -132,16 +139,39 @@ impl Exchange {
         })
     }
 
+    /// A fork empties the log. If two connected sites forked, neither could rebase its last writes. So the last name goes
+    /// first, and the others get rid of their versions by taking its dataset.
+    fn is_fork_due(&self, ledger: &Ledger) -> bool {
+        let Memory { bytes_max, version_bytes, excess_ticks, .. } = self.memory;
+        let waits = || {
+            self.sync.is_some()
+                || !ledger.seen.covers(&self.stable_elsewhere())
+                || self.peers.iter().any(|(site, peer)| peer.will_fork && *site > self.options.site)
+        };
+        excess_ticks > EXCESS_TICKS_MAX + ANNOUNCING_TICKS
+            && version_bytes > bytes_max
+            && (!waits() || version_bytes / 2 > bytes_max)
+    }
+
+    /// What all sites have that the log still reaches.
+    fn delivered(&self, ledger: &Ledger) -> VersionVector {
+        let mut delivered = ledger.seen.clone();
+        let statuses = self.peers.values().filter_map(|peer| peer.status.as_ref());
+        statuses.filter(|it| it.seen.covers(&ledger.dropped)).for_each(|it| delivered.intersect(&it.seen));
+        delivered
+    }
+
     /// What keeps the log and the versions within their limit.
     pub(super) fn next_trimming_record(&mut self, ledger: &Ledger) -> Option<Record> {
-        let Memory { bytes_max, log_bytes_max, version_bytes, excess_ticks, may_force } = self.memory;
-        let forks = ledger.is_upgraded && excess_ticks > EXCESS_TICKS_MAX && version_bytes > bytes_max;
+        let Memory { bytes_max, log_bytes_max, version_bytes, may_force, .. } = self.memory;
+        let forks = self.is_fork_due(ledger);
         if forks && ledger.log_bytes() <= DROPPED_BYTES_MAX {
             let nobody = Writer::new(0, !self.writer.0);
             self.memory.excess_ticks = 0;
             return Some(Record::Fork(vec![(nobody, self.options.site.clone(), ledger.seen.of(nobody) + 1)]));
         }
-        if ledger.is_upgraded && may_force && version_bytes > bytes_max / 4 * 3 {
+        // Around a fork, sites dial anew. They must not take each other for absent then.
+        if ledger.is_upgraded && may_force && version_bytes > bytes_max / 4 * 3 && !self.holds_batches() {
             // The sites that keep up go on merging with this one.
             let mut stable = ledger.seen.clone();
             let keeps_up = |peer: &&Peer| peer.connected().is_some_and(|it| it.seen.covers(&ledger.stable));
@@ -154,7 +184,11 @@ impl Exchange {
         let room = if forks { 0 } else { bytes_max - version_bytes.min(bytes_max / 8 * 7) };
         let excess = ledger.log_bytes().checked_sub(room.min(log_bytes_max)).filter(|excess| *excess > 0)?
             + log_bytes_max / 16;
-        let within = if ledger.dropped.covers(&ledger.agreed) { &ledger.seen } else { &ledger.agreed };
+        let delivered = self.delivered(ledger);
+        let within = [&ledger.agreed, &delivered]
+            .into_iter()
+            .find(|it| !ledger.dropped.covers(it))
+            .unwrap_or(&ledger.seen);
         let dropped = ledger.dropping(within, &self.options.site, excess.min(DROPPED_BYTES_MAX));
         Some(Record::Stable { stable: VersionVector::default(), dropped })
     }
