@@ -6,6 +6,7 @@ use std::hint::black_box;
 
 use squall_commands::{ClientId, Engine};
 use squall_resp::{Limits, Parsed, RequestParser};
+use squall_store::db::PREFETCHED_KEYS_MAX;
 
 /// Batches of a client that are skipped after a prefetch that found nothing to do.
 const BATCHES_SPARED: u8 = 15;
@@ -32,17 +33,26 @@ impl Prefetcher {
             return usize::MAX;
         }
         let Some(mut warming) = engine.data.keyspace.db(db).prefetch() else { return usize::MAX };
-        let mut seen = 0;
+        // Most writes have a second argument.
+        let (mut seen, mut written) = (0, [None; PREFETCHED_KEYS_MAX]);
+        let mut places = written.iter_mut();
         while !warming.is_full()
             && let Ok(Parsed::Command { consumed }) = self.parser.parse(&input[seen..], limits)
         {
             let arg = |index| self.parser.arg_in(&input[seen..], index);
             if let Some(key) = arg(1) {
-                warming.add(key, arg(2));
+                let member = arg(2);
+                warming.add(key, member);
+                places.next().into_iter().for_each(|place| *place = member.map(|_| key));
             }
             seen += consumed;
         }
         self.parser.reset();
+        if let Some([range]) = engine.data.site.as_ref().map(|site| &site.ranges[..])
+            && let Some(state) = range.state()
+        {
+            state.versions.prefetch(db, written);
+        }
         if !warming.load() {
             *spared = BATCHES_SPARED;
         }

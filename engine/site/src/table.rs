@@ -1,6 +1,7 @@
 //! A hash table in pages that its clones share until they write to them. It grows page by page (linear hashing). So neither
 //! growing, nor a snapshot, nor a pass over all rows has to be done in one piece.
 
+use std::hint::black_box;
 use std::sync::Arc;
 
 use hashbrown::HashTable;
@@ -111,6 +112,16 @@ impl<T: Clone> Table<T> {
     pub fn get(&self, hash: u64, is_it: impl Fn(&T) -> bool) -> Option<&T> {
         let page = &self.pages[self.page_of(hash as u32)];
         Some(&page.rows[page.position(hash as u32, is_it)?])
+    }
+
+    /// Reads what inserts with these hashes will read, step by step for all of them, so that the loads overlap.
+    pub fn prefetch(&self, hashes: &[u64]) {
+        let pages = || hashes.iter().map(|hash| (&self.pages[self.page_of(*hash as u32)], *hash as u32));
+        black_box(pages().map(|(page, _)| page.rows.len() + page.index.len()).sum::<usize>());
+        black_box(
+            pages().filter(|(page, hash)| page.index.iter_hash(spread(*hash)).next().is_some()).count(),
+        );
+        black_box(pages().fold(0, |seen, (page, _)| seen ^ page.hashes.last().unwrap_or(&0)));
     }
 
     /// The rows with this hash, and maybe others. Their order differs between machines.

@@ -237,6 +237,16 @@ impl Versions {
         self.find(key).is_some()
     }
 
+    /// Loads what writes of these keys will need into the processor's cache.
+    pub fn prefetch<const N: usize>(&self, db: usize, names: [Option<&[u8]>; N]) {
+        let (mut hashes, mut count) = ([0; N], 0);
+        for name in names.into_iter().flatten() {
+            hashes[count] = hash(&self.hasher, Key { db, name });
+            count += 1;
+        }
+        self.keys.prefetch(&hashes[..count]);
+    }
+
     /// The version on which a step of this site counts. `None` if the result has to be sent in its place.
     pub fn base_of(&self, key: Key<'_>, kind: Kind, element: &[u8], step: Step) -> Option<Version> {
         match self.find(key) {
