@@ -27,6 +27,9 @@ use crate::Dataset;
 const SLICE_KEYS: usize = 1_000;
 const KEYS_PER_SCAN: usize = 50;
 
+/// A database and a name.
+type OwnedKey = (usize, Vec<u8>);
+
 pub(super) struct Reconciler {
     /// Writes the batches that carry keys over.
     writer: Writer,
@@ -36,7 +39,7 @@ pub(super) struct Reconciler {
     their_keys: Option<ChangedKeys>,
     /// This site's batches whose keys are in `pending`, or have been carried over.
     read: VersionVector,
-    pending: BTreeMap<(usize, Vec<u8>), Version>,
+    pending: BTreeMap<OwnedKey, Version>,
     /// The pass over the keys: first this site's databases, then the other's.
     scan: (usize, Cursor),
 }
@@ -74,14 +77,16 @@ impl Reconciler {
             home: String::new(),
         };
         while budget > 0 && !changes.is_full() {
-            let keys = match self.scan_keys(data, &changes.received.data) {
-                Some(keys) => keys.into_iter().map(|key| (key, Version::STABLE)).collect(),
+            let (keys, looked_at) = match self.scan_keys(data, &changes.received.data) {
+                Some((keys, scanned)) => {
+                    (keys.into_iter().map(|key| (key, Version::STABLE)).collect(), scanned)
+                }
                 None if self.pending.is_empty() => {
                     return changes.fork(own, self.writer).map(|()| true);
                 }
-                None => Vec::from_iter(self.pending.pop_first()),
+                None => (Vec::from_iter(self.pending.pop_first()), 1),
             };
-            budget = budget.saturating_sub(keys.len().max(1));
+            budget = budget.saturating_sub(looked_at.max(1));
             for ((db, name), version) in
                 keys.iter().filter(|((db, name), _)| data.is_in(own.beside.slots, Key { db: *db, name }))
             {
@@ -136,17 +141,19 @@ impl Reconciler {
         Ok(true)
     }
 
-    /// The next keys of the pass. `None` at its end.
-    fn scan_keys(&mut self, own: &Dataset, theirs: &Dataset) -> Option<Vec<(usize, Vec<u8>)>> {
+    /// The next keys of the pass, and how many it has looked at. `None` at its end.
+    fn scan_keys(&mut self, own: &Dataset, theirs: &Dataset) -> Option<(Vec<OwnedKey>, usize)> {
         let ((at, cursor), databases, mut keys) = (&mut self.scan, own.keyspace.databases(), Vec::new());
         let (data, db) = ([own, theirs].get(*at / databases).copied()?, *at % databases);
+        let mut scanned = 0;
         *cursor = data.keyspace.db(db).scan(*cursor, KEYS_PER_SCAN, |entry| {
+            scanned += 1;
             if *at < databases || !own.keyspace.db(db).contains(entry.key()) {
                 keys.push((db, entry.key().to_vec()));
             }
         });
         *at += usize::from(*cursor == Cursor::START);
-        Some(keys)
+        Some((keys, scanned))
     }
 
     /// `logged` is the newest batch in this site's log that has changed the key, if one is known.

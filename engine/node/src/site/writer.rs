@@ -38,6 +38,8 @@ pub(crate) struct RangeWriter {
     pub bytes_max: u64,
     /// The last turn has left records for the next.
     pub has_records: bool,
+    /// More batches are ready to be sent.
+    has_batches: bool,
     untold_bytes: usize,
 }
 
@@ -76,6 +78,7 @@ impl RangeWriter {
             checks: Checks::default(),
             bytes_max: engine.config.site_log_bytes_max,
             has_records: false,
+            has_batches: false,
             untold_bytes: 0,
         };
         if let Some(range) = engine.data.site.as_mut().and_then(|site| site.range_mut(slots)) {
@@ -127,7 +130,7 @@ impl RangeWriter {
     pub fn has_work(&self) -> bool {
         let has_slice =
             self.full_sync.as_ref().is_some_and(|full_sync| full_sync.wants_slice(&self.exchange));
-        self.has_records || has_slice || self.checks.has_slices()
+        self.has_records || self.has_batches || has_slice || self.checks.has_slices()
     }
 
     pub fn has(&self, connection: Connection) -> bool {
@@ -228,7 +231,7 @@ impl RangeWriter {
 
     /// Sends all that is ready.
     pub fn send(&mut self, engine: &mut Engine, effects: &mut Effects) {
-        self.exchange.send_batches(ledger(engine, self.slots));
+        self.has_batches = self.exchange.send_batches(ledger(engine, self.slots));
         self.exchange.send_messages(|to| links::waiting_bytes(effects, to) < PUBLISH_BACKLOG_BYTES_MAX);
         if self.untold_bytes > UNTOLD_BYTES_MAX {
             self.untold_bytes = 0;

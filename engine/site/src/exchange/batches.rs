@@ -12,19 +12,23 @@ use crate::version_vector::VersionVector;
 /// How much of one writer may be on its way to a site, or wait there. Each writer has its own window, so that batches
 /// which wait never keep their causes out.
 const WINDOW_BYTES: u64 = 16 << 20;
+/// How much is sent at a time.
+const SLICE_BYTES: usize = 1 << 20;
 
 impl Exchange {
-    pub fn send_batches(&mut self, ledger: Option<&Ledger>) {
-        let Some(ledger) = self.shared(ledger) else { return };
+    /// True if more may be ready.
+    pub fn send_batches(&mut self, ledger: Option<&Ledger>) -> bool {
+        let Some(ledger) = self.shared(ledger) else { return false };
         self.update_fence(ledger);
         let leaving = if self.options.sends_only_safe { self.safe.as_ref() } else { Some(&ledger.seen) };
-        let Some(mut leaving) = leaving.map(Cow::Borrowed) else { return };
+        let Some(mut leaving) = leaving.map(Cow::Borrowed) else { return false };
         if self.holds_batches() {
             // What another site has will not be rebased.
             let mut delivered = VersionVector::default();
             self.peers.values().filter_map(Peer::connected).for_each(|status| delivered.unite(&status.seen));
             leaving.to_mut().intersect(&delivered);
         }
+        let mut has_more = false;
         for peer in self.peers.values_mut().filter(|peer| peer.is_answering) {
             let (Some(connection), Some(status)) = (peer.dialed, &peer.status) else { continue };
             for (writer, last) in leaving.iter().filter(|_| status.origin.is_some()) {
@@ -38,14 +42,21 @@ impl Exchange {
                 // Batches that are on their way may have left the log.
                 let oldest = applied.max(ledger.dropped.of(writer)) + 1;
                 let Some((_, begin)) = ledger.logged(writer, oldest) else { continue };
+                let mut sent_bytes = 0;
                 for number in first..=last {
                     let batch = ledger.logged(writer, number).filter(|(_, end)| end - begin <= WINDOW_BYTES);
                     let Some((bytes, _)) = batch else { break };
+                    if sent_bytes >= SLICE_BYTES {
+                        has_more = true;
+                        break;
+                    }
+                    sent_bytes += bytes.len();
                     self.actions.push_back(Action::Send(connection, Message::Batch(bytes.clone())));
                     peer.sent.raise(writer, number);
                 }
             }
         }
+        has_more
     }
 
     /// A batch whose causes are here. A site that rebases takes none: it would write them again, and their authors not.

@@ -15,6 +15,8 @@ use crate::version_vector::{VersionVector, Writer};
 
 /// How much leaves the log with one record.
 const DROPPED_BYTES_MAX: u64 = 1 << 20;
+/// The same for batches that a site lacks, whose keys have to be looked up.
+const TRIMMED_BYTES_MAX: u64 = 128 << 10;
 /// A smaller limit is that of the log alone.
 const COMMON_LIMIT_BYTES_MIN: u64 = 1 << 20;
 /// Versions may exceed the limit for so many ticks before the site announces a fork.
@@ -165,7 +167,7 @@ impl Exchange {
     pub(super) fn next_trimming_record(&mut self, ledger: &Ledger) -> Option<Record> {
         let Memory { bytes_max, log_bytes_max, version_bytes, may_force, .. } = self.memory;
         let forks = self.is_fork_due(ledger);
-        if forks && ledger.log_bytes() <= DROPPED_BYTES_MAX {
+        if forks && ledger.log_bytes() <= TRIMMED_BYTES_MAX {
             let nobody = Writer::new(0, !self.writer.0);
             self.memory.excess_ticks = 0;
             return Some(Record::Fork(vec![(nobody, self.options.site.clone(), ledger.seen.of(nobody) + 1)]));
@@ -189,7 +191,7 @@ impl Exchange {
             .into_iter()
             .find(|it| !ledger.dropped.covers(it))
             .unwrap_or(&ledger.seen);
-        let dropped = ledger.dropping(within, &self.options.site, excess.min(DROPPED_BYTES_MAX));
+        let dropped = ledger.dropping(within, &self.options.site, excess.min(TRIMMED_BYTES_MAX));
         Some(Record::Stable { stable: VersionVector::default(), dropped })
     }
 }
