@@ -11,9 +11,9 @@ use super::site::Shared;
 use crate::Dataset;
 
 /// A slice ends when its batches are so long: a few milliseconds of work.
-const SLICE_BYTES: usize = 128 << 10;
-/// So much of a log is read or dropped in a slice.
-pub(super) const SLICE_LOG_BYTES: usize = 256 << 10;
+const SLICE_BYTES: usize = 64 << 10;
+/// So much of a log is read or dropped in a slice. Each turn has one, so a request may wait for several.
+pub(super) const SLICE_LOG_BYTES: usize = 32 << 10;
 
 /// How far a [`Recovery`] has come.
 #[derive(Default)]
@@ -101,7 +101,8 @@ pub(super) fn catch_up(
 ) -> Result<bool, String> {
     if let Some(rebase) = rebase {
         let (state, keys) = changes.received.state_and_keys();
-        if !rebaser.get_or_insert_with(|| Rebaser::new(rebase, state)).prepare(state, &keys, SLICE_BYTES) {
+        if !rebaser.get_or_insert_with(|| Rebaser::new(rebase, state)).prepare(state, &keys, SLICE_LOG_BYTES)
+        {
             return Ok(false);
         }
     }

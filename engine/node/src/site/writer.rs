@@ -20,7 +20,7 @@ use crate::effect::{Effects, LinkId};
 use crate::peers;
 
 /// Records applied in one turn: about a millisecond of work.
-const RECORD_BYTES_PER_TURN: usize = 128 << 10;
+const RECORD_BYTES_PER_TURN: usize = 64 << 10;
 /// The others are told after so many bytes, so that their windows stay open.
 const UNTOLD_BYTES_MAX: usize = 1 << 20;
 /// Messages of PUBLISH wait while more than this is on its way to a site.

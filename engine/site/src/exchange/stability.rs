@@ -16,7 +16,7 @@ use crate::version_vector::{VersionVector, Writer};
 /// How much leaves the log with one record.
 const DROPPED_BYTES_MAX: u64 = 1 << 20;
 /// The same for batches that a site lacks, whose keys have to be looked up.
-const TRIMMED_BYTES_MAX: u64 = 128 << 10;
+const TRIMMED_BYTES_MAX: u64 = 64 << 10;
 /// A smaller limit is that of the log alone.
 const COMMON_LIMIT_BYTES_MIN: u64 = 1 << 20;
 /// Versions may exceed the limit for so many ticks before the site announces a fork.
