@@ -25,8 +25,17 @@ pub fn encode_command_with<'a>(
     }
 }
 
+#[inline]
 fn header(out: &mut BytesMut, kind: u8, count: usize) {
-    out.put_u8(kind);
-    out.put_slice(itoa::Buffer::new().format(count).as_bytes());
-    out.put_slice(b"\r\n");
+    match count {
+        0..=9 => out.extend_from_slice(&[kind, b'0' + count as u8, b'\r', b'\n']),
+        10..=99 => {
+            out.extend_from_slice(&[kind, b'0' + count as u8 / 10, b'0' + count as u8 % 10, b'\r', b'\n'])
+        }
+        _ => {
+            out.put_u8(kind);
+            out.put_slice(itoa::Buffer::new().format(count).as_bytes());
+            out.put_slice(b"\r\n");
+        }
+    }
 }

@@ -95,12 +95,26 @@ impl Output {
         other.queue.into_iter().for_each(|block| self.push_bytes(block));
     }
 
+    /// Whether [`Output::slices`] has something.
+    #[inline]
+    pub fn has_slices(&self) -> bool {
+        self.tail.len() > self.tail_sent || !self.queue.is_empty()
+    }
+
     /// Fills `slices` with the bytes to send next; returns how many slices it used.
+    #[inline]
     pub fn slices<'a>(&'a self, slices: &mut [IoSlice<'a>]) -> usize {
         let tail = &self.tail[self.tail_sent..];
-        let tail = (!tail.is_empty()).then_some(tail);
-        let blocks = self.queue.iter().map(|block| &block[..]).chain(tail);
-        slices.iter_mut().zip(blocks).map(|(slice, block)| *slice = IoSlice::new(block)).count()
+        let mut filled = 0;
+        while let (Some(block), Some(slice)) = (self.queue.get(filled), slices.get_mut(filled)) {
+            *slice = IoSlice::new(block);
+            filled += 1;
+        }
+        if let Some(slice) = slices.get_mut(filled).filter(|_| !tail.is_empty()) {
+            *slice = IoSlice::new(tail);
+            filled += 1;
+        }
+        filled
     }
 
     /// All waiting bytes in one piece. Only a long output is copied for that.

@@ -103,6 +103,7 @@ impl RequestParser {
     }
 
     /// Drops an incomplete request; the next call begins a new one.
+    #[inline]
     pub fn reset(&mut self) {
         self.ranges.clear();
         self.args_left = 0;
@@ -133,6 +134,9 @@ impl RequestParser {
     fn parse_count(&mut self, buf: &[u8], limits: &Limits) -> Result<Parsed, ProtocolError> {
         let (count, header_len) = match *buf {
             [_, digit @ b'1'..=b'9', b'\r', _, ..] => (i64::from(digit - b'0'), 4),
+            [_, tens @ b'1'..=b'9', ones @ b'0'..=b'9', b'\r', _, ..] => {
+                (i64::from(tens - b'0') * 10 + i64::from(ones - b'0'), 5)
+            }
             _ => match self.line(buf, limits.inline_bytes_max) {
                 Line::Whole { text, len } => {
                     (canonical_integer(&text[1..]).ok_or(ProtocolError::InvalidMultibulkLength)?, len)
@@ -159,55 +163,67 @@ impl RequestParser {
     /// Parses `$<length>` and the bytes after it, for each missing argument.
     #[inline]
     fn parse_bulks(&mut self, buf: &[u8], limits: &Limits) -> Result<Parsed, ProtocolError> {
-        loop {
-            let len = match self.bulk_bytes {
+        // Copies of the fields stay in registers.
+        let (mut position, mut args_left) = (self.position, self.args_left);
+        let mut announced = self.bulk_bytes.take();
+        let parsed = loop {
+            let len = match announced.take() {
                 Some(len) => len,
-                None => match self.parse_bulk_header(buf, limits)? {
-                    Some(len) => len,
-                    None => return Ok(Parsed::Incomplete),
+                None => match self.parse_bulk_header(buf, &mut position, limits) {
+                    Ok(Some(len)) => len,
+                    Ok(None) => break Ok(Parsed::Incomplete),
+                    Err(error) => break Err(error),
                 },
             };
-            let end = self.position + len as usize;
             // The two bytes in the place of CR LF are not checked, as in Redis.
-            if end + 2 > buf.len() {
+            let end = position + len as usize + 2;
+            if end > buf.len() {
                 self.bulk_bytes = Some(len);
-                return Ok(Parsed::Incomplete);
+                break Ok(Parsed::Incomplete);
             }
-            self.bulk_bytes = None;
-            self.ranges.push(ArgRange { start: self.position as u32, len });
-            self.position = end + 2;
-            self.args_left -= 1;
-            if self.args_left == 0 {
-                return Ok(Parsed::Command { consumed: self.position });
+            self.ranges.push(ArgRange { start: position as u32, len });
+            position = end;
+            args_left -= 1;
+            if args_left == 0 {
+                break Ok(Parsed::Command { consumed: position });
             }
-        }
+        };
+        (self.position, self.args_left) = (position, args_left);
+        parsed
     }
 
     /// Parses the header at `position` and advances past it; `None` while it is incomplete.
     #[inline]
-    fn parse_bulk_header(&mut self, buf: &[u8], limits: &Limits) -> Result<Option<u32>, ProtocolError> {
-        let (len, header_len) = match buf[self.position..] {
+    fn parse_bulk_header(
+        &mut self,
+        buf: &[u8],
+        position: &mut usize,
+        limits: &Limits,
+    ) -> Result<Option<u32>, ProtocolError> {
+        let (len, header_len) = match buf[*position..] {
             [b'$', digit @ b'0'..=b'9', b'\r', _, ..] => (u64::from(digit - b'0'), 4),
             [b'$', tens @ b'1'..=b'9', ones @ b'0'..=b'9', b'\r', _, ..] => {
                 (u64::from(tens - b'0') * 10 + u64::from(ones - b'0'), 5)
             }
-            _ => match self.parse_long_bulk_header(buf, limits)? {
-                Some(header) => header,
-                None => return Ok(None),
-            },
+            _ => {
+                self.position = *position;
+                let Some(header) = self.parse_long_bulk_header(buf, limits)? else { return Ok(None) };
+                header
+            }
         };
-        let start = self.position + header_len;
+        let start = *position + header_len;
         if len > limits.bulk_bytes_max || start as u64 + len + 2 > u64::from(u32::MAX) {
             return Err(match limits.authenticated || len > Limits::default().bulk_bytes_max {
                 true => ProtocolError::InvalidBulkLength,
                 false => ProtocolError::UnauthenticatedBulkLength,
             });
         }
-        self.position = start;
+        *position = start;
         Ok(Some(len as u32))
     }
 
     /// A header of three digits or more, or an incomplete or invalid one.
+    #[inline(never)]
     fn parse_long_bulk_header(
         &mut self,
         buf: &[u8],
@@ -225,6 +241,7 @@ impl RequestParser {
     }
 
     /// The line at `position`. It ends with a CR and one more byte.
+    #[inline(never)]
     fn line<'a>(&mut self, buf: &'a [u8], bytes_max: usize) -> Line<'a> {
         let from = self.scanned.max(self.position);
         match buf[from..].iter().position(|byte| *byte == b'\r') {
