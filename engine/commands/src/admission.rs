@@ -126,10 +126,16 @@ impl Engine {
     }
 
     /// The preconditions that the current state of the server and of the session does not meet.
-    #[inline]
+    #[inline(always)]
     fn unmet_preconditions(&self, session: &Session) -> Preconditions {
         let mut bits = 0;
-        let mut require = |condition: bool, required: u16| bits |= if condition { required } else { 0 };
+        let mut require = |condition: bool, required: u16| {
+            if condition {
+                // A branch that is not taken costs less than a conditional move.
+                std::hint::cold_path();
+                bits |= required;
+            }
+        };
         require(session.transaction.is_some(), Preconditions::MULTI);
         if session.is_primary_link() {
             return Preconditions(bits);

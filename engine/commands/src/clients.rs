@@ -53,6 +53,7 @@ impl Client {
         }
     }
 
+    #[inline]
     fn memory(&self) -> ClientMemory {
         let queued = self.session.transaction.as_ref().map_or(0, |transaction| transaction.queued_bytes());
         let prepared = self.session.field_sets.heap_bytes();
@@ -237,6 +238,7 @@ impl Clients {
     }
 
     /// Takes the clients that have unflushed output because of other clients' commands or a timeout.
+    #[inline]
     pub fn take_unflushed(&mut self) -> Vec<ClientId> {
         let written = std::mem::take(&mut self.unflushed);
         written.iter().for_each(|id| self.update_memory(*id));

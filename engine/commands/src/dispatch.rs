@@ -41,6 +41,7 @@ pub(crate) struct RunningCommand {
 
 impl Engine {
     /// Executes one request of `session` and writes its reply to `output`.
+    #[inline(always)]
     pub fn dispatch(
         &mut self,
         session: &mut Session,
@@ -55,7 +56,7 @@ impl Engine {
     }
 
     /// [`Engine::dispatch`] for a request that uses the original name of its command.
-    #[inline]
+    #[inline(always)]
     pub fn dispatch_by_original_name(
         &mut self,
         session: &mut Session,
@@ -334,6 +335,7 @@ impl Engine {
         }
     }
 
+    #[cold]
     fn reply_command_error(
         &mut self,
         row: &Row,

@@ -57,9 +57,23 @@ pub struct CommandLog {
     pub large_replies: Log,
 }
 
+impl FinishedCommand<'_> {
+    /// Whether it was slow, whether its request was large, and whether its reply was.
+    #[inline(always)]
+    fn exceeded_thresholds(&self, config: &Config) -> [bool; 3] {
+        let exceeds = |amount: u64, limit: i64| u64::try_from(limit).is_ok_and(|limit| amount >= limit);
+        [
+            self.duration
+                .is_some_and(|duration| exceeds(duration.as_micros(), config.slowlog_log_slower_than_us)),
+            exceeds(self.args.span_bytes() as u64, config.commandlog_request_larger_than_bytes),
+            exceeds(self.reply_bytes as u64, config.commandlog_reply_larger_than_bytes),
+        ]
+    }
+}
+
 impl CommandLog {
     /// Logs the command if it exceeds a threshold.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn record_if_notable(
         &mut self,
         finished: &FinishedCommand<'_>,
@@ -67,16 +81,19 @@ impl CommandLog {
         config: &Config,
         now: Now,
     ) {
-        let exceeds = |amount: u64, limit: i64| u64::try_from(limit).is_ok_and(|limit| amount >= limit);
-        let usec = finished.duration.map(Nanos::as_micros);
-        let is_slow = usec.is_some_and(|usec| exceeds(usec, config.slowlog_log_slower_than_us));
-        let request = finished.args.span_bytes() as u64;
-        let is_large = exceeds(request, config.commandlog_request_larger_than_bytes);
-        let reply = finished.reply_bytes as u64;
-        let has_large_reply = exceeds(reply, config.commandlog_reply_larger_than_bytes);
-        if !(is_slow || is_large || has_large_reply) || finished.row.command.flags.has(Flag::SkipSlowlog) {
+        if !matches!(finished.exceeded_thresholds(config), [false, false, false]) {
+            self.record(finished, session, config, now);
+        }
+    }
+
+    #[cold]
+    fn record(&mut self, finished: &FinishedCommand<'_>, session: &Session, config: &Config, now: Now) {
+        if finished.row.command.flags.has(Flag::SkipSlowlog) {
             return;
         }
+        let [is_slow, is_large, has_large_reply] = finished.exceeded_thresholds(config);
+        let usec = finished.duration.map(Nanos::as_micros);
+        let (request, reply) = (finished.args.span_bytes() as u64, finished.reply_bytes as u64);
         if is_slow {
             self.slow.push_entry(usec.unwrap_or(0), finished, session, config.slowlog_max_len, config, now);
         }

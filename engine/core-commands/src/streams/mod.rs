@@ -29,7 +29,14 @@ use squall_resp::Reply;
 use squall_store::stream::{Group, Stream, StreamEntry, StreamId};
 
 fn reply_id(reply: &mut Reply<'_>, id: StreamId) {
-    reply.bulk_str(&id.to_string());
+    // `to_string` would take a tenth of an XADD, and much more of an XRANGE.
+    let (mut ms, mut seq) = (itoa::Buffer::new(), itoa::Buffer::new());
+    let (ms, seq) = (ms.format(id.ms).as_bytes(), seq.format(id.seq).as_bytes());
+    let mut text = [b'-'; 2 * (u64::MAX.ilog10() as usize + 1) + 1];
+    let len = ms.len() + 1 + seq.len();
+    text[..ms.len()].copy_from_slice(ms);
+    text[ms.len() + 1..len].copy_from_slice(seq);
+    reply.bulk(&text[..len]);
 }
 
 /// Replies with an entry: its id, and an array of its fields and values.

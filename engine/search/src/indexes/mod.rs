@@ -123,7 +123,10 @@ impl Indexes {
 
     /// Memory on the heap.
     pub fn heap_bytes(&self) -> usize {
-        self.by_name.values().map(HeldIndex::heap_bytes).sum::<usize>()
+        // With `maxmemory`, every write asks.
+        let of_indexes =
+            if self.by_name.is_empty() { 0 } else { self.by_name.values().map(HeldIndex::heap_bytes).sum() };
+        of_indexes
             + btree_bytes::<Vec<u8>, HeldIndex>(self.by_name.len())
             + btree_bytes::<Vec<u8>, Vec<u8>>(self.aliases.len())
             + self.alias_bytes
@@ -363,6 +366,7 @@ impl Indexes {
     }
 
     /// Whether [`Indexes::work_slice`] has something to do.
+    #[inline(always)]
     pub fn has_work(&self) -> bool {
         self.is_walking()
             || !self.dropped_queues.is_empty()

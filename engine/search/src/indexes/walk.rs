@@ -51,8 +51,9 @@ impl Walk {
 
 impl Indexes {
     /// Whether an index has not visited all keys yet.
+    #[inline]
     pub fn is_walking(&self) -> bool {
-        self.by_name.values().any(HeldIndex::is_walking)
+        !self.by_name.is_empty() && self.by_name.values().any(HeldIndex::is_walking)
     }
 
     /// The indexes that lack documents which queries have found before.

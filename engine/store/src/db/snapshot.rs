@@ -67,7 +67,15 @@ impl Db {
 
 impl EntryIndex {
     /// To be called before the entry is changed or removed.
+    #[inline]
     pub(super) fn before_change(self, db: &mut Db) {
+        if !db.readers.is_empty() || db.capture.is_some() {
+            self.preserve(db);
+        }
+    }
+
+    #[inline(never)]
+    fn preserve(self, db: &mut Db) {
         if let Some(reader) = db.readers.last_mut() {
             reader.keep(&db.partitions[self.partition].segments[self.segment].entries()[self.index]);
         }
