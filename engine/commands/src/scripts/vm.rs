@@ -184,7 +184,9 @@ impl Vm {
     }
 
     fn try_new(kind: VmKind) -> mlua::Result<Vm> {
-        let options = LuaOptions::new().catch_rust_panics(false);
+        // This keeps Lua's own `pcall` and `xpcall`. The `xpcall` of `mlua` makes a closure for each call, to let panics
+        // pass, which `squall_lua` sees to itself.
+        let options = LuaOptions::new().catch_rust_panics(true);
         let libraries = StdLib::STRING | StdLib::TABLE | StdLib::MATH;
         let lua = Lua::new_with(libraries, options)?;
         let channel = Rc::new(ScriptChannel {
