@@ -29,8 +29,10 @@ mod routes;
 mod sending;
 mod transactions;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
+use foldhash::fast::FixedState;
+use hashbrown::HashMap;
 pub(crate) use requests::dispatch;
 use squall_clock::Mono;
 use squall_commands::{BlockedOn, Client, ClientId, Hold, NodeControl};
@@ -43,8 +45,8 @@ use crate::effect::{Effects, LinkId};
 
 #[derive(Default)]
 pub(crate) struct Proxy {
-    /// `None` while a client is being served.
-    clients: BTreeMap<ClientId, Option<Box<ProxyClient>>>,
+    /// `None` while a client is being served. A hash map, because every request looks its client up several times.
+    clients: HashMap<ClientId, Option<Box<ProxyClient>>, FixedState>,
     routes: Routes,
     /// The version of the routes that links and clients have been adapted to.
     followed_version: u64,

@@ -344,6 +344,8 @@ impl Queue {
     #[inline]
     pub fn release(&mut self, output: &mut Output) {
         match output.is_empty() {
+            // Appending would free the buffer, which the next reply needs.
+            _ if self.staged.is_empty() => {}
             true => std::mem::swap(output, &mut self.staged),
             false => output.append(std::mem::take(&mut self.staged)),
         }
