@@ -45,15 +45,14 @@ impl Mono {
 }
 
 /// The earliest of several deadlines, or `None` if there is none. Called after each turn of a node.
+#[inline]
 pub fn soonest<const N: usize>(deadlines: [Option<Mono>; N]) -> Option<Mono> {
-    let mut first = None;
-    for due in deadlines {
-        first = match (first, due) {
-            (Some(first), Some(due)) => Some(std::cmp::min(first, due)),
-            (first, due) => first.or(due),
-        };
+    let (mut first, mut is_any) = (u64::MAX, false);
+    for due in &deadlines {
+        first = first.min(due.map_or(u64::MAX, |due| due.0));
+        is_any |= due.is_some();
     }
-    first
+    is_any.then_some(Mono(first))
 }
 
 impl Nanos {

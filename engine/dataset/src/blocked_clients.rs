@@ -126,7 +126,11 @@ impl BlockedClients {
     }
 
     /// The earliest time at which a client has to be served or has waited long enough.
+    #[inline]
     pub fn next_deadline(&self) -> Option<Mono> {
+        if self.deadlines.is_empty() && self.retries.is_empty() {
+            return None;
+        }
         let first = |times: &BTreeSet<(Mono, ClientId)>| times.first().map(|(at, _)| *at);
         soonest([first(&self.deadlines), first(&self.retries)])
     }

@@ -71,6 +71,7 @@ impl Dataset {
     }
 
     /// Whether a new index has not visited all keys yet, or a dropped one is not freed yet.
+    #[inline(always)]
     pub fn has_index_work(&self) -> bool {
         self.indexes.has_work()
     }

@@ -70,6 +70,13 @@ enum Interrupt {
     Ended(io::Error),
 }
 
+impl Interrupt {
+    #[cold]
+    fn closed_by_node() -> Interrupt {
+        Interrupt::Ended(io::Error::other("closed by this server"))
+    }
+}
+
 impl From<io::Error> for Interrupt {
     fn from(error: io::Error) -> Interrupt {
         Interrupt::Ended(error)
@@ -209,6 +216,7 @@ impl<H: Host> Connection<H> {
         let (mut node, now) = if input.is_empty() { driver.continue_turn() } else { driver.begin_turn() };
         loop {
             if !input.is_empty() {
+                driver.timer.invalidate();
                 self.kind.data(&mut node, input, now);
             }
             let woken = driver.perform_effects(&mut node, now);
@@ -243,7 +251,7 @@ impl<H: Host> Connection<H> {
 
     /// Schedules a poll after those that are already due, if there is output. Returns whether there is.
     fn schedule_send(&self, cx: &Context<'_>, node: &Node) -> bool {
-        let has_output = self.kind.output_slices(node, &mut [IoSlice::new(&[])]) > 0;
+        let has_output = self.kind.has_output(node);
         if has_output {
             cx.waker().wake_by_ref();
         }
@@ -266,7 +274,12 @@ impl<H: Host> Connection<H> {
 
     /// Sends output until there is none, the turn is used up, or the socket is full. Returns whether some may be left.
     fn send(&mut self, cx: &mut Context<'_>, node: &mut Node, now: Now) -> Result<bool, Interrupt> {
-        let sent = socket::send(&mut self.stream, cx, &mut NodeOutput { kind: self.kind, node, now })?;
+        let mut output = NodeOutput { kind: self.kind, node, now, is_drained: false };
+        let sent = socket::send(&mut self.stream, cx, &mut output);
+        if !output.is_drained {
+            self.driver.timer.invalidate();
+        }
+        let sent = sent?;
         if sent == Sent::TurnIsOver {
             self.yield_to_others(cx);
         }
@@ -274,8 +287,9 @@ impl<H: Host> Connection<H> {
     }
 
     /// The node may have closed the connection.
+    #[inline(always)]
     fn check_open(&self) -> Result<(), Interrupt> {
-        if self.notify.is_closed() { Err(io::Error::other("closed by this server").into()) } else { Ok(()) }
+        if self.notify.is_closed() { Err(Interrupt::closed_by_node()) } else { Ok(()) }
     }
 }
 
@@ -329,6 +343,14 @@ impl ConnectionKind {
         matches!(self, ConnectionKind::Client(id) if node.reads_ahead(id))
     }
 
+    #[inline]
+    fn has_output(self, node: &Node) -> bool {
+        match self {
+            ConnectionKind::Client(id) => node.has_output(id),
+            ConnectionKind::Link(id) => node.link_output_slices(id, &mut [IoSlice::new(&[])]) > 0,
+        }
+    }
+
     fn output_slices<'a>(self, node: &'a Node, slices: &mut [IoSlice<'a>]) -> usize {
         match self {
             ConnectionKind::Client(id) => node.output_slices(id, slices),
@@ -342,6 +364,8 @@ struct NodeOutput<'n> {
     kind: ConnectionKind,
     node: &'n mut Node,
     now: Now,
+    /// The last reply of an ordinary client has been written.
+    is_drained: bool,
 }
 
 impl Unsent for NodeOutput<'_> {
@@ -349,9 +373,13 @@ impl Unsent for NodeOutput<'_> {
         self.kind.output_slices(self.node, slices)
     }
 
+    fn is_drained(&self) -> bool {
+        self.is_drained
+    }
+
     fn advance(&mut self, count: usize) {
         match self.kind {
-            ConnectionKind::Client(id) => self.node.output_written(id, count, self.now),
+            ConnectionKind::Client(id) => self.is_drained = self.node.output_written(id, count, self.now),
             ConnectionKind::Link(id) => self.node.link_output_written(id, count, self.now),
         }
     }

@@ -115,10 +115,11 @@ impl<H: Host> Driver<H> {
     /// Begins a turn of several calls. `end_turn` ends it.
     pub fn begin_turn(&self) -> (std::cell::RefMut<'_, Node>, Now) {
         self.turn_began.set(self.host.now());
+        self.timer.invalidate();
         self.continue_turn()
     }
 
-    /// Continues the last turn, without reading the clock again.
+    /// Continues the last turn, without reading the clock again. A call that may move a deadline has to invalidate the timer.
     pub fn continue_turn(&self) -> (std::cell::RefMut<'_, Node>, Now) {
         (self.node.borrow_mut(), self.turn_began.get())
     }
@@ -129,18 +130,28 @@ impl<H: Host> Driver<H> {
     }
 
     /// Performs the node's effects, and gives the timer the next deadline.
+    #[inline]
     pub fn end_turn(self: &Rc<Self>, node: &mut Node, now: Now) {
         self.perform_effects(node, now);
         if let Some(observer) = self.observer.get() {
             observer(node, now);
         }
-        if let Some(deadline) = node.poll_timeout() {
+        if !self.timer.is_current()
+            && let Some(deadline) = node.poll_timeout()
+        {
             self.timer.wake_by(deadline);
         }
     }
 
     /// The first half of `end_turn`, for a turn that continues. Returns how many effects there were.
+    #[inline]
     pub fn perform_effects(self: &Rc<Self>, node: &mut Node, now: Now) -> usize {
+        if node.has_effects() { self.perform_all(node, now) } else { 0 }
+    }
+
+    #[inline(never)]
+    fn perform_all(self: &Rc<Self>, node: &mut Node, now: Now) -> usize {
+        self.timer.invalidate();
         let mut performed = 0;
         while let Some(effect) = node.poll_effect() {
             performed += 1;

@@ -23,6 +23,9 @@ pub(crate) trait Unsent {
     fn slices<'a>(&'a self, slices: &mut [IoSlice<'a>]) -> usize;
 
     fn advance(&mut self, count: usize);
+
+    /// True if `slices` is known to have nothing.
+    fn is_drained(&self) -> bool;
 }
 
 impl Unsent for Output {
@@ -32,6 +35,10 @@ impl Unsent for Output {
 
     fn advance(&mut self, count: usize) {
         Output::advance(self, count);
+    }
+
+    fn is_drained(&self) -> bool {
+        !self.has_slices()
     }
 }
 
@@ -73,22 +80,24 @@ pub(crate) fn send(
     output: &mut impl Unsent,
 ) -> io::Result<Sent> {
     let mut sent = 0;
-    while sent < WRITE_BYTES_MAX {
+    loop {
+        if sent >= WRITE_BYTES_MAX {
+            return Ok(Sent::TurnIsOver);
+        }
+        if output.is_drained() {
+            break;
+        }
         let mut slices = [IoSlice::new(&[]); WRITE_SLICES_MAX];
         let filled = output.slices(&mut slices);
         if filled == 0 {
-            // TLS may hold sent data back until the socket has room.
-            return Ok(if Pin::new(stream).poll_flush(cx)?.is_ready() {
-                Sent::All
-            } else {
-                Sent::StreamIsFull
-            });
+            break;
         }
         let Some(count) = write(stream, cx, &slices[..filled])? else { return Ok(Sent::StreamIsFull) };
         output.advance(count);
         sent += count;
     }
-    Ok(Sent::TurnIsOver)
+    // TLS may hold sent data back until the socket has room.
+    Ok(if Pin::new(stream).poll_flush(cx)?.is_ready() { Sent::All } else { Sent::StreamIsFull })
 }
 
 /// Writes once. `None`: the stream is full.

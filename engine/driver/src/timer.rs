@@ -16,12 +16,24 @@ pub(crate) struct Timer {
     /// Whether the task sleeps and needs a notification for an earlier deadline. When it is awake it reads the deadline
     /// itself, after the other tasks.
     asleep: Cell<bool>,
+    /// Whether the node has been asked for its deadline since that may have moved.
+    is_current: Cell<bool>,
     notify: Notify,
 }
 
 impl Timer {
+    pub fn is_current(&self) -> bool {
+        self.is_current.get()
+    }
+
+    /// The node's deadline may move. [`Timer::wake_by`] follows.
+    pub fn invalidate(&self) {
+        self.is_current.set(false);
+    }
+
     /// Makes sure that the node is called by `deadline`.
     pub fn wake_by(&self, deadline: Mono) {
+        self.is_current.set(true);
         if self.armed.get().is_none_or(|armed| deadline < armed) {
             self.armed.set(Some(deadline));
             if self.asleep.get() {
@@ -54,6 +66,7 @@ pub(crate) async fn run<H: Host>(driver: Rc<Driver<H>>) {
             continue;
         }
         timer.armed.set(None);
+        timer.invalidate();
         driver
             .turn_after_pause(|node, now| {
                 if node.poll_timeout().is_some_and(|deadline| deadline <= now.mono) {

@@ -324,6 +324,11 @@ impl Effects {
         }
     }
 
+    #[inline]
+    pub fn is_empty(&self) -> bool {
+        self.queue.is_empty()
+    }
+
     pub fn pop(&mut self) -> Option<Effect> {
         self.queue.pop_front()
     }

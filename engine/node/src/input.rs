@@ -17,6 +17,8 @@ pub(crate) fn consume<R>(
     }
     let (consumed, result) = execute(engine, long.as_deref().unwrap_or(input));
     match long {
+        // This keeps the capacity of the buffer in place.
+        None if consumed == input.len() => input.clear(),
         None => input.advance(consumed),
         Some(mut long) => {
             engine.data.share_input(None);

@@ -28,7 +28,11 @@ struct MigrateJob {
 }
 
 impl MigrateJobs {
+    #[inline(always)]
     pub fn next_timeout(&self) -> Option<Mono> {
+        if self.running.is_empty() {
+            return None;
+        }
         self.running.values().filter_map(MigrateJob::deadline).min()
     }
 

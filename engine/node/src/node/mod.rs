@@ -66,6 +66,12 @@ impl Node {
         Node { engine, subsystems }
     }
 
+    /// False if `poll_effect` has nothing, as after most turns.
+    #[inline]
+    pub fn has_effects(&self) -> bool {
+        !self.subsystems.effects.is_empty()
+    }
+
     /// The next effect.
     pub fn poll_effect(&mut self) -> Option<Effect> {
         let Subsystems { effects, loopbacks, .. } = &mut self.subsystems;
@@ -74,7 +80,7 @@ impl Node {
 
     /// When `timeout` has to be called at the latest.
     pub fn poll_timeout(&self) -> Option<Mono> {
-        timers::next_timeout(&self.engine, &self.subsystems)
+        Some(timers::next_timeout(&self.engine, &self.subsystems))
     }
 
     /// Runs one turn, and measures how long it takes.
@@ -82,7 +88,9 @@ impl Node {
         let began = self.engine.begin_turn(now);
         self.subsystems.group_state.begin_turn(&mut self.engine);
         let outcome = act(&mut self.engine, &mut self.subsystems);
-        self.subsystems.end_group_turn(&mut self.engine);
+        if self.subsystems.group_state.is_configured() {
+            self.subsystems.end_group_turn(&mut self.engine);
+        }
         if self.engine.data.site.is_some() {
             self.subsystems.end_site_turn(&mut self.engine);
             // The group has to commit what has come from other sites.
@@ -380,15 +388,23 @@ impl Node {
         requests::bytes_wanted(&self.engine, id)
     }
 
+    /// Whether `output_slices` has something.
+    #[inline]
+    pub fn has_output(&self, id: ClientId) -> bool {
+        requests::has_output(&self.engine, &self.subsystems, id)
+    }
+
     /// Fills `slices` with the next output, in order, and returns how many were filled.
     pub fn output_slices<'a>(&'a self, id: ClientId, slices: &mut [IoSlice<'a>]) -> usize {
         requests::output_slices(&self.engine, &self.subsystems, id, slices)
     }
 
-    /// `count` bytes of output have been written to the socket.
-    pub fn output_written(&mut self, id: ClientId, count: usize, now: Now) {
+    /// `count` bytes of output have been written to the socket. True if they were the last of an ordinary client's
+    /// replies. That moves no deadline, unlike the output for another server.
+    #[inline]
+    pub fn output_written(&mut self, id: ClientId, count: usize, now: Now) -> bool {
         self.engine.data.now = now;
-        requests::output_written(&mut self.engine, &mut self.subsystems, id, count);
+        requests::output_written(&mut self.engine, &mut self.subsystems, id, count)
     }
 
     /// Another node of the cluster has connected to the bus port.

@@ -232,6 +232,7 @@ pub(crate) fn closed(engine: &mut Engine, subsystems: &mut Subsystems, id: Clien
     engine.clients.remove(id);
 }
 
+#[inline]
 pub(crate) fn wants_input(engine: &Engine, subsystems: &Subsystems, id: ClientId) -> bool {
     engine.clients.get(id).is_some_and(|client| may_execute(engine, subsystems, client))
 }
@@ -250,6 +251,13 @@ pub(crate) fn bytes_wanted(engine: &Engine, id: ClientId) -> usize {
     engine.clients.get(id).map_or(0, |client| client.bytes_wanted())
 }
 
+pub(crate) fn has_output(engine: &Engine, subsystems: &Subsystems, id: ClientId) -> bool {
+    let Some(Client { session, output, .. }) = engine.clients.get(id) else { return false };
+    let has_stream = || subsystems.replication.output_slices(id, &mut [IoSlice::new(&[])]) > 0;
+    !holds_output_back(subsystems, session) && (output.has_slices() || session.is_replica() && has_stream())
+}
+
+#[inline]
 pub(crate) fn output_slices<'a>(
     engine: &'a Engine,
     subsystems: &'a Subsystems,
@@ -279,22 +287,31 @@ fn counts_client_memory(engine: &Engine) -> bool {
     engine.config.maxmemory_bytes != 0 || engine.config.maxmemory_clients.bytes_of(0).is_some()
 }
 
-pub(crate) fn output_written(engine: &mut Engine, subsystems: &mut Subsystems, id: ClientId, count: usize) {
+/// True if this is an ordinary client, and it has no more output.
+pub(crate) fn output_written(
+    engine: &mut Engine,
+    subsystems: &mut Subsystems,
+    id: ClientId,
+    count: usize,
+) -> bool {
     engine.stats.writes_processed += 1;
     engine.stats.output_bytes += count as u64;
-    let Some(client) = engine.clients.get_mut(id) else { return };
+    let Some(client) = engine.clients.get_mut(id) else { return false };
     client.session.output_bytes += count as u64;
     let (is_replica, is_stream) = (client.session.is_replica(), client.output.is_empty());
+    let (is_ordinary, mut is_drained) = (client.session.peer == Peer::Client, false);
     if !is_replica || !is_stream {
         let was_behind = client.session.via == Via::Forwarded && is_behind(client);
         client.output.advance(count);
-        subsystems.effects.extend((was_behind && !is_behind(client)).then_some(Effect::WakeClient(id)));
+        is_drained = client.output.is_empty();
+        if was_behind && !is_behind(client) {
+            subsystems.effects.push(Effect::WakeClient(id));
+        }
+        if client.session.close_after_reply && is_drained {
+            subsystems.effects.push(Effect::CloseClient(id));
+        }
         if counts_client_memory(engine) {
             engine.clients.update_memory(id);
-        }
-        let Some(client) = engine.clients.get_mut(id) else { return };
-        if client.session.close_after_reply && client.output.is_empty() {
-            subsystems.effects.push(Effect::CloseClient(id));
         }
     }
     if is_replica {
@@ -307,6 +324,7 @@ pub(crate) fn output_written(engine: &mut Engine, subsystems: &mut Subsystems, i
             subsystems.flush_writes(engine, None);
         }
     }
+    is_ordinary && is_drained
 }
 
 /// `client-output-buffer-limit`: closes clients that do not read their replies or messages. Output for replicas is
@@ -452,6 +470,10 @@ fn execute_requests(
                 if !limits.authenticated && client.output.len() > UNAUTHENTICATED_BATCH_BYTES_MAX {
                     close_for_unread_output(engine, subsystems, client);
                 }
+                if consumed_total == input.len() {
+                    client.parser.reset();
+                    break;
+                }
             }
             Err(_) if client.session.via == Via::Proxy && !subsystems.proxy.is_drained(client) => {}
             Err(error) => {
@@ -479,7 +501,7 @@ fn execute_requests(
 }
 
 /// Executes or forwards one request. False if it has to be offered again when the client is woken.
-#[inline]
+#[inline(always)]
 pub(super) fn dispatch(
     engine: &mut Engine,
     subsystems: &mut Subsystems,
@@ -556,7 +578,7 @@ fn refuse_reply_to_replica(subsystems: &mut Subsystems, client: &mut Client) {
 }
 
 /// Whether a client of `proxy-port` or `memcached-port`, or a proxy, has to read before it is served again.
-#[inline]
+#[inline(always)]
 fn is_behind(Client { session, output, .. }: &Client) -> bool {
     match session.via {
         Via::Direct => false,
@@ -567,6 +589,7 @@ fn is_behind(Client { session, output, .. }: &Client) -> bool {
 }
 
 /// Whether the session's next request may be executed now.
+#[inline(always)]
 pub(super) fn may_execute(engine: &Engine, subsystems: &Subsystems, client: &Client) -> bool {
     let session = &client.session;
     session.blocked.is_none()

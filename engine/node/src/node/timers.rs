@@ -2,7 +2,7 @@
 //!
 //! A deadline is read from the state that it belongs to, so that no request has to keep a copy of it up to date.
 
-use squall_clock::{Mono, soonest};
+use squall_clock::Mono;
 use squall_commands::Engine;
 
 use super::shutdown;
@@ -17,9 +17,13 @@ macro_rules! timers {
 
         const TIMERS: &[Timer] = &[$(Timer::$name),*];
 
-        /// The driver asks after every turn, so this is written out and not a loop.
-        pub(super) fn next_timeout(engine: &Engine, subsystems: &Subsystems) -> Option<Mono> {
-            soonest([$(Timer::$name.deadline(engine, subsystems)),*])
+        /// The driver asks after every turn, so this is written out: an idle timer costs one branch.
+        pub(super) fn next_timeout(engine: &Engine, subsystems: &Subsystems) -> Mono {
+            let mut first = Mono(u64::MAX);
+            $(if let Some(due) = Timer::$name.deadline(engine, subsystems) {
+                first = first.min(due);
+            })*
+            first
         }
     };
 }
@@ -68,12 +72,16 @@ impl Timer {
             Timer::Script => engine.scripts.next_slice(),
             Timer::BlockedClients => engine.data.blocked_clients.next_deadline(),
             Timer::Replication => subsystems.replication.next_timeout(engine),
-            Timer::Cluster => subsystems.next_cluster_timeout(engine),
+            Timer::Cluster => {
+                subsystems.cluster_state.running().and_then(|_| subsystems.next_cluster_timeout(engine))
+            }
             Timer::Migrate => subsystems.migrate_jobs.next_timeout(),
             Timer::Persistence => subsystems.persistence.next_timeout(engine),
             Timer::Shutdown => subsystems.shutdown.as_ref()?.deadline(now),
-            Timer::Group => subsystems.group_state.next_timeout(engine),
-            Timer::Site => subsystems.next_site_timeout(engine),
+            Timer::Group => {
+                subsystems.group_state.running().and_then(|_| subsystems.group_state.next_timeout(engine))
+            }
+            Timer::Site => subsystems.site.as_ref().and_then(|_| subsystems.next_site_timeout(engine)),
             Timer::Proxy => subsystems.proxy.next_timeout(),
             Timer::Loopback => subsystems.loopbacks.have_work().then_some(Mono(0)),
         }

@@ -186,32 +186,44 @@ impl Subsystems {
         if engine.data.site.is_some() {
             engine.data.seal_batch();
         }
+        let has_written = !engine.data.propagation.is_empty();
+        if has_written || engine.data.propagation.feeds_slot_migration {
+            self.distribute_writes(engine);
+        }
+        self.release_output(engine, session, has_written);
+        self.wake_waiters(engine);
+    }
+
+    #[inline(never)]
+    fn distribute_writes(&mut self, engine: &mut Engine) {
         let mut stream = std::mem::take(&mut self.stream_parts);
         engine.data.propagation.take_parts(&mut stream);
-        let has_written = !stream.is_empty();
         if engine.data.propagation.feeds_slot_migration {
             match &stream[..] {
                 [whole] => self.forward_to_targets(engine, whole),
                 parts => self.forward_to_targets(engine, &parts.concat()),
             }
         }
-        if has_written {
+        if !stream.is_empty() {
             let unlogged = engine.data.propagation.take_replica_only_ranges();
             self.record_writes(engine, &stream, &unlogged);
             stream.clear();
         }
         self.stream_parts = stream;
-        self.release_output(engine, session, has_written);
-        self.wake_waiters(engine);
     }
 
     /// Wakes the clients whose requests need not wait any more.
-    #[inline]
+    #[inline(always)]
     pub fn wake_waiters(&mut self, engine: &Engine) {
         if !self.waiters.is_empty() {
-            let woken = self.waiters.wake(|hold| !engine.is_held(hold));
-            self.effects.extend(woken.into_iter().map(Effect::WakeClient));
+            self.wake_released(engine);
         }
+    }
+
+    #[cold]
+    fn wake_released(&mut self, engine: &Engine) {
+        let woken = self.waiters.wake(|hold| !engine.is_held(hold));
+        self.effects.extend(woken.into_iter().map(Effect::WakeClient));
     }
 
     /// Writes of this server's own clients go to the replication stream and the append-only file.

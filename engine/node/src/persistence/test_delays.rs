@@ -36,8 +36,8 @@ impl Persistence {
     }
 
     pub(super) fn next_delayed_load(&self, engine: &Engine) -> Option<Mono> {
+        self.delayed_load.as_ref()?;
         let keys = engine.data.keyspace.len() as u64;
-        let due = || not_before(self.loading_from, keys, engine.config.key_load_delay_us);
-        self.delayed_load.is_some().then(due)
+        Some(not_before(self.loading_from, keys, engine.config.key_load_delay_us))
     }
 }

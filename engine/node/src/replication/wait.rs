@@ -50,8 +50,13 @@ impl WaitClients {
     }
 
     pub fn next_timeout(&self, now: Mono, may_ask: bool) -> Option<Mono> {
-        let deadline = self.clients.values().filter_map(|waiter| waiter.deadline).min();
-        if self.asks_replicas && may_ask { Some(now) } else { deadline }
+        if self.asks_replicas && may_ask {
+            Some(now)
+        } else if self.clients.is_empty() {
+            None
+        } else {
+            self.clients.values().filter_map(|waiter| waiter.deadline).min()
+        }
     }
 
     pub fn take_ask_replicas(&mut self) -> bool {

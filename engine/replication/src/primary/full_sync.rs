@@ -120,7 +120,11 @@ impl Primary {
     }
 
     /// The dataset to begin now, if replicas wait for one and no transfer is running.
+    #[inline]
     pub fn snapshot_wanted(&self, now: Mono) -> Option<WantedDataset> {
+        if self.replicas.is_empty() {
+            return None;
+        }
         let (wanted, due) = self.snapshot_due()?;
         (due <= now).then_some(wanted)
     }

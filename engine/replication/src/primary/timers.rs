@@ -46,11 +46,13 @@ impl Primary {
 
     /// When to call `timeout` next. A dataset that is due already sets no time: the server may not be able to
     /// begin it yet.
+    #[inline]
     pub fn poll_timeout(&self) -> Option<Mono> {
-        if self.replicas.is_empty() {
-            // This is called after each batch of requests, mostly without replicas.
-            return self.backlog_expires();
-        }
+        // This is called after each batch of requests, mostly without replicas.
+        if self.replicas.is_empty() { self.backlog_expires() } else { self.timeout_with_replicas() }
+    }
+
+    fn timeout_with_replicas(&self) -> Option<Mono> {
         let snapshot = self.snapshot_due().map(|(_, due)| due).filter(|due| *due > self.now);
         let ping = self.sends_pings().then_some(self.next_ping);
         self.replicas.values().fold(soonest([snapshot, ping, self.backlog_expires()]), |first, replica| {
@@ -136,6 +138,7 @@ impl Primary {
         !self.following && !self.suppresses_pings && self.replicas.values().any(AttachedReplica::is_attached)
     }
 
+    #[inline]
     fn backlog_expires(&self) -> Option<Mono> {
         let unused = self.backlog.is_some()
             && !self.following

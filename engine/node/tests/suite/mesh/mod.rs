@@ -424,7 +424,7 @@ impl Mesh {
         let (replica, primary, link, end) = (wire.replica, wire.primary, wire.link, wire.end);
         let mut input = std::mem::take(&mut wire.down_input);
         match end {
-            End::Client(client) => self.servers[primary].node.output_written(client, moved, self.now),
+            End::Client(client) => _ = self.servers[primary].node.output_written(client, moved, self.now),
             End::Bus(link) => self.servers[primary].node.link_output_written(link, moved, self.now),
         }
         self.servers[replica].node.link_data(link, &mut input, self.now);
