@@ -4,6 +4,7 @@
 use squall_resp::{Args, Output, Protocol, Reply};
 use squall_site::{Batch, Change, Fit, Record, SlotRange, State};
 use squall_store::Slot;
+use squall_store::db::PREFETCHED_KEYS_MAX;
 use squall_store::rdb::LongFields;
 
 use super::capture::for_each_command;
@@ -210,6 +211,21 @@ impl Dataset {
         Ok(false)
     }
 
+    /// A merge mostly waits for memory, as a pipeline does.
+    fn prefetch_keys(&self, batch: &Batch, state: &State) {
+        let mut keys = batch.effects().map(|it| it.key).filter(|key| key.db != DEFINITIONS_DB).peekable();
+        while let Some(db) = keys.peek().map(|key| key.db)
+            && let Some(mut prefetch) = self.keyspace.db(db).prefetch()
+        {
+            let names =
+                [(); PREFETCHED_KEYS_MAX].map(|()| keys.next_if(|key| key.db == db).map(|key| key.name));
+            names.iter().flatten().for_each(|name| prefetch.add(name, None));
+            if prefetch.load() {
+                state.versions.prefetch(db, names);
+            }
+        }
+    }
+
     fn merge(&mut self, shared: &mut Shared, batch: &Batch, find: FindLocalCommand) -> Result<bool, String> {
         let Shared { state, beside, home } = shared;
         if state.ledger.fit(batch) != Fit::Next {
@@ -223,6 +239,7 @@ impl Dataset {
             home.clone_from(&self.config.site_id);
         }
         let is_own = state.ledger.site_of_batch(batch) == home;
+        self.prefetch_keys(batch, state);
         let (mut dirty, mut defines) = (self.dirty, false);
         let keys = &mut Keys { data: self, beside, list_event: "rpush" };
         let missing = keys.find_missing(batch);
