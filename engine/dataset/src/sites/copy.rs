@@ -112,10 +112,13 @@ impl Decoder {
         (data.keyspace, data.site, data.role) = (live.create_keyspace(), None, Role::Replica);
         data.caller = Dataset::merging_caller();
         let access_clock = access_clock::stored_recency(&live.config, live.now);
+        let mut loader =
+            Loader::new(LoadOptions { drop_expired_at: None, verify_checksum: true, access_clock });
+        loader.reserves_keys = false;
         Box::new(Decoder {
             range: RangeReader::new(data.keyspace.hash_seed()),
             data,
-            loader: Loader::new(LoadOptions { drop_expired_at: None, verify_checksum: true, access_clock }),
+            loader,
             input: BytesMut::new(),
             parts: 0,
             fields: 0,

@@ -24,7 +24,7 @@ use super::site::{BesideKeys, Shared};
 use crate::Dataset;
 
 /// A slice looks at so many keys.
-const SLICE_KEYS: usize = 1_000;
+const SLICE_KEYS: usize = 500;
 const KEYS_PER_SCAN: usize = 50;
 
 /// A database and a name.

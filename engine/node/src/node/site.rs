@@ -69,7 +69,8 @@ impl Subsystems {
             site.tick(engine, &mut self.effects, may_change);
         }
         let (mut heard, mut replaced) = (Vec::new(), Vec::new());
-        for writer in &mut site.writers {
+        let skips_slice = std::mem::take(&mut site.skips_slice);
+        for writer in site.writers.iter_mut().filter(|writer| !(skips_slice && writer.has_records)) {
             writer.has_records = false;
             if may_change && writer.apply_records(engine, &mut self.effects, &mut heard) {
                 replaced.push(writer.slots);

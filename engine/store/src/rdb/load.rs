@@ -59,6 +59,8 @@ pub struct Loader {
     loaded: Loaded,
     /// The databases and the keys of the streams that have consumer groups.
     pub streams_with_groups: Vec<(usize, Vec<u8>)>,
+    /// Whether a database is sized for all its keys at once. That is faster, but takes 10 ms for each million.
+    pub reserves_keys: bool,
     /// Number of bytes consumed so far.
     offset: u64,
     /// Checksum of these bytes.
@@ -124,6 +126,7 @@ impl Loader {
             unfinished_key: None,
             loaded: Loaded::default(),
             streams_with_groups: Vec::new(),
+            reserves_keys: true,
             offset: 0,
             crc: 0,
             bytes_needed: 0,
@@ -285,7 +288,7 @@ impl Loader {
             }
             opcode::RESIZE => {
                 let (keys, _volatile) = (reader.length()?, reader.length()?);
-                keyspace.db_mut(self.db).reserve_keys(keys);
+                keyspace.db_mut(self.db).reserve_keys(if self.reserves_keys { keys } else { 0 });
             }
             opcode::SLOT_INFO => drop((reader.length()?, reader.length()?, reader.length()?)),
             opcode::SLOT_IMPORT if reader.is_valkey_series() => {
