@@ -141,6 +141,9 @@ pub fn draw(seed: u64) -> Scenario {
         tell(course, story, &mut scenario);
     }
     scenario.faults.sort_by_key(|step| step.get_ref().at);
+    if story == Story::TwoPrimaries {
+        outlast_late_clocks(&mut scenario);
+    }
     let mut zeros = vec!["diverging-nodes"];
     zeros.extend(story.keeps_writes().then_some("lost-writes"));
     zeros.extend(
@@ -152,6 +155,16 @@ pub fn draw(seed: u64) -> Scenario {
     );
     scenario.expectations = zeros.into_iter().map(expect_zero).map(unspanned).collect();
     if matches!(story, Story::None | FullLog) { lasting::vary(seed, scenario) } else { scenario }
+}
+
+/// A second primary whose clock is set back can prolong a key that the other sites have deleted. That key stays gone.
+fn outlast_late_clocks(scenario: &mut Scenario) {
+    let nodes = &scenario.sites.last().expect("there are sites").nodes;
+    let sets_back = |fault: &Fault| matches!(fault, Fault::ClockJump { node, by_ms } if *by_ms < 0 && nodes.contains(node));
+    if scenario.faults.iter().any(|step| sets_back(&step.get_ref().fault)) {
+        let works = scenario.clients.iter_mut().map(|group| &mut group.get_mut().work);
+        works.filter(|it| it.kind == WorkloadKind::Promises).for_each(|it| it.lease = Span::from_secs(3_600));
+    }
 }
 
 fn sites(rng: &mut ChaCha8Rng, story: Story) -> Vec<SiteSpec> {

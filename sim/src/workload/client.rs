@@ -230,7 +230,9 @@ impl<H: TestbedHost> WorkloadClient<H> {
                 return vec![merging::race(&mut self.rng, races, key, id.0, self.host.world().now())];
             }
             WorkloadKind::Caches => return vec![merging::cache(&self.workload, key, id.0, &self.name)],
-            WorkloadKind::Promises => return vec![merging::promise(&mut self.rng, key, id.0, &self.name)],
+            WorkloadKind::Promises => {
+                return vec![merging::promise(&mut self.rng, &self.workload, key, id.0, &self.name)];
+            }
             _ => {}
         }
         let rarely = chance(&mut self.rng, kind.rare_request_share());

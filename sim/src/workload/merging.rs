@@ -73,7 +73,7 @@ const CHANGES: [&str; 5] = [
     "call('SADD', k'live', id) call('INCR', k'added')",
     "call('HSET', k'effects', ARGV[2], call('GET', k'added') or 0)",
     "for _, member in ipairs(call('SMEMBERS', k'live')) do call('SADD', k'dead', member) end call('DEL', k'live')",
-    "call('SET', k(id), 1, 'PX', 900) call('SET', k'newest', id)",
+    "call('SET', k(id), 1, 'PX', $TTL) call('SET', k'newest', id)",
     "local session = call('GET', k'newest') \
      if session and call('PERSIST', k(session)) == 1 then call('SADD', k'kept', session) end",
 ];
@@ -104,9 +104,16 @@ pub(super) fn race(rng: &mut ChaCha8Rng, races: &[&[&str]], key: &str, id: u64, 
     words(&filled.collect::<Vec<_>>())
 }
 
-pub(super) fn promise(rng: &mut ChaCha8Rng, key: &str, id: u64, client: &str) -> Request {
-    let key = tagged(key);
-    words(&["EVAL", &[CHECK, pick(rng, &CHANGES)].concat(), "1", &key, &id.to_string(), client])
+pub(super) fn promise(
+    rng: &mut ChaCha8Rng,
+    workload: &Workload,
+    key: &str,
+    id: u64,
+    client: &str,
+) -> Request {
+    let (key, ttl_ms) = (tagged(key), (workload.lease.0.as_millis() * 9 / 20).max(1));
+    let change = pick(rng, &CHANGES).replace("$TTL", &ttl_ms.to_string());
+    words(&["EVAL", &[CHECK, &change].concat(), "1", &key, &id.to_string(), client])
 }
 
 pub(super) fn cache(workload: &Workload, key: &str, id: u64, client: &str) -> Request {

@@ -393,7 +393,7 @@ impl WorkloadKind {
             WorkloadKind::EditRaces => ("edit-races", "the same with changes of parts of values"),
             WorkloadKind::Promises => (
                 "promises",
-                "scripts add, delete and prolong: causes come first, nothing returns or vanishes",
+                "scripts add, delete, and prolong keys of 0.45 `lease`: causes come first, nothing returns or vanishes",
             ),
             WorkloadKind::Caches => (
                 "caches",
