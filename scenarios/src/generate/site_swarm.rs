@@ -141,9 +141,6 @@ pub fn draw(seed: u64) -> Scenario {
         tell(course, story, &mut scenario);
     }
     scenario.faults.sort_by_key(|step| step.get_ref().at);
-    if story == Story::TwoPrimaries {
-        outlast_late_clocks(&mut scenario);
-    }
     let mut zeros = vec!["diverging-nodes"];
     zeros.extend(story.keeps_writes().then_some("lost-writes"));
     zeros.extend(
@@ -155,16 +152,6 @@ pub fn draw(seed: u64) -> Scenario {
     );
     scenario.expectations = zeros.into_iter().map(expect_zero).map(unspanned).collect();
     if matches!(story, Story::None | FullLog) { lasting::vary(seed, scenario) } else { scenario }
-}
-
-/// A second primary whose clock is set back can prolong a key that the other sites have deleted. That key stays gone.
-fn outlast_late_clocks(scenario: &mut Scenario) {
-    let nodes = &scenario.sites.last().expect("there are sites").nodes;
-    let sets_back = |fault: &Fault| matches!(fault, Fault::ClockJump { node, by_ms } if *by_ms < 0 && nodes.contains(node));
-    if scenario.faults.iter().any(|step| sets_back(&step.get_ref().fault)) {
-        let works = scenario.clients.iter_mut().map(|group| &mut group.get_mut().work);
-        works.filter(|it| it.kind == WorkloadKind::Promises).for_each(|it| it.lease = Span::from_secs(3_600));
-    }
 }
 
 fn sites(rng: &mut ChaCha8Rng, story: Story) -> Vec<SiteSpec> {
@@ -208,7 +195,11 @@ fn client_groups(rng: &mut ChaCha8Rng, sites: &[SiteSpec], story: Story) -> Vec<
         for (at, site) in sites.iter().enumerate() {
             let reached = sites.iter().cycle().skip(at).take(if wanders { sites.len() } else { 1 });
             let nodes = reached.flat_map(|site| site.nodes.clone()).collect();
-            let work = Workload { rate, keys, ..Workload::on_nodes(kind, nodes, 500) };
+            let mut work = Workload { rate, keys, ..Workload::on_nodes(kind, nodes, 500) };
+            // A key stays gone if it expires at the other sites before they hear of the second primary that prolongs it.
+            if kind == Promises && matches!(story, Story::TwoPrimaries | Story::Sentinels) {
+                work.lease = Span::from_secs(3_600);
+            }
             groups.push(ClientGroup {
                 name: format!("{}-{}", site.name, kind.name_and_meaning().0),
                 count: 1,
