@@ -40,7 +40,8 @@ impl ShardLog {
                 || server.replication_status().is_some_and(|status| status.is_primary || status.link_is_up);
             // A node that is alone with its slots is another cluster.
             let none = SlotSet::default();
-            let slots = if cluster.members().nth(1).is_some() { &me.slots } else { &none };
+            let is_alone = cluster.members().all(|node| node.id == me.id || !node.has_joined());
+            let slots = if is_alone { &none } else { &me.slots };
             let is_forgotten = cluster.is_forgotten();
             if before
                 .is_none_or(|it| (it.has_copy, &it.slots, it.is_forgotten) != (has_copy, slots, is_forgotten))
