@@ -100,6 +100,8 @@ pub enum Change<'a> {
     DropExpiry,
     Delete {
         has_expired: bool,
+        /// Only rebasing reads them: without versions, nothing else tells what the author had seen.
+        elements: Option<Elements<'a>>,
     },
     /// Deletes every key of the database.
     Flush,
@@ -107,7 +109,24 @@ pub enum Change<'a> {
     WithinSite(&'a [u8]),
 }
 
+/// The names of all elements of a key, each as a string of the [codec](crate::codec).
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Elements<'a> {
+    pub kind: Kind,
+    pub names: &'a [u8],
+}
+
+impl<'a> Elements<'a> {
+    pub(crate) fn removals(self) -> impl Iterator<Item = Change<'a>> {
+        let mut from = Reader(self.names);
+        std::iter::from_fn(move || Some(Change::Remove { kind: self.kind, element: from.string()? }))
+    }
+}
+
 impl<'a> Change<'a> {
+    pub const DELETE: Change<'a> = Change::Delete { has_expired: false, elements: None };
+    pub const DELETE_EXPIRED: Change<'a> = Change::Delete { has_expired: true, elements: None };
+
     /// The one element that it changes.
     pub fn element(self) -> Option<(Kind, &'a [u8])> {
         match self {
@@ -187,7 +206,8 @@ impl<'a> Effect<'a> {
                 out.time(expires);
             }
             Change::DropExpiry => out.push(6),
-            Change::Delete { has_expired } => out.extend([7, u8::from(has_expired)]),
+            Change::Delete { elements: Some(Elements { kind, names }), .. } => begin(12, kind, names),
+            Change::Delete { has_expired, .. } => out.extend([7, u8::from(has_expired)]),
             Change::Flush => out.push(8),
             Change::WithinSite(commands) => {
                 out.push(9);
@@ -221,7 +241,11 @@ impl<'a> Effect<'a> {
             4 => Change::Remove { kind: Kind::read(from)?, element: from.string()? },
             5 => Change::Expire(from.time()?),
             6 => Change::DropExpiry,
-            7 => Change::Delete { has_expired: from.flag()? },
+            7 => Change::Delete { has_expired: from.flag()?, elements: None },
+            12 => Change::Delete {
+                has_expired: false,
+                elements: Some(Elements { kind: Kind::read(from)?, names: from.string()? }),
+            },
             8 => Change::Flush,
             9 => Change::WithinSite(from.string()?),
             11 => Change::Edit {

@@ -43,7 +43,7 @@ mod versions;
 
 pub use changed_keys::ChangedKeys;
 pub use edit::{Edit, Number, Operation, Patch, Segment, Stamp, Undo};
-pub use effect::{Change, Effect, Effects, Kind, Merging, Step};
+pub use effect::{Change, Effect, Effects, Elements, Kind, Merging, Step};
 pub use exchange::{
     Action, Connection, Exchange, Options, PeerState, PeerView, Published, Recovery, Standing,
 };

@@ -2,7 +2,8 @@
 //!
 //! A promoted replica or a restored backup may lack values whose versions the other sites have dropped. What it writes
 //! meanwhile cannot merge as concurrent with them. So its batches keep their numbers and effects, but say that their author
-//! had seen those values, as if they had been written a little later. Increments still add up.
+//! had seen those values, as if they had been written a little later. Increments still add up, and a delete that names
+//! its elements takes no others.
 //!
 //! So does a site that was away for so long that the others have forced versions stable. It knows which keys they have
 //! changed, and leaves out what would replace a later value.
@@ -145,6 +146,13 @@ impl Rebaser {
                 {
                     self.steps.insert(place(batch.version, element));
                     Change::Step { kind, element, on: Version::STABLE, step }
+                }
+                Change::Delete { elements: Some(elements), .. }
+                    if store.head(key).is_some_and(|(shown, _)| shown == elements.kind) =>
+                {
+                    elements.removals().for_each(|change| Effect { key, change }.write(&mut bytes));
+                    keys.insert((key.db, key.name));
+                    Change::DropExpiry
                 }
                 Change::Edit { kind, element, stamp, edit } => {
                     clock = stamp.max(clock.next(0));

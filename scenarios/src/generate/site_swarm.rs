@@ -74,6 +74,12 @@ impl Story {
         )
     }
 
+    /// A key stays gone if it expires at the other sites before they hear of the second primary that prolongs it, or if
+    /// a full site deletes it.
+    fn loses_prolonged_keys(self) -> bool {
+        matches!(self, Story::TwoPrimaries | Story::Sentinels | Story::LongAbsence)
+    }
+
     /// Of a key that both sides have written, a reconciliation may keep only one value.
     fn reconciles(self) -> bool {
         matches!(
@@ -187,17 +193,15 @@ fn client_groups(rng: &mut ChaCha8Rng, sites: &[SiteSpec], story: Story) -> Vec<
         (kept, 10.0),
     ] {
         let (keys, wanders) = (*pick(rng, &[1, 3, 8]), chance(rng, 0.2) && !reconciles);
-        // Under `maxmemory` a key may go although it was prolonged. A rebased DEL takes what its author had not seen.
-        let is_inexact = matches!(story, Story::Caches | Story::LongAbsence | Story::ManyKeys { .. });
-        if kind == Promises && (reconciles || is_inexact) {
+        // A cache may evict a key that was prolonged.
+        if kind == Promises && (reconciles || story == Story::Caches) {
             continue;
         }
         for (at, site) in sites.iter().enumerate() {
             let reached = sites.iter().cycle().skip(at).take(if wanders { sites.len() } else { 1 });
             let nodes = reached.flat_map(|site| site.nodes.clone()).collect();
             let mut work = Workload { rate, keys, ..Workload::on_nodes(kind, nodes, 500) };
-            // A key stays gone if it expires at the other sites before they hear of the second primary that prolongs it.
-            if kind == Promises && matches!(story, Story::TwoPrimaries | Story::Sentinels) {
+            if kind == Promises && story.loses_prolonged_keys() {
                 work.lease = Span::from_secs(3_600);
             }
             groups.push(ClientGroup {

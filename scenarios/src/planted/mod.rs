@@ -8,6 +8,7 @@
 //! find = "text that occurs in it exactly once"
 //! replace = "what stands there instead"
 //! caught_by = ["name-of-a-scenario"]        # each of them must fail
+//! node_tests = ["file::name_of_a_test"]     # the same, for what no scenario file can describe
 //!
 //! [[also]]                                  # a second change, if two guards prevent the same bug
 //! file = "..."
@@ -34,14 +35,18 @@ pub struct PlantedBug {
     pub bug: Bug,
 }
 
-#[derive(Clone, Debug, Deserialize)]
+#[derive(Clone, Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Bug {
     pub tells: String,
     pub file: String,
     pub find: String,
     pub replace: String,
+    #[serde(default)]
     pub caught_by: Vec<String>,
+    /// Tests in `engine/node/tests/suite`.
+    #[serde(default)]
+    pub node_tests: Vec<String>,
     #[serde(default)]
     pub also: Vec<Change>,
 }

@@ -22,9 +22,8 @@ const fn counts(&self) -> bool { true }
 
 fn bug(name: &str, find: &str, replace: &str) -> PlantedBug {
     let text = |text: &str| text.to_owned();
-    let (find, replace, caught_by) = (text(find), text(replace), Vec::new());
-    let bug =
-        Bug { tells: text("A lie."), file: text("voter.rs"), find, replace, caught_by, also: Vec::new() };
+    let (find, replace) = (text(find), text(replace));
+    let bug = Bug { tells: text("A lie."), file: text("voter.rs"), find, replace, ..Bug::default() };
     PlantedBug { name: text(name), bug }
 }
 

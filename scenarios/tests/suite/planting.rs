@@ -16,7 +16,7 @@ fn every_planted_bug_can_still_be_planted() {
         faults.extend(switched_texts(std::slice::from_ref(planted), root).err());
         let unknown = planted.bug.caught_by.iter().filter_map(|name| find_source(name).err());
         faults.extend(unknown.map(|error| format!("{}: {error}", planted.name)));
-        if planted.bug.caught_by.is_empty() || planted.bug.tells.is_empty() {
+        if planted.bug.caught_by.len() + planted.bug.node_tests.len() == 0 || planted.bug.tells.is_empty() {
             faults.push(format!("{}: says neither what it is nor who notices it", planted.name));
         }
     }

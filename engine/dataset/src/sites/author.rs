@@ -4,7 +4,7 @@ use squall_config::Config;
 use squall_site::{Batch, Change, Content, Edit, Effect, Key, Kind, Merging, Operation, Step, Writer};
 use squall_store::{End, Entry, Keyspace, List, Stream, ZSet};
 
-use super::elements::{content_of, expiry_of, kind_of, names_of};
+use super::elements::{content_of, expiry_of, kind_of, try_each_name};
 use super::site::Shared;
 use crate::Dataset;
 
@@ -158,17 +158,18 @@ impl<'a> Author<'a> {
         if let Some(string) = entry.and_then(Entry::string) {
             return self.note(key, Change::Set { bytes: string.as_bytes(&mut itoa::Buffer::new()), expires });
         }
-        self.note(key, Change::Delete { has_expired: false });
+        self.note(key, Change::DELETE);
         let Some(entry) = entry else { return };
         if let Some(list) = entry.collection::<List>() {
             self.pushed(key, &list, End::Tail, list.len());
         } else if let Some(stream) = entry.collection::<Stream>() {
             self.stream_created(key, stream);
         } else {
-            for name in names_of(entry) {
-                let content = content_of(entry, &name).expect("it was listed");
-                self.put(key, kind_of(entry), &name, &content, merging);
-            }
+            try_each_name(entry, |name| {
+                self.put(key, kind_of(entry), name, &content_of(entry, name)?, merging);
+                Some(())
+            })
+            .expect("each name has a content");
         }
         if expires.is_some() {
             self.note(key, Change::Expire(expires));

@@ -190,6 +190,11 @@ fn run_write<S: AsMut<Dataset>, H: Copy>(
             result = run_muted(server);
             server.as_mut().send_definitions(&before);
         }
+        _ if matches!(full_name, "del" | "unlink") => {
+            let named = server.as_mut().name_elements(args.iter().skip(1).map(|name| Key { db, name }));
+            result = run_muted(server);
+            server.as_mut().send_named_deletes(named);
+        }
         _ => result = run_muted(server),
     }
     server.as_mut().send_changes();
@@ -272,7 +277,7 @@ impl<'a> Call<'a> {
 }
 
 impl Dataset {
-    fn take_changed(&mut self) -> Vec<(usize, Vec<u8>)> {
+    pub(super) fn take_changed(&mut self) -> Vec<(usize, Vec<u8>)> {
         let mut changed = std::mem::take(&mut self.site_mut().changed);
         changed.sort_unstable();
         changed.dedup();
@@ -384,7 +389,7 @@ impl Author<'_> {
             .or(entry.map(kind_of))
             .filter(|kind| entry.is_none_or(|entry| kind_of(entry) == *kind))?;
         if before.has_expired {
-            self.note(key, Change::Delete { has_expired: true });
+            self.note(key, Change::DELETE_EXPIRED);
         } else if before.kind.is_none() {
             self.note(key, Change::DropExpiry);
         }

@@ -27,8 +27,7 @@ fn library_name(name: &[u8]) -> Option<&[u8]> {
 impl Author<'_> {
     /// `None` deletes it.
     fn define(&mut self, name: &[u8], value: Option<&[u8]>) {
-        let change =
-            value.map_or(Change::Delete { has_expired: false }, |bytes| Change::Set { bytes, expires: None });
+        let change = value.map_or(Change::DELETE, |bytes| Change::Set { bytes, expires: None });
         self.note(Key { db: DEFINITIONS_DB, name }, change);
         let definitions = &mut self.shared.beside.definitions;
         match value {

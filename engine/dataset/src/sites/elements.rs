@@ -66,13 +66,13 @@ pub(super) fn content_of(entry: &Entry, name: &[u8]) -> Option<Content> {
     })
 }
 
-/// The names of all elements of a hash, a set or a sorted set.
-pub(super) fn names_of(entry: &Entry) -> Vec<Vec<u8>> {
+/// Visits the names of the elements of anything but a list or a stream, until `visit` returns `None`.
+pub(super) fn try_each_name(entry: &Entry, mut visit: impl FnMut(&[u8]) -> Option<()>) -> Option<()> {
     match (entry.hash(), entry.value().as_deref()) {
-        (Some(hash), _) => hash.iter().map(|(field, _)| field.to_vec()).collect(),
-        (_, Some(Value::Set(set))) => set.iter().map(|member| member.to_vec()).collect(),
-        (_, Some(Value::ZSet(zset))) => zset.iter().map(|(member, _)| member.to_vec()).collect(),
-        _ => vec![Vec::new()],
+        (Some(hash), _) => hash.iter().try_for_each(|(field, _)| visit(&field.to_vec())),
+        (_, Some(Value::Set(set))) => set.iter().try_for_each(|member| visit(&member.to_vec())),
+        (_, Some(Value::ZSet(zset))) => zset.iter().try_for_each(|(member, _)| visit(&member.to_vec())),
+        _ => visit(b""),
     }
 }
 

@@ -263,7 +263,7 @@ impl Dataset {
                 && author.entry(key).is_none()
                 && author.shared.beside.evictions.may_have_evicted(key)
             {
-                author.note(key, Change::Delete { has_expired: false });
+                author.note(key, Change::DELETE);
             }
         }
     }

@@ -73,9 +73,7 @@ impl Dataset {
 
     pub(super) fn delete_expired(&mut self, key: Key<'_>) {
         self.select_range_of(key);
-        self.author()
-            .into_iter()
-            .for_each(|mut author| author.note(key, Change::Delete { has_expired: true }));
+        self.author().into_iter().for_each(|mut author| author.note(key, Change::DELETE_EXPIRED));
         self.remove(key.db, key.name, Removal::Expired);
         self.stats.expired_keys_active += 1;
     }

@@ -106,10 +106,10 @@ impl Keys<'_> {
             Change::Expire(Some(_)) => return self.data.notify(EventClass::Generic, "expire", db, name),
             Change::Expire(None) => return self.data.notify(EventClass::Generic, "persist", db, name),
             Change::Delete { .. } if self.entry(effect.key).is_some() => return,
-            Change::Delete { has_expired: false } => {
+            Change::Delete { has_expired: false, .. } => {
                 return self.data.notify(EventClass::Generic, "del", db, name);
             }
-            Change::Delete { has_expired: true } => {
+            Change::Delete { has_expired: true, .. } => {
                 self.data.stats.expired_keys += 1;
                 return self.data.notify(EventClass::Expired, "expired", db, name);
             }

@@ -91,8 +91,12 @@ impl ListIds {
         self.hasher.hash_one((key.db, key.name))
     }
 
+    pub fn ids(&self, key: Key<'_>) -> Option<&SortedIds> {
+        self.lists.get(self.hash(key), |row| row.key() == key).map(|row| &*row.ids)
+    }
+
     pub fn index(&self, key: Key<'_>, id: &[u8]) -> Option<usize> {
-        self.lists.get(self.hash(key), |row| row.key() == key)?.ids.search(id.try_into().ok()?).ok()
+        self.ids(key)?.search(id.try_into().ok()?).ok()
     }
 
     pub fn edit(&mut self, key: Key<'_>) -> &mut SortedIds {

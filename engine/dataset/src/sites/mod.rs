@@ -16,6 +16,7 @@ mod capture;
 mod check;
 mod copy;
 mod definitions;
+mod deletes;
 mod edits;
 mod elements;
 mod eviction;

@@ -191,7 +191,7 @@ impl Reconciler {
         }
         let whole = Author::describe(data, scratch, self.writer, |author| match definition {
             Some(bytes) => author.note(key, Change::Set { bytes, expires: None }),
-            None if entry.is_none() => author.note(key, Change::Delete { has_expired: false }),
+            None if entry.is_none() => author.note(key, Change::DELETE),
             None => author.replace(key),
         });
         let effects = whole.effects().filter(|effect| match effect.change {

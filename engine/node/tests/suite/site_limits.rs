@@ -289,3 +289,18 @@ fn a_consumer_group_keeps_its_place_in_a_full_sync() {
     assert_eq!(say(mesh, B, "XREADGROUP GROUP g c STREAMS s 0"), "s 2-0 f v");
     assert_eq!(say(mesh, B, "XREADGROUP GROUP g c STREAMS s >"), "s 3-0 f v 5-0 f v");
 }
+
+#[test]
+fn a_rebased_delete_leaves_the_elements_that_its_site_had_not_seen() {
+    let mesh = &mut limited(2);
+    say(mesh, A, "SADD s old; HSET h old 1; ZADD z 1 old; RPUSH l old; SADD gone old");
+    heal(mesh);
+    mesh.isolate(B);
+    say(mesh, B, "SADD s own; DEL s h gone; UNLINK z l");
+    say(mesh, A, "SADD s new; HSET h new 1; ZADD z 2 new; RPUSH l new");
+    repeat(mesh, A, 20_000, "'SET', 'a' .. n, n");
+    reconcile(mesh);
+    let reads = ["SMEMBERS s", "HKEYS h", "ZRANGE z 0 -1", "LRANGE l 0 -1", "EXISTS gone"];
+    assert_eq!(reads.map(|read| say(mesh, B, read)), ["new", "new", "new", "new", "0"]);
+    assert_at_rest(mesh, &[A, B]);
+}

@@ -78,6 +78,11 @@ impl Exchange {
         stable
     }
 
+    pub(super) fn lacks_stable_values(&self, ledger: &Ledger) -> bool {
+        let mut stable = self.peers.values().map(|peer| &peer.stable).chain([&self.agreed_elsewhere]);
+        stable.any(|stable| !ledger.seen.covers(stable))
+    }
+
     pub(super) fn rebases(&self) -> bool {
         self.sync.as_ref().is_some_and(|sync| sync.recovery.rebase().is_some())
     }
@@ -85,8 +90,7 @@ impl Exchange {
     /// A site that lacks stable values sends no new batch, since it may have to rebase them. It dials all sites again, so
     /// that their statuses tell for good which of its batches they have.
     pub(super) fn update_fence(&mut self, ledger: &Ledger) {
-        let lacks = |peer: &Peer| !ledger.seen.covers(&peer.stable);
-        let is_fenced = self.rebases() || !self.may_write(Some(ledger)) || self.peers.values().any(lacks);
+        let is_fenced = self.rebases() || self.joins.is_some() || self.lacks_stable_values(ledger);
         if !std::mem::replace(&mut self.is_fenced, is_fenced) && is_fenced {
             let dialed: Vec<Connection> = self.peers.values().filter_map(|peer| peer.dialed).collect();
             dialed.into_iter().for_each(|connection| self.close(connection));

@@ -147,7 +147,7 @@ impl Exchange {
         let Memory { bytes_max, version_bytes, excess_ticks, .. } = self.memory;
         let waits = || {
             self.sync.is_some()
-                || !ledger.seen.covers(&self.stable_elsewhere())
+                || self.lacks_stable_values(ledger)
                 || self.peers.iter().any(|(site, peer)| peer.will_fork && *site > self.options.site)
         };
         excess_ticks > EXCESS_TICKS_MAX + ANNOUNCING_TICKS
@@ -156,11 +156,11 @@ impl Exchange {
     }
 
     /// What all sites have that the log still reaches.
-    fn delivered(&self, ledger: &Ledger) -> VersionVector {
-        let mut delivered = ledger.seen.clone();
+    fn seen_by_all(&self, ledger: &Ledger) -> VersionVector {
+        let mut seen = ledger.seen.clone();
         let statuses = self.peers.values().filter_map(|peer| peer.status.as_ref());
-        statuses.filter(|it| it.seen.covers(&ledger.dropped)).for_each(|it| delivered.intersect(&it.seen));
-        delivered
+        statuses.filter(|it| it.seen.covers(&ledger.dropped)).for_each(|it| seen.intersect(&it.seen));
+        seen
     }
 
     /// What keeps the log and the versions within their limit.
@@ -186,8 +186,8 @@ impl Exchange {
         let room = if forks { 0 } else { bytes_max - version_bytes.min(bytes_max / 8 * 7) };
         let excess = ledger.log_bytes().checked_sub(room.min(log_bytes_max)).filter(|excess| *excess > 0)?
             + log_bytes_max / 16;
-        let delivered = self.delivered(ledger);
-        let within = [&ledger.agreed, &delivered]
+        let seen_by_all = self.seen_by_all(ledger);
+        let within = [&ledger.agreed, &seen_by_all]
             .into_iter()
             .find(|it| !ledger.dropped.covers(it))
             .unwrap_or(&ledger.seen);

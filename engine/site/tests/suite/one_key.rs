@@ -162,7 +162,7 @@ impl Data {
             }
             Command::Delete | Command::Flush => {
                 self.store.delete(KEY);
-                if command == Command::Flush { Change::Flush } else { Change::Delete { has_expired: false } }
+                if command == Command::Flush { Change::Flush } else { Change::DELETE }
             }
         };
         let begins_or_ends_key = before.is_some() != self.store.head(KEY).is_some();

@@ -99,7 +99,7 @@ fn test_all(arguments: &Arguments) -> Result<bool, String> {
             by_scenarios: run_scenarios(&build, planted, arguments.seeds)?,
             ..BugResult::default()
         };
-        if let Some(lasting) = score.hunt_limit {
+        if let Some(lasting) = score.hunt_limit.filter(|_| !planted.bug.caught_by.is_empty()) {
             let ground = ground(planted, arguments)?;
             result.by_swarm =
                 run_hunt(&build, planted, &ground, &["--seeds", SWARM_SEEDS], RUN_CPU_LIMIT)?.is_some();
@@ -113,7 +113,7 @@ fn test_all(arguments: &Arguments) -> Result<bool, String> {
     Ok(score.results.iter().all(|result| result.by_scenarios))
 }
 
-/// Whether each of the bug's scenarios detects it.
+/// Whether each of the bug's scenarios and tests detects it.
 fn run_scenarios(build: &MutantBuild, planted: &PlantedBug, seeds: Seeds) -> Result<bool, String> {
     let mut all_notice = true;
     for scenario in &planted.bug.caught_by {
@@ -124,6 +124,11 @@ fn run_scenarios(build: &MutantBuild, planted: &PlantedBug, seeds: Seeds) -> Res
             seeds.to_string()
         };
         all_notice &= run_hunt(build, planted, scenario, &["--seeds", &seeds], RUN_CPU_LIMIT)?.is_some();
+    }
+    for test in &planted.bug.node_tests {
+        let fails = build.fails_node_test(&planted.name, test)?;
+        println!("  {}  {test}", if fails { "caught" } else { "MISSED" });
+        all_notice &= fails;
     }
     Ok(all_notice)
 }

@@ -36,15 +36,29 @@ impl MutantBuild {
     /// Updates the copy, plants these bugs behind their switches, and builds.
     pub fn build_with_bugs(&self, all: &[PlantedBug]) -> Result<(), String> {
         self.copy_sources(&switched_texts(all, &self.root)?)?;
-        let mut command = Command::new("cargo");
-        command.args(["build", "--release", "--bin", "squall"]);
-        // Compiling quickly matters more than the speed of the result.
-        command.env("CARGO_PROFILE_RELEASE_CODEGEN_UNITS", "16");
-        command.env("CARGO_INCREMENTAL", "1").env("CARGO_TARGET_DIR", &self.build).current_dir(&self.copy);
-        match command.status() {
+        match self.cargo(&["build", "--release", "--bin", "squall"]).status() {
             Ok(status) if status.success() => Ok(()),
             Ok(_) => Err("the sources do not build with the bugs in them".to_owned()),
             Err(error) => Err(format!("cargo: {error}")),
+        }
+    }
+
+    fn cargo(&self, words: &[&str]) -> Command {
+        let mut command = Command::new("cargo");
+        // Compiling quickly matters more than the speed of the result.
+        command.args(words).env("CARGO_PROFILE_RELEASE_CODEGEN_UNITS", "16");
+        command.env("CARGO_INCREMENTAL", "1").env("CARGO_TARGET_DIR", &self.build).current_dir(&self.copy);
+        command
+    }
+
+    /// Whether a test of the node fails with one of the bugs. The first call builds those tests.
+    pub fn fails_node_test(&self, bug: &str, test: &str) -> Result<bool, String> {
+        let mut command =
+            self.cargo(&["test", "--release", "-p", "squall-node", "--test", "suite", "--", "--exact", test]);
+        let output = command.env(SWITCH, bug).output().map_err(|error| format!("cargo: {error}"))?;
+        match String::from_utf8_lossy(&output.stdout).contains("running 1 test") {
+            true => Ok(!output.status.success()),
+            false => Err(format!("{test} has not run\n{}", String::from_utf8_lossy(&output.stderr))),
         }
     }
 
