@@ -142,7 +142,7 @@ impl Dataset {
 
     /// Frees about `budget` removed entries. Returns true if none are left. The node calls it in slices.
     pub fn free_step(&mut self, budget: usize) -> bool {
-        self.site.iter_mut().for_each(|site| site.free_step());
+        self.site.iter_mut().for_each(|site| site.free_step(!self.lazy_free_queue.is_empty()));
         let before = self.lazy_free_queue.len();
         let is_done = self.lazy_free_queue.free_step(budget);
         self.stats.lazyfreed_entries += before.saturating_sub(self.lazy_free_queue.len()) as u64;

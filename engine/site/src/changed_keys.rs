@@ -88,7 +88,7 @@ impl ChangedKeys {
         self.0.insert(id, (id, version));
     }
 
-    pub(crate) fn into_pieces(self) -> impl Iterator<Item = Vec<u8>> {
+    pub fn into_pieces(self) -> impl Iterator<Item = Vec<u8>> {
         self.0.into_pieces(|out, (id, version)| {
             out.number(*id);
             version.write(out);

@@ -25,6 +25,8 @@ pub struct State {
     pub ledger: Ledger,
     pub versions: Versions,
     pub changed: ChangedKeys,
+    /// Changed keys that no site needs any more. The owner frees them in slices.
+    pub discarded: ChangedKeys,
     /// The greatest stamp of any edit so far.
     pub clock: Stamp,
     /// Periods that have ended, each with what had been applied at its end. Versions go period by period, in the order
@@ -39,8 +41,17 @@ impl State {
     /// `seed` is for the table of versions.
     pub fn new(origin: u64, seed: u64) -> State {
         let (ledger, versions) = (Ledger::new(origin), Versions::new(seed));
-        let (changed, periods) = Default::default();
-        State { ledger, versions, changed, clock: Stamp(0), periods, open: None, written: Vec::new() }
+        let (changed, discarded, periods) = Default::default();
+        State {
+            ledger,
+            versions,
+            changed,
+            discarded,
+            clock: Stamp(0),
+            periods,
+            open: None,
+            written: Vec::new(),
+        }
     }
 
     /// Begins a batch of this site, unless one is open.
@@ -171,7 +182,7 @@ impl State {
         }
         self.versions.sweep();
         if self.changed.keys_len() > 0 && self.ledger.agreed.covers(&self.ledger.dropped) {
-            self.changed = ChangedKeys::default();
+            self.discarded = std::mem::take(&mut self.changed);
         }
         true
     }

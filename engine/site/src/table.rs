@@ -6,8 +6,16 @@ use std::sync::Arc;
 
 use hashbrown::HashTable;
 
-/// The average number of rows at which a page is added.
+/// The average number of rows in a page of a large table. While a snapshot shares them, each write may copy one.
 const PAGE_ROWS: usize = 128;
+/// The same for the first rows, which are few enough to be copied in any case. The ends of few pages stay in the
+/// processor's cache.
+const FIRST_PAGE_ROWS: usize = 2_048;
+const FIRST_ROWS: usize = 256 << 10;
+
+fn pages_for(rows: usize) -> usize {
+    rows.min(FIRST_ROWS).div_ceil(FIRST_PAGE_ROWS) + rows.saturating_sub(FIRST_ROWS) / PAGE_ROWS
+}
 
 #[derive(Clone, Debug)]
 pub struct Table<T> {
@@ -141,7 +149,7 @@ impl<T: Clone> Table<T> {
     #[inline]
     pub fn insert(&mut self, hash: u64, row: T) {
         self.len += 1;
-        if self.len > self.pages.len() * PAGE_ROWS {
+        if self.pages.len() < pages_for(self.len) {
             self.pages.push(Arc::default());
             let divided = self.pages.len() - 1 - self.pages.len().next_power_of_two() / 2;
             let old = std::mem::take(&mut self.pages[divided]);
@@ -169,28 +177,38 @@ impl<T: Clone> Table<T> {
         Some(Arc::make_mut(&mut self.pages[page]).remove(at))
     }
 
-    /// Removes rows from the pages before `end`, last first, until it has looked at about `budget` of them. Returns the
-    /// next `end`. A pass begins with `usize::MAX` and ends with zero. It may miss rows if pages are added meanwhile.
-    pub fn retain_some(&mut self, end: usize, budget: usize, mut keeps: impl FnMut(&mut T) -> bool) -> usize {
+    /// Removes rows from the pages before `end`, last first, until it has looked at about `budget` bytes. `keeps` also
+    /// returns the size that the row had. Returns the next `end`. A pass begins with `usize::MAX` and ends with zero. It may
+    /// miss rows if pages are added meanwhile.
+    pub fn retain_some(
+        &mut self,
+        end: usize,
+        budget: usize,
+        mut keeps: impl FnMut(&mut T) -> (bool, usize),
+    ) -> usize {
         let (mut end, mut looked_at) = (end.min(self.pages.len()), 0);
         while end > 0 && looked_at < budget {
             end -= 1;
             let page = Arc::make_mut(&mut self.pages[end]);
             let before = page.rows.len();
-            page.retain(&mut keeps);
+            page.retain(|row| {
+                let (is_kept, bytes) = keeps(row);
+                looked_at += bytes;
+                is_kept
+            });
             self.len -= before - page.rows.len();
-            looked_at += before + 1;
-            while self.pages.len() > end.max(1) && self.len < self.pages.len() * PAGE_ROWS / 8 {
+            looked_at += Self::ROW_BYTES;
+            while self.pages.len() > end.max(1) && self.pages.len() > 8 * pages_for(self.len) {
                 let last = self.pages.pop().expect("there are several");
-                looked_at += last.rows.len() + 1;
+                looked_at += (last.rows.len() + 1) * Self::ROW_BYTES;
                 self.put_back(last);
             }
         }
         end
     }
 
-    pub fn retain(&mut self, keeps: impl FnMut(&mut T) -> bool) {
-        self.retain_some(usize::MAX, usize::MAX, keeps);
+    pub fn retain(&mut self, mut keeps: impl FnMut(&mut T) -> bool) {
+        self.retain_some(usize::MAX, usize::MAX, |row| (keeps(row), 0));
     }
 
     pub fn pages_len(&self) -> usize {

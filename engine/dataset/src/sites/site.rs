@@ -229,14 +229,22 @@ impl Site {
     }
 
     pub(crate) fn has_work(&self) -> bool {
-        !self.garbage.is_empty() || self.all_shared().any(|shared| shared.state.versions.is_sweeping())
+        let has_work = |state: &State| state.versions.is_sweeping() || state.discarded.keys_len() > 0;
+        !self.garbage.is_empty() || self.all_shared().any(|shared| has_work(&shared.state))
     }
 
-    /// Drops some versions that are stable, or frees some of a replaced dataset.
-    pub(crate) fn free_step(&mut self) {
-        let mut states = self.ranges.iter_mut().filter_map(|range| Some(&mut range.shared.as_mut()?.state));
-        if let Some(state) = states.find(|state| state.versions.is_sweeping()) {
-            return state.versions.sweep();
+    /// Drops some versions that are stable, or frees some of a replaced dataset. That waits while keys are freed.
+    pub(crate) fn free_step(&mut self, frees_keys: bool) {
+        for state in self.ranges.iter_mut().filter_map(|range| Some(&mut range.shared.as_mut()?.state)) {
+            if state.discarded.keys_len() > 0 {
+                self.garbage.push(Box::new(std::mem::take(&mut state.discarded).into_pieces()));
+            }
+            if state.versions.is_sweeping() {
+                return state.versions.sweep();
+            }
+        }
+        if frees_keys {
+            return;
         }
         let mut freed = 0;
         self.garbage.pop_if(|pieces| {

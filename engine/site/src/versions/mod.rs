@@ -32,8 +32,8 @@ use crate::store::{Key, Store};
 use crate::table::Table;
 use crate::version_vector::{Version, VersionVector};
 
-/// Rows that a sweep looks at in one step: a few milliseconds of work.
-const SWEPT_ROWS: usize = 20_000;
+/// Versions that a sweep looks at in one step: a few milliseconds of work.
+const SWEPT_BYTES: usize = 2 << 20;
 
 /// The batch that is being merged, and what its author had seen.
 #[derive(Clone, Copy)]
@@ -386,11 +386,10 @@ impl Versions {
         if pages > began.1 {
             began.0 = Over::default();
         }
-        *end = self.keys.retain_some(*end, SWEPT_ROWS, |row| {
-            self.bytes -= row.memory_bytes();
-            let is_left = row.form.drop_until(*until);
-            self.bytes += if is_left { row.memory_bytes() } else { 0 };
-            is_left
+        *end = self.keys.retain_some(*end, SWEPT_BYTES, |row| {
+            let (before, is_left) = (row.memory_bytes(), row.form.drop_until(*until));
+            self.bytes = self.bytes - before + if is_left { row.memory_bytes() } else { 0 };
+            (is_left, before)
         });
         began.1 = self.keys.pages_len();
     }
