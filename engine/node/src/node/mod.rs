@@ -110,7 +110,6 @@ impl Node {
     }
 
     pub fn disk_done(&mut self, done: DiskDone, now: Now) {
-        self.subsystems.site.iter_mut().for_each(|site| site.skips_slice = true);
         self.turn(now, |engine, subsystems| subsystems.disk_done(engine, done));
     }
 

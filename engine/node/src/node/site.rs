@@ -69,9 +69,11 @@ impl Subsystems {
             site.tick(engine, &mut self.effects, may_change);
         }
         let (mut heard, mut replaced) = (Vec::new(), Vec::new());
-        let skips_slice = std::mem::take(&mut site.skips_slice);
-        for writer in site.writers.iter_mut().filter(|writer| !(skips_slice && writer.has_records)) {
-            writer.has_records = false;
+        let (is_timer_turn, offset) = (std::mem::take(&mut site.is_timer_turn), self.replication.offset());
+        for writer in &mut site.writers {
+            if !writer.begin_slice(is_timer_turn, offset) {
+                continue;
+            }
             if may_change && writer.apply_records(engine, &mut self.effects, &mut heard) {
                 replaced.push(writer.slots);
             } else {
@@ -93,7 +95,10 @@ impl Subsystems {
         if is_tick && may_change {
             self.begin_full_sync(engine);
         }
-        self.site.iter_mut().for_each(|site| site.send(engine, &mut self.effects));
+        if let Some(site) = &mut self.site {
+            site.writers.iter_mut().for_each(|writer| writer.end_slice(self.replication.offset()));
+            site.send(engine, &mut self.effects);
+        }
     }
 
     /// Begins to send a dataset that another site has asked for, if the snapshot cursor is free.

@@ -120,8 +120,9 @@ impl Timer {
                 subsystems.release_proxied(engine);
             }
             Timer::Loopback => subsystems.serve_loopbacks(engine),
-            // They are served at the end of every turn.
-            Timer::Group | Timer::Site => {}
+            // These two are served at the end of every turn.
+            Timer::Group => {}
+            Timer::Site => subsystems.site.iter_mut().for_each(|site| site.is_timer_turn = true),
         }
     }
 }

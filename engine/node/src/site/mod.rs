@@ -38,9 +38,8 @@ pub(crate) struct SitePrimary {
     pub replicas: Replicas,
     pub requests: Requests,
     next_tick: Mono,
-    /// This turn leaves the next slice of a long merge to the timer. Each slice writes to the disk, so slices that
-    /// followed the end of a write would keep all clients waiting.
-    pub skips_slice: bool,
+    /// The timer has fired in this turn.
+    pub is_timer_turn: bool,
     /// The version of the cluster's routes that the writers fit. `None` if the ranges have changed since.
     pub fitted: Option<u64>,
 }
@@ -64,7 +63,7 @@ impl SitePrimary {
             replicas: Replicas::default(),
             requests: Requests::default(),
             next_tick: now,
-            skips_slice: false,
+            is_timer_turn: false,
             fitted: None,
         }
     }

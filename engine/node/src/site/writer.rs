@@ -21,6 +21,8 @@ use crate::peers;
 
 /// Records applied in one turn: about a millisecond of work.
 const RECORD_BYTES_PER_TURN: usize = 64 << 10;
+/// A long merge takes a slice for so many bytes of new writes, so that it gains on them.
+const WRITTEN_BYTES_PER_SLICE: u64 = 16 << 10;
 /// The others are told after so many bytes, so that their windows stay open.
 const UNTOLD_BYTES_MAX: usize = 1 << 20;
 /// Messages of PUBLISH wait while more than this is on its way to a site.
@@ -37,7 +39,10 @@ pub(crate) struct RangeWriter {
     /// Its part of `site-log-max-size`.
     pub bytes_max: u64,
     /// The last turn has left records for the next.
-    pub has_records: bool,
+    has_records: bool,
+    /// What has come from other sites since the last slice of records, and the replication offset at its end.
+    received_bytes: u64,
+    slice_offset: Option<u64>,
     /// More batches are ready to be sent.
     has_batches: bool,
     untold_bytes: usize,
@@ -78,6 +83,8 @@ impl RangeWriter {
             checks: Checks::default(),
             bytes_max: engine.config.site_log_bytes_max,
             has_records: false,
+            received_bytes: 0,
+            slice_offset: None,
             has_batches: false,
             untold_bytes: 0,
         };
@@ -152,6 +159,22 @@ impl RangeWriter {
         let is_sweeping = range.state().is_some_and(|state| state.versions.is_sweeping());
         self.exchange.set_memory(self.bytes_max, Some(range.version_bytes()).filter(|_| !is_sweeping));
         self.exchange.next_record(range.ledger())
+    }
+
+    /// Whether this turn applies records. A long merge is mostly left to the timer: with a slice in each turn, a client
+    /// would wait for as many slices as there are busy connections.
+    pub fn begin_slice(&mut self, is_timer_turn: bool, offset: u64) -> bool {
+        let written = self.received_bytes + self.slice_offset.map_or(0, |end| offset.saturating_sub(end));
+        let is_due = !self.has_records || is_timer_turn || written >= WRITTEN_BYTES_PER_SLICE;
+        if is_due {
+            (self.has_records, self.received_bytes, self.slice_offset) = (false, 0, None);
+        }
+        is_due
+    }
+
+    /// The records of this turn, if it had any, are in the replication stream.
+    pub fn end_slice(&mut self, offset: u64) {
+        self.slice_offset.get_or_insert(offset);
     }
 
     /// Applies what has come from other sites, and delivers their messages. True if the dataset is another one now, which
@@ -305,6 +328,7 @@ impl RangeWriter {
     pub fn client_data(&mut self, engine: &mut Engine, id: ClientId, bytes: &[u8]) {
         let connection = Connection::Accepted(id.0);
         self.links.append(id, bytes);
+        self.received_bytes += bytes.len() as u64;
         loop {
             match self.links.next_message(id, self.exchange.owner(connection).is_some()) {
                 Ok(None) => return,
