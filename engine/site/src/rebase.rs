@@ -16,7 +16,7 @@ use crate::changed_keys::ChangedKeys;
 use crate::effect::{Change, Effect, Kind, Merging};
 use crate::ledger::Batch;
 use crate::state::State;
-use crate::store::{Content, Store};
+use crate::store::{Content, Key, Store};
 use crate::version_vector::{Version, VersionVector};
 
 /// What the other sites had when this one stopped sending.
@@ -43,6 +43,11 @@ pub struct Rebaser {
     /// The keys of the batches that were forced stable, and the batches whose keys are among them.
     changed: ChangedKeys,
     read: VersionVector,
+}
+
+fn has_elements(elements: &BTreeSet<(usize, &[u8], &[u8])>, key: Key<'_>) -> bool {
+    let first = elements.range((key.db, key.name, &b""[..])..).next();
+    first.is_some_and(|&(db, name, _)| Key { db, name } == key)
 }
 
 impl Rebaser {
@@ -147,12 +152,17 @@ impl Rebaser {
                     self.steps.insert(place(batch.version, element));
                     Change::Step { kind, element, on: Version::STABLE, step }
                 }
-                Change::Delete { elements: Some(elements), .. }
-                    if store.head(key).is_some_and(|(shown, _)| shown == elements.kind) =>
-                {
-                    elements.removals().for_each(|change| Effect { key, change }.write(&mut bytes));
-                    keys.insert((key.db, key.name));
-                    Change::DropExpiry
+                Change::Delete { elements: Some(named), .. } if let Some((shown, time)) = store.head(key) => {
+                    if shown == named.kind {
+                        named.removals().for_each(|change| Effect { key, change }.write(&mut bytes));
+                        keys.insert((key.db, key.name));
+                        // Elements that are left keep the time that they have here.
+                        time.map_or(Change::DropExpiry, |_| Change::Expire(time))
+                    } else if has_elements(&elements, key) || is_changed(b"") {
+                        change
+                    } else {
+                        continue;
+                    }
                 }
                 Change::Edit { kind, element, stamp, edit } => {
                     clock = stamp.max(clock.next(0));

@@ -293,14 +293,16 @@ fn a_consumer_group_keeps_its_place_in_a_full_sync() {
 #[test]
 fn a_rebased_delete_leaves_the_elements_that_its_site_had_not_seen() {
     let mesh = &mut limited(2);
-    say(mesh, A, "SADD s old; HSET h old 1; ZADD z 1 old; RPUSH l old; SADD gone old");
+    say(mesh, A, "SADD s old; HSET h old 1; ZADD z 1 old; RPUSH l old; SADD gone old; SADD t old");
     heal(mesh);
     mesh.isolate(B);
-    say(mesh, B, "SADD s own; DEL s h gone; UNLINK z l");
-    say(mesh, A, "SADD s new; HSET h new 1; ZADD z 2 new; RPUSH l new");
+    say(mesh, B, "SADD s own; DEL s h gone t; UNLINK z l");
+    say(mesh, A, "SADD s new; HSET h new 1; ZADD z 2 new; RPUSH l new; EXPIRE s 900; DEL t; HSET t new 1");
     repeat(mesh, A, 20_000, "'SET', 'a' .. n, n");
     reconcile(mesh);
-    let reads = ["SMEMBERS s", "HKEYS h", "ZRANGE z 0 -1", "LRANGE l 0 -1", "EXISTS gone"];
-    assert_eq!(reads.map(|read| say(mesh, B, read)), ["new", "new", "new", "new", "0"]);
+    let reads =
+        ["SMEMBERS s", "HKEYS h", "ZRANGE z 0 -1", "LRANGE l 0 -1", "HKEYS t", "EXISTS gone", "PERSIST s"];
+    assert_eq!(reads.map(|read| say(mesh, B, read)), ["new", "new", "new", "new", "new", "0", "1"]);
+    heal(mesh);
     assert_at_rest(mesh, &[A, B]);
 }
