@@ -298,7 +298,7 @@ fn a_rebased_delete_leaves_the_elements_that_its_site_had_not_seen() {
     mesh.isolate(B);
     say(mesh, B, "SADD s own; DEL s h gone t; UNLINK z l");
     say(mesh, A, "SADD s new; HSET h new 1; ZADD z 2 new; RPUSH l new; EXPIRE s 900; DEL t; HSET t new 1");
-    repeat(mesh, A, 20_000, "'SET', 'a' .. n, n");
+    repeat(mesh, A, 20_000, "'SET', 'a' .. n, string.rep('x', 100)");
     reconcile(mesh);
     let reads =
         ["SMEMBERS s", "HKEYS h", "ZRANGE z 0 -1", "LRANGE l 0 -1", "HKEYS t", "EXISTS gone", "PERSIST s"];
