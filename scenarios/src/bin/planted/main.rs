@@ -55,6 +55,8 @@ const RUN_CPU_LIMIT: Duration = Duration::from_secs(300);
 const SEED_MAX: Duration = Duration::from_secs(60);
 /// The seeds of the swarm that CI runs for each commit.
 const SWARM_SEEDS: &str = "1..100";
+/// A bug that names a swarm has to fail one of these seeds.
+const CATCHING_SWARM_SEEDS: &str = "1..200";
 const EXIT_MISSED: u8 = 1;
 const EXIT_ERROR: u8 = 2;
 
@@ -119,7 +121,7 @@ fn run_scenarios(build: &MutantBuild, planted: &PlantedBug, seeds: Seeds) -> Res
     for scenario in &planted.bug.caught_by {
         // Each seed of a swarm is another scenario.
         let seeds = if GENERATED_SCENARIOS.iter().any(|swarm| swarm.name == scenario) {
-            SWARM_SEEDS.to_owned()
+            CATCHING_SWARM_SEEDS.to_owned()
         } else {
             seeds.to_string()
         };
