@@ -7,6 +7,7 @@ use squall_site::{Change, Content, Key, Kind, Merging, Operation, Patch, Step, U
 use squall_store::{Entry, List, Stream, parse_i64, rdb};
 
 use super::author::Author;
+use super::deletes::run_delete;
 use super::edits;
 use super::elements::{content_of, expiry_of, kind_of, len_of};
 use super::list_effects;
@@ -190,11 +191,7 @@ fn run_write<S: AsMut<Dataset>, H: Copy>(
             result = run_muted(server);
             server.as_mut().send_definitions(&before);
         }
-        _ if matches!(full_name, "del" | "unlink") => {
-            let named = server.as_mut().name_elements(args.iter().skip(1).map(|name| Key { db, name }));
-            result = run_muted(server);
-            server.as_mut().send_named_deletes(named);
-        }
+        _ if matches!(full_name, "del" | "unlink") => result = run_delete(server, db, args, run_muted),
         _ => result = run_muted(server),
     }
     server.as_mut().send_changes();

@@ -1,12 +1,13 @@
 //! DEL and UNLINK name the elements of small collections. If the write has to be rebased, it removes only those, and
 //! leaves what other sites have added meanwhile.
 
+use squall_resp::Args;
 use squall_site::codec::Put;
 use squall_site::{Change, Elements, Key, Kind};
 
 use super::author::Author;
 use super::elements::{kind_of, try_each_name};
-use crate::Dataset;
+use crate::{CommandResult, Dataset};
 
 /// What the elements of one request may take as separate removals.
 const REMOVAL_BYTES_MAX: usize = 32 << 10;
@@ -14,17 +15,30 @@ const REMOVAL_BYTES_MAX: usize = 32 << 10;
 const REMOVAL_HEAD_BYTES: usize = 8;
 
 /// A key that is about to be deleted, its kind, and the names of its elements.
-pub(super) type Named<'a> = (Key<'a>, Kind, Vec<u8>);
+type Named<'a> = (Key<'a>, Kind, Vec<u8>);
+
+/// Calls `run`, the handler of DEL or UNLINK.
+pub(super) fn run_delete<S: AsMut<Dataset>>(
+    server: &mut S,
+    db: usize,
+    args: Args<'_>,
+    run: impl FnOnce(&mut S) -> CommandResult,
+) -> CommandResult {
+    let named = server.as_mut().name_elements(args.iter().skip(1).map(|name| Key { db, name }));
+    let result = run(server);
+    server.as_mut().send_named_deletes(named);
+    result
+}
 
 impl Dataset {
-    pub(super) fn name_elements<'a>(&mut self, keys: impl Iterator<Item = Key<'a>>) -> Vec<Named<'a>> {
+    fn name_elements<'a>(&mut self, keys: impl Iterator<Item = Key<'a>>) -> Vec<Named<'a>> {
         let Some(author) = self.author().filter(Author::is_upgraded) else { return Vec::new() };
         let mut room = REMOVAL_BYTES_MAX;
         keys.filter_map(|key| author.name_elements(key, &mut room)).collect()
     }
 
     /// Sends the deletes of those keys that the command has deleted.
-    pub(super) fn send_named_deletes(&mut self, mut named: Vec<Named<'_>>) {
+    fn send_named_deletes(&mut self, mut named: Vec<Named<'_>>) {
         if named.is_empty() {
             return;
         }
