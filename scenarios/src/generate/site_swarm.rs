@@ -184,6 +184,8 @@ fn client_groups(rng: &mut ChaCha8Rng, sites: &[SiteSpec], story: Story) -> Vec<
     };
     let mut groups = Vec::new();
     let reconciles = story.reconciles();
+    // Several sites that all fill their limit may reconcile, if a fault separates them too.
+    let may_part = matches!(story, Story::ManyKeys { at_first: true, .. }) && sites.len() > 2;
     let kept: &[_] =
         if reconciles { &[Lists, Sets] } else { &[Counters, Transactions, Scripts, Lists, Sets, Streams] };
     let kept = *pick(rng, kept);
@@ -194,7 +196,7 @@ fn client_groups(rng: &mut ChaCha8Rng, sites: &[SiteSpec], story: Story) -> Vec<
     ] {
         let (keys, wanders) = (*pick(rng, &[1, 3, 8]), chance(rng, 0.2) && !reconciles);
         // A cache may evict a key that was prolonged.
-        if kind == Promises && (reconciles || story == Story::Caches) {
+        if kind == Promises && (reconciles || may_part || story == Story::Caches) {
             continue;
         }
         for (at, site) in sites.iter().enumerate() {
