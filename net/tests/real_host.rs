@@ -63,6 +63,29 @@ fn tcp_streams_work_in_both_directions_and_report_their_addresses() {
 }
 
 #[test]
+fn a_write_to_a_full_socket_waits_for_the_reader() {
+    in_host(async |host, _| {
+        let mut listener = host.listen(&tcp("127.0.0.1", 0), 16).await.expect("listens");
+        let address = Address { host: "127.0.0.1".to_owned(), port: port_of(listener.endpoint()) };
+        let mut dialled = host.connect(&address, None).await.expect("connects");
+        let mut accepted = listener.accept().await.expect("accepts");
+        let sent: Vec<u8> = (0..4_000_000u32).flat_map(u32::to_le_bytes).collect();
+        // Short writes fill the socket without a partial write before, long ones with one.
+        for length in [64, 1 << 20] {
+            let write = async {
+                for piece in sent.chunks(length) {
+                    dialled.write_all(piece).await.expect("sent");
+                }
+            };
+            let mut received = vec![0; sent.len()];
+            let ((), read) = tokio::join!(biased; write, accepted.read_exact(&mut received));
+            read.expect("received");
+            assert!(received == sent, "writes of {length} bytes");
+        }
+    });
+}
+
+#[test]
 fn wildcards_for_ipv4_and_ipv6_share_one_port() {
     in_host(async |host, _| {
         let four = host.listen(&tcp("*", 0), 16).await.expect("listens on IPv4");

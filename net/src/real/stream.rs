@@ -18,7 +18,11 @@ use crate::{CertifiedNames, DetachedStream, RawWriter, Stream};
 const KEEPALIVE_PROBES: u32 = 3;
 
 /// A connected socket. Nagle's algorithm is off, because requests and replies are small and each is awaited.
-pub struct RealStream(Socket);
+pub struct RealStream {
+    socket: Socket,
+    /// Whether the last write had to wait, or was short.
+    is_full: bool,
+}
 
 enum Socket {
     Tcp(TcpStream),
@@ -27,23 +31,27 @@ enum Socket {
 }
 
 impl RealStream {
+    fn new(socket: Socket) -> RealStream {
+        RealStream { socket, is_full: false }
+    }
+
     pub(super) fn tcp(stream: TcpStream) -> io::Result<RealStream> {
         stream.set_nodelay(true)?;
-        Ok(RealStream(Socket::Tcp(stream)))
+        Ok(RealStream::new(Socket::Tcp(stream)))
     }
 
     pub(super) fn tls(stream: TlsSocket) -> RealStream {
-        RealStream(Socket::Tls(stream))
+        RealStream::new(Socket::Tls(stream))
     }
 
     pub(super) fn unix(stream: UnixStream) -> RealStream {
-        RealStream(Socket::Unix(stream))
+        RealStream::new(Socket::Unix(stream))
     }
 
     /// Registers the socket with the runtime of the current thread instead of the old one, which would have to wake
     /// this thread for every event.
     pub(super) fn register_again(self) -> io::Result<RealStream> {
-        Ok(RealStream(match self.0 {
+        Ok(RealStream::new(match self.socket {
             Socket::Tcp(stream) => Socket::Tcp(TcpStream::from_std(stream.into_std()?)?),
             Socket::Unix(stream) => Socket::Unix(UnixStream::from_std(stream.into_std()?)?),
             Socket::Tls(mut stream) => {
@@ -67,21 +75,21 @@ impl Socket {
 
 impl Stream for RealStream {
     fn peer(&self) -> String {
-        match self.0.tcp() {
+        match self.socket.tcp() {
             Ok(stream) => tcp_name(stream.map(TcpStream::peer_addr)),
             Err(stream) => unix_name(stream),
         }
     }
 
     fn local(&self) -> String {
-        match self.0.tcp() {
+        match self.socket.tcp() {
             Ok(stream) => tcp_name(stream.map(TcpStream::local_addr)),
             Err(stream) => unix_name(stream),
         }
     }
 
     fn raw_writer(&self) -> Option<Box<dyn RawWriter>> {
-        let Socket::Tcp(stream) = &self.0 else { return None };
+        let Socket::Tcp(stream) = &self.socket else { return None };
         SockRef::from(stream)
             .try_clone()
             .ok()
@@ -93,14 +101,14 @@ impl Stream for RealStream {
     }
 
     fn certified_names(&self) -> Option<CertifiedNames> {
-        match &self.0 {
+        match &self.socket {
             Socket::Tls(stream) => stream.certified_names(),
             Socket::Tcp(_) | Socket::Unix(_) => None,
         }
     }
 
     fn set_keepalive(&self, idle: Option<Nanos>) -> io::Result<()> {
-        let Ok(Some(stream)) = self.0.tcp() else { return Ok(()) };
+        let Ok(Some(stream)) = self.socket.tcp() else { return Ok(()) };
         let socket = SockRef::from(stream);
         let Some(idle) = idle else { return socket.set_keepalive(false) };
         let seconds = idle.as_secs().max(1);
@@ -125,7 +133,7 @@ impl RawWriter for SocketWriter {
 
 impl AsyncRead for RealStream {
     fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
-        match &mut self.get_mut().0 {
+        match &mut self.get_mut().socket {
             Socket::Tcp(stream) => Pin::new(stream).poll_read(cx, buf),
             Socket::Tls(stream) => Pin::new(stream).poll_read(cx, buf),
             Socket::Unix(stream) => Pin::new(stream).poll_read(cx, buf),
@@ -135,11 +143,15 @@ impl AsyncRead for RealStream {
 
 impl AsyncWrite for RealStream {
     fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
-        match &mut self.get_mut().0 {
-            Socket::Tcp(stream) => Pin::new(stream).poll_write(cx, buf),
+        let RealStream { socket, is_full } = self.get_mut();
+        let written = match socket {
+            Socket::Tcp(stream) if *is_full => Pin::new(stream).poll_write(cx, buf),
+            Socket::Tcp(stream) => send_first(stream, cx, buf),
             Socket::Tls(stream) => Pin::new(stream).poll_write(cx, buf),
             Socket::Unix(stream) => Pin::new(stream).poll_write(cx, buf),
-        }
+        };
+        *is_full = !matches!(written, Poll::Ready(Ok(count)) if count == buf.len());
+        written
     }
 
     fn poll_write_vectored(
@@ -147,7 +159,7 @@ impl AsyncWrite for RealStream {
         cx: &mut Context<'_>,
         bufs: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        match &mut self.get_mut().0 {
+        match &mut self.get_mut().socket {
             Socket::Tcp(stream) => Pin::new(stream).poll_write_vectored(cx, bufs),
             Socket::Tls(stream) => Pin::new(stream).poll_write_vectored(cx, bufs),
             Socket::Unix(stream) => Pin::new(stream).poll_write_vectored(cx, bufs),
@@ -161,19 +173,31 @@ impl AsyncWrite for RealStream {
     /// Only TLS buffers data in this process.
     #[inline]
     fn poll_flush(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        match &mut self.get_mut().0 {
+        match &mut self.get_mut().socket {
             Socket::Tls(stream) => Pin::new(stream).poll_flush(cx),
             Socket::Tcp(_) | Socket::Unix(_) => Poll::Ready(Ok(())),
         }
     }
 
     fn poll_shutdown(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        match &mut self.get_mut().0 {
+        match &mut self.get_mut().socket {
             Socket::Tcp(stream) => Pin::new(stream).poll_shutdown(cx),
             Socket::Tls(stream) => Pin::new(stream).poll_shutdown(cx),
             Socket::Unix(stream) => Pin::new(stream).poll_shutdown(cx),
         }
     }
+}
+
+/// A socket nearly always has room for a reply. So this sends first, and asks tokio for readiness only if that fails. The
+/// system call also bypasses the C library's cancellation point.
+#[inline]
+fn send_first(stream: &mut TcpStream, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
+    #[cfg(target_os = "linux")]
+    match rustix::net::send(&*stream, buf, rustix::net::SendFlags::NOSIGNAL) {
+        Err(rustix::io::Errno::WOULDBLOCK) => {}
+        sent => return Poll::Ready(Ok(sent?)),
+    }
+    Pin::new(stream).poll_write(cx, buf)
 }
 
 fn tcp_name(address: Option<io::Result<SocketAddr>>) -> String {
