@@ -15,12 +15,8 @@ use crate::load::{self, Load, LoadResult};
 struct Test {
     name: &'static str,
     words: &'static [&'static str],
-    /// The maximum ratio of CPU time with a pipeline of 16.
-    goal: Option<f64>,
 }
 
-/// The pipeline to which the goals apply.
-const GOAL_PIPELINE: u32 = 16;
 /// Commands with long replies are sent less often by this factor, to limit their total time.
 const LONG_REPLY_SHARE: u64 = 10;
 /// Elements of the collections from which 100 are read.
@@ -30,34 +26,50 @@ impl Test {
     fn is_long(&self) -> bool {
         self.name.ends_with("range_100")
     }
+
+    /// The maximum ratio of CPU time.
+    fn goal(&self, pipeline: u32) -> Option<f64> {
+        match (pipeline, self.name) {
+            (1, _) => Some(0.95),
+            (16, "incr" | "hset" | "sadd" | "mset") => Some(0.7),
+            (16, _) => Some(0.8),
+            _ => None,
+        }
+    }
+
+    /// The same outside the kernel.
+    fn user_goal(&self, pipeline: u32) -> Option<f64> {
+        (pipeline == 1 && matches!(self.name, "ping" | "get" | "incr" | "sadd" | "hset" | "xadd"))
+            .then_some(0.7)
+    }
 }
 
-const fn test(name: &'static str, words: &'static [&'static str], goal: Option<f64>) -> Test {
-    Test { name, words, goal }
+const fn test(name: &'static str, words: &'static [&'static str]) -> Test {
+    Test { name, words }
 }
 
 /// The commands that redis-benchmark tests, on one key; commands on the data of `prepare`; and some with random keys
 /// or members among a million.
 const TESTS: [Test; 19] = [
-    test("ping", &["PING"], None),
-    test("set", SET, None),
-    test("get", &["GET", "bench:string"], None),
-    test("incr", &["INCR", "bench:counter"], Some(0.8)),
-    test("mset", MSET_10, Some(0.8)),
-    test("lpush", &["LPUSH", "bench:queue", "value"], Some(0.8)),
-    test("rpop", &["RPOP", "bench:queue"], Some(0.8)),
-    test("sadd", &["SADD", "bench:set", "element"], Some(0.8)),
-    test("hset", &["HSET", "bench:hash", "field", "value"], Some(0.8)),
-    test("zadd", &["ZADD", "bench:ranking", "0", "element"], Some(0.8)),
-    test("xadd", &["XADD", "bench:stream", "*", "field", "value"], Some(0.8)),
-    test("lrange_100", &["LRANGE", "bench:list", "0", "99"], Some(0.8)),
-    test("zrange_100", &["ZRANGE", "bench:zset", "0", "99"], Some(0.8)),
-    test("zscore", &["ZSCORE", "bench:zset", "element:500"], None),
-    test("pfadd", &["PFADD", "bench:hyperloglog", "element"], None),
-    test("set_random", &["SET", "key:__rand_int__", "value:__rand_int__"], None),
-    test("sadd_random", &["SADD", "bench:members", "element:__rand_int__"], Some(0.8)),
-    test("hset_random", &["HSET", "bench:fields", "element:__rand_int__", "value"], Some(0.8)),
-    test("zadd_random", &["ZADD", "bench:scores", "__rand_int__", "element:__rand_int__"], Some(0.8)),
+    test("ping", &["PING"]),
+    test("set", SET),
+    test("get", &["GET", "bench:string"]),
+    test("incr", &["INCR", "bench:counter"]),
+    test("mset", MSET_10),
+    test("lpush", &["LPUSH", "bench:queue", "value"]),
+    test("rpop", &["RPOP", "bench:queue"]),
+    test("sadd", &["SADD", "bench:set", "element"]),
+    test("hset", &["HSET", "bench:hash", "field", "value"]),
+    test("zadd", &["ZADD", "bench:ranking", "0", "element"]),
+    test("xadd", &["XADD", "bench:stream", "*", "field", "value"]),
+    test("lrange_100", &["LRANGE", "bench:list", "0", "99"]),
+    test("zrange_100", &["ZRANGE", "bench:zset", "0", "99"]),
+    test("zscore", &["ZSCORE", "bench:zset", "element:500"]),
+    test("pfadd", &["PFADD", "bench:hyperloglog", "element"]),
+    test("set_random", &["SET", "key:__rand_int__", "value:__rand_int__"]),
+    test("sadd_random", &["SADD", "bench:members", "element:__rand_int__"]),
+    test("hset_random", &["HSET", "bench:fields", "element:__rand_int__", "value"]),
+    test("zadd_random", &["ZADD", "bench:scores", "__rand_int__", "element:__rand_int__"]),
 ];
 
 /// A string of 32 bytes under one key.
@@ -135,9 +147,8 @@ fn tables(cases: &[(u32, &Test)], turns: &[Vec<Vec<LoadResult>>]) -> Vec<Table> 
         let row = |(&(pipeline, test), turns): (&(u32, &Test), &Vec<Vec<LoadResult>>)| {
             let rounds: Vec<Vec<f64>> =
                 turns.iter().map(|turns| turns.iter().map(figure).collect()).collect();
-            let has_goal = index == 0 && pipeline == GOAL_PIPELINE;
-            Row::new(&[test.name, &pipeline.to_string()], &rounds)
-                .with_goal(test.goal.filter(|_| has_goal).map(Goal::RatioAtMost))
+            let goal = [test.goal(pipeline), test.user_goal(pipeline)].get(index).copied().flatten();
+            Row::new(&[test.name, &pipeline.to_string()], &rounds).with_goal(goal.map(Goal::RatioAtMost))
         };
         Table {
             title: title.to_owned(),

@@ -22,6 +22,7 @@ const LOADS: [(&str, &[&str], u32, u32); 3] = [
     ("p99 of LPUSH in pipelines of 16", &["LPUSH", "bench:queue", "value"], 16, 50),
     ("p99 of GET with 1,000 clients", GET, 1, 1_000),
 ];
+const RATIO_MAX: f64 = 0.9;
 const SUBSCRIBERS: usize = 4_000;
 const MESSAGES: usize = 11;
 const RANGE_ELEMENTS: usize = 200_000;
@@ -31,7 +32,7 @@ pub fn measure(comparison: &Comparison<'_>) -> Result<Vec<Table>, Failure> {
     let (options, interrupt) = (comparison.options, &comparison.interrupt);
     let row = |name: &str, rounds: Vec<Vec<f64>>| {
         eprintln!("{name}: done");
-        Row::new(&[name], &rounds).with_goal(Some(Goal::RatioAtMost(1.0)))
+        Row::new(&[name], &rounds).with_goal(Some(Goal::RatioAtMost(RATIO_MAX)))
     };
     let (servers, _) = comparison.start_all()?;
     let mut rows = Vec::new();
