@@ -5,8 +5,8 @@
 #   packaging/release.sh [FOLDER]       all of it; the default folder is target/release-files
 #   TARGETS=x86_64 packaging/release.sh one architecture (x86_64, aarch64)
 #
-# Needs rustup's targets for musl and, from PyPI, `ziglang` and `cargo-zigbuild`. Images are made where `buildah` is
-# installed, the bill of materials where `cargo cyclonedx` is.
+# Needs rustup's targets for musl and its `llvm-tools`, and from PyPI `ziglang` and `cargo-zigbuild`. Images are made where
+# `buildah` is installed, the bill of materials where `cargo cyclonedx` is.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -29,9 +29,15 @@ for architecture in ${TARGETS:-x86_64 aarch64}; do
     # Debian's name
     case $architecture in x86_64) debian=amd64 ;; aarch64) debian=arm64 ;; esac
     echo "== $target"
-    cargo zigbuild --profile dist --target "$target" --bin squall-server
-    (cd "$work/sources" && cargo zigbuild --profile dist --target "$target" --bin squall)
     binaries=$CARGO_TARGET_DIR/$target/dist
+    # Profile-guided optimisation has to run the server.
+    if [ "$architecture" = "$(uname -m)" ]; then
+        packaging/pgo.sh zigbuild "$target"
+        install -D -t "$binaries" "$CARGO_TARGET_DIR/pgo/squall-server"
+    else
+        cargo zigbuild --profile dist --target "$target" --bin squall-server
+    fi
+    (cd "$work/sources" && cargo zigbuild --profile dist --target "$target" --bin squall)
     packaging/testbed/pack.sh "$binaries" "$architecture" "$out"
 
     name=squall-$version-$architecture-linux

@@ -18,6 +18,8 @@ pub struct ServerProgram {
     pub program: PathBuf,
     /// The output of `--version`.
     pub version: String,
+    /// It writes a profile when it exits, so it must not be killed.
+    pub is_instrumented: bool,
 }
 
 impl ServerProgram {
@@ -29,7 +31,7 @@ impl ServerProgram {
             .next()
             .unwrap_or_default()
             .to_owned();
-        Ok(ServerProgram { name, program: program.to_owned(), version })
+        Ok(ServerProgram { name, program: program.to_owned(), version, is_instrumented: false })
     }
 
     /// Squall's server at the given path, or beside this program, where Cargo puts both.
@@ -48,6 +50,17 @@ impl ServerProgram {
 pub struct Server {
     server: squall_testkit::Server,
     port: u16,
+    is_instrumented: bool,
+}
+
+impl Drop for Server {
+    fn drop(&mut self) {
+        if self.is_instrumented
+            && let Err(error) = self.server.shut_down()
+        {
+            eprintln!("a server has written no profile: {error}");
+        }
+    }
 }
 
 /// How a server is started.
@@ -98,8 +111,10 @@ impl Server {
             .arg("--dir")
             .arg(options.directory.unwrap_or(directory.path()))
             .args(options.arguments);
-        Server::spawn(process, directory, port, interrupt)
-            .map_err(|error| format!("{}: {error}", program.program.display()).into())
+        let mut server = Server::spawn(process, directory, port, interrupt)
+            .map_err(|error| format!("{}: {error}", program.program.display()))?;
+        server.is_instrumented = program.is_instrumented;
+        Ok(server)
     }
 
     /// Runs a command in `directory`, and returns when it answers at `port`.
@@ -111,12 +126,14 @@ impl Server {
     ) -> Result<Server, Failure> {
         let address = Address::Tcp(format!("127.0.0.1:{port}"));
         let pause = |time| interrupt.sleep(time).map_err(io::Error::other);
-        Ok(Server { server: squall_testkit::Server::spawn(process, directory, address, pause)?, port })
+        let server = squall_testkit::Server::spawn(process, directory, address, pause)?;
+        Ok(Server { server, port, is_instrumented: false })
     }
 
     /// The same server, to which clients connect at another of its ports.
-    pub fn reached_at(self, port: u16) -> Server {
-        Server { port, ..self }
+    pub fn reached_at(mut self, port: u16) -> Server {
+        self.port = port;
+        self
     }
 
     pub fn pid(&self) -> u32 {

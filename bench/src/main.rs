@@ -20,12 +20,13 @@ mod parts;
 mod process;
 mod report;
 mod tls;
+mod train;
 
 use std::error::Error;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-use clap::{Args, Parser, Subcommand};
+use clap::{Parser, Subcommand};
 use parts::Part;
 
 /// An error that ends the program; its text is for the user.
@@ -41,7 +42,14 @@ struct CommandLine {
 
 #[derive(Subcommand)]
 enum Action {
-    Compare(CompareOptions),
+    Compare(Box<CompareOptions>),
+    /// Runs a short, broad workload on an instrumented server, for profile-guided optimisation
+    ///
+    /// `packaging/pgo.sh` builds such a server, calls this, and builds the optimised one.
+    Train {
+        /// A squall-server that was built with `-C profile-generate`
+        server: PathBuf,
+    },
 }
 
 /// Compares Squall with other servers, part by part, and prints tables with ratios and goals
@@ -59,7 +67,7 @@ enum Action {
 ///
 /// A quick comparison of two commands:
 ///     cargo run --profile dist -p squall-bench -- compare --parts commands --tests get,set --rounds 3
-#[derive(Args)]
+#[derive(Parser)]
 #[command(verbatim_doc_comment)]
 pub struct CompareOptions {
     /// Parts to measure
@@ -117,8 +125,11 @@ impl CompareOptions {
 }
 
 fn main() -> ExitCode {
-    let Action::Compare(options) = CommandLine::parse().action;
-    match compare::compare(&options) {
+    let outcome = match CommandLine::parse().action {
+        Action::Compare(options) => compare::compare(&options),
+        Action::Train { server } => train::train(&server),
+    };
+    match outcome {
         Ok(()) => ExitCode::SUCCESS,
         Err(failure) => {
             eprintln!("squall-bench: {failure}");

@@ -14,8 +14,8 @@ use tempfile::TempDir;
 use crate::Connection;
 use crate::connection::parse_command;
 
-/// Includes loading a dataset.
-const START_TIMEOUT: Duration = Duration::from_secs(60);
+/// For starting, which includes loading a dataset, and for exiting.
+const TIMEOUT: Duration = Duration::from_secs(60);
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 const LOG_FILE: &str = "log";
 
@@ -96,8 +96,22 @@ impl Server {
         self.address.connect()
     }
 
+    /// Asks the server to exit without saving, and waits for that.
+    pub fn shut_down(&mut self) -> io::Result<()> {
+        let mut client = self.connect()?;
+        client.send(&parse_command("SHUTDOWN NOSAVE NOW FORCE"))?;
+        let deadline = Instant::now() + TIMEOUT;
+        while self.process.try_wait()?.is_none() {
+            if Instant::now() > deadline {
+                return Err(io::Error::new(io::ErrorKind::TimedOut, "the server does not exit"));
+            }
+            std::thread::sleep(POLL_INTERVAL);
+        }
+        Ok(())
+    }
+
     fn await_ready(&mut self, mut pause: impl FnMut(Duration) -> io::Result<()>) -> io::Result<()> {
-        let deadline = Instant::now() + START_TIMEOUT;
+        let deadline = Instant::now() + TIMEOUT;
         loop {
             // A server that is loading its dataset replies with an error.
             let reply = self.connect().and_then(|mut client| client.call(&parse_command("PING")));

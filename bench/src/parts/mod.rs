@@ -13,11 +13,11 @@ mod memcached;
 mod memory;
 mod pauses;
 mod programs;
-mod proxy;
+pub mod proxy;
 mod scripts;
 mod search;
 mod series_and_filters;
-mod sites;
+pub mod sites;
 mod snapshot;
 mod soak;
 mod tails;
@@ -222,7 +222,7 @@ impl Comparison<'_> {
     }
 
     /// For one of several servers that work together, on both cores.
-    fn start_squall_at(&self, port: u16, arguments: &[&str]) -> Result<Server, Failure> {
+    pub fn start_squall_at(&self, port: u16, arguments: &[&str]) -> Result<Server, Failure> {
         Server::start_at(port, &self.servers[0], &self.both_cores(arguments), &self.interrupt)
     }
 

@@ -59,7 +59,7 @@ pub fn measure(comparison: &Comparison<'_>) -> Result<Vec<Table>, Failure> {
 }
 
 /// Clients connect to the first server.
-fn cluster(comparison: &Comparison<'_>) -> Result<Vec<Server>, Failure> {
+pub fn cluster(comparison: &Comparison<'_>) -> Result<Vec<Server>, Failure> {
     let (ports, mut servers) = ([(); 3 * SLOTS.len()].map(|()| free_port()), Vec::new());
     for (own, [first, last]) in ports.chunks(3).zip(SLOTS) {
         let [_, bus, proxy] = [0, 1, 2].map(|index| own[index].to_string());

@@ -25,13 +25,13 @@ const PAUSE_MS_MAX: f64 = 50.0;
 const LOG: [&str; 4] = ["--appendonly", "yes", "--auto-aof-rewrite-percentage", "0"];
 
 /// Two sites at the first two ports. Nothing listens on the last one.
-struct Sites {
-    servers: [Server; 2],
+pub struct Sites {
+    pub servers: [Server; 2],
     ports: [u16; 3],
 }
 
 impl Sites {
-    fn start(comparison: &Comparison<'_>) -> Result<Sites, Failure> {
+    pub fn start(comparison: &Comparison<'_>) -> Result<Sites, Failure> {
         let ports = [(); 3].map(|()| free_port());
         let start = |at: usize| {
             let (name, peer) = (at.to_string(), format!("{}=127.0.0.1:{}", 1 - at, ports[1 - at]));
