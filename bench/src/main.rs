@@ -59,7 +59,7 @@ enum Action {
 /// rounds, and ratios are medians of the rounds' ratios.
 ///
 /// CPU time is that of the server's process, from /proc/PID. It is the most reliable figure on a busy computer.
-/// With two peers and 5 rounds the default parts take about an hour.
+/// With two peers and 5 rounds the default parts take one to two hours.
 ///
 /// Build both with the profile `dist` first:
 ///     cargo build --profile dist -p squall-server
