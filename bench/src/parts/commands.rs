@@ -136,19 +136,21 @@ fn prepare(server: &Server, comparison: &Comparison<'_>) -> Result<(), Failure> 
 
 fn tables(cases: &[(u32, &Test)], turns: &[Vec<Vec<LoadResult>>]) -> Vec<Table> {
     type Figure = fn(&LoadResult) -> f64;
-    let kinds: [(&str, Figure); 5] = [
-        ("Server CPU time per request, µs (less is better)", |turn| turn.cpu_us_per_request),
-        ("Of that, outside the kernel, µs", |turn| turn.user_us_per_request),
-        ("Requests per second (more is better)", |turn| turn.requests_per_second),
-        ("Latency p50, ms", |turn| turn.p50_ms),
-        ("Latency p99, ms", |turn| turn.p99_ms),
+    type RatioMax = fn(&Test, u32) -> Option<f64>;
+    let no_goal: RatioMax = |_, _| None;
+    let kinds: [(&str, Figure, RatioMax); 5] = [
+        ("Server CPU time per request, µs (less is better)", |turn| turn.cpu_us_per_request, Test::goal),
+        ("Of that, outside the kernel, µs", |turn| turn.user_us_per_request, Test::user_goal),
+        ("Requests per second (more is better)", |turn| turn.requests_per_second, no_goal),
+        ("Latency p50, ms", |turn| turn.p50_ms, no_goal),
+        ("Latency p99, ms", |turn| turn.p99_ms, no_goal),
     ];
-    let table = |(index, &(title, figure)): (usize, &(&str, Figure))| {
+    let table = |&(title, figure, ratio_max): &(&str, Figure, RatioMax)| {
         let row = |(&(pipeline, test), turns): (&(u32, &Test), &Vec<Vec<LoadResult>>)| {
             let rounds: Vec<Vec<f64>> =
                 turns.iter().map(|turns| turns.iter().map(figure).collect()).collect();
-            let goal = [test.goal(pipeline), test.user_goal(pipeline)].get(index).copied().flatten();
-            Row::new(&[test.name, &pipeline.to_string()], &rounds).with_goal(goal.map(Goal::RatioAtMost))
+            let goal = ratio_max(test, pipeline).map(Goal::RatioAtMost);
+            Row::new(&[test.name, &pipeline.to_string()], &rounds).with_goal(goal)
         };
         Table {
             title: title.to_owned(),
@@ -156,5 +158,5 @@ fn tables(cases: &[(u32, &Test)], turns: &[Vec<Vec<LoadResult>>]) -> Vec<Table> 
             rows: cases.iter().zip(turns).map(row).collect(),
         }
     };
-    kinds.iter().enumerate().map(table).collect()
+    kinds.iter().map(table).collect()
 }
