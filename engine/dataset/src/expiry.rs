@@ -66,6 +66,12 @@ impl Dataset {
         self.role == Role::Primary && self.site.is_none() && self.may_change(Writer::Expiry).is_ok()
     }
 
+    /// Whether the key's expiry is left to another node for now. The source of an import may have extended its time.
+    pub fn is_changing_owner(&self, db: usize, key: &[u8]) -> bool {
+        self.is_in_hidden_slot(db, key)
+            || !self.paused_slots.is_empty() && self.paused_slots.contains(&self.slot_of_key(db, key))
+    }
+
     /// Deletes expired keys that no command accesses, examining about `budget` entries. Returns true if no
     /// expired key is left.
     pub fn active_expire_step(&mut self, budget: usize) -> bool {
@@ -93,8 +99,7 @@ impl Dataset {
                 .db_mut(db)
                 .sweep_expired_step(now, budget, |entry| expired.push(entry.key().to_vec()));
             complete &= sweep == SweepProgress::Complete;
-            // The source of a slot that is being imported may have extended these times.
-            expired.retain(|key| !self.is_in_hidden_slot(db, key));
+            expired.retain(|key| !self.is_changing_owner(db, key));
             total_expired += expired.len();
             for key in expired {
                 self.remove(db, &key, Removal::Expired);

@@ -109,6 +109,8 @@ pub struct Dataset {
     pub write_holds: WriteHolds,
     /// Slots that an atomic slot migration is importing. Their keys are not visible before the import is complete.
     pub hidden_slots: BTreeSet<Slot>,
+    /// Slots whose owner is about to change. Their keys expire at the next owner, so that only one node reports it.
+    pub paused_slots: BTreeSet<Slot>,
     /// What finds documents by their contents.
     pub indexes: Indexes,
     pub cursors: Cursors,
@@ -186,6 +188,7 @@ impl Dataset {
             stats: DataStats::default(),
             write_holds: WriteHolds::default(),
             hidden_slots: BTreeSet::new(),
+            paused_slots: BTreeSet::new(),
 
             cursors: Cursors::default(),
             active_expire: true,

@@ -120,7 +120,7 @@ impl Dataset {
         if !self.blocked_clients.is_empty() {
             self.blocked_clients.mark_ready(db, key);
         }
-        if !self.tracking.is_empty() {
+        if !self.tracking.is_empty() && !self.is_in_hidden_slot(db, key) {
             self.invalidate(key, by);
         }
         if let Some(site) = &mut self.site {

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 
 use bytes::BytesMut;
 use squall_clock::Nanos;
+use squall_dataset::removal::Removal;
 use squall_resp::{Args, encode_command};
 use squall_store::rdb;
 use squall_store::time_series::TimeSeries;
@@ -220,7 +221,8 @@ impl Engine {
         self.data.propagation.set_muted(false);
         for (key, arrived) in migration.keys.iter().zip(arrived) {
             self.migrating_keys.remove(&(migration.db, key.clone()));
-            if *arrived && !migration.copy && self.data.delete(migration.db, key) {
+            // A key whose time has come meanwhile expires at the other server.
+            if *arrived && !migration.copy && self.data.remove(migration.db, key, Removal::Command) {
                 self.data.propagate_removal(false, migration.db, key);
             }
         }

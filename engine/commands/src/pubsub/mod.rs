@@ -3,10 +3,11 @@
 //! - `subscriptions.rs`: which clients are subscribed to which channels; `subscribe.rs`: the commands that
 //!   change this;
 //! - `publish.rs`: PUBLISH, SPUBLISH and PUBSUB; `message.rs`: encodes messages;
-//!   Keyspace events come from `squall_dataset::notifications`.
+//!   Keyspace events come from `squall_dataset::notifications`; `slot_moves.rs` leaves out those of keys that move.
 
 mod message;
 mod publish;
+mod slot_moves;
 mod subscribe;
 mod subscriptions;
 

@@ -54,7 +54,7 @@ impl Dataset {
         let mut left = budget;
         let expired = self.keyspace.db(db).keys_with_expired_fields(self.now.unix_ms());
         let keys: Vec<Vec<u8>> =
-            expired.filter(|key| !self.is_in_hidden_slot(db, key)).take(budget).map(<[u8]>::to_vec).collect();
+            expired.filter(|key| !self.is_changing_owner(db, key)).take(budget).map(<[u8]>::to_vec).collect();
         for key in keys {
             let removed = self.remove_expired_elements(db, &key, self.now.unix_ms(), left).len();
             self.stats.expired_fields_active += removed as u64;

@@ -104,6 +104,7 @@ impl Subsystems {
                 routing.paused_slots.extend(cluster.myself().slots.iter());
             }
             engine.data.hidden_slots = cluster.hidden_slots().iter().collect();
+            engine.data.paused_slots.clone_from(&routing.paused_slots);
             let before = engine.routing.replace(Box::new(routing));
             engine.handle_slot_changes(before.as_deref());
             // Requests that waited for a slot can be routed now.
