@@ -7,7 +7,7 @@ use hashbrown::HashMap;
 use squall_resp::{Output, RequestParser};
 
 use crate::pubsub::Message;
-use crate::session::{ClientId, Session};
+use crate::session::{ClientId, Session, Via};
 
 /// A client: its session, which commands read and change, and the buffers in both directions.
 pub struct Client {
@@ -26,6 +26,8 @@ struct ClientMemory {
     memory_bytes: u64,
     /// Bytes waiting in buffers. Zero for connections that belong to replication.
     buffer_bytes: u64,
+    /// Connections that are links of a proxy.
+    links: usize,
 }
 
 impl Client {
@@ -66,6 +68,7 @@ impl Client {
         ClientMemory {
             memory_bytes: (size_of::<Client>() + self.session.other_bytes) as u64 + buffer_bytes,
             buffer_bytes: if is_of_replication { 0 } else { buffer_bytes },
+            links: usize::from(self.session.via == Via::Forwarded),
         }
     }
 }
@@ -74,11 +77,13 @@ impl ClientMemory {
     fn add(&mut self, other: ClientMemory) {
         self.memory_bytes += other.memory_bytes;
         self.buffer_bytes += other.buffer_bytes;
+        self.links += other.links;
     }
 
     fn subtract(&mut self, other: ClientMemory) {
         self.memory_bytes -= other.memory_bytes;
         self.buffer_bytes -= other.buffer_bytes;
+        self.links -= other.links;
     }
 }
 
@@ -97,6 +102,8 @@ pub struct Clients {
     total_memory: ClientMemory,
     /// Messages for the client being served. They follow the reply to its request.
     pending_messages: Vec<PendingMessage>,
+    /// Messages for clients of `proxy-port` whose earlier replies are not in their output yet. The proxy queues them.
+    messages_behind_replies: Vec<(ClientId, Message)>,
     /// True while keys are being evicted. Messages sent meanwhile are about evicted keys.
     pub(crate) is_evicting: bool,
     /// Upper bound of the buffered bytes that are about evicted keys.
@@ -199,6 +206,12 @@ impl Clients {
                 let (message, about_eviction) = (message.clone(), self.is_evicting);
                 self.pending_messages.push(PendingMessage { client: id, message, about_eviction });
             }
+            Some(Some(client))
+                if client.session.via == Via::Proxy
+                    && (client.session.proxy_bytes > 0 || !self.messages_behind_replies.is_empty()) =>
+            {
+                self.messages_behind_replies.push((id, message.clone()));
+            }
             Some(Some(client)) => {
                 let protocol = client.session.push_protocol();
                 let output = self.output_of(id).expect("the client is not being served");
@@ -211,6 +224,11 @@ impl Clients {
                 }
             }
         }
+    }
+
+    #[inline]
+    pub fn take_messages_behind_replies(&mut self) -> Option<Vec<(ClientId, Message)>> {
+        (!self.messages_behind_replies.is_empty()).then(|| std::mem::take(&mut self.messages_behind_replies))
     }
 
     /// Appends the messages that arrived while the client was being served.
@@ -267,6 +285,11 @@ impl Clients {
     /// The number of clients, including the one being served.
     pub fn len(&self) -> usize {
         self.by_id.len()
+    }
+
+    /// How many of them are links of proxies, without the one being served.
+    pub(crate) fn links_len(&self) -> usize {
+        self.total_memory.links
     }
 
     pub fn is_empty(&self) -> bool {

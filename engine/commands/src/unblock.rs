@@ -72,6 +72,7 @@ impl Engine {
     /// and the clients have to find the new primary.
     pub fn disconnect_blocked_clients(&mut self) {
         self.reroute_blocked_requests();
+        self.end_subscribed_links();
         for id in self.data.blocked_clients.clients() {
             self.unblock_with(id, Some(ROLE_CHANGED));
             if let Some(client) = self.clients.get_mut(id) {

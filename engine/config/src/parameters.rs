@@ -389,6 +389,10 @@ parameters! {
     tls_proxy_port: u16 = 0, "tls-proxy-port", PORT, Immutable;
     /// How long a request at `proxy-port` waits for a primary, or for its reply, in milliseconds. Squall only.
     proxy_timeout_ms: u64 = 30_000, "proxy-timeout", Integer::within(100, 3_600_000);
+    /// Links of other servers' proxies that do not count against `maxclients`. Squall only.
+    proxy_links_max: u32 = 100_000, "proxy-max-links", COUNT;
+    /// Whether `proxy-port` splits a transaction of plain writes by slot, which is then atomic only within a slot. Squall only.
+    proxy_split_transactions: bool = false, "proxy-split-transactions", YesNo;
     /// Name of this server's site. Setting it turns on active-active replication. Squall only.
     site_id: String = String::new(), "site-id", SiteName, Immutable;
     /// The other sites, each as `name=host:port`, with further addresses after commas. Squall only.

@@ -3,7 +3,7 @@
 use squall_base::is_local;
 use squall_commands::Engine;
 
-const TOO_MANY: &str = "ERR max number of clients reached";
+pub(crate) const TOO_MANY: &str = "ERR max number of clients reached";
 const PROTECTED: &str = "DENIED Squall is running in protected mode: no password is set, so connections are \
 accepted from this machine only. To accept others, set a password with 'requirepass', or turn protected mode \
 off with 'CONFIG SET protected-mode no' from this machine, 'protected-mode no' in the configuration file, or \
@@ -12,7 +12,7 @@ off with 'CONFIG SET protected-mode no' from this machine, 'protected-mode no' i
 /// Why a connection from `peer` is turned away, if it is.
 pub(crate) fn refusal(engine: &Engine, peer: &str) -> Option<&'static str> {
     let config = &engine.config;
-    if engine.clients.len() >= config.maxclients as usize {
+    if engine.counted_clients() >= config.maxclients as usize {
         return Some(TOO_MANY);
     }
     let open = !config.protected_mode || !engine.acl.default_user_needs_no_auth() || is_local(peer);

@@ -9,6 +9,7 @@ use squall_resp::Args;
 use super::{ADMIN, ALL_NODES, PLAIN, server};
 use crate::config::{Config, Parameter, Property, SetError};
 use crate::node_control::NodeControl;
+use crate::session::Via;
 use crate::shared::changes::set_parameters;
 use crate::table::{Argument, Command, Flag, Group};
 use crate::{CommandError, CommandResult, Context, Engine, command_info};
@@ -57,6 +58,10 @@ fn get(context: &mut Context<'_>) -> CommandResult {
                 found.insert(name, parameter.show(config));
             }
         }
+    }
+    if let Some(databases) = found.get_mut("databases").filter(|_| context.session.via != Via::Direct) {
+        // A standalone server has no `cluster-databases`.
+        *databases = config.database_count().to_string();
     }
     context.reply.map(found.len());
     for (name, value) in found {

@@ -200,7 +200,7 @@ fn clients_section(source: &InfoSource<'_>, text: &mut String) {
          client_recent_max_output_buffer:{}\r\nblocked_clients:{blocked}\r\ntracking_clients:{tracking}\r\n\
          pubsub_clients:{}\r\nwatching_clients:{watching}\r\nclients_in_timeout_table:{with_deadline}\r\n\
          total_watched_keys:{watched_keys}\r\ntotal_blocking_keys:{blocking_keys}\r\ntotal_blocking_keys_on_nokey:{blocking_keys_on_nokey}\r\n",
-        engine.clients.len().saturating_sub(replicas),
+        engine.counted_clients().saturating_sub(replicas),
         engine.config.maxclients,
         sessions().map(|session| session.pending_input_bytes).max().unwrap_or(0),
         engine.clients.iter().map(|client| client.output.len()).max().unwrap_or(0),

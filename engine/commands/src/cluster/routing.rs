@@ -23,6 +23,8 @@ pub struct Routing {
     /// The cluster state is `ok`.
     pub cluster_is_up: bool,
     owners: Box<[u16]>,
+    /// This node has been made the owner of a slot in this table.
+    pub(crate) has_own_slots: bool,
     /// `host:port` of other nodes, by node number and kind of endpoint.
     endpoints: Vec<[String; EndpointKind::ALL.len()]>,
     /// By node number.
@@ -56,6 +58,7 @@ impl Default for Routing {
         Routing {
             cluster_is_up: false,
             owners: vec![UNASSIGNED; SLOT_COUNT].into_boxed_slice(),
+            has_own_slots: false,
             endpoints: Vec::new(),
             addresses: Vec::new(),
             other_primaries: Vec::new(),
@@ -81,6 +84,7 @@ impl Routing {
 
     /// Sets the owner of the slots from `first` to `last`, both included.
     pub fn set_owner_of_range(&mut self, first: Slot, last: Slot, owner: SlotOwner) {
+        self.has_own_slots |= owner == SlotOwner::ThisNode;
         self.owners[first.index()..=last.index()].fill(match owner {
             SlotOwner::Unassigned => UNASSIGNED,
             SlotOwner::ThisNode => THIS_NODE,

@@ -16,7 +16,7 @@ use crate::pubsub::SubscriptionKind;
 use crate::session::{Transaction, Via};
 use crate::{BlockedOn, ClientId, Dispatched, Engine, NodeControl, Session};
 
-/// `@as db protocol no-touch user address name`: the client whose requests follow.
+/// `@as db protocol no-touch user address name [user-is-shared]`: the client whose requests follow.
 pub const AS: &[u8] = b"@as";
 /// `@do command ...`: changes the state of the link. The proxy has checked the client's rights.
 pub const DO: &[u8] = b"@do";
@@ -62,6 +62,8 @@ const NOT_HERE: &str = "NOTHERE";
 #[derive(Default)]
 pub struct LinkState {
     is_refusing: bool,
+    /// The client's user is a shared setting, so a server that lacks it will get it.
+    has_shared_user: bool,
     next: NextRequest,
 }
 
@@ -104,9 +106,7 @@ impl Engine {
         } else if is_internal {
             self.answer_internal(args, &mut Reply::new(output, session.protocol));
         } else if session.user != b"default" && self.acl.user(&session.user).is_none() {
-            session.transaction = None;
-            Reply::new(output, session.protocol)
-                .error("NOPERM The server that has the keys does not know this user");
+            self.answer_unknown_user(session, output);
         } else {
             match self.dispatch_by_original_name(session, output, args, node) {
                 Dispatched::Done => {
@@ -126,12 +126,29 @@ impl Engine {
         Dispatched::Done
     }
 
+    #[cold]
+    fn answer_unknown_user(&mut self, session: &mut Session, output: &mut Output) {
+        if session.link.has_shared_user {
+            return self.refuse_forwarded(session, output, NOT_HERE);
+        }
+        session.transaction = None;
+        Reply::new(output, session.protocol)
+            .error("NOPERM The server that has the keys does not know this user");
+    }
+
     fn may_run_forwarded(&self, next: NextRequest) -> bool {
+        // A node that has lost its disk is a primary without slots, at the address of one with slots.
+        let has_data = !self.config.cluster_enabled
+            || self
+                .routing
+                .as_ref()
+                .is_some_and(|routing| routing.has_own_slots || !routing.importing.is_empty());
         let owns = |digest| {
             self.routing.as_ref().is_some_and(|routing| routing.digest_of(SlotOwner::ThisNode) == digest)
         };
         next.runs_anywhere
             || self.serves_as_primary()
+                && has_data
                 && next.slot.is_none_or(|slot| self.has_all_of(slot))
                 && next.owns.is_none_or(owns)
     }
@@ -184,6 +201,7 @@ impl Engine {
                 replace(&mut session.user, 4)?;
                 std::str::from_utf8(args.get(5)?).ok()?.clone_into(&mut session.peer_address);
                 replace(&mut session.name, 6)?;
+                session.link.has_shared_user = number(7) == Some(1);
             }
             DO => {
                 let (row, errors) = (self.row_of(args.skip(1))?, self.stats.total_errors);

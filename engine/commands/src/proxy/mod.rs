@@ -13,6 +13,7 @@ mod screening;
 pub use placement::{Merge, Placement, Split};
 use squall_resp::OwnedArgs;
 
+use crate::pubsub::Message;
 use crate::session::Via;
 use crate::table::{Argument, Command, Flag, Group};
 use crate::{ClientId, CommandError, CommandResult, Context, Engine, Role, command_info};
@@ -68,6 +69,18 @@ impl Engine {
             && matches!(self.node_status.group, None | Some(GroupService::Serves | GroupService::Waits))
     }
 
+    /// The connections that count against `maxclients`. A link stands for clients that count at another server, so it
+    /// counts only beyond `proxy-max-links`, or where open files are short. Half of the spare files are left for this
+    /// server's own links.
+    pub fn counted_clients(&self) -> usize {
+        let spare_files = match self.process_info.clients_max {
+            0 => u64::MAX,
+            files => files.saturating_sub(self.config.maxclients.into()) / 2,
+        };
+        let links_max = spare_files.min(self.config.proxy_links_max.into()) as usize;
+        self.clients.len() - self.clients.links_len().min(links_max)
+    }
+
     /// The primary of this replica, outside a cluster.
     pub fn known_primary(&self) -> Option<&(String, u16)> {
         match &self.node_status.group {
@@ -81,6 +94,17 @@ impl Engine {
     pub(crate) fn note_listener(&mut self, session: &Session) {
         if session.via != Via::Direct {
             self.proxied_listeners.insert(session.id, session.via);
+        }
+    }
+
+    /// This server has become a replica. It would report its primary's writes as events of its own, and the expiry of a
+    /// key as DEL. The proxy ignores the last message, behind which the link closes.
+    pub(crate) fn end_subscribed_links(&mut self) {
+        for (id, _) in self.proxied_listeners.iter().filter(|(_, via)| **via == Via::Forwarded) {
+            if self.clients.get(*id).is_some_and(|link| link.session.is_subscribed) {
+                self.clients.push_message(*id, &Message::of(&[b"demoted"]));
+                self.clients.get_mut(*id).into_iter().for_each(|link| link.session.close_after_reply = true);
+            }
         }
     }
 

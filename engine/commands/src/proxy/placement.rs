@@ -146,6 +146,8 @@ impl Placement {
             "wait" | "waitaof" => Wait,
             "asking" | "clusterscan" | "trimslots" | "restore-asking" => Cluster,
             "sync" | "psync" | "replconf" | "replicaof" | "slaveof" | "sites|link" | "proxy|link" => Direct,
+            // It sets `site-peers`, which belongs to one server.
+            "sites|remove" => Direct,
             _ => Placement::by_kind(full_name, command),
         }
     }

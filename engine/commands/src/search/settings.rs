@@ -2,6 +2,7 @@
 
 use super::ARITY;
 use crate::config::{Config, Parameter, Property, modules::SEARCH_NAMES};
+use crate::shared::changes::change_parameters;
 use crate::{CommandError, CommandResult, Context};
 
 /// The limit of results that stands for none.
@@ -10,13 +11,7 @@ const UNLIMITED: &str = "2147483648";
 /// `FT.CONFIG GET option` and `FT.CONFIG HELP option`, where `*` stands for all, and `FT.CONFIG SET option value`.
 pub(super) fn config(context: &mut Context<'_>) -> CommandResult {
     ARITY.check(context.args, 3..=4)?;
-    let option = context.arg(2);
-    let known = SEARCH_NAMES
-        .iter()
-        .filter(|(name, _)| option == b"*" || option.eq_ignore_ascii_case(name.as_bytes()));
-    let known: Vec<(&str, &Parameter)> = known
-        .filter_map(|(name, parameter)| Some((*name, Parameter::by_name(parameter.as_bytes())?)))
-        .collect();
+    let known = options_named(context.arg(2));
     match context.arg(1).to_ascii_uppercase().as_slice() {
         action @ (b"GET" | b"HELP") => {
             reply_options(context, &known, action == b"HELP");
@@ -27,15 +22,27 @@ pub(super) fn config(context: &mut Context<'_>) -> CommandResult {
             if parameter.properties.has(Property::Immutable) {
                 return Err(CommandError::line("Not modifiable at runtime"));
             }
-            let value =
-                context.args.get(3).ok_or(CommandError::line("Expected an argument, but none provided"))?;
-            let set = context.engine.configure(|config| parameter.set_old_value(config, value));
-            set.map_err(|_| CommandError::line("Could not convert argument to expected type"))?;
-            context.reply.ok();
-            Ok(())
+            change_parameters(context, vec![parameter], set)
         }
         _ => Err(CommandError::line("No such configuration action")),
     }
+}
+
+fn options_named(option: &[u8]) -> Vec<(&'static str, &'static Parameter)> {
+    let known = SEARCH_NAMES
+        .iter()
+        .filter(|(name, _)| option == b"*" || option.eq_ignore_ascii_case(name.as_bytes()));
+    known.filter_map(|(name, parameter)| Some((*name, Parameter::by_name(parameter.as_bytes())?))).collect()
+}
+
+/// Sets an option that exists.
+fn set(context: &mut Context<'_>) -> CommandResult {
+    let (_, parameter) = options_named(context.arg(2))[0];
+    let value = context.args.get(3).ok_or(CommandError::line("Expected an argument, but none provided"))?;
+    let set = context.engine.configure(|config| parameter.set_old_value(config, value));
+    set.map_err(|_| CommandError::line("Could not convert argument to expected type"))?;
+    context.reply.ok();
+    Ok(())
 }
 
 fn reply_options(context: &mut Context<'_>, options: &[(&str, &Parameter)], has_help: bool) {

@@ -71,10 +71,19 @@ fn check_room(context: &Context<'_>) -> CommandResult {
 
 /// CONFIG SET.
 pub(crate) fn set_parameters(context: &mut Context<'_>, run: ServerHandler) -> CommandResult {
+    let parameters = context.args.iter().skip(2).step_by(2).filter_map(Parameter::by_name).collect();
+    change_parameters(context, parameters, run)
+}
+
+/// Any command that sets these parameters.
+pub(crate) fn change_parameters(
+    context: &mut Context<'_>,
+    parameters: Vec<&Parameter>,
+    run: ServerHandler,
+) -> CommandResult {
     if !is_from_proxy(context) {
         return run(context);
     }
-    let parameters: Vec<_> = context.args.iter().skip(2).step_by(2).filter_map(Parameter::by_name).collect();
     if let Some((name, reason)) = parameters.iter().find_map(|its| Some((its.name, refusal_of(its)?))) {
         return Err(CommandError::line(format!(
             "ERR CONFIG SET failed (possibly related to argument '{name}') - {reason}"

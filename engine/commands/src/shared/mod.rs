@@ -44,6 +44,11 @@ impl SharedSettings {
         (self.generation > self.saved_generation).then(|| (self.generation, self.settings.encode()))
     }
 
+    pub fn has_user(&self, name: &[u8]) -> bool {
+        let entry = self.settings.entries.get(&(Kind::User, name.to_vec()));
+        entry.is_some_and(|entry| matches!(entry.content, Content::Set(_)))
+    }
+
     /// Takes the content of the file. False if it is damaged.
     pub fn load(&mut self, bytes: &[u8]) -> bool {
         let is_first = self.generation == 0;

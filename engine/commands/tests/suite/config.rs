@@ -9,8 +9,10 @@ use squall_commands::config::{Config, Parameter};
 
 const FACTS: &str = include_str!("facts/config-redis-8.10.txt");
 /// Parameters that only Squall has.
-const OWN: [(&str, &str); 38] = [
+const OWN: [(&str, &str); 40] = [
+    ("proxy-max-links", "100000"),
     ("proxy-port", "0"),
+    ("proxy-split-transactions", "no"),
     ("proxy-timeout", "30000"),
     ("tls-proxy-port", "0"),
     ("cluster-whole-databases", ""),

@@ -248,6 +248,7 @@ impl Subsystems {
         let log = shown.filter(|position| self.effects.gate.log.is_before(*position));
         let commit = self.awaited_commit(engine, has_written);
         let written = has_written.then(|| (self.replication.offset(), self.persistence.log.position().0));
+        self.proxy.queue_messages(engine, &mut self.effects);
         for id in engine.clients.take_unflushed() {
             let Some(mut client) = engine.clients.take(id) else { continue };
             if let Some((offset, position)) = written {

@@ -83,7 +83,12 @@ impl Proxy {
         self.deliver_to(engine, effects, affected);
     }
 
-    fn deliver_to(&mut self, engine: &mut Engine, effects: &mut Effects, clients: BTreeSet<ClientId>) {
+    pub(super) fn deliver_to(
+        &mut self,
+        engine: &mut Engine,
+        effects: &mut Effects,
+        clients: BTreeSet<ClientId>,
+    ) {
         for id in clients {
             self.take(id).into_iter().for_each(|client| self.deliver(engine, effects, client));
         }
@@ -105,7 +110,7 @@ impl Proxy {
             }
             link.was_primary |= is_primary;
             deaf.extend(link.holder.filter(|_| link.is_listening && self.routes.primaries_since > followed));
-            stale.extend(link.holder.filter(|_| link.is_tracking));
+            stale.extend(link.holder.filter(|_| link.is_tracking && link.tracks_since < self.routes.version));
         }
         for client in self.clients.values_mut().flatten() {
             client.must_close |= deaf.contains(&client.id);

@@ -50,6 +50,11 @@ impl Framer {
     }
 }
 
+/// The length of the first of several complete frames.
+pub(super) fn first_len(frames: &[u8]) -> usize {
+    Framer::default().next_len(frames).ok().flatten().unwrap_or(frames.len())
+}
+
 fn after_header(frame: &[u8]) -> &[u8] {
     memchr::memchr(b'\n', frame).map_or(&[], |end| &frame[end + 1..])
 }

@@ -56,6 +56,8 @@ pub(super) struct ShardLink {
     pub is_listening: bool,
     /// The server tracks the keys that the holder has read.
     pub is_tracking: bool,
+    /// The version of the routes when that began.
+    pub tracks_since: u64,
     pub is_watching: bool,
     /// The server has been a primary while this link was open.
     pub was_primary: bool,
@@ -186,6 +188,7 @@ impl ShardLinks {
             is_ending: false,
             is_listening: false,
             is_tracking: false,
+            tracks_since: 0,
             is_watching: false,
             was_primary: false,
         };

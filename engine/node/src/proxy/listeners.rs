@@ -4,13 +4,15 @@
 //! own, and push their messages over them. In a cluster, the bus brings ordinary messages to every node, so only keyspace
 //! events and shard channels need links.
 
+use std::collections::BTreeSet;
+
 use bytes::{Bytes, BytesMut};
 use squall_commands::proxy::Placement;
 use squall_commands::proxy::forwarded::{DO, SYNC};
 use squall_commands::pubsub::SubscriptionKind;
 use squall_commands::table::Row;
 use squall_commands::{Dispatched, Engine, Session};
-use squall_resp::{Args, Protocol};
+use squall_resp::{Args, Output, Protocol};
 
 use super::queue::{Finish, Kind, Lane, Part, ProxyClient, Repeat, State, Target};
 use super::requests::{Request, Taken, round};
@@ -125,6 +127,24 @@ fn travels_on_bus(row: &Row, name: &[u8]) -> bool {
 }
 
 impl Proxy {
+    /// Puts the messages that this server itself has for clients behind the replies that these wait for.
+    #[inline]
+    pub fn queue_messages(&mut self, engine: &mut Engine, effects: &mut Effects) {
+        while let Some(messages) = engine.clients.take_messages_behind_replies() {
+            let mut receivers = BTreeSet::new();
+            for (id, message) in messages {
+                let Some(client) = self.client_mut(id) else { continue };
+                let protocol = engine.clients.get(id).map_or(Protocol::Resp3, |its| its.session.protocol);
+                let mut encoded = Output::new();
+                message.write(&mut encoded, protocol);
+                let encoded = client.queue.copy(encoded.contiguous());
+                client.push(Kind::Ready(encoded));
+                receivers.insert(id);
+            }
+            self.deliver_to(engine, effects, receivers);
+        }
+    }
+
     /// Gives back the own links of a client without requests, unless it still has state on them.
     #[inline]
     pub(super) fn release_links(

@@ -8,13 +8,16 @@ use squall_commands::{Engine, Session};
 use squall_resp::Reply;
 
 use super::frames::{content, elements, integer, is_error, is_null};
-use super::info;
-use super::queue::{Finish, Gather, ProxyClient};
+use super::queue::{Finish, Gather, Part, ProxyClient};
+use super::{info, streams};
 
 pub(super) const UNANSWERED: &str = "MASTERDOWN A server of the cluster has not answered in time";
 
 /// Stages the reply of a request whose parts are all answered or missing.
 pub(super) fn finish(engine: &mut Engine, client: &mut ProxyClient, session: &Session, gather: Gather) {
+    if let Finish::Transactions(commands) = gather.finish {
+        return finish_transactions(engine, client, session, &gather.parts, commands);
+    }
     let replies: Vec<&[u8]> =
         gather.parts.iter().filter_map(|part| part.state.reply()).map(|reply| &reply[..]).collect();
     let is_whole = replies.len() == gather.parts.len();
@@ -43,6 +46,8 @@ pub(super) fn finish(engine: &mut Engine, client: &mut ProxyClient, session: &Se
             reply.array(part_of_key.len());
             part_of_key.iter().for_each(|part| reply.raw(lists[*part].next().unwrap_or(b"$-1\r\n")));
         }
+        (Finish::Streams(limits), _) => streams::merge(limits, &replies, reply),
+        (Finish::Transactions(_), _) => unreachable!("finished above"),
         (Finish::Log(count), _) => {
             let mut entries: Vec<_> = replies.iter().flat_map(|reply| elements(reply)).collect();
             entries.sort_by_cached_key(|entry| std::cmp::Reverse(elements(entry).nth(1).and_then(integer)));
@@ -50,7 +55,7 @@ pub(super) fn finish(engine: &mut Engine, client: &mut ProxyClient, session: &Se
             array(reply, entries.into_iter());
         }
         (Finish::Info(is_primary), _) => {
-            let text_of = |part: &'_ super::queue::Part| {
+            let text_of = |part: &'_ Part| {
                 content(part.state.reply()?).map(|text| String::from_utf8_lossy(text).into_owned())
             };
             let primaries: Vec<_> =
@@ -71,6 +76,31 @@ pub(super) fn finish(engine: &mut Engine, client: &mut ProxyClient, session: &Se
     }
 }
 
+/// The error of a slot's transaction stands for each of its commands, since other slots may have been written.
+fn finish_transactions(
+    engine: &mut Engine,
+    client: &mut ProxyClient,
+    session: &Session,
+    parts: &[Part],
+    commands: Vec<(Vec<usize>, Finish)>,
+) {
+    let replies: Vec<_> =
+        parts.iter().map(|part| part.state.reply().expect("a slot's part is never given up")).collect();
+    let reply = &mut Reply::new(&mut client.queue.staged, session.protocol);
+    if replies.iter().all(|reply| is_error(reply)) {
+        return reply.raw(replies[0]);
+    }
+    reply.array(commands.len());
+    let mut results: Vec<_> = replies.iter().map(|reply| elements(reply)).collect();
+    for (numbers, how) in commands {
+        let result = |number: usize| {
+            let whole = replies[number];
+            Part::answered(whole.slice_ref(results[number].next().unwrap_or(whole)))
+        };
+        finish(engine, client, session, *Gather::of(numbers.into_iter().map(result).collect(), how));
+    }
+}
+
 fn merged(merge: Merge, replies: &[&[u8]], reply: &mut Reply<'_>, rng: &mut impl Rng) {
     let all = || replies.iter().flat_map(|reply| elements(reply));
     let present: Vec<_> = replies.iter().filter(|reply| !is_null(reply)).collect();
@@ -83,10 +113,6 @@ fn merged(merge: Merge, replies: &[&[u8]], reply: &mut Reply<'_>, rng: &mut impl
             (0..).map_while(least).for_each(|number| reply.integer(number));
         }
         Merge::Min => reply.integer(replies.iter().filter_map(|reply| integer(reply)).min().unwrap_or(0)),
-        Merge::Concat if present[0].starts_with(b"%") => {
-            reply.map(all().count() / 2);
-            all().for_each(|element| reply.raw(element));
-        }
         Merge::Concat => array(reply, all().collect::<Vec<_>>().into_iter()),
         Merge::Random => reply.raw(present[rng.next_u32() as usize % present.len()]),
         Merge::Union => array(reply, all().collect::<BTreeSet<_>>().into_iter()),

@@ -12,6 +12,7 @@ use squall_store::Slot;
 
 use super::links::Ticket;
 use super::routes::ServerId;
+use super::streams::ReplyLimits;
 use crate::effect::LinkId;
 
 /// A client with this much in its queue is not read from until the queue is empty.
@@ -181,6 +182,10 @@ pub(super) enum Finish {
     Merge(Merge),
     /// For each key, the number of its part.
     ByKey(Vec<usize>),
+    Streams(ReplyLimits),
+    /// The parts are transactions. For each command of the client's: the parts that have a piece of it, and how their
+    /// results become one.
+    Transactions(Vec<(Vec<usize>, Finish)>),
     /// At most so many entries of a log.
     Log(usize),
     /// The first part is that of this server. True if it is a primary.

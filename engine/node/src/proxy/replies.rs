@@ -10,6 +10,7 @@ use super::links::{Awaited, Ticket};
 use super::queue::{Entry, Finish, Gather, Kind, Part, ProxyClient, Repeat, Round, State, Target, Watch};
 use super::sending::timed_out;
 use super::{Proxy, frames, merge};
+use crate::admission::TOO_MANY;
 use crate::effect::{Effect, Effects, LinkId};
 use crate::peers::PeerError;
 
@@ -31,6 +32,11 @@ impl Proxy {
             match link.peer.log_in(input) {
                 Ok(_) if link.peer.holds_requests() => return,
                 Ok(_) => link.peer.send_held(effects),
+                // Links count as clients until they have logged in, so a burst of them fills the server for a moment.
+                Err(PeerError::Login(error)) if error == TOO_MANY && link.server.is_some() => {
+                    input.clear();
+                    return self.lose(engine, effects, id, Loss::Broken(error));
+                }
                 Err(PeerError::Login(error) | PeerError::Tls(error)) => {
                     input.clear();
                     return self.lose(engine, effects, id, Loss::Rejected(error));

@@ -1,11 +1,9 @@
 //! Takes a request of a client: runs it here, or makes it an entry of the client's queue.
 
-use std::collections::BTreeMap;
-
 use bytes::{Bytes, BytesMut};
 use squall_clock::Nanos;
 use squall_commands::proxy::forwarded::{ANYWHERE, DO, PATTERNS, RECEIVERS, SLOT, TRUSTED};
-use squall_commands::proxy::{Merge, Placement, Split};
+use squall_commands::proxy::{Merge, Placement};
 use squall_commands::sites::Sending;
 use squall_commands::table::{BeginSearch, FindKeys, KeySpec, Row};
 use squall_commands::{BlockedOn, CommandError, Dispatched, Engine, Flag, ReplyMode, Session};
@@ -15,7 +13,9 @@ use squall_store::{Slot, parse_i64, slot_of};
 use super::queue::{Finish, Gather, Kind, Lane, Part, ProxyClient, Repeat, Round, Target};
 use super::routes::{ServerId, THIS_SERVER};
 use super::sending::{OPTIONAL_WAIT, put, put_number};
-use super::{Surroundings, Wait, merge};
+use super::splitting::{is_well_formed, keys_of};
+use super::streams::StreamRead;
+use super::{Surroundings, Wait, frames, merge};
 
 pub(super) const CROSS_SLOT: &str = "CROSSSLOT Keys in request don't hash to the same slot. Give them one hash tag, as in \
 {user1}.a and {user1}.b, or use a database of cluster-whole-databases";
@@ -343,65 +343,17 @@ impl<N: Surroundings> Request<'_, N> {
                     Route::to(slot.map_or(Target::NearestPrimary, Target::Slot), lane),
                 );
             }
-            (_, Placement::Split(split))
-                if (args.len() - split.head - split.tail).is_multiple_of(split.step) =>
-            {
-                self.split(row, args, split)
-            }
+            (_, Placement::Split(split)) if is_well_formed(split, args) => self.split(row, args, split),
             (_, Placement::Split(_)) => {
                 return self.refuse(row, CommandError::Arity { command: row.full_name.clone() });
             }
-            (_, Placement::Streams) if !may_block && is_balanced(row, args) => self.split_streams(row, args),
+            (_, Placement::Streams) if !may_block && let Some(read) = StreamRead::parse(args) => {
+                self.split_streams(row, read)
+            }
             (_, Placement::Combine) => self.combine(row, args),
             _ => return self.refuse(row, CommandError::line(CROSS_SLOT)),
         }
         Ok(())
-    }
-
-    /// One request for each slot.
-    fn split(&mut self, row: &'static Row, args: Args<'_>, split: Split) {
-        let (mut numbers, mut groups) = (BTreeMap::new(), Vec::<(Slot, Vec<&[u8]>)>::new());
-        let mut part_of_key = Vec::new();
-        for index in keys_of(split, args) {
-            let slot = slot_of(args.at(index));
-            let number = *numbers.entry(slot).or_insert(groups.len());
-            if number == groups.len() {
-                groups.push((slot, args.first(split.head).iter().collect()));
-            }
-            groups[number].1.extend(args.skip(index).first(split.step));
-            part_of_key.push(number);
-        }
-        let parts = groups.into_iter().map(|(slot, mut words)| {
-            words.extend(args.skip(args.len() - split.tail));
-            self.part_for_slot(row, &words, slot)
-        });
-        let finish =
-            if split.merge == Merge::ByKey { Finish::ByKey(part_of_key) } else { Finish::Merge(split.merge) };
-        let gather = Gather::of(parts.collect(), finish);
-        self.enqueue(Kind::Gather(gather), false);
-    }
-
-    /// One XREAD for each stream.
-    fn split_streams(&mut self, row: &'static Row, args: Args<'_>) {
-        let keys = key_indexes(row, args);
-        let parts = keys.iter().map(|index| {
-            let (key, id) = (args.at(*index), args.get(index + keys.len()).unwrap_or_default());
-            let words: Vec<_> = args.first(keys[0]).iter().chain([key, id]).collect();
-            self.part_for_slot(row, &words, slot_of(key))
-        });
-        let gather = Gather::of(parts.collect(), Finish::Merge(Merge::Concat));
-        self.enqueue(Kind::Gather(gather), false);
-    }
-
-    fn part_for_slot(&mut self, row: &'static Row, words: &[&[u8]], slot: Slot) -> Part {
-        let (request, route) = (OwnedArgs::from_slices(words), Route::to(Target::Slot(slot), Lane::Shared));
-        if self.is_local(route)
-            && let (Dispatched::Done, reply) = self.answer_here(request.as_args())
-        {
-            self.note_local_write(row);
-            return Part::answered(reply);
-        }
-        self.part(row, request.as_args(), route, &[])
     }
 
     /// Fetches copies of the keys.
@@ -497,10 +449,12 @@ impl<N: Surroundings> Request<'_, N> {
         if self.client.has_data_requests {
             self.drain()?;
         }
-        let own = match self.answer_here(args) {
-            (Dispatched::Postponed(hold), _) => return Err(Wait::Hold(hold)),
-            (_, reply) => Part::answered(reply),
-        };
+        let (dispatched, mut messages) = self.answer_here(args);
+        if let Dispatched::Postponed(hold) = dispatched {
+            return Err(Wait::Hold(hold));
+        }
+        // The client's own subscriptions get the message behind the reply.
+        let own = Part::answered(messages.split_to(frames::first_len(&messages)));
         let question = OwnedArgs::from_slices(&[RECEIVERS, args.at(1)]);
         let others = self
             .all_servers()
@@ -511,6 +465,7 @@ impl<N: Surroundings> Request<'_, N> {
             self.within(OPTIONAL_WAIT, [own].into_iter().chain(others).collect(), Finish::Merge(Merge::Sum));
         let wants_reply = self.engine.note_forwarded(self.session);
         self.send(kind, wants_reply, false);
+        self.write(|_, _, _, output| output.push_bytes(messages));
         Ok(())
     }
 
@@ -581,29 +536,22 @@ pub(super) fn put_directives<'r>(
 #[inline]
 fn blocks(row: &Row, args: Args<'_>) -> bool {
     let is_stream_read = || matches!(row.command.name, "xread" | "xreadgroup");
-    row.command.flags.has(Flag::Blocking) && (!is_stream_read() || args.position("BLOCK").is_some())
+    row.command.flags.has(Flag::Blocking)
+        && (!is_stream_read() || StreamRead::parse(args).is_some_and(|read| read.blocks))
 }
 
 #[inline]
 pub(super) fn repeat_of(row: &Row, args: Args<'_>) -> Repeat {
     match row.placement {
-        Placement::Streams if blocks(row, args) && args.iter().any(|arg| arg == b"$") => Repeat::IfNotBegun,
+        Placement::Streams if StreamRead::parse(args).is_some_and(|read| read.blocks_from_the_end()) => {
+            Repeat::IfNotBegun
+        }
         Placement::Here | Placement::Info | Placement::Watch | Placement::Wait => Repeat::Always,
         _ if row.command.flags.has(Flag::ReadOnly) && row.placement != Placement::Query => Repeat::Always,
         _ => Repeat::IfRefused,
     }
 }
 
-/// Whether an XREAD has one id for each key.
-fn is_balanced(row: &Row, args: Args<'_>) -> bool {
-    let keys = key_indexes(row, args);
-    keys.first().is_some_and(|first| first + 2 * keys.len() == args.len())
-}
-
 fn key_indexes(row: &Row, args: Args<'_>) -> Vec<usize> {
     row.command.find_keys(args).unwrap_or_default().into_iter().map(|key| key.index).collect()
-}
-
-fn keys_of(split: Split, args: Args<'_>) -> impl Iterator<Item = usize> + use<> {
-    (split.head..args.len().saturating_sub(split.tail)).step_by(split.step)
 }

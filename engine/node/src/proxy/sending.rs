@@ -43,7 +43,11 @@ impl ProxyClient {
         let protocol = if session.protocol == Protocol::Resp3 { b"3" } else { b"2" };
         let no_touch = if session.no_touch { b"1" } else { b"0" };
         let address = session.peer_address.as_bytes();
-        put(&mut context, &[AS, db.as_bytes(), protocol, no_touch, &session.user, address, &session.name]);
+        let is_shared = if engine.shared.has_user(&session.user) { b"1" } else { b"0" };
+        put(
+            &mut context,
+            &[AS, db.as_bytes(), protocol, no_touch, &session.user, address, &session.name, is_shared],
+        );
         let options = engine.data.tracking.options(session.id);
         if let Some(options) = options.filter(|options| options.prefixes.is_none()) {
             // This server decides for each request whether it is tracked.
@@ -199,7 +203,9 @@ impl Proxy {
         });
         let ticket = Ticket { client: client.id, entry, part: number };
         link.expect(Awaited::Part { ticket, may_block: lane == Lane::Blocking }, now);
-        link.is_tracking |= client.is_tracking;
+        if client.is_tracking && !std::mem::replace(&mut link.is_tracking, true) {
+            link.tracks_since = self.routes.version;
+        }
         client.uses_loopback |= server == THIS_SERVER;
         if part.repeat == Repeat::IfRefused {
             client.note_write(server, self.routes.version);
@@ -246,6 +252,10 @@ impl Proxy {
             client.retry_at = None;
             if client.queue.in_flight == 0 && client.queue.unsent > 0 {
                 self.send_entries(engine, effects, &mut client, 0);
+            }
+            // A round that has failed at once starts again after a backoff, which `deliver` sets.
+            if let Some(at) = client.retry_at.take() {
+                self.retries.remove(&(at, id));
             }
             self.deliver(engine, effects, client);
         }

@@ -53,10 +53,16 @@ impl<N: Surroundings> Request<'_, N> {
             // They would be routed, although none runs.
             transaction.queued.clear();
         }
+        let may_split = self.engine.config.proxy_split_transactions && !has_watch;
         let transaction = self.session.transaction.as_ref().filter(|transaction| !transaction.is_aborted);
         let needs = match transaction.map(|transaction| self.needs_of(&transaction.queued)) {
             Some(Ok(needs)) if needs.changes_session && (needs.primary || has_watch) => Err(MIXED),
             Some(Ok(needs)) if needs.primary || has_watch => Ok(needs),
+            Some(Err(CrossSlot)) if may_split && let Some(gather) = self.split_transaction() => {
+                discard_transaction(self.engine, self.session);
+                self.enqueue(Kind::Gather(gather), false);
+                return Ok(());
+            }
             Some(Err(CrossSlot)) => Err(CROSS_SLOT),
             _ => return self.change_connection(row, args),
         };
@@ -85,7 +91,9 @@ impl<N: Surroundings> Request<'_, N> {
             self.note_local_write(row);
             return Ok(());
         }
-        let mut part = self.transaction_part(route);
+        let queued =
+            self.session.transaction.take().map(|transaction| transaction.queued).unwrap_or_default();
+        let mut part = self.transaction_part(route, &queued);
         if let Some(watch) = &self.client.watch {
             let server = watch.link.and_then(|link| self.node.proxy().0.links.get(link)?.server);
             match server {
@@ -147,8 +155,7 @@ impl<N: Surroundings> Request<'_, N> {
         Ok(needs)
     }
 
-    fn transaction_part(&mut self, route: Route) -> Part {
-        let queued = self.session.transaction.as_ref().map_or(&[][..], |transaction| &transaction.queued);
+    pub fn transaction_part(&mut self, route: Route, queued: &[OwnedArgs]) -> Part {
         let (mut request, mut repeat, mut scripts) = (BytesMut::new(), Repeat::Always, Vec::new());
         put_directives(&mut request, self.engine, self.session, route, queued.iter().map(OwnedArgs::as_args));
         put(&mut request, &[DO, b"MULTI"]);

@@ -255,3 +255,134 @@ fn pipelined_writes_run_once_and_in_order_whatever_their_slot_does() {
     }
     assert_ne!(mesh.info(C, "proxy_retried_requests"), "0");
 }
+
+#[test]
+fn keys_that_move_raise_no_events_and_expire_once() {
+    for steps_before_stall in 0..12 {
+        let mesh = &mut cluster(&["--notify-keyspace-events", "KAn"]);
+        let (client, listener) = (&mut Plain::at(mesh, A), &mut Plain::at(mesh, C));
+        assert_eq!(client.ask(mesh, "HSET {b}hash f v; SET b 1 PX 300"), "1; OK");
+        listener.ask(mesh, "PSUBSCRIBE __keyspace*");
+        // The key's time comes in each phase of the move.
+        let target = order(mesh, B, "CLUSTER MYID");
+        mesh.send(A, &["CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", "3300", "3300", "NODE", &target]);
+        (0..steps_before_stall).for_each(|_| _ = mesh.step(usize::MAX));
+        mesh.wait(Nanos::from_millis(600));
+        assert_eq!(listener.receive(mesh, seconds(2)), "[pmessage __keyspace* __keyspace@0__:b expired]");
+        assert_eq!(order(mesh, B, "HGET {b}hash f"), "v");
+    }
+}
+
+#[test]
+fn own_messages_follow_the_replies_before_them() {
+    let mesh = &mut cluster(&[]);
+    let client = &mut Plain::at(mesh, A);
+    client.ask(mesh, "HELLO 3");
+    assert_eq!(
+        client.ask(mesh, "SUBSCRIBE room; PUBLISH room hello; PING"),
+        "<subscribe room 1>; 1; <message room hello>; PONG"
+    );
+    client.send(mesh, "SUBSCRIBE hall; MULTI; INCR a; PUBLISH hall hello; EXEC");
+    assert_eq!(
+        client.receive(mesh, seconds(1)),
+        "<subscribe hall 2>; OK; QUEUED; QUEUED; [1 0]; <message hall hello>"
+    );
+}
+
+#[test]
+fn a_node_that_returns_empty_is_a_pause_for_a_user() {
+    let mesh = &mut cluster(&["--cluster-node-timeout", "2000"]);
+    let client = &mut Plain::at(mesh, B);
+    assert_eq!(client.ask(mesh, "ACL SETUSER app on >secret allkeys +@all"), "OK");
+    assert_eq!(client.ask(mesh, "AUTH app secret; SET b 1"), "OK; OK");
+    mesh.servers[A].disk = Default::default();
+    mesh.restart(A, &[]);
+    client.send(mesh, "GET b");
+    assert_eq!(client.receive(mesh, seconds(1)), "");
+    assert_eq!(order(mesh, C, "CLUSTER FAILOVER TAKEOVER"), "OK");
+    assert_eq!(client.receive(mesh, seconds(4)), "1");
+}
+
+#[test]
+fn options_and_parameters_are_those_of_one_server() {
+    let mesh = &mut cluster(&[]);
+    let client = &mut Plain::at(mesh, C);
+    assert_eq!(client.ask(mesh, "CONFIG GET databases"), "[databases 2]");
+    client.ask(mesh, "XADD a 1 f v; XADD b 1 f v; XADD b 2 f v; XADD BLOCK 1 f v");
+    assert_eq!(client.ask(mesh, "XREAD MAXCOUNT 2 STREAMS a b 0 0"), "[[a [[1-0 [f v]]]] [b [[1-0 [f v]]]]]");
+    assert_eq!(client.ask(mesh, "XREAD MAXSIZE 1 STREAMS a b 0 0"), "[[a [[1-0 [f v]]]]]");
+    assert_eq!(client.ask(mesh, "XREAD STREAMS BLOCK a 0 1"), "[[BLOCK [[1-0 [f v]]]]]");
+    assert_eq!(client.ask(mesh, "FT.CONFIG SET DEFAULT_DIALECT 2"), "OK");
+    for at in [A, B, C] {
+        let dialect = Plain::at(mesh, at).ask(mesh, "CONFIG GET search-default-dialect");
+        assert_eq!(dialect, "[search-default-dialect 2]");
+    }
+    assert!(client.ask(mesh, "SITES REMOVE fra").contains("is about one server"));
+}
+
+#[test]
+fn links_count_against_maxclients_only_beyond_their_own_limit() {
+    for (links_max, served) in [("100", 24), ("4", 4)] {
+        let mesh = &mut cluster(&["--proxy-max-links", links_max]);
+        let room = mesh.info(B, "connected_clients").parse::<u32>().expect("a number") + 4;
+        order(mesh, B, &format!("CONFIG SET maxclients {room}"));
+        let mut workers: Vec<_> = (0..24).map(|number| Plain::at(mesh, [A, C][number % 2])).collect();
+        workers.iter_mut().for_each(|worker| worker.send(mesh, "BLPOP a 0"));
+        mesh.run(seconds(3));
+        let blocked: usize = mesh.info(B, "blocked_clients").parse().expect("a number");
+        assert!((served..=served + 4).contains(&blocked), "{blocked} are blocked");
+        assert_eq!(Plain::at(mesh, B).ask(mesh, "READY") == "OK", served == workers.len());
+        // The others wait for a link.
+        workers.iter().for_each(|_| _ = order(mesh, B, "RPUSH a job"));
+        workers.iter_mut().for_each(|worker| assert_eq!(worker.receive(mesh, seconds(1)), "[a job]"));
+    }
+}
+
+#[test]
+fn a_transaction_of_plain_writes_is_split_if_that_is_allowed() {
+    let mesh = &mut cluster(&[]);
+    let client = &mut Plain::at(mesh, A);
+    let mut exec = |mesh: &mut Mesh, commands: &str| {
+        let replies = client.ask(mesh, &format!("{commands}; EXEC"));
+        replies.rsplit("QUEUED; ").next().expect("a reply").to_owned()
+    };
+    let set_many = "MULTI; MSET a 1 b 2; EXPIRE a 100; INCR b; DEL a x b; SET b 7";
+    assert!(exec(mesh, set_many).starts_with("CROSSSLOT"));
+    assert_eq!(Plain::at(mesh, C).ask(mesh, "CONFIG SET proxy-split-transactions yes"), "OK");
+    assert_eq!(exec(mesh, set_many), "[OK 1 3 2 OK]");
+    for more in
+        ["MULTI; GET a", "MULTI; RENAME a b", "MULTI; EVAL \"return 1\" 1 a", "WATCH a; MULTI; SET a 1"]
+    {
+        assert!(exec(mesh, &format!("{more}; SET b 8")).starts_with("CROSSSLOT"), "{more}");
+    }
+    order(mesh, B, "CONFIG SET min-replicas-to-write 1");
+    let partial = exec(mesh, "MULTI; INCR b; INCR a");
+    assert!(partial.starts_with("[8 EXECABORT") && partial.contains("NOREPLICAS"), "{partial}");
+}
+
+#[test]
+fn a_former_primary_does_not_report_an_expiry_as_a_deletion() {
+    let mesh = &mut cluster(&["--notify-keyspace-events", "KA"]);
+    let listener = &mut Plain::at(mesh, B);
+    order(mesh, A, "SET b 1 PX 900");
+    listener.ask(mesh, "PSUBSCRIBE __keyspace*");
+    // The listener's node does not learn of the failover.
+    stall(mesh, B, C, true);
+    stall(mesh, C, B, true);
+    assert_eq!(order(mesh, C, "CLUSTER FAILOVER TAKEOVER"), "OK");
+    assert_eq!(listener.receive(mesh, seconds(2)), "");
+    assert!(listener.is_closed(mesh));
+}
+
+/// Without a backoff, time would stand still.
+#[test]
+fn a_subscription_waits_for_a_primary_that_refuses_connections() {
+    let mesh = &mut cluster(&[]);
+    let listener = &mut Plain::at(mesh, B);
+    mesh.take_away(A);
+    listener.send(mesh, "SSUBSCRIBE b");
+    assert_eq!(listener.receive(mesh, seconds(1)), "");
+    assert!(mesh.info(B, "proxy_retried_requests").parse::<u32>().expect("a number") < 100);
+    mesh.servers[A].deaf = false;
+    assert_eq!(listener.receive(mesh, seconds(1)), "[ssubscribe b 1]");
+}

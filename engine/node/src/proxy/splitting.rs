@@ -1,0 +1,122 @@
+//! Requests with keys of several slots that become one part for each slot: MGET and the like, XREAD, and with
+//! `proxy-split-transactions` a transaction of plain writes.
+
+use std::collections::BTreeMap;
+
+use squall_commands::proxy::{Merge, Placement, Split};
+use squall_commands::table::Row;
+use squall_commands::{Dispatched, Flag};
+use squall_resp::{Args, OwnedArgs};
+use squall_store::{Slot, slot_of};
+
+use super::Surroundings;
+use super::queue::{Finish, Gather, Kind, Lane, Part, Target};
+use super::requests::{Request, Route};
+use super::streams::StreamRead;
+
+/// The requests that one has become, and how their replies become one.
+type Pieces = (Vec<(Slot, OwnedArgs)>, Finish);
+
+impl<N: Surroundings> Request<'_, N> {
+    pub fn split(&mut self, row: &'static Row, args: Args<'_>, split: Split) {
+        self.send_pieces(row, pieces_of(split, args));
+    }
+
+    /// One XREAD for each stream.
+    pub fn split_streams(&mut self, row: &'static Row, read: StreamRead<'_>) {
+        let pieces = read.keys.iter().zip(read.ids.iter()).map(|(key, id)| {
+            let words: Vec<_> = read.head.iter().chain([key, id]).collect();
+            (slot_of(key), OwnedArgs::from_slices(&words))
+        });
+        self.send_pieces(row, (pieces.collect(), Finish::Streams(read.limits)));
+    }
+
+    fn send_pieces(&mut self, row: &'static Row, (pieces, finish): Pieces) {
+        let parts = pieces.iter().map(|(slot, request)| self.part_for_slot(row, request.as_args(), *slot));
+        let gather = Gather::of(parts.collect(), finish);
+        self.enqueue(Kind::Gather(gather), false);
+    }
+
+    fn part_for_slot(&mut self, row: &'static Row, args: Args<'_>, slot: Slot) -> Part {
+        let route = Route::to(Target::Slot(slot), Lane::Shared);
+        if self.is_local(route)
+            && let (Dispatched::Done, reply) = self.answer_here(args)
+        {
+            self.note_local_write(row);
+            return Part::answered(reply);
+        }
+        self.part(row, args, route, &[])
+    }
+
+    /// One transaction for each slot. `None` unless the client's transaction has only plain writes.
+    pub fn split_transaction(&mut self) -> Option<Box<Gather>> {
+        let (mut slots, mut commands) = (Groups::default(), Vec::new());
+        for request in &self.session.transaction.as_ref()?.queued {
+            let (pieces, finish) = self.pieces_of_write(request.as_args())?;
+            let parts = pieces.into_iter().map(|(slot, piece)| slots.add(slot, [piece]));
+            commands.push((parts.collect(), finish));
+        }
+        let parts = slots.groups.iter().map(|(slot, queued)| {
+            self.transaction_part(Route::to(Target::Slot(*slot), Lane::Shared), queued)
+        });
+        Some(Gather::of(parts.collect(), Finish::Transactions(commands)))
+    }
+
+    /// Scripts and reads are no plain writes: whoever puts them into a transaction relies on what they see.
+    fn pieces_of_write(&self, args: Args<'_>) -> Option<Pieces> {
+        let row = self.engine.row_of(args).filter(|row| row.command.flags.has(Flag::Write))?;
+        match (self.slot_of_keys(row, args, self.session.db), row.placement) {
+            (Ok(slot), Placement::Keys | Placement::Split(_)) => {
+                Some((vec![(slot?, OwnedArgs::from_args(args))], Finish::Merge(Merge::First)))
+            }
+            (_, Placement::Split(split)) if is_well_formed(split, args) => Some(pieces_of(split, args)),
+            _ => None,
+        }
+    }
+}
+
+/// Items by slot, with the slots in the order of their first items.
+struct Groups<T> {
+    numbers: BTreeMap<Slot, usize>,
+    groups: Vec<(Slot, Vec<T>)>,
+}
+
+impl<T> Groups<T> {
+    /// Returns the number of the slot's group.
+    fn add(&mut self, slot: Slot, items: impl IntoIterator<Item = T>) -> usize {
+        let number = *self.numbers.entry(slot).or_insert(self.groups.len());
+        if number == self.groups.len() {
+            self.groups.push((slot, Vec::new()));
+        }
+        self.groups[number].1.extend(items);
+        number
+    }
+}
+
+impl<T> Default for Groups<T> {
+    fn default() -> Groups<T> {
+        Groups { numbers: BTreeMap::new(), groups: Vec::new() }
+    }
+}
+
+fn pieces_of(split: Split, args: Args<'_>) -> Pieces {
+    let mut slots = Groups::default();
+    let add = |index| slots.add(slot_of(args.at(index)), args.skip(index).first(split.step));
+    let part_of_key = keys_of(split, args).map(add).collect();
+    let pieces = slots.groups.into_iter().map(|(slot, own)| {
+        let words = args.first(split.head).iter().chain(own).chain(args.skip(args.len() - split.tail));
+        (slot, OwnedArgs::from_slices(&words.collect::<Vec<_>>()))
+    });
+    let finish =
+        if split.merge == Merge::ByKey { Finish::ByKey(part_of_key) } else { Finish::Merge(split.merge) };
+    (pieces.collect(), finish)
+}
+
+/// Whether each key has all its arguments.
+pub(super) fn is_well_formed(split: Split, args: Args<'_>) -> bool {
+    (args.len() - split.head - split.tail).is_multiple_of(split.step)
+}
+
+pub(super) fn keys_of(split: Split, args: Args<'_>) -> impl Iterator<Item = usize> + use<> {
+    (split.head..args.len().saturating_sub(split.tail)).step_by(split.step)
+}
