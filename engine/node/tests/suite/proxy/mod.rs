@@ -1,7 +1,9 @@
 //! `proxy-port`: plain clients of a primary with replicas, a group, or a cluster.
 
 mod cluster;
+mod differential;
 mod one_shard;
+mod sessions;
 
 use std::io::IoSlice;
 
@@ -24,8 +26,12 @@ struct Plain {
 
 impl Plain {
     fn at(mesh: &mut Mesh, at: usize) -> Plain {
+        Plain::at_port(mesh, at, PORT[1])
+    }
+
+    fn at_port(mesh: &mut Mesh, at: usize, port: &str) -> Plain {
         let peer = format!("10.1.0.1:{}", mesh.info(at, "total_connections_received"));
-        let id = mesh.servers[at].node.client_opened(peer, "10.0.0.1:6380".into(), mesh.now);
+        let id = mesh.servers[at].node.client_opened(peer, format!("10.0.0.1:{port}"), mesh.now);
         Plain { at, id, input: BytesMut::new(), output: BytesMut::new() }
     }
 
@@ -54,7 +60,12 @@ impl Plain {
                 mesh.run(Nanos::ZERO);
             }
         }
-        let (node, mut slices) = (&mut mesh.servers[self.at].node, Vec::new());
+        self.take_values(mesh).iter().map(shown).collect::<Vec<_>>().join("; ")
+    }
+
+    /// The replies and messages that have arrived.
+    fn take_values(&mut self, mesh: &mut Mesh) -> Vec<Value> {
+        let (node, mut values) = (&mut mesh.servers[self.at].node, Vec::new());
         loop {
             let mut parts = [IoSlice::new(&[]); 8];
             let filled = node.output_slices(self.id, &mut parts);
@@ -67,10 +78,10 @@ impl Plain {
         }
         while let Some((value, len)) = decode(&self.output).expect("replies are well-formed") {
             self.output.advance(len);
-            slices.push(shown(&value));
+            values.push(value);
         }
         mesh.settle();
-        slices.join("; ")
+        values
     }
 
     fn ask(&mut self, mesh: &mut Mesh, requests: &str) -> String {
