@@ -23,6 +23,8 @@ pub struct Client<H: Host = SimHost> {
     timeout: Nanos,
     /// Selected after each connect.
     database: u32,
+    /// The user for each connection. Its name is also its password.
+    user: Option<String>,
     stream: Option<H::Stream>,
     /// Counts the connections so far.
     connections_opened: u64,
@@ -50,6 +52,7 @@ impl<H: Host> Client<H> {
             current: 0,
             timeout,
             database: 0,
+            user: None,
             stream: None,
             connections_opened: 0,
             input,
@@ -60,6 +63,12 @@ impl<H: Host> Client<H> {
     /// Uses this database over every connection.
     pub fn with_database(self, database: u32) -> Client<H> {
         Client { database, ..self }
+    }
+
+    /// Closes the connection. Later ones are made only to nodes that say READY, and log in as this user.
+    pub(crate) fn use_user(&mut self, name: &str) {
+        self.disconnect();
+        self.user = Some(name.to_owned());
     }
 
     /// Closes the connection and turns to the next node of the list.
@@ -176,16 +185,20 @@ impl<H: Host> Client<H> {
         let stream = self.host.connect(&self.nodes[self.current], None).await;
         self.stream = Some(stream.map_err(|error| error.to_string())?);
         self.connections_opened += 1;
+        if let Some(user) = self.user.clone() {
+            self.prepare(&[b"READY"]).await?;
+            self.prepare(&[b"AUTH", user.as_bytes(), user.as_bytes()]).await?;
+        }
         match self.database {
             0 => Ok(()),
-            database => self.select(database).await,
+            database => self.prepare(&[b"SELECT", database.to_string().as_bytes()]).await,
         }
     }
 
-    /// A request must not be executed in another database, so an error ends the connection.
-    async fn select(&mut self, database: u32) -> Result<(), String> {
+    /// A request must not be executed in another database or as another user, so an error ends the connection.
+    async fn prepare(&mut self, words: &[&[u8]]) -> Result<(), String> {
         let mut request = BytesMut::new();
-        encode_command(&mut request, [&b"SELECT"[..], database.to_string().as_bytes()].into_iter());
+        encode_command(&mut request, words.iter().copied());
         let stream = self.stream.as_mut().expect("the connection was opened before");
         stream.write_all(&request).await.map_err(|error| error.to_string())?;
         match self.read_value().await? {

@@ -119,6 +119,8 @@ pub struct ReceivedMessage {
     pub message: OpId,
     /// The channel of the message.
     pub channel: String,
+    /// For a keyspace event: its name. The channel is then the key of the operation.
+    pub event: Option<String>,
     /// The name of the subscriber.
     pub subscriber: String,
     /// The node that delivered it, and the number of the subscriber's connection, counted from 1.
@@ -255,11 +257,15 @@ impl History {
         self.operations.borrow().is_empty()
     }
 
-    /// Whether an operation that a replica cannot serve began after `since` and was acknowledged.
+    /// Whether an operation that a replica cannot serve began after `since` and was acknowledged. A message counts only
+    /// where nobody writes, since a node needs no primary to publish it.
     pub fn has_write_since(&self, since: Mono) -> bool {
         let operations = self.operations.borrow();
         let later = operations.iter().rev().take_while(|operation| operation.invoked > since);
-        later.into_iter().any(|operation| operation.action != Action::Read && operation.is_acknowledged())
+        let stores = |operation: &Operation| !matches!(operation.action, Action::Read | Action::Publish);
+        let mut served =
+            later.filter(|operation| operation.action != Action::Read && operation.is_acknowledged());
+        if operations.iter().any(stores) { served.any(stores) } else { served.next().is_some() }
     }
 
     /// Shows all operations to `look`, in the order of their starts, without a copy.

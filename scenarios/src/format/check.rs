@@ -7,8 +7,8 @@ use std::ops::Range;
 use squall_driver::sentinel::parse_sentinel_file;
 use squall_driver::{CONFIG_READER, Probe};
 use squall_net::Address;
-use squall_sim::PROXY_PORT;
 use squall_sim::is_role;
+use squall_sim::{PROXY_PORT, WorkloadKind};
 use toml::Spanned;
 
 use crate::format::file::{Compatible, NodeSpec, Order, Scenario, Setting, Zone};
@@ -76,6 +76,9 @@ impl Scenario {
     /// The redis.conf of a node.
     pub fn config_text(&self, node: &NodeSpec) -> String {
         let mut text = BASE_CONFIG.to_owned() + self.compatible.unwrap_or_default().server_config();
+        if self.clients.iter().any(|group| group.get_ref().work.kind == WorkloadKind::KeyspaceEvents) {
+            text.push_str("notify-keyspace-events KA\n");
+        }
         text.push_str(&self.management_config(node));
         for (name, setting) in self.server.iter().chain(&node.config) {
             for line in setting.config_lines(name) {

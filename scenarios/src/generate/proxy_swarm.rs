@@ -1,8 +1,12 @@
 //! The scenarios of the other swarms, with plain clients at `proxy-port` in place of theirs. All expectations stay, so a
 //! group has to be linearizable behind one address, too.
 
+use squall_sim::random::{chance, seeded_rng};
+use squall_sim::{Fault, MEMCACHED_PORT, Span, Workload, WorkloadKind};
+
+use super::swarm::{expect_zero, pick, unspanned};
 use super::{cluster_group_swarm, cluster_swarm, group_swarm, managed_swarm, sentinel_swarm};
-use crate::format::file::Scenario;
+use crate::format::file::{ClientGroup, Order, Scenario, Setting};
 
 /// Generates the scenario of a seed.
 pub fn draw(seed: u64) -> Scenario {
@@ -18,5 +22,69 @@ pub fn draw(seed: u64) -> Scenario {
         let work = &mut group.get_mut().work;
         (work.proxy, work.replica_reads) = (true, false);
     }
+    add_plain_clients(seed, &mut scenario);
     scenario
+}
+
+/// Adds some of these clients at all nodes, with what they expect: ACL users, subscribers of channels and of keyspace
+/// events, and Memcached's. For a scenario that is complete otherwise. A second call changes nothing.
+pub(super) fn add_plain_clients(seed: u64, scenario: &mut Scenario) {
+    if scenario.clients.iter().any(|group| group.get_ref().name.starts_with("plain-")) {
+        return;
+    }
+    let rng = &mut seeded_rng(seed, "plain clients", 0);
+    let nodes: Vec<String> = scenario.nodes.iter().map(|node| node.get_ref().name.clone()).collect();
+    let plain = |kind| Workload {
+        proxy: true,
+        rate: 5.0,
+        keys: 16,
+        ..Workload::on_nodes(kind, nodes.clone(), 2_000)
+    };
+    let (moving, keeps_users) = (moving_slots(scenario), nodes.iter().any(|node| keeps_disk(scenario, node)));
+    let user = Workload { own_user: true, reads: 0.7, rate: 10.0, ..plain(WorkloadKind::Counters) };
+    let channels = match chance(rng, 0.7) {
+        true => Workload { keys: 2, subscribers_publish: chance(rng, 0.7), ..plain(WorkloadKind::Channels) },
+        false => Workload { keys: 2, slots: moving, ..plain(WorkloadKind::ShardChannels) },
+    };
+    let lease = Span::from_millis(*pick(rng, &[100, 1_000, 3_000]));
+    let events = Workload { lease, slots: moving, rate: 10.0, ..plain(WorkloadKind::KeyspaceEvents) };
+    let items = Workload { keys: 4, slots: moving, ..plain(WorkloadKind::CompareAndSwap) };
+    let mut zeros = Vec::new();
+    for (name, share, work) in [("u", 0.6, user), ("c", 0.4, channels), ("e", 0.4, events), ("m", 0.3, items)]
+    {
+        if !chance(rng, share) || work.own_user && !keeps_users {
+            continue;
+        }
+        zeros.extend(work.own_user.then_some("denied-operations"));
+        // A node that is cut off for good gets no messages.
+        zeros.extend(
+            (work.kind.is_pubsub() && !scenario.fault_phase.permanent).then_some("missed-after-recovery"),
+        );
+        if work.kind == WorkloadKind::CompareAndSwap {
+            scenario.server.insert("memcached-port".to_owned(), Setting::Number(MEMCACHED_PORT.into()));
+        }
+        let count = *pick(rng, &[2, 3]);
+        scenario.clients.push(unspanned(ClientGroup { name: format!("plain-{name}"), count, work }));
+    }
+    zeros.dedup();
+    scenario.expectations.extend(zeros.into_iter().map(expect_zero).map(unspanned));
+}
+
+/// The first slots that the operator moves.
+fn moving_slots(scenario: &Scenario) -> Option<[u16; 2]> {
+    scenario.operator.iter().find_map(|step| match &step.get_ref().order {
+        Order::Reshard { slots, .. } => Some(*slots),
+        Order::Send { words, .. } | Order::SendOnce { words, .. } => match &words[..] {
+            [_, _, range, first, last, ..] if range == "SLOTSRANGE" => {
+                Some([first.parse().ok()?, last.parse().ok()?])
+            }
+            _ => None,
+        },
+        _ => None,
+    })
+}
+
+fn keeps_disk(scenario: &Scenario, name: &str) -> bool {
+    let erases = |fault: &Fault| matches!(fault, Fault::PowerLoss { node, empty_disk: true } if node == name);
+    !scenario.faults.iter().any(|step| erases(&step.get_ref().fault))
 }

@@ -12,7 +12,7 @@ use squall_sim::checkers::{
     check_rate_limits, check_sessions, find_divergences, impossible_offsets, linearizable_keys,
     lock_overlaps, lost_writes, stale_reads, withdrawn_reads,
 };
-use squall_sim::{Action, FinalData, OpId, Operation};
+use squall_sim::{Action, FinalData, OpId, Operation, Outcome, is_denial};
 
 use crate::measures::amount::Amount;
 use crate::measures::cluster_checks::ClusterChecks;
@@ -23,6 +23,9 @@ use crate::measures::statistics::quantile;
 use crate::nodes::sampler::StateSample;
 use crate::nodes::site_state::SiteState;
 use crate::run::run_record::RunRecord;
+
+/// The nodes may agree before the last of their connections has come back.
+pub(crate) const LINKS_RECOVER_WITHIN: Nanos = Nanos::from_secs(2);
 
 pub(crate) struct CheckedRun<'a> {
     pub(crate) record: &'a RunRecord,
@@ -95,6 +98,20 @@ impl<'a> CheckedRun<'a> {
             .filter(|operation| which(operation))
             .map(|operation| operation.id)
             .collect()
+    }
+
+    pub(crate) fn denied(&self) -> Vec<OpId> {
+        self.ids(|operation| {
+            matches!(&operation.outcome, Outcome::Refused(error) | Outcome::Unknown(error) if is_denial(error))
+        })
+    }
+
+    pub(crate) fn missed_after_recovery(&self) -> Vec<OpId> {
+        let is_late = |id: &OpId| {
+            let published = self.record.history[id.0 as usize - 1].invoked;
+            self.record.recovered.is_some_and(|recovered| published >= recovered + LINKS_RECOVER_WITHIN)
+        };
+        self.pubsub().missed.iter().copied().filter(is_late).collect()
     }
 
     pub(crate) fn keys(&self, which: fn(&Linearizability) -> bool) -> Amount {

@@ -295,6 +295,18 @@ pub const MEASURES: &[Measure] = &[
     .of(Subject::CHANNELS)
     .harm("messages missed"),
     measure(
+        "missed-after-recovery",
+        "those of them that were published when the nodes had recovered",
+        |run| count(run.missed_after_recovery().len() as u64),
+    )
+    .with_proof(|run| run.missed_after_recovery())
+    .of(Subject::CHANNELS),
+    measure("denied-operations", "operations that got NOPERM or WRONGPASS", |run| {
+        count(run.denied().len() as u64)
+    })
+    .with_proof(|run| run.denied())
+    .of(Subject::Users),
+    measure(
         "longest-subscription-gap",
         "the longest time that a subscriber had no subscription, between two of them",
         |run| Amount::Time(run.pubsub().longest_gap),

@@ -13,6 +13,8 @@ pub(crate) enum Subject {
     Anything,
     Cluster,
     Sites,
+    /// Clients with `own_user`.
+    Users,
     /// Clients with one of these workloads.
     Work(fn(WorkloadKind) -> bool),
     /// The same, with a share of reads.
@@ -47,6 +49,7 @@ impl Subject {
             Subject::Anything => true,
             Subject::Sites => !scenario.sites.is_empty(),
             Subject::Cluster => scenario.cluster.is_some(),
+            Subject::Users => works.any(|work| work.own_user),
             Subject::Work(fits) => works.any(|work| fits(work.kind)),
             Subject::Reads(fits) => works.any(|work| fits(work.kind) && work.reads > 0.0),
         }
@@ -66,6 +69,7 @@ impl Subject {
             Subject::Anything => "nothing".to_owned(),
             Subject::Cluster => "a [cluster]".to_owned(),
             Subject::Sites => "a [[site]]".to_owned(),
+            Subject::Users => "clients with `own_user`".to_owned(),
             Subject::Work(fits) => clients(fits),
             Subject::Reads(fits) => format!("{}, and `reads` above 0", clients(fits)),
         }

@@ -19,6 +19,7 @@ use crate::format::file::{ClusterFormation, NodeSpec, Order, Route, Scenario};
 use crate::format::programs::PROGRAM;
 use crate::format::sentinel_group::SentinelGroup;
 use crate::guests::Guests;
+use crate::measures::checked_run::LINKS_RECOVER_WITHIN;
 use crate::nodes::convergence::{disagreement, nodes_to_agree};
 use crate::nodes::final_state::FinalState;
 use crate::nodes::node_client::{
@@ -45,6 +46,8 @@ const CATCH_UP_TIMEOUT: Nanos = Nanos::from_secs(90);
 const FIRST_COMMAND_POLL_INTERVAL: Nanos = Nanos::from_millis(2);
 /// For so long the plan of a cluster that runs itself has to stay empty.
 const SETTLED_FOR: Nanos = Nanos::from_secs(3);
+/// For so long subscribers at `proxy-port` show that they have not fallen silent.
+const LISTENING: Nanos = Nanos::from_millis(1_500);
 const JITTER: Nanos = Nanos::from_secs(1);
 /// Clients must finish their last operation within this time.
 const CLIENTS_FINISH_TIMEOUT: Nanos = Nanos::from_secs(300);
@@ -266,6 +269,10 @@ impl<W: Testbed> Runner<W> {
             return Err(self.explain_failed_recovery().await);
         }
         self.await_guests().await;
+        let mut works = self.scenario.clients.iter().map(|group| &group.get_ref().work);
+        if works.any(|work| work.proxy && work.kind.is_pubsub()) {
+            self.world.sleep(LINKS_RECOVER_WITHIN + LISTENING).await;
+        }
         record.stopped = self.stop_clients().await?;
         let FinalState { datasets, data, views, stray_keys } = self.await_final_state().await?;
         // A replica that cannot keep up catches up only when the clients have stopped.

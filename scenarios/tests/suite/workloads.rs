@@ -79,6 +79,8 @@ fn every_workload_runs_without_violations() {
         let expected = match kind {
             WorkloadKind::Channels => 1_000..=1_400,
             WorkloadKind::ShardChannels => 250..=350,
+            // Each write has three events, but the last keys outlive the run.
+            WorkloadKind::KeyspaceEvents => 3_000..=4_200,
             _ => 0..=0,
         };
         assert!(expected.contains(&heard), "{name}: {heard} messages");

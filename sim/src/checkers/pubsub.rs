@@ -4,6 +4,8 @@
 //! A broken connection may lose messages. But over one connection, no message arrives twice, and none arrives after a
 //! message that was published only when the first one had been acknowledged. Two further measures are the time that
 //! subscribers spent without a subscription, and the messages that were lost in spite of a subscription.
+//!
+//! A write of `keyspace-events` counts as the publication of three events. Those of different keys have no order.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -33,6 +35,9 @@ pub struct PubSubReport {
 /// An acknowledged message reaches all subscribers within this time, unless a fault delays it.
 const DELIVERY_TIME_MAX: Nanos = Nanos::from_millis(500);
 
+/// The events of a key that is set with a time to live.
+const EVENTS_OF_A_WRITE: [&str; 3] = ["set", "expire", "expired"];
+
 /// Checks received messages against publications and subscriptions.
 pub fn check_pubsub(
     history: &[Operation],
@@ -45,7 +50,7 @@ pub fn check_pubsub(
         longest_gap: longest_deafness(subscriptions),
         ..Default::default()
     };
-    let mut times: BTreeMap<(&str, u64, OpId), u32> = BTreeMap::new();
+    let mut times: BTreeMap<(&str, u64, OpId, Option<&str>), u32> = BTreeMap::new();
     // For each subscriber, connection, channel and publishing node: the latest start of a publication whose message
     // was received.
     let mut latest: BTreeMap<(&str, u64, &str, &str), Mono> = BTreeMap::new();
@@ -53,6 +58,7 @@ pub fn check_pubsub(
     for ReceivedMessage {
         message,
         channel,
+        event,
         subscriber: listener,
         node,
         connection,
@@ -65,13 +71,14 @@ pub fn check_pubsub(
         let meant = |operation: &&Operation| {
             operation.action == Action::Publish
                 && operation.key == *channel
+                && event.as_deref().is_none_or(|event| EVENTS_OF_A_WRITE.contains(&event))
                 && !matches!(operation.outcome, Outcome::Refused(_))
         };
         let Some(publication) = publication.filter(meant) else {
             risen.insert(*message);
             continue;
         };
-        let count = times.entry((listener, *connection, *message)).or_default();
+        let count = times.entry((listener, *connection, *message, event.as_deref())).or_default();
         *count += 1;
         if *count > publication.sends {
             repeated.insert(*message);
@@ -80,7 +87,7 @@ pub fn check_pubsub(
         // that replied. A message that this node published before the subscription began can return to it over
         // another node's replication stream after a restart.
         let is_echo = publication.node == *node && publication.completed.is_some_and(|done| done < *since);
-        if publication.sends > 1 || is_echo {
+        if publication.sends > 1 || is_echo || event.is_some() {
             continue;
         }
         let latest = latest.entry((listener, *connection, channel, &publication.node)).or_default();
@@ -98,8 +105,10 @@ pub fn check_pubsub(
 }
 
 fn missed(history: &[Operation], received: &[ReceivedMessage], subscriptions: &[Subscription]) -> Vec<OpId> {
+    let received =
+        received.iter().filter(|one| one.event.as_deref().is_none_or(|event| event == EVENTS_OF_A_WRITE[0]));
     let received: BTreeSet<(&str, u64, OpId)> =
-        received.iter().map(|one| (one.subscriber.as_str(), one.connection, one.message)).collect();
+        received.map(|one| (one.subscriber.as_str(), one.connection, one.message)).collect();
     let published = history.iter().filter(|one| one.action == Action::Publish && one.is_acknowledged());
     let is_missed = |message: &&Operation, by: &Subscription| {
         let stood = by.since <= message.invoked
@@ -132,6 +141,7 @@ mod tests {
         let received = |(connection, message): &(u64, u64)| ReceivedMessage {
             message: OpId(*message),
             channel: "key".to_owned(),
+            event: None,
             subscriber: "l".to_owned(),
             node: "b".to_owned(),
             connection: *connection,
@@ -206,6 +216,20 @@ mod tests {
         assert_eq!(judge(&[(1, 2)], &[stood(1, 15, later + 35)]), (vec![], Nanos(0)), "3 may be on its way");
         assert_eq!(judge(&[(1, 2)], &[stood(1, 15, later + 40)]).0, [OpId(3)]);
         assert_eq!(judge(&[(2, 3)], &[stood(1, 0, 22), stood(2, 24, later + 40)]), (vec![], Nanos(2)));
+    }
+
+    #[test]
+    fn a_write_has_each_of_its_events_once_and_no_others() {
+        let events = [(2, "set"), (2, "expire"), (1, "set"), (2, "expired"), (2, "expired"), (3, "restore")];
+        let received = events.map(|(write, event)| ReceivedMessage {
+            event: Some(event.to_owned()),
+            ..hear(&[(1, write)]).remove(0)
+        });
+        let found = channels(&published(), &received);
+        assert_eq!(
+            (found.repeated, found.resurrected, found.reordered),
+            (vec![OpId(2)], vec![OpId(3)], vec![])
+        );
     }
 
     #[test]

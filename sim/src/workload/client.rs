@@ -1,6 +1,9 @@
 //! The client of a workload: chooses operations, runs each one at one node after another, and records it in the
 //! history.
 
+use std::cell::Cell;
+use std::rc::Rc;
+
 use rand_chacha::ChaCha8Rng;
 use squall_clock::{Mono, Nanos};
 use squall_resp::Value;
@@ -12,7 +15,7 @@ use super::requests::OperationSpec;
 use super::subscriber::Subscriber;
 use super::values::encode_value;
 use super::{Workload, WorkloadKind, WriteConfirmation};
-use super::{merging, mixed_commands};
+use super::{merging, mixed_commands, user};
 use crate::any_client::AnyClient;
 use crate::checkers::LockHold;
 use crate::client::CallError;
@@ -75,7 +78,8 @@ impl<H: TestbedHost> WorkloadClient<H> {
             letters: seeded_rng(seed, "letters", number),
             writer: client(&write_to),
             reader,
-            items: (workload.kind == WorkloadKind::CompareAndSwap).then(|| ItemClient::new(host, workload)),
+            items: (workload.kind == WorkloadKind::CompareAndSwap)
+                .then(|| ItemClient::new(host, &write_to, workload)),
             keys: Keys::new(workload),
             claimed: None,
             host: host.clone(),
@@ -88,6 +92,11 @@ impl<H: TestbedHost> WorkloadClient<H> {
             let listener = Subscriber::new(&self.host, self.number, &self.workload, &self.history);
             self.host.spawn(listener.run(stop.clone()));
         }
+        let has_new_user = Rc::new(Cell::new(false));
+        if self.workload.own_user {
+            let nodes = self.workload.addresses_of(&self.host, &self.workload.write_to);
+            self.host.spawn(user::share(self.host.clone(), nodes, Rc::clone(&has_new_user)));
+        }
         let period = Nanos((1e9 / self.workload.rate) as u64);
         // A random start keeps the clients from running in lockstep.
         let mut due = self.host.now().mono + Nanos(below(&mut self.rng, period.0));
@@ -96,9 +105,20 @@ impl<H: TestbedHost> WorkloadClient<H> {
             if stop() {
                 return;
             }
+            if has_new_user.take() {
+                self.log_in();
+            }
             let since = if self.workload.open { due } else { self.host.now().mono };
             self.run_operation(since).await;
             due = if self.workload.open { due + period } else { (due + period).max(self.host.now().mono) };
+        }
+    }
+
+    fn log_in(&mut self) {
+        for client in [&mut self.writer].into_iter().chain(&mut self.reader) {
+            if let AnyClient::NodeList(client) = client {
+                client.use_user(&self.name);
+            }
         }
     }
 
@@ -293,7 +313,11 @@ impl<H: TestbedHost> WorkloadClient<H> {
             }
             Err(CallError::NotSent(reason)) => {
                 client.switch_node();
-                AttemptResult::TryNextNode(reason)
+                if user::is_denial(&reason) {
+                    AttemptResult::GiveUp(reason)
+                } else {
+                    AttemptResult::TryNextNode(reason)
+                }
             }
             Err(CallError::Unanswered(reason)) => {
                 client.switch_node();

@@ -9,7 +9,7 @@ use crate::history::{Action, Answer, Outcome};
 use crate::testbed::{Testbed, TestbedHost};
 
 /// The `memcached-port` that the nodes need.
-const MEMCACHED_PORT: u16 = 11_211;
+pub const MEMCACHED_PORT: u16 = 11_211;
 
 pub(super) struct ItemClient<H: TestbedHost> {
     client: Client<H>,
@@ -18,9 +18,9 @@ pub(super) struct ItemClient<H: TestbedHost> {
 }
 
 impl<H: TestbedHost> ItemClient<H> {
-    pub fn new(host: &H, workload: &Workload) -> ItemClient<H> {
+    pub fn new(host: &H, nodes: &[String], workload: &Workload) -> ItemClient<H> {
         let address = |name: &String| Address { port: MEMCACHED_PORT, ..host.world().address_of(name) };
-        let nodes = workload.write_to.iter().map(address).collect();
+        let nodes = nodes.iter().map(address).collect();
         ItemClient { client: Client::new(host, nodes, workload.timeout.0), read: None }
     }
 

@@ -3,6 +3,7 @@
 //! Every written value is unique (the number of its operation), so the history shows which write a read returned.
 //! This file has the settings of a workload and its [`WorkloadKind`]; [`client`] runs the operations, [`requests`]
 //! encodes them, [`replies`] interprets their replies, and [`subscriber`] receives messages of channels.
+//! [`user`] gives a client an ACL user.
 
 mod client;
 mod items;
@@ -12,6 +13,7 @@ mod mixed_commands;
 mod replies;
 mod requests;
 mod subscriber;
+mod user;
 mod values;
 
 use schemars::JsonSchema;
@@ -25,9 +27,11 @@ use crate::testbed::{Testbed, TestbedHost};
 
 pub use client::WorkloadClient;
 
+pub use items::MEMCACHED_PORT;
 pub use keys::database_of;
 pub use merging::BROKEN_PROMISE;
 pub use requests::{CONSUMER_GROUP, claimed_list_key};
+pub use user::is_denial;
 pub use values::{pair_key, parse_appended};
 
 /// The `proxy-port` of the nodes, for a workload with `proxy`.
@@ -56,6 +60,13 @@ pub struct Workload {
     /// The clients are plain ones at `proxy-port`, which the nodes then open. Each begins at another node.
     #[serde(default, skip_serializing_if = "is_false")]
     pub proxy: bool,
+    /// With `proxy`: each client creates an ACL user there. When all nodes of `write_to` have it, the client logs in as
+    /// that user, at nodes that say READY.
+    #[serde(default, skip_serializing_if = "is_false")]
+    pub own_user: bool,
+    /// For `channels`: the subscribers speak RESP3, and publish over their own connections, too.
+    #[serde(default, skip_serializing_if = "is_false")]
+    pub subscribers_publish: bool,
     /// Reads are sent with READONLY, so that replicas of a cluster or group serve them. In a cluster they go to replicas
     /// only, otherwise to `read_from`.
     #[serde(default, skip_serializing_if = "is_false")]
@@ -167,6 +178,8 @@ pub enum WorkloadKind {
     CompareAndSwap,
     /// Scripts that fill hashes with an expiry time, and check that none is there in part.
     Caches,
+    /// SET of keys that expire, and their keyspace events.
+    KeyspaceEvents,
 }
 
 /// A larger table of weights would dominate the memory of a run.
@@ -228,6 +241,8 @@ impl Workload {
             read_from: Vec::new(),
             cluster: None,
             proxy: false,
+            own_user: false,
+            subscribers_publish: false,
             replica_reads: false,
             slots: None,
             reads: 0.0,
@@ -275,6 +290,12 @@ impl Workload {
         if self.proxy && self.replica_reads {
             return Err("at proxy-port the primary serves all reads; replica_reads must be false".to_owned());
         }
+        if self.own_user && (!self.proxy || self.kind == WorkloadKind::CompareAndSwap) {
+            return Err("own_user needs proxy, and clients of Redis's protocol".to_owned());
+        }
+        if self.subscribers_publish && self.kind != WorkloadKind::Channels {
+            return Err("subscribers_publish needs the workload channels".to_owned());
+        }
         if self.keys == 0 {
             return Err("there must be at least one key".to_owned());
         }
@@ -317,7 +338,7 @@ impl Workload {
 
 impl WorkloadKind {
     /// In the order of the documentation.
-    pub const ALL: [WorkloadKind; 21] = [
+    pub const ALL: [WorkloadKind; 22] = [
         WorkloadKind::Registers,
         WorkloadKind::Counters,
         WorkloadKind::Transactions,
@@ -333,6 +354,7 @@ impl WorkloadKind {
         WorkloadKind::Streams,
         WorkloadKind::Channels,
         WorkloadKind::ShardChannels,
+        WorkloadKind::KeyspaceEvents,
         WorkloadKind::MixedCommands,
         WorkloadKind::Races,
         WorkloadKind::EditRaces,
@@ -387,6 +409,10 @@ impl WorkloadKind {
             WorkloadKind::ShardChannels => {
                 ("shard-channels", "SPUBLISH, while each client subscribes to one channel: the same")
             }
+            WorkloadKind::KeyspaceEvents => (
+                "keyspace-events",
+                "SET of new keys that live for `lease`, while each client subscribes to their events: none is repeated or made up",
+            ),
             WorkloadKind::Races => {
                 ("races", "a few writes of all clients to one key after another: equal data at all sites")
             }
@@ -425,16 +451,18 @@ impl WorkloadKind {
         matches!(self, WorkloadKind::Queues | WorkloadKind::ReliableQueues | WorkloadKind::Streams)
     }
 
-    /// Whether the operations publish messages instead of storing data.
+    /// Whether the operations cause messages, which subscribers check.
     pub fn is_pubsub(self) -> bool {
-        matches!(self, WorkloadKind::Channels | WorkloadKind::ShardChannels)
+        matches!(self, WorkloadKind::Channels | WorkloadKind::ShardChannels | WorkloadKind::KeyspaceEvents)
     }
 
     /// The next operation: a read (or pop, or claim) if `reads`, otherwise a write.
     fn action(self, reads: bool) -> Action {
         match self {
             WorkloadKind::Locks | WorkloadKind::FencedLocks | WorkloadKind::RateLimits => Action::Acquire,
-            WorkloadKind::Channels | WorkloadKind::ShardChannels => Action::Publish,
+            WorkloadKind::Channels | WorkloadKind::ShardChannels | WorkloadKind::KeyspaceEvents => {
+                Action::Publish
+            }
             WorkloadKind::Races
             | WorkloadKind::EditRaces
             | WorkloadKind::Promises
@@ -483,6 +511,7 @@ impl WorkloadKind {
             WorkloadKind::Streams => "stream",
             WorkloadKind::Channels => "channel",
             WorkloadKind::ShardChannels => "shard-channel",
+            WorkloadKind::KeyspaceEvents => "event",
             WorkloadKind::MixedCommands => "medley",
             WorkloadKind::Races => "race",
             WorkloadKind::EditRaces => "edit",

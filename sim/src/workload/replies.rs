@@ -19,7 +19,7 @@ pub(super) fn interpret(kind: WorkloadKind, action: Action, reply: &Value) -> Ou
             Outcome::Refused(broken.escape_ascii().to_string())
         }
         (_, Action::Change, _) => Outcome::Done(Answer::Acknowledged),
-        (_, Action::Write | Action::Acquire, Value::Simple(ok)) if ok == "OK" => {
+        (_, Action::Write | Action::Acquire | Action::Publish, Value::Simple(ok)) if ok == "OK" => {
             Outcome::Done(Answer::Acknowledged)
         }
         (WorkloadKind::FencedLocks, Action::Acquire, Value::Integer(token)) => {

@@ -3,7 +3,7 @@
 use squall_clock::Nanos;
 
 use super::WorkloadKind;
-use super::values::pair_key;
+use super::values::{leading_number, pair_key};
 use crate::history::Action;
 
 /// The consumer group of every stream.
@@ -53,6 +53,18 @@ pub fn claimed_list_key(key: &str, client: &str) -> String {
     }
 }
 
+/// The key that an operation of `keyspace-events` writes. It is in the slot of `key`.
+fn event_key(key: &str, operation: u64) -> String {
+    if key.contains('{') { format!("{key}:{operation}") } else { format!("{{{key}}}:{operation}") }
+}
+
+/// The key and the operation that [`event_key`] has made a name of.
+pub(super) fn parse_event_key(name: &str) -> Option<(&str, u64)> {
+    let (key, operation) = name.rsplit_once(':')?;
+    let untagged = key.strip_prefix('{').and_then(|rest| rest.strip_suffix('}'));
+    Some((untagged.unwrap_or(key), operation.parse().ok()?))
+}
+
 impl OperationSpec<'_> {
     pub(super) fn requests(&self) -> Vec<Request> {
         let key = self.key;
@@ -93,6 +105,10 @@ impl OperationSpec<'_> {
             }
             (Action::Release, _) => vec![words(&["DEL", key])],
             (Action::Publish, WorkloadKind::ShardChannels) => vec![self.with_value(&["SPUBLISH", key])],
+            (Action::Publish, WorkloadKind::KeyspaceEvents) => {
+                let key = event_key(key, leading_number(self.value).unwrap_or(0));
+                vec![words(&["SET", &key, "1", "PX", &self.lease.as_millis().to_string()])]
+            }
             (Action::Publish, _) => vec![self.with_value(&["PUBLISH", key])],
             (Action::Pop, _) => vec![words(&["BLPOP", key, &self.block_seconds()])],
             (Action::Claim, WorkloadKind::Streams) => self.claim_of_stream(),

@@ -1,16 +1,19 @@
 //! The subscriber beside each publishing client. It subscribes to all channels of its group (to one of them, if they
 //! are sharded) at one node after another. After a time without messages it sends a PING, as real clients do. If the
-//! server ends the subscription, it subscribes again at another node.
+//! server ends the subscription, it subscribes again at another node. For `keyspace-events` it subscribes to the events of
+//! the group's keys.
 
 use squall_clock::{Mono, Nanos};
 use squall_resp::Value;
 
 use super::keys::Keys;
+use super::replies::interpret;
+use super::requests::parse_event_key;
 use super::values::leading_number;
 use super::{Workload, WorkloadKind};
 use crate::checkers::{ReceivedMessage, Subscription};
 use crate::client::Client;
-use crate::history::{History, OpId};
+use crate::history::{Action, History, OpId, Outcome};
 use crate::testbed::{Testbed, TestbedHost};
 
 pub(super) struct Subscriber<H: TestbedHost> {
@@ -18,12 +21,13 @@ pub(super) struct Subscriber<H: TestbedHost> {
     name: String,
     history: History,
     client: Client<H>,
-    /// Uses SSUBSCRIBE.
-    sharded: bool,
+    work: Workload,
     channels: Vec<String>,
-    timeout: Nanos,
     /// When the subscription began.
     subscribed_at: Mono,
+    /// With `subscribers_publish`: its publication that has no reply yet, and when the next one is due.
+    publication: Option<OpId>,
+    next_publication: Mono,
 }
 
 /// The largest number of channels per subscriber.
@@ -48,10 +52,11 @@ impl<H: TestbedHost> Subscriber<H> {
             name: host.name(),
             history: history.clone(),
             client: Client::new(host, nodes, work.timeout.0),
-            sharded,
+            work: work.clone(),
             channels: received.into_iter().map(|number| keys.name(number)).collect(),
-            timeout: work.timeout.0,
             subscribed_at: Mono(0),
+            publication: None,
+            next_publication: Mono(0),
         }
     }
 
@@ -65,6 +70,9 @@ impl<H: TestbedHost> Subscriber<H> {
                     Subscription { subscriber: listener, channels, node, connection, since, until: since };
                 let number = self.history.record_subscription(stands);
                 self.receive_all(number, &stop).await;
+                if !stop() {
+                    self.complete(Outcome::Unknown("the subscription has ended".to_owned()));
+                }
             }
             self.client.switch_node();
             self.host.sleep_until(self.host.now().mono + SWITCH_NODE_DELAY).await;
@@ -73,10 +81,20 @@ impl<H: TestbedHost> Subscriber<H> {
 
     /// Sends the subscription and reads one confirmation per channel.
     async fn subscribe(&mut self) -> bool {
-        let mut request: Vec<&[u8]> = vec![if self.sharded { b"SSUBSCRIBE" } else { b"SUBSCRIBE" }];
-        request.extend(self.channels.iter().map(String::as_bytes));
+        if self.work.subscribers_publish
+            && !matches!(self.client.call(&[b"HELLO", b"3"]).await, Ok(Value::Map(_)))
+        {
+            return false;
+        }
+        let events = format!("__keyspace@{}__:*event:*", self.work.database);
+        let channels = self.channels.iter().map(String::as_bytes);
+        let request: Vec<&[u8]> = match self.work.kind {
+            WorkloadKind::KeyspaceEvents => vec![b"PSUBSCRIBE", events.as_bytes()],
+            WorkloadKind::ShardChannels => [&b"SSUBSCRIBE"[..]].into_iter().chain(channels).collect(),
+            _ => [&b"SUBSCRIBE"[..]].into_iter().chain(channels).collect(),
+        };
         match self.client.call(&request).await {
-            Ok(Value::Array(_)) => {}
+            Ok(Value::Array(_) | Value::Push(_)) => {}
             Ok(_) | Err(_) => return false,
         }
         let node = self.client.current_node();
@@ -90,20 +108,36 @@ impl<H: TestbedHost> Subscriber<H> {
         let mut asked = false;
         while !stop() {
             let Some(connection) = self.client.connection_number() else { return };
-            match self.client.receive(self.timeout).await {
+            if self.work.subscribers_publish && !self.publish_if_due().await {
+                return;
+            }
+            match self.client.receive(self.work.timeout.0).await {
+                // The history may have been taken.
+                _ if stop() && self.publication.is_some() => return,
                 Ok(Some(value)) => {
                     asked = false;
                     self.history.extend_subscription(subscription, self.host.now().mono);
                     if ends_subscription(&value) {
                         return;
                     }
-                    if let Some((channel, message)) = message_in(&value) {
-                        self.host.world().trace(&self.name, format_args!("hears {} on {channel}", message.0));
+                    match &value {
+                        Value::Integer(_) => {
+                            self.complete(interpret(self.work.kind, Action::Publish, &value))
+                        }
+                        Value::Error(error) => self.complete(Outcome::Unknown(error.clone())),
+                        _ => {}
+                    }
+                    if let Some((channel, message, event)) = self.message_in(&value) {
+                        self.host.world().trace(
+                            &self.name,
+                            format_args!("hears {} on {}", message.0, event.as_ref().unwrap_or(&channel)),
+                        );
                         let (listener, node) = (self.name.clone(), self.client.current_node());
                         let (since, at) = (self.subscribed_at, self.host.now().mono);
                         self.history.record_received(ReceivedMessage {
                             message,
                             channel,
+                            event,
                             subscriber: listener,
                             node,
                             connection,
@@ -122,23 +156,55 @@ impl<H: TestbedHost> Subscriber<H> {
             }
         }
     }
+
+    /// False if the connection has failed.
+    async fn publish_if_due(&mut self) -> bool {
+        let now = self.host.now().mono;
+        if self.publication.is_some() || now < self.next_publication {
+            return true;
+        }
+        self.next_publication = now + Nanos((1e9 / self.work.rate) as u64);
+        let (node, channel) = (self.client.current_node(), &self.channels[0]);
+        let id = self.history.invoke(&self.name, &node, channel, Action::Publish, now);
+        self.host.world().trace(&self.name, format_args!("op {} Publish {channel} at {node}", id.0));
+        self.publication = Some(id);
+        self.client.send(&[b"PUBLISH", channel.as_bytes(), id.0.to_string().as_bytes()]).await.is_ok()
+    }
+
+    fn complete(&mut self, outcome: Outcome) {
+        if let Some(id) = self.publication.take() {
+            self.host.world().trace(&self.name, format_args!("op {} {outcome}", id.0));
+            self.history.complete(id, outcome, self.host.now().mono);
+        }
+    }
+
+    /// The channel, the operation and the event of a message. `None` for confirmations and replies.
+    fn message_in(&self, value: &Value) -> Option<(String, OpId, Option<String>)> {
+        let (Value::Array(parts) | Value::Push(parts)) = value else { return None };
+        match &parts[..] {
+            [Value::Bulk(word), Value::Bulk(channel), Value::Bulk(text)]
+                if word == "message" || word == "smessage" =>
+            {
+                Some((
+                    String::from_utf8_lossy(channel).into_owned(),
+                    OpId(leading_number(text).unwrap_or(0)),
+                    None,
+                ))
+            }
+            [_, _, Value::Bulk(channel), Value::Bulk(event)] => {
+                let channel = String::from_utf8_lossy(channel);
+                let (key, operation) = parse_event_key(channel.split_once(':')?.1)?;
+                // A replica reports the expiry of a key as its primary's DEL.
+                let event = if event == "del" && !self.work.proxy { &b"expired"[..] } else { event };
+                Some((key.to_owned(), OpId(operation), Some(String::from_utf8_lossy(event).into_owned())))
+            }
+            _ => None,
+        }
+    }
 }
 
 /// Whether the server reports the end of the subscription.
 fn ends_subscription(value: &Value) -> bool {
     let (Value::Array(parts) | Value::Push(parts)) = value else { return false };
     matches!(parts.first(), Some(Value::Bulk(word)) if word == "unsubscribe" || word == "sunsubscribe")
-}
-
-/// The channel and operation number of a message. `None` for confirmations and replies to PING.
-fn message_in(value: &Value) -> Option<(String, OpId)> {
-    let (Value::Array(parts) | Value::Push(parts)) = value else { return None };
-    match &parts[..] {
-        [Value::Bulk(word), Value::Bulk(channel), Value::Bulk(text)]
-            if word == "message" || word == "smessage" =>
-        {
-            Some((String::from_utf8_lossy(channel).into_owned(), OpId(leading_number(text).unwrap_or(0))))
-        }
-        _ => None,
-    }
 }

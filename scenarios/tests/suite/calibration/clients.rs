@@ -29,6 +29,12 @@ pub(super) fn of_requests() -> Vec<Calibration> {
             .send(2_000, "a", "CONFIG SET min-replicas-to-write 0")
             .within("longest-write-outage", millis(950..=1_050))
             .within("longest-outage", millis(1..=200)),
+        lasting(3)
+            .alone()
+            .client("w", "kind = 'appends', rate = 10, proxy = true, own_user = true")
+            .send(1_000, "a", "ACL SETUSER w1 -append")
+            .send(2_000, "a", "ACL SETUSER w1 +append")
+            .exactly("denied-operations", 10),
         // Each time, the reply to one request is lost.
         lasting(3)
             .alone()
@@ -162,6 +168,18 @@ pub(super) fn of_queues_and_channels() -> Vec<Calibration> {
             .order(1_985, "replicate", "node = 'b', of = 'a'")
             .exactly("missed-messages", 10)
             .exactly("refused-partial-resyncs", 1),
+        // Two messages that nobody has received are added: at the beginning, and a second before the end.
+        lasting(2)
+            .alone()
+            .client("p", &format!("{channels}, proxy = true"))
+            .tampered(|record| {
+                for like in [1, record.history.len() - 10] {
+                    let id = squall_sim::OpId(record.history.len() as u64 + 1);
+                    record.history.push(squall_sim::Operation { id, ..record.history[like].clone() });
+                }
+            })
+            .exactly("missed-messages", 2)
+            .exactly("missed-after-recovery", 1),
         // From the last message before the crash to the first attempt after it, of which there is one in 22 ms.
         lasting(3)
             .alone()
