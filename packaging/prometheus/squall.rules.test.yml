@@ -24,6 +24,7 @@ tests:
       - { series: 'squall_group_members{instance="r"}', values: "3x20" }
       - { series: 'squall_group_members_online{instance="r"}', values: "0x20" }
       - { series: 'redis_instance_info{instance="r", role="slave"}', values: "1x20" }
+      - { series: 'squall_site_reconciled_keys_total{instance="s"}', values: "0x5 3x15" }
     alert_rule_test:
       - eval_time: 1m
         alertname: SquallDown
@@ -58,3 +59,12 @@ tests:
       - eval_time: 10m
         alertname: SquallBackupMissing
         exp_alerts: []
+      - eval_time: 4m
+        alertname: SquallSiteLostWrites
+        exp_alerts: []
+      - eval_time: 10m
+        alertname: SquallSiteLostWrites
+        exp_alerts:
+          - exp_labels: { severity: critical, instance: s }
+            exp_annotations:
+              summary: s may have lost writes between sites; its log says which site has the losing values

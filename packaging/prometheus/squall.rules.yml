@@ -90,6 +90,11 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "{{ $labels.instance }} has used half of site-log-max-size; two sites with full logs can lose concurrent changes"
+      - alert: SquallSiteLostWrites
+        expr: increase(squall_site_reconciled_keys_total[1h]) > 0
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} may have lost writes between sites; its log says which site has the losing values"
       - alert: SquallSiteClockDiffers
         expr: abs(squall_site_clock_offset_seconds) > 1
         for: 5m

@@ -5,7 +5,7 @@ use std::time::Instant;
 use squall_testkit::free_port;
 
 use super::pauses::{await_true, longest_pause_ms};
-use super::{Comparison, take_turns};
+use super::{Comparison, cpu_time_of, take_turns};
 use crate::Failure;
 use crate::client::Client;
 use crate::dataset::{DataType, fill_integers, fill_small, fill_strings};
@@ -21,6 +21,11 @@ const MISSED_WRITES: usize = 1_000_000;
 const CATCHING_UP_SECONDS_MAX: f64 = 10.0;
 const PAUSED_KEYS: usize = 5_000_000;
 const PAUSE_MS_MAX: f64 = 50.0;
+const HOT_WRITES: usize = 20_000;
+/// Of the CPU time, for ten times the writes.
+const GROWTH_MAX: f64 = 12.0;
+const PFADDS: usize = 5_000;
+const PFADD_RATIO_MAX: f64 = 2.0;
 /// Rewrites are off; they are measured elsewhere.
 const LOG: [&str; 4] = ["--appendonly", "yes", "--auto-aof-rewrite-percentage", "0"];
 
@@ -73,7 +78,7 @@ impl Sites {
 }
 
 pub fn measure(comparison: &Comparison<'_>) -> Result<Vec<Table>, Failure> {
-    Ok(vec![costs(comparison)?, pauses(comparison)?])
+    Ok(vec![costs(comparison)?, merges(comparison)?, pauses(comparison)?])
 }
 
 fn costs(comparison: &Comparison<'_>) -> Result<Table, Failure> {
@@ -113,6 +118,53 @@ fn costs(comparison: &Comparison<'_>) -> Result<Table, Failure> {
     let name = format!("{MISSED_WRITES} writes that were missed in a cut arrive, s");
     rows.push(Row::new(&[&name], &seconds).with_goal(Some(Goal::AtMost(CATCHING_UP_SECONDS_MAX))));
     Ok(Table { title: "What a site costs".to_owned(), labels: vec!["figure"], rows })
+}
+
+/// Both sites write one key during a partition, in turns. Returns the CPU seconds of the first for its own writes, and for
+/// merging those of the other. `#` in `command` stands for a new number each time.
+fn write_and_merge(
+    comparison: &Comparison<'_>,
+    first: &[&str],
+    command: &[&str],
+    count: usize,
+) -> Result<[f64; 2], Failure> {
+    const TURN: usize = 250;
+    let sites = Sites::start(comparison)?;
+    sites.call(0, first).and_then(|()| sites.heal(comparison)).and_then(|()| sites.set_connected(false))?;
+    let mut clients = [Client::connect(sites.ports[0])?, Client::connect(sites.ports[1])?];
+    let writing = cpu_time_of(&sites.servers[0], || {
+        (0..2 * count / TURN).try_for_each(|turn| {
+            let request = |n: usize| command.iter().map(|word| word.replace('#', &n.to_string())).collect();
+            clients[turn % 2].call_all((turn * TURN..(turn + 1) * TURN).map(request), &comparison.interrupt)
+        })
+    })?;
+    Ok([writing, cpu_time_of(&sites.servers[0], || sites.heal(comparison))?].map(|time| time.as_secs_f64()))
+}
+
+fn merges(comparison: &Comparison<'_>) -> Result<Table, Failure> {
+    let row = |name: &str, figure: f64, most: f64| {
+        Row::new(&[name], &[vec![figure], vec![f64::NAN]]).with_goal(Some(Goal::AtMost(most)))
+    };
+    let mut rows = Vec::new();
+    for (first, command) in [
+        (&["ZADD", "k", "0", "m"][..], &["ZINCRBY", "k", "0.1", "m"][..]),
+        (&["SETRANGE", "k", "99", "x"], &["APPEND", "k", "#"]),
+    ] {
+        let [_, few] = write_and_merge(comparison, first, command, HOT_WRITES)?;
+        let [_, many] = write_and_merge(comparison, first, command, 10 * HOT_WRITES)?;
+        rows.push(row(
+            &format!("merging {} {}s of one key, to {HOT_WRITES}", 10 * HOT_WRITES, command[0]),
+            many / few,
+            GROWTH_MAX,
+        ));
+    }
+    let [local, merged] = write_and_merge(comparison, &["PFADD", "k"], &["PFADD", "k", "#"], PFADDS)?;
+    rows.push(row("merging a concurrent PFADD, to making one", merged / local, PFADD_RATIO_MAX));
+    Ok(Table {
+        title: "Merging after a partition, ratios of CPU time".to_owned(),
+        labels: vec!["figure"],
+        rows,
+    })
 }
 
 fn pauses(comparison: &Comparison<'_>) -> Result<Table, Failure> {

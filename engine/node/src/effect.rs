@@ -134,6 +134,8 @@ pub enum DiskOwner {
     GroupConf,
     /// The append-only file, at start.
     LogLoad,
+    /// The values that reconciliations between sites have lost.
+    LostValues,
     NodesConf,
     /// `shared-settings-file`.
     SharedSettings,

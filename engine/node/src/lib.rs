@@ -69,3 +69,4 @@ pub use node::{Exchange, Lingering, Node, NodeOptions, Restart};
 pub use persistence::check;
 pub use probes::{Probe, Probes};
 pub use replication::ReplicationStatus;
+pub use site::LOST_VALUES_FILE;

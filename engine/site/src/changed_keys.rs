@@ -1,6 +1,9 @@
 //! What is left of batches that have left the log before every site had them: for each key that they have changed, and that
 //! exists, the last version of each writer. Sites reconcile by it. One version would not do: the newest one by the clocks
 //! can be the one that the other site has.
+//!
+//! Deleted keys are not bounded by the dataset. So they share a fixed number of rows, which tell only that a key may have
+//! been deleted.
 
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
@@ -15,6 +18,8 @@ use crate::version_vector::Version;
 const DB_MAX: usize = 255;
 /// With more writers of one key, the oldest version goes.
 const WRITERS_MAX: usize = 8;
+/// The deleted keys of a database have so many rows for each writer. The next id stands for a flush.
+const DELETION_IDS: u64 = 1 << 16;
 /// The clocks of sites are taken to differ by less.
 const SKEW_MS_MAX: u64 = 600_000;
 
@@ -24,6 +29,14 @@ pub struct ChangedKeys(Table<(u64, Version)>);
 
 fn id_of(key: Key<'_>) -> u64 {
     (key.db.min(DB_MAX) as u64) << 56 | xxh3_64_with_seed(key.name, key.db as u64) >> 8
+}
+
+fn deletion_id(id: u64) -> u64 {
+    id >> 56 << 56 | (id % DELETION_IDS)
+}
+
+fn flush_id(id: u64) -> u64 {
+    id >> 56 << 56 | DELETION_IDS
 }
 
 /// Whether the change surely came first. A batch does not name all that its author had seen.
@@ -50,6 +63,11 @@ impl ChangedKeys {
         self.versions(id_of(key)).filter(|version| counts(*version)).max()
     }
 
+    /// Whether one of the batches that `counts` may have deleted the key.
+    pub fn may_have_deleted(&self, key: Key<'_>, counts: impl Fn(Version) -> bool) -> bool {
+        self.versions(deletion_id(id_of(key))).chain(self.versions(flush_id(id_of(key)))).any(counts)
+    }
+
     fn versions(&self, id: u64) -> impl Iterator<Item = Version> {
         self.0.candidates(id).filter(move |row| row.0 == id).map(|row| row.1)
     }
@@ -64,9 +82,23 @@ impl ChangedKeys {
             let id = id_of(effect.key);
             match effect.change {
                 Change::WithinSite(_) => {}
-                Change::Flush if effect.key.db >= DB_MAX => {}
-                Change::Flush => self.0.retain(|row| row.0 >> 56 != id >> 56 || !is_before(row.1, batch)),
-                _ if store.head(effect.key).is_none() => while self.remove_oldest(id).is_some() {},
+                Change::Flush => {
+                    if effect.key.db < DB_MAX {
+                        self.0.retain(|row| row.0 >> 56 != id >> 56 || !is_before(row.1, batch));
+                    }
+                    self.raise(flush_id(id), batch.version);
+                }
+                change if store.head(effect.key).is_none() => {
+                    while self.remove_oldest(id).is_some() {}
+                    if matches!(
+                        change,
+                        Change::Delete { has_expired: false, .. }
+                            | Change::Remove { .. }
+                            | Change::Edit { .. }
+                    ) {
+                        self.raise(deletion_id(id), batch.version);
+                    }
+                }
                 _ => self.raise(id, batch.version),
             }
         }

@@ -45,6 +45,9 @@ pub enum Operation<'a> {
     Commuting(&'a [u8]),
     /// With what undoes it at its author.
     Patch(Patch<'a>, Undo<'a>),
+    /// The edits before it have removed the last member, and with it the key. The key is missing for as long as it has no
+    /// member, unless a later edit has seen this one. The bytes are the `remains` of [`crate::Store::edit`].
+    Emptied(&'a [u8]),
 }
 
 /// A change of some bytes of a string, which grows as far as it needs to.
@@ -199,6 +202,7 @@ impl<'a> Edit<'a> {
             Operation::Remove => (5, &[][..]),
             Operation::Increment { .. } => (6, &[][..]),
             Operation::Patch(..) => (7, &[][..]),
+            Operation::Emptied(remains) => (8, remains),
         };
         out.push(number);
         out.extend_from_slice(bytes);
@@ -233,6 +237,7 @@ impl<'a> Edit<'a> {
             7 => {
                 Operation::Patch(Patch::read(from)?, Undo { len: from.index()?, overwritten: from.string()? })
             }
+            8 => Operation::Emptied(from.0),
             _ => return None,
         };
         (path.len() <= PATH_MAX).then_some(Edit { path, operation })

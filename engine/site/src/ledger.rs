@@ -1,17 +1,19 @@
-//! Which batches a dataset has, which of them every site has, and the log of those that some site may lack.
+//! Which batches a dataset has, which of them every site has, and the log: those that some site may lack, behind a
+//! backlog of those that all had.
 //!
 //! ```text
 //! batch: version | name of the site, in a writer's first batch | what the writer has learned since its last | effects
 //! ```
 
-use std::collections::BTreeMap;
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BinaryHeap};
 
 use bytes::Bytes;
 
 use crate::codec::{Put, Reader, piece};
-use crate::edit::{Edit, Operation, Segment};
-use crate::effect::{Change, Effect, Effects};
+use crate::effect::{Effect, Effects};
 use crate::log::{Log, Logged, logged_size};
+use crate::message::Protocol;
 use crate::rebase::Rebase;
 use crate::version_vector::{Version, VersionVector, Writer};
 
@@ -64,20 +66,6 @@ impl Batch {
     pub fn effects(&self) -> Effects<'_> {
         Effects(Reader(&self.bytes[self.effects_at..]))
     }
-
-    /// How many of its edits take time for each later one of their value, if they come late.
-    pub fn ordered_edits(&self) -> usize {
-        let is_ordered = |edit: Edit<'_>| {
-            use Operation::{Add, Increment, Patch};
-            matches!(edit.operation, Add(..) | Increment { .. } | Patch(..))
-                || edit.path.iter().any(|segment| matches!(segment, Segment::FromEnd(_)))
-        };
-        let edits = self.effects().filter_map(|effect| match effect.change {
-            Change::Edit { edit, .. } => Edit::read(edit),
-            _ => None,
-        });
-        edits.map(is_ordered).filter(|is_ordered| *is_ordered).count()
-    }
 }
 
 /// Whether a batch can be applied.
@@ -103,8 +91,8 @@ pub struct Ledger {
     pub agreed: VersionVector,
     /// The batches that have left the log.
     pub dropped: VersionVector,
-    /// Every site has said that it reads the second version of batches and messages.
-    pub is_upgraded: bool,
+    /// Every site has said that it knows this version.
+    pub protocol: Protocol,
     accounts: BTreeMap<Writer, Account>,
     log_bytes: u64,
 }
@@ -122,6 +110,10 @@ struct Account {
 impl Ledger {
     pub(crate) fn new(origin: u64) -> Ledger {
         Ledger { origin, ..Ledger::default() }
+    }
+
+    pub fn is_upgraded(&self) -> bool {
+        self.protocol >= Protocol::Second
     }
 
     pub fn fit(&self, batch: &Batch) -> Fit {
@@ -156,6 +148,13 @@ impl Ledger {
         self.accounts.get(&writer).map(|account| account.knew.clone()).unwrap_or_default()
     }
 
+    /// What the author of the next batch of its writer had seen.
+    pub fn knew_at(&self, batch: &Batch) -> VersionVector {
+        let mut knew = self.knew(batch.version.writer);
+        knew.unite(&batch.learned);
+        knew
+    }
+
     /// What has been applied here since the last batch of `writer`.
     pub(crate) fn news_for(&self, writer: Writer) -> VersionVector {
         self.accounts
@@ -175,9 +174,7 @@ impl Ledger {
         self.stable.unite(stable);
         for (writer, number) in dropped.beyond(&self.dropped).iter() {
             let Some(account) = self.accounts.get_mut(&writer) else { continue };
-            for _ in self.dropped.of(writer)..number {
-                self.log_bytes -= account.log.pop();
-            }
+            self.log_bytes -= account.log.pop((number - self.dropped.of(writer)) as usize);
         }
         self.dropped.unite(dropped);
     }
@@ -216,6 +213,37 @@ impl Ledger {
             }
         }
         dropped
+    }
+
+    /// What `dropped` becomes when the oldest of the batches `stable` leave the log, until at most `kept_bytes` of them are
+    /// left, or about `bytes_max` have gone.
+    pub(crate) fn keeping(&self, stable: &VersionVector, kept_bytes: u64, bytes_max: u64) -> VersionVector {
+        let (mut dropped, mut freed) = (self.dropped.clone(), 0);
+        let excess = self.bytes_within(stable).saturating_sub(kept_bytes).min(bytes_max);
+        let head = |writer, number| {
+            let (batch, _) = self.logged(writer, number).filter(|_| number <= stable.of(writer))?;
+            Some(Reverse((Version::read(&mut Reader(batch))?, logged_size(batch))))
+        };
+        let mut heads: BinaryHeap<_> =
+            stable.iter().filter_map(|(writer, _)| head(writer, self.dropped.of(writer) + 1)).collect();
+        while freed < excess
+            && let Some(Reverse((Version { writer, number, .. }, size))) = heads.pop()
+        {
+            freed += size;
+            dropped.raise(writer, number);
+            heads.extend(head(writer, number + 1));
+        }
+        dropped
+    }
+
+    /// The size of those of these batches that are in the log.
+    fn bytes_within(&self, batches: &VersionVector) -> u64 {
+        let count = |writer| batches.of(writer).saturating_sub(self.dropped.of(writer)) as usize;
+        self.accounts.iter().map(|(writer, account)| account.log.bytes_of(count(*writer))).sum()
+    }
+
+    pub fn drop_backlog(&mut self) {
+        self.mark_stable(&VersionVector::default(), &self.agreed.clone());
     }
 
     /// A batch of the log, and the size of its writer's batches up to it.
@@ -269,7 +297,16 @@ impl Ledger {
         self.seen.iter().flat_map(|(writer, number)| [writer.0, number]).fold(mix(0, self.origin), mix)
     }
 
+    /// The size of the batches that some site may lack.
     pub fn log_bytes(&self) -> u64 {
+        self.log_bytes - self.backlog_bytes()
+    }
+
+    pub fn backlog_bytes(&self) -> u64 {
+        self.bytes_within(&self.agreed)
+    }
+
+    pub(crate) fn log_and_backlog_bytes(&self) -> u64 {
         self.log_bytes
     }
 

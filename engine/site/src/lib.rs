@@ -12,9 +12,10 @@
 //! | batch | the effects of one turn. Each writer numbers its batches, and a batch is applied atomically |
 //! | version vector | for each writer, the number of its last batch that is applied |
 //! | stable | causally stable: every site has it, and no failover can lose it |
-//! | forced stable | treated as stable although a site is away, since versions have reached their limit |
+//! | backlog | stable batches that stay in the log, for a site that turns out to have lost them |
+//! | forced stable | treated as stable although a site is away, since the versions of edits have reached their limit |
 //! | fork | a dataset that other sites can follow only by a full sync |
-//! | reconciliation | a merge of two datasets key by key, when each lacks batches that the other has dropped |
+//! | reconciliation | what takes the place of merging when versions or batches are gone. It can lose writes, and reports them |
 //! | concurrent | said of values of one element whose authors did not know of each other |
 //!
 //! - [`State`] belongs to the dataset: the [`Ledger`] of batches, and the [`Versions`] of values. [`Record`]s in the
@@ -45,11 +46,12 @@ pub use changed_keys::ChangedKeys;
 pub use edit::{Edit, Number, Operation, Patch, Segment, Stamp, Undo};
 pub use effect::{Change, Effect, Effects, Elements, Kind, Merging, Step};
 pub use exchange::{
-    Action, Connection, Exchange, Options, PeerState, PeerView, Published, Recovery, Standing,
+    Action, Connection, Exchange, Options, PeerState, PeerView, Published, Recovery, Standing, run_bytes,
+    version_share_bytes,
 };
 pub use ledger::{Batch, Fit, Ledger};
-pub use message::{Comparison, FORMAT, Message, Status};
-pub use rebase::{Rebase, Rebaser};
+pub use message::{Comparison, FORMAT, Message, Protocol, Status};
+pub use rebase::{Loser, Rebase, Rebaser};
 pub use record::Record;
 pub use slot_range::SlotRange;
 pub use state::State;

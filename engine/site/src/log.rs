@@ -1,4 +1,4 @@
-//! The batches of one writer that some site may lack, in chunks that a snapshot shares.
+//! The batches of one writer that some site may lack, and its backlog, in chunks that a snapshot shares.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -33,6 +33,12 @@ impl Log {
         self.chunks.get(index / CHUNK_BATCHES)?.get(index % CHUNK_BATCHES)
     }
 
+    /// The size of the oldest batches.
+    pub fn bytes_of(&self, count: usize) -> u64 {
+        let last = count.min(self.len()).checked_sub(1).and_then(|last| self.get(last));
+        self.get(0).zip(last).map_or(0, |(first, last)| last.1 - first.1 + logged_size(&first.0))
+    }
+
     /// Returns its size.
     pub fn push(&mut self, batch: Bytes) -> u64 {
         let size = logged_size(&batch);
@@ -44,14 +50,17 @@ impl Log {
         size
     }
 
-    /// Drops the oldest batch, and returns its size.
-    pub fn pop(&mut self) -> u64 {
-        let Some(chunk) = self.chunks.front_mut() else { return 0 };
-        let size = logged_size(&std::mem::take(&mut Arc::make_mut(chunk)[self.gone].0));
-        self.gone += 1;
-        if self.gone == chunk.len() {
-            self.chunks.pop_front();
-            self.gone = 0;
+    /// Drops the oldest batches, and returns their size.
+    pub fn pop(&mut self, count: usize) -> u64 {
+        let (size, mut left) = (self.bytes_of(count), count);
+        while let Some(chunk) = self.chunks.front_mut().filter(|_| left > 0) {
+            if let Some(rest) = left.checked_sub(chunk.len() - self.gone) {
+                self.chunks.pop_front();
+                (self.gone, left) = (0, rest);
+            } else {
+                Arc::make_mut(chunk)[self.gone..][..left].iter_mut().for_each(|it| it.0 = Bytes::new());
+                (self.gone, left) = (self.gone + left, 0);
+            }
         }
         size
     }

@@ -12,6 +12,26 @@ use crate::version_vector::{VersionVector, Writer};
 /// Changes with the form or the meaning of messages and batches.
 pub const FORMAT: u8 = 1;
 
+/// Each version adds effects and records. Sites use one when all of them know it.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
+pub enum Protocol {
+    #[default]
+    First,
+    /// Edits, forced stability and forks.
+    Second,
+    /// Edits that empty a value, runs of batches, and connected sites that drop their edits together.
+    Third,
+}
+
+impl Protocol {
+    pub const NEWEST: Protocol = Protocol::Third;
+
+    /// A later one counts as the newest that is known here.
+    pub(crate) fn read(from: &mut Reader<'_>) -> Option<Protocol> {
+        Some([Protocol::First, Protocol::Second].get(from.index()?).copied().unwrap_or(Protocol::NEWEST))
+    }
+}
+
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub enum Message {
     /// The first message in each direction, and then ten times a second.
@@ -63,14 +83,16 @@ pub struct Status {
     pub synced_bytes: u64,
     /// It cannot merge a batch that the receiver has sent.
     pub is_stuck: bool,
-    /// Its release reads the second version of batches and messages. Older ones end their status before this field.
-    pub can_upgrade: bool,
+    /// The newest that its release knows. A status of the first version ends before this field.
+    pub protocol: Protocol,
     /// `stable` without what it has forced.
     pub agreed: VersionVector,
     /// `cluster-whole-databases`.
     pub whole_databases: Vec<usize>,
     /// It is about to fork, or waits for its turn to.
     pub will_fork: bool,
+    /// An id of its process, and the number of keys at which that may have lost a write. From the third version on.
+    pub losses: (u64, u64),
 }
 
 /// How two datasets differ.
@@ -190,10 +212,13 @@ impl Status {
         out.signed(self.lead_ms);
         out.number(self.synced_bytes);
         out.flag(self.is_stuck);
-        if self.can_upgrade {
+        if self.protocol >= Protocol::Second {
             self.agreed.write(out);
             out.list(&self.whole_databases, |out, db| out.number(*db as u64));
             out.flag(self.will_fork);
+        }
+        if self.protocol >= Protocol::Third {
+            [self.protocol as u64, self.losses.0, self.losses.1].into_iter().for_each(|it| out.number(it));
         }
     }
 
@@ -216,15 +241,19 @@ impl Status {
             is_stuck: from.flag()?,
             ..Status::default()
         };
-        Some(match from.0.is_empty() {
-            true => Status { agreed: status.stable.clone(), ..status },
-            false => Status {
-                can_upgrade: true,
-                agreed: VersionVector::read(from)?,
-                whole_databases: from.list(Reader::index)?,
-                will_fork: from.flag()?,
-                ..status
-            },
-        })
+        if from.0.is_empty() {
+            return Some(Status { agreed: status.stable.clone(), ..status });
+        }
+        let status = Status {
+            protocol: Protocol::Second,
+            agreed: VersionVector::read(from)?,
+            whole_databases: from.list(Reader::index)?,
+            will_fork: from.flag()?,
+            ..status
+        };
+        if from.0.is_empty() {
+            return Some(status);
+        }
+        Some(Status { protocol: Protocol::read(from)?, losses: (from.number()?, from.number()?), ..status })
     }
 }

@@ -1,23 +1,29 @@
-//! Rebasing: batches that no other site can take any more are written again, on top of what is stable there.
+//! Rebasing: the reconciliation of batches whose concurrent versions are gone. They are written again, on top of what is
+//! stable at the other sites.
 //!
-//! A promoted replica or a restored backup may lack values whose versions the other sites have dropped. What it writes
-//! meanwhile cannot merge as concurrent with them. So its batches keep their numbers and effects, but say that their author
-//! had seen those values, as if they had been written a little later. Increments still add up, and a delete that names
-//! its elements takes no others.
+//! That is left for a site that lacks more than the backlog has, or that was away while the others forced versions stable.
+//! Its batches keep their numbers, but say that their author had seen the stable values. At a key that the others have not
+//! changed, that is true. At any other key:
 //!
-//! So does a site that was away for so long that the others have forced versions stable. It knows which keys they have
-//! changed, and leaves out what would replace a later value.
+//! | effect | becomes | may lose |
+//! | --- | --- | --- |
+//! | an increment, a new element, an append, an item of a sketch | the same | nothing |
+//! | it begins a counter, a bitmap, a HyperLogLog, or a value with edits | effects that add to what is there | nothing |
+//! | an edit by index; SET or DEL of a string with a later change | nothing | this site's write |
+//! | a delete that names its elements | their removals | the other site's write |
+//! | any other | the same | the other site's write |
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 
 use crate::changed_keys::ChangedKeys;
+use crate::edit::{Edit, Operation, Patch, Segment, Stamp};
 use crate::effect::{Change, Effect, Kind, Merging};
 use crate::ledger::Batch;
 use crate::state::State;
 use crate::store::{Content, Key, Store};
-use crate::version_vector::{Version, VersionVector};
+use crate::version_vector::{Version, VersionVector, Writer};
 
 /// What the other sites had when this one stopped sending.
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Default)]
@@ -28,47 +34,68 @@ pub struct Rebase {
     pub delivered: VersionVector,
 }
 
+/// Whose write of a key a reconciliation may lose.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub enum Loser {
+    ThisSite,
+    OtherSite,
+    /// The other site's, of any key in the database.
+    OtherDatabase,
+}
+
 /// The version, the database, the key and the element of a value.
 type Place = (Version, usize, Vec<u8>, Vec<u8>);
 
 /// Rebases the batches of one dataset, in an order in which they can be merged.
 pub struct Rebaser {
     onto: VersionVector,
-    /// It includes what this site had got from the others.
-    delivered: VersionVector,
-    /// Values with which a counter began, and which have become steps.
+    /// What each writer had really seen at its last batch.
+    knew: BTreeMap<Writer, VersionVector>,
+    /// Values with which a counter or a bitmap began, and which were added to another.
     steps: BTreeSet<Place>,
     /// Values that were left out.
     replaced: BTreeSet<Place>,
+    /// Keys that this site has begun, although they exist.
+    begun: BTreeSet<(usize, Vec<u8>)>,
+    /// Keys that have nothing but what was rebased.
+    own: BTreeSet<(usize, Vec<u8>)>,
     /// The keys of the batches that were forced stable, and the batches whose keys are among them.
     changed: ChangedKeys,
     read: VersionVector,
+    /// Database, key and loser. The caller takes them before it merges the batch.
+    pub losses: Vec<(usize, Vec<u8>, Loser)>,
 }
 
-fn has_elements(elements: &BTreeSet<(usize, &[u8], &[u8])>, key: Key<'_>) -> bool {
-    let first = elements.range((key.db, key.name, &b""[..])..).next();
-    first.is_some_and(|&(db, name, _)| Key { db, name } == key)
+/// A batch while it is written again. The store does not show its effects yet.
+struct Rewrite<'a, S> {
+    state: &'a State,
+    store: &'a S,
+    version: Version,
+    /// What its author had seen, and what it now says to have seen.
+    knew: VersionVector,
+    claims: VersionVector,
+    bytes: Vec<u8>,
+    clock: Stamp,
+    /// What it has replaced so far, and the missing keys that it has written.
+    keys: BTreeSet<(usize, &'a [u8])>,
+    elements: BTreeSet<(usize, &'a [u8], &'a [u8])>,
+    has_flushed: bool,
+    missing: BTreeSet<(usize, &'a [u8])>,
 }
 
 impl Rebaser {
     /// `state` is that of the other site's dataset.
     pub fn new(rebase: &Rebase, state: &State) -> Rebaser {
-        let mut onto = rebase.onto.clone();
+        let (mut onto, mut read) = (rebase.onto.clone(), state.ledger.dropped.clone());
         onto.unite(&state.ledger.stable);
-        let (changed, read) = (state.changed.clone(), state.ledger.dropped.clone());
-        Rebaser {
-            onto,
-            delivered: rebase.delivered.clone(),
-            steps: BTreeSet::new(),
-            replaced: BTreeSet::new(),
-            changed,
-            read,
-        }
+        read.unite(&state.ledger.agreed);
+        let (knew, steps, replaced, begun, own, losses) = Default::default();
+        Rebaser { onto, knew, steps, replaced, begun, own, changed: state.changed.clone(), read, losses }
     }
 
     /// Reads about `bytes` of the other site's log. True once that is done, which has to be before the first batch is rebased.
     pub fn prepare(&mut self, state: &State, store: &impl Store, mut bytes: usize) -> bool {
-        for (writer, last) in state.ledger.stable.beyond(&state.ledger.agreed).iter() {
+        for (writer, last) in self.onto.iter() {
             for batch in
                 (self.read.of(writer) + 1..=last).map_while(|number| state.ledger.batch(writer, number))
             {
@@ -81,109 +108,281 @@ impl Rebaser {
         true
     }
 
-    /// Whether an effect of this version would replace a later value that this site had not seen, or counts on one that did.
-    fn is_overtaken(
-        &mut self,
-        Effect { key, change }: Effect<'_>,
-        version: Version,
-        store: &impl Store,
-    ) -> bool {
+    /// The batch as it is to be merged next into `state` and `store`.
+    pub fn rebase(&mut self, batch: &Batch, state: &State, store: &impl Store) -> Batch {
+        let Version { writer, number, .. } = batch.version;
+        let knew = self.knew.entry(writer).or_insert_with(|| state.ledger.knew(writer));
+        knew.unite(&batch.learned);
+        knew.raise(writer, number);
+        let (mut learned, mut claims) = (batch.learned.clone(), state.ledger.knew(writer));
+        learned.unite(&self.onto);
+        learned.raise(writer, number - 1);
+        claims.unite(&learned);
+        let (keys, elements, missing) = Default::default();
+        let mut out = Rewrite {
+            state,
+            store,
+            version: batch.version,
+            knew: knew.clone(),
+            claims,
+            bytes: Vec::with_capacity(batch.bytes.len()),
+            clock: state.clock,
+            keys,
+            elements,
+            has_flushed: false,
+            missing,
+        };
+        Batch::write_head(&mut out.bytes, batch.version, &batch.site, &learned);
+        for effect in batch.effects() {
+            // Files of the first release have only the batches as they were, and count on its rebasing.
+            if !state.ledger.is_upgraded() || !self.reconcile(effect, &mut out) {
+                self.carry_over(effect, &mut out);
+            }
+        }
+        Batch::read(Bytes::from(out.bytes)).expect("it was written here")
+    }
+
+    /// Whether a stable batch that the author had not seen may have changed the key. Nothing is left of those that every
+    /// site had reported.
+    fn may_differ<S: Store>(&self, key: Key<'_>, out: &Rewrite<'_, S>) -> bool {
+        let is_unseen = |other| self.onto.has(other) && !out.knew.has(other);
+        !out.knew.covers(&out.state.ledger.agreed)
+            || self.changed.newest(key, is_unseen).is_some()
+            || out.store.head(key).is_none() && self.changed.may_have_deleted(key, is_unseen)
+    }
+
+    fn lose(&mut self, key: Key<'_>, loser: Loser) {
+        self.losses.push((key.db, key.name.to_vec(), loser));
+    }
+
+    /// Notes what the effect may lose. True if it is left out, or others are written in its place.
+    fn reconcile<'a, S: Store>(&mut self, effect: Effect<'a>, out: &mut Rewrite<'a, S>) -> bool {
+        let (Effect { key, change }, store) = (effect, out.store);
+        if change == Change::Flush && !out.knew.covers(&self.onto) {
+            self.lose(key, Loser::OtherDatabase);
+        }
+        if matches!(change, Change::Flush | Change::WithinSite(_)) || !store.owns(key) {
+            return false;
+        }
+        let is_open = !out.has_replaced(key)
+            && self.may_differ(key, out)
+            && !self.own.contains(&(key.db, key.name.to_vec()));
+        let Some((shown, time)) = store.head(key) else {
+            // The author took the key for one that exists, so it may have left an expiry time that some sites still know.
+            if out.missing.insert((key.db, key.name)) {
+                out.write(key, Change::DropExpiry);
+                self.own.extend(is_open.then(|| (key.db, key.name.to_vec())));
+                if is_open && matches!(change, Change::Expire(_) | Change::Step { .. } | Change::Edit { .. })
+                {
+                    self.lose(key, Loser::ThisSite);
+                }
+            }
+            return false;
+        };
+        if !is_open {
+            return false;
+        }
+        if self.is_overtaken(effect, out) {
+            self.lose(key, Loser::ThisSite);
+            return true;
+        }
+        let is_lossless = match change {
+            // The author has begun or emptied the key. The time belongs to elements that it had not seen.
+            Change::DropExpiry => {
+                self.begun.insert((key.db, key.name.to_vec()));
+                return true;
+            }
+            _ if change.element().is_some_and(|(kind, _)| kind != shown) => false,
+            Change::Put { bytes, merging, .. } if self.unite(key, (bytes, merging), out) => return true,
+            Change::Put { kind, element, merging: Merging::Counter, .. }
+                if out.has_number(key, kind, element) =>
+            {
+                true
+            }
+            Change::Put { kind: Kind::Stream, element: [], .. } | Change::Step { .. } => true,
+            Change::Put { kind: Kind::Set, .. } | Change::Remove { kind: Kind::List | Kind::Stream, .. } => {
+                true
+            }
+            Change::Put { element, .. } | Change::Remove { element, .. } => !store.has(key, element),
+            Change::Edit { edit, .. } => Edit::read(edit).is_some_and(|edit| match edit.operation {
+                Operation::Put(_) | Operation::Add(..) => !store.has_place(key, &edit.path),
+                Operation::Set(_)
+                | Operation::Remove
+                | Operation::Patch(Patch::Range(..) | Patch::Bit(..), _) => false,
+                _ => true,
+            }),
+            Change::Expire(expires) => expires.unwrap_or(u64::MAX) >= time.unwrap_or(u64::MAX),
+            _ => false,
+        };
+        if !is_lossless {
+            self.lose(key, Loser::OtherSite);
+        }
+        if matches!(change, Change::Set { .. } | Change::DELETE) {
+            self.own.insert((key.db, key.name.to_vec()));
+        }
+        false
+    }
+
+    /// Whether an effect would replace a later value that this site had not seen, counts on one that did, or names an item
+    /// by an index that may now be another one's.
+    fn is_overtaken<S: Store>(&mut self, Effect { key, change }: Effect<'_>, out: &Rewrite<'_, S>) -> bool {
         let place = |version| (version, key.db, key.name.to_vec(), Vec::new());
         let is_later = || {
-            self.changed.newest(key, |other| self.onto.has(other) && !self.delivered.has(other))
-                > Some(version)
+            self.changed.newest(key, |other| self.onto.has(other) && !out.knew.has(other)) > Some(out.version)
         };
         match change {
-            Change::Set { .. } if is_later() => _ = self.replaced.insert(place(version)),
-            Change::Delete { .. } if is_later() && store.head(key).is_some_and(|it| it.0 == Kind::String) => {
-            }
+            Change::Set { .. } if is_later() => _ = self.replaced.insert(place(out.version)),
+            Change::Delete { .. }
+                if is_later() && out.store.head(key).is_some_and(|it| it.0 == Kind::String) => {}
             Change::Step { kind: Kind::String, on, .. } if self.replaced.contains(&place(on)) => {}
+            Change::Edit { edit, .. } if Edit::read(edit).is_some_and(|edit| has_index(&edit)) => {}
             _ => return false,
         }
         true
     }
 
-    /// The batch as it is to be merged next into `state` and `store`.
-    pub fn rebase(&mut self, batch: &Batch, state: &State, store: &impl Store) -> Batch {
-        let mut learned = batch.learned.clone();
-        learned.unite(&self.onto);
-        learned.raise(batch.version.writer, batch.version.number - 1);
-        let mut knew = state.ledger.knew(batch.version.writer);
-        knew.unite(&learned);
-        let mut bytes = Vec::with_capacity(batch.bytes.len());
-        Batch::write_head(&mut bytes, batch.version, &batch.site, &learned);
-        // What the batch itself has changed. The store does not show that yet.
-        let (mut keys, mut elements, mut has_flushed) = (BTreeSet::new(), BTreeSet::new(), false);
-        let mut missing = BTreeSet::new();
-        let (mut clock, is_upgraded) = (state.clock, state.ledger.is_upgraded);
-        for effect @ Effect { key, change } in batch.effects() {
-            if is_upgraded && self.is_overtaken(effect, batch.version, store) {
-                continue;
+    /// Adds a value to the one that the key has. False if it does not merge so.
+    fn unite<S: Store>(
+        &mut self,
+        key: Key<'_>,
+        (bytes, merging): (&[u8], Merging),
+        out: &mut Rewrite<'_, S>,
+    ) -> bool {
+        let stored = || out.store.get(key, b"").map(|content| content.bytes).unwrap_or_default();
+        match merging {
+            Merging::Sketch => {
+                let Some(united) = out.store.unite(merging, &[bytes, &stored()]) else { return false };
+                out.write(
+                    key,
+                    Change::Put { kind: Kind::String, element: b"", bytes: &united, expires: None, merging },
+                );
             }
-            // The author took the key for one that exists, so it may have left an expiry time that some sites still know.
-            if is_upgraded && store.head(key).is_none() && missing.insert((key.db, key.name)) {
-                Effect { key, change: Change::DropExpiry }.write(&mut bytes);
-            }
-            let place = |version, element: &[u8]| (version, key.db, key.name.to_vec(), element.to_vec());
-            let is_changed = |element| {
-                has_flushed
-                    || keys.contains(&(key.db, key.name))
-                    || elements.contains(&(key.db, key.name, element))
-            };
-            let has_number = |kind: Kind, element| {
-                store.head(key).is_some_and(|(shown, _)| shown == kind)
-                    && store.get(key, element).is_some_and(|content| {
-                        content.number().is_some() || is_upgraded && content.decimal().is_some()
-                    })
-                    && state.versions.has_seen_a_value(key, kind, element, &knew)
-            };
-            let change = match change {
-                Change::Step { kind, element, on, step }
-                    if self.onto.has(on) || self.steps.contains(&place(on, element)) =>
-                {
-                    Change::Step { kind, element, on: Version::STABLE, step }
-                }
-                // The author has found no counter, since it lacked the one that is here.
-                Change::Put { kind, element, bytes, merging: Merging::Counter, .. }
-                    if !is_changed(element)
-                        && has_number(kind, element)
-                        && let Some(step) = Content::of(bytes).as_step() =>
-                {
-                    self.steps.insert(place(batch.version, element));
-                    Change::Step { kind, element, on: Version::STABLE, step }
-                }
-                Change::Delete { elements: Some(named), .. } if let Some((shown, time)) = store.head(key) => {
-                    if shown == named.kind {
-                        named.removals().for_each(|change| Effect { key, change }.write(&mut bytes));
-                        keys.insert((key.db, key.name));
-                        // Elements that are left keep the time that they have here.
-                        time.map_or(Change::DropExpiry, |_| Change::Expire(time))
-                    } else if has_elements(&elements, key) || is_changed(b"") {
-                        change
-                    } else {
-                        continue;
+            Merging::First => {
+                let Some(edits) = out.store.edits_to_unite(key, bytes) else { return false };
+                for edit in &edits {
+                    if Edit::read(edit).is_some_and(|edit| out.store.has_place(key, &edit.path)) {
+                        self.lose(key, Loser::OtherSite);
                     }
+                    out.edit(key, Kind::Whole, b"", Stamp(0).next(out.version.unix_ms), edit);
                 }
-                Change::Edit { kind, element, stamp, edit } => {
-                    clock = stamp.max(clock.next(0));
-                    Change::Edit { kind, element, stamp: clock, edit }
-                }
-                other => other,
-            };
-            match change {
-                Change::Put { element, .. } | Change::Remove { element, .. } => {
-                    elements.insert((key.db, key.name, element));
-                    self.steps.remove(&place(batch.version, element));
-                }
-                Change::Set { .. } | Change::Delete { .. } => {
-                    keys.insert((key.db, key.name));
-                    self.steps.remove(&place(batch.version, b""));
-                }
-                Change::Flush => has_flushed = true,
-                _ => {}
             }
-            Effect { key, change }.write(&mut bytes);
+            Merging::Bits if self.begun.contains(&(key.db, key.name.to_vec())) => {
+                let (stored, last) = (stored(), bytes.len() * 8 - usize::from(!bytes.is_empty()));
+                let is_set = |string: &[u8], bit: usize| {
+                    string.get(bit / 8).is_some_and(|it| it & 0x80 >> (bit % 8) != 0)
+                };
+                let set = bytes
+                    .iter()
+                    .enumerate()
+                    .filter(|(_, byte)| **byte != 0)
+                    .flat_map(|(at, _)| at * 8..at * 8 + 8);
+                let patches = set.filter(|bit| is_set(bytes, *bit)).map(|bit| Patch::Bit(bit as u32, true));
+                let grows =
+                    (bytes.len() > stored.len()).then(|| Patch::Bit(last as u32, is_set(bytes, last)));
+                for patch in patches.chain(grows) {
+                    let edit = Edit {
+                        path: Vec::new(),
+                        operation: Operation::Patch(patch, patch.undo_for(&stored)),
+                    };
+                    out.edit(key, Kind::String, b"", Stamp(0).next(out.version.unix_ms), &edit.to_bytes());
+                }
+                // A later value of a short bitmap may have cleared a bit.
+                if !self.steps.insert((Version::STABLE, key.db, key.name.to_vec(), Vec::new())) {
+                    self.lose(key, Loser::ThisSite);
+                }
+                self.steps.insert((out.version, key.db, key.name.to_vec(), Vec::new()));
+            }
+            _ => return false,
         }
-        Batch::read(Bytes::from(bytes)).expect("it was written here")
+        true
     }
+
+    /// Writes the effect so that it counts on the stable values.
+    fn carry_over<'a, S: Store>(&mut self, Effect { key, change }: Effect<'a>, out: &mut Rewrite<'a, S>) {
+        let place = |version, element: &[u8]| (version, key.db, key.name.to_vec(), element.to_vec());
+        let change = match change {
+            Change::Step { kind, element, on, step }
+                if self.onto.has(on) || self.steps.contains(&place(on, element)) =>
+            {
+                Change::Step { kind, element, on: Version::STABLE, step }
+            }
+            // The author has found no counter, since it lacked the one that is here.
+            Change::Put { kind, element, bytes, merging: Merging::Counter, .. }
+                if out.has_number(key, kind, element)
+                    && let Some(step) = Content::of(bytes).as_step() =>
+            {
+                self.steps.insert(place(out.version, element));
+                Change::Step { kind, element, on: Version::STABLE, step }
+            }
+            Change::Delete { elements: Some(named), .. } if let Some((shown, time)) = out.store.head(key) => {
+                if shown == named.kind {
+                    named.removals().for_each(|change| out.write(key, change));
+                    out.keys.insert((key.db, key.name));
+                    // Elements that are left keep the time that they have here.
+                    time.map_or(Change::DropExpiry, |_| Change::Expire(time))
+                } else if out.has_elements(key) || out.has_replaced(key) {
+                    change
+                } else {
+                    return;
+                }
+            }
+            Change::Edit { kind, element, stamp, edit } => return out.edit(key, kind, element, stamp, edit),
+            other => other,
+        };
+        match change {
+            Change::Put { element, .. } | Change::Remove { element, .. } => {
+                out.elements.insert((key.db, key.name, element));
+                self.steps.remove(&place(out.version, element));
+            }
+            Change::Set { .. } | Change::Delete { .. } => {
+                out.keys.insert((key.db, key.name));
+                self.steps.remove(&place(out.version, b""));
+                self.begun.remove(&(key.db, key.name.to_vec()));
+            }
+            Change::Flush => out.has_flushed = true,
+            _ => {}
+        }
+        out.write(key, change);
+    }
+}
+
+impl<S: Store> Rewrite<'_, S> {
+    fn write(&mut self, key: Key<'_>, change: Change<'_>) {
+        Effect { key, change }.write(&mut self.bytes);
+    }
+
+    /// The edit comes after all that are stable.
+    fn edit(&mut self, key: Key<'_>, kind: Kind, element: &[u8], stamp: Stamp, edit: &[u8]) {
+        self.clock = stamp.max(self.clock.next(0));
+        self.write(key, Change::Edit { kind, element, stamp: self.clock, edit });
+    }
+
+    fn has_replaced(&self, key: Key<'_>) -> bool {
+        self.has_flushed || self.keys.contains(&(key.db, key.name))
+    }
+
+    fn has_elements(&self, key: Key<'_>) -> bool {
+        let first = self.elements.range((key.db, key.name, &b""[..])..).next();
+        first.is_some_and(|&(db, name, _)| Key { db, name } == key)
+    }
+
+    /// Whether the element has a number that a step of this batch would count on.
+    fn has_number(&self, key: Key<'_>, kind: Kind, element: &[u8]) -> bool {
+        let is_number = |content: Content| {
+            content.number().is_some() || self.state.ledger.is_upgraded() && content.decimal().is_some()
+        };
+        !self.has_replaced(key)
+            && !self.elements.contains(&(key.db, key.name, element))
+            && self.store.head(key).is_some_and(|(shown, _)| shown == kind)
+            && self.store.get(key, element).is_some_and(is_number)
+            && self.state.versions.has_seen_a_value(key, kind, element, &self.claims)
+    }
+}
+
+/// The end of a sequence is the same place for every site. Any other index is not.
+fn has_index(edit: &Edit<'_>) -> bool {
+    let path = match (edit.operation, &edit.path[..]) {
+        (Operation::Insert(_), [path @ .., Segment::FromEnd(0)]) | (_, path) => path,
+    };
+    path.iter().any(|segment| matches!(segment, Segment::FromEnd(_)))
 }

@@ -6,6 +6,7 @@ use squall_base::Slot;
 
 use crate::codec::{Put, Reader};
 use crate::ledger::Batch;
+use crate::message::Protocol;
 use crate::rebase::Rebase;
 use crate::version_vector::{VersionVector, Writer};
 
@@ -13,9 +14,11 @@ use crate::version_vector::{VersionVector, Writer};
 pub enum Record {
     /// The dataset becomes that of a site, with this origin.
     Found(u64),
-    /// Every site reads the second version of batches and messages.
-    Upgrade,
+    /// Every site knows this version.
+    Upgrade(Protocol),
     Batch(Batch),
+    /// Batches whose late edits are put in order once, after the last one.
+    Run(Vec<Batch>),
     /// Every site has `stable`, and `dropped` leaves the log.
     Stable {
         stable: VersionVector,
@@ -23,6 +26,8 @@ pub enum Record {
     },
     /// The versions of these batches go, although a site may lack them.
     ForcedStable(VersionVector),
+    /// All connected sites have forced the same. So the versions of edits and of concurrent values go, too.
+    ForcedByAll,
     /// The dataset counts these batches as its own, without having merged them: so many of each writer of each site. Other
     /// sites lack at least one, so they can follow only by a full sync. All versions and the log go.
     Fork(Vec<(Writer, String, u64)>),
@@ -51,6 +56,14 @@ pub enum Record {
 impl Record {
     /// The name of [`Record::FullSyncChanges`].
     pub const CHANGES: &'static [u8] = b"copy-changes";
+
+    pub fn batches(&self) -> &[Batch] {
+        match self {
+            Record::Batch(batch) => std::slice::from_ref(batch),
+            Record::Run(batches) => batches,
+            _ => &[],
+        }
+    }
 
     /// Its name and its content.
     pub fn to_words(&self) -> (&'static [u8], Bytes) {
@@ -104,7 +117,15 @@ impl Record {
                 out.flag(*keeps_own);
                 b"copy-end"
             }
-            Record::Upgrade => b"upgrade",
+            Record::Upgrade(protocol) => {
+                out.extend((*protocol > Protocol::Second).then_some(*protocol as u8));
+                b"upgrade"
+            }
+            Record::Run(batches) => {
+                out.list(batches, |out, batch| out.string(&batch.bytes));
+                b"run"
+            }
+            Record::ForcedByAll => b"forced-by-all",
             Record::Leave => b"leave",
         };
         (name, out.into())
@@ -136,7 +157,10 @@ impl Record {
                     Rebase { onto: VersionVector::read(from)?, delivered: VersionVector::read(from)? };
                 Record::FullSyncEnd { keeps_own: true, rebase: Some(rebase) }
             }
-            b"upgrade" => Record::Upgrade,
+            b"upgrade" if content.is_empty() => Record::Upgrade(Protocol::Second),
+            b"upgrade" => Record::Upgrade(Protocol::read(from)?),
+            b"run" => Record::Run(from.list(|from| Batch::read(Bytes::copy_from_slice(from.string()?)))?),
+            b"forced-by-all" => Record::ForcedByAll,
             b"leave" => Record::Leave,
             _ => return None,
         })

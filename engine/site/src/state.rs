@@ -15,8 +15,6 @@ use crate::versions::{Author, Versions};
 
 /// With more periods than this, the newest one grows.
 const PERIODS_MAX: usize = 64;
-/// Going over so many bytes of versions takes about as long as merging one byte of a batch.
-const VERSION_BYTES_PER_BYTE: usize = 1_000;
 /// Capacity of the buffer for one batch that is kept for the next.
 const KEPT_BYTES_MAX: usize = 256 << 10;
 
@@ -91,13 +89,8 @@ impl State {
         Some(batch)
     }
 
-    /// How long merging a batch may take, as the length of a batch of plain writes that takes as long.
-    pub fn work_bytes(&self, batch: &Batch) -> usize {
-        let for_each = self.versions.memory_bytes() / VERSION_BYTES_PER_BYTE;
-        batch.bytes.len() + if for_each > batch.bytes.len() { for_each * batch.ordered_edits() } else { 0 }
-    }
-
-    /// Merges a batch that [`Ledger::fit`] calls the next. `merged` is called after each effect.
+    /// Merges a batch that [`Ledger::fit`] calls the next. `merged` is called after each effect. [`Versions::put_in_order`]
+    /// has to follow before anything but another merge.
     pub fn merge<S: Store>(
         &mut self,
         batch: &Batch,
@@ -120,7 +113,11 @@ impl State {
     pub fn settle(&mut self, record: &Record, store: &impl Store) -> bool {
         let none = VersionVector::default();
         match record {
-            Record::Upgrade => self.ledger.is_upgraded = true,
+            Record::Upgrade(protocol) => self.ledger.protocol = self.ledger.protocol.max(*protocol),
+            Record::ForcedByAll => {
+                self.versions.agree();
+                self.versions.sweep();
+            }
             Record::Stable { stable, dropped } => {
                 self.note_changed_keys(stable, dropped, store);
                 return self.mark_stable(stable, dropped);

@@ -121,6 +121,25 @@ pub trait Store {
     /// `remains` keeps what a concurrent edit needs to bring it back.
     fn edit(&mut self, key: Key<'_>, element: &[u8], edit: &Edit<'_>, remains: &mut Vec<u8>) -> bool;
 
+    /// For a value that can exist without members: deletes its key if it has none. See [`crate::Operation::Emptied`].
+    fn hide_empty(&mut self, _key: Key<'_>, _remains: &mut Vec<u8>) {}
+
+    /// Undoes [`Store::hide_empty`].
+    fn show_empty(&mut self, _key: Key<'_>, _remains: &mut Vec<u8>) {}
+
+    /// Whether an edit that puts a name would replace a content.
+    fn has_place(&self, _key: Key<'_>, _path: &[Segment<'_>]) -> bool {
+        true
+    }
+
+    /// The edits that add the members of a value with [`Merging::First`] to what the key has. `None` for another type.
+    fn edits_to_unite(&self, _key: Key<'_>, _value: &[u8]) -> Option<Vec<Vec<u8>>> {
+        None
+    }
+
+    /// The key counts as changed, and the change follows.
+    fn touch(&mut self, _key: Key<'_>) {}
+
     /// Changes a string in place, if the key has one.
     fn edit_string(&mut self, key: Key<'_>, change: impl FnOnce(&mut Vec<u8>));
 

@@ -2,13 +2,14 @@
 //!
 //! ```text
 //! first part:   head of the ledger | writers, each with its log | versions | periods
-//! second part:  whether it is upgraded | clock | what is stable at all sites | the periods that are over | changed keys
+//! second part:  protocol | clock | what is stable at all sites | the periods that are over | changed keys
 //! ```
 //!
 //! The first release has written the first part only, and ignores the second.
 
 use crate::codec::{Put, Reader, piece};
 use crate::ledger::Ledger;
+use crate::message::Protocol;
 use crate::state::State;
 use crate::version_vector::{VersionVector, Writer};
 
@@ -22,7 +23,7 @@ impl State {
             })
         });
         let second = piece(|out| {
-            out.flag(self.ledger.is_upgraded);
+            out.number(self.ledger.protocol as u64);
             out.number(self.clock.0);
             self.ledger.agreed.write(out);
             self.versions.swept_periods().into_iter().for_each(|period| out.number(period));
@@ -100,10 +101,11 @@ impl StateReader {
             }
             Item::Versions(left) => versions.read_row(from).map(|()| Item::Versions(left - 1))?,
             Item::SecondPart => {
-                let (is_upgraded, stamp, agreed) = (from.flag()?, from.number()?, VersionVector::read(from)?);
+                let (protocol, stamp, agreed) =
+                    (Protocol::read(from)?, from.number()?, VersionVector::read(from)?);
                 let (last_agreed, last_stable, keys) = (from.number()?, from.number()?, from.number()?);
                 ledger.stable.covers(&agreed).then_some(())?;
-                (ledger.is_upgraded, clock.0, ledger.agreed) = (is_upgraded, stamp, agreed);
+                (ledger.protocol, clock.0, ledger.agreed) = (protocol, stamp, agreed);
                 versions.sweep_until(last_agreed);
                 versions.agree();
                 versions.sweep_until(last_stable);

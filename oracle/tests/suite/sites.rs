@@ -12,7 +12,7 @@ use squall_oracle::sequence::{CLIENTS, Sequence};
 use squall_oracle::server::{Server, ServerInfo, ServerLocation};
 use squall_oracle::{rights, show};
 use squall_resp::{Limits, Output, OwnedArgs, Parsed, RequestParser};
-use squall_site::{Batch, Fit, Ledger, Record, SlotRange, VersionVector, Writer};
+use squall_site::{Batch, Fit, Ledger, Protocol, Record, SlotRange, VersionVector, Writer};
 use squall_testkit::{Request, parse_command};
 
 use crate::in_process::UnreachableNode;
@@ -68,8 +68,16 @@ const CROWDED: &[&[&str]] = &[
         "CMS.INITBYDIM k 1# 2",
         "CMS.INCRBY k # #",
     ],
+    &[
+        r#"JSON.SET k $ {"a#":1} NX"#,
+        "JSON.SET k $.a# #",
+        "JSON.DEL k $.a#",
+        "JSON.DEL k $.*",
+        r#"JSON.MERGE k $ {"a#":null}"#,
+    ],
     &["VADD k VALUES 2 # 1 e#", "VADD k VALUES 3 # 1 2 e#", "VREM k e#", "VREM k e#", "VSETATTR k e# #"],
     &["ARSET k # #", "ARDEL k #", "ARDELRANGE k # #", "ARINSERT k #", "ARRING k 3 #", "ARSEEK k #"],
+    &["PFADD k ##", "PFADD k ###", "PFADD k ###", "SETBIT k 64 1", "DEL k"],
     &["ZINCRBY k 0.# m", "ZINCRBY k 0.5 m", "ZINCRBY k 0.5 m", "ZINCRBY k # m", "ZADD k # m", "ZREM k m"],
     &[
         "SETRANGE k 4# a#",
@@ -192,7 +200,9 @@ impl Site {
     }
 
     fn upgrade(&mut self) {
-        self.primary.write_site_record(SlotRange::all(), &Record::Upgrade).expect("it has a dataset");
+        self.primary
+            .write_site_record(SlotRange::all(), &Record::Upgrade(Protocol::NEWEST))
+            .expect("it has a dataset");
     }
 
     fn ask(&mut self, words: &Request) -> String {
@@ -257,7 +267,7 @@ impl Sites {
                 site.primary.expire_shared(UnixMs(site.primary.data.now.unix_ms().0 - 5), 100);
             }
             1 if random.one_in(8) => site.primary.adopt(&site.primary.attachments()).expect("its own"),
-            2 if random.one_in(4) && !ledger(&site.primary).is_upgraded => site.upgrade(),
+            2 if random.one_in(4) && !ledger(&site.primary).is_upgraded() => site.upgrade(),
             1..6 => {
                 let key = site.requests.last().and_then(|words| words.get(1)).cloned();
                 let words = match key.filter(|_| self.is_rough && random.one_in(5)) {

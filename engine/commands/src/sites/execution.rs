@@ -53,7 +53,8 @@ impl Engine {
 
     /// Applies a record at the site's primary, and propagates it. After an error the keys are as they were.
     pub fn write_site_record(&mut self, slots: SlotRange, record: &Record) -> Result<(), String> {
-        if let Record::Batch(batch) = record {
+        for batch in record.batches() {
+            self.data.keep_prolonged_keys(slots, batch);
             self.data.delete_expired_namesakes(slots, batch);
         }
         self.data.seal_batch();

@@ -9,5 +9,5 @@ mod ranges;
 
 pub use commands::COMMANDS;
 pub use squall_dataset::sites::{
-    RecoveryProgress, Sending, SiteRange, SlotScan, different_keys, record_name,
+    LOST_VALUES_BYTES_MAX, RecoveryProgress, Sending, SiteRange, SlotScan, different_keys, record_name,
 };

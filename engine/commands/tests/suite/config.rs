@@ -43,6 +43,8 @@ const OWN: [(&str, &str); 40] = [
     ("site-id", ""),
     ("site-log-max-size", "1073741824"),
     ("site-peers", ""),
+    ("site-backlog-size", "67108864"),
+    ("site-refuse-writes-at-risk", "no"),
     ("replica-keep-dataset", "yes"),
     ("cluster-quick-failover", "yes"),
     ("cluster-full-gossip-nodes-max", "32"),

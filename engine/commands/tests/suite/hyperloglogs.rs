@@ -2,9 +2,29 @@
 
 use proptest::prelude::*;
 use squall_dataset::hyperloglog::estimate::{cardinality, hash_element};
-use squall_dataset::hyperloglog::{HEADER_BYTES, REGISTERS, empty, merge_registers, update_register};
+use squall_dataset::hyperloglog::{
+    HEADER_BYTES, REGISTERS, empty, invalidate_cardinality, merge_registers, union, update_register,
+};
 
 proptest! {
+    /// Sites of different releases have to arrive at the same bytes.
+    #[test]
+    fn a_union_equals_its_registers_raised_in_order(
+        far in prop::collection::vec((0..REGISTERS, 1..33u8), 0..500),
+        near in prop::collection::vec((REGISTERS - 90..REGISTERS, 1..3u8), 0..200),
+    ) {
+        let (mut halves, mut registers, mut expected) = ([empty(), empty()], [0u8; REGISTERS], empty());
+        for (at, (index, count)) in far.into_iter().chain(near).enumerate() {
+            update_register(&mut halves[at % 2], index, count, [60, 3_000][at % 2]).expect("a string of ours");
+            registers[index] = registers[index].max(count);
+        }
+        for (index, count) in registers.into_iter().enumerate().filter(|(_, count)| *count > 0) {
+            update_register(&mut expected, index, count, 1_000).expect("a string of ours");
+        }
+        invalidate_cardinality(&mut expected);
+        prop_assert_eq!(union(&[&halves[0], &halves[1]]).expect("strings of ours"), expected);
+    }
+
     /// In both encodings, and after any conversion, the registers equal those of a plain array.
     #[test]
     fn registers_equal_those_of_an_array(steps in prop::collection::vec((0..REGISTERS, 1..40u8), 0..400),

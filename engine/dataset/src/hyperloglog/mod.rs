@@ -92,10 +92,12 @@ pub fn merge_registers(registers: &mut Registers, bytes: &[u8]) -> Result<(), Co
 /// The HyperLogLog that counts what all of these count. Its bytes depend neither on their order nor on the configuration.
 pub fn union(sketches: &[&[u8]]) -> Result<Vec<u8>, CommandError> {
     const SPARSE_BYTES_MAX: usize = 1_000;
-    let (mut registers, mut bytes) = ([0; REGISTERS], empty());
+    let mut registers = [0; REGISTERS];
     sketches.iter().try_for_each(|sketch| merge_registers(&mut registers, sketch))?;
-    for (index, count) in registers.into_iter().enumerate().filter(|(_, count)| *count > 0) {
-        update_register(&mut bytes, index, count, SPARSE_BYTES_MAX)?;
+    let mut bytes = empty();
+    bytes.truncate(HEADER_BYTES);
+    if !sparse::push_registers(&mut bytes, &registers, SPARSE_BYTES_MAX) {
+        write_dense(&mut bytes, &registers);
     }
     invalidate_cardinality(&mut bytes);
     Ok(bytes)
@@ -122,11 +124,12 @@ pub fn update_register(
 pub fn make_dense(bytes: &mut Vec<u8>) -> Result<(), Corrupt> {
     let mut registers = [0; REGISTERS];
     sparse::merge_registers(&mut registers, bytes)?;
+    write_dense(bytes, &registers);
+    Ok(())
+}
+
+fn write_dense(bytes: &mut Vec<u8>, registers: &Registers) {
     bytes.truncate(HEADER_BYTES);
     bytes[ENCODING_AT] = DENSE;
-    bytes.resize(HEADER_BYTES + dense::BYTES, 0);
-    for (index, count) in registers.into_iter().enumerate().filter(|(_, count)| *count > 0) {
-        dense::update_register(bytes, index, count);
-    }
-    Ok(())
+    dense::push_registers(bytes, registers);
 }

@@ -38,7 +38,9 @@ pub fn merge_registers(registers: &mut Registers, bytes: &[u8]) -> Result<(), Co
     for run in runs(bytes) {
         let run = run?;
         let covered = registers.get_mut(first..first + run.len).ok_or(Corrupt)?;
-        covered.iter_mut().for_each(|register| *register = (*register).max(run.count));
+        if run.count > 0 {
+            covered.iter_mut().for_each(|register| *register = (*register).max(run.count));
+        }
         first += run.len;
     }
     if first == REGISTERS { Ok(()) } else { Err(Corrupt) }
@@ -77,6 +79,32 @@ pub fn update_register(
     bytes.splice(at..at + run.bytes, encoded);
     merge_runs(bytes, before.unwrap_or(at))?;
     Ok(Update::Yes)
+}
+
+/// Appends what [`update_register`] makes of these registers, from the first to the last. False if that needs the dense
+/// encoding.
+pub(super) fn push_registers(out: &mut Vec<u8>, registers: &Registers, bytes_max: usize) -> bool {
+    let zero_bytes = |len: usize| usize::from(len > 0) + usize::from(len > SHORT_ZEROS_MAX);
+    let words =
+        registers.as_chunks::<8>().0.iter().enumerate().filter(|(_, word)| u64::from_le_bytes(**word) != 0);
+    let counts = words.flat_map(|(at, word)| (8 * at..).zip(*word)).filter(|(_, count)| *count > 0);
+    // The first register that is not encoded, and the last run.
+    let (mut next, mut last) = (0, (0, 0));
+    for (index, count) in counts {
+        let split_bytes = zero_bytes(index - next) + 1 + zero_bytes(REGISTERS - index - 1);
+        if count > COUNT_MAX
+            || split_bytes > zero_bytes(REGISTERS - next) && out.len() + split_bytes > bytes_max
+        {
+            return false;
+        }
+        push_zeros(out, index - next);
+        let len = if index == next && last.0 == count && last.1 < COUNTED_MAX { last.1 + 1 } else { 1 };
+        out.truncate(out.len() - usize::from(len > 1));
+        push(out, count, len);
+        (next, last) = (index + 1, (count, len));
+    }
+    push_zeros(out, REGISTERS - next);
+    true
 }
 
 /// The number of runs and their content, in the format of PFDEBUG.

@@ -48,7 +48,7 @@ impl Dataset {
     /// Whether this is a site, and every site reads what the first release of sites did not have.
     pub fn is_upgraded_site(&self) -> bool {
         let mut shared = self.site.iter().flat_map(|site| site.all_shared()).peekable();
-        shared.peek().is_some() && shared.all(|shared| shared.state.ledger.is_upgraded)
+        shared.peek().is_some() && shared.all(|shared| shared.state.ledger.is_upgraded())
     }
 
     /// What makes this server's ids in lists and streams differ from those of other sites.
@@ -85,7 +85,7 @@ impl<'a> Author<'a> {
 
     /// Whether every site reads the effects that the first release of sites did not have.
     pub fn is_upgraded(&self) -> bool {
-        self.shared.state.ledger.is_upgraded
+        self.shared.state.ledger.is_upgraded()
     }
 
     pub fn entry(&self, key: Key<'_>) -> Option<&'a Entry> {

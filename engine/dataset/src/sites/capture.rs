@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use squall_resp::{Args, Limits, Parsed, RequestParser, encode_command};
-use squall_site::{Change, Content, Key, Kind, Merging, Operation, Patch, Step, Undo};
+use squall_site::{Change, Content, Key, Kind, Merging, Operation, Patch, Protocol, Step, Undo};
 use squall_store::{Entry, List, Stream, parse_i64, rdb};
 
 use super::author::Author;
@@ -43,6 +43,8 @@ struct Before<'a> {
     named: Vec<(&'a [u8], Option<Content>)>,
     matches: Vec<usize>,
     stream: Option<Box<Stream>>,
+    /// The edit that says that its last member is gone.
+    emptying: Option<Vec<u8>>,
 }
 
 /// A command that is to run at a site.
@@ -336,6 +338,7 @@ impl Dataset {
                     .and_then(Entry::collection::<List>)
                     .map_or(Vec::new(), |list| list_effects::matches(call.name, call.args, &list)),
                 stream: live.and_then(Entry::collection::<Stream>).cloned().map(Box::new),
+                emptying: live.and_then(edits::emptying),
             };
             call.check_counter(&before)?;
             befores.push(before);
@@ -354,6 +357,14 @@ impl Dataset {
             let is_sent = match (before, edits) {
                 (None | Some(Before { kind: Some(_), .. }), Some(edits)) if author.entry(key).is_some() => {
                     edits.iter().for_each(|edit| author.edit(key, Kind::Whole, b"", edit));
+                    true
+                }
+                // Members that another site adds meanwhile stay.
+                (Some(Before { emptying: Some(emptying), .. }), Some(edits))
+                    if !edits.is_empty() && author.shared.state.ledger.protocol >= Protocol::Third =>
+                {
+                    edits.iter().chain([emptying]).for_each(|edit| author.edit(key, Kind::Whole, b"", edit));
+                    author.note(key, Change::DropExpiry);
                     true
                 }
                 (Some(before), edits) => author.key_changed(key, call, before, (&members, edits)).is_some(),

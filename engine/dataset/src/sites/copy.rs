@@ -9,6 +9,7 @@ use squall_store::rdb::{LoadOptions, Loader, Loading};
 use squall_store::{Entry, Slot, Stream};
 
 use super::keys::Keys;
+use super::losses::Reconciled;
 use super::records::{FindLocalCommand, UNREADABLE};
 use super::recovery::{Changes, catch_up};
 use super::site::{Shared, SiteRange};
@@ -60,11 +61,18 @@ impl Received {
         result.map(drop)
     }
 
+    /// After a slice of changes. Returns how many steps it took.
+    pub fn put_in_order(&mut self) -> usize {
+        let steps = self.data.put_edits_in_order(&mut self.shared);
+        self.data.notifications.clear();
+        steps
+    }
+
     /// The consumer groups in these slots go on from where they are in `live`, which has `own` beside its keys.
     fn resume_groups(&mut self, live: &Dataset, own: Option<&Shared>, slots: SlotRange) {
         // The first release has taken the groups as they came, and its files count on that.
         let origin = self.shared.state.ledger.origin;
-        if !own.is_some_and(|own| own.state.ledger.is_upgraded && own.state.ledger.origin == origin) {
+        if !own.is_some_and(|own| own.state.ledger.is_upgraded() && own.state.ledger.origin == origin) {
             return;
         }
         let is_due = |(db, name): &mut (usize, Vec<u8>)| live.is_in(slots, Key { db: *db, name });
@@ -96,6 +104,7 @@ impl IncomingCopy {
                 return Err(UNREADABLE.to_owned());
             };
             changes.iter().try_for_each(|change| received.change(change, find))?;
+            received.put_in_order();
         }
         Ok(())
     }
@@ -212,8 +221,11 @@ impl Dataset {
         let received = range.copy.received(self, find)?;
         home.clone_into(&mut received.shared.home);
         if let Some(own) = range.shared.as_ref().filter(|_| keeps_own) {
-            let mut rebaser = None;
-            while !catch_up(&own.state.ledger, rebase, &mut rebaser, &mut Changes::to(received, find))? {}
+            let (mut rebaser, reconciled) = (None, &mut Reconciled::default());
+            while !catch_up((self, own), rebase, &mut rebaser, &mut Changes::to(received, reconciled, find))?
+            {
+            }
+            received.put_in_order();
         }
         if range.slots.is_all() {
             received.resume_groups(self, range.shared.as_ref(), range.slots);

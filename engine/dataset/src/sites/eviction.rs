@@ -117,7 +117,9 @@ impl Evictions {
     /// Remembers the changes from before PREPARE that are not stable.
     fn read_log(&mut self, ledger: &Ledger) {
         self.phase = Phase::Ready;
-        for batch in ledger.batches_beyond(&ledger.dropped).into_iter().flatten() {
+        let mut known = ledger.dropped.clone();
+        known.unite(&ledger.agreed);
+        for batch in ledger.batches_beyond(&known).into_iter().flatten() {
             batch.effects().for_each(|effect| self.note(&effect));
         }
     }
@@ -194,7 +196,7 @@ impl Author<'_> {
 }
 
 impl Dataset {
-    fn is_cache(&self) -> bool {
+    pub(super) fn is_cache(&self) -> bool {
         self.config.maxmemory_bytes > 0 && self.config.maxmemory_policy != EvictionPolicy::NoEviction
     }
 
@@ -226,7 +228,7 @@ impl Dataset {
     /// Makes room by an expired key, which another site may have prolonged.
     pub(super) fn evict_expired_key(&mut self, key: Key<'_>) {
         if !self.evict_within_site(key, Removal::Expired) {
-            self.delete_expired(key);
+            self.delete_expired(key, Change::DELETE_EXPIRED);
         }
     }
 

@@ -30,7 +30,7 @@ impl Dataset {
                 if self.select_range_of(key)
                     && self.author().is_some_and(|it| !it.shared.state.versions.has(key))
                 {
-                    self.delete_expired(key);
+                    self.delete_expired(key, Change::DELETE_EXPIRED);
                 }
             }
             self.site_mut().changed.clear();
@@ -46,9 +46,10 @@ impl Dataset {
     }
 
     /// Deletes some keys that have expired here, although another site may have prolonged them: memory is short. False if
-    /// there are none.
+    /// there are none, or if the site refuses writes in place of losing them.
     pub fn evict_expired(&mut self) -> bool {
-        if !self.site.as_ref().is_some_and(|site| site.may_write_everywhere()) {
+        let refuses = self.config.site_refuse_writes && !self.is_cache();
+        if refuses || !self.site.as_ref().is_some_and(|site| site.may_write_everywhere()) {
             return false;
         }
         self.send_changes();
@@ -71,9 +72,9 @@ impl Dataset {
         false
     }
 
-    pub(super) fn delete_expired(&mut self, key: Key<'_>) {
+    pub(super) fn delete_expired(&mut self, key: Key<'_>, delete: Change<'_>) {
         self.select_range_of(key);
-        self.author().into_iter().for_each(|mut author| author.note(key, Change::DELETE_EXPIRED));
+        self.author().into_iter().for_each(|mut author| author.note(key, delete));
         self.remove(key.db, key.name, Removal::Expired);
         self.stats.expired_keys_active += 1;
     }

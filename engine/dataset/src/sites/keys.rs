@@ -6,6 +6,7 @@ use squall_site::codec::Reader;
 use squall_site::{
     Change, Content, Edit, Effect, Key, Kind, Merging, Number, Operation, Segment, Step, Store,
 };
+use squall_store::document::Document;
 use squall_store::stream::{Group, References};
 use squall_store::{
     Collection, EncodingLimits, End, Entry, FIELD_EXPIRY_MAX, Hash, List, Set, Stream, ZSet, rdb,
@@ -91,6 +92,12 @@ impl Keys<'_> {
             }
             Change::Put { merging: Merging::Sketch, .. } => {
                 return self.data.notify(EventClass::String, "pfadd", db, name);
+            }
+            Change::Edit { edit, .. } if edits::is_emptying(edit) => {
+                if self.entry(effect.key).is_none() {
+                    self.data.notify(EventClass::Generic, "del", db, name);
+                }
+                return;
             }
             Change::Edit { kind, element, edit, .. } => {
                 let Some((class, event)) = edits::event_of(kind, edit) else { return };
@@ -225,6 +232,34 @@ impl Store for Keys<'_> {
                 true
             }
             _ => key.db != DEFINITIONS_DB && self.data.apply_edit(key, edit, remains).is_some(),
+        }
+    }
+
+    fn hide_empty(&mut self, key: Key<'_>, remains: &mut Vec<u8>) {
+        if self.entry(key).is_some_and(edits::is_empty_object) {
+            self.delete(key);
+            *remains = edits::EMPTY_OBJECT.to_vec();
+        }
+    }
+
+    fn show_empty(&mut self, key: Key<'_>, remains: &mut Vec<u8>) {
+        if remains == edits::EMPTY_OBJECT && key.db != DEFINITIONS_DB && self.entry(key).is_none() {
+            self.data.insert(key.db, key.name, Document::empty(true).into_value(), None);
+            remains.clear();
+        }
+    }
+
+    fn has_place(&self, key: Key<'_>, path: &[Segment<'_>]) -> bool {
+        self.entry(key).and_then(|entry| edits::has_place(entry, path)).unwrap_or(true)
+    }
+
+    fn edits_to_unite(&self, key: Key<'_>, value: &[u8]) -> Option<Vec<Vec<u8>>> {
+        edits::to_unite(self.entry(key)?, rdb::restore(value, self.data.keyspace.limits()).ok()?)
+    }
+
+    fn touch(&mut self, key: Key<'_>) {
+        if key.db != DEFINITIONS_DB {
+            self.data.record_change(key.db, key.name);
         }
     }
 

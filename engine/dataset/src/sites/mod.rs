@@ -9,6 +9,7 @@
 //! - `edits`: changes within documents, series and the other types of modules; `numbers`: increments;
 //! - `eviction`: keys that only this site drops; `expired_keys`: those that must not come back;
 //! - `copy`: the dataset of another site; `recovery`, `reconciliation`: this site's writes are added to it;
+//!   `losses`: those that may be lost by that;
 //! - `records`: the records of the replication stream; `check`: comparing two sites; `values`: SITES VALUES.
 
 mod author;
@@ -25,6 +26,7 @@ mod expiry;
 mod keys;
 mod list_effects;
 mod list_ids;
+mod losses;
 mod numbers;
 mod reconciliation;
 mod records;
@@ -39,6 +41,7 @@ mod values;
 pub use capture::{SiteCommand, run_at_site};
 pub use check::{SlotScan, different_keys};
 pub use edits::{Editor, Edits};
+pub use losses::{LOST_VALUES_BYTES_MAX, Losses};
 pub use records::{FindLocalCommand, parse_record, record_name};
 pub use recovery::RecoveryProgress;
 pub use sending::{Part, Sending};

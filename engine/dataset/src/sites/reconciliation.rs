@@ -7,18 +7,19 @@
 //! | at both, otherwise | the value of the site that has changed it last. A value outlasts a delete |
 //!
 //! A site knows its changes from its log and its [`ChangedKeys`]. Deletes need no record: a key that the other site has not
-//! changed, and that is missing here, was deleted here.
+//! changed, and that is missing here, was deleted here. A key that both may have changed counts as a loss.
 
 use std::collections::BTreeMap;
 
 use squall_site::{
-    Batch, Change, ChangedKeys, Effect, Key, Kind, Record, State, Store, Version, VersionVector, Writer,
+    Batch, Change, ChangedKeys, Effect, Key, Kind, Loser, Record, State, Store, Version, VersionVector,
+    Writer,
 };
-use squall_store::Cursor;
+use squall_store::{Cursor, Entry};
 
 use super::author::Author;
 use super::definitions::DEFINITIONS_DB;
-use super::elements::kind_of;
+use super::elements::{content_of, expiry_of, kind_of};
 use super::recovery::{Changes, SLICE_LOG_BYTES};
 use super::site::{BesideKeys, Shared};
 use crate::Dataset;
@@ -81,6 +82,7 @@ impl Reconciler {
                 Some((keys, scanned)) => {
                     (keys.into_iter().map(|key| (key, Version::STABLE)).collect(), scanned)
                 }
+                None if self.pending.is_empty() && changes.has_losses() => break,
                 None if self.pending.is_empty() => {
                     return changes.fork(own, self.writer).map(|()| true);
                 }
@@ -176,19 +178,34 @@ impl Reconciler {
         let have_evicted = changes.received.shared.beside.evictions.has_evicted();
         let (their_state, theirs) = changes.received.state_and_keys();
         // A key may also be missing because this site has lost or evicted it.
-        let has_all = own.state.ledger.seen.covers(&their_state.ledger.agreed)
-            && (have_evicted || !own.beside.evictions.has_evicted());
+        let is_current = own.state.ledger.seen.covers(&their_state.ledger.agreed);
+        let has_all = is_current && (have_evicted || !own.beside.evictions.has_evicted());
         let (their_kind, is_newer) = (theirs.head(key).map(|(kind, _)| kind), own_change > their_change);
         let unites = their_change.is_some()
             && entry.map(kind_of) == their_kind
             && matches!(their_kind, Some(Kind::Hash | Kind::Set | Kind::SortedSet | Kind::Stream));
-        let is_carried = match definition.is_some() || entry.is_some() {
+        let exists = definition.is_some() || entry.is_some();
+        let is_carried = match exists {
             true => own_change.is_some() && (is_newer || unites || their_kind.is_none()),
             false => their_kind.is_some() && (is_newer || their_change.is_none() && has_all),
         };
+        let has_changed =
+            own_change.is_some() || !exists && own.state.changed.may_have_deleted(key, is_new_there);
+        let have_deleted =
+            || self.their_keys.as_ref().is_some_and(|keys| keys.may_have_deleted(key, is_new_here));
+        let have_changed = their_change.is_some() || !is_current || their_kind.is_none() && have_deleted();
+        let is_same = match (entry, their_kind) {
+            (Some(entry), Some(Kind::String)) => is_same_text(entry, key, &theirs),
+            _ => !exists && their_kind.is_none(),
+        };
+        if has_changed && have_changed && !is_same {
+            let wins = is_carried && (is_newer || !unites);
+            changes.lose(key, if wins { Loser::OtherSite } else { Loser::ThisSite }, data);
+        }
         if !is_carried {
             return Ok(());
         }
+        let (their_state, theirs) = changes.received.state_and_keys();
         let whole = Author::describe(data, scratch, self.writer, |author| match definition {
             Some(bytes) => author.note(key, Change::Set { bytes, expires: None }),
             None if entry.is_none() => author.note(key, Change::DELETE),
@@ -210,4 +227,12 @@ impl Reconciler {
         };
         changes.make(Record::Batch(batch))
     }
+}
+
+/// Equal numbers may be the results of different increments.
+fn is_same_text(entry: &Entry, key: Key<'_>, theirs: &impl Store) -> bool {
+    let text = entry.string().and_then(|_| content_of(entry, b"")).filter(|it| it.decimal().is_none());
+    text.is_some()
+        && text == theirs.get(key, b"")
+        && theirs.head(key) == Some((Kind::String, expiry_of(entry)))
 }

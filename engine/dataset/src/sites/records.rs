@@ -165,7 +165,12 @@ impl Dataset {
                 [self.discard_copy(copy), shared].into_iter().for_each(|shared| site.free_later(shared));
                 site.ranges.retain(|range| range.slots != slots);
             }
-            _ => return self.change_shared(range.shared.as_mut().ok_or(NO_DATASET)?, record, find),
+            _ => {
+                let shared = range.shared.as_mut().ok_or(NO_DATASET)?;
+                let result = self.change_shared(shared, record, find);
+                self.put_edits_in_order(shared);
+                return result;
+            }
         }
         Ok(false)
     }
@@ -190,16 +195,24 @@ impl Dataset {
         }))
     }
 
-    /// Applies a batch, or a record about batches. True if definitions have changed.
+    /// Applies batches, or a record about batches. True if definitions have changed. [`Dataset::put_edits_in_order`] has
+    /// to follow before anything but another change.
     pub(super) fn change_shared(
         &mut self,
         shared: &mut Shared,
         record: &Record,
         find: FindLocalCommand,
     ) -> Result<bool, String> {
-        if let Record::Batch(batch) = record {
-            return self.merge(shared, batch, find);
+        if let batches @ [_, ..] = record.batches() {
+            let has_database = |db| db < self.keyspace.databases() || db == DEFINITIONS_DB;
+            if !batches.iter().flat_map(Batch::effects).all(|effect| has_database(effect.key.db)) {
+                return Err("a batch writes to a database that does not exist here".to_owned());
+            }
+            return batches
+                .iter()
+                .try_fold(false, |defines, batch| Ok(self.merge(shared, batch, find)? | defines));
         }
+        self.put_edits_in_order(shared);
         let Shared { state, beside, .. } = shared;
         if !state.settle(record, &Keys { data: self, beside, list_event: "" }) {
             return Err("batches are missing that every site should have".to_owned());
@@ -209,6 +222,13 @@ impl Dataset {
         }
         beside.evictions.forget_stable(&state.ledger);
         Ok(false)
+    }
+
+    /// Returns how many steps it took.
+    pub(super) fn put_edits_in_order(&mut self, Shared { state, beside, .. }: &mut Shared) -> usize {
+        let before = state.versions.ordering_steps;
+        state.versions.put_in_order(&mut Keys { data: self, beside, list_event: "" });
+        state.versions.ordering_steps - before
     }
 
     /// A merge mostly waits for memory, as a pipeline does.
@@ -230,9 +250,6 @@ impl Dataset {
         let Shared { state, beside, home } = shared;
         if state.ledger.fit(batch) != Fit::Next {
             return Err("a batch does not follow those that are here".to_owned());
-        }
-        if batch.effects().any(|it| it.key.db >= self.keyspace.databases() && it.key.db != DEFINITIONS_DB) {
-            return Err("a batch writes to a database that does not exist here".to_owned());
         }
         // A site may have begun with another one's backup.
         if !self.config.site_id.is_empty() {

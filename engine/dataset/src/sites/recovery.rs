@@ -2,9 +2,12 @@
 //! Its replicas get the same changes as records.
 
 use rand_core::Rng;
-use squall_site::{Ledger, Rebase, Rebaser, Record, Recovery, SlotRange, VersionVector, Writer};
+use squall_site::{
+    Key, Ledger, Loser, Rebase, Rebaser, Record, Recovery, SlotRange, VersionVector, Writer, run_bytes,
+};
 
 use super::copy::Received;
+use super::losses::Reconciled;
 use super::reconciliation::Reconciler;
 use super::records::{FindLocalCommand, NO_DATASET};
 use super::site::Shared;
@@ -18,11 +21,19 @@ pub(super) const SLICE_LOG_BYTES: usize = 32 << 10;
 /// How far a [`Recovery`] has come.
 #[derive(Default)]
 pub struct RecoveryProgress {
+    stage: Stage,
+    reconciled: Reconciled,
+    /// How long the next slice has to be, after one with late edits.
+    run_bytes: usize,
+}
+
+#[derive(Default)]
+struct Stage {
     rebaser: Option<Rebaser>,
     reconciler: Option<Reconciler>,
 }
 
-impl RecoveryProgress {
+impl Stage {
     /// With `token`, the result is a fork by that writer. True when it is complete.
     fn step(
         &mut self,
@@ -35,7 +46,7 @@ impl RecoveryProgress {
             let reconciler = self.reconciler.get_or_insert_with(|| Reconciler::new(writer, own, changes));
             return reconciler.step(data, own, changes);
         }
-        let has_all = catch_up(&own.state.ledger, rebase, &mut self.rebaser, changes)?;
+        let has_all = catch_up((data, own), rebase, &mut self.rebaser, changes)? && !changes.has_losses();
         match token.filter(|_| has_all) {
             Some(writer) if changes.drop_log()? => changes.fork(own, writer).map(|()| true),
             Some(_) => Ok(false),
@@ -50,11 +61,27 @@ pub(super) struct Changes<'a> {
     find: FindLocalCommand,
     made: Vec<Record>,
     bytes: usize,
+    bytes_max: usize,
+    reconciled: &'a mut Reconciled,
 }
 
 impl<'a> Changes<'a> {
-    pub fn to(received: &'a mut Received, find: FindLocalCommand) -> Changes<'a> {
-        Changes { received, find, made: Vec::new(), bytes: 0 }
+    pub fn to(
+        received: &'a mut Received,
+        reconciled: &'a mut Reconciled,
+        find: FindLocalCommand,
+    ) -> Changes<'a> {
+        Changes { received, find, made: Vec::new(), bytes: 0, bytes_max: SLICE_BYTES, reconciled }
+    }
+
+    /// Before a change that may lose a write of the key. `own` is this site's dataset.
+    pub fn lose(&mut self, key: Key<'_>, loser: Loser, own: &Dataset) {
+        self.reconciled.note(key, loser, (own, &self.received.data));
+    }
+
+    /// Then the slice must not be the last: the losing values reach the disk before they are lost.
+    pub fn has_losses(&self) -> bool {
+        !self.reconciled.losses.commands.is_empty()
     }
 
     pub fn ledger(&self) -> &Ledger {
@@ -63,15 +90,13 @@ impl<'a> Changes<'a> {
 
     pub fn make(&mut self, record: Record) -> Result<(), String> {
         self.received.change(&record, self.find)?;
-        if let Record::Batch(batch) = &record {
-            self.bytes += self.received.shared.state.work_bytes(batch);
-        }
+        self.bytes += record.batches().iter().map(|batch| batch.bytes.len()).sum::<usize>();
         self.made.push(record);
         Ok(())
     }
 
     pub fn is_full(&self) -> bool {
-        self.bytes >= SLICE_BYTES
+        self.bytes >= self.bytes_max
     }
 
     /// Drops a slice of the log. True if that was all of it.
@@ -94,7 +119,7 @@ impl<'a> Changes<'a> {
 
 /// Merges a slice of the batches of `own` into a received dataset. True when that has all.
 pub(super) fn catch_up(
-    own: &Ledger,
+    (data, own): (&Dataset, &Shared),
     rebase: Option<&Rebase>,
     rebaser: &mut Option<Rebaser>,
     changes: &mut Changes<'_>,
@@ -107,10 +132,15 @@ pub(super) fn catch_up(
         }
     }
     while !changes.is_full() {
-        let Some(mut batch) = own.next_batch_for(changes.ledger(), rebase)? else { return Ok(true) };
+        let Some(mut batch) = own.state.ledger.next_batch_for(changes.ledger(), rebase)? else {
+            return Ok(true);
+        };
         if let Some(rebaser) = rebaser {
             let (state, keys) = changes.received.state_and_keys();
             batch = rebaser.rebase(&batch, state, &keys);
+            for (db, name, loser) in rebaser.losses.drain(..) {
+                changes.lose(Key { db, name: &name }, loser, data);
+            }
         }
         changes.make(Record::Batch(batch))?;
     }
@@ -131,19 +161,22 @@ impl Dataset {
         let rebase = recovery.rebase();
         if *recovery != Recovery::Discard
             && slots.is_all()
-            && range.ledger().is_some_and(|it| !it.is_upgraded)
+            && range.ledger().is_some_and(|it| !it.is_upgraded())
         {
             // A replica of the first release knows only this record.
             return Ok(Some(Record::FullSyncEnd { keeps_own: true, rebase: rebase.cloned() }));
         }
         let mut copy = std::mem::take(&mut range.copy);
-        let mut changes = Changes::to(copy.received(self, find)?, find);
+        let mut changes = Changes::to(copy.received(self, find)?, &mut progress.reconciled, find);
+        changes.bytes_max = SLICE_BYTES.max(progress.run_bytes);
         let token = recovery.forks().then(|| Writer::new(0, self.rng.next_u64()));
         let own = self.site.as_ref().and_then(|site| site.range(slots)?.shared.as_ref());
         let is_complete = match own.filter(|_| *recovery != Recovery::Discard) {
             None => Ok(true),
-            Some(own) => progress.step(self, own, (rebase, token), &mut changes),
+            Some(own) => progress.stage.step(self, own, (rebase, token), &mut changes),
         };
+        progress.run_bytes = run_bytes(changes.received.put_in_order());
+        self.site_mut().losses.absorb(&mut changes.reconciled.losses);
         if !changes.made.is_empty() {
             changes.received.changes += 1;
             let record = Record::FullSyncChanges(changes.made);

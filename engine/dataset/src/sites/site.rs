@@ -3,13 +3,14 @@
 use std::collections::BTreeMap;
 
 use bytes::BytesMut;
-use squall_site::{Key, Ledger, SlotRange, State, Writer};
+use squall_site::{Key, Ledger, SlotRange, State, Writer, version_share_bytes};
 use squall_store::Slot;
 
 use super::copy::IncomingCopy;
 use super::definitions::Definitions;
 use super::eviction::Evictions;
 use super::list_ids::ListIds;
+use super::losses::Losses;
 use crate::Dataset;
 use crate::error::READONLY;
 
@@ -28,6 +29,7 @@ pub struct Site {
     pub whole_bytes: u64,
     /// How often the dataset of another site has replaced one that this site had.
     pub copies: u64,
+    pub losses: Losses,
     /// A client has flushed a database, and the node has not told the cluster yet.
     pub has_flushed: bool,
     /// Keys that have changed and have no effects yet.
@@ -103,12 +105,9 @@ impl SiteRange {
         self.state().map(|state| &state.ledger)
     }
 
-    /// What counts for `site-log-max-size` beside the log.
-    pub fn version_bytes(&self) -> u64 {
-        self.shared
-            .as_ref()
-            .map_or(0, |it| it.state.versions.memory_bytes() + it.beside.evictions.memory_bytes())
-            as u64
+    /// What counts for a `site-log-max-size` of `limit_bytes` beside the log.
+    pub fn version_bytes(&self, limit_bytes: u64) -> u64 {
+        counted_bytes(self.shared.iter(), limit_bytes).0
     }
 
     pub fn has_copy_parts(&self) -> bool {
@@ -130,6 +129,22 @@ impl SiteRange {
     pub fn may_write(&self) -> bool {
         self.writer.is_some() && self.is_serving()
     }
+}
+
+/// The part of the versions that counts for `site-log-max-size`, and the rest. Dropping versions can lose writes, so only
+/// those that the dataset does not bound may go beyond their share of the limit, which forces them stable: those of edits,
+/// and those of a cache.
+fn counted_bytes<'a>(all_shared: impl Iterator<Item = &'a Shared>, limit_bytes: u64) -> (u64, u64) {
+    let (mut all, mut unbounded) = (0, 0);
+    for Shared { state, beside, .. } in all_shared {
+        let (versions, evictions) = (&state.versions, &beside.evictions);
+        all += (versions.memory_bytes() + evictions.memory_bytes()) as u64;
+        unbounded += evictions.memory_bytes() as u64;
+        unbounded +=
+            if evictions.has_evicted() { versions.memory_bytes() } else { versions.edit_bytes() } as u64;
+    }
+    let counted = all.min(version_share_bytes(limit_bytes)).max(unbounded);
+    (counted, all - counted)
 }
 
 impl Site {
@@ -219,9 +234,15 @@ impl Site {
         }
     }
 
-    /// What counts for `maxmemory`.
-    pub(crate) fn memory_bytes(&self) -> usize {
-        self.all_shared().map(|shared| shared.state.changed.memory_bytes()).sum()
+    /// What counts for a `site-log-max-size` of `limit_bytes` beside the logs.
+    pub fn version_bytes(&self, limit_bytes: u64) -> u64 {
+        counted_bytes(self.all_shared(), limit_bytes).0
+    }
+
+    /// What counts for `maxmemory`: the changed keys, and the other versions.
+    pub fn memory_bytes(&self, limit_bytes: u64) -> usize {
+        let changed: usize = self.all_shared().map(|shared| shared.state.changed.memory_bytes()).sum();
+        changed + counted_bytes(self.all_shared(), limit_bytes).1 as usize
     }
 
     pub(super) fn free_later(&mut self, shared: Option<Shared>) {

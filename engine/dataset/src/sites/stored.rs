@@ -79,9 +79,11 @@ impl FieldSource for StoredSite {
 }
 
 impl SiteRange {
-    /// For another site or shard, which needs no dataset that this one is receiving.
+    /// For another site or shard, which needs neither the backlog nor a dataset that this one is receiving.
     pub fn to_fields(&self) -> LongFields {
-        LongFields::of(Arc::new(StoredSite(vec![StoredRange::of(self, &IncomingCopy::default())])))
+        let mut stored = StoredRange::of(self, &IncomingCopy::default());
+        stored.shared.iter_mut().for_each(|shared| shared.state.ledger.drop_backlog());
+        LongFields::of(Arc::new(StoredSite(vec![stored])))
     }
 }
 

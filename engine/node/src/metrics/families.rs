@@ -407,6 +407,9 @@ fn expose_sites(info: &Info<'_>, page: &mut Exposition) {
             Kind::Gauge,
             "Keys with writes that a site may lack, and that have left the log.",
         ),
+        ("site_backlog_bytes", Kind::Gauge, "The writes that are kept for a site that loses them."),
+        ("site_overflow_bytes", Kind::Gauge, "Changed keys and versions that count for maxmemory."),
+        ("site_reconciled_keys", Kind::Counter, "Keys of which a write may be lost, at any site."),
         ("site_conflicts", Kind::Counter, "Writes that met another one, of which only one is shown."),
         ("site_whole_value_bytes", Kind::Counter, "Whole values that were sent because a part changed."),
     ];

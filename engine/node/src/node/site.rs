@@ -80,6 +80,7 @@ impl Subsystems {
                 writer.deliver_messages(engine, &mut heard);
             }
         }
+        self.lost_values.keep(engine, &mut self.effects);
         site.end_writers(engine, &mut self.effects, |_, writer| replaced.contains(&writer.slots));
         if may_change {
             site.install_slots(engine, &mut self.effects);

@@ -31,7 +31,7 @@ use crate::persistence::{Outcome, Persistence, Recorded, SaveFor};
 use crate::prefetch::Prefetcher;
 use crate::proxy::Proxy;
 use crate::replication::{Replication, StreamInput};
-use crate::site::SitePrimary;
+use crate::site::{LostValues, SitePrimary};
 use crate::tls::{Certificates, TlsReload};
 
 pub(crate) struct Subsystems {
@@ -49,6 +49,7 @@ pub(crate) struct Subsystems {
     pub group_state: GroupPart,
     /// With `site-id`, at a primary.
     pub site: Option<Box<SitePrimary>>,
+    pub lost_values: LostValues,
     pub migrate_jobs: MigrateJobs,
     /// Readers of the page for Prometheus.
     pub metrics: Metrics,
@@ -88,6 +89,7 @@ impl Subsystems {
             slot_migrator: SlotMigrator::default(),
             group_state: GroupPart::Absent,
             site: None,
+            lost_values: LostValues::default(),
             migrate_jobs: MigrateJobs::default(),
             metrics: Metrics::default(),
             shutdown: None,
@@ -309,6 +311,7 @@ impl Subsystems {
     pub fn disk_done(&mut self, engine: &mut Engine, done: DiskDone) {
         match done.ticket.owner {
             DiskOwner::FullSync => self.replication.disk_done(engine, &mut self.effects, &done),
+            DiskOwner::LostValues => self.lost_values.disk_done(engine, &mut self.effects, done),
             DiskOwner::NodesConf => self.nodes_conf_disk_done(engine, done),
             DiskOwner::GroupConf => self.group_conf_disk_done(engine, done),
             DiskOwner::SharedSettings => self.shared_file_disk_done(engine, done),

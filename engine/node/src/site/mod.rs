@@ -2,11 +2,13 @@
 //!
 //! - `writer`: one range of slots, which outside a cluster has all; `ranges`: which ranges have a writer;
 //! - `links`: the connections; `safety`: what no failover can take; `full_sync`: the dataset, sent to another site;
-//! - `requests`: SITES WAIT; `checks`: SITES CHECK; `status`: SITES and INFO.
+//! - `requests`: SITES WAIT; `checks`: SITES CHECK; `status`: SITES and INFO;
+//! - `lost_values`: the file for what a reconciliation loses.
 
 mod checks;
 mod full_sync;
 mod links;
+mod lost_values;
 mod ranges;
 mod requests;
 mod safety;
@@ -22,6 +24,8 @@ use squall_commands::{ClientId, Engine};
 use squall_site::{Connection, Ledger, SlotRange};
 
 pub(crate) use self::full_sync::FullSync;
+pub use self::lost_values::LOST_VALUES_FILE;
+pub(crate) use self::lost_values::LostValues;
 use self::requests::Requests;
 pub(crate) use self::requests::reply_lines;
 pub(crate) use self::safety::Reach;
@@ -30,6 +34,8 @@ pub(crate) use self::writer::RangeWriter;
 use crate::effect::Effects;
 
 const TICK: Nanos = Nanos::from_millis(100);
+/// The backlogs take at most this part of `site-log-max-size`.
+const BACKLOG_PARTS: u64 = 4;
 const EXPIRE_ENTRIES_PER_TICK: usize = 20_000;
 
 /// Exists while this server is a primary of a site.
@@ -109,12 +115,15 @@ impl SitePrimary {
     pub fn tick(&mut self, engine: &mut Engine, effects: &mut Effects, may_change: bool) {
         self.next_tick = engine.data.now.mono + TICK;
         // A range may have all of the limit that the others leave, and an equal share in any case.
-        let size = |range: &SiteRange| range.version_bytes() + range.ledger().map_or(0, Ledger::log_bytes);
         let (limit, count) = (engine.config.site_log_bytes_max, self.writers.len() as u64);
+        let size = |range: &SiteRange| {
+            range.version_bytes(limit) + range.ledger().map_or(0, |it| it.log_bytes() + it.backlog_bytes())
+        };
         let total: u64 = all_ranges(engine).iter().map(size).sum();
         for writer in &mut self.writers {
             let of_others = total - range(engine, writer.slots).map_or(0, size);
             writer.bytes_max = limit.saturating_sub(of_others).max(limit / count);
+            writer.exchange.set_backlog(engine.config.site_backlog_bytes.min(limit / BACKLOG_PARTS) / count);
             writer.tick(engine, effects);
         }
         let horizon = self.writers.iter().map(|writer| writer.exchange.expiry_horizon_ms()).min();

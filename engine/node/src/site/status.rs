@@ -4,9 +4,9 @@ use std::fmt::Write as _;
 
 use squall_commands::Engine;
 use squall_commands::sites::SiteRange;
-use squall_site::{PeerState, PeerView, Standing, State};
+use squall_site::{Ledger, PeerState, PeerView, Standing, State};
 
-use super::{SitePrimary, all_ranges, ledger};
+use super::{LOST_VALUES_FILE, SitePrimary, all_ranges, ledger};
 
 /// The sums over all ranges.
 struct Figures {
@@ -22,7 +22,11 @@ fn figures(engine: &Engine) -> Figures {
         |figure: fn(&State) -> u64| all_ranges(engine).iter().filter_map(SiteRange::state).map(figure).sum();
     Figures {
         log_bytes: sum(|state| state.ledger.log_bytes()),
-        version_bytes: all_ranges(engine).iter().map(SiteRange::version_bytes).sum(),
+        version_bytes: engine
+            .data
+            .site
+            .as_ref()
+            .map_or(0, |site| site.version_bytes(engine.config.site_log_bytes_max)),
         versions: sum(|state| state.versions.keys_len() as u64),
         changed_keys: sum(|state| state.changed.keys_len() as u64),
         conflicts: sum(|state| state.versions.conflicts),
@@ -55,7 +59,12 @@ pub(crate) fn lines(engine: &Engine, primary: Option<&SitePrimary>) -> Vec<Strin
         Some(primary) if primary.writers.is_empty() => {
             format!("{own} is this site. This node serves no slots of it")
         }
-        Some(primary) => format!("{own}, this site, {}", primary.standing(engine)),
+        Some(primary) => {
+            match (primary.standing(engine), all_ranges(engine).iter().find_map(|it| it.refusal.as_ref())) {
+                (Standing::Serving, Some(refusal)) => format!("{own}, this site, refuses writes: {refusal}"),
+                (standing, _) => format!("{own}, this site, {standing}"),
+            }
+        }
         None => format!("{own} is this site. Only its primary knows how the others are"),
     }];
     for peer in primary.iter().flat_map(|primary| primary.peers(engine)) {
@@ -85,6 +94,14 @@ pub(crate) fn lines(engine: &Engine, primary: Option<&SitePrimary>) -> Vec<Strin
     lines.push(format!(
         "log and versions {used:.1} of {limit:.1} MB; keys with versions {versions}; conflicts {conflicts}"
     ));
+    let Some(site) = &engine.data.site else { return lines };
+    if site.losses.total() > 0 {
+        lines.push(format!(
+            "writes of {} keys may be lost; {LOST_VALUES_FILE} here has got {} of them",
+            site.losses.total(),
+            site.losses.keys
+        ));
+    }
     lines
 }
 
@@ -96,7 +113,8 @@ pub(crate) fn info(engine: &Engine, primary: Option<&SitePrimary>, text: &mut St
         "site_id:{}\r\nsite_state:{}\r\nsite_writes_id:{:016x}\r\nsite_log_bytes:{log_bytes}\r\nsite_log_max_bytes:{}\r\n\
          site_versions:{versions}\r\nsite_version_bytes:{version_bytes}\r\nsite_changed_keys:{changed_keys}\r\n\
          site_conflicts:{conflicts}\r\nsite_copies:{}\r\nsite_whole_value_bytes:{}\r\nsite_has_evicted:{}\r\n\
-         site_slot_ranges:{}\r\n",
+         site_slot_ranges:{}\r\nsite_backlog_bytes:{}\r\nsite_overflow_bytes:{}\r\n\
+         site_reconciled_keys:{}\r\nsite_any_has_evicted:{}\r\n",
         engine.config.site_id,
         primary.map_or("replica", |primary| primary.standing(engine).name()),
         site.ranges
@@ -108,6 +126,10 @@ pub(crate) fn info(engine: &Engine, primary: Option<&SitePrimary>, text: &mut St
         site.whole_bytes,
         u8::from(site.has_evicted()),
         site.ranges.len(),
+        site.ranges.iter().filter_map(SiteRange::ledger).map(Ledger::backlog_bytes).sum::<u64>(),
+        site.memory_bytes(engine.config.site_log_bytes_max),
+        site.losses.total(),
+        u8::from(site.has_any_evicted()),
     );
     let Some(primary) = primary else { return };
     let _ = write!(text, "site_takes_writes:{}\r\n", u8::from(site.may_write_everywhere()));

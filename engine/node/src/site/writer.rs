@@ -15,7 +15,7 @@ use super::checks::Checks;
 use super::full_sync::FullSync;
 use super::links::{self, SiteLinks};
 use super::safety::Safety;
-use super::{ledger, range};
+use super::{LOST_VALUES_FILE, ledger, range};
 use crate::effect::{Effects, LinkId};
 use crate::peers;
 
@@ -121,8 +121,13 @@ impl RangeWriter {
     /// Tells the commands whether they may write.
     fn inform(&self, engine: &mut Engine) {
         let own = ledger(engine, self.slots);
-        let refusal = (!self.exchange.may_write(own))
-            .then(|| format!("MASTERDOWN This site {}.", self.exchange.standing(own)));
+        let risk = || self.exchange.risk_of_loss(own.filter(|_| engine.config.site_refuse_writes)?);
+        let refusal = match self.exchange.may_write(own) {
+            true => {
+                risk().map(|risk| format!("MASTERDOWN This site {risk}, and has site-refuse-writes-at-risk."))
+            }
+            false => Some(format!("MASTERDOWN This site {}.", self.exchange.standing(own))),
+        };
         if let Some(range) = engine.data.site.as_mut().and_then(|site| site.range_mut(self.slots)) {
             range.refusal = refusal;
         }
@@ -150,14 +155,31 @@ impl RangeWriter {
         for silent in self.links.tick(engine, effects, is_syncing) {
             self.exchange.closed(silent);
         }
+        self.share_losses(engine, effects);
         self.exchange.tick(ledger(engine, self.slots), engine.data.now);
         self.inform(engine);
+    }
+
+    /// A reconciliation at one site may lose writes of any, so all of them count it.
+    fn share_losses(&mut self, engine: &mut Engine, effects: &mut Effects) {
+        let Some(losses) = engine.data.site.as_mut().map(|site| &mut site.losses) else { return };
+        self.exchange.losses = if losses.id == 0 { (0, 0) } else { (losses.id, losses.keys) };
+        for (site, (id, keys)) in self.exchange.losses_elsewhere().filter(|(_, (_, keys))| *keys > 0) {
+            let known = losses.elsewhere.entry(id).or_default();
+            if keys > *known {
+                effects.warning(format!(
+                    "Writes of {} more keys may be lost between sites. The losing values are in {LOST_VALUES_FILE} at the site {site}",
+                    keys - std::mem::replace(known, keys)
+                ));
+            }
+        }
     }
 
     fn next_record(&mut self, engine: &Engine) -> Option<Record> {
         let range = range(engine, self.slots)?;
         let is_sweeping = range.state().is_some_and(|state| state.versions.is_sweeping());
-        self.exchange.set_memory(self.bytes_max, Some(range.version_bytes()).filter(|_| !is_sweeping));
+        self.exchange
+            .set_memory(self.bytes_max, Some(range.version_bytes(self.bytes_max)).filter(|_| !is_sweeping));
         self.exchange.next_record(range.ledger())
     }
 
@@ -185,11 +207,16 @@ impl RangeWriter {
         effects: &mut Effects,
         heard: &mut Vec<Published>,
     ) -> bool {
-        let (before, mut has_settled, mut work_bytes) = (engine.data.propagation.len(), false, 0);
+        let (before, mut has_settled) = (engine.data.propagation.len(), false);
+        let ordering_steps = |engine: &Engine, slots| {
+            range(engine, slots).and_then(SiteRange::state).map_or(0, |state| state.versions.ordering_steps)
+        };
+        let steps_before = ordering_steps(engine, self.slots);
         while !self.has_records
             && let Some(record) = self.next_record(engine)
         {
             self.deliver_messages(engine, heard);
+            let steps = ordering_steps(engine, self.slots);
             match (engine.write_site_record(self.slots, &record), record) {
                 (Ok(()), Record::Found(_)) => return true,
                 (Ok(()), Record::FullSyncBroken) => self.recovery = RecoveryProgress::default(),
@@ -197,16 +224,15 @@ impl RangeWriter {
                 (Ok(()), Record::Stable { .. }) => {
                     self.has_records = std::mem::replace(&mut has_settled, true)
                 }
-                (Ok(()), Record::Batch(batch)) => {
-                    let state = range(engine, self.slots).and_then(SiteRange::state);
-                    work_bytes += state.map_or(0, |state| state.work_bytes(&batch));
+                (Ok(()), Record::Batch(_) | Record::Run(_)) => {
+                    self.exchange.ordered(ordering_steps(engine, self.slots) - steps)
                 }
                 (Ok(()), _) => {}
                 (Err(reason), Record::FullSyncPart(_)) => self.exchange.refuse_full_sync(&reason),
                 (Err(reason), _) => effects.warning(format!("A write of another site is refused: {reason}")),
             }
-            self.has_records |=
-                work_bytes.max(engine.data.propagation.len() - before) > RECORD_BYTES_PER_TURN;
+            let steps = ordering_steps(engine, self.slots) - steps_before;
+            self.has_records |= steps + engine.data.propagation.len() - before > RECORD_BYTES_PER_TURN;
         }
         self.untold_bytes += engine.data.propagation.len() - before;
         self.recover(engine, effects)
@@ -214,14 +240,15 @@ impl RangeWriter {
 
     /// Adds a slice of this site's writes to a dataset that has arrived. True once that replaces this one.
     fn recover(&mut self, engine: &mut Engine, effects: &mut Effects) -> bool {
-        let Some(recovery) = self.exchange.recovery() else { return false };
+        let are_losses_kept = engine.data.site.as_ref().is_none_or(|site| site.losses.are_kept());
+        let Some(recovery) = self.exchange.recovery().filter(|_| are_losses_kept) else { return false };
         let has_evicted = |engine: &Engine| engine.data.site.as_ref().is_some_and(|site| site.has_evicted());
         let had_evicted = has_evicted(engine);
         match engine.recover_site(self.slots, recovery, &mut self.recovery) {
             Ok(false) => self.has_records = true,
             Ok(true) => {
                 if *recovery == Recovery::Reconcile {
-                    let line = "This site has reconciled its keys with those of another. Of a key that both had changed, a change may be lost";
+                    let line = "This site has reconciled its keys with those of another";
                     effects.warning(self.about_slots(line.to_owned()));
                 }
                 if has_evicted(engine) && !had_evicted {
@@ -254,6 +281,9 @@ impl RangeWriter {
 
     /// Sends all that is ready.
     pub fn send(&mut self, engine: &mut Engine, effects: &mut Effects) {
+        if engine.config.site_refuse_writes {
+            self.inform(engine);
+        }
         self.has_batches = self.exchange.send_batches(ledger(engine, self.slots));
         self.exchange.send_messages(|to| links::waiting_bytes(effects, to) < PUBLISH_BACKLOG_BYTES_MAX);
         if self.untold_bytes > UNTOLD_BYTES_MAX {

@@ -31,6 +31,8 @@ mod site_caches;
 mod site_clusters;
 mod site_files;
 mod site_limits;
+mod site_losses;
+mod site_paths;
 mod sites;
 mod slot_migration;
 mod slot_orders;

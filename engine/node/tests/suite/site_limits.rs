@@ -7,19 +7,19 @@ use crate::sites::{assert_at_rest, assert_says, heal, say, sites, start, start_a
 
 const LIMIT: u64 = 1 << 20;
 
-fn limited(count: usize) -> Mesh {
+pub fn limited(count: usize) -> Mesh {
     let mut mesh = sites(count);
     (0..count).for_each(|at| _ = say(&mut mesh, at, &format!("CONFIG SET site-log-max-size {LIMIT}")));
     mesh.run(seconds(5));
     mesh
 }
 
-fn figure(mesh: &mut Mesh, at: usize, field: &str) -> u64 {
+pub fn figure(mesh: &mut Mesh, at: usize, field: &str) -> u64 {
     mesh.info(at, field).parse().expect("a number")
 }
 
 /// Runs a command for each of `count` numbers, which is `n` in it. The limit holds meanwhile.
-fn repeat(mesh: &mut Mesh, at: usize, count: usize, command: &str) {
+pub fn repeat(mesh: &mut Mesh, at: usize, count: usize, command: &str) {
     for first in (0..count).step_by(count.min(400)) {
         let script =
             format!("for n = {first}, {first} + math.min({count}, 400) - 1 do redis.call({command}) end");
@@ -31,7 +31,7 @@ fn repeat(mesh: &mut Mesh, at: usize, count: usize, command: &str) {
     }
 }
 
-fn reconcile(mesh: &mut Mesh) {
+pub fn reconcile(mesh: &mut Mesh) {
     (0..10).for_each(|_| heal(mesh));
 }
 
@@ -52,7 +52,7 @@ fn a_small_key_takes_at_most_200_bytes_of_versions() {
 }
 
 #[test]
-fn a_site_that_has_dropped_versions_gets_all_writes_of_the_other() {
+fn a_site_with_more_versions_than_the_limit_gets_all_writes_of_the_other() {
     let mesh = &mut limited(2);
     say(mesh, A, "SET n 10; SET gone 1");
     heal(mesh);
@@ -63,7 +63,7 @@ fn a_site_that_has_dropped_versions_gets_all_writes_of_the_other() {
     mesh.run(seconds(1));
     say(mesh, A, "SET a-last 7");
     repeat(mesh, A, 20_000, "'SET', 'a' .. n, n");
-    assert!(figure(mesh, A, "site_versions") < 10_000);
+    assert!(figure(mesh, A, "site_overflow_bytes") > LIMIT);
     mesh.servers[B].isolated = false;
     // Both take writes all the time.
     for _ in 0..100 {
@@ -217,7 +217,7 @@ fn connected_sites_lose_no_increment_when_their_edits_fill_the_limit() {
         mesh.run(Nanos::from_millis(100));
         assert!([A, B, C].into_iter().all(|at| figure(mesh, at, "site_version_bytes") < LIMIT * 2));
     }
-    assert!(figure(mesh, A, "site_copies") > 0, "the versions have filled the limit");
+    assert_eq!([A, B, C].map(|at| figure(mesh, at, "site_copies")), [0; 3]);
     reconcile(mesh);
     assert_eq!([say(mesh, A, "GET n"), say(mesh, A, "JSON.GET j")], ["900", r#"{"n":18000}"#]);
     assert_at_rest(mesh, &[A, B, C, 3]);
@@ -245,6 +245,7 @@ fn two_sites_with_whole_logs_lose_no_increment_to_one_that_has_dropped_versions(
     mesh.isolate(C);
     [A, B, C].into_iter().for_each(|at| _ = say(mesh, at, &format!("INCR n; RPUSH l {at}")));
     repeat(mesh, C, 16_000, "'SET', 'c' .. n, n");
+    repeat(mesh, C, 16_000, "'ZINCRBY', 'z', 0.1, 'm'");
     mesh.servers[C].isolated = false;
     for _ in 0..100 {
         [A, B, C].into_iter().for_each(|at| assert!(say(mesh, at, "INCR n").parse::<u64>().is_ok()));
@@ -253,7 +254,7 @@ fn two_sites_with_whole_logs_lose_no_increment_to_one_that_has_dropped_versions(
     reconcile(mesh);
     assert_eq!(
         [say(mesh, A, "GET n"), say(mesh, A, "LLEN l"), say(mesh, A, "DBSIZE")],
-        ["303", "3", "16002"]
+        ["303", "3", "16003"]
     );
     assert_at_rest(mesh, &[A, B, C]);
 }
@@ -298,7 +299,7 @@ fn a_rebased_delete_leaves_the_elements_that_its_site_had_not_seen() {
     mesh.isolate(B);
     say(mesh, B, "SADD s own; DEL s h gone t; UNLINK z l");
     say(mesh, A, "SADD s new; HSET h new 1; ZADD z 2 new; RPUSH l new; EXPIRE s 900; DEL t; HSET t new 1");
-    repeat(mesh, A, 20_000, "'SET', 'a' .. n, string.rep('x', 100)");
+    repeat(mesh, A, 20_000, "'ZINCRBY', 'edited', 0.1, 'm'");
     reconcile(mesh);
     let reads =
         ["SMEMBERS s", "HKEYS h", "ZRANGE z 0 -1", "LRANGE l 0 -1", "HKEYS t", "EXISTS gone", "PERSIST s"];

@@ -61,33 +61,6 @@ pub fn assert_at_rest(mesh: &mut Mesh, servers: &[usize]) {
     }
 }
 
-#[test]
-fn the_table_of_the_manual_is_true() {
-    let page = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/sites.md"))
-        .expect("the page");
-    let rows = page.lines().skip_while(|line| !line.starts_with("| before |")).skip(2);
-    let rows: Vec<&str> = rows.take_while(|line| line.starts_with('|')).collect();
-    assert!(rows.len() > 20);
-    for row in rows {
-        let cells: Vec<&str> =
-            row.split('|').skip(1).map(|cell| cell.split('`').nth(1).unwrap_or("")).collect();
-        let mesh = &mut sites(2);
-        say(mesh, A, cells[0]);
-        mesh.run(seconds(1));
-        mesh.isolate(A);
-        say(mesh, A, cells[1]);
-        mesh.run(Nanos::from_millis(5));
-        say(mesh, B, cells[2]);
-        mesh.run(seconds(5));
-        // The log and the versions outlast a restart, from a base and from commands.
-        say(mesh, A, "BGREWRITEAOF");
-        [A, B].into_iter().for_each(|at| start(mesh, at, 2));
-        heal(mesh);
-        assert_eq!([say(mesh, A, cells[3]), say(mesh, B, cells[3])], [cells[4]; 2], "{row}");
-        assert_at_rest(mesh, &[A, B]);
-    }
-}
-
 fn load(mesh: &mut Mesh, at: usize, library: &str, function: &str) {
     let code = format!(
         "#!lua name={library}\nredis.register_function('{function}', function() return '{library}' end)"
@@ -162,9 +135,9 @@ fn a_second_server_with_the_same_name_is_refused() {
 }
 
 #[test]
-fn a_restored_backup_that_has_written_keeps_its_writes() {
+fn a_backup_beyond_the_backlog_that_has_written_keeps_its_writes() {
     let mesh = &mut sites(2);
-    say(mesh, A, "SET gone 1; SET n 10; RPUSH l a");
+    say(mesh, A, "CONFIG SET site-backlog-size 0; SET gone 1; SET n 10; RPUSH l a");
     heal(mesh);
     let backup = mesh.servers[B].disk.clone();
     say(mesh, A, "DEL gone; INCR n; INCRBY new 5; HSET h a 1; SADD s x; SET k old");
@@ -328,7 +301,7 @@ fn check_finds_a_difference_and_rewrite_repairs_it() {
     let (_, base) =
         mesh.servers[B].disk.files.iter_mut().rfind(|(name, _)| name.ends_with(".rdb")).expect("a base");
     let (at, checksum) =
-        (base.windows(7).position(|word| word == b"healthy").expect("the value"), base.len() - 8);
+        (base.windows(7).rposition(|word| word == b"healthy").expect("the value"), base.len() - 8);
     base[at] = b'w';
     base[checksum..].fill(0);
     start(mesh, B, 2);

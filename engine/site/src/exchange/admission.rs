@@ -88,7 +88,7 @@ impl Exchange {
         if status.whole_databases != self.options.whole_databases {
             return Some(format!("{own} and {site} differ in cluster-whole-databases"));
         }
-        if ledger.is_some_and(|ledger| ledger.is_upgraded) && !status.can_upgrade {
+        if ledger.is_some_and(|ledger| ledger.protocol > status.protocol) {
             return Some(format!("{site} runs an older release than {own}, and cannot read its writes"));
         }
         if self.shared(ledger).zip(status.origin).is_some_and(|(ledger, origin)| ledger.origin != origin) {

@@ -3,10 +3,12 @@
 //! lost.
 
 use std::borrow::Cow;
+use std::collections::VecDeque;
 
 use super::{Action, Exchange, Peer};
 use crate::ledger::{Batch, Fit, Ledger};
-use crate::message::Message;
+use crate::message::{Message, Protocol};
+use crate::record::Record;
 use crate::version_vector::VersionVector;
 
 /// How much of one writer may be on its way to a site, or wait there. Each writer has its own window, so that batches
@@ -14,6 +16,40 @@ use crate::version_vector::VersionVector;
 const WINDOW_BYTES: u64 = 16 << 20;
 /// How much is sent at a time.
 const SLICE_BYTES: usize = 1 << 20;
+
+/// Putting late edits in order is worth no wait if it takes fewer steps.
+const ORDERING_STEPS_MIN: usize = 1_024;
+const RUN_BYTES_PER_STEP: usize = 6;
+/// Longer runs would make clients wait.
+const RUN_BYTES_MAX: usize = 2 << 20;
+
+/// How long the next run of batches should be after one whose late edits took so many steps to put in order. That work is
+/// then a fixed share of the run's, so merging takes time in proportion to the writes.
+pub fn run_bytes(ordering_steps: usize) -> usize {
+    if ordering_steps < ORDERING_STEPS_MIN {
+        0
+    } else {
+        (ordering_steps * RUN_BYTES_PER_STEP).min(RUN_BYTES_MAX)
+    }
+}
+
+/// Lets batches gather for a run, up to the next tick.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Pace {
+    run_bytes: usize,
+    /// What has yet to arrive before the next run.
+    awaited_bytes: usize,
+}
+
+impl Pace {
+    pub fn arrived(&mut self, batch: &Batch) {
+        self.awaited_bytes = self.awaited_bytes.saturating_sub(batch.bytes.len());
+    }
+
+    pub fn tick(&mut self) {
+        (self.run_bytes, self.awaited_bytes) = (self.run_bytes / 8 * 7, 0);
+    }
+}
 
 impl Exchange {
     /// True if more may be ready.
@@ -59,9 +95,20 @@ impl Exchange {
         has_more
     }
 
-    /// A batch whose causes are here. A site that rebases takes none: it would write them again, and their authors not.
-    pub(super) fn next_batch(&mut self, ledger: &Ledger) -> Option<Batch> {
-        if self.rebases() {
+    /// The last record has taken so many steps to put late edits in order.
+    pub fn ordered(&mut self, steps: usize) {
+        let run_bytes = run_bytes(steps);
+        if run_bytes > 0 {
+            let mut waiting = self.peers.values().flat_map(|peer| peer.waiting.values().flatten());
+            let awaited = waiting.try_fold(run_bytes, |left, batch| left.checked_sub(batch.bytes.len()));
+            self.pace = Pace { run_bytes, awaited_bytes: awaited.unwrap_or(0) };
+        }
+    }
+
+    /// Batches whose causes are here. A site that rebases takes none: it would write them again, and their authors not.
+    pub(super) fn next_batches(&mut self, ledger: &Ledger) -> Option<Record> {
+        let pace = if ledger.protocol >= Protocol::Third { self.pace } else { Pace::default() };
+        if self.rebases() || pace.awaited_bytes > 0 {
             return None;
         }
         for peer in self.peers.values_mut() {
@@ -69,7 +116,7 @@ impl Exchange {
                 while let Some(batch) = batches.front() {
                     match ledger.fit(batch) {
                         Fit::Known => drop(batches.pop_front()),
-                        Fit::Next => return batches.pop_front(),
+                        Fit::Next => return take_run(batches, ledger, pace.run_bytes),
                         Fit::Early => break,
                         Fit::Late => {
                             peer.has_late_batch = true;
@@ -88,4 +135,24 @@ impl Exchange {
         let statuses = self.peers.values().filter_map(|peer| peer.status.as_ref());
         statuses.filter(|status| status.origin.is_some() && status.seen.covers(seen)).count()
     }
+}
+
+/// The first batch, which is the next of its writer, and up to about `bytes` of those that need nothing but it.
+fn take_run(batches: &mut VecDeque<Batch>, ledger: &Ledger, bytes: usize) -> Option<Record> {
+    let first = batches.pop_front()?;
+    if first.bytes.len() >= bytes {
+        return Some(Record::Batch(first));
+    }
+    let (writer, mut seen, mut taken) = (first.version.writer, ledger.seen.clone(), 0);
+    let mut run = Vec::new();
+    let mut next = Some(first);
+    while let Some(batch) = next {
+        seen.raise(writer, batch.version.number);
+        taken += batch.bytes.len();
+        run.push(batch);
+        next = batches.pop_front_if(|it| {
+            taken < bytes && it.version.number == seen.of(writer) + 1 && seen.covers(&it.learned)
+        });
+    }
+    Some(Record::Run(run))
 }

@@ -177,7 +177,7 @@ impl Exchange {
         let ledger = self.shared(ledger);
         let found = self
             .find_source(ledger)
-            .or_else(|| self.find_stalled(ledger.filter(|ledger| ledger.is_upgraded)?, now));
+            .or_else(|| self.find_stalled(ledger.filter(|ledger| ledger.is_upgraded())?, now));
         if let Some((from, recovery)) = found
             && let Some(connection) = self.peers[&from].accepted
         {

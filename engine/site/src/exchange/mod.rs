@@ -21,14 +21,17 @@ use std::collections::{BTreeMap, VecDeque};
 use squall_base::LogLevel;
 use squall_clock::{Mono, Now};
 
+use self::batches::Pace;
+pub use self::batches::run_bytes;
 pub use self::full_sync::Recovery;
 use self::full_sync::{CONNECTING_TIME, IncomingSync};
 use self::messages::MessageQueue;
 pub use self::messages::Published;
+pub use self::stability::version_share_bytes;
 use self::stability::{Memory, Report};
 pub use self::view::{PeerState, PeerView, Standing};
 use crate::ledger::{Batch, Ledger};
-use crate::message::{Message, Status};
+use crate::message::{Message, Protocol, Status};
 use crate::record::Record;
 use crate::version_vector::{VersionVector, Writer};
 
@@ -70,6 +73,8 @@ pub struct Exchange {
     safe: Option<VersionVector>,
     /// No other site has batches of this site's earlier writers that this one lacks.
     is_whole: bool,
+    /// This site has had all that one other had when it met this writer.
+    is_current: bool,
     /// The site whose dataset an operator wants in place of this one.
     joins: Option<String>,
     /// What other sites know to be at every site. A site that lacks some of it has lost data.
@@ -81,6 +86,11 @@ pub struct Exchange {
     /// Parts of a full sync were recorded whose end will not come.
     has_broken_sync: bool,
     may_stabilize: bool,
+    /// What was stable at the last [`Record::ForcedByAll`].
+    forced_by_all: VersionVector,
+    pace: Pace,
+    /// See [`Status::losses`].
+    pub losses: (u64, u64),
     /// The first tick.
     began: Option<Mono>,
     /// The last line of the log on each subject, so that none is repeated.
@@ -119,6 +129,10 @@ struct Peer {
     early_report: Option<Report>,
     /// What it had at a moment of which all its batches are here.
     settled: VersionVector,
+    /// What was stable there at that moment.
+    settled_stable: VersionVector,
+    /// What this site had when it found the other one away.
+    left_at: Option<VersionVector>,
     /// Since when this site needs its dataset and cannot take it, and how many dropped batches it lacked then.
     stalled: Option<(Mono, u64)>,
     /// What this site had when it found that it needs the other's dataset.
@@ -150,6 +164,7 @@ impl Exchange {
             serial: 0,
             safe: None,
             is_whole: false,
+            is_current: false,
             joins,
             agreed_elsewhere: VersionVector::default(),
             memory: Memory::unlimited(),
@@ -157,6 +172,9 @@ impl Exchange {
             sync: None,
             has_broken_sync: false,
             may_stabilize: false,
+            forced_by_all: VersionVector::default(),
+            pace: Pace::default(),
+            losses: (0, 0),
             began: None,
             told: BTreeMap::new(),
         }
@@ -234,7 +252,10 @@ impl Exchange {
             (Message::FullSyncWanted, Connection::Dialed(_)) => peer.wants_full_sync = peer.is_answering,
             (_, Connection::Dialed(_)) => self.fail(connection, "it sends data over the wrong connection"),
             (Message::Batch(bytes), _) => match Batch::read(bytes) {
-                Some(batch) => peer.waiting.entry(batch.version.writer).or_default().push_back(batch),
+                Some(batch) => {
+                    self.pace.arrived(&batch);
+                    peer.waiting.entry(batch.version.writer).or_default().push_back(batch);
+                }
                 None => self.fail(connection, "a batch is not understood"),
             },
             (Message::Publish { channel, message }, _) => {
@@ -257,8 +278,9 @@ impl Exchange {
     /// To be called ten times a second.
     pub fn tick(&mut self, ledger: Option<&Ledger>, now: Now) {
         self.may_stabilize = true;
+        self.pace.tick();
         let is_new = now.mono < *self.began.get_or_insert(now.mono) + CONNECTING_TIME;
-        let may_fork = self.shared(ledger).is_some_and(|ledger| ledger.is_upgraded);
+        let may_fork = self.shared(ledger).is_some_and(|ledger| ledger.is_upgraded());
         self.memory.tick(may_fork, is_new, self.peers.values().all(|peer| peer.connected().is_some()));
         if let Some(ledger) = ledger {
             self.take_reports(ledger);
@@ -283,18 +305,22 @@ impl Exchange {
             return Some(record);
         }
         let ledger = self.shared(ledger)?;
-        let can_upgrade = |peer: &Peer| peer.status.as_ref().is_some_and(|status| status.can_upgrade);
-        if !ledger.is_upgraded && self.peers.values().all(can_upgrade) {
-            return Some(Record::Upgrade);
+        let known = |peer: &Peer| peer.status.as_ref().map_or(Protocol::First, |status| status.protocol);
+        let protocol = self.peers.values().map(known).fold(Protocol::NEWEST, Protocol::min);
+        if protocol > ledger.protocol {
+            return Some(Record::Upgrade(protocol));
         }
         let trimming = self.next_trimming_record(ledger);
-        trimming
-            .or_else(|| self.next_batch(ledger).map(Record::Batch))
-            .or_else(|| self.next_stable_record(ledger))
+        trimming.or_else(|| self.next_batches(ledger)).or_else(|| self.next_stable_record(ledger))
     }
 
     pub fn next_action(&mut self) -> Option<Action> {
         self.actions.pop_front()
+    }
+
+    /// The other sites, each with its [`Status::losses`].
+    pub fn losses_elsewhere(&self) -> impl Iterator<Item = (&str, (u64, u64))> {
+        self.peers.iter().filter_map(|(site, peer)| Some((site.as_str(), peer.status.as_ref()?.losses)))
     }
 
     /// The connections that carry data to other sites, with the names of those.
@@ -339,7 +365,8 @@ impl Exchange {
             lead_ms: self.peers[to].lead_ms,
             synced_bytes: self.sync.as_ref().map_or(0, |sync| sync.recorded_bytes),
             is_stuck: self.peers[to].has_late_batch,
-            can_upgrade: true,
+            protocol: Protocol::NEWEST,
+            losses: self.losses,
             agreed: of_ledger(|ledger| &ledger.agreed),
             whole_databases: self.options.whole_databases.clone(),
             will_fork: self.will_fork(),

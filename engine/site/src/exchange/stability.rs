@@ -1,15 +1,17 @@
-//! Causal stability: versions are dropped, and batches leave the log, when every site has reported them as safe.
+//! Causal stability: versions are dropped when every site has reported their batches as safe. The batches stay in the
+//! backlog for a while: a site that turns out to lack them merges them like any others, and the rest take its dataset.
 //!
-//! While a site is away, both grow up to their common limit. Then, as far as needed:
+//! While a site is away, the log and the versions grow up to their common limit. Then, as far as needed:
 //!
-//! 1. Batches leave the log. That site will need a full sync.
-//! 2. At three quarters of the limit, versions are forced stable. That site will have to rebase.
+//! 1. Batches leave the log. That site will need a full sync, and merges its writes into it.
+//! 2. When edits take three quarters of the limit, versions are forced stable, and the connected sites follow. Once all of
+//!    them have, none will merge a concurrent batch, so they drop their edits too. The site that is away has to rebase.
 //! 3. If versions stay above the limit, this site forks. All others will have to rebase, so only one of those that are
 //!    connected does it.
 
 use super::{Exchange, Peer};
 use crate::ledger::Ledger;
-use crate::message::Status;
+use crate::message::{Protocol, Status};
 use crate::record::Record;
 use crate::version_vector::{VersionVector, Writer};
 
@@ -24,12 +26,18 @@ const EXCESS_TICKS_MAX: u32 = 10;
 /// The announcement has so many ticks to reach the others.
 const ANNOUNCING_TICKS: u32 = 10;
 
+/// Versions that count for more than this part of the limit are forced stable.
+pub fn version_share_bytes(limit_bytes: u64) -> u64 {
+    limit_bytes.max(COMMON_LIMIT_BYTES_MIN) / 4 * 3
+}
+
 #[derive(Clone, Debug)]
 pub(super) struct Report {
     /// `None` if its sender reports nothing yet.
     safe: Option<VersionVector>,
     /// The report counts when these batches are here. Some of them are concurrent with `safe`.
     after: VersionVector,
+    stable: VersionVector,
     unix_ms: u64,
     /// The sites from which its sender still took batches.
     peers: Vec<String>,
@@ -41,6 +49,7 @@ pub(super) struct Memory {
     pub bytes_max: u64,
     pub log_bytes_max: u64,
     pub version_bytes: u64,
+    backlog_bytes_max: u64,
     /// How many ticks have found the versions above the limit.
     excess_ticks: u32,
     /// Versions are forced stable once in a tick.
@@ -70,8 +79,14 @@ impl Memory {
 
 impl Report {
     fn of(status: &Status) -> Report {
-        let Status { safe, seen, unix_ms, peers, .. } = status;
-        Report { safe: safe.clone(), after: seen.clone(), unix_ms: *unix_ms, peers: peers.clone() }
+        let Status { safe, seen, stable, unix_ms, peers, .. } = status;
+        Report {
+            safe: safe.clone(),
+            after: seen.clone(),
+            stable: stable.clone(),
+            unix_ms: *unix_ms,
+            peers: peers.clone(),
+        }
     }
 }
 
@@ -84,12 +99,19 @@ impl Exchange {
     pub(super) fn take_reports(&mut self, ledger: &Ledger) {
         let is_here = |seen: &VersionVector| ledger.seen.covers(seen);
         self.is_whole |= self.peers.values().all(|peer| peer.answer.as_ref().is_some_and(is_here));
+        // Each site has all that is stable at any, so one answer shows that this dataset is no old one.
+        self.is_current |= self.peers.values().any(|peer| peer.answer.as_ref().is_some_and(is_here));
         for peer in self.peers.values_mut() {
+            peer.left_at = peer
+                .connected()
+                .is_none()
+                .then(|| peer.left_at.take().unwrap_or_else(|| ledger.seen.clone()));
             // Under load the newest report is always early, so an older one has to be kept.
             let newest = peer.status.as_deref().map(Report::of);
             for report in peer.early_report.take().into_iter().chain(newest) {
                 if is_here(&report.after) {
                     peer.settled.clone_from(&report.after);
+                    peer.settled_stable.clone_from(&report.stable);
                     peer.report = Some(report).filter(|report| report.safe.is_some()).or(peer.report.take());
                 } else {
                     peer.early_report.get_or_insert(report);
@@ -126,6 +148,23 @@ impl Exchange {
         }
     }
 
+    pub fn set_backlog(&mut self, bytes_max: u64) {
+        self.memory.backlog_bytes_max = bytes_max;
+    }
+
+    /// Why a write that is made now might have to be reconciled later.
+    pub fn risk_of_loss(&self, ledger: &Ledger) -> Option<&'static str> {
+        let Memory { bytes_max, log_bytes_max, version_bytes, .. } = self.memory;
+        let log_bytes = ledger.log_bytes();
+        if log_bytes + version_bytes >= version_share_bytes(bytes_max) || log_bytes > log_bytes_max / 4 * 3 {
+            Some("has used three quarters of site-log-max-size")
+        } else if !self.is_whole && !self.is_current {
+            Some("has not heard from another site whether its dataset is current")
+        } else {
+            None
+        }
+    }
+
     pub(super) fn next_stable_record(&mut self, ledger: &Ledger) -> Option<Record> {
         let mut stable = ledger.agreed.clone();
         if std::mem::take(&mut self.may_stabilize)
@@ -135,10 +174,47 @@ impl Exchange {
             reports.iter().filter_map(|report| report.safe.as_ref()).for_each(|other| safe.intersect(other));
             stable.unite(&safe);
         }
-        (stable != ledger.agreed || !ledger.dropped.covers(&stable)).then(|| Record::Stable {
-            dropped: ledger.dropping(&stable, &self.options.site, DROPPED_BYTES_MAX).beyond(&ledger.dropped),
+        let dropped = ledger.keeping(&stable, self.memory.backlog_bytes_max, DROPPED_BYTES_MAX);
+        (stable != ledger.agreed || dropped != ledger.dropped).then(|| Record::Stable {
+            dropped: dropped.beyond(&ledger.dropped),
             stable: stable.beyond(&ledger.agreed),
         })
+    }
+
+    /// The connected sites that have all that is stable here, and so go on merging with this one.
+    fn keeping_up<'e>(&'e self, ledger: &'e Ledger) -> impl Iterator<Item = (&'e Peer, &'e Status)> {
+        let connected = self.peers.values().filter_map(|peer| Some((peer, peer.connected()?)));
+        connected.filter(|(_, status)| status.seen.covers(&ledger.stable))
+    }
+
+    /// Step 2, once in a tick.
+    fn next_forcing_record(&mut self, ledger: &Ledger) -> Option<Record> {
+        // Around a fork, sites dial anew. They must not take each other for absent then.
+        if !self.memory.may_force || !ledger.is_upgraded() || self.holds_batches() {
+            return None;
+        }
+        let acts_together = ledger.protocol >= Protocol::Third;
+        let is_pending =
+            acts_together && ledger.stable != ledger.agreed && ledger.stable != self.forced_by_all;
+        let have_followed =
+            self.keeping_up(ledger).all(|(peer, _)| peer.settled_stable.covers(&ledger.stable));
+        // A site that is away must not merge what is written afterwards: it lacks a batch that no log has.
+        let is_excluded = |peer: &Peer| peer.left_at.as_ref().is_none_or(|had| !had.covers(&ledger.stable));
+        if is_pending && have_followed && self.peers.values().all(is_excluded) {
+            self.forced_by_all.clone_from(&ledger.stable);
+            return Some(Record::ForcedByAll);
+        }
+        self.memory.may_force = false;
+        let mut stable = VersionVector::default();
+        if self.memory.version_bytes > version_share_bytes(self.memory.bytes_max)
+            && (have_followed || !is_pending)
+        {
+            stable.clone_from(&ledger.seen);
+        }
+        let forcing = self.keeping_up(ledger).filter(|(_, it)| acts_together && it.stable != it.agreed);
+        forcing.for_each(|(peer, _)| stable.unite(&peer.settled_stable));
+        self.keeping_up(ledger).for_each(|(peer, _)| stable.intersect(&peer.settled));
+        (!ledger.stable.covers(&stable)).then_some(Record::ForcedStable(stable))
     }
 
     /// A fork empties the log. If two connected sites forked, neither could rebase its last writes. So the last name goes
@@ -165,27 +241,26 @@ impl Exchange {
 
     /// What keeps the log and the versions within their limit.
     pub(super) fn next_trimming_record(&mut self, ledger: &Ledger) -> Option<Record> {
-        let Memory { bytes_max, log_bytes_max, version_bytes, may_force, .. } = self.memory;
-        let forks = self.is_fork_due(ledger);
-        if forks && ledger.log_bytes() <= TRIMMED_BYTES_MAX {
+        let Memory { bytes_max, log_bytes_max, version_bytes, .. } = self.memory;
+        let (forks, log_bytes) = (self.is_fork_due(ledger), ledger.log_and_backlog_bytes());
+        if forks && log_bytes <= TRIMMED_BYTES_MAX {
             let nobody = Writer::new(0, !self.writer.0);
             self.memory.excess_ticks = 0;
             return Some(Record::Fork(vec![(nobody, self.options.site.clone(), ledger.seen.of(nobody) + 1)]));
         }
-        // Around a fork, sites dial anew. They must not take each other for absent then.
-        if ledger.is_upgraded && may_force && version_bytes > bytes_max / 4 * 3 && !self.holds_batches() {
-            // The sites that keep up go on merging with this one.
-            let mut stable = ledger.seen.clone();
-            let keeps_up = |peer: &&Peer| peer.connected().is_some_and(|it| it.seen.covers(&ledger.stable));
-            self.peers.values().filter(keeps_up).for_each(|peer| stable.intersect(&peer.settled));
-            self.memory.may_force = false;
-            if !ledger.stable.covers(&stable) {
-                return Some(Record::ForcedStable(stable));
-            }
+        if ledger.protocol >= Protocol::Third
+            && ledger.stable != ledger.agreed
+            && !ledger.dropped.covers(&ledger.stable)
+        {
+            let dropped = ledger.dropping(&ledger.stable, &self.options.site, TRIMMED_BYTES_MAX);
+            return Some(Record::Stable { stable: VersionVector::default(), dropped });
+        }
+        if let Some(record) = self.next_forcing_record(ledger) {
+            return Some(record);
         }
         let room = if forks { 0 } else { bytes_max - version_bytes.min(bytes_max / 8 * 7) };
-        let excess = ledger.log_bytes().checked_sub(room.min(log_bytes_max)).filter(|excess| *excess > 0)?
-            + log_bytes_max / 16;
+        let excess =
+            log_bytes.checked_sub(room.min(log_bytes_max)).filter(|excess| *excess > 0)? + log_bytes_max / 16;
         let seen_by_all = self.seen_by_all(ledger);
         let within = [&ledger.agreed, &seen_by_all]
             .into_iter()

@@ -72,8 +72,8 @@ impl fmt::Display for Standing {
             Standing::Joining(sites) => write!(f, "takes no writes before it has met {}", sites.join(", ")),
             Standing::Syncing(site) => write!(f, "receives the dataset of {site}"),
             Standing::Outdated => f.write_str(
-                "has less than it once reported, as after a restored backup, and takes no writes. When all sites are \
-                 connected it takes the dataset of one, and keeps what it has written",
+                "has less than it once reported, as after a restored backup, and takes no writes until it has the \
+                 rest. Beyond the backlogs, that needs all sites to be connected",
             ),
         }
     }
@@ -105,7 +105,7 @@ impl fmt::Display for PeerState {
             PeerState::OneWay { is_incoming: false } => f.write_str("answers, but does not connect to this site: check its site-peers"),
             PeerState::Refused(reason) => write!(f, "is not connected: {reason}"),
             PeerState::Joining => f.write_str("needs a whole dataset"),
-            PeerState::Outdated => f.write_str("has less than it once reported, as after a restored backup, and needs a whole dataset"),
+            PeerState::Outdated => f.write_str("has less than it once reported, as after a restored backup"),
             PeerState::Parted => f.write_str(
                 "has parted from this site: each has writes that the other cannot merge any more. The two reconcile \
                  their keys, unless a site runs an older release",

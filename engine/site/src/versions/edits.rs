@@ -12,6 +12,11 @@ use crate::effect::{Kind, Step};
 use crate::store::{Content, Key, Store};
 use crate::version_vector::VersionVector;
 
+/// About what is kept of an edit besides its bytes.
+pub(super) const EDIT_BYTES: usize = 160;
+/// Added to a stored flag if `emptied` follows.
+const HAS_EMPTIED: u64 = 2;
+
 #[derive(Clone, Debug, Default)]
 pub(super) struct Edits {
     root: Place,
@@ -23,6 +28,9 @@ pub(super) struct Edits {
     log: Vec<Logged>,
     /// See [`Store::edit`].
     remains: Vec<u8>,
+    /// The edits with [`Operation::Emptied`] that no other has seen.
+    emptied: Vec<Mark>,
+    has_late_increment: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -40,17 +48,27 @@ pub(super) struct Stored<'a, S> {
     pub name: &'a [u8],
 }
 
-impl<S: Store> Target for (&mut Stored<'_, S>, &mut Vec<u8>) {
+struct Shown<'t, 'a, S> {
+    stored: &'t mut Stored<'a, S>,
+    remains: &'t mut Vec<u8>,
+    has_late_increment: &'t mut bool,
+}
+
+impl<S: Store> Target for Shown<'_, '_, S> {
     fn edit(&mut self, edit: &Edit<'_>) -> bool {
-        self.0.store.edit(self.0.key, self.0.name, edit, self.1)
+        self.stored.store.edit(self.stored.key, self.stored.name, edit, self.remains)
     }
 
     fn number(&self, path: &[Segment<'_>], _: Number) -> Option<Number> {
-        self.0.store.number(self.0.key, self.0.name, path)
+        self.stored.store.number(self.stored.key, self.stored.name, path)
     }
 
     fn set_number(&mut self, path: &[Segment<'_>], number: Number) {
-        self.0.store.set_number(self.0.key, self.0.name, path, number);
+        self.stored.store.set_number(self.stored.key, self.stored.name, path, number);
+    }
+
+    fn note_late(&mut self) {
+        *self.has_late_increment = true;
     }
 }
 
@@ -82,8 +100,10 @@ impl Element {
         }
         let edits = self.edits.get_or_insert_default();
         edits.enter(&edit, mark);
+        edits.emptied.clear();
         match edit.operation {
             Operation::Patch(patch, undo) => edits.patches.add(mark, (patch, undo), None),
+            Operation::Emptied(remains) => (edits.emptied, edits.remains) = (vec![mark], remains.to_vec()),
             _ => _ = edits.root.merge(edit, mark, &edits.seen, &mut Done),
         }
         if !self.values.is_empty() {
@@ -139,7 +159,7 @@ impl Element {
     /// The store has the element no more.
     pub fn hide(&mut self) {
         if let Some(edits) = &mut self.edits {
-            (edits.root, edits.patches, edits.remains) = Default::default();
+            (edits.root, edits.patches, edits.remains, edits.emptied) = Default::default();
         }
     }
 
@@ -157,6 +177,7 @@ impl Element {
             }
         }
         edits.log = log;
+        edits.put_in_order(stored);
         self.edits = Some(edits);
     }
 
@@ -182,7 +203,8 @@ impl Element {
             self.edits.take_if(|edits| {
                 edits.root.drop_until(period);
                 edits.patches.drop_while(|mark| mark.period <= period);
-                edits.root.is_empty() && edits.patches.is_empty()
+                edits.emptied.retain(|mark| mark.period > period);
+                edits.root.is_empty() && edits.patches.is_empty() && edits.emptied.is_empty()
             });
         }
         !self.is_empty()
@@ -203,17 +225,54 @@ impl Edits {
         knew: &VersionVector,
         stored: &mut Stored<'_, S>,
     ) -> bool {
-        let Operation::Patch(patch, undo) = edit.operation else {
-            return self.root.merge(edit, mark, knew, &mut (stored, &mut self.remains));
-        };
-        stored.store.edit_string(stored.key, |string| self.patches.add(mark, (patch, undo), Some(string)));
-        true
+        if let Operation::Patch(patch, undo) = edit.operation {
+            stored
+                .store
+                .edit_string(stored.key, |string| self.patches.add(mark, (patch, undo), Some(string)));
+            return true;
+        }
+        let Edits { root, remains, emptied, has_late_increment, .. } = self;
+        if !remains.is_empty() {
+            stored.store.show_empty(stored.key, remains);
+        }
+        emptied.retain(|other| !knew.has(other.version));
+        let is_emptying = matches!(edit.operation, Operation::Emptied(_));
+        emptied.extend(is_emptying.then_some(mark));
+        let counts =
+            is_emptying || root.merge(edit, mark, knew, &mut Shown { stored, remains, has_late_increment });
+        if !emptied.is_empty() {
+            stored.store.hide_empty(stored.key, remains);
+        }
+        counts
+    }
+
+    pub fn is_in_order(&self) -> bool {
+        !self.has_late_increment && self.patches.is_in_order()
+    }
+
+    /// Returns how many steps that took.
+    pub fn put_in_order<S: Store>(&mut self, stored: &mut Stored<'_, S>) -> usize {
+        let Edits { root, patches, remains, has_late_increment, .. } = self;
+        let mut steps = 0;
+        if !patches.is_in_order() {
+            stored.store.edit_string(stored.key, |string| steps += patches.put_in_order(string));
+            patches.sort();
+        }
+        if std::mem::take(has_late_increment) {
+            steps += root.put_in_order(&mut Vec::new(), &mut Shown { stored, remains, has_late_increment });
+        }
+        steps
+    }
+
+    pub fn memory_bytes(&self) -> usize {
+        let logged: usize = self.log.iter().map(|it| EDIT_BYTES + it.edit.len()).sum();
+        logged.max(self.root.memory_bytes() + self.patches.memory_bytes())
     }
 
     pub fn write(&self, out: &mut Vec<u8>) {
         self.root.write(out);
         self.patches.write(out);
-        out.flag(self.are_ordered);
+        out.number(u64::from(self.are_ordered) + if self.emptied.is_empty() { 0 } else { HAS_EMPTIED });
         self.seen.write(out);
         out.list(&self.log, |out, logged| {
             logged.mark.write(out);
@@ -221,6 +280,9 @@ impl Edits {
             out.string(&logged.edit);
         });
         out.string(&self.remains);
+        if !self.emptied.is_empty() {
+            out.list(&self.emptied, |out, mark| mark.write(out));
+        }
     }
 
     pub fn read(from: &mut Reader<'_>) -> Option<Edits> {
@@ -231,13 +293,16 @@ impl Edits {
                 edit: from.string()?.into(),
             })
         };
+        let (root, patches, flags) = (Place::read(from, 0)?, Patches::read(from)?, from.number()?);
         Some(Edits {
-            root: Place::read(from, 0)?,
-            patches: Patches::read(from)?,
-            are_ordered: from.flag()?,
+            root,
+            patches,
+            are_ordered: flags & 1 != 0,
             seen: VersionVector::read(from)?,
             log: from.list(logged)?,
             remains: from.string()?.to_vec(),
+            emptied: if flags & HAS_EMPTIED == 0 { Vec::new() } else { from.list(Mark::read)? },
+            has_late_increment: false,
         })
     }
 }

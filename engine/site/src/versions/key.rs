@@ -5,12 +5,12 @@
 
 use std::collections::BTreeMap;
 
-use super::Author;
-use super::edits::{Edits, Stored};
+use super::edits::{EDIT_BYTES, Edits, Stored};
 use super::element::{Element, Value};
 use super::kinds::KindSummary;
 use super::name::Name;
 use super::places::Mark;
+use super::{Author, Unordered};
 use crate::codec::{Put, Reader};
 use crate::effect::{Change, Kind, Merging, Step};
 use crate::store::{Content, Key, Store};
@@ -18,8 +18,6 @@ use crate::version_vector::Version;
 
 /// Unpacking more elements for each write would take too long.
 const PLAIN_ELEMENTS_MAX: usize = 8;
-/// About what is kept of an edit besides its bytes.
-const EDIT_BYTES: usize = 160;
 /// Added to the kind of a stored element that has edits.
 const HAS_EDITS: u8 = 64;
 
@@ -29,8 +27,9 @@ pub(super) struct KeyVersions {
     /// Concurrent expiry times. They outlast the key, since an element may be on its way.
     times: Vec<(Version, Option<u64>)>,
     times_period: u64,
-    /// About what edits and the first contents of edited values take.
+    /// About what the contents of its values take, and what its edits take.
     pub held_bytes: usize,
+    pub edit_bytes: usize,
     /// Only while there are several kinds, and not always then.
     summary: Option<Box<KindSummary>>,
 }
@@ -65,10 +64,28 @@ impl KeyVersions {
 
     fn count_held(&mut self, change: Change<'_>) {
         match change {
-            Change::Put { kind: Kind::Whole, bytes, .. } => self.held_bytes = bytes.len(),
-            Change::Edit { edit, .. } => self.held_bytes += edit.len() + EDIT_BYTES,
+            Change::Put { kind: Kind::Whole, bytes, .. } => {
+                (self.held_bytes, self.edit_bytes) = (bytes.len(), 0)
+            }
+            Change::Edit { edit, .. } => self.edit_bytes += edit.len() + EDIT_BYTES,
             _ => {}
         }
+    }
+
+    /// Counts what its contents and edits take.
+    pub fn count_bytes(&mut self) {
+        let contents = self.elements.values().flat_map(|it| &it.values).filter_map(|it| it.content.as_ref());
+        self.held_bytes = contents.map(|content| content.bytes.len()).sum();
+        self.edit_bytes = self.elements.values().flat_map(|it| &it.edits).map(|it| it.memory_bytes()).sum();
+    }
+
+    /// Whether it has an expiry time that an author had not seen, that is later than the author's clock, and that `counts`.
+    pub fn is_prolonged(&self, author: Author<'_>, counts: impl Fn(Version) -> bool) -> bool {
+        let is_later = |time: &Option<u64>| time.is_none_or(|time| time > author.version.unix_ms);
+        let is_same_key =
+            self.elements.is_empty() || self.elements.values().any(|it| it.is_partly_known(author.knew));
+        is_same_key
+            && self.times.iter().any(|(by, time)| !author.knew.has(*by) && is_later(time) && counts(*by))
     }
 
     /// The first period whose end drops something.
@@ -152,6 +169,7 @@ impl KeyVersions {
             times: from.list(|from| Some((Version::read(from)?, from.time()?)))?,
             times_period: from.number()?,
             held_bytes: 0,
+            edit_bytes: 0,
             summary: None,
         })
     }
@@ -165,6 +183,7 @@ pub(super) struct Merge<'a, S> {
     pub author: Author<'a>,
     pub period: u64,
     pub conflicts: &'a mut u64,
+    pub unordered: &'a mut Unordered,
 }
 
 impl<S: Store> Merge<'_, S> {
@@ -324,6 +343,9 @@ impl<S: Store> Merge<'_, S> {
                 let stored = &mut Stored { store: self.store, key: self.key, kind, name };
                 *self.conflicts +=
                     u64::from(!element.merge_edit((edit, mark, self.author.knew), stored, is_shown));
+                if element.edits.as_ref().is_some_and(|edits| !edits.is_in_order()) {
+                    self.unordered.entry((self.key.db, self.key.name.into(), place.clone())).or_default();
+                }
                 false
             }
             Change::Step { on, step, .. } => self.step(&mut element, (kind, name), (on, step), is_shown),
@@ -337,6 +359,13 @@ impl<S: Store> Merge<'_, S> {
                 [] => self.store.remove(self.key, name),
                 [only] if kind != Kind::Whole && element.edits.is_none() => {
                     only.content.take().inspect(|content| self.store.put(self.key, kind, name, content));
+                }
+                // Uniting takes far longer than a PFADD, so it is done once for all of a record.
+                _ if matches!(change, Change::Put { merging: Merging::Sketch, .. })
+                    && self.store.head(self.key).is_some() =>
+                {
+                    self.store.touch(self.key);
+                    self.unordered.insert((self.key.db, self.key.name.into(), place.clone()), true);
                 }
                 _ => element.show(&mut Stored { store: self.store, key: self.key, kind, name }),
             }

@@ -12,16 +12,19 @@ mod element;
 mod key;
 mod kinds;
 mod name;
+mod ordered;
 mod patches;
 mod places;
 mod sum;
 
+use std::collections::BTreeMap;
 use std::hash::BuildHasher;
 use std::sync::Arc;
 
 use foldhash::fast::FixedState;
 use squall_base::allocation::{allocation_bytes, arc_bytes, box_bytes, btree_bytes};
 
+use self::edits::Stored;
 use self::element::Element;
 pub use self::element::Value;
 use self::key::{KeyVersions, Merge};
@@ -42,13 +45,20 @@ pub(crate) struct Author<'a> {
     pub knew: &'a VersionVector,
 }
 
+/// The elements with late edits, by database, key, kind and name. True for a HyperLogLog whose values are not united yet.
+type Unordered = BTreeMap<(usize, Name, (Kind, Name)), bool>;
+
 #[derive(Clone, Debug)]
 pub struct Versions {
     keys: Table<Row>,
     hasher: FixedState,
     bytes: usize,
+    edit_bytes: usize,
     period: u64,
     sweep: Sweep,
+    unordered: Unordered,
+    /// How many steps it has taken so far to put late edits in order.
+    pub ordering_steps: usize,
     /// With so many rows, small ones are packed.
     #[doc(hidden)]
     pub packs_from: usize,
@@ -138,8 +148,14 @@ impl Form {
                     + btree_bytes::<(Kind, Name), Element>(elements)
                     + elements * box_bytes::<Value>()
                     + versions.held_bytes
+                    + versions.edit_bytes
             }
         }
+    }
+
+    #[inline]
+    fn edit_bytes(&self) -> usize {
+        if let Form::General(versions) = self { versions.edit_bytes } else { 0 }
     }
 
     fn into_general(self) -> Arc<KeyVersions> {
@@ -183,8 +199,9 @@ impl Form {
                 let is_early = over.agreed < last && !versions.has_single_values();
                 let versions = Arc::make_mut(versions);
                 versions.drop_until(if is_early { over.agreed } else { last });
-                // Nearly all of it has become stable.
-                versions.held_bytes *= usize::from(is_early);
+                if !is_early {
+                    versions.count_bytes();
+                }
                 !versions.is_empty()
             }
         }
@@ -212,6 +229,9 @@ impl Versions {
         Versions {
             keys: Table::default(),
             bytes: 0,
+            edit_bytes: 0,
+            unordered: Unordered::new(),
+            ordering_steps: 0,
             sweep: Sweep::default(),
             hasher: FixedState::with_seed(seed),
             period: 1,
@@ -227,6 +247,11 @@ impl Versions {
 
     pub fn memory_bytes(&self) -> usize {
         self.bytes
+    }
+
+    /// The part of [`Versions::memory_bytes`] that grows with the number of writes, and not with the dataset.
+    pub fn edit_bytes(&self) -> usize {
+        self.edit_bytes
     }
 
     pub(crate) fn keys(&self) -> impl Iterator<Item = Key<'_>> {
@@ -273,6 +298,17 @@ impl Versions {
     ) -> bool {
         let is_seen = |element: &Element| element.is_partly_known(knew);
         self.find(key).and_then(|form| form.with_element(kind, name, is_seen)).unwrap_or(true)
+    }
+
+    /// Whether a batch that `counts` has prolonged the key, and the author of `version`, who `knew` these, had not seen that.
+    pub fn is_prolonged(
+        &self,
+        key: Key<'_>,
+        (version, knew): (Version, &VersionVector),
+        counts: impl Fn(Version) -> bool,
+    ) -> bool {
+        let versions = self.find(key).cloned().map(Form::into_general);
+        versions.is_some_and(|versions| versions.is_prolonged(Author { version, knew }, counts))
     }
 
     /// The values of a key that have versions, each with its kind and the name of its element.
@@ -326,9 +362,28 @@ impl Versions {
         act: impl FnOnce(&mut Merge<'_, S>),
     ) {
         let mut versions = self.take(key).map(Form::into_general).unwrap_or_default();
-        let (period, conflicts) = (self.period, &mut self.conflicts);
-        act(&mut Merge { key, versions: Arc::make_mut(&mut versions), store, author, period, conflicts });
+        let (period, conflicts, unordered) = (self.period, &mut self.conflicts, &mut self.unordered);
+        let changed = Arc::make_mut(&mut versions);
+        act(&mut Merge { key, versions: changed, store, author, period, conflicts, unordered });
         self.keep(key, versions);
+    }
+
+    /// Gives the edits that have come late their places, unites HyperLogLogs, and shows the result.
+    pub fn put_in_order(&mut self, store: &mut impl Store) {
+        while let Some(((db, name, place), is_ununited)) = self.unordered.pop_first() {
+            let key = Key { db, name: &name };
+            if let Some(row) = self.keys.get_mut(hash(&self.hasher, key), |row| row.key() == key)
+                && let Form::General(versions) = &mut row.form
+                && let Some(element) = Arc::make_mut(versions).elements.get_mut(&place)
+            {
+                let is_shown = store.head(key).is_some_and(|(shown, _)| shown == place.0);
+                let stored = &mut Stored { store, key, kind: place.0, name: &place.1 };
+                if is_ununited && is_shown && element.is_held() {
+                    element.show(stored);
+                }
+                self.ordering_steps += element.edits.as_mut().map_or(0, |edits| edits.put_in_order(stored));
+            }
+        }
     }
 
     /// Only what has a version can be unseen, so the other keys need no look.
@@ -387,7 +442,9 @@ impl Versions {
             began.0 = Over::default();
         }
         *end = self.keys.retain_some(*end, SWEPT_BYTES, |row| {
+            self.edit_bytes -= row.form.edit_bytes();
             let (before, is_left) = (row.memory_bytes(), row.form.drop_until(*until));
+            self.edit_bytes += if is_left { row.form.edit_bytes() } else { 0 };
             self.bytes = self.bytes - before + if is_left { row.memory_bytes() } else { 0 };
             (is_left, before)
         });
@@ -399,6 +456,7 @@ impl Versions {
         self.keys.retain(|row| {
             let is_kept = keeps(row.key());
             self.bytes -= if is_kept { 0 } else { row.memory_bytes() };
+            self.edit_bytes -= if is_kept { 0 } else { row.form.edit_bytes() };
             is_kept
         });
     }
@@ -410,6 +468,7 @@ impl Versions {
     fn take(&mut self, key: Key<'_>) -> Option<Form> {
         let row = self.keys.remove(hash(&self.hasher, key), |row| row.key() == key)?;
         self.bytes -= row.memory_bytes();
+        self.edit_bytes -= row.form.edit_bytes();
         Some(row.form)
     }
 
@@ -422,8 +481,10 @@ impl Versions {
     #[inline]
     fn insert(&mut self, key: Key<'_>, form: Form) {
         let hash = hash(&self.hasher, key);
+        self.edit_bytes += form.edit_bytes();
         if let Some(row) = self.keys.get_mut(hash, |row| row.key() == key) {
             self.bytes = self.bytes + form.heap_bytes() - row.form.heap_bytes();
+            self.edit_bytes -= row.form.edit_bytes();
             row.form = form;
         } else {
             let row = Row { db: key.db, name: key.name.into(), form };
@@ -449,10 +510,8 @@ impl Versions {
         let key = Key { db: from.index()?, name: from.string()? };
         let form = match from.flag()? {
             true => {
-                let before = from.0.len();
                 let mut versions = KeyVersions::read(from)?;
-                versions.held_bytes =
-                    2 * (before - from.0.len()) * usize::from(!versions.has_single_values());
+                versions.count_bytes();
                 Form::of(Arc::new(versions), self.keys.len() >= self.packs_from)
             }
             false => {

@@ -1,17 +1,18 @@
 //! The patches of a string that are not stable. Every site applies them in the order of their stamps: one that comes
 //! late is applied after the later ones were undone.
 
+use super::edits::EDIT_BYTES;
+use super::ordered::Ordered;
 use super::places::Mark;
 use crate::codec::{Put, Reader};
 use crate::edit::{Patch, Undo};
 use crate::version_vector::VersionVector;
 
 #[derive(Clone, Debug, Default)]
-pub(super) struct Patches(Vec<Applied>);
+pub(super) struct Patches(Ordered<Applied>);
 
 #[derive(Clone, Debug)]
 struct Applied {
-    mark: Mark,
     patch: Box<[u8]>,
     len_before: usize,
     overwritten: Vec<u8>,
@@ -39,16 +40,35 @@ impl Patches {
         self.0.is_empty()
     }
 
+    pub fn is_in_order(&self) -> bool {
+        self.0.is_in_order()
+    }
+
+    pub fn memory_bytes(&self) -> usize {
+        self.0.iter().map(|(_, it)| EDIT_BYTES + it.patch.len() + it.overwritten.len()).sum()
+    }
+
     /// `string` is `None` for a patch of this site, which is applied already.
     pub fn add(&mut self, mark: Mark, (patch, undo): (Patch<'_>, Undo<'_>), string: Option<&mut Vec<u8>>) {
-        let (at, mut bytes) = (self.0.partition_point(|other| other.mark.rank() <= mark.rank()), Vec::new());
+        let mut bytes = Vec::new();
         patch.write(&mut bytes);
         let (len_before, overwritten) = (undo.len, undo.overwritten.to_vec());
-        self.0.insert(at, Applied { mark, patch: bytes.into(), len_before, overwritten });
-        if let Some(string) = string {
-            self.0[at + 1..].iter().rev().for_each(|later| later.undo(string));
-            self.0[at..].iter_mut().for_each(|patch| patch.apply(string));
-        }
+        let mut applied = Applied { patch: bytes.into(), len_before, overwritten };
+        string.into_iter().for_each(|string| applied.apply(string));
+        self.0.push(mark, applied);
+    }
+
+    /// Returns how many patches were applied again.
+    pub fn put_in_order(&mut self, string: &mut Vec<u8>) -> usize {
+        let Some(first) = self.0.first_misplaced() else { return 0 };
+        self.0[first..].iter().rev().for_each(|(_, later)| later.undo(string));
+        self.0.sort_from(first).iter_mut().for_each(|(_, patch)| patch.apply(string));
+        self.0.len() - first
+    }
+
+    /// For a string that this site has evicted.
+    pub fn sort(&mut self) {
+        self.0.sort_from(self.0.first_misplaced().unwrap_or(self.0.len()));
     }
 
     /// A change without a stamp. Its author had seen only stable patches, so it comes before all others.
@@ -58,23 +78,24 @@ impl Patches {
         string: &mut Vec<u8>,
         change: impl FnOnce(&mut Vec<u8>),
     ) {
+        self.put_in_order(string);
         self.drop_while(|mark| knew.has(mark.version));
         self.undo(string);
         change(string);
-        self.0.iter_mut().for_each(|patch| patch.apply(string));
+        self.0.sort_from(0).iter_mut().for_each(|(_, patch)| patch.apply(string));
     }
 
     pub fn undo(&self, string: &mut Vec<u8>) {
-        self.0.iter().rev().for_each(|patch| patch.undo(string));
+        self.0.iter().rev().for_each(|(_, patch)| patch.undo(string));
     }
 
     pub fn drop_while(&mut self, is_stable: impl Fn(&Mark) -> bool) {
-        self.0.drain(..self.0.iter().take_while(|patch| is_stable(&patch.mark)).count());
+        self.0.drop_while(is_stable);
     }
 
     pub fn write(&self, out: &mut Vec<u8>) {
-        out.list(&self.0, |out, applied| {
-            applied.mark.write(out);
+        out.list(self.0.iter(), |out, (mark, applied)| {
+            mark.write(out);
             out.string(&applied.patch);
             out.number(applied.len_before as u64);
             out.string(&applied.overwritten);
@@ -82,10 +103,14 @@ impl Patches {
     }
 
     pub fn read(from: &mut Reader<'_>) -> Option<Patches> {
-        let applied = |from: &mut Reader<'_>| {
+        let mut patches = Ordered::default();
+        for _ in 0..from.number()? {
             let (mark, patch) = (Mark::read(from)?, from.string()?.into());
-            Some(Applied { mark, patch, len_before: from.index()?, overwritten: from.string()?.to_vec() })
-        };
-        from.list(applied).map(Patches)
+            patches.push(
+                mark,
+                Applied { patch, len_before: from.index()?, overwritten: from.string()?.to_vec() },
+            );
+        }
+        patches.is_in_order().then_some(Patches(patches))
     }
 }

@@ -11,6 +11,7 @@
 
 use std::collections::BTreeMap;
 
+use super::edits::EDIT_BYTES;
 use super::name::Name;
 use super::sum::Sum;
 use crate::codec::{Put, Reader};
@@ -26,6 +27,9 @@ pub(super) trait Target {
     fn number(&self, path: &[Segment<'_>], from: Number) -> Option<Number>;
 
     fn set_number(&mut self, path: &[Segment<'_>], number: Number);
+
+    /// An increment has come after a later one.
+    fn note_late(&mut self) {}
 }
 
 /// Which edit has changed a place.
@@ -157,10 +161,46 @@ impl Place {
                 if within.sum.is_none() {
                     within.sum = target.number(&edit.path, from).map(Sum::of);
                 }
-                within.sum.as_mut().map(|sum| target.set_number(&edit.path, sum.add(by, mark))).is_some()
+                let Some(sum) = &mut within.sum else { return false };
+                target.set_number(&edit.path, sum.add(by, mark));
+                if !sum.increments.is_in_order() {
+                    target.note_late();
+                }
+                true
             }
             _ => false,
         }
+    }
+
+    /// Adds up anew the numbers with late increments. `path` leads here. Returns how many steps that took.
+    pub fn put_in_order<'p>(&'p mut self, path: &mut Vec<Segment<'p>>, target: &mut impl Target) -> usize {
+        let Some(within) = &mut self.content else { return 1 };
+        let (mut steps, mut behind) = (1, 0);
+        if let Some(sum) = within.sum.as_mut().filter(|sum| !sum.increments.is_in_order()) {
+            steps += sum.put_in_order();
+            target.set_number(path, sum.total);
+        }
+        let items = within.items.iter_mut().rev().map(|item| {
+            let segment = Segment::FromEnd(behind + item.untouched);
+            behind += item.untouched + usize::from(item.place.removals.is_empty());
+            (segment, &mut item.place)
+        });
+        for (segment, place) in
+            within.names.iter_mut().map(|(name, it)| (Segment::Name(name), it)).chain(items)
+        {
+            path.push(segment);
+            steps += place.put_in_order(path, target);
+            path.pop();
+        }
+        steps
+    }
+
+    /// About what the edits within it take.
+    pub fn memory_bytes(&self) -> usize {
+        let Some(within) = &self.content else { return 0 };
+        let places = within.names.values().chain(within.items.iter().map(|item| &item.place));
+        let increments = within.sum.as_ref().map_or(0, |sum| sum.increments.len());
+        increments * EDIT_BYTES + places.map(|place| EDIT_BYTES + place.memory_bytes()).sum::<usize>()
     }
 
     pub fn sum(&mut self) -> Option<&mut Sum> {

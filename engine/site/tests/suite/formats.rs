@@ -32,7 +32,8 @@ fn messages_are_read_as_they_were_written() {
         safe: Some(seen.clone()),
         origin: Some(u64::MAX),
         lead_ms: -3,
-        can_upgrade: true,
+        protocol: squall_site::Protocol::NEWEST,
+        losses: (7, 3),
         whole_databases: vec![2],
         ..Status::default()
     };

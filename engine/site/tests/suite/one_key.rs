@@ -178,6 +178,7 @@ impl Data {
 
     pub fn merge(&mut self, batch: &Batch) {
         self.state.merge(batch, &mut self.store, |_, _| {});
+        self.state.versions.put_in_order(&mut self.store);
     }
 
     fn known<'w>(&self, writes: &'w [Write]) -> Vec<&'w Write> {

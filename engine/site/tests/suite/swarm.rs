@@ -35,6 +35,8 @@ enum Story {
     LostDisk,
     /// The last site goes back to any earlier state, and writes.
     Backup,
+    /// The same while the backlogs have all that it lacks. Every write keeps its meaning.
+    RecentBackup,
     /// The log of the first site is short.
     FullLog,
     /// All logs are short, and versions count, too.
@@ -86,9 +88,9 @@ fn connection(number: u64, end: usize) -> Connection {
 
 impl World {
     fn new(seed: u64) -> World {
-        use Story::{Backup, Failovers, FullLog, FullLogs, Join, Leave, LostDisk};
-        let story =
-            [Failovers, Join, Leave, LostDisk, Backup, FullLog, FullLogs, FullLogs][seed as usize % 8];
+        use Story::{Backup, Failovers, FullLog, FullLogs, Join, Leave, LostDisk, RecentBackup};
+        let story = [Failovers, Join, Leave, LostDisk, Backup, RecentBackup, FullLog, FullLogs, FullLogs]
+            [seed as usize % 9];
         let mut rng = ChaCha8Rng::seed_from_u64(seed);
         let count = [2, 3, 3, 3, 3, 4][rng.next_u32() as usize % 6];
         let listed = count - usize::from(story == Join);
@@ -180,7 +182,8 @@ impl World {
 
     /// The dataset that a site has received replaces its own.
     fn recover(&mut self, at: usize, recovery: &Recovery) -> Result<(), &'static str> {
-        let may_need_it = matches!(self.story, Story::Backup | Story::FullLog | Story::FullLogs);
+        let may_need_it =
+            matches!(self.story, Story::Backup | Story::RecentBackup | Story::FullLog | Story::FullLogs);
         assert!(*recovery == Recovery::Discard || may_need_it, "a copy without need");
         let (own, mut data) = (self.data(at), self.copies[self.sites[at].copy].clone());
         let own = own.map(|own| own.state.ledger).unwrap_or_default();
@@ -218,6 +221,7 @@ impl World {
             let Site { exchange, past, memory, .. } = &mut self.sites[at];
             let keys = past.last().and_then(Option::as_ref).map_or(0, |data| data.state.versions.keys_len());
             exchange.set_memory(memory.0, Some(memory.1 * keys as u64));
+            exchange.set_backlog(if self.story == Story::RecentBackup { u64::MAX } else { 0 });
             let Some(record) = exchange.next_record(ledger(past)) else { break };
             self.apply(at, &record);
         }
@@ -254,7 +258,7 @@ impl World {
         site.safe = site.past.len() - 1;
         if let Some(ledger) = ledger(&site.past) {
             site.exchange.secured(ledger.seen.clone());
-            if !is_doomed && self.story != Story::Backup {
+            if !is_doomed && !matches!(self.story, Story::Backup | Story::RecentBackup) {
                 self.promised.unite(&ledger.seen);
             }
         }
@@ -320,7 +324,7 @@ impl World {
                 site.exchange.set_options(site.options.clone());
             }
             Story::LostDisk if at == last => self.restart(at, 0),
-            Story::Backup if at == last => {
+            Story::Backup | Story::RecentBackup if at == last => {
                 let changes = self.below(self.sites[at].past.len());
                 self.restart(at, changes);
             }

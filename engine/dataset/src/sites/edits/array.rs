@@ -29,6 +29,11 @@ fn last_inserted(array: &Array) -> Vec<u8> {
     array.last_inserted.into_iter().flat_map(u64::to_be_bytes).collect()
 }
 
+/// What brings it back once it is empty.
+pub(super) fn remains(array: &Array) -> Vec<u8> {
+    [&b"a"[..], &last_inserted(array)].concat()
+}
+
 pub(super) fn apply(
     array: &mut Array,
     path: &[Segment<'_>],
@@ -46,7 +51,7 @@ pub(super) fn apply(
         _ => return None,
     }
     if array.is_empty() {
-        *remains = [&b"a"[..], &last_inserted(array)].concat();
+        *remains = self::remains(array);
     }
     Some(())
 }

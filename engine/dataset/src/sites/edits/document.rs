@@ -3,10 +3,14 @@
 use std::ops::{Deref, Range};
 
 use squall_site::{Key, Number, Operation, Segment};
+use squall_store::Entry;
 use squall_store::document::{self, DEPTH_MAX, Document, JsonValue, View, print};
 
 use super::{Edits, MATCHES_MAX, Type};
 use crate::Dataset;
+
+/// What brings back a document whose last member was deleted.
+pub(in crate::sites) const EMPTY_OBJECT: &[u8] = b"j";
 
 /// A document that a command changes.
 pub struct Editor<'a> {
@@ -84,6 +88,37 @@ impl<'a> Editor<'a> {
         }
         self.document.splice(location, replaced, children);
     }
+}
+
+impl Edits {
+    /// Adds the members of `other` to `own`, in objects of any depth. `None` unless both are objects.
+    pub(super) fn add_members<'a>(
+        &mut self,
+        path: &mut Vec<Segment<'a>>,
+        own: JsonValue<'_>,
+        other: JsonValue<'a>,
+    ) -> Option<()> {
+        let (View::Object(_), View::Object(members)) = (own.view(), other.view()) else { return None };
+        for (name, value) in members {
+            path.push(Segment::Name(name));
+            if own.member(name).and_then(|(_, own)| self.add_members(path, own, value)).is_none() {
+                self.push(Type::Document, path, Operation::Add(&text_of(&Document::copy(value)), 0));
+            }
+            path.pop();
+        }
+        Some(())
+    }
+}
+
+pub(in crate::sites) fn is_empty_object(entry: &Entry) -> bool {
+    let view = entry.collection::<Document>().map(|document| document.value().view());
+    matches!(view, Some(View::Object(members)) if members.is_empty())
+}
+
+/// `None` unless the place is in an object.
+pub(super) fn has_place(document: &Document, path: &[Segment<'_>]) -> Option<bool> {
+    let (_, parent) = locate(document, path.split_last()?.1)?;
+    matches!(parent.view(), View::Object(_)).then(|| locate(document, path).is_some())
 }
 
 /// `None` unless edits are wanted.

@@ -9,12 +9,14 @@ mod vector_set;
 
 use squall_config::EventClass;
 use squall_site::{Edit, Key, Kind, Operation, Patch, Segment};
+use squall_store::document::Document;
 use squall_store::probabilistic::BloomFilter;
 use squall_store::rdb::{self, VersionSeries};
-use squall_store::{Collection, DataType, EncodingLimits, Entry, ModuleType, Value};
+use squall_store::time_series::TimeSeries;
+use squall_store::{Array, Collection, DataType, EncodingLimits, Entry, ModuleType, Value, VectorSet};
 
 pub use self::document::Editor;
-pub(super) use self::document::{number_at, set_number_at};
+pub(super) use self::document::{EMPTY_OBJECT, is_empty_object, number_at, set_number_at};
 use super::author::Author;
 use crate::Dataset;
 
@@ -156,6 +158,59 @@ impl Dataset {
 
 pub(super) fn has_edits(entry: &Entry) -> bool {
     Type::of(entry.data_type()).is_some()
+}
+
+/// Before a command: the edit that follows its others if they remove the last member. `None` if they cannot.
+pub(super) fn emptying(entry: &Entry) -> Option<Vec<u8>> {
+    let of = Type::of(entry.data_type())?;
+    let remains = match of {
+        Type::Document => EMPTY_OBJECT.to_vec(),
+        Type::VectorSet => vector_set::remains(entry.collection::<VectorSet>().filter(|set| set.len() == 1)?),
+        Type::Array => array::remains(entry.collection::<Array>()?),
+        Type::Series | Type::Bloom | Type::CountMin => return None,
+    };
+    Some(Edit { path: vec![of.segment()], operation: Operation::Emptied(&remains) }.to_bytes())
+}
+
+pub(super) fn is_emptying(edit: &[u8]) -> bool {
+    Edit::read(edit).is_some_and(|edit| matches!(edit.operation, Operation::Emptied(_)))
+}
+
+/// See [`squall_site::Store::has_place`]. `None` if the path does not fit the value.
+pub(super) fn has_place(entry: &Entry, path: &[Segment<'_>]) -> Option<bool> {
+    Some(match Type::split(path)? {
+        (Type::Document, path) => document::has_place(entry.collection::<Document>()?, path)?,
+        (Type::Series, [Segment::Name(time)]) => {
+            series::has_sample(entry.collection::<TimeSeries>()?, number_in(time)?)
+        }
+        (Type::VectorSet, [Segment::Name(name)]) => entry.collection::<VectorSet>()?.contains(name),
+        (Type::Array, [Segment::Name([])]) => false,
+        (Type::Array, [Segment::Name(index)]) => {
+            entry.collection::<Array>()?.get(number_in(index)?).is_some()
+        }
+        _ => return None,
+    })
+}
+
+/// See [`squall_site::Store::edits_to_unite`]. A filter and a sketch begin without items.
+pub(super) fn to_unite(entry: &Entry, mut value: Value) -> Option<Vec<Vec<u8>>> {
+    let mut edits = Edits { list: Some(Vec::new()), fit_one_value: false };
+    match Type::of(entry.data_type()).filter(|_| entry.data_type() == value.data_type())? {
+        Type::Document => {
+            let (own, other) = (entry.collection::<Document>()?, Document::downcast_mut(&mut value)?);
+            edits.add_members(&mut Vec::new(), own.value(), other.value())?
+        }
+        Type::Series => edits.put_samples(TimeSeries::downcast_mut(&mut value)?),
+        Type::VectorSet => {
+            edits.put_vectors(entry.collection::<VectorSet>()?, VectorSet::downcast_mut(&mut value)?)?
+        }
+        Type::Array => {
+            let elements = Array::downcast_mut(&mut value)?.range(0, squall_store::array::INDEX_MAX);
+            elements.for_each(|(index, element)| edits.put_in_array(index, &element.to_vec()));
+        }
+        Type::Bloom | Type::CountMin => {}
+    }
+    edits.list
 }
 
 /// The keyspace event of an edit.

@@ -15,9 +15,16 @@ impl Edits {
         if self.align_rules(series)
             && let Some(sample) = series.last_until(time).filter(|sample| sample.time == time)
         {
-            let name = time.to_be_bytes();
-            self.push(Type::Series, &[Segment::Name(&name)], Operation::Put(&sample.value.to_be_bytes()));
+            self.push_sample(sample);
         }
+    }
+
+    pub(super) fn put_samples(&mut self, series: &TimeSeries) {
+        series.samples(0, u64::MAX).for_each(|sample| self.push_sample(sample));
+    }
+
+    fn push_sample(&mut self, Sample { time, value }: Sample) {
+        self.push(Type::Series, &[Segment::Name(&time.to_be_bytes())], Operation::Put(&value.to_be_bytes()));
     }
 
     /// Deletes as [`TimeSeries::delete`] does.
@@ -83,9 +90,13 @@ pub(super) fn apply(
     Some(())
 }
 
+pub(super) fn has_sample(series: &TimeSeries, time: u64) -> bool {
+    series.last_until(time).is_some_and(|sample| sample.time == time)
+}
+
 pub(super) fn unite(series: &mut TimeSeries, other: &TimeSeries) {
     for sample in other.samples(0, u64::MAX) {
-        if series.last_until(sample.time).is_none_or(|own| own.time != sample.time) {
+        if !has_sample(series, sample.time) {
             series.put(sample);
         }
     }

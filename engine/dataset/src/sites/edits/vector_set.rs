@@ -22,6 +22,12 @@ impl Edits {
         }
     }
 
+    /// Puts all elements of `other` into `set`. `None` if they have another shape.
+    pub(super) fn put_vectors(&mut self, set: &VectorSet, other: &VectorSet) -> Option<()> {
+        (shape(set) == shape(other))
+            .then(|| other.names_from(|_| false).for_each(|name| self.put_vector(other, name, CANDIDATES)))
+    }
+
     pub fn set_attributes(&mut self, name: &[u8], attributes: &[u8]) {
         self.push(Type::VectorSet, &[Segment::Name(name)], Operation::Set(attributes));
     }
@@ -75,11 +81,17 @@ pub(super) fn apply(
         _ => return None,
     }
     if set.is_empty() {
-        *remains = [b"v".to_vec(), shape(set)].concat();
-        remains.number(set.links_max() as u64);
-        remains.extend(set.matrix_bytes());
+        *remains = self::remains(set);
     }
     Some(())
+}
+
+/// What brings it back once it is empty.
+pub(super) fn remains(set: &VectorSet) -> Vec<u8> {
+    let mut remains = [b"v".to_vec(), shape(set)].concat();
+    remains.number(set.links_max() as u64);
+    remains.extend(set.matrix_bytes());
+    remains
 }
 
 fn options_in(remains: &[u8]) -> Option<VectorSetOptions> {

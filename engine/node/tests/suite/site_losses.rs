@@ -1,0 +1,234 @@
+//! Only a reconciliation loses writes. It counts them at every site, and keeps the losing values.
+
+use squall_clock::Nanos;
+use squall_node::LOST_VALUES_FILE;
+
+use crate::mesh::{A, B, C, Mesh, port, seconds};
+use crate::site_limits::{figure, limited, reconcile, repeat};
+use crate::sites::{assert_at_rest, assert_says, heal, say, sites, start, start_as};
+
+/// Feeds the file of a site to the plain server `C`, and returns the end of each name there with the reply to `read`.
+fn lost_values(mesh: &mut Mesh, at: usize, read: impl Fn(&str) -> &'static str) -> Vec<String> {
+    let file = mesh.servers[at].disk.files[LOST_VALUES_FILE].clone();
+    mesh.send_raw(C, &file);
+    mesh.run(seconds(1));
+    let mut values: Vec<String> = Vec::new();
+    for name in say(mesh, C, "KEYS lost:*").split_whitespace() {
+        let end = name.splitn(4, ':').last().expect("it has parts");
+        values.push(format!("{end} {}", say(mesh, C, &read(end).replace('@', name))));
+    }
+    values.sort();
+    values
+}
+
+fn overflow_both_logs(mesh: &mut Mesh) {
+    [A, B].into_iter().for_each(|at| repeat(mesh, at, 10_000, "'SET', 'same' .. n, string.rep('x', 100)"));
+}
+
+#[test]
+fn both_sites_count_what_a_reconciliation_loses_and_one_keeps_the_values() {
+    let mesh = &mut limited(2);
+    say(mesh, A, "MSET n 0 equal 0 alone 0; RPUSH l a; SADD s old");
+    heal(mesh);
+    mesh.isolate(A);
+    say(mesh, B, "RPUSH l c; INCR equal; DEL s");
+    mesh.run(seconds(1));
+    say(mesh, A, "INCRBY n 100; RPUSH l b; INCR equal; INCR alone; SADD s new");
+    mesh.run(seconds(1));
+    say(mesh, B, "INCR n");
+    overflow_both_logs(mesh);
+    reconcile(mesh);
+    assert_eq!([say(mesh, A, "MGET n equal alone"), say(mesh, A, "LRANGE l 0 -1")], ["1 1 1", "a b"]);
+    for at in [A, B] {
+        assert_eq!(figure(mesh, at, "site_reconciled_keys"), 4, "n, l, equal and s");
+        assert!(mesh.has_logged(at, "keys may be lost"));
+        assert_says(mesh, at, "SITES", "writes of 4 keys may be lost");
+    }
+    let read = |name: &str| if name.ends_with(":l") { "LRANGE @ 0 -1" } else { "GET @" };
+    assert_eq!(lost_values(mesh, B, read), ["here:equal 1", "here:l a c", "there:n 100"]);
+    assert_at_rest(mesh, &[A, B]);
+}
+
+#[test]
+fn the_file_is_bounded_and_keeps_the_newest_values() {
+    let mesh = &mut limited(2);
+    let old = format!("*2\r\n$4\r\nECHO\r\n$1048540\r\n{}\r\n", "x".repeat(1_048_540)).repeat(32);
+    mesh.servers[B].disk.files.insert(LOST_VALUES_FILE.to_owned(), old.into());
+    mesh.isolate(A);
+    say(mesh, A, &format!("RPUSH l {}", "0123456789 ".repeat(300).trim_end()));
+    (0..300).for_each(|n| _ = say(mesh, A, &format!("RPUSH l {n}")));
+    mesh.run(seconds(1));
+    say(mesh, B, "RPUSH l b");
+    overflow_both_logs(mesh);
+    reconcile(mesh);
+    let file = &mesh.servers[B].disk.files[LOST_VALUES_FILE];
+    assert!(
+        (31 << 20..=32 << 20).contains(&(file.len() + 1_000)) && file.starts_with(b"*2\r\n"),
+        "{}",
+        file.len()
+    );
+    assert!(file.ends_with(b"REPLACE\r\n"));
+}
+
+/// `B` returns to a backup that is older than the backlog.
+fn restore_old_backup(before: &str, since: &str, restored: &str) -> Mesh {
+    let mut whole = sites(2);
+    let mesh = &mut whole;
+    say(mesh, A, &format!("CONFIG SET site-backlog-size 0; {before}"));
+    heal(mesh);
+    let backup = mesh.servers[B].disk.clone();
+    say(mesh, A, since);
+    heal(mesh);
+    mesh.isolate(A);
+    mesh.servers[B].disk = backup;
+    start(mesh, B, 2);
+    say(mesh, B, restored);
+    reconcile(mesh);
+    assert_at_rest(mesh, &[A, B]);
+    whole
+}
+
+#[test]
+fn a_rebase_adds_to_the_keys_that_its_site_had_not_seen() {
+    let writes = |n: u32| {
+        format!(
+            "TS.ADD t {n} 1; BF.ADD f {n}; SETBIT b {} 1; VADD v VALUES 2 1 {n} e{n}; PFADD p {n}; ARSET r {n} x; \
+             JSON.MERGE j $ {{\"o\":{{\"m{n}\":1}}}}; INCR n; SADD s {n}; RPUSH l {n}",
+            1_000 + n
+        )
+    };
+    let since = format!("{}; {}; EXPIRE s 900", writes(1), writes(2));
+    let mesh = &mut restore_old_backup("PFADD p 0", &since, &format!("{}; {}", writes(3), writes(4)));
+    for (read, expected) in [
+        ("TS.RANGE t - + AGGREGATION count 100", "0 4"),
+        ("BF.MEXISTS f 1 2 3 4", "1 1 1 1"),
+        ("BITCOUNT b", "4"),
+        ("VCARD v", "4"),
+        ("PFCOUNT p", "5"),
+        ("ARCOUNT r", "4"),
+        ("JSON.OBJLEN j $.o", "4"),
+        ("GET n", "4"),
+        ("SCARD s", "4"),
+        ("PERSIST s", "1"),
+        ("LLEN l", "4"),
+    ] {
+        assert_eq!(say(mesh, A, read), expected, "{read}");
+    }
+    assert_eq!(figure(mesh, A, "site_reconciled_keys"), 0);
+}
+
+#[test]
+fn a_rebase_edits_no_other_item_and_keeps_what_it_replaces() {
+    let mesh = &mut restore_old_backup(
+        r#"JSON.SET j $ [{"id":1},{"id":2}]; SET k 0; SADD s old"#,
+        r#"JSON.ARRAPPEND j $ {"id":3}; SET k a; SADD s new"#,
+        "JSON.SET j $[0].paid true; SET k b; DEL s",
+    );
+    let reads = ["JSON.GET j", "GET k", "SMEMBERS s"];
+    assert_eq!(reads.map(|read| say(mesh, A, read)), [r#"[{"id":1},{"id":2},{"id":3}]"#, "b", "new"]);
+    assert_eq!([A, B].map(|at| figure(mesh, at, "site_reconciled_keys")), [3; 2]);
+    let read = |name: &str| match name {
+        "here:j" => "JSON.GET @",
+        "there:s" => "SCARD @",
+        _ => "GET @",
+    };
+    assert_eq!(
+        lost_values(mesh, B, read),
+        [r#"here:j [{"id":1,"paid":true},{"id":2}]"#, "there:k a", "there:s 2"]
+    );
+}
+
+#[test]
+fn a_prolonged_key_that_expires_on_the_word_of_a_second_primary_comes_back() {
+    let mesh = &mut sites(2);
+    start_as(mesh, C, "nyc", &[A]);
+    say(mesh, C, &format!("REPLICAOF host {}", port(B)));
+    heal(mesh);
+    say(mesh, A, "SET session v EX 3; SET reused old EX 3");
+    mesh.run(seconds(1));
+    mesh.isolate(C);
+    say(mesh, C, "REPLICAOF NO ONE; EXPIRE session 600; PERSIST reused");
+    start(mesh, B, 2);
+    mesh.run(seconds(5));
+    assert_eq!(say(mesh, A, "DBSIZE"), "0");
+    say(mesh, A, "SET reused new");
+    mesh.isolate(B);
+    say(mesh, A, &format!("CONFIG SET site-peers nyc=host:{}", port(C)));
+    mesh.servers[C].isolated = false;
+    mesh.run(seconds(8));
+    assert_eq!(say(mesh, A, "MGET session reused"), "v new");
+    assert_at_rest(mesh, &[A, C]);
+}
+
+#[test]
+fn sites_can_refuse_writes_in_place_of_losing_them() {
+    let mesh = &mut limited(2);
+    [A, B].into_iter().for_each(|at| _ = say(mesh, at, "CONFIG SET site-refuse-writes-at-risk yes"));
+    mesh.isolate(A);
+    let write = format!("SET filler {}; INCR n", "x".repeat(2_000));
+    let counts =
+        [A, B].map(|at| (0..1_000).take_while(|_| say(mesh, at, &write).parse::<u64>().is_ok()).count());
+    assert!(counts.iter().all(|count| (300..400).contains(count)), "{counts:?}");
+    assert_says(mesh, A, "INCR n", "MASTERDOWN This site has used three quarters of site-log-max-size");
+    assert_eq!(say(mesh, A, "GET n"), counts[0].to_string());
+    reconcile(mesh);
+    assert_eq!(say(mesh, A, "INCR n"), (counts[0] + counts[1] + 1).to_string());
+    // A server that starts may have an old backup.
+    mesh.isolate(A);
+    mesh.restart(
+        B,
+        &["--site-id", "nyc", "--site-peers", "fra=host:7000", "--site-refuse-writes-at-risk", "yes"],
+    );
+    mesh.run(seconds(1));
+    assert_says(mesh, B, "INCR n", "whether its dataset is current");
+    heal(mesh);
+    assert_eq!([say(mesh, B, "SET k v"), mesh.info(B, "site_reconciled_keys")], ["OK", "0"]);
+}
+
+#[test]
+fn connected_sites_lose_no_sample_to_one_that_is_away() {
+    let mesh = &mut limited(3);
+    say(mesh, A, "TS.CREATE busy");
+    heal(mesh);
+    mesh.isolate(C);
+    for round in 0..300 {
+        for at in [A, B] {
+            let time = 2 * round + at;
+            let script = format!(
+                "redis.call('TS.ADD', 'window{}', {time}, 1) for n = 1, 30 do redis.call('TS.ADD', 'busy', {time} * 30 + n, 1) end",
+                round / 5
+            );
+            mesh.send(at, &["EVAL", &script, "0"]);
+        }
+        mesh.run(Nanos::from_millis(50));
+        assert!([A, B].into_iter().all(|at| figure(mesh, at, "site_version_bytes") < 1 << 20));
+    }
+    reconcile(mesh);
+    (0..60).for_each(|window| assert_says(mesh, C, &format!("TS.INFO window{window}"), "totalSamples 10 "));
+    assert_says(mesh, C, "TS.INFO busy", "totalSamples 18000 ");
+    for field in ["site_copies", "site_reconciled_keys"] {
+        assert_eq!([A, B].map(|at| figure(mesh, at, field)), [0; 2], "{field}");
+    }
+    assert_at_rest(mesh, &[A, B, C]);
+}
+
+#[test]
+fn late_edits_of_a_hot_key_are_put_in_order_once_for_many() {
+    let mesh = &mut sites(2);
+    start_as(mesh, C, "nyc", &[A]);
+    say(mesh, C, &format!("REPLICAOF host {}", port(B)));
+    say(mesh, A, "ZADD z 0 m; SETRANGE s 99 a; JSON.SET j $ [0,{\"n\":0.5}]");
+    heal(mesh);
+    mesh.isolate(A);
+    for n in 0..2_000 {
+        for at in [A, B] {
+            say(mesh, at, &format!("ZINCRBY z 0.{n} m; APPEND s {at}; JSON.NUMINCRBY j $[1].n 0.{at}{n}"));
+        }
+        mesh.run(Nanos::from_millis(1));
+    }
+    let changes = figure(mesh, B, "rdb_changes_since_last_save");
+    reconcile(mesh);
+    let changes = figure(mesh, B, "rdb_changes_since_last_save") - changes;
+    assert!((6_000..7_500).contains(&changes), "each ordering counts as one more change: {changes}");
+    assert_at_rest(mesh, &[A, B, C]);
+}
