@@ -305,6 +305,11 @@ impl World {
         state.machine(id).disk.borrow_mut().install_file(path, content);
     }
 
+    /// The content of a file on the machine's disk. Reading it changes nothing in the run.
+    pub fn read_file(&self, id: MachineId, path: &str) -> Option<Vec<u8>> {
+        self.state().machine(id).disk.borrow().read_file(path)
+    }
+
     /// All machines, in the order in which they were added.
     pub fn machine_ids(&self) -> Vec<MachineId> {
         (0..self.state().machines.len()).map(MachineId::from_index).collect()

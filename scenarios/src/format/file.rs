@@ -368,7 +368,7 @@ impl Scenario {
 
     /// Whether a primary that fails is replaced without an order.
     pub(crate) fn elects_primaries(&self) -> bool {
-        self.cluster.is_some() || !self.sentinels.is_empty() || self.has_group()
+        self.cluster.is_some() || !self.sentinels.is_empty() || self.has_group() || self.has_cluster_sites()
     }
 
     /// Whether the cluster is formed while the faults happen.

@@ -15,6 +15,10 @@ pub struct SiteSpec {
     /// Whether the nodes are a group, which elects its primary.
     #[serde(default)]
     pub group: bool,
+    /// Makes it a cluster. So many of its first nodes share the slots, and the others are their replicas, in turn. Then all
+    /// sites have to be clusters.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub shards: Option<u16>,
     /// How long data takes from here to another site. Default: as in `links`.
     pub latency: Option<Span>,
 }

@@ -1,5 +1,6 @@
 //! Generates a random scenario with sites from each seed: two to four of them, each one server, a primary with a
-//! replica or a group, their links, clocks and clients, and faults. Most seeds also tell a story of the last site.
+//! replica or a group, or all of them clusters; their links, clocks and clients, and faults. Most seeds also tell a story of
+//! the last site. Every seed has all workloads. Only a key that a site has recorded as reconciled excuses a loss.
 
 use std::collections::BTreeMap;
 
@@ -74,28 +75,115 @@ impl Story {
         )
     }
 
-    /// A key stays gone if it expires at the other sites before they hear of the second primary that prolongs it, or if
-    /// a full site deletes it.
-    fn loses_prolonged_keys(self) -> bool {
-        matches!(self, Story::TwoPrimaries | Story::Sentinels | Story::LongAbsence)
-    }
-
-    /// Of a key that both sides have written, a reconciliation may keep only one value.
-    fn reconciles(self) -> bool {
+    /// Whether a site may lack versions or batches that it needs, or delete a key that another one has prolonged.
+    fn may_reconcile(self) -> bool {
+        use Story::{AllLogsFull, Backup, LongAbsence, ManyEdits, ManyKeys, Sentinels, TwoPrimaries};
         matches!(
             self,
-            Story::AllLogsFull | Story::ManyEdits | Story::ManyKeys { at_first: true, at_last: true }
+            TwoPrimaries
+                | Sentinels
+                | Backup
+                | LongAbsence
+                | AllLogsFull
+                | ManyEdits
+                | ManyKeys { at_first: true, .. }
         )
+    }
+}
+
+/// What a family of seeds has in common besides its story.
+#[derive(Clone, Copy)]
+struct Shape {
+    story: Story,
+    has_clusters: bool,
+    has_proxy: bool,
+    syncs_always: bool,
+    /// With `site-refuse-writes-at-risk`.
+    refuses: bool,
+    /// No site loses a write of the counting and appending clients by itself. A site that the story lets fail has no
+    /// such clients, and without `appendfsync always` a crash takes the place of a power loss.
+    keeps_writes: bool,
+}
+
+impl Shape {
+    fn draw(seed: u64, story: Story) -> Shape {
+        let rng = &mut seeded_rng(family_of(seed), "site swarm setup", 0);
+        let fits_clusters =
+            matches!(story, Story::None | Story::FullLog | Story::AllLogsFull | Story::LargeValues);
+        let (has_clusters, syncs_always) = (chance(rng, 0.5) && fits_clusters, chance(rng, 0.5));
+        let is_spared = chance(rng, 0.6) && story != Story::Sentinels;
+        Shape {
+            story,
+            has_clusters,
+            has_proxy: chance(rng, if has_clusters { 0.5 } else { 0.2 }),
+            syncs_always,
+            refuses: chance(rng, 0.25) && matches!(story, Story::FullLog | Story::Backup | Story::Failover),
+            keeps_writes: is_spared || story.keeps_writes() && syncs_always && !has_clusters,
+        }
     }
 }
 
 /// Generates the scenario of a seed.
 pub fn draw(seed: u64) -> Scenario {
+    let family = &mut seeded_rng(family_of(seed), "site swarm shape", 0);
+    let shape @ Shape { story, .. } = Shape::draw(seed, draw_story(family, seed));
+    let sites = sites(family, shape);
+    let busy = &sites[..sites.len() - usize::from(story == Story::OneWrite)];
+    let (clients, lasting) = (client_groups(family, busy, shape), Span::from_millis(LASTING_MS));
+    let mut scenario = Scenario {
+        sites,
+        ..scenario_of_course(seed, clients, Vec::new(), Vec::new(), lasting, Span::from_secs(90))
+    };
+    let text = |text: &str| Setting::Text(text.to_owned());
+    let choices = [
+        ("auto-aof-rewrite-min-size", vec![text("2kb"), text("20kb")]),
+        ("repl-backlog-size", vec![text("16kb")]),
+        ("io-threads", vec![Setting::Number(3)]),
+    ];
+    draw_each(family, &choices, 0.3, &mut scenario.server);
+    draw_each(family, &[("site-backlog-size", vec![text("0"), text("4kb")])], 0.4, &mut scenario.server);
+    scenario
+        .server
+        .insert("appendfsync".to_owned(), text(if shape.syncs_always { "always" } else { "everysec" }));
+    scenario.server.extend(shape.refuses.then(|| ("site-refuse-writes-at-risk".to_owned(), text("yes"))));
+    scenario
+        .server
+        .extend(shape.has_clusters.then(|| ("cluster-node-timeout".to_owned(), Setting::Number(2_000))));
+    scenario.server.insert("repl-diskless-sync-delay".to_owned(), Setting::Number(0));
+    scenario.form_sites();
+    scenario.nodes[0].get_mut().keys = if shape.has_clusters { 0 } else { *pick(family, &[0, 0, 300]) };
+    equip(family, story, &mut scenario);
+    for work in scenario.clients.iter_mut().map(|group| &mut group.get_mut().work) {
+        (work.proxy, work.cluster) = (shape.has_proxy, shape.has_clusters.then_some(true));
+    }
+    let course = &mut seeded_rng(seed, "site swarm course", 0);
+    if story == Story::OneWrite {
+        write_once(course, &mut scenario);
+    } else {
+        scenario.faults = faults(course, seed, &scenario, shape).into_iter().map(unspanned).collect();
+        tell(course, story, &mut scenario);
+        move_slots(course, &mut scenario);
+    }
+    scenario.faults.sort_by_key(|step| step.get_ref().at);
+    let mut zeros = vec!["diverging-nodes"];
+    zeros.extend(shape.keeps_writes.then_some("lost-writes"));
+    zeros.extend((shape.refuses || !story.may_reconcile()).then_some("reconciled-keys"));
+    let may_copy = story.may_reconcile() && story != Story::LongAbsence
+        || matches!(story, Story::FullLog | Story::ManyKeys { .. });
+    zeros.extend((!may_copy).then_some("site-copies"));
+    scenario.expectations = zeros.into_iter().map(expect_zero).map(unspanned).collect();
+    if matches!(story, Story::None | Story::FullLog) && !shape.has_clusters {
+        lasting::vary(seed, scenario)
+    } else {
+        scenario
+    }
+}
+
+fn draw_story(family: &mut ChaCha8Rng, seed: u64) -> Story {
     use Story::{
         AllLogsFull, Backup, Caches, EarlyReaders, Failover, FullLog, LargeValues, LongAbsence, LostDisk,
         LostSite, LostWrites, ManyEdits, ManyKeys, Sentinels,
     };
-    let family = &mut seeded_rng(family_of(seed), "site swarm shape", 0);
     let story = *pick(
         family,
         &[Story::None, Story::None, LostWrites, LostWrites, Failover, LostDisk, LostSite, Backup, FullLog],
@@ -113,57 +201,22 @@ pub fn draw(seed: u64) -> Scenario {
         if story != Story::OneWrite && chance(operation, 0.4) { *pick(operation, &stories) } else { story };
     let limits = [(true, false), (false, true), (true, true)]
         .map(|(at_first, at_last)| ManyKeys { at_first, at_last });
-    let story = match below(operation, 20) {
+    match below(operation, 20) {
         _ if story == Story::OneWrite => story,
         0 => AllLogsFull,
         1..4 => *pick(operation, &limits),
         4 => ManyEdits,
         _ => story,
-    };
-    let sites = sites(family, story);
-    let busy = &sites[..sites.len() - usize::from(story == Story::OneWrite)];
-    let (clients, lasting) = (client_groups(family, busy, story), Span::from_millis(LASTING_MS));
-    let mut scenario = Scenario {
-        sites,
-        ..scenario_of_course(seed, clients, Vec::new(), Vec::new(), lasting, Span::from_secs(90))
-    };
-    let text = |text: &str| Setting::Text(text.to_owned());
-    let choices = [
-        ("auto-aof-rewrite-min-size", vec![text("2kb"), text("20kb")]),
-        ("repl-backlog-size", vec![text("16kb")]),
-        ("io-threads", vec![Setting::Number(3)]),
-    ];
-    draw_each(family, &choices, 0.3, &mut scenario.server);
-    scenario.server.insert("appendfsync".to_owned(), text("always"));
-    scenario.server.insert("repl-diskless-sync-delay".to_owned(), Setting::Number(0));
-    scenario.form_sites();
-    scenario.nodes[0].get_mut().keys = *pick(family, &[0, 0, 300]);
-    equip(family, story, &mut scenario);
-    let course = &mut seeded_rng(seed, "site swarm course", 0);
-    if story == Story::OneWrite {
-        write_once(course, &mut scenario);
-    } else {
-        scenario.faults = faults(course, seed, &scenario, story).into_iter().map(unspanned).collect();
-        tell(course, story, &mut scenario);
     }
-    scenario.faults.sort_by_key(|step| step.get_ref().at);
-    let mut zeros = vec!["diverging-nodes"];
-    zeros.extend(story.keeps_writes().then_some("lost-writes"));
-    zeros.extend(
-        (!matches!(
-            story,
-            Backup | FullLog | AllLogsFull | ManyKeys { .. } | ManyEdits | Story::TwoPrimaries | Sentinels
-        ))
-        .then_some("site-copies"),
-    );
-    scenario.expectations = zeros.into_iter().map(expect_zero).map(unspanned).collect();
-    if matches!(story, Story::None | FullLog) { lasting::vary(seed, scenario) } else { scenario }
 }
 
-fn sites(rng: &mut ChaCha8Rng, story: Story) -> Vec<SiteSpec> {
+fn sites(rng: &mut ChaCha8Rng, Shape { story, has_clusters, keeps_writes, .. }: Shape) -> Vec<SiteSpec> {
     let count = if story == Story::OneWrite { 3 } else { *pick(rng, &[2, 3, 3, 3, 3, 4]) };
     let site = |(at, (name, letter)): (usize, &(&str, char))| {
+        let shards = has_clusters.then(|| *pick(rng, &[1, 1, 1, 1]));
         let size = match story {
+            // The replica of a cluster may be elected without the last writes.
+            _ if let Some(shards) = shards => shards + u16::from(shards == 3 && !keeps_writes),
             Story::OneWrite => 1,
             Story::Sentinels => 2,
             _ if at + 1 < count || story.keeps_writes() => *pick(rng, &[1, 1, 1, 1, 2, 3]),
@@ -172,39 +225,31 @@ fn sites(rng: &mut ChaCha8Rng, story: Story) -> Vec<SiteSpec> {
         };
         let nodes = (1..=size).map(|number| format!("{letter}{number}")).collect();
         let latency = Some(Span::from_millis(*pick(rng, &[20, 20, 80, 300])));
-        SiteSpec { name: (*name).to_owned(), nodes, group: size == 3, latency }
+        SiteSpec { name: (*name).to_owned(), nodes, group: size == 3 && !has_clusters, shards, latency }
     };
     SITES[..count].iter().enumerate().map(site).collect()
 }
 
 /// Each site has clients of each kind that is drawn. Some of them turn to other sites when theirs fails.
-fn client_groups(rng: &mut ChaCha8Rng, sites: &[SiteSpec], story: Story) -> Vec<ClientGroup> {
+fn client_groups(rng: &mut ChaCha8Rng, sites: &[SiteSpec], shape: Shape) -> Vec<ClientGroup> {
     use WorkloadKind::{
         Counters, EditRaces, Lists, MixedCommands, Promises, Races, Scripts, Sets, Streams, Transactions,
     };
     let mut groups = Vec::new();
-    let reconciles = story.reconciles();
-    // Several sites that all fill their limit may reconcile, if a fault separates them too.
-    let may_part = matches!(story, Story::ManyKeys { at_first: true, .. }) && sites.len() > 2;
-    let kept: &[_] =
-        if reconciles { &[Lists, Sets] } else { &[Counters, Transactions, Scripts, Lists, Sets, Streams] };
-    let kept = *pick(rng, kept);
-    for (kind, rate) in [
-        (*pick(rng, &[Races, Races, EditRaces]), 40.0),
-        (*pick(rng, &[Promises, Promises, MixedCommands]), 15.0),
-        (kept, 10.0),
-    ] {
-        let (keys, wanders) = (*pick(rng, &[1, 3, 8]), chance(rng, 0.2) && !reconciles);
-        // A cache may evict a key that was prolonged.
-        if kind == Promises && (reconciles || may_part || story == Story::Caches) {
-            continue;
-        }
+    let kept = *pick(rng, &[Counters, Transactions, Scripts, Lists, Sets, Streams]);
+    let mut kinds = vec![(*pick(rng, &[Races, Races, EditRaces]), 40.0), (Promises, 15.0), (kept, 10.0)];
+    kinds.extend(chance(rng, 0.33).then_some((MixedCommands, 15.0)));
+    for (kind, rate) in kinds {
+        let spares_last = kind == kept && shape.keeps_writes && !shape.story.keeps_writes();
+        let (keys, wanders) = (*pick(rng, &[1, 3, 8]), chance(rng, 0.2) && !spares_last);
+        // A client of a cluster knows one.
+        let wanders = wanders && (shape.has_proxy || !shape.has_clusters);
         for (at, site) in sites.iter().enumerate() {
             let reached = sites.iter().cycle().skip(at).take(if wanders { sites.len() } else { 1 });
             let nodes = reached.flat_map(|site| site.nodes.clone()).collect();
-            let mut work = Workload { rate, keys, ..Workload::on_nodes(kind, nodes, 500) };
-            if kind == Promises && story.loses_prolonged_keys() {
-                work.lease = Span::from_secs(3_600);
+            let work = Workload { rate, keys, ..Workload::on_nodes(kind, nodes, 500) };
+            if spares_last && at + 1 == sites.len() && shape.story != Story::OneWrite {
+                continue;
             }
             groups.push(ClientGroup {
                 name: format!("{}-{}", site.name, kind.name_and_meaning().0),
@@ -290,7 +335,8 @@ fn step(at: u64, lasting: u64, fault: Fault) -> FaultStep {
     FaultStep { at: Span::from_millis(at), lasting: Some(Span::from_millis(lasting)), fault }
 }
 
-fn faults(rng: &mut ChaCha8Rng, seed: u64, scenario: &Scenario, story: Story) -> Vec<FaultStep> {
+fn faults(rng: &mut ChaCha8Rng, seed: u64, scenario: &Scenario, shape: Shape) -> Vec<FaultStep> {
+    let story = shape.story;
     let (sites, sentinels) =
         (&scenario.sites, scenario.sentinels.iter().flat_map(|it| it.get_ref().machine_names()));
     let nodes: Vec<String> = sites.iter().flat_map(|site| site.nodes.clone()).chain(sentinels).collect();
@@ -301,13 +347,18 @@ fn faults(rng: &mut ChaCha8Rng, seed: u64, scenario: &Scenario, story: Story) ->
     // A restart would undo an order.
     let has_orders = matches!(story, Story::Failover | Story::TwoPrimaries | Story::LostSite | Story::Backup);
     faults.retain(|step| match &step.fault {
-        // Sentinels know servers by their addresses.
-        Fault::ChangeAddress { .. } if story == Story::Sentinels => false,
+        // Sentinels and clusters know servers by their addresses.
+        Fault::ChangeAddress { .. } if story == Story::Sentinels || shape.has_clusters => false,
         Fault::Crash { .. } | Fault::PowerLoss { .. } | Fault::ChangeAddress { .. } | Fault::Disk { .. } => {
             !has_orders
         }
         other => !breaks_promise(other),
     });
+    for step in faults.iter_mut().filter(|_| shape.keeps_writes && !shape.syncs_always) {
+        if let Fault::PowerLoss { node, .. } = &step.fault {
+            step.fault = Fault::Crash { node: node.clone() };
+        }
+    }
     for _ in 0..below(rng, 3) {
         let (one, other) = (pick(rng, sites), pick(rng, sites));
         let fault = match one.name == other.name {
@@ -405,6 +456,24 @@ fn tell(rng: &mut ChaCha8Rng, story: Story, scenario: &mut Scenario) {
     scenario.operator.extend(
         orders.into_iter().map(|(at, order)| unspanned(OperatorStep { at: Span::from_millis(at), order })),
     );
+}
+
+/// Each cluster moves some slots from its first shard to its second one.
+fn move_slots(rng: &mut ChaCha8Rng, scenario: &mut Scenario) {
+    for site in scenario.sites.iter().filter(|site| site.shards > Some(1)) {
+        let first = 1_000 * below(rng, 3);
+        let words = format!("CLUSTER MIGRATION IMPORT {first} {}", first + 2_999);
+        let order = Order::SendOnce {
+            node: site.nodes[1].clone(),
+            words: words.split(' ').map(str::to_owned).collect(),
+        };
+        scenario
+            .operator
+            .push(unspanned(OperatorStep { at: Span::from_millis(below(rng, LASTING_MS)), order }));
+    }
+    if scenario.has_cluster_sites() {
+        scenario.operator.sort_by_key(|step| step.get_ref().at);
+    }
 }
 
 /// What the operator does about the limit.

@@ -552,6 +552,14 @@ pub const MEASURES: &[Measure] = &[
         count(run.most_of_sites(|site| site.conflicts))
     })
     .of(Subject::Sites),
+    measure("reconciled-keys", "keys of which a site has recorded that a write may be lost", |run| {
+        count(run.record.reconciled_keys)
+    })
+    .of(Subject::Sites),
+    measure("excused", "lost writes, split pairs and broken promises of such keys", |run| {
+        count(run.record.excused)
+    })
+    .of(Subject::Sites),
     measure("site-copies", "the most datasets of other sites that replaced one node's", |run| {
         count(run.most_of_sites(|site| site.copies))
     })

@@ -15,7 +15,7 @@ use crate::nodes::convergence::{disagreement, nodes_to_agree};
 use crate::nodes::node_client::{NodeClient, READ_TIMEOUT, query_states};
 use crate::nodes::node_state::{NodeInspector, NodeState, reply_text};
 use crate::nodes::offset_log::PING_BYTES;
-use crate::nodes::sites::check_at_rest;
+use crate::nodes::sites::{check_at_rest, compare_clusters};
 
 /// Data, digests and views after all nodes have converged.
 pub(crate) struct FinalState {
@@ -34,7 +34,7 @@ impl FinalState {
         history: &History,
         allows_ping: bool,
     ) -> Result<FinalState, String> {
-        let clustered = scenario.cluster.is_some();
+        let clustered = scenario.cluster.is_some() || scenario.has_cluster_sites();
         let wanted = nodes_to_agree(scenario);
         let mut nodes = NodeClient::for_all(host, scenario, READ_TIMEOUT);
         nodes.retain(|node| wanted.contains(&node.node));
@@ -45,7 +45,7 @@ impl FinalState {
         }
         let offsets = states.iter().map(|(name, state)| (name.clone(), (state.replid.clone(), state.offset)));
         check_in_sync(host, scenario, &states, &offsets.collect(), allows_ping)?;
-        check_at_rest(&states)?;
+        check_at_rest(scenario, &states)?;
         let mut datasets = Vec::new();
         for node in &mut nodes {
             let name = node.node.clone();
@@ -63,7 +63,9 @@ impl FinalState {
                 sample.offset = of_history.map(|(_, offset)| *offset).fold(sample.offset, u64::max);
             }
         }
-        if !scenario.sites.is_empty() {
+        if scenario.has_cluster_sites() {
+            compare_clusters(scenario, &mut nodes).await?;
+        } else if !scenario.sites.is_empty() {
             // A key may have expired between the two looks.
             if !query_states(&mut nodes)
                 .await
@@ -104,7 +106,8 @@ impl FinalState {
             }
         }
         let at = host.world().now();
-        let views = states.into_iter().filter_map(|(node, state)| {
+        // Each site has owners of its own for the slots.
+        let views = states.into_iter().filter(|_| scenario.sites.is_empty()).filter_map(|(node, state)| {
             Some(ObservedView { at, node, view: ClusterView::clone(state.view.as_deref()?) })
         });
         Ok(FinalState { datasets, data, views: views.collect(), stray_keys })
@@ -119,7 +122,8 @@ fn check_in_sync(
     offsets: &BTreeMap<String, (String, u64)>,
     allows_ping: bool,
 ) -> Result<(), String> {
-    let has_several = scenario.cluster.is_some() || scenario.has_independent_primaries();
+    let has_several =
+        scenario.cluster.is_some() || scenario.has_cluster_sites() || scenario.has_independent_primaries();
     let primary_of = |node: &str, state: &NodeState| match has_several {
         true => host.world().machine_name_at(&state.primary),
         false => states

@@ -49,7 +49,7 @@ impl<H: TestbedHost> NodeClient<H> {
 
     /// A client for each node of the scenario.
     pub fn for_all(host: &H, scenario: &Scenario, timeout: Nanos) -> Vec<NodeClient<H>> {
-        let clustered = scenario.cluster.is_some();
+        let clustered = scenario.cluster.is_some() || scenario.has_cluster_sites();
         let nodes = scenario.nodes.iter().map(toml::Spanned::get_ref);
         nodes
             .map(|node| NodeClient {

@@ -104,7 +104,12 @@ pub(crate) async fn sample_periodically<H: TestbedHost>(
             samples.memory.borrow_mut().extend(held.map(|held| with_role_limits(held, &state)));
             // The offset is zero until the first replica connects, so data could not be compared by it.
             let data = inspector.dataset(&node).await;
-            let by_writes = state.site.zip(data.as_ref()).and_then(|(site, data)| site.by_writes(data));
+            // Shards with the same writes may have different slots.
+            let by_writes = state
+                .site
+                .filter(|_| state.view.is_none())
+                .zip(data.as_ref())
+                .and_then(|(site, data)| site.by_writes(data));
             samples
                 .digests
                 .borrow_mut()

@@ -3,12 +3,15 @@
 use std::collections::BTreeMap;
 
 use squall_clock::Mono;
+use squall_net::Host;
+use squall_resp::Value;
 use squall_sim::{Action, History, Latency, LinkChange, Testbed};
 use toml::Spanned;
 
 use crate::format::file::{NodeSpec, Scenario, Setting};
 use crate::format::site_spec::SiteSpec;
-use crate::nodes::node_state::NodeState;
+use crate::nodes::node_client::NodeClient;
+use crate::nodes::node_state::{NodeState, reply_text};
 
 fn addresses(site: &SiteSpec) -> Vec<String> {
     site.nodes.iter().map(|node| format!("{node}:6379")).collect()
@@ -27,6 +30,7 @@ impl Scenario {
                 ("site-peers", peers.join(" ")),
             ];
             lines.extend(site.group.then(|| ("group-members", addresses(site).join(" "))));
+            lines.extend(site.shards.map(|_| ("cluster-enabled", "yes".to_owned())));
             for name in &site.nodes {
                 let at =
                     self.nodes.iter().position(|node| node.get_ref().name == *name).unwrap_or_else(|| {
@@ -47,11 +51,18 @@ impl Scenario {
                         .entry((*directive).to_owned())
                         .or_insert_with(|| Setting::Text(value.clone()));
                 }
-                if !site.group && *name != site.nodes[0] {
+                if !site.group && site.shards.is_none() && *name != site.nodes[0] {
                     node.replica_of.get_or_insert_with(|| site.nodes[0].clone());
                 }
             }
         }
+        if self.has_cluster_sites() {
+            self.clients.iter_mut().for_each(|group| _ = group.get_mut().work.cluster.get_or_insert(true));
+        }
+    }
+
+    pub(crate) fn has_cluster_sites(&self) -> bool {
+        self.sites.iter().any(|site| site.shards.is_some())
     }
 
     /// What is wrong with the sites, if anything.
@@ -59,6 +70,14 @@ impl Scenario {
         self.sites.first()?;
         if self.cluster.is_some() || self.has_group() {
             return Some("sites go with neither a [cluster] nor one group of all nodes".to_owned());
+        }
+        let is_cluster = |site: &SiteSpec| {
+            !site.group && site.shards.is_some_and(|it| (1..=site.nodes.len()).contains(&it.into()))
+        };
+        if self.has_cluster_sites() && !self.sites.iter().all(is_cluster) {
+            return Some(
+                "if one site has `shards`, each needs them, a node for each shard, and no `group`".to_owned(),
+            );
         }
         let names = self.machine_names().into_iter().chain(self.sites.iter().map(|site| site.name.clone()));
         let is_wrong = |site: &&SiteSpec| {
@@ -112,11 +131,21 @@ impl Scenario {
 }
 
 /// Without clients, all sites come to have the same writes, and keep neither versions nor a log.
-pub(crate) fn check_at_rest(states: &[(String, NodeState)]) -> Result<(), String> {
+pub(crate) fn check_at_rest(scenario: &Scenario, states: &[(String, NodeState)]) -> Result<(), String> {
+    // The id of a node is the sum of those of its ranges of slots.
+    let of_cluster = |node: &str| {
+        let primaries = states
+            .iter()
+            .filter(|(name, it)| it.is_primary && scenario.site_of(name) == scenario.site_of(node));
+        let ids =
+            primaries.filter_map(|(_, state)| u64::from_str_radix(&state.site.as_ref()?.writes, 16).ok());
+        ids.fold(0, u64::wrapping_add).to_string()
+    };
     let mut first = None;
     for (node, site) in states.iter().filter_map(|(node, state)| Some((node, state.site.as_ref()?))) {
-        let (other, writes) = *first.get_or_insert((node, &site.writes));
-        if *writes != site.writes {
+        let own = if scenario.has_cluster_sites() { of_cluster(node) } else { site.writes.clone() };
+        let (other, writes) = first.get_or_insert_with(|| (node, own.clone()));
+        if *writes != own {
             return Err(format!("{node} has other writes than {other}"));
         }
         if site.versions > 0 || site.log_bytes > 0 {
@@ -124,6 +153,38 @@ pub(crate) fn check_at_rest(states: &[(String, NodeState)]) -> Result<(), String
                 "{node} keeps versions of {} keys and a log of {} bytes",
                 site.versions, site.log_bytes
             ));
+        }
+    }
+    Ok(())
+}
+
+/// The shards of clusters differ, so their digests are compared key by key.
+pub(crate) async fn compare_clusters<H: Host>(
+    scenario: &Scenario,
+    nodes: &mut [NodeClient<H>],
+) -> Result<(), String> {
+    let mut sites: BTreeMap<&str, BTreeMap<Vec<u8>, String>> = BTreeMap::new();
+    for NodeClient { node, client, .. } in nodes {
+        let (silent, digests) = (
+            || format!("{node} does not list its keys"),
+            sites.entry(scenario.site_of(node).unwrap_or_default()).or_default(),
+        );
+        let Ok(Value::Array(keys)) = client.call(&[b"KEYS", b"*"]).await else { return Err(silent()) };
+        let keys: Vec<Vec<u8>> = keys
+            .into_iter()
+            .filter_map(|key| if let Value::Bulk(key) = key { Some(key.to_vec()) } else { None })
+            .collect();
+        let request: Vec<&[u8]> =
+            [&b"DEBUG"[..], b"DIGEST-VALUE"].into_iter().chain(keys.iter().map(|key| &key[..])).collect();
+        let Ok(Value::Array(found)) = client.call(&request).await else { return Err(silent()) };
+        digests.extend(keys.into_iter().zip(found.into_iter().filter_map(reply_text)));
+    }
+    let Some((first, expected)) = sites.pop_first() else { return Ok(()) };
+    for (site, digests) in sites {
+        if let Some(key) =
+            expected.keys().chain(digests.keys()).find(|key| expected.get(*key) != digests.get(*key))
+        {
+            return Err(format!("{first} and {site} differ at the key {}", key.escape_ascii()));
         }
     }
     Ok(())

@@ -97,8 +97,17 @@ fn nodes_conf_for(
     roles: &RoleDirectory,
     format: NodesConfFormat,
 ) -> Option<String> {
-    let spec = scenario.cluster.filter(|spec| spec.formed == ClusterFormation::FromFiles)?;
-    let members = members(world.seed(), spec);
+    let site = (0..).zip(&scenario.sites).find(|(_, site)| site.nodes.contains(&node.name));
+    let formed = ClusterFormation::FromFiles;
+    let of_site = |primaries| ClusterSpec { primaries, replicas: 0, spares: 0, formed, groups: false };
+    let spec = site.map_or(scenario.cluster, |(_, site)| site.shards.map(of_site));
+    let spec = spec.filter(|spec| spec.formed == ClusterFormation::FromFiles)?;
+    let members = match site {
+        Some((number, site)) => {
+            members_named(site.nodes.clone(), spec, seeded_rng(world.seed(), "names of nodes", number))
+        }
+        None => members(world.seed(), spec),
+    };
     let me = members.iter().find(|member| member.machine == node.name)?;
     roles.record_node_id(&me.id, &me.machine);
     let mut text = String::new();
@@ -129,9 +138,12 @@ pub fn line(member: &MemberPlan, address: &str, spec: ClusterSpec, is_me: bool) 
 }
 
 pub fn members(seed: u64, spec: ClusterSpec) -> Vec<MemberPlan> {
-    let mut rng = seeded_rng(seed, "names of nodes", 0);
+    members_named(spec.member_names(), spec, seeded_rng(seed, "names of nodes", 0))
+}
+
+fn members_named(names: Vec<String>, spec: ClusterSpec, mut rng: impl Rng) -> Vec<MemberPlan> {
     let mut members: Vec<MemberPlan> = Vec::new();
-    for (number, machine) in spec.member_names().into_iter().enumerate() {
+    for (number, machine) in names.into_iter().enumerate() {
         let mut bytes = [0; NAME_BYTES];
         rng.fill_bytes(&mut bytes);
         let id = bytes.iter().map(|byte| format!("{byte:02x}")).collect();

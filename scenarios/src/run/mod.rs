@@ -11,5 +11,6 @@ pub mod run_record;
 pub mod runner;
 pub mod seeds;
 pub(crate) mod sentinel_process;
+mod site_review;
 pub(crate) mod trace_clock;
 pub mod worker_pool;

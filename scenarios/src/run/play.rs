@@ -87,8 +87,10 @@ pub fn record(scenario: &Scenario, options: RunOptions) -> Result<Run<RunRecord>
         };
         let mut samples = Samples::new(&script.observe);
         samples.offsets = times_lag.then(OffsetLog::default);
-        let mut runner = Runner::with_guests(world, &script, &samples, guests);
+        let mut runner = Runner::with_guests(world.clone(), &script, &samples, guests);
         runner.times_recovery = times_recovery;
-        runner.run().await
+        let mut record = runner.run().await;
+        super::site_review::review(&world, &script, &mut record);
+        record
     })
 }

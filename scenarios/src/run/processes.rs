@@ -158,7 +158,8 @@ pub(crate) fn server_program(
 ) -> Program {
     let text = scenario.config_text(spec);
     let config = CONFIG_READER.text(&spec.name, text.as_bytes()).expect("the scenario has been checked");
-    let (samples, reached) = (samples.clone(), reached.clone());
+    let (samples, reached, has_cluster_sites) =
+        (samples.clone(), reached.clone(), scenario.has_cluster_sites());
     Rc::new(move |host: SimHost| {
         let (config, samples, reached) = (config.clone(), samples.clone(), reached.clone());
         Box::pin(async move {
@@ -179,7 +180,8 @@ pub(crate) fn server_program(
                 offsets.iter().for_each(|observe| observe(server, now));
                 parts(server, now);
             });
-            let inspector = DirectInspector::new(running.clone(), samples.roles.is_clustered());
+            let inspector =
+                DirectInspector::new(running.clone(), samples.roles.is_clustered() || has_cluster_sites);
             let watched = inspector.clone();
             let registration = samples.roles.register(host.name(), Rc::new(move || watched.read_state()));
             let process = ServerProcess { running, probes: reached, _registration: registration };

@@ -61,6 +61,10 @@ pub struct RunRecord {
     pub final_views: Vec<ObservedView>,
     /// Keys at a primary in slots that it does not own.
     pub(crate) stray_keys: u64,
+    /// With sites: the number of keys of which a node has recorded that a write may be lost.
+    pub reconciled_keys: u64,
+    /// The violations at those keys. The history no longer has them.
+    pub excused: u64,
     /// All votes on the cluster bus.
     pub votes: Vec<Vote>,
     /// The IDs of the cluster's nodes at the beginning.

@@ -292,6 +292,11 @@ impl DiskState {
         self.durable_names.insert(normalise(path), node);
     }
 
+    pub(crate) fn read_file(&self, path: &str) -> Option<Vec<u8>> {
+        let Entry::File(inode) = self.name_table.get(&normalise(path))? else { return None };
+        Some(inode.borrow().data.clone())
+    }
+
     /// Inverts one bit of a stored file.
     pub(crate) fn flip_bit(&mut self, path: &str, offset: u64) -> io::Result<()> {
         let Some(Entry::File(inode)) = self.name_table.get(&normalise(path)) else {

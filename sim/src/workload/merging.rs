@@ -8,7 +8,8 @@ use super::Workload;
 use super::requests::{Request, words};
 use crate::random::below;
 
-/// The reason of an operation of `promises` or `caches` that has found one broken begins with this.
+/// The reason of an operation of `promises` or `caches` that has found one broken begins with this. It ends with
+/// the keys that disagree.
 pub const BROKEN_PROMISE: &str = "BROKEN";
 
 /// Clients race for a key for this long. Then nobody writes it again, so a difference stays to the end.
@@ -54,18 +55,26 @@ pub(super) const EDIT_RACES: &[&[&str]] = &[
     &["SETRANGE k 50 #", "APPEND k #", "APPEND k #", "APPEND k #", "SETBIT k 400 1", "DEL k"],
 ];
 
-/// What holds in every state that has the causes of each of its writes. `k` names a key, and `id` is unique.
+/// What holds in every state that has the causes of each of its writes. `k` names a key, and `id` is unique. Caches
+/// may evict a key before it is prolonged.
 const CHECK: &str = "local function k(name) return KEYS[1] .. ':' .. name end
 local call, id = redis.call, ARGV[1]
-for _, seen in ipairs(call('HVALS', k'effects')) do
-  if tonumber(seen) > tonumber(call('GET', k'added') or 0) then return 'BROKEN: an effect without its cause' end
+local function broken(what, ...)
+  for _, name in ipairs{...} do what = what .. ' ' .. k(name) end
+  return 'BROKEN: ' .. what
 end
-if #call('SINTER', k'live', k'dead') > 0 then return 'BROKEN: a deleted member is back' end
+for _, seen in ipairs(call('HVALS', k'effects')) do
+  if tonumber(seen) > tonumber(call('GET', k'added') or 0) then return broken('an effect without its cause:', 'added') end
+end
+if #call('SINTER', k'live', k'dead') > 0 then return broken('a deleted member is back:', 'live', 'dead') end
 if call('SCARD', k'live') + call('SCARD', k'dead') ~= tonumber(call('GET', k'added') or 0) then
-  return 'BROKEN: the members are not those that were added'
+  return broken('the members are not those that were added:', 'live', 'dead', 'added')
 end
 for _, session in ipairs(call('SMEMBERS', k'kept')) do
-  if call('EXISTS', k(session)) == 0 then return 'BROKEN: a prolonged key has expired' end
+  if call('EXISTS', k(session)) == 0 then
+    call('SREM', k'kept', session)
+    if not call('INFO', 'sites'):find('site_any_has_evicted:1') then return broken('a prolonged key has expired:', session) end
+  end
 end
 ";
 

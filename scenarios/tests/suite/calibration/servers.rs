@@ -129,5 +129,15 @@ pub(super) fn of_sites() -> Vec<Calibration> {
             .fault(500, 8_000, "partition", "left = ['a'], right = ['b']")
             .script(5_000, "a", large)
             .exactly("site-copies", 1),
+        // The same at both sites. Of the two values of the key, one is lost.
+        sites(20)
+            .line("server.site-log-max-size = '32kb'")
+            .fault(500, 8_000, "partition", "left = ['a'], right = ['b']")
+            .send(4_000, "a", "INCR count")
+            .send(4_000, "b", "INCR count")
+            .script(5_000, "a", large)
+            .script(5_000, "b", large)
+            .exactly("reconciled-keys", 1)
+            .exactly("excused", 0),
     ]
 }

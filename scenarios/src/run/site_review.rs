@@ -1,0 +1,72 @@
+//! What the checkers have to know of a run with sites. A reconciliation excuses lost writes, split pairs and broken promises,
+//! of those keys only that a node has recorded in its file. Nothing excuses a write that is there too often.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use squall_driver::LOST_VALUES_FILE;
+use squall_resp::Value;
+use squall_sim::checkers::lost_writes;
+use squall_sim::{Action, Answer, BROKEN_PROMISE, Outcome, World, pair_key};
+
+use crate::format::file::Scenario;
+use crate::nodes::node_state::reply_text;
+use crate::run::run_record::RunRecord;
+
+const EXCUSED: &str = "excused by a reconciliation";
+
+pub(crate) fn review(world: &World, scenario: &Scenario, record: &mut RunRecord) {
+    let Some(first) = scenario.sites.first() else { return };
+    // The clusters of two sites claim the same slots, so only the claims within the first are compared.
+    let of_others = record.samples.iter().filter(|sample| !first.nodes.contains(&sample.node));
+    for view in of_others.filter_map(|sample| sample.state.view.as_ref()) {
+        record.initial_members.remove(&view.myself);
+    }
+    let keys = recorded_keys(world, scenario);
+    record.reconciled_keys = keys.len() as u64;
+    if !keys.is_empty() {
+        excuse(record, &keys);
+    }
+}
+
+fn recorded_keys(world: &World, scenario: &Scenario) -> BTreeSet<String> {
+    let mut keys = BTreeSet::new();
+    let machines =
+        scenario.sites.iter().flat_map(|site| &site.nodes).filter_map(|name| world.machine_by_name(name));
+    for file in machines.filter_map(|machine| world.read_file(machine, LOST_VALUES_FILE)) {
+        let mut rest = &file[..];
+        while let Ok(Some((Value::Array(words), used))) = squall_resp::decode(rest) {
+            let name = words.into_iter().nth(1).and_then(reply_text).unwrap_or_default();
+            keys.extend(name.splitn(5, ':').nth(4).map(str::to_owned));
+            rest = &rest[used..];
+        }
+    }
+    keys
+}
+
+/// An operation that is excused counts as one whose outcome nobody knows.
+fn excuse(record: &mut RunRecord, keys: &BTreeSet<String>) {
+    let Some(data) = &mut record.final_data else { return };
+    let has_pair = |key: &str| keys.contains(key) || keys.contains(&pair_key(key));
+    let lost: BTreeSet<_> = lost_writes(&record.history, data).lost.into_iter().collect();
+    let mut counts: BTreeMap<String, i64> = data.counters.clone();
+    for operation in &mut record.history {
+        let is_counted =
+            operation.action == Action::Increment && matches!(operation.outcome, Outcome::Done(_));
+        let is_beyond_count = counts.get_mut(&operation.key).filter(|_| is_counted).is_some_and(|left| {
+            *left -= 1;
+            *left < 0
+        });
+        let is_excused = match &operation.outcome {
+            Outcome::Refused(reason) => {
+                reason.starts_with(BROKEN_PROMISE) && reason.split(' ').any(|word| keys.contains(word))
+            }
+            Outcome::Done(Answer::Torn(..)) => has_pair(&operation.key),
+            _ => (is_beyond_count || lost.contains(&operation.id)) && keys.contains(&operation.key),
+        };
+        if is_excused {
+            operation.outcome = Outcome::Unknown(EXCUSED.to_owned());
+            record.excused += 1;
+        }
+    }
+    record.excused += data.split_pairs.extract_if(.., |key| has_pair(key)).count() as u64;
+}
