@@ -352,6 +352,10 @@ proptest! {
         // These combinations are invalid.
         config.preload_file.clear();
         config.cluster_enabled &= config.bus_port().is_some();
+        config.memcached_database %= if config.cluster_enabled { config.cluster_databases } else { config.databases };
+        if !config.cluster_enabled {
+            (config.cluster_groups, config.cluster_seeds) = Default::default();
+        }
         if !config.appendonly || !config.aof_use_rdb_preamble || config.cluster_enabled || config.site_id.is_empty() {
             (config.site_id, config.site_peers) = Default::default();
         }
