@@ -30,6 +30,7 @@ pub(super) struct ShardLinks {
     shared: BTreeMap<ServerId, LinkId>,
     /// By server; `None` for links of queries.
     idle: BTreeSet<(Option<ServerId>, LinkId)>,
+    /// Servers whose last link has failed before its login, and when the next attempt may be.
     unreachable_until: BTreeMap<ServerId, Mono>,
 }
 
@@ -147,6 +148,10 @@ impl ShardLinks {
             None if server == THIS_SERVER => self.add(PeerLink::loopback(effects), Some(server), now),
             None if self.unreachable_until.get(&server).is_some_and(|until| *until > now) => return None,
             None => {
+                // One client tries for all that wait.
+                if let Some(until) = self.unreachable_until.get_mut(&server) {
+                    *until = now + RECONNECT_DELAY;
+                }
                 let peer = PeerLink::connect(engine, effects, Purpose::Forward, routes.address(server)?);
                 self.add(peer, Some(server), now)
             }
@@ -218,7 +223,14 @@ impl ShardLinks {
     }
 
     pub fn note_unreachable(&mut self, server: ServerId, now: Mono) {
-        self.unreachable_until.retain(|_, until| *until > now);
+        self.unreachable_until.retain(|_, until| *until + IDLE_MAX > now);
         self.unreachable_until.insert(server, now + RECONNECT_DELAY);
+    }
+
+    /// The server has taken the login of this link.
+    pub fn note_login(&mut self, id: LinkId) {
+        if let Some(server) = self.links.get(&id).and_then(|link| link.server) {
+            self.unreachable_until.remove(&server);
+        }
     }
 }

@@ -31,7 +31,10 @@ impl Proxy {
         if link.peer.holds_requests() {
             match link.peer.log_in(input) {
                 Ok(_) if link.peer.holds_requests() => return,
-                Ok(_) => link.peer.send_held(effects),
+                Ok(_) => {
+                    link.peer.send_held(effects);
+                    self.links.note_login(id);
+                }
                 // Links count as clients until they have logged in, so a burst of them fills the server for a moment.
                 Err(PeerError::Login(error)) if error == TOO_MANY && link.server.is_some() => {
                     input.clear();

@@ -374,6 +374,21 @@ fn a_former_primary_does_not_report_an_expiry_as_a_deletion() {
     assert!(listener.is_closed(mesh));
 }
 
+#[test]
+fn one_of_many_waiting_clients_tries_a_server_that_refuses_connections() {
+    let mesh = &mut cluster(&[]);
+    mesh.take_away(A);
+    let mut workers: Vec<_> = (0..50).map(|_| Plain::at(mesh, B)).collect();
+    workers.iter_mut().for_each(|worker| worker.send(mesh, "BLPOP b 0"));
+    mesh.run(seconds(1));
+    // Each attempt hands one request to a link, which gives it back.
+    let attempts: u32 = mesh.info(B, "proxy_retried_requests").parse().expect("a number");
+    assert!((10..=25).contains(&attempts), "{attempts}");
+    mesh.servers[A].deaf = false;
+    mesh.run(seconds(1));
+    assert_eq!(mesh.info(A, "blocked_clients"), "50");
+}
+
 /// Without a backoff, time would stand still.
 #[test]
 fn a_subscription_waits_for_a_primary_that_refuses_connections() {
