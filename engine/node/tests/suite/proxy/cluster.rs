@@ -283,6 +283,9 @@ fn own_messages_follow_the_replies_before_them() {
         "<subscribe room 1>; 1; <message room hello>; PONG"
     );
     client.send(mesh, "SUBSCRIBE hall; MULTI; INCR a; PUBLISH hall hello; EXEC");
+    // The request reaches B, and the message comes back over B's link of the bus before the reply.
+    let wires: Vec<_> = mesh.wires.keys().copied().collect();
+    wires.iter().chain(&wires).for_each(|wire| _ = mesh.deliver_up(*wire, usize::MAX));
     assert_eq!(
         client.receive(mesh, seconds(1)),
         "<subscribe hall 2>; OK; QUEUED; QUEUED; [1 0]; <message hall hello>"
