@@ -130,7 +130,7 @@ impl Generator {
     fn subscription(&mut self) -> String {
         let (channel, pattern, tag) = (self.pick(&CHANNELS), self.pick(&PATTERNS), self.tag());
         match self.below(9) {
-            0 | 1 => format!("SUBSCRIBE {channel}"),
+            0 | 1 => format!("SUBSCRIBE {channel} hall"),
             2 | 3 => format!("PSUBSCRIBE {pattern}"),
             4 => format!("SSUBSCRIBE {tag}"),
             5 => format!("SUBSCRIBE __keyspace@0__:{{{tag}}}text {channel}"),
