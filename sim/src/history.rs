@@ -16,6 +16,8 @@ pub struct OpId(pub u64);
 pub(crate) const LOCK_TAKEN: &str = "the lock is taken";
 /// The reply to a request that a rate limiter does not admit.
 pub(crate) const LIMIT_REACHED: &str = "the limit is reached";
+/// Memcached's replies to a write whose key has changed since it was read.
+pub(crate) const CAS_LOST: [&str; 3] = ["EXISTS", "NOT_STORED", "NOT_FOUND"];
 /// The key of a rate limiter's window ends in this and its limit.
 pub(crate) const LIMIT_MARK: &str = ":limit-";
 
@@ -290,10 +292,11 @@ impl Operation {
         matches!(self.outcome, Outcome::Done(_))
     }
 
-    /// Whether a node served the operation. That a lock is taken, or a limit reached, is an answer, too.
+    /// Whether a node served the operation. That a lock is taken, a limit reached, or a CAS lost, is an answer, too.
     pub fn is_served(&self) -> bool {
         let is_taken = |reason: &String| {
             self.action == Action::Acquire && [LOCK_TAKEN, LIMIT_REACHED].contains(&reason.as_str())
+                || self.action == Action::Increment && CAS_LOST.contains(&reason.as_str())
         };
         self.is_acknowledged() || matches!(&self.outcome, Outcome::Refused(reason) if is_taken(reason))
     }

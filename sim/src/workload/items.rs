@@ -5,7 +5,7 @@ use squall_net::Address;
 
 use super::Workload;
 use crate::client::{CallError, Client};
-use crate::history::{Action, Answer, Outcome};
+use crate::history::{Action, Answer, CAS_LOST, Outcome};
 use crate::testbed::{Testbed, TestbedHost};
 
 /// The `memcached-port` that the nodes need.
@@ -60,7 +60,7 @@ impl<H: TestbedHost> ItemClient<H> {
         };
         let read = match (next, &reply.split_whitespace().collect::<Vec<_>>()[..]) {
             (Some((count, _)), ["STORED"]) => return Outcome::Done(Answer::Count(count)),
-            (Some(_), [refusal @ ("EXISTS" | "NOT_STORED" | "NOT_FOUND")]) => {
+            (Some(_), [refusal]) if CAS_LOST.contains(refusal) => {
                 return Outcome::Refused((*refusal).to_owned());
             }
             (_, ["SERVER_ERROR", ..]) => {
