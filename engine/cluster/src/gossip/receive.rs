@@ -23,7 +23,9 @@ impl Cluster {
             Message::Light(published) => {
                 *self.messages_received.entry(published.kind()).or_default() += 1;
                 let now = self.now.mono;
-                let known = self.links.get(link).and_then(|link| link.node);
+                // Later messages may have come over the sender's new link.
+                let known =
+                    self.links.get(link).filter(|_| !self.links.is_replaced(link)).and_then(|link| link.node);
                 let known = known.and_then(|node| self.members.get_mut(node));
                 if let Some(node) = known.filter(|node| node.has_joined()) {
                     node.data_received = Some(now);
@@ -56,7 +58,7 @@ impl Cluster {
                 self.log(LogLevel::Debug, format!("Ignoring {kind} from unknown node {}", header.sender));
             }
             // It was sent into a cut, and TCP has repeated it long after the cut's end.
-            Body::Fail(_) if self.links.is_replaced(link) => {}
+            Body::Fail(_) | Body::Publish(_) if self.links.is_replaced(link) => {}
             Body::Fail(node) => self.handle_fail(header.sender, node),
             Body::Publish(published) => self.push(Event::Published(published)),
             Body::VoteRequest => self.handle_vote_request(&header),
