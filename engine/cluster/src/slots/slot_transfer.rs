@@ -156,7 +156,13 @@ impl Cluster {
 
     fn set_open_slot(&mut self, slot: Slot, step: SetSlot) {
         match step {
-            SetSlot::Migrating(to) => drop(self.migrating.insert(slot, to)),
+            SetSlot::Migrating(to) => {
+                // The slot goes back, so the next claim of its former owner is a new one. Otherwise both nodes would
+                // keep the slot, each with an ever higher epoch.
+                self.former_owners
+                    .retain(|taken, from| *taken != slot || !self.members.same_shard(from.owner, to));
+                self.migrating.insert(slot, to);
+            }
             SetSlot::Importing(from) => drop(self.importing.insert(slot, from)),
             SetSlot::Stable | SetSlot::Owner(_) => {
                 self.importing.remove(&slot);

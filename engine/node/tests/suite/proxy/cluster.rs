@@ -404,3 +404,17 @@ fn a_subscription_waits_for_a_primary_that_refuses_connections() {
     mesh.servers[A].deaf = false;
     assert_eq!(listener.receive(mesh, seconds(1)), "[ssubscribe b 1]");
 }
+
+#[test]
+fn a_slot_that_goes_back_at_once_changes_its_owner_once() {
+    let mesh = &mut cluster(&[]);
+    for (from, to) in [(A, B), (B, A)] {
+        let [source, target] = [from, to].map(|at| order(mesh, at, "CLUSTER MYID"));
+        order(mesh, to, &format!("CLUSTER SETSLOT 3300 IMPORTING {source}"));
+        order(mesh, from, &format!("CLUSTER SETSLOT 3300 MIGRATING {target}"));
+        mesh.send(to, &["CLUSTER", "SETSLOT", "3300", "NODE", &target]);
+        assert!((0..50).any(|_| mesh.step(usize::MAX) == 0), "the nodes outbid each other");
+        assert_eq!(order(mesh, from, &format!("CLUSTER SETSLOT 3300 NODE {target}")), "OK");
+        assert_eq!(Plain::at(mesh, C).ask(mesh, "EXISTS b"), "0");
+    }
+}
