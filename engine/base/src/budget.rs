@@ -83,6 +83,12 @@ impl Budget {
         }
     }
 
+    /// Takes back all that was spent and added since `earlier` was cloned from this budget.
+    pub fn restore(&self, earlier: &Budget) {
+        self.bytes.left.set(earlier.bytes_left());
+        self.steps.left.set(earlier.steps_left());
+    }
+
     /// What fails is not spent.
     #[inline]
     pub fn spend_bytes(&self, bytes: usize) -> Result<(), OverBudget> {

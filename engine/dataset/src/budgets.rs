@@ -2,22 +2,27 @@
 //!
 //! Neither limits what the primary or the append-only file has accepted before.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use squall_config::{Config, EvictionPolicy};
-use squall_resp::{Args, Reply};
-use squall_store::budget::{Budget, STEPS_PER_MS};
+use squall_resp::{Args, Output, Reply};
+use squall_store::budget::{Budget, OverBudget, STEPS_PER_MS};
 use squall_store::{DataType, Value};
 
 use crate::error::OUT_OF_MEMORY;
+use crate::notifications::Notification;
 use crate::{CommandError, CommandResult, DataContext, Dataset, Role};
 
 /// Smaller writes are only refused when the server is full.
 pub const SMALL_WRITE_BYTES: usize = 1 << 20;
 /// A write may pass `maxmemory` by a sixteenth of it, and at least by this.
 pub const OVERSHOOT_BYTES_MIN: usize = 4 << 20;
-/// A key may be named so often before that counts as work.
+/// A key may be named so often before that counts as work, or as bytes of the reply.
 const FREE_NAMINGS: usize = 4;
+/// More arguments than these may be different spellings of one thing.
+const FEW_ARGUMENTS: usize = 64;
+/// What a reply may have for each argument, such as a null or a position.
+const REPLY_BYTES_PER_ARGUMENT: usize = 64;
 
 /// The budget of a client's request.
 #[inline]
@@ -25,34 +30,27 @@ pub fn request_budget(config: &Config) -> Budget {
     Budget::new(config.request_bytes_max as usize, config.request_work_max_ms as usize * STEPS_PER_MS)
 }
 
-/// Pays for the parts of a reply that repeat an earlier one. A short reply is not looked at.
-pub struct Repeats<'b, Name> {
-    budget: &'b Budget,
-    /// The length of the output from which on names are remembered.
-    watched_from: usize,
-    /// Its length behind the last part.
-    len: usize,
-    seen: BTreeSet<Name>,
+/// Whether a request has enough arguments to name something more often than is free.
+#[inline]
+pub fn may_repeat(args: Args<'_>) -> bool {
+    args.len() > 1 + FREE_NAMINGS
 }
 
-impl<'b, Name: Ord> Repeats<'b, Name> {
-    #[inline]
-    pub fn new(budget: &'b Budget, reply: &mut Reply<'_>) -> Repeats<'b, Name> {
-        let len = reply.output().len();
-        Repeats { budget, watched_from: len + budget.bytes_left() / 8, len, seen: BTreeSet::new() }
+/// Lets `write` write a reply of at most so many bytes. A longer one is not kept, and fails.
+pub fn limit_reply<Context>(
+    context: &mut Context,
+    output: impl Fn(&mut Context) -> &mut Output,
+    bytes: usize,
+    write: impl FnOnce(&mut Context) -> CommandResult,
+) -> Result<CommandResult, OverBudget> {
+    let start = output(context).len();
+    output(context).begin_limit(bytes);
+    let result = write(context);
+    if output(context).end_limit() {
+        return Ok(result);
     }
-
-    /// To be called behind each part, with the name that has asked for it. The dispatcher takes the reply back after an error.
-    #[inline]
-    pub fn note(&mut self, name: Name, reply: &mut Reply<'_>) -> CommandResult {
-        let before = std::mem::replace(&mut self.len, reply.output().len());
-        if self.len <= self.watched_from { Ok(()) } else { self.charge(name, self.len - before) }
-    }
-
-    #[cold]
-    fn charge(&mut self, name: Name, bytes: usize) -> CommandResult {
-        if self.seen.insert(name) { Ok(()) } else { Ok(self.budget.spend_bytes(bytes)?) }
-    }
+    output(context).truncate(start);
+    if result.is_err() { Ok(result) } else { Err(OverBudget::Bytes) }
 }
 
 /// Writes `count` random draws from one collection.
@@ -64,14 +62,33 @@ pub fn reply_draws(
 ) -> CommandResult {
     const DRAW_STEPS: usize = 4;
     budget.spend_steps(count.saturating_mul(DRAW_STEPS))?;
-    let mut repeats = Repeats::new(budget, reply);
+    let mut first_end = None;
     (0..count).try_for_each(|_| {
         draw(reply);
-        repeats.note((), reply)
+        let end = reply.output().len();
+        Ok(budget.check_bytes(end - *first_end.get_or_insert(end))?)
     })
 }
 
 impl DataContext<'_> {
+    /// Runs a handler that only reads, and refuses a reply that multiplies what the request names. Nearly every reply fits into
+    /// the budget alone. Only for a longer one are the keys measured, and the handler runs again.
+    #[inline(never)]
+    pub fn read_within_budget(&mut self, read: impl Fn(&mut Self) -> CommandResult) -> CommandResult {
+        let (budget, stats) = (self.budget.clone(), &self.data.stats);
+        let lookups = (stats.keyspace_hits, stats.keyspace_misses);
+        if let Ok(result) = limit_reply(self, |context| context.reply.output(), budget.bytes_left(), &read) {
+            return result;
+        }
+        // The handler may have added what it takes to show its data once.
+        let bytes = budget.bytes_left().max(self.budget.bytes_left());
+        let bytes = bytes.saturating_add(self.data.reply_allowance(self.db, self.args));
+        self.budget.restore(&budget);
+        (self.data.stats.keyspace_hits, self.data.stats.keyspace_misses) = lookups;
+        self.data.notifications.retain(|it| !matches!(it, Notification::Event { name: "keymiss", .. }));
+        limit_reply(self, |context| context.reply.output(), bytes, &read)?
+    }
+
     /// Pays for going through the same keys again and again, with a step for so many of their bytes.
     #[inline]
     pub fn charge_repeated_keys(&self, keys: Args<'_>, bytes_per_step: usize) -> CommandResult {
@@ -95,15 +112,30 @@ impl DataContext<'_> {
 
     /// The memory of the keys, for each time that one is named more than `free` times.
     pub fn repeated_bytes(&self, keys: Args<'_>, free: usize) -> usize {
-        let mut namings: BTreeMap<&[u8], usize> = BTreeMap::new();
-        keys.iter().for_each(|key| *namings.entry(key).or_default() += 1);
-        let repeated = namings.into_iter().filter(|(_, count)| *count > free);
+        let repeated = namings(keys).into_iter().filter(|(_, count)| *count > free);
         let bytes = |(key, count): (_, usize)| self.data.key_bytes(self.db, key).saturating_mul(count - free);
         repeated.map(bytes).fold(0, usize::saturating_add)
     }
 }
 
+/// How often each argument occurs.
+fn namings(args: Args<'_>) -> BTreeMap<&[u8], usize> {
+    let mut namings = BTreeMap::new();
+    args.iter().for_each(|arg| *namings.entry(arg).or_default() += 1);
+    namings
+}
+
 impl Dataset {
+    /// What the reply to a request may take beyond its budget. Every argument counts as a key, if there is one of that name.
+    pub fn reply_allowance(&self, db: usize, args: Args<'_>) -> usize {
+        let namings = namings(args);
+        if args.len() <= FEW_ARGUMENTS && namings.values().all(|count| *count <= FREE_NAMINGS) {
+            return usize::MAX;
+        }
+        let named: usize = namings.keys().map(|key| self.key_bytes(db, key)).sum();
+        FREE_NAMINGS * (named + args.span_bytes()) + args.len() * REPLY_BYTES_PER_ARGUMENT
+    }
+
     #[inline]
     pub fn new_budget(&self) -> Budget {
         if self.is_replaying() { Budget::unlimited() } else { request_budget(&self.config) }

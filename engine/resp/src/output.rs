@@ -10,6 +10,7 @@
 
 use std::collections::VecDeque;
 use std::io::IoSlice;
+use std::num::NonZeroUsize;
 
 use bytes::{Buf, Bytes};
 
@@ -35,7 +36,12 @@ pub struct Output {
     tail_sent: usize,
     /// Bytes that were moved to an [`OutputBatch`] and could not be sent yet.
     unsent: usize,
+    /// The length from which on bytes are dropped. [`EXCEEDED`] once that has happened.
+    limit: Option<NonZeroUsize>,
 }
+
+/// A limit that nothing fits into.
+const EXCEEDED: Option<NonZeroUsize> = NonZeroUsize::new(1);
 
 impl Output {
     pub fn new() -> Output {
@@ -58,10 +64,43 @@ impl Output {
         self.len() + self.front_sent + self.tail_sent
     }
 
+    /// Until [`Output::end_limit`], takes only so many more bytes, and drops the rest.
+    pub fn begin_limit(&mut self, bytes: usize) {
+        self.limit = NonZeroUsize::new(self.len().saturating_add(bytes).max(2));
+    }
+
+    /// Whether more was written than the limit allows. A writer may then save itself the rest.
+    #[inline]
+    pub fn exceeds_limit(&self) -> bool {
+        !self.fits(0)
+    }
+
+    /// False if the limit was exceeded. What was written under it is then incomplete, and has to be taken back.
+    #[must_use = "an incomplete reply breaks the protocol"]
+    pub fn end_limit(&mut self) -> bool {
+        let fits = self.fits(0);
+        self.limit = None;
+        fits
+    }
+
+    #[inline]
+    fn fits(&self, count: usize) -> bool {
+        self.limit.is_none_or(|limit| self.limit != EXCEEDED && self.len() + count <= limit.get())
+    }
+
+    /// Asked only before an allocation, so short replies cost nothing.
+    fn admits(&mut self, count: usize) -> bool {
+        let fits = self.fits(count);
+        if !fits {
+            self.limit = EXCEEDED;
+        }
+        fits
+    }
+
     #[inline]
     pub fn extend(&mut self, bytes: &[u8]) {
-        if self.tail.capacity() - self.tail.len() < bytes.len() {
-            self.grow(bytes.len());
+        if self.tail.capacity() - self.tail.len() < bytes.len() && !self.grow(bytes.len()) {
+            return;
         }
         self.tail.extend_from_slice(bytes);
     }
@@ -70,8 +109,8 @@ impl Output {
     #[inline]
     pub(crate) fn extend_line(&mut self, kind: u8, text: &[u8]) {
         let len = text.len() + 3;
-        if self.tail.capacity() - self.tail.len() < len {
-            self.grow(len);
+        if self.tail.capacity() - self.tail.len() < len && !self.grow(len) {
+            return;
         }
         self.tail.push(kind);
         self.tail.extend_from_slice(text);
@@ -82,7 +121,7 @@ impl Output {
     pub fn push_bytes(&mut self, bytes: Bytes) {
         if bytes.len() <= OUTPUT_COPY_BYTES_MAX {
             self.extend(&bytes);
-        } else {
+        } else if self.admits(bytes.len()) {
             self.queue_tail();
             self.queue_bytes += bytes.len();
             self.queue.push_back(bytes);
@@ -245,9 +284,12 @@ impl Output {
         self.tail[from..from + bytes.len()].copy_from_slice(bytes);
     }
 
-    /// Makes room for `count` more bytes in the tail, or in a new one.
+    /// Makes room for `count` more bytes in the tail, or in a new one. False if they exceed the limit.
     #[cold]
-    fn grow(&mut self, count: usize) {
+    fn grow(&mut self, count: usize) -> bool {
+        if !self.admits(count) {
+            return false;
+        }
         if self.tail_sent > 0 && self.queue.is_empty() {
             self.tail.drain(..self.tail_sent);
             self.tail_sent = 0;
@@ -255,8 +297,10 @@ impl Output {
         if self.tail.len() + count > TAIL_BYTES_MAX {
             self.queue_tail();
         }
-        let wanted = (self.tail.len() + count).next_power_of_two().max(TAIL_BYTES_MIN);
+        let needed = self.tail.len() + count;
+        let wanted = needed.next_power_of_two().clamp(TAIL_BYTES_MIN, TAIL_BYTES_MAX).max(needed);
         self.tail.reserve_exact(wanted - self.tail.len());
+        true
     }
 
     fn queue_tail(&mut self) {

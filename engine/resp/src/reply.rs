@@ -238,6 +238,11 @@ impl<'a> Reply<'a> {
         DeferredLength { at: self.output.len(), kind, per_element: 1 }
     }
 
+    /// A bulk string whose parts are written to the output, and then a line break; its length is in bytes.
+    pub fn deferred_bulk(&mut self) -> DeferredLength {
+        DeferredLength { at: self.output.len(), kind: b'$', per_element: 1 }
+    }
+
     pub fn set_length(&mut self, deferred: DeferredLength, len: usize) {
         let mut buffer = itoa::Buffer::new();
         let digits = buffer.format(len as u64 * deferred.per_element).as_bytes();

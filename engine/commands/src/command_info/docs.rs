@@ -14,10 +14,8 @@ pub(super) fn docs(context: &mut Context<'_>) -> CommandResult {
         context.args.iter().skip(2).filter_map(|name| table.by_full_name(name)).collect()
     };
     context.reply.map(rows.len());
-    let mut repeats = squall_dataset::budgets::Repeats::new(&context.engine.budget, &mut context.reply);
     for row in rows {
         write_row(&mut context.reply, table, row);
-        repeats.note(&row.full_name, &mut context.reply)?;
     }
     Ok(())
 }

@@ -21,13 +21,11 @@ pub(super) fn named(context: &mut Context<'_>) -> CommandResult {
     }
     let table = context.engine.table;
     context.reply.array(context.args.len() - 2);
-    let mut repeats = squall_dataset::budgets::Repeats::new(&context.engine.budget, &mut context.reply);
     for row in context.args.iter().skip(2).map(|name| table.by_full_name(name)) {
         match row {
             Some(row) => write_row(&mut context.reply, table, row),
             None => context.reply.null(),
         }
-        repeats.note(row.map(|row| &row.full_name), &mut context.reply)?;
     }
     Ok(())
 }

@@ -151,12 +151,12 @@ pub(super) fn get_many(context: &mut Context<'_>) -> CommandResult {
     let arguments = all_arguments(context);
     index(context, arguments[1], SearchError::new("Unknown Index name"))?;
     context.reply.array(arguments.len() - 2);
-    let budget = context.engine.budget.clone();
-    let mut repeats = squall_dataset::budgets::Repeats::new(&budget, &mut context.reply);
-    arguments[2..].iter().try_for_each(|key| {
-        reply_document(context, arguments[1], key);
-        repeats.note(key, &mut context.reply)
-    })
+    for key in &arguments[2..] {
+        if !context.reply.output().exceeds_limit() {
+            reply_document(context, arguments[1], key);
+        }
+    }
+    Ok(())
 }
 
 /// `FT.DEL index key [DD]`. The document is deleted with or without the last argument.

@@ -139,6 +139,18 @@ fn json() {
     );
 }
 
+/// A text in one piece doubles as it grows. So a refused JSON.GET took several times its budget, and ended the server.
+#[test]
+fn a_long_text_takes_no_more_than_its_length() {
+    let mut server = server_with(&["JSON.SET;j;$;[\"<x:70000>\"]"]);
+    server.run(["CONFIG SET request-max-bytes 10mb".to_owned()]);
+    let (reply, peak) = ask(&mut server, "JSON.GET;j;$[0:1#]*1000");
+    assert!(reply.starts_with(BYTES) && peak < 12 << 20, "{peak} bytes: {reply:.200}");
+    let (reply, _) = ask(&mut server, "JSON.GET;j;$[0,0,0]");
+    let item = format!("\"{}\"", "x".repeat(70_000));
+    assert!(reply == format!("$210010\r\n[{item},{item},{item}]\r\n"), "{reply:.200}");
+}
+
 #[test]
 fn series_arrays_and_sketches() {
     let mut setup = vec![
@@ -228,6 +240,12 @@ fn reading_data_once_is_free() {
         let (reply, _) = ask(&mut server, request);
         assert!(reply.len() > 5_000_000, "{request}: {reply:.200}");
     }
+    server.run(["CONFIG RESETSTAT".to_owned()]);
+    ask(&mut server, "MGET;k#*101");
+    assert!(
+        server.ask("INFO stats").contains("keyspace_hits:100\r\nkeyspace_misses:1\r\n"),
+        "each key counts once"
+    );
     server.run(["MULTI".to_owned()].into_iter().chain((0..100).map(|n| format!("HGET h f{n}"))));
     assert!(!server.ask("EXEC").contains("-ERR"));
 }

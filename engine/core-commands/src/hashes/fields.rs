@@ -1,7 +1,6 @@
 //! HSET, HMSET, HSETNX, HGET, HMGET, HEXISTS, HSTRLEN, HDEL.
 
 use squall_config::EventClass;
-use squall_dataset::budgets::Repeats;
 use squall_dataset::collections::reply_item;
 use squall_dataset::{CommandError, CommandResult, DataContext};
 use squall_resp::Args;
@@ -61,13 +60,11 @@ pub(super) fn hmget(context: &mut DataContext<'_>) -> CommandResult {
 pub(super) fn reply_values(context: &mut DataContext<'_>, key: &[u8], fields: Args<'_>) -> CommandResult {
     let hash = context.data.read_hash(context.db, key)?;
     context.reply.array(fields.len());
-    let mut repeats = Repeats::new(context.budget, &mut context.reply);
     for field in fields {
         match hash.and_then(|hash| hash.get(field)) {
             Some(value) => reply_item(&mut context.reply, value),
             None => context.reply.null(),
         }
-        repeats.note(field, &mut context.reply)?;
     }
     Ok(())
 }

@@ -112,7 +112,7 @@ pub(super) fn hgetex(context: &mut DataContext<'_>) -> CommandResult {
     context.data.read_hash(context.db, context.args.at(1))?;
     let options = Options::parse(context, "hgetex", 1)?;
     let (db, key, fields) = (context.db, context.arg(1), options.fields);
-    reply_values(context, key, fields)?;
+    context.read_within_budget(|context| reply_values(context, key, fields))?;
     let is_past = matches!(options.expiry, Expiry::At(at) if context.is_already_expired(at.0 as i64));
     let mut changed: Vec<&[u8]> = Vec::new();
     context.data.edit_hash(db, key, |hash: &mut Hash, limits| {

@@ -4,7 +4,6 @@ use squall_clock::Mono;
 use squall_dataset::arguments::counts::{integer, positive_or};
 use squall_dataset::arguments::stream_ids as ids;
 use squall_dataset::blocked_clients::KeyWait;
-use squall_dataset::budgets::Repeats;
 use squall_dataset::{CommandError, CommandResult, DataContext};
 use squall_resp::{Args, OwnedArgs, Reply};
 use squall_store::stream::{Stream, StreamId};
@@ -59,11 +58,11 @@ pub(super) fn xread(context: &mut DataContext<'_>) -> CommandResult {
     }
     let mut room = options.room(context);
     let deferred = begin_reply(context);
-    let (mut streams, mut repeats) = (0, Repeats::new(context.budget, &mut context.reply));
+    let mut streams = 0;
     for (key, id) in options.keys.iter().zip(&after) {
         let Some(from) = id.next() else { continue };
         let Some(stream) = context.data.read::<Stream>(context.db, key)? else { continue };
-        if !room.is_left(&mut context.reply) {
+        if !room.is_left(&mut context.reply) || context.reply.output().exceeds_limit() {
             break;
         }
         if stream.last_id < from {
@@ -82,7 +81,6 @@ pub(super) fn xread(context: &mut DataContext<'_>) -> CommandResult {
                 written += 1;
             }
             context.reply.set_length(entries_mark, written);
-            repeats.note(key, &mut context.reply)?;
             streams += 1;
         }
     }

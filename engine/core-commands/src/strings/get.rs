@@ -1,7 +1,6 @@
 //! GET, GETEX, GETDEL, MGET, STRLEN, GETRANGE.
 
 use squall_config::EventClass;
-use squall_dataset::budgets::Repeats;
 use squall_dataset::{CommandError, CommandResult, DataContext, string_of};
 use squall_resp::Args;
 use squall_store::ItemMetadata;
@@ -77,14 +76,12 @@ pub(super) fn getex(context: &mut DataContext<'_>) -> CommandResult {
 pub(super) fn mget(context: &mut DataContext<'_>) -> CommandResult {
     let keys = context.args.skip(1);
     context.reply.array(keys.len());
-    let mut repeats = Repeats::new(context.budget, &mut context.reply);
     for key in keys {
         let entry = context.data.lookup_read(context.db, key);
         match entry.and_then(|entry| entry.string()) {
             Some(value) => reply_string(&mut context.reply, value),
             None => context.reply.null(),
         }
-        repeats.note(key, &mut context.reply)?;
     }
     Ok(())
 }

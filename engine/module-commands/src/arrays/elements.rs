@@ -1,7 +1,6 @@
 //! ARSET, ARMSET, ARGET, ARMGET, ARGETRANGE, ARSCAN, ARDEL, ARDELRANGE, ARLEN, ARCOUNT, ARINFO.
 
 use squall_config::EventClass;
-use squall_dataset::budgets::Repeats;
 use squall_dataset::collections::reply_item;
 use squall_dataset::{CommandError, CommandResult, DataContext};
 use squall_store::Array;
@@ -65,13 +64,11 @@ pub(super) fn armget(context: &mut DataContext<'_>) -> CommandResult {
     let array = context.data.read::<Array>(context.db, context.args.at(1))?;
     let indexes = indexes?;
     context.reply.array(indexes.len());
-    let mut repeats = Repeats::new(context.budget, &mut context.reply);
     for index in indexes {
         match array.and_then(|array| array.get(index)) {
             Some(value) => reply_item(&mut context.reply, value),
             None => context.reply.null(),
         }
-        repeats.note(index, &mut context.reply)?;
     }
     Ok(())
 }

@@ -3,12 +3,11 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use squall_dataset::budgets::Repeats;
 use squall_dataset::{CommandError, CommandResult, DataContext};
-use squall_resp::{Args, Reply};
-use squall_store::budget::{Budget, STEPS_PER_MS};
+use squall_resp::{Args, Output, Reply};
+use squall_store::budget::{Budget, OverBudget, STEPS_PER_MS};
 use squall_store::document::path::Path;
-use squall_store::document::{JsonValue, Layout, print_string, print_up_to};
+use squall_store::document::{JsonValue, Layout, print_in_parts, print_string};
 
 use super::expanded::Format;
 use super::{ARITY, PathArgument, Query, TOO_COSTLY, read};
@@ -32,36 +31,61 @@ pub(super) fn get(context: &mut DataContext<'_>) -> CommandResult {
     if options.format != Format::Text {
         return get_expanded(&mut context.reply, root, &options, budget);
     }
-    let mut printer = Printer { layout: options.layout, budget, text: Vec::new() };
-    match options.paths[..] {
-        [] => printer.value(root, 0)?,
-        [path] => printer.query(root, &Query::parse(path, budget)?)?,
-        _ => printer.several(root, &options.paths)?,
-    }
-    reply_text(&mut context.reply, printer.text);
+    reply_text(&mut context.reply, options.layout, budget, |printer| match options.paths[..] {
+        [] => printer.value(root, 0),
+        [path] => printer.query(root, &Query::parse(path, budget)?),
+        _ => printer.several(root, &options.paths),
+    })?;
     Ok(())
 }
 
-/// A long text is not copied.
-fn reply_text(reply: &mut Reply<'_>, text: Vec<u8>) {
-    const COPIED_BYTES_MAX: usize = 16 * 1024;
-    match text.len() {
-        0..=COPIED_BYTES_MAX => reply.bulk(&text),
-        _ => reply.bulk_bytes(Bytes::from(text)),
+/// Replies with what `print` prints, and returns its length. After an error there is no reply.
+fn reply_text(
+    reply: &mut Reply<'_>,
+    layout: Layout<'_>,
+    budget: &Budget,
+    print: impl FnOnce(&mut Printer<'_>) -> CommandResult,
+) -> Result<usize, CommandError> {
+    let (start, bulk) = (reply.output().len(), reply.deferred_bulk());
+    let mut printer = Printer { layout, budget, text: Vec::new(), output: reply.output(), written: 0 };
+    let printed = print(&mut printer);
+    let Printer { text, written, .. } = printer;
+    let len = written + text.len();
+    match printed {
+        Ok(()) if written == 0 => reply.bulk(&text),
+        Ok(()) => {
+            reply.raw(&text);
+            reply.raw(b"\r\n");
+            reply.set_length(bulk, len);
+        }
+        Err(_) if written == 0 => {}
+        Err(_) => reply.output().truncate(start),
     }
+    printed.map(|()| len)
 }
 
-/// Makes a text that keeps within the budget.
+/// Makes a text that keeps within the budget. A long one goes to the output in parts, so that it is never copied.
 struct Printer<'a> {
     layout: Layout<'a>,
     budget: &'a Budget,
+    /// What follows the `written` bytes in the output.
     text: Vec<u8>,
+    output: &'a mut Output,
+    written: usize,
 }
 
 impl Printer<'_> {
     fn value(&mut self, value: JsonValue<'_>, depth: usize) -> CommandResult {
-        print_up_to(value, &self.layout, depth, &mut self.text, self.budget.bytes_left());
-        Ok(self.budget.check_bytes(self.text.len())?)
+        const PART_BYTES_MIN: usize = 64 << 10;
+        let mut take = |text: &mut Vec<u8>| {
+            if text.len() >= PART_BYTES_MIN {
+                self.written += text.len();
+                self.output.push_bytes(Bytes::from(std::mem::take(text).into_boxed_slice()));
+            }
+            self.written + text.len() <= self.budget.bytes_left()
+        };
+        print_in_parts(value, &self.layout, depth, &mut self.text, &mut take);
+        if take(&mut self.text) { Ok(()) } else { Err(OverBudget::Bytes.into()) }
     }
 
     /// The first match of a legacy path, or all results as an array.
@@ -203,7 +227,6 @@ pub(super) fn mget(context: &mut DataContext<'_>) -> CommandResult {
     let query = Query::of(context.arg(path_at)).ok();
     context.charge_repeated_keys(keys, 4)?;
     context.reply.array(keys.len());
-    let mut repeats = Repeats::new(budget, &mut context.reply);
     for key in keys.iter() {
         let document = read(context.data, context.db, key).ok().flatten();
         let Some((document, query)) = document.zip(query.as_ref()) else {
@@ -213,13 +236,11 @@ pub(super) fn mget(context: &mut DataContext<'_>) -> CommandResult {
         // Each document brings what it takes to read it, and only more than that is the request's.
         let own = budget.clone();
         own.allow_reading(document.value().stored_bytes());
-        let mut printer = Printer { layout: Layout::default(), budget: &own, text: Vec::new() };
-        match printer.query(document.value(), query) {
-            Ok(()) => {
+        let print = |printer: &mut Printer<'_>| printer.query(document.value(), query);
+        match reply_text(&mut context.reply, Layout::default(), &own, print) {
+            Ok(len) => {
                 budget.spend_steps(budget.steps_left().saturating_sub(own.steps_left()))?;
-                budget
-                    .spend_bytes(printer.text.len().saturating_sub(own.bytes_left() - budget.bytes_left()))?;
-                reply_text(&mut context.reply, printer.text);
+                budget.spend_bytes(len.saturating_sub(own.bytes_left() - budget.bytes_left()))?;
             }
             Err(error @ CommandError::OverBudget(_)) => return Err(error),
             Err(error) => {
@@ -230,7 +251,6 @@ pub(super) fn mget(context: &mut DataContext<'_>) -> CommandResult {
                 context.reply.null();
             }
         }
-        repeats.note(key, &mut context.reply)?;
     }
     Ok(())
 }

@@ -33,7 +33,7 @@ use crate::types::{ModuleType, ModuleValue};
 use branch::{Node, Replacement, Single, TextLen};
 pub use error::JsonError;
 pub use precision::Precision;
-pub use print::{Layout, print, print_number, print_string, print_up_to};
+pub use print::{Layout, print, print_in_parts, print_number, print_string};
 pub use value::{Children, JsonValue, Number, View};
 
 /// How deep arrays and objects may nest in a text.

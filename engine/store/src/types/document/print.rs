@@ -27,16 +27,17 @@ impl Layout<'_> {
 
 /// Appends a value. `depth`: how many containers are around it already.
 pub fn print(value: JsonValue<'_>, layout: &Layout<'_>, depth: usize, out: &mut Vec<u8>) {
-    print_up_to(value, layout, depth, out, usize::MAX);
+    print_in_parts(value, layout, depth, out, &mut |_| true);
 }
 
-/// The same, but it stops once `out` is longer than `len_max`: indentation multiplies the depth by the number of values.
-pub fn print_up_to(
+/// The same, and `take` may take what is in `out` behind each value. It stops once that returns false: indentation multiplies the
+/// depth by the number of values.
+pub fn print_in_parts(
     value: JsonValue<'_>,
     layout: &Layout<'_>,
     depth: usize,
     out: &mut Vec<u8>,
-    len_max: usize,
+    take: &mut impl FnMut(&mut Vec<u8>) -> bool,
 ) {
     if layout.is_compact() {
         // The text is about as long as the packed value.
@@ -61,8 +62,8 @@ pub fn print_up_to(
             out.push(b':');
             out.extend_from_slice(layout.space);
         }
-        print_up_to(value, layout, depth + 1, out, len_max);
-        if out.len() > len_max {
+        print_in_parts(value, layout, depth + 1, out, take);
+        if !take(out) {
             return;
         }
     }
