@@ -238,7 +238,8 @@ impl Engine {
     /// Rejects all writes while persistence or replication is not as healthy as the configuration demands.
     pub(crate) fn check_writes_allowed(&self) -> CommandResult {
         if self.data.role != Role::Primary {
-            return Ok(());
+            let is_own_write = !self.config.replica_read_only && !self.data.is_replaying();
+            return if is_own_write { self.check_log() } else { Ok(()) };
         }
         self.check_disk()?;
         if self.node_status.good_replicas < self.config.min_replicas_to_write {
@@ -257,6 +258,11 @@ impl Engine {
         if self.node_status.snapshot_failed && saves && self.config.stop_writes_on_bgsave_error {
             return Err(CommandError::line(MISCONF_SNAPSHOT));
         }
+        self.check_log()
+    }
+
+    /// Fails while the append-only file cannot be written. Whatever this server takes then piles up in its memory.
+    pub fn check_log(&self) -> CommandResult {
         if let Some(reason) = &self.node_status.aof_write_error {
             return Err(CommandError::line(format!("MISCONF Errors writing to the AOF file: {reason}")));
         }

@@ -18,11 +18,19 @@ pub(crate) struct DirectInspector {
     running: RunningServer<SimHost>,
     clustered: bool,
     views: Rc<RefCell<ViewReader>>,
+    stuck_log: Option<StuckLog>,
+}
+
+/// An append-only file that takes nothing, as on a full disk.
+#[derive(Clone, Copy)]
+struct StuckLog {
+    written: u64,
+    intake_bytes_max: u64,
 }
 
 impl DirectInspector {
     pub(crate) fn new(running: RunningServer<SimHost>, clustered: bool) -> DirectInspector {
-        DirectInspector { running, clustered, views: Rc::default() }
+        DirectInspector { running, clustered, views: Rc::default(), stuck_log: None }
     }
 
     /// `None` until the node has loaded its files.
@@ -33,6 +41,7 @@ impl DirectInspector {
 
 impl NodeInspector for DirectInspector {
     async fn state(&mut self) -> Option<NodeState> {
+        self.stuck_log = self.running.inspect(|node| check_stuck_log(node, self.stuck_log));
         self.read_state()
     }
 
@@ -43,6 +52,18 @@ impl NodeInspector for DirectInspector {
     async fn dataset(&mut self, name: &str) -> Option<DatasetSample> {
         self.running.inspect(|node| data_of(node, name))
     }
+}
+
+/// A node whose log is stuck takes no more writes from anyone, since they would pile up in its memory. Its own keys may expire.
+fn check_stuck_log(node: &Node, known: Option<StuckLog>) -> Option<StuckLog> {
+    const SLACK_BYTES: u64 = 64 << 10;
+    let (written, intake_bytes) = node.intake_of_stuck_log()?;
+    let stuck = known.filter(|known| known.written == written).unwrap_or_else(|| StuckLog {
+        written,
+        intake_bytes_max: intake_bytes + node.memory_usage().dataset + SLACK_BYTES,
+    });
+    assert!(intake_bytes <= stuck.intake_bytes_max, "memory stays bounded while a disk is full");
+    Some(stuck)
 }
 
 fn state_of(node: &Node, clustered: bool, views: &mut ViewReader) -> Option<NodeState> {

@@ -217,6 +217,13 @@ impl Node {
         text
     }
 
+    /// For observers, while appends to the append-only file fail: how far it is written, and a count of bytes that grows with
+    /// all that waits for it, and with all that a primary or another site sends.
+    pub fn intake_of_stuck_log(&self) -> Option<(u64, u64)> {
+        let log = &self.subsystems.persistence.log;
+        Some((log.stuck_at()?.0, log.pending_bytes() as u64 + self.engine.stats.replication_input_bytes))
+    }
+
     /// For observers: where an index differs from one that is built afresh from the keys.
     pub fn index_difference(&self) -> Option<String> {
         self.engine.data.index_difference()

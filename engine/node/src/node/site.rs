@@ -180,6 +180,9 @@ impl Subsystems {
                 ));
             }
             (SitesRequest::Link(bytes, slots), Some(site)) => {
+                // What the other site has sent waits for the disk, and is dropped with the connection.
+                engine.check_log().inspect_err(|_| session.close_after_reply = true)?;
+                engine.stats.replication_input_bytes += bytes.len() as u64;
                 let writer = site.writer_for(engine, slots.unwrap_or(SlotRange::all()), may_change)?;
                 (session.peer, session.no_evict) = (Peer::Site, true);
                 writer.client_data(engine, session.id, bytes);

@@ -86,10 +86,36 @@ impl Replication {
         id: LinkId,
         local: &str,
     ) {
+        if self.close_unless_logged(engine, persistence, effects, id) {
+            return;
+        }
         if let Some(link) = self.upstream.link_with(id) {
             link.opened(effects, local, engine.data.now.mono);
             self.poll_upstream(engine, persistence, effects);
         }
+    }
+
+    /// While appends fail, the stream would pile up in memory. The replica catches up when they succeed again. True if it has
+    /// closed the link.
+    fn close_unless_logged(
+        &mut self,
+        engine: &mut Engine,
+        persistence: &mut Persistence,
+        effects: &mut Effects,
+        id: LinkId,
+    ) -> bool {
+        let closes = persistence.log.stuck_at().is_some() && self.has_link(id);
+        if closes {
+            effects.close_link(id);
+            self.link_closed(
+                engine,
+                persistence,
+                effects,
+                id,
+                "this server's append-only file cannot be written",
+            );
+        }
+        closes
     }
 
     /// The link could not be opened, or is lost.
@@ -162,6 +188,7 @@ impl Replication {
         id: LinkId,
         input: &mut BytesMut,
     ) -> bool {
+        self.close_unless_logged(engine, persistence, effects, id);
         let Some(link) = self.upstream.link_with(id) else { return false };
         link.replica.data(input, engine.data.now.mono);
         self.poll_upstream(engine, persistence, effects);

@@ -95,6 +95,9 @@ impl Applier {
         if self.is_out_of_memory {
             return Err(OUT_OF_MEMORY.to_owned());
         }
+        if let Some(reason) = &engine.node_status.aof_write_error {
+            return Err(format!("the target's append-only file cannot be written: {reason}"));
+        }
         let is_whole = args.at(0) == SELECT_WHOLE && args.len() == 2;
         let select = is_whole.then(|| OwnedArgs::from_slices(&[b"SELECT", args.at(1)]));
         let args = select.as_ref().map_or(args, OwnedArgs::as_args);

@@ -300,6 +300,11 @@ impl AppendLog {
         self.writer.as_ref().filter(|_| self.published).and_then(Writer::error)
     }
 
+    /// While appends fail: the position behind which all that is recorded stays in memory.
+    pub fn stuck_at(&self) -> Option<LogPosition> {
+        self.writer.as_ref().and_then(Writer::stuck_at)
+    }
+
     /// Whether an append has failed again, so that no client should wait for it.
     pub fn has_given_up(&self) -> bool {
         self.writer.as_ref().is_some_and(Writer::has_given_up)

@@ -283,6 +283,11 @@ impl Writer {
         append_reason.or(self.failed_sync.as_ref().map(|failed| failed.reason.as_str()))
     }
 
+    /// How far the log is written, while appends fail.
+    pub fn stuck_at(&self) -> Option<LogPosition> {
+        self.append_failure.as_ref().map(|_| self.written)
+    }
+
     /// Whether an append has failed twice, so that no client should wait for the next attempt.
     pub fn has_given_up(&self) -> bool {
         self.append_failure.as_ref().is_some_and(|failure| failure.has_retried)
