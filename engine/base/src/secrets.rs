@@ -9,7 +9,8 @@ pub fn without_secrets(line: &str, message: &str) -> (String, String) {
     let is = |at: usize, name: &str| words.get(at).is_some_and(|word| word.eq_ignore_ascii_case(name));
     let names_password = |word: &&str| {
         let name = word.split(['=', ':']).next().unwrap_or_default().to_ascii_lowercase();
-        name.contains("pas") && !name.contains("bypass") || name.ends_with("auth") || name.contains("secret")
+        let is_harmless = name.contains("bypass") || name.ends_with("-file");
+        name.contains("pas") && !is_harmless || name.ends_with("auth") || name.contains("secret")
     };
     let names = if is(0, "sentinel") { 2 } else { 1 };
     let first_secret = match words.iter().take(names).position(names_password) {

@@ -7,7 +7,7 @@ use std::fmt;
 
 use crate::directives::{Unsupported, unsupported};
 use crate::encoding::decoded;
-use crate::words::{split_words, words_of};
+use crate::words::{split_words, user_words, words_of};
 use crate::{Config, Parameter, command_line, modules};
 
 /// The value of a `save` directive without arguments.
@@ -271,20 +271,17 @@ impl Loader {
                         .map_err(|message| location.error(message));
                 }
             }
-            b"user" => {
-                let (line, name) =
-                    (words.join(&b' '), words.first().map(|name| String::from_utf8_lossy(name)));
-                if let Some(name) =
-                    name.filter(|name| self.config.users.iter().any(|it| it.split(' ').next() == Some(name)))
-                {
-                    self.note_ignored(&format!("user {name}"), "a later line for this user replaces it");
-                }
-                self.config.users.push(String::from_utf8_lossy(&line).into_owned());
-                let checked = self.commands.map_or(Ok(()), |commands| (commands.check_users)(&self.config));
-                return checked.map_err(|message| {
-                    self.config.users.pop();
-                    location.error(message)
-                });
+            b"user" => return self.add_user(words, read).map_err(|message| location.error(message)),
+            b"requirepass-file" | b"masterauth-file" => {
+                let [path] = words else { return Err(location.error("wrong number of arguments")) };
+                let password = read_password(path, read).map_err(|message| location.error(message))?;
+                return self.apply_line(
+                    &lower[..lower.len() - "-file".len()],
+                    &[&password],
+                    read,
+                    depth,
+                    location,
+                );
             }
             _ => {}
         }
@@ -304,6 +301,23 @@ impl Loader {
         self.save_points_seen |= is_save;
         self.note_if_without_effect(parameter);
         result.map_err(|message| location.error(message))
+    }
+
+    fn add_user(&mut self, words: &[&[u8]], read: ReadFiles<'_>) -> Result<(), String> {
+        let mut words = user_words(words.iter().copied());
+        for rule in words.iter_mut().skip(1) {
+            if let Some(path) = rule.strip_prefix(b"password-file=") {
+                *rule = [&b">"[..], &read_password(path, read)?].concat();
+            }
+        }
+        let name = words.first().ok_or("a user needs a name")?;
+        if self.config.users.iter().any(|earlier| earlier.first() == Some(name)) {
+            let line = format!("user {}", String::from_utf8_lossy(name));
+            self.note_ignored(&line, "a later line for this user replaces it");
+        }
+        self.config.users.push(words);
+        let checked = self.commands.map_or(Ok(()), |commands| (commands.check_users)(&self.config));
+        checked.inspect_err(|_| _ = self.config.users.pop())
     }
 
     fn apply_module_arguments(&mut self, names: &[modules::OldName], words: &[&[u8]]) -> Result<(), String> {
@@ -378,6 +392,16 @@ impl Loader {
         self.config.renamed_commands.push((original, name));
         Ok(())
     }
+}
+
+/// The content of a file, without the line break that editors and `echo` put at its end.
+fn read_password(path: &[u8], read: ReadFiles<'_>) -> Result<Vec<u8>, String> {
+    let path = String::from_utf8_lossy(path);
+    let files = read(&path)?;
+    let [(_, text)] = &files[..] else { return Err(format!("'{path}' has to name one file")) };
+    let line = text.strip_suffix(b"\n").map_or(&text[..], |line| line.strip_suffix(b"\r").unwrap_or(line));
+    // It would let everybody in.
+    if line.is_empty() { Err(format!("the password in '{path}' is empty")) } else { Ok(line.to_vec()) }
 }
 
 /// A parameter with several words accepts them separately or quoted together. `""` is an empty list.

@@ -43,6 +43,7 @@ pub use series::{CompactionPolicy, DefaultRule};
 pub use sites::SitePeer;
 use stored::STORED;
 pub use values::{OutputLimit, OutputLimits, SavePoint, ShutdownWish};
+pub use words::user_words;
 
 /// The distance between the client port and the port of the cluster bus.
 const BUS_PORT_OFFSET: u16 = 10_000;

@@ -27,8 +27,8 @@ macro_rules! parameters {
             pub stored: BTreeMap<&'static str, String>,
             /// The parameters that arguments of `loadmodule` lines have set.
             pub set_by_module_arguments: BTreeSet<&'static str>,
-            /// The `user` lines: a name and its rules.
-            pub users: Vec<String>,
+            /// The words of the `user` lines: a name and its rules.
+            pub users: Vec<Vec<Vec<u8>>>,
             /// The `rename-command` lines: the original name and the new one, which is empty for disabled
             /// commands.
             pub renamed_commands: Vec<(String, String)>,
@@ -447,6 +447,8 @@ parameters! {
     cluster_rebalance_rate: u64 = 64 << 20, "cluster-rebalance-rate", Memory::from(1_024);
     /// Serve slots empty when all their copies are lost, as suits a cache. Squall only.
     cluster_discard_lost_slots: bool = false, "cluster-discard-lost-slots", YesNo;
+    /// Whether CLUSTER DRAIN holds beyond a restart. With `no`, a drained node that starts joins again. Squall only.
+    cluster_drain_persistent: bool = true, "cluster-drain-persistent", YesNo, Immutable;
     /// While any node has this set, the cluster's manager takes no step. Failovers go on. Squall only.
     cluster_manager_paused: bool = false, "cluster-manager-paused", YesNo;
     /// File in which the node saves its view of the cluster and its votes.

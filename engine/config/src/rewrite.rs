@@ -41,14 +41,16 @@ pub fn rewrite(text: &[u8], config: &Config) -> Vec<u8> {
         write_parameter(&mut out, parameter, config);
     }
     for user in &config.users {
-        push_line(&mut out, format!("user {user}").as_bytes());
+        let words: Vec<String> = user.iter().map(|word| quoted_rule(word)).collect();
+        push_line(&mut out, format!("user {}", words.join(" ")).as_bytes());
     }
     out
 }
 
 /// All `user` lines are written anew.
 fn is_user(line: &[u8]) -> bool {
-    line.trim_ascii().get(..5).is_some_and(|start| start.eq_ignore_ascii_case(b"user "))
+    let name = line.trim_ascii().split(u8::is_ascii_whitespace).next();
+    name.is_some_and(|name| name.eq_ignore_ascii_case(b"user"))
 }
 
 /// The parameter that a line sets. `None` for comments, `include` and unknown directives.
@@ -90,6 +92,16 @@ fn write_parameter(out: &mut Vec<u8>, parameter: &Parameter, config: &Config) {
 fn push_line(out: &mut Vec<u8>, line: &[u8]) {
     out.extend_from_slice(line);
     out.push(b'\n');
+}
+
+/// A word of a `user` line, which need not be UTF-8.
+fn quoted_rule(word: &[u8]) -> String {
+    let is_plain = |byte: &u8| byte.is_ascii_graphic() && !matches!(byte, b'"' | b'\'');
+    let escaped = word.escape_ascii();
+    match word.iter().all(is_plain) {
+        true => word.iter().map(|byte| char::from(*byte)).collect(),
+        false => format!("\"{escaped}\""),
+    }
 }
 
 /// The value as one word, quoted if necessary.

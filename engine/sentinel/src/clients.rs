@@ -27,7 +27,7 @@ pub(crate) struct Session {
     /// Set by CLIENT SETNAME.
     pub name: String,
     /// The authenticated user.
-    pub user: Option<String>,
+    pub user: Option<Vec<u8>>,
     pub protocol: Protocol,
     pub channels: BTreeSet<Vec<u8>>,
     pub patterns: BTreeSet<Vec<u8>>,
@@ -41,7 +41,7 @@ impl Clients {
 
     pub fn open(&mut self, id: ConnectionId, peer: String, local: String, now: Mono) {
         self.accepted += 1;
-        let user = self.users.default_needs_no_password().then(|| "default".to_owned());
+        let user = self.users.default_needs_no_password().then(|| b"default".to_vec());
         let session = Session {
             parser: RequestParser::new(),
             peer,

@@ -11,8 +11,8 @@ pub struct Options {
     pub tls: bool,
     /// `requirepass`: the password of the default user.
     pub password: String,
-    /// `user` lines, without that word.
-    pub users: Vec<String>,
+    /// The words of the `user` lines: a name and its rules.
+    pub users: Vec<Vec<Vec<u8>>>,
     /// Refuse clients from other machines while there is no password.
     pub protected_mode: bool,
     pub clients_max: usize,

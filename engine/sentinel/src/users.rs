@@ -23,7 +23,7 @@ pub(crate) struct User {
     commands: Vec<(String, bool)>,
 }
 
-pub(crate) struct Users(BTreeMap<String, User>);
+pub(crate) struct Users(BTreeMap<Vec<u8>, User>);
 
 impl User {
     fn unrestricted() -> User {
@@ -39,7 +39,8 @@ impl User {
         User { is_enabled: false, needs_no_password: false, passwords: Vec::new(), commands: Vec::new() }
     }
 
-    fn apply(&mut self, rule: &str) -> Result<(), String> {
+    fn apply(&mut self, bytes: &[u8]) -> Result<(), String> {
+        let rule = &*String::from_utf8_lossy(bytes);
         let (mark, rest) = rule.split_at(rule.chars().next().map_or(0, char::len_utf8));
         match (rule, mark) {
             ("on", _) => self.is_enabled = true,
@@ -62,7 +63,7 @@ impl User {
             )
             | ("skip-sanitize-payload", _)
             | (_, "~" | "%" | "&") => {}
-            (_, ">") => self.add_password(hash(rest)),
+            (_, ">") => self.add_password(hash(&bytes[1..])),
             (_, "#") if rest.len() == 64 => self.add_password(rest.to_ascii_lowercase()),
             (_, "+" | "-") => self.set_commands(rest, mark == "+")?,
             _ => return Err(format!("'{rule}' is no rule that a sentinel knows")),
@@ -97,32 +98,32 @@ impl User {
 }
 
 impl Users {
-    pub fn new(password: &str, lines: &[String]) -> Result<Users, String> {
+    pub fn new(password: &str, lines: &[Vec<Vec<u8>>]) -> Result<Users, String> {
         let mut default = User::unrestricted();
         if !password.is_empty() {
-            default.add_password(hash(password));
+            default.add_password(hash(password.as_bytes()));
         }
-        let mut users = BTreeMap::from([("default".to_owned(), default)]);
+        let mut users = BTreeMap::from([(b"default".to_vec(), default)]);
         for line in lines {
-            let mut words = line.split_ascii_whitespace();
-            let name = words.next().ok_or("a user needs a name")?;
+            let (name, rules) = line.split_first().ok_or("a user needs a name")?;
             let mut user = User::without_permissions();
-            words.try_for_each(|rule| user.apply(rule)).map_err(|error| format!("user {name}: {error}"))?;
+            let applied = rules.iter().try_for_each(|rule| user.apply(rule));
+            applied.map_err(|error| format!("user {}: {error}", String::from_utf8_lossy(name)))?;
             users.insert(name.to_owned(), user);
         }
         Ok(Users(users))
     }
 
-    pub fn get(&self, name: &str) -> Option<&User> {
+    pub fn get(&self, name: &[u8]) -> Option<&User> {
         self.0.get(name)
     }
 
     /// Whether a new connection is authenticated as the default user.
     pub fn default_needs_no_password(&self) -> bool {
-        self.0.get("default").is_some_and(|user| user.is_enabled && user.needs_no_password)
+        self.get(b"default").is_some_and(|user| user.is_enabled && user.needs_no_password)
     }
 
-    pub fn credentials_match(&self, name: &str, password: &str) -> bool {
+    pub fn credentials_match(&self, name: &[u8], password: &[u8]) -> bool {
         let Some(user) = self.0.get(name).filter(|user| user.is_enabled) else { return false };
         let given = hash(password);
         // All hashes are compared in full, so that the duration reveals nothing about them.
@@ -132,7 +133,7 @@ impl Users {
     }
 }
 
-fn hash(password: &str) -> String {
+fn hash(password: &[u8]) -> String {
     Sha256::digest(password).iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
@@ -142,12 +143,13 @@ mod tests {
 
     #[test]
     fn a_user_may_be_limited_to_some_commands() {
-        let lines = ["app on >secret ~* &* -@all +@connection +sentinel|get-master-addr-by-name".to_owned()];
+        let line = |text: &[u8]| [text.split(|byte| *byte == b' ').map(<[u8]>::to_vec).collect()];
+        let lines = line(b"app on >secret ~* &* -@all +@connection +sentinel|get-master-addr-by-name");
         let users = Users::new("", &lines).expect("the rules are known");
-        let user = users.get("app").expect("it was added");
+        let user = users.get(b"app").expect("it was added");
         assert!(user.may_execute("ping", "") && user.may_execute("sentinel", "get-master-addr-by-name"));
         assert!(!user.may_execute("sentinel", "failover") && !user.may_execute("shutdown", ""));
-        assert!(users.credentials_match("app", "secret") && !users.credentials_match("app", "other"));
-        assert!(Users::new("", &["app ?".to_owned()]).is_err());
+        assert!(users.credentials_match(b"app", b"secret") && !users.credentials_match(b"app", b"other"));
+        assert!(Users::new("", &line(b"app ?")).is_err());
     }
 }

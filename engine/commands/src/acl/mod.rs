@@ -90,10 +90,9 @@ impl Acl {
     }
 
     /// Adds the user described by `name rule rule ...`.
-    fn add_line(&mut self, line: &str, all_channels: bool) -> Result<(), String> {
-        let mut words = line.as_bytes().split(u8::is_ascii_whitespace).filter(|word| !word.is_empty());
-        let name = words.next().ok_or("a user needs a name")?;
-        self.add_user(name, words, all_channels)
+    fn add_line(&mut self, words: &[Vec<u8>], all_channels: bool) -> Result<(), String> {
+        let (name, rules) = words.split_first().ok_or("a user needs a name")?;
+        self.add_user(name, rules.iter().map(Vec::as_slice), all_channels)
     }
 
     /// Replaces a user by one with these rules of ACL LIST, or deletes it.
@@ -185,18 +184,18 @@ impl Acl {
         let all_channels = all_channels(config);
         let mut read = Acl::default();
         for (number, line) in decoded(text).split(|&byte| byte == b'\n').enumerate() {
-            let line = String::from_utf8_lossy(line.trim_ascii()).into_owned();
+            let line = line.trim_ascii();
             let wrong = |reason: &str| format!("{path}:{}: {reason}.", number + 1);
-            if line.is_empty() {
+            if line.is_empty() || line.starts_with(b"#") {
                 continue;
             }
             let user =
-                line.strip_prefix("user ").ok_or_else(|| wrong("line should start with user keyword"))?;
-            let name = user.split_ascii_whitespace().next().ok_or_else(|| wrong("a user needs a name"))?;
-            if read.users.contains_key(name.as_bytes()) {
-                return Err(wrong(&format!("Duplicate user '{name}' found")));
+                line.strip_prefix(b"user ").ok_or_else(|| wrong("line should start with user keyword"))?;
+            let words = words_of_user(user);
+            if let Some(name) = words.first().filter(|name| read.users.contains_key(*name)) {
+                return Err(wrong(&format!("Duplicate user '{}' found", String::from_utf8_lossy(name))));
             }
-            read.add_line(user, all_channels).map_err(|reason| wrong(&reason))?;
+            read.add_line(&words, all_channels).map_err(|reason| wrong(&reason))?;
         }
         let names_default = read.users.contains_key(DEFAULT_USER);
         read.users.entry(DEFAULT_USER.to_vec()).or_insert_with(User::unrestricted);
@@ -357,9 +356,14 @@ impl Engine {
             return;
         }
         let lines = self.acl.user_lines();
-        let lines = lines.iter().map(|line| String::from_utf8_lossy(line).into_owned()).collect();
+        let lines = lines.iter().map(|line| words_of_user(line)).collect();
         self.configure(|config| config.users = lines);
     }
+}
+
+/// The words of a line as ACL LIST shows it, where quotes mean nothing.
+fn words_of_user(line: &[u8]) -> Vec<Vec<u8>> {
+    crate::config::user_words(line.split(|byte| *byte == b' '))
 }
 
 fn counted_bytes(name: &[u8], user: &User) -> usize {

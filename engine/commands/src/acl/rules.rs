@@ -186,23 +186,27 @@ impl Selector {
                 self.set_unless_container(row, allowed);
             }
         }
-        self.record_rule(&format!("@{}", category.name()), allowed);
+        self.record_rule(format!("@{}", category.name()).as_bytes(), allowed);
         Ok(())
     }
 
     fn apply_command(&mut self, rule: &[u8]) -> Result<(), RuleError> {
         let (allowed, name) = (rule[0] == b'+', &rule[1..]);
         let table = CommandTable::shared();
-        let text = String::from_utf8_lossy(name).into_owned();
+        // Written to a file, it would be several rules.
+        if has_blanks(name) {
+            return Err(UNKNOWN);
+        }
+        let text = String::from_utf8_lossy(name);
         if let Some(row) = table.by_full_name(name) {
             self.set_command(row, allowed);
-            self.record_rule(&text, allowed);
+            self.record_rule(name, allowed);
             return Ok(());
         }
         if absent::is_command(&text)
             && table.command(text.split('|').next().unwrap_or_default().as_bytes()).is_none()
         {
-            self.record_rule(&text, allowed);
+            self.record_rule(name, allowed);
             return Ok(());
         }
         // `+select|0` allows one first argument of a command without subcommands.
@@ -222,7 +226,7 @@ impl Selector {
             return Err(UNKNOWN);
         }
         self.allow_first_argument(row, argument);
-        self.record_rule(&text, allowed);
+        self.record_rule(name, allowed);
         Ok(())
     }
 
@@ -235,13 +239,13 @@ impl Selector {
     }
 
     /// Records a rule for display. Removes earlier rules about the same command or its subcommands.
-    fn record_rule(&mut self, name: &str, allowed: bool) {
-        let part = format!("{name}|");
+    fn record_rule(&mut self, name: &[u8], allowed: bool) {
+        let part = [name, b"|"].concat();
         let base = self.rules.remove(0);
         self.rules.retain(|rule| rule[1..] != *name && !rule[1..].starts_with(&part));
         self.rules.insert(0, base);
-        let sign = if allowed { '+' } else { '-' };
-        self.rules.push(format!("{sign}{name}"));
+        let sign = if allowed { b"+" } else { b"-" };
+        self.rules.push([sign, name].concat());
     }
 
     /// The key patterns as rules.
@@ -286,7 +290,7 @@ impl Selector {
             words.push(self.channels_text());
         }
         words.extend(self.databases_text().map(String::into_bytes));
-        words.push(self.rules.join(" ").into_bytes());
+        words.push(self.rules.join(&b' '));
         words.join(&b' ')
     }
 }

@@ -51,7 +51,7 @@ pub(super) fn getuser(context: &mut Context<'_>) -> CommandResult {
 
 fn show_selector(reply: &mut Reply<'_>, selector: &Selector) {
     reply.bulk_str("commands");
-    reply.bulk_str(&selector.rules.join(" "));
+    reply.bulk(&selector.rules.join(&b' '));
     reply.bulk_str("keys");
     reply.bulk(&selector.keys_text());
     reply.bulk_str("channels");

@@ -36,7 +36,7 @@ pub(crate) struct Selector {
     /// Commands that are allowed only with these first arguments.
     first_arguments: BTreeMap<u16, BTreeSet<Vec<u8>>>,
     /// The rules about commands, for display.
-    pub rules: Vec<String>,
+    pub rules: Vec<Vec<u8>>,
     pub keys: Vec<KeyPattern>,
     /// A rule allows all keys, so that further ones are mistakes.
     pub is_complete: bool,
@@ -96,7 +96,7 @@ impl User {
     /// Whether every request of the user is allowed.
     pub fn is_unrestricted(&self) -> bool {
         let root = &self.root;
-        root.rules == ["+@all"]
+        root.rules == [b"+@all"]
             && root.keys.iter().any(|key| key.pattern == b"*" && key.read && key.write)
             && root.channels.iter().any(|channel| channel == b"*")
             && root.databases.is_none()

@@ -9,7 +9,7 @@ use squall_commands::config::{Config, Parameter};
 
 const FACTS: &str = include_str!("facts/config-redis-8.10.txt");
 /// Parameters that only Squall has.
-const OWN: [(&str, &str); 42] = [
+const OWN: [(&str, &str); 43] = [
     ("proxy-max-links", "100000"),
     ("proxy-port", "0"),
     ("proxy-split-transactions", "no"),
@@ -38,6 +38,7 @@ const OWN: [(&str, &str); 42] = [
     ("cluster-rebalance-rate", "67108864"),
     ("cluster-discard-lost-slots", "no"),
     ("cluster-manager-paused", "no"),
+    ("cluster-drain-persistent", "yes"),
     ("request-max-bytes", "268435456"),
     ("request-max-work", "1000"),
     ("site-id", ""),
@@ -318,6 +319,33 @@ fn quoted_values_survive_config_rewrite() {
     assert_eq!(read, config);
 }
 
+#[test]
+fn the_bytes_of_users_survive_config_rewrite() {
+    let line = b"user \xe9 on \">open sesame\" ~\xac\xed* \"~a\\\"b\" \"&it's\" ~c\\d (+get ~\xff)\n";
+    let config = CONFIG_READER.text("redis.conf", line).expect("a user");
+    let words: [&[u8]; 9] =
+        [b"\xe9", b"on", b">open sesame", b"~\xac\xed*", b"~a\"b", b"&it's", b"~c\\d", b"(+get", b"~\xff)"];
+    assert_eq!(config.users, [words]);
+    assert_eq!(CONFIG_READER.text("redis.conf", &rewrite(line, &config)), Ok(config));
+}
+
+#[test]
+fn passwords_are_read_from_files() {
+    let with = |content: &str| {
+        let arguments = ["--requirepass-file p", "--masterauth-file p", "--user nodes on password-file=p"];
+        let mut read = |path: &str| Ok(vec![(path.to_owned(), content.as_bytes().to_vec())]);
+        CONFIG_READER.command_line(&arguments.map(str::to_owned), &mut read)
+    };
+    for content in [" a \"b ", " a \"b \n", " a \"b \r\n"] {
+        let config = with(content).expect("a password");
+        assert_eq!([config.requirepass, config.masterauth], [" a \"b "; 2]);
+        assert_eq!(config.users[0][2], b"> a \"b ");
+    }
+    for content in ["", "\n"] {
+        assert_eq!(with(content).expect_err("no password").message, "the password in 'p' is empty");
+    }
+}
+
 /// A random value, which may be invalid for the parameter.
 fn any_value() -> impl Strategy<Value = String> {
     prop_oneof![
@@ -353,8 +381,9 @@ proptest! {
         config.preload_file.clear();
         config.cluster_enabled &= config.bus_port().is_some();
         config.memcached_database %= if config.cluster_enabled { config.cluster_databases } else { config.databases };
+        config.cluster_groups = false;
         if !config.cluster_enabled {
-            (config.cluster_groups, config.cluster_seeds) = Default::default();
+            config.cluster_seeds.clear();
         }
         if !config.appendonly || !config.aof_use_rdb_preamble || config.cluster_enabled || config.site_id.is_empty() {
             (config.site_id, config.site_peers) = Default::default();

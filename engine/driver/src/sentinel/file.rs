@@ -51,7 +51,10 @@ pub fn check_sentinel_file(
     let (names_port, names_protection) = (names("port"), names("protected-mode"));
     let mut words = vec![name.to_owned()];
     words.extend(arguments.iter().cloned());
-    let mut read = |_: &str| Ok(vec![(name.to_owned(), general.clone())]);
+    let mut read = |path: &str| match path == name {
+        true => Ok(vec![(name.to_owned(), general.clone())]),
+        false => Err("a Sentinel reads no other file".to_owned()),
+    };
     let (mut config, general_errors) = CONFIG_READER.check_command_line(&words, &mut read);
     errors.extend(general_errors.iter().map(ToString::to_string));
     if !names_port {

@@ -354,6 +354,26 @@ fn users_live_in_a_file() {
     assert_eq!(World::on(&["--aclfile", "users.acl"], disk, crate::common::START).exit, Some(1));
 }
 
+/// The lines that are saved are those of Redis 8.10.
+#[test]
+fn a_file_of_users_has_comments_and_any_bytes() {
+    let text = b"# The shop\n \t#user off\r\nuser \xe9 on >\xe9\t1 ~\xac* &\xff +select|\xe9 (~\xfe +get)\n";
+    let mut disk = crate::common::MemoryDisk::default();
+    disk.files.insert("users.acl".into(), text.to_vec());
+    let mut world = World::on(&["--aclfile", "users.acl"], disk, crate::common::START);
+    let client = world.connect();
+    let hash = "b42edf9e511835cc6f91444a821806c93db00921425ffea8e04704e33bcea9f0";
+    let rules = b" ~\xac* resetchannels &\xff -@all +select|\xe9 (~\xfe resetchannels -@all +get)\n";
+    let line = [&b"user \xe9 on sanitize-payload #"[..], hash.as_bytes(), rules].concat();
+    for command in ["SAVE", "LOAD", "SAVE"] {
+        assert_eq!(world.try_call(client, &["ACL", command]).or_else(|| world.reply(client)), Some(ok()));
+        let saved = &world.disk.files["users.acl"];
+        assert!(saved.ends_with(&line), "{}", saved.escape_ascii());
+    }
+    let two_lines = world.call(client, &["ACL", "SETUSER", "app", "+select|0\nuser"]);
+    assert!(matches!(two_lines, Value::Error(_)), "it could not be saved");
+}
+
 #[test]
 fn a_client_that_acl_load_dismisses_gets_its_reply_first() {
     let mut disk = crate::common::MemoryDisk::default();

@@ -68,6 +68,24 @@ fn has(mesh: &mut Mesh, at: usize) -> [bool; 4] {
 }
 
 #[test]
+fn a_shared_user_keeps_its_bytes() {
+    let mesh = &mut cluster();
+    mesh.proxy_client(A);
+    mesh.send_raw(A, b"ACL SETUSER \xe9 on >\xe9 ~\xac\xed* &\xff +select|\xe9\r\n");
+    mesh.run(seconds(1));
+    let [here, there] = [A, C].map(|at| {
+        mesh.another_client(at);
+        mesh.call(at, &["ACL", "LIST"])
+    });
+    assert_eq!(here, there);
+    let Value::Array(users) = there else { panic!("{there:?}") };
+    let rules = b" ~\xac\xed* resetchannels &\xff -@all +select|\xe9";
+    assert!(
+        matches!(&users[1], Value::Bulk(line) if line.starts_with(b"user \xe9 ") && line.ends_with(rules))
+    );
+}
+
+#[test]
 fn all_nodes_have_a_change_when_it_is_answered() {
     let mesh = &mut cluster();
     let before = mesh.now.mono;

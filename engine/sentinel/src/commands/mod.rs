@@ -27,6 +27,8 @@ const PROTECTED: &str = "DENIED Sentinel is running in protected mode: only clie
 pub(super) struct Call<'a> {
     client: ConnectionId,
     words: &'a [&'a str],
+    /// The words as they were sent, for names of users and passwords.
+    bytes: &'a [Vec<u8>],
     reply: Reply<'a>,
 }
 
@@ -59,12 +61,7 @@ impl Sentinel {
                 Ok(Parsed::Incomplete) => return,
                 Ok(Parsed::Empty { consumed }) => consumed,
                 Ok(Parsed::Command { consumed }) => {
-                    let words: Vec<String> = session
-                        .parser
-                        .args(input)
-                        .iter()
-                        .map(|word| String::from_utf8_lossy(word).into_owned())
-                        .collect();
+                    let words: Vec<Vec<u8>> = session.parser.args(input).iter().map(<[u8]>::to_vec).collect();
                     self.execute(connection, &words);
                     consumed
                 }
@@ -85,8 +82,9 @@ impl Sentinel {
         self.core.push(Effect::Close { connection });
     }
 
-    fn execute(&mut self, client: ConnectionId, words: &[String]) {
-        let words: Vec<&str> = words.iter().map(String::as_str).collect();
+    fn execute(&mut self, client: ConnectionId, bytes: &[Vec<u8>]) {
+        let texts: Vec<_> = bytes.iter().map(|word| String::from_utf8_lossy(word)).collect();
+        let words: Vec<&str> = texts.iter().map(AsRef::as_ref).collect();
         let name = words[0].to_ascii_lowercase();
         let subcommand = words.get(1).map(|word| word.to_ascii_lowercase()).unwrap_or_default();
         let has_subcommands = ["sentinel", "client", "acl", "command"].contains(&name.as_str());
@@ -105,7 +103,7 @@ impl Sentinel {
         let is_vote = name == "sentinel" && subcommand == "is-master-down-by-addr";
         let mut output = Output::new();
         let allowed = self.check_user(user.as_deref(), &name, &subcommand, has_subcommands);
-        let call = Call { client, words: &words, reply: Reply::new(&mut output, protocol) };
+        let call = Call { client, words: &words, bytes, reply: Reply::new(&mut output, protocol) };
         let outcome = allowed.and_then(|()| self.dispatch(&name, &subcommand, call));
         if let Err(message) = outcome {
             output.clear();
@@ -119,7 +117,13 @@ impl Sentinel {
         }
     }
 
-    fn check_user(&self, user: Option<&str>, name: &str, subcommand: &str, has_subcommands: bool) -> Outcome {
+    fn check_user(
+        &self,
+        user: Option<&[u8]>,
+        name: &str,
+        subcommand: &str,
+        has_subcommands: bool,
+    ) -> Outcome {
         if ["auth", "hello", "quit", "reset"].contains(&name) {
             return Ok(());
         }
@@ -129,6 +133,7 @@ impl Sentinel {
             return Ok(());
         }
         let command = if has_subcommands { format!("{name}|{subcommand}") } else { name.to_owned() };
+        let user = String::from_utf8_lossy(user);
         Err(format!("NOPERM User {user} has no permissions to run the '{command}' command"))
     }
 
@@ -163,7 +168,7 @@ impl Sentinel {
             "client" => self.client_command(subcommand, call),
             "acl" if subcommand == "whoami" => {
                 let user = self.core.clients.sessions[&call.client].user.clone();
-                call.reply.bulk_str(user.as_deref().unwrap_or("default"));
+                call.reply.bulk(user.as_deref().unwrap_or(b"default"));
                 Ok(())
             }
             "command" => {

@@ -15,9 +15,9 @@ impl Sentinel {
     }
 
     pub(super) fn auth(&mut self, mut call: Call<'_>) -> Outcome {
-        let (user, password) = match call.words {
-            [_, password] => ("default", *password),
-            [_, user, password] => (*user, *password),
+        let (user, password) = match call.bytes {
+            [_, password] => (&b"default"[..], password),
+            [_, user, password] => (&user[..], password),
             _ => return Err("ERR syntax error".to_owned()),
         };
         if call.words.len() == 2 && self.core.clients.users.default_needs_no_password() {
@@ -30,7 +30,7 @@ impl Sentinel {
         Ok(())
     }
 
-    fn log_in(&mut self, client: ConnectionId, user: &str, password: &str) -> Outcome {
+    fn log_in(&mut self, client: ConnectionId, user: &[u8], password: &[u8]) -> Outcome {
         if !self.core.clients.users.credentials_match(user, password) {
             return Err(WRONG_PASSWORD.to_owned());
         }
@@ -56,8 +56,9 @@ impl Sentinel {
             let syntax = || format!("ERR Syntax error in HELLO option '{option}'");
             match option.to_ascii_lowercase().as_str() {
                 "auth" => {
-                    let (user, password) = (rest.next().ok_or_else(syntax)?, rest.next().ok_or_else(syntax)?);
-                    self.log_in(call.client, user, password)?;
+                    let at = call.words.len() - rest.len();
+                    rest.nth(1).ok_or_else(syntax)?;
+                    self.log_in(call.client, &call.bytes[at], &call.bytes[at + 1])?;
                 }
                 "setname" => name = Some((*rest.next().ok_or_else(syntax)?).to_owned()),
                 _ => return Err(syntax()),
@@ -92,7 +93,7 @@ impl Sentinel {
     }
 
     pub(super) fn reset_session(&mut self, mut call: Call<'_>) -> Outcome {
-        let user = self.core.clients.users.default_needs_no_password().then(|| "default".to_owned());
+        let user = self.core.clients.users.default_needs_no_password().then(|| b"default".to_vec());
         let session = self.session(call.client);
         session.channels.clear();
         session.patterns.clear();
@@ -157,7 +158,7 @@ impl Sentinel {
                 "addr" => session.peer == *value,
                 "laddr" => session.local == *value,
                 "id" => id.0.to_string() == *value,
-                "user" => session.user.as_deref() == Some(value),
+                "user" => session.user.as_deref() == Some(value.as_bytes()),
                 "type" => (session.subscriptions() > 0) == value.eq_ignore_ascii_case("pubsub"),
                 _ => false,
             })
@@ -211,7 +212,7 @@ fn client_line(id: ConnectionId, session: &Session, now: squall_clock::Mono) -> 
     let (age, idle) = (now.since(session.opened_at).as_secs(), now.since(session.active_at).as_secs());
     let flags = if session.subscriptions() > 0 { "P" } else { "N" };
     let (id, sub, psub) = (id.0, channels.len(), patterns.len());
-    let user = session.user.as_deref().unwrap_or("(none)");
+    let user = String::from_utf8_lossy(session.user.as_deref().unwrap_or(b"(none)"));
     let resp = if session.protocol == Protocol::Resp3 { 3 } else { 2 };
     format!(
         "id={id} addr={peer} laddr={local} name={name} age={age} idle={idle} flags={flags} db=0 sub={sub} psub={psub} \

@@ -87,3 +87,24 @@ fn errors_name_the_line() {
         assert!(error.to_string().contains(reason) && error.to_string().contains(line), "{error}");
     }
 }
+
+#[test]
+fn names_and_passwords_of_users_are_bytes() {
+    let user = [&b"\xe9"[..], b"on", b">\xe9", b"+@all"].map(<[u8]>::to_vec).to_vec();
+    let options = Options { users: vec![user], ..Options::default() };
+    let (config, now) = (SentinelConfig::parse(b"").expect("an empty file"), Now::default());
+    let mut sentinel = Sentinel::new(options, config, now).expect("a user");
+    let client = sentinel.accepted("127.0.0.1:1", "127.0.0.1:2", now);
+    let mut ask = |request: &[u8]| {
+        sentinel.data(client, &mut request.into(), now);
+        let replies = std::iter::from_fn(|| sentinel.poll_effect()).filter_map(|effect| match effect {
+            Effect::Send { data, .. } => Some(data.to_vec()),
+            _ => None,
+        });
+        replies.collect::<Vec<_>>().concat()
+    };
+    assert!(ask(b"AUTH \xe9 \xe8\r\n").starts_with(b"-WRONGPASS"));
+    assert!(ask(b"AUTH \xe8 \xe9\r\n").starts_with(b"-WRONGPASS"));
+    assert!(ask(b"HELLO 2 AUTH \xe9 \xe9\r\n").starts_with(b"*"));
+    assert_eq!(ask(b"ACL WHOAMI\r\n"), b"$1\r\n\xe9\r\n");
+}

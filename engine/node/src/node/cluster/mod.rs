@@ -160,7 +160,11 @@ impl Subsystems {
             Some(text) => Cluster::restore(options, seed, text, engine.data.now),
         };
         match cluster {
-            Ok(cluster) => {
+            Ok(mut cluster) => {
+                if !engine.config.cluster_drain_persistent && text.is_some() {
+                    // A node without seeds refuses, and has no drain to end.
+                    let _ = cluster.drain(false, engine.data.now);
+                }
                 self.cluster_state.begin(|file| ClusterState::new(engine, cluster, file));
                 // Both have the same period, and share their wake-ups from now on.
                 self.cron.next_round = engine.data.now.mono;
