@@ -7,7 +7,8 @@ wholeDatabases: [1, 2]
 failureDomain: zone
 storage: { className: fast }
 config: { maxmemory-policy: allkeys-lfu, activedefrag: true, repl-backlog-size: 100000000, save: "" }
-clientService: ClusterIP
+clientService: LoadBalancer
+networkPolicy: { clients: [{ podSelector: { matchLabels: { app: shop } } }] }
 metrics: true
 nodeSelector: { disk: ssd }
 tolerations: [{ key: dedicated, operator: Exists }]

@@ -1,5 +1,6 @@
 {{- include "squall.check" . }}
 {{- $memory := printf "%dMi" (add (div (mul .Values.maxmemoryMi 9) 4) 50) }}
+{{- $secrets := dict "auth" .Values.auth.secret "tls" (.Values.tls).secret }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -23,8 +24,10 @@ spec:
         {{- toYaml . | nindent 8 }}
         {{- end }}
     spec:
-      terminationGracePeriodSeconds: 600
-      automountServiceAccountToken: false
+      # A year: a pod that drains may have the only copy of its keys, so no deadline may end it.
+      terminationGracePeriodSeconds: 31536000
+      serviceAccountName: {{ .Release.Name }}
+      automountServiceAccountToken: true
       enableServiceLinks: false
       securityContext:
         runAsNonRoot: true
@@ -54,11 +57,6 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: {{ eq .Values.failureDomain "zone" | ternary "metadata.labels['topology.kubernetes.io/zone']" "spec.nodeName" }}
-            {{- with .Values.auth.secret }}
-            # `squall-server status` reads it, too.
-            - { name: REDISCLI_AUTH, valueFrom: { secretKeyRef: { name: {{ quote . }}, key: password } } }
-            - { name: NODE_PASSWORD, valueFrom: { secretKeyRef: { name: {{ quote . }}, key: node-password } } }
-            {{- end }}
           args:
             - /etc/squall/squall.conf
             - --cluster-announce-ip
@@ -67,22 +65,6 @@ spec:
             - $(POD_NAME).{{ include "squall.host" . }}
             - --availability-zone
             - $(ZONE)
-            {{- if .Values.auth.secret }}
-            - --requirepass
-            - $(REDISCLI_AUTH)
-            # With a user of their own, the nodes still reach each other while the clients' password changes.
-            - --masteruser
-            - nodes
-            - --masterauth
-            - $(NODE_PASSWORD)
-            - --user
-            - nodes
-            - "on"
-            - ">$(NODE_PASSWORD)"
-            - allkeys
-            - allchannels
-            - allcommands
-            {{- end }}
           ports:
             - { name: proxy, containerPort: 6380 }
             - { name: redis, containerPort: 6379 }
@@ -97,6 +79,11 @@ spec:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
             capabilities: { drop: [ALL] }
+          # Pauses, and drains a pod that lies beyond `nodes`.
+          lifecycle:
+            preStop:
+              exec:
+                command: [/usr/local/bin/squall-server, --pre-stop, {{ .Values.stopPauseSeconds | default 10 | int | quote }}, /etc/squall/squall.conf]
           # A replica is ready when it could take over.
           readinessProbe:
             exec: { command: [/usr/local/bin/squall-server, --ready-check] }
@@ -106,11 +93,22 @@ spec:
             exec: { command: [/usr/local/bin/squall-server, --health-check] }
             timeoutSeconds: 5
             failureThreshold: 12
+            terminationGracePeriodSeconds: 600
           volumeMounts:
             - { name: data, mountPath: /data }
             - { name: config, mountPath: /etc/squall, readOnly: true }
+            {{- range $name, $secret := $secrets }}
+            {{- if $secret }}
+            - { name: {{ $name }}, mountPath: /etc/squall-{{ $name }}, readOnly: true }
+            {{- end }}
+            {{- end }}
       volumes:
         - { name: config, configMap: { name: {{ .Release.Name }} } }
+        {{- range $name, $secret := $secrets }}
+        {{- if $secret }}
+        - { name: {{ $name }}, secret: { secretName: {{ quote $secret }}, defaultMode: 288 } } # 0440
+        {{- end }}
+        {{- end }}
   volumeClaimTemplates:
     - metadata: { name: data }
       spec:

@@ -3,6 +3,7 @@
 #![allow(clippy::disallowed_methods, reason = "configuration files are read before there is a host")]
 
 use std::io::Read;
+use std::time::Duration;
 
 use squall_backup::command as backup;
 use squall_node::check::FileKind;
@@ -34,6 +35,8 @@ pub enum Invocation {
     /// Or why it is not one.
     Backup(Result<backup::Command, String>),
     HealthCheck(ServerAddress, Expected),
+    /// The arguments of the server, and the least time to wait.
+    PreStop(Vec<String>, Duration),
     Status(ServerAddress),
 }
 
@@ -64,6 +67,11 @@ pub fn read(launch: &mut Launch) -> Result<Invocation, String> {
         "--ready-check" => {
             return server_address::read(rest)
                 .map(|server| Invocation::HealthCheck(server, Expected::Readiness));
+        }
+        "--pre-stop" => {
+            let parsed = rest.split_first().and_then(|(seconds, words)| Some((seconds.parse().ok()?, words)));
+            let (seconds, words) = parsed.ok_or("Usage: --pre-stop SECONDS FILE.")?;
+            return Ok(Invocation::PreStop(words.to_vec(), Duration::from_secs(seconds)));
         }
         "--check-rdb" => return check(FileKind::Rdb, rest),
         "--check-aof" => return check(FileKind::Log, rest),

@@ -34,6 +34,8 @@ Usage: squall-server [FILE | -] [--PARAMETER VALUE ...]
                        whether a server is alive: any reply will do
   --ready-check [HOST:PORT]
                        whether it serves requests and, as a replica, could take over; needs no password
+  --pre-stop SECONDS FILE
+                       for a pod's preStop hook: waits so long, and drains the node if its StatefulSet shrinks
   --container ...      for the entry point of a container image: passes over a first word 'redis-server', and
                        serves other machines without a password unless the configuration says otherwise
 

@@ -15,6 +15,7 @@ mod health;
 mod help;
 mod log;
 mod open_files;
+mod pre_stop;
 mod relaunch;
 mod sentinel;
 mod server_address;
@@ -60,6 +61,7 @@ fn main() -> ExitCode {
         Ok(Invocation::HealthCheck(server, expected)) => {
             return exit_code(health::check(&server, expected).map(|()| true));
         }
+        Ok(Invocation::PreStop(arguments, pause)) => return exit_code(pre_stop::run(&arguments, pause)),
         Ok(Invocation::Status(server)) => return status::run(&server),
         Ok(Invocation::Say(text)) => {
             log::say_plainly(&text);
