@@ -14,6 +14,7 @@ use crate::durability::{Deferred, Durability, SavedState};
 use crate::election::{Election, FailoverPause, ManualFailover};
 use crate::event::{Event, ReplicationInfo};
 use crate::gossip::SparseGossip;
+use crate::introduction::Introduction;
 use crate::links::Links;
 use crate::management::Management;
 use crate::member::{JoinState, Member};
@@ -47,6 +48,7 @@ pub struct Cluster {
     pub(crate) links: Links,
     pub(crate) replication: ReplicationInfo,
     pub(crate) availability: Availability,
+    pub(crate) introduction: Introduction,
     pub(crate) election: Option<Election>,
     /// No election before this time, because the last one was lost.
     pub(crate) next_election_at: Mono,
@@ -151,6 +153,7 @@ impl Cluster {
             links: Links::default(),
             replication: ReplicationInfo::default(),
             availability: Availability::at_start(),
+            introduction: Introduction::AT_START,
             election: None,
             next_election_at: Mono(0),
             manual_failover: None,
@@ -178,6 +181,9 @@ impl Cluster {
             options,
         };
         cluster.apply_own_options();
+        if cluster.is_alone() {
+            cluster.poll_introduction();
+        }
         cluster
     }
 
@@ -280,6 +286,7 @@ impl Cluster {
             self.rebroadcast_failures();
         }
         self.poll_restarted_primary();
+        self.poll_introduction();
         if std::mem::take(&mut self.is_dataset_unannounced) {
             // Other nodes do not redirect clients to a replica without data.
             self.announce();

@@ -7,7 +7,7 @@
 //!   counts and indexes;
 //! - `slots`: sets and owners of hash slots, the rules for claims, SETSLOT;
 //! - `wire`: format of the bus messages; `links`: the bus connections; `gossip`: which node is sent what;
-//! - `failure`: PFAIL and FAIL; `availability`: `cluster_state`;
+//! - `failure`: PFAIL and FAIL; `availability`: `cluster_state`; `introduction`: whether the others know this node;
 //! - `election`: votes, automatic and manual failover; `replica_migration`: replicas that move to orphaned
 //!   primaries;
 //! - `shard_group`: shards whose nodes elect their primary among themselves;
@@ -39,6 +39,7 @@ mod event;
 mod failure;
 mod gossip;
 mod identity;
+mod introduction;
 mod links;
 mod management;
 mod member;

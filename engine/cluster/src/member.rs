@@ -227,6 +227,11 @@ impl Member {
         self.has_joined() && self.is_healthy() && self.is_squall && !is_waited_for
     }
 
+    /// Another node has answered at its address, and it has not been heard from elsewhere.
+    pub(crate) fn has_vanished(&self) -> bool {
+        self.host.is_empty() && !self.is_healthy()
+    }
+
     /// Neither suspected nor failed.
     pub fn is_healthy(&self) -> bool {
         self.health == Health::Ok

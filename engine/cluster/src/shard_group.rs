@@ -5,6 +5,8 @@
 //! shards can replace their primaries when all have failed together.
 //!
 //! - `candidate`: a node of a group stands when it leads the group, and never because a primary seems to have failed;
+//! - each member stands only in epochs of its own, as proposers do in Paxos. A leader counts the group's vote for itself
+//!   without a record that its successor would have, so two of them could otherwise win one epoch with different voters;
 //! - a node that does not lead claims no new epoch, and continues no slot migration.
 
 use squall_base::LogLevel;
@@ -13,7 +15,7 @@ use squall_clock::Now;
 use crate::cluster::Cluster;
 use crate::member::Member;
 use crate::wire::Header;
-use crate::{NodeId, ShardId};
+use crate::{Epoch, NodeId, ShardId};
 
 /// This node's part in the group that its shard is.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -22,6 +24,16 @@ pub struct ShardGroup {
     pub shard: ShardId,
     /// This node is the group's primary.
     pub leads: bool,
+    /// This node's place in the group's list of members, from zero, and the length of that list.
+    pub seat: (usize, usize),
+}
+
+impl ShardGroup {
+    /// The first epoch from `least` on in which this member may stand.
+    pub(crate) fn own_epoch_from(self, least: Epoch) -> Epoch {
+        let (place, count) = (self.seat.0 as u64, self.seat.1.max(1) as u64);
+        Epoch(least.0.saturating_add((place + count - least.0 % count) % count))
+    }
 }
 
 impl Cluster {
@@ -113,7 +125,7 @@ impl Cluster {
     /// A member of the group that has lost its directory returns under another id. Its former id has no node any more.
     /// The member that leads may be the one that has returned, and know nothing of it. So the others forget it, too, once
     /// it counts as failed.
-    fn forget_replaced(&mut self, ShardGroup { shard, leads }: ShardGroup) {
+    fn forget_replaced(&mut self, ShardGroup { shard, leads, .. }: ShardGroup) {
         let is_of_shard = |id: NodeId| self.members.joined(id).is_some_and(|node| node.shard == Some(shard));
         let is_replaced = |node: &&Member| {
             let is_gone = node.host.is_empty() && node.slots.is_empty() && (leads || node.is_failed());

@@ -32,6 +32,16 @@ impl Cluster {
         self.members.me()
     }
 
+    /// Whether this node knows no other one, and has no slots.
+    pub fn is_alone(&self) -> bool {
+        self.members.tally().joined == 1 && self.members.me().slots.is_empty()
+    }
+
+    /// Whether this node belongs to no cluster, or is about to leave one that has forgotten it.
+    pub fn is_outside(&self) -> bool {
+        self.is_alone() || self.is_forgotten() && self.members.me().slots.is_empty()
+    }
+
     pub fn member(&self, id: NodeId) -> Option<&Member> {
         self.members.get(id)
     }

@@ -10,7 +10,7 @@
 
 use squall_clock::{Mono, Nanos};
 use squall_dataset::access_clock;
-use squall_store::{Cursor, Entry, SegmentWalk};
+use squall_store::{Cursor, Entry, SegmentWalk, slot_of};
 
 use crate::config::EvictionPolicy;
 use crate::engine::Engine;
@@ -25,6 +25,9 @@ const EVICTIONS_PER_COMMAND: usize = 1_000;
 const EXPIRED_KEYS_PER_ROUND: usize = 32;
 /// Random draws per wanted volatile key, before the database is scanned in order.
 const DRAWS_PER_SAMPLE: usize = 8;
+/// Keys of slots that are being imported are drawn again, up to so many times for one sample. The source goes on
+/// sending changes of them, which would leave a part of an evicted value behind.
+const REDRAWS_MAX: usize = 64;
 /// Entries scanned in order to find a key that is not blessed.
 const SCANNED_MAX: usize = 10_000;
 
@@ -213,7 +216,8 @@ impl Engine {
     /// Draws up to `wanted` keys that the policy allows to evict, with their scores.
     fn sample_candidates(&mut self, db: usize, count_max: usize) -> Vec<(u64, Vec<u8>)> {
         let volatile_only = self.is_volatile_policy();
-        let Engine { data: Dataset { keyspace, rng, now, .. }, config, eviction, .. } = self;
+        let whole = self.slot_of_database(db);
+        let Engine { data: Dataset { keyspace, rng, now, hidden_slots, .. }, config, eviction, .. } = self;
         let database = keyspace.db(db);
         let count = database.evictable_len(volatile_only);
         let score = |entry: &Entry| match config.maxmemory_policy {
@@ -229,7 +233,13 @@ impl Engine {
             if samples.len() == count_max {
                 return samples;
             }
-            let entry = database.random(rng).expect("a database with keys");
+            let mut entry = database.random(rng).expect("a database with keys");
+            for _ in 0..if hidden_slots.is_empty() { 0 } else { REDRAWS_MAX } {
+                if !hidden_slots.contains(&whole.unwrap_or_else(|| slot_of(entry.key()))) {
+                    break;
+                }
+                entry = database.random(rng).expect("a database with keys");
+            }
             if is_evictable(entry, volatile_only) {
                 samples.push((score(entry), entry.key().to_vec()));
             }

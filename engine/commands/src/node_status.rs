@@ -1,5 +1,9 @@
 //! What the node reports to the engine about replication and persistence.
 
+use std::collections::BTreeMap;
+
+use crate::cluster::NodeAddress;
+
 /// Set by the node. Depending on it, commands are rejected or postponed.
 #[derive(Clone, Default, Debug)]
 pub struct NodeStatus {
@@ -15,6 +19,8 @@ pub struct NodeStatus {
     pub aof_write_error: Option<String>,
     /// What this server may do with data as a member of a group. `None` for a server that belongs to none.
     pub group: Option<GroupService>,
+    /// In a cluster: the identity of the node that has to answer at each address.
+    pub expected_nodes: BTreeMap<NodeAddress, String>,
 }
 
 /// What a member of a group may do with data now.

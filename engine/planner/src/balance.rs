@@ -12,6 +12,8 @@ const UNEVEN_DIVISOR: u64 = 5;
 const EVEN_DIVISOR: u64 = 20;
 /// This part of `maxmemory` is left free, since sizes are estimates and keys grow.
 const RESERVE_DIVISOR: u64 = 10;
+/// For a drain, a shard that evicts takes up to this part of `maxmemory` in one move, however full it is.
+const EVICTED_DIVISOR: u64 = 2;
 /// So many takers are tried for one giver, and so it gives to no more at once.
 const ATTEMPTS_MAX: usize = 64;
 
@@ -119,11 +121,18 @@ impl Layout<'_> {
         }
         if let Some((from, to)) = lacks_room.filter(|_| moves.is_empty()) {
             let (from, to) = (&self.primary(from).name, &self.primary(to).name);
-            self.warn(format!(
-                "slots of {from} cannot move: the shard of {to} has no room under its maxmemory"
-            ));
+            let reason =
+                format!("slots of {from} cannot move: the shard of {to} has no room under its maxmemory");
+            match self.has_drain() && !leaving.is_empty() {
+                true => self.wait(reason),
+                false => self.warn(reason),
+            }
         }
         moves
+    }
+
+    fn has_drain(&self) -> bool {
+        self.view.nodes.iter().any(|node| node.is_draining)
     }
 
     /// What each shard would weigh if all were even. A slot that exceeds this by itself fills a shard, and is left out.
@@ -144,9 +153,12 @@ impl Layout<'_> {
     }
 
     fn limits(&self, giver: &Giver, taker: Load, mean: u64, is_first: bool) -> Limits {
+        // Rebalancing evicts nothing. A drain is an order.
+        let may_evict = giver.is_leaving && self.view.policy.evicts && self.has_drain();
         let room = self.members(taker.shard).filter_map(|(_, node)| {
-            node.memory_bytes_max
-                .map(|max| (max - max / RESERVE_DIVISOR).saturating_sub(node.memory_bytes.max(SLOT_WEIGHT)))
+            let max = node.memory_bytes_max?;
+            let free = (max - max / RESERVE_DIVISOR).saturating_sub(node.memory_bytes.max(SLOT_WEIGHT));
+            Some(if may_evict { free.max(max / EVICTED_DIVISOR) } else { free })
         });
         let (room_bytes, lack) = (room.min().unwrap_or(u64::MAX), mean.saturating_sub(taker.weight));
         let gap = giver.weight.saturating_sub(taker.weight);

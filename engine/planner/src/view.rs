@@ -25,6 +25,8 @@ pub struct Policy {
     pub copies: usize,
     /// `cluster-groups`.
     pub has_groups: bool,
+    /// `maxmemory-policy` evicts keys, so the shards may always be full.
+    pub evicts: bool,
     /// `cluster-discard-lost-slots`.
     pub discards_lost_slots: bool,
     /// Most bytes of one move, unless a single slot has more.

@@ -48,4 +48,6 @@ pub use primary::{
     EofMark, Framing, OutputLimit, Primary, PrimaryEvent, PrimaryOptions, PsyncReply, ReplconfError,
     ReplconfReply, ReplicaInfo, ReplicaKey, SyncCounts, SyncRequest, WantedDataset,
 };
-pub use replica::{LinkState, Replica, ReplicaEvent, ReplicaOptions, check_plaintext};
+pub use replica::{
+    EXPECT_NODE, LinkState, Replica, ReplicaEvent, ReplicaOptions, WRONG_NODE, check_plaintext,
+};

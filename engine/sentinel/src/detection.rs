@@ -8,7 +8,7 @@ use crate::core::Core;
 use crate::group::Group;
 use crate::link::Request;
 use crate::peer::Peers;
-use crate::server::{Role, Server};
+use crate::server::Role;
 
 /// An answer about the primary counts for this many ask periods.
 const ANSWER_VALID_PERIODS: u64 = 5;
@@ -20,7 +20,7 @@ impl Group {
         for address in addresses {
             let is_down = self.is_silent(core, &address)
                 || self.has_lost_its_role(core, &address)
-                || self.has_lost_its_data(core, &address);
+                || address == self.primary && self.primary_has_lost_its_data(core);
             if !is_down && address == self.primary {
                 self.election_timeouts = 0;
             }
@@ -74,19 +74,6 @@ impl Group {
             && self.failover.is_none()
             && server.reported == Role::Replica
             && core.now.mono.since(server.reported_at) > timeout
-    }
-
-    /// A primary that has restarted with another dataset counts as down while its replicas keep the former one. They
-    /// would never follow it.
-    fn has_lost_its_data(&self, core: &Core, address: &Address) -> bool {
-        let has_the_data = |replica: &Server| {
-            replica.info.refuses_dataset && replica.linked_at.is_some() && self.has_fresh_data(core, replica)
-        };
-        *address == self.primary
-            && !self.settings.is_redis_compatible
-            && self.primary().seen_before_restart.is_some()
-            && self.replicas().all(|replica| replica.is_down() || !replica.info.is_linked)
-            && self.replicas().any(|replica| !replica.is_down() && has_the_data(replica))
     }
 
     /// Updates whether enough sentinels agree that the primary is down.

@@ -23,6 +23,8 @@ pub(crate) struct Group {
     pub opinions: BTreeMap<String, Opinion>,
     /// The epoch of the failover that made this server the primary.
     pub config_epoch: u64,
+    /// The id of the dataset that the primary should have.
+    pub dataset: Option<String>,
     /// The epoch of this sentinel's last vote, and whom it was for. A restart forgets the name.
     pub vote_epoch: u64,
     pub voted_for: Option<String>,
@@ -32,6 +34,8 @@ pub(crate) struct Group {
     pub failover: Option<Failover>,
     /// When a failover was tried last, by this sentinel or by one that it has voted for.
     pub tried_at: Option<Mono>,
+    /// This sentinel was elected last, and found no replica to promote.
+    pub awaits_candidate: bool,
     /// The attempt after which the log was told that the next one has to wait.
     pub wait_logged_for: Option<Mono>,
     /// Elections of this sentinel that have timed out since the primary was last up.
@@ -52,6 +56,7 @@ impl Group {
             servers,
             opinions: config.sentinels.iter().map(|(id, _)| (id.clone(), Opinion::new(now))).collect(),
             config_epoch: config.config_epoch,
+            dataset: config.dataset,
             vote_epoch: config.vote_epoch,
             voted_for: None,
             // The leader that it has voted for may be at work.
@@ -59,6 +64,7 @@ impl Group {
             objectively_down_since: None,
             failover: None,
             tried_at: None,
+            awaits_candidate: false,
             wait_logged_for: None,
             election_timeouts: 0,
         }
@@ -120,8 +126,10 @@ impl Group {
         self.servers
             .entry(address.clone())
             .or_insert_with(|| Server::new(address.clone(), Role::Primary, now));
+        self.dataset = self.primary().info.dataset.clone();
         self.objectively_down_since = None;
         self.failover = None;
+        self.awaits_candidate = false;
         // The failover that this sentinel has voted for is over, so the next one need not wait.
         self.voted_at = None;
         self.tried_at = None;
@@ -152,6 +160,7 @@ impl Group {
         self.servers.clear();
         self.servers.insert(primary.clone(), Server::new(primary, Role::Primary, core.now));
         self.opinions.clear();
+        self.dataset = None;
         self.objectively_down_since = None;
         self.failover = None;
         self.tried_at = None;

@@ -21,12 +21,16 @@ impl Group {
         let is_primary = *address == self.primary;
         let Some(role) = info.role else { return };
         let confirmed = self.confirms(&info);
+        // The group's dataset has taken no writes since the first of several restarts.
+        let was_empty = is_primary && self.primary_has_other_dataset();
         let Some(server) = self.servers.get_mut(address) else { return };
         let has_restarted = !server.info.run_id.is_empty() && server.info.run_id != info.run_id;
         if has_restarted {
             server.is_confirmed = false;
             server.was_linked = false;
-            server.seen_before_restart = server.info_at;
+            if !was_empty {
+                server.seen_before_restart = server.info_at;
+            }
         }
         server.was_linked |= info.is_linked;
         server.is_confirmed |= confirmed;
@@ -57,6 +61,7 @@ impl Group {
             self.event_of_server(core, LogLevel::Verbose, name, address, &more);
         }
         if is_primary && role == Role::Primary {
+            self.learn_dataset(core);
             for replica in &replicas {
                 self.learn_replica(core, replica);
                 if let Some(server) = self.servers.get_mut(replica) {
@@ -79,6 +84,7 @@ impl Group {
     fn confirms(&self, info: &ServerInfo) -> bool {
         let history = &self.primary().info.replication_id;
         !history.is_empty() && info.replication_id == *history
+            || info.dataset.is_some() && info.dataset == self.dataset
             || info.primary.as_ref().is_some_and(|primary| self.server_at(primary).is_some())
     }
 
@@ -141,12 +147,13 @@ impl Group {
         self.event_of_server(core, LogLevel::Notice, name, address, "");
     }
 
-    /// Whether the primary is up and says that it is one, so that others can be told to follow it.
+    /// Whether the primary is up, has the group's data and says that it is one, so that others can be told to follow it.
     fn primary_is_sane(&self, core: &Core) -> bool {
         let primary: &Server = self.primary();
         let age_max = Nanos(2 * core.timings.info_period().0);
         primary.reported == Role::Primary
             && !primary.is_down()
+            && !self.primary_has_other_dataset()
             && primary.info_at.is_some_and(|at| core.now.mono.since(at) < age_max)
     }
 }

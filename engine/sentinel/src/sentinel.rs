@@ -402,6 +402,7 @@ impl Group {
         let has_restarted = self.primary().seen_before_restart.is_some_and(is_recent);
         let is_urgent = self.primary().is_down()
             || self.failover.is_some()
+            || self.primary_has_other_dataset()
             || (has_restarted && !self.settings.is_redis_compatible);
         for server in self.servers.values_mut() {
             if !server.commands.is_open() {

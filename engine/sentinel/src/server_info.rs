@@ -2,6 +2,7 @@
 
 use squall_base::Address;
 
+use crate::config::is_id;
 use crate::server::Role;
 
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -10,12 +11,17 @@ pub(crate) struct ServerInfo {
     pub role: Option<Role>,
     /// The history that the server's data belongs to.
     pub replication_id: String,
+    /// Only Squall names its dataset. The id changes when a primary restarts without its files.
+    pub dataset: Option<String>,
+    pub uptime_seconds: u64,
     /// Replicas that a primary lists.
     pub replicas: Vec<Address>,
     pub primary: Option<Address>,
     pub is_linked: bool,
     /// The replica keeps its dataset, because its primary offers another one.
     pub refuses_dataset: bool,
+    /// It would refuse another dataset.
+    pub keeps_dataset: bool,
     /// How long the link to the primary has been down. `None` if it is up, or has never been up.
     pub link_down_seconds: Option<u64>,
     pub priority: u32,
@@ -31,10 +37,13 @@ impl Default for ServerInfo {
             run_id: String::new(),
             role: None,
             replication_id: String::new(),
+            dataset: None,
+            uptime_seconds: 0,
             replicas: Vec::new(),
             primary: None,
             is_linked: false,
             refuses_dataset: false,
+            keeps_dataset: false,
             link_down_seconds: None,
             priority: 100,
             offset: 0,
@@ -61,10 +70,13 @@ impl ServerInfo {
                     }
                 }
                 "master_replid" => info.replication_id = value.to_owned(),
+                "dataset_id" if is_id(value) => info.dataset = Some(value.to_owned()),
+                "uptime_in_seconds" => info.uptime_seconds = value.parse().unwrap_or_default(),
                 "master_host" => host = value,
                 "master_port" => port = value,
                 "master_link_status" => info.is_linked = value == "up",
                 "master_dataset_refused" => info.refuses_dataset = value == "1",
+                "replica_keeps_dataset" => info.keeps_dataset = value == "1",
                 "master_link_down_since_seconds" => info.link_down_seconds = value.parse().ok(),
                 "slave_priority" => info.priority = value.parse().unwrap_or(info.priority),
                 "slave_repl_offset" => replica_offset = value.parse().ok(),

@@ -9,6 +9,7 @@ use rand_chacha::ChaCha8Rng;
 use squall_sim::random::{below, chance, seeded_rng};
 use squall_sim::{DiskFault, Fault, FaultStep, Latency, LinkChange, Size, Span, Workload, WorkloadKind};
 
+use super::correlated;
 use super::swarm::{expect_zero, family_of, pick, unspanned};
 use crate::format::file::{Bound, ClientGroup, Expectation, OperatorStep, Order, Scenario, Setting};
 
@@ -40,6 +41,11 @@ pub(super) fn vary(seed: u64, mut scenario: Scenario) -> Scenario {
         5..7 if may_return_empty => empty_return(variant, &mut scenario),
         // Beside the random faults, and within the clients' timeouts.
         7..10 => slow_down(variant, &mut scenario, Slowness { disk: 10, link: 15, stall: 20 }),
+        10..12 if !has_sites => match scenario.cluster {
+            Some(spec) => correlated::in_cluster(variant, &mut scenario, spec),
+            None if !scenario.sentinels.is_empty() => correlated::with_sentinels(variant, &mut scenario),
+            None => {}
+        },
         _ => {}
     }
     scenario.faults.sort_by_key(|step| step.get_ref().at);
@@ -137,7 +143,7 @@ fn empty_return(variant: &mut ChaCha8Rng, scenario: &mut Scenario) {
 }
 
 /// Keeps the nodes and their configuration, with a few slow writers in place of everything that happens.
-fn start_afresh(scenario: &mut Scenario, timeout_ms: u64) {
+pub(super) fn start_afresh(scenario: &mut Scenario, timeout_ms: u64) {
     let names: Vec<String> = scenario.nodes.iter().map(|node| node.get_ref().name.clone()).collect();
     let writers = |name: String, count, nodes| {
         let work = Workload { rate: 2.0, ..Workload::on_nodes(WorkloadKind::Appends, nodes, timeout_ms) };
@@ -221,7 +227,7 @@ fn detection_timeout_ms(scenario: &Scenario) -> u64 {
     }
 }
 
-fn set(scenario: &mut Scenario, name: &str, value: Setting) {
+pub(super) fn set(scenario: &mut Scenario, name: &str, value: Setting) {
     scenario.server.insert(name.to_owned(), value);
 }
 

@@ -1,5 +1,6 @@
 //! Generates a cluster that runs itself from each seed. Its nodes start in any order and during partitions; some come
-//! late, and some are drained. Each seed adds one kind of trouble.
+//! late, and some are drained, for good or until that is cancelled. Some clusters are full caches. Each seed adds one kind
+//! of trouble.
 
 use std::collections::BTreeMap;
 
@@ -8,11 +9,12 @@ use squall_sim::random::{below, chance, seeded_rng};
 use squall_sim::{Fault, FaultStep, Size, Span, Workload, WorkloadKind};
 
 use super::cluster_swarm::{client_groups, configuration, faults, scenario_of};
+use super::correlated::{loss_limit, power_cut};
 use super::group_swarm::breaks_promise;
 use super::swarm::{expect_zero, family_of, links, pick, unspanned};
 use super::templates::ClusterDraft;
 use crate::format::file::{
-    ClientGroup, ClusterFormation, ClusterSpec, OperatorStep, Order, Scenario, Setting, Zone,
+    ClientGroup, ClusterFormation, ClusterSpec, Condition, OperatorStep, Order, Scenario, Setting, Zone,
 };
 
 const LASTING_MS: u64 = 16_000;
@@ -58,8 +60,9 @@ pub fn draw(seed: u64) -> Scenario {
     let mut faults = starts(course, spec, &nodes);
     let is_founded_calmly = faults.iter().all(|step| matches!(step.fault, Fault::Crash { .. }));
     let (trouble, without) = trouble(course, seed, spec, &nodes, &zones);
+    let is_calm = trouble.is_empty() && is_founded_calmly;
     let mut zeros = Vec::new();
-    if groups || trouble.is_empty() && is_founded_calmly && spec.formed == ClusterFormation::ByItself {
+    if groups || is_calm && spec.formed == ClusterFormation::ByItself {
         zeros.push("lost-writes");
     }
     if groups && !clients.iter().any(|group| group.work.replica_reads) {
@@ -69,8 +72,18 @@ pub fn draw(seed: u64) -> Scenario {
     let operator = drains(course, spec, &nodes, &without);
     let (lasting, expectations) =
         (Span::from_millis(LASTING_MS), zeros.into_iter().map(expect_zero).collect());
-    let draft =
+    let mut draft =
         ClusterDraft { spec, server, links, clients, lasting, faults, operator, without, expectations };
+    let (kind, course) = (
+        &mut seeded_rng(family_of(seed), "managed swarm kind", 0),
+        &mut seeded_rng(seed, "managed swarm twist", 0),
+    );
+    match below(kind, 10) {
+        0 | 1 if replicas > 0 => correlated_failure(course, &mut draft, &nodes),
+        2 => full_cache(kind, &mut draft),
+        3 if spec.spares > 0 => index_dropped_during_a_drain(course, &mut draft, &nodes),
+        _ => cancel_drains(course, &mut draft),
+    }
     let mut scenario = scenario_of(seed, draft);
     scenario.zones = zones.into_iter().map(unspanned).collect();
     scenario.fault_phase.permanent = !scenario.recovery.without.is_empty();
@@ -225,4 +238,75 @@ fn drains(
         }
     };
     (0..count).map(drain).collect()
+}
+
+fn send(at_ms: u64, node: &str, words: &[&str]) -> OperatorStep {
+    let words = words.iter().map(|word| (*word).to_owned()).collect();
+    OperatorStep { at: Span::from_millis(at_ms), order: Order::Send { node: node.to_owned(), words } }
+}
+
+/// Some drains are cancelled: before they have begun, in the middle, or when the node has left.
+fn cancel_drains(rng: &mut ChaCha8Rng, draft: &mut ClusterDraft) {
+    for step in draft.operator.clone() {
+        let at = step.at.0.as_millis() + 1 + below(rng, 2_900);
+        let cancel = send(at, step.order.node_names()[0], &["CLUSTER", "DRAIN", "CANCEL"]);
+        draft.operator.extend(chance(rng, 0.3).then_some(cancel));
+    }
+}
+
+/// Only the starts of the nodes are left of the faults.
+fn remove_trouble(draft: &mut ClusterDraft) {
+    draft.faults.retain(|step| step.at == Span::from_millis(0) && matches!(step.fault, Fault::Crash { .. }));
+    draft.without.clear();
+}
+
+/// A power cut in place of other trouble. Either seeds lose their disks, or the primaries of any of the shards.
+fn correlated_failure(rng: &mut ChaCha8Rng, draft: &mut ClusterDraft, nodes: &[String]) {
+    let spec = draft.spec;
+    remove_trouble(draft);
+    draft.server.insert("appendfsync".to_owned(), Setting::Text("always".to_owned()));
+    let work = Workload { rate: 2.0, ..Workload::on_nodes(WorkloadKind::Appends, Vec::new(), 1_000) };
+    draft.clients = vec![ClientGroup { name: "w".to_owned(), count: 8, work }];
+    let roles = ["primary", "replicas"]
+        .into_iter()
+        .flat_map(|role| (1..=spec.primaries).map(move |shard| format!("{role} of shard {shard}")));
+    let (machines, wiped) = match chance(rng, 0.4) {
+        true => (nodes.to_vec(), if spec.groups { 1 } else { spec.replicas.into() }),
+        false => (roles.collect(), 1 + below(rng, spec.primaries.into()) as usize),
+    };
+    // All nodes have started by then.
+    let at = LASTING_MS - 3_500 + below(rng, 2_000);
+    draft.faults.extend(power_cut(rng, at, &machines[..wiped], &machines));
+    draft.lasting = Span::from_millis(at + 6_000);
+    // A node forgets with its disk that it was drained.
+    draft.operator.retain(|step| step.at.0.as_millis() + 1_000 < at);
+    draft.expectations = vec![loss_limit(spec)];
+}
+
+/// Every shard is at its `maxmemory` and evicts when nodes are drained.
+fn full_cache(rng: &mut ChaCha8Rng, draft: &mut ClusterDraft) {
+    let policy = *pick(rng, &["allkeys-lru", "allkeys-lfu", "allkeys-random"]);
+    for (name, value) in [("maxmemory", "400kb"), ("maxmemory-policy", policy)] {
+        draft.server.insert(name.to_owned(), Setting::Text(value.to_owned()));
+    }
+    let on_nodes = Workload::on_nodes(WorkloadKind::Registers, Vec::new(), 2_000);
+    let work = Workload { rate: 20.0, reads: 0.0, keys: 2_000, value: Size(15_000), ..on_nodes };
+    draft.clients = vec![ClientGroup { name: "cache".to_owned(), count: 2, work }];
+    // An evicted key looks like a lost write.
+    draft.expectations.clear();
+}
+
+/// A node misses the change while it is drained, and joins again. All shards must have the same indexes at the end.
+fn index_dropped_during_a_drain(rng: &mut ChaCha8Rng, draft: &mut ClusterDraft, nodes: &[String]) {
+    remove_trouble(draft);
+    let (node, primary, at) = (pick(rng, &nodes[1..]), "primary of shard 1", LASTING_MS);
+    let left = Order::Await { node: node.clone(), until: Condition::ClusterDown };
+    draft.operator = vec![
+        send(at, primary, &["FT.CREATE", "old", "SCHEMA", "t", "TAG"]),
+        send(at, node, &["CLUSTER", "DRAIN"]),
+        OperatorStep { at: Span::from_millis(at), order: left },
+        send(at + 4_000, primary, &["FT.DROPINDEX", "old"]),
+        send(at + 4_000, node, &["CLUSTER", "DRAIN", "CANCEL"]),
+    ];
+    draft.lasting = Span::from_millis(at + 5_000);
 }

@@ -5,6 +5,7 @@
 
 pub mod cluster_group_swarm;
 pub mod cluster_swarm;
+mod correlated;
 pub mod group_swarm;
 mod lasting;
 pub mod managed_swarm;

@@ -28,8 +28,8 @@ pub(crate) fn disagreement(scenario: &Scenario, states: &[(String, NodeState)]) 
     let pending = |(node, state): &&(String, NodeState)| {
         Some(format!("the plan of {node} says `{}`", state.managed.as_ref()?.pending.as_ref()?))
     };
-    if let Some(pending) = states.iter().find_map(pending) {
-        return Some(pending);
+    if let Some(reason) = states.iter().find_map(pending).or_else(|| differing_indexes(&states)) {
+        return Some(reason);
     }
     match scenario.cluster {
         None if !scenario.sites.is_empty() => disagreement_of_sites(scenario, &states),
@@ -43,6 +43,17 @@ pub(crate) fn disagreement(scenario: &Scenario, states: &[(String, NodeState)]) 
         }
         Some(_) => agree_on_views(&states).err(),
     }
+}
+
+/// In a cluster that runs itself, all shards have the same search indexes.
+fn differing_indexes(states: &[&(String, NodeState)]) -> Option<String> {
+    let has_slots =
+        |state: &NodeState| state.view.as_ref().is_some_and(|view| !view.own_member().slots.is_empty());
+    let owners = states.iter().filter(|(_, state)| has_slots(state));
+    let mut indexes = owners.filter_map(|(node, state)| Some((node, &state.managed.as_ref()?.indexes)));
+    let (first, expected) = indexes.next()?;
+    let (other, _) = indexes.find(|(_, names)| *names != expected)?;
+    Some(format!("{first} and {other} have different search indexes"))
 }
 
 /// The nodes also agree while none of them has noticed that an owner of slots is gone for good.

@@ -93,7 +93,8 @@ fn managed_state_of(node: &Node) -> Option<ManagedState> {
     let first = cluster.plan().into_iter().next();
     let is_drained = first.as_ref().is_some_and(|line| line.starts_with("drained"));
     let pending = first.filter(|line| !line.starts_with("settled") && !is_drained);
-    Some(ManagedState { copies: node.config().cluster_replicas as usize + 1, pending, is_drained })
+    let copies = node.config().cluster_replicas as usize + 1;
+    Some(ManagedState { copies, pending, is_drained, indexes: node.index_names() })
 }
 
 fn memory_of(node: &Node) -> MemorySample {

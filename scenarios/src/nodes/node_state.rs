@@ -40,6 +40,8 @@ pub struct ManagedState {
     /// The first line of CLUSTER PLAN, if something is left to do.
     pub pending: Option<String>,
     pub is_drained: bool,
+    /// The names of the search indexes.
+    pub indexes: Vec<String>,
 }
 
 /// Reads the state of a node.

@@ -9,5 +9,11 @@ stories! {
     group_slow_votes: "group-slow-votes",
     sentinel_slow_votes: "sentinel-slow-votes",
     sentinel_primary_returns_empty: "sentinel-primary-returns-empty",
+    sentinel_empty_primary_after_an_aborted_failover: "sentinel-empty-primary-after-an-aborted-failover",
+    sentinel_power_cut_with_a_new_disk: "sentinel-power-cut-with-a-new-disk",
+    managed_power_cut_with_a_new_disk: "managed-power-cut-with-a-new-disk",
+    managed_seeds_return_empty: "managed-seeds-return-empty",
+    managed_most_primaries_return_empty: "managed-most-primaries-return-empty",
+    managed_full_cache_shrinks: "managed-full-cache-shrinks",
     site_slow_link: "site-slow-link",
 }

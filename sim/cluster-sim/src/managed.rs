@@ -24,6 +24,7 @@ impl World {
             bytes_per_second: u64::MAX,
             discards_lost_slots: false,
             is_paused: false,
+            evicts: false,
         });
         (0..machines).for_each(|machine| world.start(machine));
         world

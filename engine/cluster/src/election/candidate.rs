@@ -272,6 +272,9 @@ impl Cluster {
             // The primary may have used the next epoch for these slots without having announced it.
             self.current_epoch = self.current_epoch.next();
         }
+        if let Some(group) = self.group {
+            self.current_epoch = group.own_epoch_from(self.current_epoch);
+        }
         let epoch = self.current_epoch;
         let election = self.election.as_mut().expect("an election was scheduled");
         election.epoch = Some(epoch);
@@ -294,7 +297,9 @@ impl Cluster {
     /// Another node has won this epoch. If this node wanted it, too, it need not wait for more votes. It lets a shard go
     /// first whose failure other nodes know already.
     pub(crate) fn epoch_was_won(&mut self, epoch: Epoch) {
-        let mine = self.election.as_mut().filter(|election| election.epoch == Some(epoch));
+        // Members of different groups stand in different epochs at once, and the highest gets the votes.
+        let is_lost = |own: Epoch| own == epoch || own < epoch && self.group.is_some();
+        let mine = self.election.as_mut().filter(|election| election.epoch.is_some_and(is_lost));
         if let Some(election) = mine.filter(|_| self.is_quick_failover) {
             election.is_overtaken = true;
             self.next_election_at = self.now.mono + SHARD_STAGGER;

@@ -95,9 +95,13 @@ impl Cluster {
             self.log(LogLevel::Debug, format!("{theirs} answers at the address of {id}: dropping the link"));
             let node = self.members.get_mut(id).expect("looked up above");
             node.host.clear();
-            node.replaced_by = Some(theirs);
+            let is_news = node.replaced_by.replace(theirs) != Some(theirs);
             // Like a refused connection, this shows that the process there has ended.
             node.refused_since.get_or_insert(self.now.mono);
+            if is_news && self.is_managed() {
+                self.durability.save_soon();
+                self.probe_seeds_soon();
+            }
             self.close(link);
             return false;
         }
@@ -228,7 +232,7 @@ impl Cluster {
         self.options.ports.bus == ports.bus && self.members.me().host == host
     }
 
-    fn advertised_host(&self, link: BusLink, header: &Header) -> String {
+    pub(crate) fn advertised_host(&self, link: BusLink, header: &Header) -> String {
         if header.host.is_empty() {
             self.links.get(link).map(|link| link.peer_host.clone()).unwrap_or_default()
         } else {

@@ -2,6 +2,7 @@
 //!
 //! - every address of the seeds has answered, and none belongs to a cluster. Else a new, empty cluster could arise
 //!   beside one that is away;
+//! - no member of a cluster has just called at this node's address. All seeds may have lost their disks;
 //! - `cluster-expect` nodes have promised themselves to one founder, the seed with the smallest id. A promise is on disk
 //!   before it is told, and holds until that founder has given up. So nodes that see different seeds found one cluster,
 //!   as long as there are fewer than twice as many as expected.
@@ -23,12 +24,16 @@ use crate::{ClusterId, NodeId};
 
 /// How long a node waits for the other seeds before it joins the cluster of one, and before the log names an obstacle.
 const PATIENCE: Nanos = Nanos::from_secs(1);
+/// How long such a call keeps a node from founding: the caller probes its seeds meanwhile.
+const CALL_AGE_MAX: Nanos = Nanos::from_secs(3);
 /// How long a founder counts a promise that is not repeated.
 const PROMISE_AGE_MAX: Nanos = Nanos::from_secs(1);
 
 #[derive(Default)]
 pub(super) struct Founding {
     since: Option<Mono>,
+    /// When a member of some cluster has last taken this node for one that it knows.
+    pub called_at: Option<Mono>,
     /// At a founder: who has promised, and when it has said so last.
     followers: BTreeMap<NodeId, Mono>,
     /// Where and when the node that has this one's promise has answered last.
@@ -66,6 +71,8 @@ impl Cluster {
         self.send_hello(link, Message::Hello);
         if self.cluster_id() == Some(header.cluster_id) {
             self.introduce(link, header);
+        } else if self.cluster_id().is_none() && header.cluster_id.if_any().is_some() {
+            self.note_probing_member(Address::new(self.advertised_host(link, header), header.ports.bus));
         }
     }
 
@@ -120,6 +127,9 @@ impl Cluster {
         }
         if let Some((address, _)) = answered.iter().find(|(_, answer)| answer.hello.is_drained) {
             return Err(format!("the seed {address} was drained from a cluster that does not answer"));
+        }
+        if self.management.founding.called_at.is_some_and(|at| now.since(at) < CALL_AGE_MAX) {
+            return Err("a member of a cluster knows its address, and may name it as a seed".to_owned());
         }
         self.promise_or_found(&answered)
     }

@@ -31,6 +31,16 @@ impl Cluster {
         self.management.stored.cluster_id.filter(|_| self.is_managed())
     }
 
+    /// The same, unless the nodes have made the id up, and may still change it.
+    pub fn founded_id(&self) -> Option<ClusterId> {
+        self.cluster_id().filter(|id| !id.is_made_up())
+    }
+
+    /// Whether this node stays out of any cluster, until CLUSTER DRAIN CANCEL.
+    pub fn is_drained(&self) -> bool {
+        self.is_managed() && self.management.stored.is_draining && self.management.stored.cluster_id.is_none()
+    }
+
     pub(crate) fn announced_cluster_id(&self) -> ClusterId {
         self.cluster_id().unwrap_or(if self.is_managed() {
             ClusterId::NONE_YET
@@ -60,7 +70,7 @@ impl Cluster {
         stored.cluster_id = Some(cluster);
         stored.promise.take_if(|promise| promise.founder != myself || promise.cluster != cluster);
         self.management.founding = Default::default();
-        self.management.seeds.former_peers.clear();
+        self.management.seeds.known_members.clear();
         self.durability.save_now();
     }
 
@@ -128,6 +138,9 @@ impl Cluster {
 
     /// Gossip of an unknown node. If it was forgotten, it learns that before the PONG takes its slots and keys.
     pub(crate) fn greet_stranger(&mut self, link: BusLink, header: &Header) {
+        if self.cluster_id().is_none() && header.cluster_id.if_any().is_some() {
+            self.management.founding.called_at = Some(self.now.mono);
+        }
         if !self.is_buried(header.sender) {
             return;
         }
@@ -239,7 +252,7 @@ impl Cluster {
     pub fn retired(&mut self, now: Now) {
         let is_draining = self.management.stored.is_draining;
         let peers = self.members.peers().filter(|node| node.outbound_is_open && !node.host.is_empty());
-        self.management.seeds.former_peers =
+        self.management.seeds.known_members =
             peers.take(PROBES_OF_MEMBER).map(|node| Address::new(&node.host, node.ports.bus)).collect();
         self.reset(true, true, now).expect("an empty node can be reset");
         let text = if is_draining {

@@ -45,6 +45,8 @@ pub(crate) enum Message {
     Failed(Vec<NodeId>),
     /// To a forgotten node, which gets no table: the owners of the slots that it claims.
     Owners(Vec<Row>),
+    /// From the manager: all nodes that have reported know the receiver.
+    Introduced,
 }
 
 /// What the header does not say of a node that may found a cluster.

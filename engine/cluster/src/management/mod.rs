@@ -6,6 +6,7 @@
 //! - `membership`: the cluster's id, forgotten nodes, and CLUSTER DRAIN; `stored`: what nodes.conf keeps of that;
 //! - `survey`: the manager's rounds; `view`: reports in the planner's terms; `table`: what it tells a partial mesh;
 //! - `report`: what a node says of itself; `orders`: how it checks and takes a step;
+//! - `takeover`: failover when too many primaries have lost their disks for an election;
 //! - `message`: all that these send over the bus.
 
 mod founding;
@@ -17,6 +18,7 @@ mod seeds;
 mod stored;
 mod survey;
 mod table;
+mod takeover;
 mod view;
 
 use bytes::Bytes;
@@ -50,6 +52,8 @@ pub struct ManagementOptions {
     pub discards_lost_slots: bool,
     /// `cluster-manager-paused`.
     pub is_paused: bool,
+    /// `maxmemory-policy` evicts keys.
+    pub evicts: bool,
 }
 
 /// What only the server knows of this node.
@@ -114,6 +118,9 @@ pub(crate) struct Management {
     survey: Option<Box<survey::Survey>>,
     /// The lines of the latest plan, and when they came.
     plan: Option<(Vec<String>, Mono)>,
+    /// At a replica whose primary has vanished: since when no election is possible.
+    without_majority_since: Option<Mono>,
+    next_roll_call_tick: u64,
 }
 
 impl Cluster {
@@ -139,6 +146,7 @@ impl Cluster {
             (None, _) => vec![format!("wait: {}", founding.obstacle())],
             _ if self.is_forgotten() => vec!["wait: this node was forgotten, and gives up its data".into()],
             (_, Some((lines, _))) if self.hears_manager() => lines.clone(),
+            _ if self.lacks_majority() => vec![format!("wait: {}", takeover::ADVICE)],
             _ => vec!["wait: this node has not heard from a manager".into()],
         };
         if stored.is_draining {
@@ -151,6 +159,12 @@ impl Cluster {
         lines
     }
 
+    /// Whether most primaries are silent, and it takes their votes to replace one. Groups vote for their own.
+    fn lacks_majority(&self) -> bool {
+        let tally = self.members.tally();
+        tally.voters > 0 && tally.healthy_voters < self.members.quorum() && self.group.is_none()
+    }
+
     pub(crate) fn poll_management(&mut self) {
         if !self.is_managed() || self.management.facts.is_none() {
             return self.management.survey = None;
@@ -158,6 +172,7 @@ impl Cluster {
         self.poll_membership();
         self.poll_seeds();
         self.poll_duties();
+        self.poll_takeover();
         self.send_owed_report();
         self.poll_survey();
     }
@@ -190,6 +205,7 @@ impl Cluster {
             Message::Order(ticket, order) => self.take_order(header.sender, ticket, order),
             Message::Owners(_) if !self.is_forgotten() => {}
             Message::Owners(rows) => self.take_rows(header.sender, &rows),
+            Message::Introduced => self.introduction.finish(),
             Message::TableWanted => self.note_table_wanted(header.sender),
             Message::Doubts { doubted, suspected } => self.collect_doubts(header.sender, &doubted, suspected),
             Message::Doubted(nodes) => self.probe_doubted(&nodes),

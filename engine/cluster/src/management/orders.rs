@@ -91,6 +91,8 @@ impl Cluster {
             Order::Replicate(primary) => {
                 self.check_free(&facts)?;
                 self.replicate(primary, true, now)?;
+                // Its answer names its shard, which it may have changed before it knew this node.
+                self.reach(primary);
             }
             Order::JoinGroup(addresses) => {
                 self.check_free(&facts)?;
@@ -140,8 +142,11 @@ impl Cluster {
                     "this shard has too few copies",
                 )?;
                 assume(self.members.slots_owned_by(&slots, source) == slots, "the slots have another owner")?;
-                let fits =
-                    facts.memory_bytes_max.is_none_or(|max| facts.memory_bytes.saturating_add(bytes) < max);
+                // Only a drain moves slots to a full shard, which evicts to make room.
+                let fits = self.policy().evicts
+                    || facts
+                        .memory_bytes_max
+                        .is_none_or(|max| facts.memory_bytes.saturating_add(bytes) < max);
                 assume(fits && !self.is_resting(), "this node has no room, or has just taken slots")?;
                 self.import_slots(slots, now)?;
                 let millis =

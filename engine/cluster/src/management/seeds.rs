@@ -1,6 +1,6 @@
 //! The addresses of `cluster-seeds`, and what answers there. A node without a cluster asks all of them, again and again.
 //! A member asks a few when it hears no manager, which finds the others after all addresses have changed; the manager
-//! does so to find members that it has lost.
+//! does so to find members that it has lost. A seed that has returned empty learns from such a probe where its cluster is.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -26,8 +26,8 @@ pub(super) struct Seeds {
     names: BTreeMap<String, Lookup>,
     asked: BTreeMap<Address, Seed>,
     next_probe: Mono,
-    /// Members of the cluster that has forgotten this node, which may be the only seed itself.
-    pub former_peers: Vec<Address>,
+    /// Members of the cluster that has forgotten this node, or that names it as a seed. It may be the only seed itself.
+    pub known_members: Vec<Address>,
     /// A seed that belongs to another cluster than this member.
     pub foreign: Option<Address>,
 }
@@ -72,10 +72,20 @@ impl Cluster {
             return;
         }
         let is_member = self.cluster_id().is_some();
-        let is_lost = is_member && (self.management.survey.is_some() || !self.hears_manager());
+        // The stranger at a member's address may be a seed, which has nobody to ask.
+        let is_stranger = |id| self.members.joined(id).is_none();
+        let misses_node = self
+            .members
+            .restless_peers()
+            .any(|node| node.host.is_empty() && node.replaced_by.is_some_and(is_stranger));
+        let is_lost = is_member && (self.management.survey.is_some() || !self.hears_manager() || misses_node);
         let is_seeking = !is_member && !self.management.stored.is_draining;
         let addresses = if is_lost || is_seeking { self.seed_addresses() } else { Ok(Vec::new()) };
-        let period = if is_lost { self.options.node_timeout.max(LOOKUP_PERIOD) } else { PROBE_PERIOD };
+        let period = match (is_lost, misses_node) {
+            (false, _) => PROBE_PERIOD,
+            (true, true) => LOOKUP_PERIOD,
+            (true, false) => self.options.node_timeout.max(LOOKUP_PERIOD),
+        };
         self.management.seeds.next_probe = now + period;
         let mut wanted = addresses.clone().unwrap_or_else(|(_, known)| known);
         while is_member && wanted.len() > PROBES_OF_MEMBER {
@@ -92,9 +102,24 @@ impl Cluster {
         }
     }
 
+    /// A member has probed this node, which has no cluster. Only seeds are probed, so that is this node's cluster.
+    pub(super) fn note_probing_member(&mut self, address: Address) {
+        let known = &mut self.management.seeds.known_members;
+        if !known.contains(&address) {
+            known.insert(0, address);
+            known.truncate(PROBES_OF_MEMBER);
+        }
+    }
+
+    /// Another node has answered at a member's address.
+    pub(crate) fn probe_seeds_soon(&mut self) {
+        let seeds = &mut self.management.seeds;
+        seeds.next_probe = seeds.next_probe.min(self.now.mono + PROBE_PERIOD);
+    }
+
     /// Sorted. The error has a name without an address, and the addresses of the others.
     fn seed_addresses(&mut self) -> Result<Vec<Address>, (String, Vec<Address>)> {
-        let (mut addresses, mut unknown) = (self.management.seeds.former_peers.clone(), None);
+        let (mut addresses, mut unknown) = (self.management.seeds.known_members.clone(), None);
         for seed in self.policy().seeds.clone() {
             if seed.host.parse::<IpAddr>().is_ok() {
                 addresses.push(seed);

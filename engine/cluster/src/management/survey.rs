@@ -2,7 +2,7 @@
 //! lowest slot that has not failed, or the founder while there are no slots. It remembers only for how long things have
 //! been as they are.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use squall_base::LogLevel;
 use squall_clock::{Mono, Nanos};
@@ -46,6 +46,8 @@ pub(super) struct Survey {
     uneven_since: Option<Mono>,
     pub is_rebalancing: bool,
     pub table: Sent,
+    /// The nodes that have been told that all others know them.
+    introduced: BTreeSet<NodeId>,
     /// In a partial mesh: orders that take a new epoch. One is sent in each tick, since two would take the same.
     paced: VecDeque<(NodeId, Ticket, Order)>,
 }
@@ -157,6 +159,7 @@ impl Cluster {
         if survey.reports.values().any(|report| report.has_open_slots) {
             survey.open_slots_at = Some(now);
         }
+        self.introduce_nodes(&mut survey);
         let outdated = self.outdated_members(&survey.reports);
         let (lines, is_working) = match self.obstacle(&survey, &outdated) {
             Some(reason) => (vec![format!("wait: {reason}")], false),
@@ -183,6 +186,28 @@ impl Cluster {
             (None, survey.began + period, self.durability.version);
         survey.table.reported = std::mem::take(&mut survey.reports).into_keys().collect();
         (self.management.plan, self.management.survey) = (Some((lines, now)), Some(survey));
+    }
+
+    /// Tells new nodes when all reports show the whole table. They never learn of a member without an address.
+    fn introduce_nodes(&mut self, survey: &mut Survey) {
+        let Survey { reports, introduced, .. } = survey;
+        introduced.retain(|id| self.members.joined(*id).is_some());
+        let new: Vec<NodeId> = reports.keys().filter(|id| !introduced.contains(id)).copied().collect();
+        if new.is_empty() || self.is_alone() {
+            return;
+        }
+        let with_address =
+            self.members.iter().filter(|node| node.has_joined() && !node.host.is_empty()).count();
+        let wanted = |id| if introduced.contains(id) { self.members.tally().joined } else { with_address };
+        if reports.iter().all(|(id, report)| report.known_nodes >= wanted(id)) {
+            for id in new {
+                introduced.insert(id);
+                match id == self.my_id() {
+                    true => self.introduction.finish(),
+                    false => self.tell(id, &Message::Introduced),
+                }
+            }
+        }
     }
 
     fn note_durations(&self, survey: &mut Survey, plan: &Plan, census: &Census) {

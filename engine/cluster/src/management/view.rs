@@ -84,6 +84,8 @@ impl Cluster {
             reporting(&|report| report.slot_count > 0 && report.facts.group.is_some() != has_groups)
         {
             Some(format!("the shard of {name} is not what cluster-groups says"))
+        } else if self.lacks_majority() {
+            Some(super::takeover::ADVICE.to_owned())
         } else if self.members.assigned_slots() > 0 && voters < self.members.quorum() {
             Some(
                 "the manager does not reach a majority of the primaries, so only failovers happen".to_owned(),
@@ -127,6 +129,7 @@ impl Cluster {
                 founding_nodes: if is_young { options.founding_nodes } else { 0 },
                 copies: options.replicas + 1,
                 has_groups: options.has_groups,
+                evicts: options.evicts,
                 discards_lost_slots: options.discards_lost_slots,
                 move_bytes_max: options.bytes_per_second.saturating_mul(SECONDS_PER_MOVE),
             },

@@ -174,6 +174,9 @@ fn parse_address(word: &str, node: &mut Member) -> Result<(), &'static str> {
             ("shard-id", text) => {
                 node.shard = Some(ShardId::parse(text.as_bytes()).ok_or("this is no shard's name")?);
             }
+            ("replaced-by", text) => {
+                node.replaced_by = Some(NodeId::parse(text.as_bytes()).ok_or("this is no node's name")?);
+            }
             (name, value) => announced.parse_field(name, value)?,
         }
     }

@@ -46,6 +46,9 @@ fn write_line(text: &mut String, cluster: &Cluster, node: &Member, client_addres
             write_id(text, ",shard-id=", shard.text());
         }
         node.announced.write_fields(text);
+        if let Some(heir) = node.replaced_by.filter(|_| cluster.is_managed() && node.host.is_empty()) {
+            write_id(text, ",replaced-by=", heir.text());
+        }
         if is_me {
             cluster.management.stored.write_fields(text);
         }

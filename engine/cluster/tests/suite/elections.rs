@@ -1,5 +1,6 @@
 //! Elections with several candidates, and primaries that come back meanwhile.
 
+use squall_cluster::ShardGroup;
 use squall_cluster_sim::{MS, World};
 
 const PRIMARY: usize = 0;
@@ -163,4 +164,24 @@ fn an_epoch_that_is_not_on_disk_yields_to_an_announced_one() {
         }
         assert_eq!((epoch(&world, early), epoch(&world, late)), (taken, taken.next()));
     }
+}
+
+/// The first shard is a group, whose leader changes while the cluster is divided. Each leader counts the group's vote for
+/// itself and reaches one other voter, so both win. Under one epoch, neither claim would ever beat the other.
+#[test]
+fn successive_leaders_of_a_group_win_different_epochs() {
+    let mut world = World::with_formed_cluster(1, 3, 2);
+    world.run_ms(3_000);
+    world.kill(PRIMARY);
+    world.partition(&[REPLICAS[0], VOTERS[0], 4, 7], &[REPLICAS[1], VOTERS[1], 5, 8]);
+    let mut epochs = Vec::new();
+    for (place, leader) in REPLICAS.into_iter().enumerate() {
+        let shard = world.cluster(leader).myself().shard.expect("a member has a shard");
+        let part = |leads| ShardGroup { shard, leads, seat: (place + 1, 3) };
+        world.run_command(leader, |cluster, now| cluster.set_group(part(true), now));
+        world.run_until("it wins", 5_000, |world| world.cluster(leader).myself().is_voter());
+        epochs.push(world.cluster(leader).myself().config_epoch);
+        world.run_command(leader, |cluster, now| cluster.set_group(part(false), now));
+    }
+    assert_ne!(epochs[0], epochs[1]);
 }

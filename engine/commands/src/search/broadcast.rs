@@ -5,8 +5,9 @@ use std::collections::BTreeSet;
 
 use squall_clock::Nanos;
 use squall_resp::{Output, OwnedArgs, Reply, Value};
+use squall_store::SLOT_COUNT;
 
-use crate::cluster::{NodeAddress, Routing};
+use crate::cluster::{NodeAddress, Routing, SlotOwner};
 use crate::context::ServerHandler;
 use crate::request::Call;
 use crate::table::{Category, CommandLookup, Flag};
@@ -103,7 +104,10 @@ impl Engine {
     /// Gives the indexes to primaries that have just joined the cluster, or have just got their first slot.
     pub(crate) fn offer_indexes(&mut self, before: &Routing) {
         let Some(routing) = self.routing.as_deref() else { return };
-        if self.data.indexes.is_empty() || self.data.role != Role::Primary {
+        // A node without slots may have missed changes.
+        let has_slots =
+            || routing.ranges_within(0, SLOT_COUNT as u16 - 1).any(|range| range.2 == SlotOwner::ThisNode);
+        if self.data.indexes.is_empty() || self.data.role != Role::Primary || !has_slots() {
             return;
         }
         let known: BTreeSet<_> = before.other_primaries.iter().collect();

@@ -20,6 +20,7 @@ use super::settings::{Content, Kind, Name, Settings};
 use crate::cluster::NodeAddress;
 use crate::config::Parameter;
 use crate::context::ServerHandler;
+use crate::node_control::ConfigControl;
 use crate::table::{Argument, Command, Flag, Group};
 use crate::tasks::{self, Task};
 use crate::{CommandError, CommandResult, Context, Engine, LogLevel, NodeControl, command_info};
@@ -44,6 +45,8 @@ pub enum Direction {
 pub(super) struct Exchanges {
     next: Mono,
     turn: usize,
+    /// This process has compared its settings with a server that has the current ones.
+    has_caught_up: bool,
     /// Servers with which a comparison is under way.
     busy: BTreeSet<NodeAddress>,
     /// Changes that are under way to each server.
@@ -241,8 +244,40 @@ impl Engine {
         Ok(())
     }
 
+    /// Whether clients of `proxy-port` would meet outdated users: this server has yet to ask another one for its
+    /// settings, or to apply them.
+    pub fn lacks_shared_settings(&self, node: &dyn ConfigControl) -> bool {
+        let is_unapplied = self.shared.unapplied.keys().any(|name| name.0 == Kind::User);
+        is_unapplied || self.is_catching_up() && !self.sources_among(node.other_servers(self)).is_empty()
+    }
+
+    fn is_catching_up(&self) -> bool {
+        !self.shared.exchanges.has_caught_up
+            && (self.config.proxy_port != 0 || self.config.tls_proxy_port != 0)
+    }
+
+    /// The servers that have the current settings: the primaries, since others may be as new as this one.
+    fn sources_among(&self, mut servers: Vec<(NodeAddress, Direction)>) -> Vec<(NodeAddress, Direction)> {
+        let others = self.routing.iter().flat_map(|routing| &routing.other_primaries);
+        let owners = others.filter(|(_, has_slots)| *has_slots).map(|(address, _)| address);
+        let primaries: BTreeSet<&NodeAddress> = owners.chain(self.known_primary()).collect();
+        let has_primary = servers.iter().any(|(address, _)| primaries.contains(address));
+        servers.retain(
+            |(address, way)| if has_primary { primaries.contains(address) } else { *way != Direction::ToIt },
+        );
+        servers
+    }
+
     pub(super) fn compare_shared_settings(&mut self, node: &mut dyn NodeControl) {
-        if self.data.now.mono < self.shared.exchanges.next {
+        let is_up = self.routing.as_ref().is_none_or(|routing| routing.cluster_is_up);
+        // A node that is cut off from its cluster, or has left it, misses changes.
+        self.shared.exchanges.has_caught_up &= is_up;
+        let mut sources = Vec::new();
+        if is_up && self.is_catching_up() {
+            sources = self.sources_among(node.other_servers(self));
+            self.shared.exchanges.has_caught_up = sources.is_empty() && self.routing.is_some();
+        }
+        if sources.is_empty() && self.data.now.mono < self.shared.exchanges.next {
             return;
         }
         let servers = node.other_servers(self);
@@ -266,10 +301,11 @@ impl Engine {
         exchanges.turn += 1;
         // Each server begins at another place.
         let first = xxh3_64(self.run_id.as_bytes()) as u16 as usize;
+        let (is_source, servers) = if sources.is_empty() { (false, servers) } else { (true, sources) };
         let (with, direction) = servers[(first + exchanges.turn) % servers.len()].clone();
         if exchanges.busy.insert(with.clone()) {
             self.tasks.spawn(move |task| {
-                compare(task, &with, direction);
+                compare(task, &with, direction, is_source);
                 task.with_engine(move |engine| engine.shared.exchanges.busy.remove(&with));
             });
         }
@@ -281,7 +317,13 @@ fn ask(task: &Task<'_>, server: &NodeAddress, subcommand: &[u8], argument: &[u8]
     task.answers().pop()
 }
 
-fn compare(task: &Task<'_>, server: &NodeAddress, direction: Direction) {
+/// False if the server could not be asked, or is busy. One that does not share settings with this one never will.
+fn is_final(answer: &Value) -> bool {
+    let passing = ["CLUSTERDOWN", "BUSY", "LOADING", "ERR max number of clients"];
+    !matches!(answer, Value::Error(error) if passing.iter().any(|start| error.starts_with(start)))
+}
+
+fn compare(task: &Task<'_>, server: &NodeAddress, direction: Direction, is_source: bool) {
     let with = server.clone();
     let known = task.with_engine(move |engine| match engine.shared.exchanges.settled.get(&with) {
         Some((mine, theirs)) if *mine == engine.shared.digest => *theirs,
@@ -289,6 +331,7 @@ fn compare(task: &Task<'_>, server: &NodeAddress, direction: Direction) {
     });
     let (with, answer) = (server.clone(), ask(task, server, b"FETCH", text_of(known).as_bytes()));
     let lacking = task.with_engine(move |engine| {
+        engine.shared.exchanges.has_caught_up |= is_source && answer.as_ref().is_some_and(is_final);
         let refusing = &mut engine.shared.exchanges.refusing;
         let mut theirs = match answer? {
             Value::Error(error)

@@ -1,13 +1,14 @@
 //! What this node keeps for its part in a cluster. The protocol itself is `squall-cluster`; `node::cluster` carries out
 //! what the protocol decides.
 //!
-//! - `bus`: its links; `lost_keys`: keys in slots of other nodes;
+//! - `bus`: its links; `identity`: who answers on all other links; `lost_keys`: keys in slots of other nodes;
 //! - `commands`, `replies`: CLUSTER's arguments and replies; `set_slot`: CLUSTER SETSLOT;
 //! - `slot_migration`: atomic slot migration;
 //! - `options`: redis.conf in the protocol's terms; `routes`: the protocol's slots in the engine's terms.
 
 pub(crate) mod bus;
 pub(crate) mod commands;
+pub(crate) mod identity;
 mod lost_keys;
 pub(crate) mod options;
 mod replies;
@@ -18,7 +19,7 @@ pub(crate) mod slot_migration;
 use std::collections::{BTreeMap, VecDeque};
 
 use squall_base::Address;
-use squall_cluster::Cluster;
+use squall_cluster::{Cluster, NodeId};
 use squall_commands::cluster::Routing;
 use squall_commands::{ClientId, CommandError, Engine};
 use squall_group::GroupId;
@@ -42,6 +43,14 @@ pub(crate) struct ClusterState {
     pub assigned_role: Option<AssignedRole>,
     /// The dataset is the one of the primary's shard: it was so at start, or the primary's stream has arrived since.
     pub has_synced: bool,
+    /// The primary that nodes.conf named at the start, until this node has another role or primary.
+    pub restored_primary: Option<NodeId>,
+    /// This forgotten node has dropped its dataset.
+    pub has_dropped_dataset: bool,
+    /// At the last look: whether this node was outside any cluster, and whether it was drained.
+    was_outside: (bool, bool),
+    /// The connections of other nodes that have named this one as the node that they expect.
+    peer_clients: Vec<ClientId>,
     /// nodes.conf and the dataset have been read, and the protocol knows.
     pub is_dataset_reported: bool,
     /// Slots whose keys are to be deleted, in slices.
@@ -51,8 +60,8 @@ pub(crate) struct ClusterState {
     pub routes_version: Option<(u64, bool, bool)>,
     /// How often the engine has got new routes.
     pub routes_changes: u64,
-    /// The group that is this node's shard, and whether this node leads it, as the protocol was told last.
-    pub told_group: Option<(GroupId, bool)>,
+    /// The group that is this node's shard, whether this node leads it, and its seat, as the protocol was told last.
+    pub told_group: Option<(GroupId, bool, (usize, usize))>,
     /// The records of slot migrations that the protocol was told last.
     pub told_notes: BTreeMap<String, String>,
 }
@@ -62,7 +71,18 @@ pub(crate) enum AssignedRole {
     Primary,
     /// A primary without a dataset.
     EmptyPrimary,
-    Replica(Address),
+    Replica(AssignedPrimary),
+}
+
+/// The node that the cluster has made this one's primary.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(crate) struct AssignedPrimary {
+    pub address: Address,
+    pub id: NodeId,
+    /// What the link names as the node that it expects.
+    pub identity: String,
+    /// It is the primary that nodes.conf named at the start. That is no order to give up a dataset.
+    pub is_from_file: bool,
 }
 
 impl ClusterPart {
@@ -108,10 +128,10 @@ impl ClusterPart {
     pub fn check_readiness(&self, engine: &Engine) -> Result<(), &'static str> {
         match self.protocol() {
             None if engine.config.cluster_enabled => Err("the cluster configuration is not loaded yet"),
-            Some(cluster) if cluster.members().count() == 1 && cluster.myself().slots.is_empty() => {
-                Err("this node has not joined a cluster")
-            }
+            Some(cluster) if cluster.is_drained() => Err("this node is drained"),
+            Some(cluster) if cluster.is_outside() => Err("this node has not joined a cluster"),
             Some(cluster) if !cluster.is_ok() => Err("the cluster is down, as this node sees it"),
+            Some(cluster) if !cluster.is_introduced() => Err("not all other nodes know this one yet"),
             _ => Ok(()),
         }
     }
@@ -136,20 +156,28 @@ impl AssignedRole {
     pub fn primary(&self) -> Option<Address> {
         match self {
             AssignedRole::Primary | AssignedRole::EmptyPrimary => None,
-            AssignedRole::Replica(primary) => Some(primary.clone()),
+            AssignedRole::Replica(primary) => Some(primary.address.clone()),
         }
     }
 }
 
 impl ClusterState {
+    pub fn become_primary(&mut self, role: AssignedRole) {
+        (self.assigned_role, self.restored_primary) = (Some(role), None);
+    }
+
     pub fn new(engine: &Engine, cluster: Cluster, file: StateFile) -> ClusterState {
         ClusterState {
+            has_synced: !engine.data.loading && has_keys_of_shard(engine, &cluster),
+            restored_primary: cluster.myself().primary,
+            has_dropped_dataset: false,
+            was_outside: (cluster.is_outside(), cluster.is_drained()),
+            peer_clients: Vec::new(),
             cluster,
             file,
             overfull_links: 0,
             set_slot: SetSlotRequests::default(),
             assigned_role: None,
-            has_synced: !engine.data.loading && !engine.data.keyspace.is_empty(),
             is_dataset_reported: false,
             lost_slots: VecDeque::new(),
             waiting_for_save: Vec::new(),
@@ -158,5 +186,14 @@ impl ClusterState {
             told_group: None,
             told_notes: BTreeMap::new(),
         }
+    }
+}
+
+/// Whether the loaded dataset may be that of this node's shard. A replica that moved to another shard shortly before
+/// its restart has the keys of the former one, and must not be elected with them.
+pub(crate) fn has_keys_of_shard(engine: &Engine, cluster: &Cluster) -> bool {
+    match cluster.myself().primary.and_then(|id| cluster.member(id)).filter(|node| !node.slots.is_empty()) {
+        Some(primary) => primary.slots.iter().any(|slot| engine.data.keys_in_slot(slot) > 0),
+        None => !engine.data.keyspace.is_empty(),
     }
 }

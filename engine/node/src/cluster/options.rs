@@ -4,7 +4,7 @@ use squall_base::Address;
 use squall_clock::Nanos;
 use squall_cluster::wire::Ports;
 use squall_cluster::{Announced, ManagementOptions, Options};
-use squall_commands::config::Config;
+use squall_commands::config::{Config, EvictionPolicy};
 
 use crate::listeners::bus_port;
 
@@ -64,6 +64,7 @@ fn management(config: &Config) -> Option<ManagementOptions> {
         bytes_per_second: config.cluster_rebalance_rate,
         discards_lost_slots: config.cluster_discard_lost_slots,
         is_paused: config.cluster_manager_paused,
+        evicts: config.maxmemory_policy != EvictionPolicy::NoEviction,
     })
 }
 

@@ -14,6 +14,7 @@ use squall_commands::shared::Direction;
 use squall_commands::{
     ClientId, CommandError, CommandResult, Engine, FailoverRequest, Session, ShutdownOptions,
 };
+use squall_replication::EXPECT_NODE;
 use squall_resp::{Args, Reply};
 
 use super::cron::Cron;
@@ -84,6 +85,9 @@ impl ReplicationControl for Subsystems {
         if args.get(1).is_some_and(|word| word.eq_ignore_ascii_case(b"group")) {
             return self.group_state.receive(engine, session, args, reply);
         }
+        if args.len() == 3 && args.at(1).eq_ignore_ascii_case(EXPECT_NODE.as_bytes()) {
+            return self.cluster_state.check_identity(engine, session, args.at(2)).map(|()| reply.ok());
+        }
         // Without its capabilities the replica is refused at PSYNC, and keeps its data.
         let own = engine.config.site_id.as_bytes();
         if !own.is_empty()
@@ -104,6 +108,11 @@ impl ReplicationControl for Subsystems {
         self.flush_writes(engine, Some(session));
         if self.group_state.has_left_primary_to_others() {
             return Err(CommandError::line("NOMASTERLINK This member of the group is not the primary"));
+        }
+        if args.len() > 1 && self.cluster_state.has_nothing_to_replicate(engine) {
+            return Err(CommandError::line(
+                "NOMASTERLINK This node has not joined a cluster, and has no data",
+            ));
         }
         self.replication.psync(engine, &mut self.effects, session, args, reply)
     }

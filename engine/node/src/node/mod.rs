@@ -224,6 +224,11 @@ impl Node {
         Some((log.stuck_at()?.0, log.pending_bytes() as u64 + self.engine.stats.replication_input_bytes))
     }
 
+    /// The names of the search indexes, for observers.
+    pub fn index_names(&self) -> Vec<String> {
+        self.engine.data.indexes.names().map(|name| name.escape_ascii().to_string()).collect()
+    }
+
     /// For observers: where an index differs from one that is built afresh from the keys.
     pub fn index_difference(&self) -> Option<String> {
         self.engine.data.index_difference()

@@ -45,6 +45,9 @@ impl Subsystems {
             return Err("this site takes no writes yet: SITES says why");
         }
         self.replication.check_readiness(engine)?;
+        if engine.lacks_shared_settings(self) {
+            return Err("the shared settings have not arrived yet");
+        }
         match engine.data.index_restoration() {
             Some(_) => Err("indexes are being restored: INFO persistence tells the progress"),
             None => Ok(()),

@@ -33,6 +33,8 @@ const PROXY_UNREAD_BYTES_MAX: usize = 256 << 20;
 /// The same for the link of a proxy, which reads all the time.
 const LINK_UNREAD_BYTES_MAX: usize = 256 << 10;
 
+const DRAINED: &str = "CLUSTERDOWN This node is drained: connect to another one";
+
 /// What has become of a client's input and output, and what its connection does next.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
 pub struct Exchange {
@@ -87,6 +89,8 @@ pub(crate) fn opened(
         session.via = Via::Proxy;
     }
     memcached::recognise(&engine.config, &mut session);
+    let is_drained = || subsystems.cluster_state.protocol().is_some_and(|cluster| cluster.is_drained());
+    let refusal = refusal.or((session.via == Via::Proxy && is_drained()).then_some(DRAINED));
     let id = session.id;
     engine.clients.insert(session);
     if let Some(line) = refusal {

@@ -1,6 +1,9 @@
 //! The client for other servers: it connects, logs in, pipelines requests, reads replies, and knows when one is overdue.
 //! The cluster bus and the link to the primary have protocols of their own.
 //!
+//! In a cluster, a link for clients' requests, queries or settings first names the node that it expects. Addresses are
+//! reused, and a node that has lost its disk returns at its address as another one.
+//!
 //! A subsystem owns its [`PeerLink`]s, and passes on what the driver reports about them.
 
 mod retries;
@@ -16,7 +19,7 @@ use squall_clock::{Mono, Nanos};
 use squall_cluster::BusSecret;
 use squall_commands::Engine;
 use squall_commands::cluster::INTERNAL_USER;
-use squall_replication::check_plaintext;
+use squall_replication::{EXPECT_NODE, WRONG_NODE, check_plaintext};
 use squall_resp::{Value, decode, encode_command};
 
 pub(crate) use self::retries::Retries;
@@ -48,6 +51,8 @@ pub(crate) struct PeerLink {
     connecting_since: Option<Mono>,
     /// How many replies to the login are still to come.
     login_replies: u8,
+    /// The value of `login_replies` at which the reply to `REPLCONF expect-node` comes; zero without one.
+    identity_reply: u8,
     /// Requests that wait for that reply.
     held: BytesMut,
     /// When each request was made whose reply is expected, oldest first.
@@ -118,6 +123,13 @@ impl PeerLink {
             (_, user, password) => put(&[b"AUTH", user, password]),
         }
         let mut login_replies = u8::from(!login.is_empty());
+        let expected = engine.node_status.expected_nodes.get(&(to.host.clone(), to.port));
+        let mut identity_reply = 0;
+        if let Some(node) = expected.filter(|_| matches!(purpose, Purpose::Forward | Purpose::Query)) {
+            encode_command(login, [&b"REPLCONF"[..], EXPECT_NODE.as_bytes(), node.as_bytes()].into_iter());
+            login_replies += 1;
+            identity_reply = 1 + u8::from(purpose == Purpose::Forward);
+        }
         if purpose == Purpose::Forward {
             let version = LINK_VERSION.to_string();
             encode_command(login, [&b"PROXY"[..], b"LINK", version.as_bytes()].into_iter());
@@ -130,6 +142,7 @@ impl PeerLink {
             purpose,
             connecting_since,
             login_replies,
+            identity_reply,
             held: BytesMut::new(),
             unanswered: VecDeque::new(),
         }
@@ -145,6 +158,7 @@ impl PeerLink {
             purpose: Purpose::Forward,
             connecting_since: None,
             login_replies: 0,
+            identity_reply: 0,
             held: BytesMut::new(),
             unanswered: VecDeque::new(),
         }
@@ -235,6 +249,12 @@ impl PeerLink {
         while self.login_replies > 0
             && let Some(reply) = self.read(input).inspect_err(|_| input.clear())?
         {
+            if self.login_replies == self.identity_reply {
+                // The wrong node closes the link. Its requests are still held then, as if nobody had answered.
+                let is_wrong = matches!(&reply.value, Value::Error(error) if error.starts_with(WRONG_NODE));
+                self.login_replies -= u8::from(!is_wrong);
+                continue;
+            }
             if let Value::Error(error) = &reply.value
                 && self.holds_requests()
             {

@@ -159,6 +159,10 @@ impl Persistence {
 
     /// Aborts a running save and a backup, for SHUTDOWN or a new dataset.
     pub fn abort_saving(&mut self, engine: &mut Engine, effects: &mut Effects) {
+        if self.saving.as_ref().is_some_and(|save| save.purpose == SaveFor::LogBase) {
+            // Such a rewrite has not failed, and the next one need not wait.
+            self.log.give_up_rewrite(effects);
+        }
         self.abort_snapshot(engine, effects);
         if self.backup.is_recording() {
             self.backup.fail("the dataset is replaced, or the server ends", effects);

@@ -9,7 +9,14 @@
 //! without another command.
 //!
 //! That command is REPLICAOF, also to the current primary. It is valid until the next synchronisation.
-//! `replica-keep-dataset no` gives it permanently.
+//! `replica-keep-dataset no` gives it permanently. In a cluster it is CLUSTER REPLICATE, or a failover.
+//!
+//! A replica of a cluster that restarts with another dataset than its primary's may have files from a former shard, or
+//! its primary may have lost the data. The [`Origin`] of the primary's dataset tells which.
+//!
+//! ```text
+//! <id> [<id of the replaced dataset>] [first-start|restart]
+//! ```
 
 use std::fmt;
 
@@ -22,9 +29,31 @@ use super::fresh_id;
 /// Created like a replication id, but never changed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct DatasetId {
-    name: ReplId,
+    pub name: ReplId,
     /// The dataset that this one has replaced.
     instead_of: Option<ReplId>,
+    origin: Origin,
+}
+
+/// When a node of a cluster has created a dataset.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Origin {
+    /// Outside a cluster, or by an older release.
+    Unknown,
+    /// Before it belonged to a shard.
+    FirstStart,
+    /// When it started in a shard, without the shard's data.
+    Restart,
+}
+
+const ORIGIN_WORDS: [(Origin, &str); 2] = [(Origin::FirstStart, "first-start"), (Origin::Restart, "restart")];
+
+/// Which other datasets may replace a replica's.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Consent {
+    None,
+    OfFirstStart,
+    Any,
 }
 
 /// What a replica holds that another dataset may not replace.
@@ -34,6 +63,7 @@ struct Held {
     dataset_id: Option<DatasetId>,
     history: Option<ReplId>,
     keys: usize,
+    consent: Consent,
     /// Members of a group do not choose their primary.
     is_in_group: bool,
     is_in_cluster: bool,
@@ -49,19 +79,22 @@ pub(super) enum Verdict {
     Refused(String),
 }
 
+/// Whether this replica would refuse another dataset.
+pub(super) fn is_guarded(engine: &Engine, consent: Consent) -> bool {
+    !engine.data.keyspace.is_empty() && engine.config.replica_keep_dataset && consent != Consent::Any
+}
+
 impl Guard {
-    /// `ordered`: an operator has named this primary.
     pub fn new(
         engine: &Engine,
         dataset_id: Option<DatasetId>,
         held: Option<Position>,
-        ordered: bool,
+        consent: Consent,
     ) -> Guard {
-        let keys = engine.data.keyspace.len();
-        let is_guarded = keys > 0 && engine.config.replica_keep_dataset && !ordered;
+        let (keys, is_guarded) = (engine.data.keyspace.len(), is_guarded(engine, consent));
         let is_in_group = !engine.config.group_members.is_empty();
         let (history, is_in_cluster) = (held.map(|held| held.id), engine.config.cluster_enabled);
-        Guard(is_guarded.then_some(Held { dataset_id, history, keys, is_in_group, is_in_cluster }))
+        Guard(is_guarded.then_some(Held { dataset_id, history, keys, consent, is_in_group, is_in_cluster }))
     }
 
     /// Judges a dataset from what has been received of it. Its id precedes the first key.
@@ -70,6 +103,11 @@ impl Guard {
         let theirs = dataset_id_of(read);
         match (held.dataset_id, theirs) {
             (Some(own), Some(theirs)) if theirs.includes(own) => Verdict::Accepted,
+            (_, Some(DatasetId { origin: Origin::FirstStart, .. }))
+                if held.consent == Consent::OfFirstStart =>
+            {
+                Verdict::Accepted
+            }
             (Some(own), Some(theirs)) => {
                 let why = format!("it is {}, mine is {}", theirs.name, own.name);
                 Verdict::Refused(held.refusal(&why))
@@ -84,7 +122,11 @@ impl Guard {
 impl DatasetId {
     /// A dataset that is created here.
     pub fn new(name: ReplId) -> DatasetId {
-        DatasetId { name, instead_of: None }
+        DatasetId { name, instead_of: None, origin: Origin::Unknown }
+    }
+
+    pub fn created_at(self, origin: Origin) -> DatasetId {
+        DatasetId { origin, ..self }
     }
 
     /// This dataset replaces `old`.
@@ -99,16 +141,20 @@ impl DatasetId {
 
     fn parse(text: &str) -> Option<DatasetId> {
         let mut names = text.split(' ').map(|name| ReplId::parse(name.as_bytes()));
-        Some(DatasetId { name: names.next()??, instead_of: names.next().flatten() })
+        let origin = ORIGIN_WORDS.iter().find(|(_, word)| text.ends_with(word));
+        let origin = origin.map_or(Origin::Unknown, |(origin, _)| *origin);
+        Some(DatasetId { name: names.next()??, instead_of: names.next().flatten(), origin })
     }
 }
 
 impl fmt::Display for DatasetId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.instead_of {
-            Some(old) => write!(f, "{} {old}", self.name),
-            None => write!(f, "{}", self.name),
+        write!(f, "{}", self.name)?;
+        if let Some(old) = self.instead_of {
+            write!(f, " {old}")?;
         }
+        let origin = ORIGIN_WORDS.iter().find(|(origin, _)| *origin == self.origin);
+        origin.map_or(Ok(()), |(_, word)| write!(f, " {word}"))
     }
 }
 
@@ -122,7 +168,9 @@ impl Held {
             );
         }
         let choices = match self.is_in_cluster {
-            true => "To lead with mine, send CLUSTER FAILOVER FORCE",
+            true => {
+                "To take its dataset, send CLUSTER REPLICATE with its id again; to lead with mine, CLUSTER FAILOVER FORCE"
+            }
             false => {
                 "To take its dataset, send REPLICAOF with its address again; to lead with mine, REPLICAOF NO ONE"
             }
@@ -137,11 +185,11 @@ impl Held {
 
 /// The id of the dataset that a server starts with. For a file that Redis wrote, a primary derives the id from the
 /// file's own fields, so that every start from it gives the same id. A replica gets its primary's id.
-pub(super) fn of_start(engine: &mut Engine, loaded: Option<&Loaded>) -> Option<DatasetId> {
+pub(super) fn of_start(engine: &mut Engine, loaded: Option<&Loaded>, origin: Origin) -> Option<DatasetId> {
     let is_primary = engine.config.replicaof.is_none();
     match loaded {
         Some(loaded) => dataset_id_of(loaded).or_else(|| is_primary.then(|| derived(loaded)).flatten()),
-        None => is_primary.then(|| DatasetId::new(fresh_id(engine))),
+        None => is_primary.then(|| DatasetId::new(fresh_id(engine)).created_at(origin)),
     }
 }
 
@@ -174,6 +222,7 @@ mod tests {
             dataset_id: own.map(|own| DatasetId::new(id(own))),
             history: Some(id(100)),
             keys: 3,
+            consent: Consent::None,
             is_in_group: false,
             is_in_cluster: false,
         }));
@@ -202,6 +251,9 @@ mod tests {
         assert!(replaced.includes(one) && replaced.includes(other) && !other.includes(one));
         assert_eq!(replaced.replacing(Some(other)), replaced, "the same dataset again");
         assert_eq!(DatasetId::parse("no name"), None);
+        for id in [one.created_at(Origin::FirstStart), replaced.created_at(Origin::Restart)] {
+            assert_eq!(DatasetId::parse(&id.to_string()), Some(id));
+        }
     }
 
     #[test]

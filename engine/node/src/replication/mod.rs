@@ -43,7 +43,7 @@ use squall_replication::{LinkState, Position, Primary, ReplId, ReplOffset};
 use squall_resp::Reply;
 use squall_store::rdb::{Aux, Loaded, ReplicationAux};
 
-use self::dataset_id::DatasetId;
+use self::dataset_id::{DatasetId, Origin};
 use self::failover::Failover;
 use self::full_sync::FullSync;
 use self::primary_link::{FollowReason, PrimaryLink};
@@ -52,7 +52,7 @@ pub(crate) use self::stream::StreamInput;
 use self::upstream::{UNKNOWN_PRIMARY, Upstream};
 use self::wait::WaitClients;
 use self::write_delay::WriteDelay;
-use crate::cluster::AssignedRole;
+use crate::cluster::{AssignedPrimary, AssignedRole};
 use crate::effect::{DiskDone, Effects};
 use crate::persistence::Persistence;
 use crate::probes::Probe;
@@ -81,6 +81,8 @@ pub(crate) struct Replication {
     role_change: Option<RoleChange>,
     /// None if there is no dataset yet, or if it came without an id.
     dataset_id: Option<DatasetId>,
+    /// The origin of a dataset that this process creates.
+    origin: Origin,
     failover: Option<Failover>,
     /// A cluster failover is under way: a replica knows the final offset.
     cluster_failover_started: bool,
@@ -100,6 +102,7 @@ pub(crate) struct Replication {
 #[derive(Clone, PartialEq, Eq, Debug)]
 enum RoleChange {
     Follow(Address),
+    FollowNode(AssignedPrimary),
     Promote,
     /// Like `Promote`, but this server also gives up its dataset.
     StartEmpty,
@@ -126,6 +129,7 @@ impl Replication {
             next_primary: None,
             role_change: None,
             dataset_id: None,
+            origin: if engine.config.cluster_enabled { Origin::Restart } else { Origin::Unknown },
             failover: None,
             cluster_failover_started: false,
             next_replica_check: engine.data.now.mono,
@@ -155,7 +159,7 @@ impl Replication {
     /// Continues the history of the loaded file. If expired keys were left out, the dataset does not match the file's
     /// offset any more.
     pub fn restore(&mut self, engine: &mut Engine, effects: &mut Effects, loaded: Option<&Loaded>) {
-        self.dataset_id = dataset_id::of_start(engine, loaded);
+        self.dataset_id = dataset_id::of_start(engine, loaded, self.origin);
         self.offset_at_start = match loaded {
             Some(loaded) => loaded.aux.replication.as_ref().map(|aux| aux.offset),
             None => Some(0),
@@ -167,6 +171,12 @@ impl Replication {
             self.primary.restore(Position { id, offset: ReplOffset(aux.offset) });
             self.stream_db = aux.stream_db.unwrap_or(0) as usize;
         }
+    }
+
+    /// nodes.conf gives this node no slots and no primary, so it has lost nothing if it starts without data.
+    pub fn starts_without_shard(&mut self) {
+        self.origin = Origin::FirstStart;
+        self.dataset_id = self.dataset_id.map(|id| id.created_at(Origin::FirstStart));
     }
 
     /// The dataset is loaded. Follows the configured primary, or becomes one.
@@ -320,9 +330,7 @@ impl Replication {
         let change = match primary.map(|(host, port)| Address { host, port }) {
             Some(primary) if self.follows(&primary) => {
                 reply.simple("OK Already connected to specified master");
-                if let Some(primary_link) = self.upstream.link_mut() {
-                    primary_link.accept_any_dataset(engine.data.now.mono);
-                }
+                self.accept_any_dataset(engine.data.now.mono);
                 return Ok(());
             }
             Some(primary) => RoleChange::Follow(primary),
@@ -333,11 +341,28 @@ impl Replication {
         Ok(())
     }
 
+    pub fn refuses_dataset(&self) -> bool {
+        self.upstream.link().is_some_and(|link| link.refuses_other_dataset)
+    }
+
+    /// An operator has named the current primary again.
+    pub fn accept_any_dataset(&mut self, now: Mono) {
+        if let Some(primary_link) = self.upstream.link_mut() {
+            primary_link.accept_any_dataset(now);
+        }
+    }
+
     /// The role that the cluster has assigned. It takes effect at the end of the request.
     pub fn set_cluster_role(&mut self, role: AssignedRole) {
         self.role_change = match role {
-            AssignedRole::Replica(primary) if self.follows(&primary) => return,
-            AssignedRole::Replica(primary) => Some(RoleChange::Follow(primary)),
+            AssignedRole::Replica(primary)
+                if self.role_change.is_none()
+                    && self.follows(&primary.address)
+                    && self.link_to(&primary).is_some() =>
+            {
+                return;
+            }
+            AssignedRole::Replica(primary) => Some(RoleChange::FollowNode(primary)),
             AssignedRole::Primary => Some(RoleChange::Promote),
             AssignedRole::EmptyPrimary => Some(RoleChange::StartEmpty),
         };
@@ -355,6 +380,17 @@ impl Replication {
                 effects.probe(if self.is_following() { Probe::Retargeted } else { Probe::Demoted });
                 self.follow(engine, effects, primary, FollowReason::Ordered);
             }
+            Some(RoleChange::FollowNode(primary)) => {
+                effects.probe(if self.is_following() { Probe::Retargeted } else { Probe::Demoted });
+                // Neither a restart nor a new address of the same primary is an order to take another dataset.
+                let link = self.link_to(&primary);
+                let is_ordered = link.map_or(!primary.is_from_file, |link| link.accepts_any_dataset);
+                let reason = if is_ordered { FollowReason::Ordered } else { FollowReason::Resumed };
+                self.follow(engine, effects, primary.address, reason);
+                if let Some(link) = self.upstream.link_mut() {
+                    link.expect_node(&engine.config, primary.id, primary.identity);
+                }
+            }
             Some(RoleChange::ResumePrimary) => {
                 self.disconnect_primary(engine, effects);
                 self.primary.resume_as_primary();
@@ -364,7 +400,7 @@ impl Replication {
             Some(RoleChange::StartEmpty) => {
                 if self.is_following() {
                     self.drop_dataset(engine, persistence, effects);
-                    self.offset_at_start = Some(0);
+                    (self.offset_at_start, self.origin) = (Some(0), Origin::FirstStart);
                     persistence.dataset_dropped(engine, effects);
                     let own = fresh_id(engine);
                     self.promote_as(engine, effects, own);
@@ -416,7 +452,7 @@ impl Replication {
     /// The history continues under the id `own`.
     pub(super) fn promote_as(&mut self, engine: &mut Engine, effects: &mut Effects, own: ReplId) {
         if self.is_following() && self.dataset_id.is_none() {
-            self.dataset_id = Some(DatasetId::new(fresh_id(engine)));
+            self.dataset_id = Some(DatasetId::new(fresh_id(engine)).created_at(self.origin));
         }
         self.disconnect_primary(engine, effects);
         self.primary.promote(own, engine.data.now.mono);
@@ -474,10 +510,16 @@ impl Replication {
         self.upstream.is_none() || self.primary.position().is_some() || !engine.data.keyspace.is_empty()
     }
 
+    /// The link, if it leads to this node of the cluster.
+    fn link_to(&self, primary: &AssignedPrimary) -> Option<&PrimaryLink> {
+        self.upstream.link().filter(|link| link.node_id() == Some(primary.id))
+    }
+
     /// Whether this server follows that primary already, or is about to.
     fn follows(&self, primary: &Address) -> bool {
         match &self.role_change {
             Some(RoleChange::Follow(next)) => next == primary,
+            Some(RoleChange::FollowNode(next)) => next.address == *primary,
             Some(RoleChange::Promote | RoleChange::StartEmpty | RoleChange::ResumePrimary) => false,
             None => self
                 .upstream

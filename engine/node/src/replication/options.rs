@@ -69,6 +69,7 @@ pub(super) fn replica_options(config: &Config, host: String, port: u16) -> Repli
         retry_delay: within_group(GROUP_RETRY_DELAY, Nanos::from_secs(1)),
         renamed_by_stream: in_group,
         site: Some(config.site_id.clone()).filter(|site| !site.is_empty()),
+        expected_node: None,
     }
 }
 

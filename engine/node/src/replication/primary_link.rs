@@ -6,10 +6,12 @@ use std::collections::BTreeSet;
 
 use squall_base::Address;
 use squall_clock::{Mono, Nanos};
+use squall_cluster::NodeId;
 use squall_commands::config::Config;
 use squall_commands::{Engine, LogLevel};
-use squall_replication::{LinkState, Position, ReplId, Replica, ReplicaEvent};
+use squall_replication::{LinkState, Position, ReplId, Replica, ReplicaEvent, ReplicaOptions};
 
+use super::dataset_id::Consent;
 use super::incoming_dataset::{IncomingDataset, ReceivedDataset};
 use super::options;
 use super::rewind::{Changes, IncomingChanges, KeyInDb};
@@ -29,6 +31,7 @@ pub(super) struct PrimaryLink {
     pub(super) rewind_attempts: u32,
     /// An operator has named this primary, and its dataset has not been received since.
     pub(super) accepts_any_dataset: bool,
+    has_been_in_sync: bool,
     /// The primary's last dataset had another id, and was refused.
     pub(super) refuses_other_dataset: bool,
     /// Absent while a command of the stream is executed.
@@ -36,6 +39,8 @@ pub(super) struct PrimaryLink {
     /// The primary has asked for an acknowledgement.
     pub(super) acknowledgement_wanted: bool,
     reason: FollowReason,
+    /// In a cluster: the primary's id, and its identity on the link.
+    node: Option<(NodeId, String)>,
     /// This server was a primary before, and nothing has been written since.
     pub(super) was_primary: bool,
     /// This server's address on the link.
@@ -98,8 +103,10 @@ impl LinkHistory {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum FollowReason {
     Configured,
-    /// REPLICAOF.
+    /// REPLICAOF, or a decision of the cluster.
     Ordered,
+    /// In a cluster: the same primary as before this node's restart, or at another address.
+    Resumed,
     /// FAILOVER: the other server is to take over.
     Failover,
     /// The member of the group that has been elected. `is_member`: this server has had the group's data before. Else its
@@ -121,7 +128,7 @@ impl PrimaryLink {
         let options = options::replica_options(&engine.config, host, port);
         let begin = match intent {
             FollowReason::Failover => Replica::with_failover,
-            FollowReason::Configured | FollowReason::Ordered | FollowReason::Elected { .. } => Replica::new,
+            _ => Replica::new,
         };
         PrimaryLink {
             replica: begin(options, position, engine.data.now.mono),
@@ -134,10 +141,12 @@ impl PrimaryLink {
                 intent,
                 FollowReason::Ordered | FollowReason::Elected { is_member: true }
             ),
+            has_been_in_sync: false,
             refuses_other_dataset: false,
             applier: Some(applier),
             acknowledgement_wanted: false,
             reason: intent,
+            node: None,
             was_primary: false,
             local: String::new(),
             history: LinkHistory {
@@ -152,7 +161,28 @@ impl PrimaryLink {
     pub fn set_options(&mut self, config: &Config) {
         let (host, port) = self.primary_address();
         let host = host.to_owned();
-        self.replica.set_options(options::replica_options(config, host, port));
+        let expected_node = self.node.as_ref().map(|(_, identity)| identity.clone());
+        self.replica
+            .set_options(ReplicaOptions { expected_node, ..options::replica_options(config, host, port) });
+    }
+
+    /// Only this node of the cluster may answer at the primary's address.
+    pub fn expect_node(&mut self, config: &Config, id: NodeId, identity: String) {
+        self.node = Some((id, identity));
+        self.set_options(config);
+    }
+
+    pub fn node_id(&self) -> Option<NodeId> {
+        self.node.as_ref().map(|(id, _)| *id)
+    }
+
+    /// Which other datasets may replace this server's.
+    pub fn consent(&self) -> Consent {
+        match self.reason {
+            _ if self.accepts_any_dataset => Consent::Any,
+            FollowReason::Resumed if !self.has_been_in_sync => Consent::OfFirstStart,
+            _ => Consent::None,
+        }
     }
 
     pub fn primary_address(&self) -> (&str, u16) {
@@ -201,6 +231,7 @@ impl PrimaryLink {
     /// The replica is in sync. From now on another dataset id is refused.
     pub fn mark_in_sync(&mut self) {
         self.accepts_any_dataset = false;
+        self.has_been_in_sync = true;
         self.refuses_other_dataset = false;
         self.rewind_attempts = 0;
     }

@@ -11,6 +11,7 @@ use squall_replication::{History, LinkState, Replica, ReplicaKey};
 use squall_resp::Reply;
 
 use super::Replication;
+use super::dataset_id::is_guarded;
 use super::upstream::Upstream;
 use crate::persistence::IncomingSync;
 
@@ -92,7 +93,7 @@ impl Replication {
     pub fn check_readiness(&self, engine: &Engine) -> Result<(), &'static str> {
         if !self.upstream.is_broken() {
             Ok(())
-        } else if self.upstream.link().is_some_and(|link| link.refuses_other_dataset) {
+        } else if self.refuses_dataset() {
             Err("this replica refuses the dataset of its primary")
         } else if !self.has_streamed || self.incoming().is_some() {
             Err("this replica has not finished its sync with the primary")
@@ -230,7 +231,11 @@ impl Replication {
         fields.add("slave_priority", priority);
         fields.add("slave_read_only", engine.config.replica_read_only);
         fields.add("replica_announced", engine.config.replica_announced);
-        fields.add("master_dataset_refused", primary_link.is_some_and(|link| link.refuses_other_dataset));
+        fields.add("master_dataset_refused", self.refuses_dataset());
+        fields.add(
+            "replica_keeps_dataset",
+            primary_link.is_some_and(|link| is_guarded(engine, link.consent())),
+        );
     }
 
     fn info_of_history(&self, engine: &Engine, fields: &mut InfoFields<'_>) {
@@ -239,6 +244,9 @@ impl Replication {
         match &history.secondary {
             Some(earlier) => fields.add("master_replid2", format_args!("{}", earlier.id)),
             None => fields.add("master_replid2", NO_ID),
+        }
+        if let Some(dataset_id) = self.dataset_id {
+            fields.add("dataset_id", format_args!("{}", dataset_id.name));
         }
         fields.add("master_repl_offset", history.offset.0);
         let second = history.secondary.map_or(-1, |earlier| earlier.offset.next_byte() as i64);

@@ -219,7 +219,7 @@ impl Replication {
                 }
                 LinkEvent::DatasetBegins(position) => {
                     let held = self.primary.position();
-                    let guard = Guard::new(engine, self.dataset_id, held, link.accepts_any_dataset);
+                    let guard = Guard::new(engine, self.dataset_id, held, link.consent());
                     link.receive_dataset(engine, position, guard);
                 }
                 LinkEvent::NeedsRoom => self.make_room(engine, persistence, effects),

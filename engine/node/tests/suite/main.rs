@@ -3,6 +3,7 @@
 mod append_log;
 mod backup;
 mod clients;
+mod cluster_identity;
 mod common;
 mod damaged_log;
 mod dataset_guard;

@@ -13,6 +13,7 @@ fn an_order_is_not_carried_out_when_all_who_were_to_hear_it_have_left() {
     let settings = ["--cluster-enabled", "yes", "--cluster-node-timeout", "1000"];
     let mut world = World::new(&settings);
     let (operator, replica) = (world.connect(), world.connect());
+    assert_eq!(world.call(operator, &["CLUSTER", "ADDSLOTS", "7"]), ok());
     assert_eq!(world.call(operator, &ORDER), ok(), "there is nobody to be told");
     world.call(replica, &["REPLCONF", "capa", "eof", "capa", "psync2"]);
     world.try_call(replica, &["PSYNC", "?", "-1"]);

@@ -60,8 +60,21 @@ fn a_drain_stops_where_the_others_have_no_room() {
     model.view.shards.iter_mut().flat_map(|shard| &mut shard.slots).for_each(|(_, bytes)| *bytes = 1_000);
     model.view.nodes.iter_mut().for_each(|node| node.memory_bytes_max = Some(80_000));
     model.view.nodes[0].is_draining = true;
-    assert!(says(&model.settle().warnings, "no room under its maxmemory"));
+    assert!(says(&model.settle().waits, "no room under its maxmemory"));
     model.view.nodes[1].memory_bytes_max = None;
+    model.settle();
+    assert_eq!(model.view.nodes.len(), 3);
+}
+
+#[test]
+fn full_shards_that_evict_take_slots_for_a_drain_only() {
+    let mut model = Model::formed(1, "abcd");
+    model.view.policy.evicts = true;
+    model.view.shards[0].slots.iter_mut().for_each(|(_, bytes)| *bytes = 1_000);
+    model.view.nodes.iter_mut().for_each(|node| node.memory_bytes_max = Some(4_000));
+    assert!(says(&model.settle().warnings, "no room under its maxmemory"));
+    let fullest = model.view.shards[0].primary;
+    model.view.nodes[fullest].is_draining = true;
     model.settle();
     assert_eq!(model.view.nodes.len(), 3);
 }

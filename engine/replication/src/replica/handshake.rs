@@ -12,6 +12,11 @@ use crate::{Position, ReplId, ReplOffset};
 /// Longest line of a handshake; a peer that sends a longer one is no primary.
 pub(super) const LINE_BYTES_MAX: usize = 4096;
 
+/// `REPLCONF expect-node <identity>` begins every link within a cluster. Another node answers with the error code
+/// [`WRONG_NODE`] and closes the connection. Any other error comes from a server that does not know the option.
+pub const EXPECT_NODE: &str = "expect-node";
+pub const WRONG_NODE: &str = "WRONGNODE";
+
 /// The first byte of what a server with TLS answers to a client without.
 const TLS_ALERT: u8 = 0x15;
 
@@ -35,6 +40,7 @@ pub(super) struct Handshake {
 enum PendingReply {
     Ping,
     Auth,
+    ExpectNode,
     /// `REPLCONF` with this option.
     Replconf(&'static str),
     Psync {
@@ -85,6 +91,9 @@ impl Handshake {
             (Some(user), Some(password)) => {
                 add(PendingReply::Auth, &[b"AUTH", user.as_bytes(), password.as_bytes()])
             }
+        }
+        if let Some(node) = &options.expected_node {
+            add(PendingReply::ExpectNode, &[b"REPLCONF", EXPECT_NODE.as_bytes(), node.as_bytes()]);
         }
         let port = options.listening_port.to_string();
         add(PendingReply::Replconf("listening-port"), &[b"REPLCONF", b"listening-port", port.as_bytes()]);
@@ -137,7 +146,10 @@ impl Handshake {
                     quoted(&line)
                 ));
             }
-            PendingReply::Auth => {
+            PendingReply::ExpectNode if line[1..].starts_with(WRONG_NODE.as_bytes()) => {
+                return Err("another node answers at its address".to_owned());
+            }
+            PendingReply::Auth | PendingReply::ExpectNode => {
                 HandshakeReply::OptionAnswered { warning: None, is_last: self.expected.is_empty() }
             }
             PendingReply::Replconf(option) => {
@@ -239,6 +251,7 @@ mod tests {
             retry_delay: Nanos::from_secs(1),
             renamed_by_stream: false,
             site: None,
+            expected_node: None,
         }
     }
 

@@ -23,6 +23,7 @@
 //! SYNC without PSYNC is not supported; only servers older than Redis 2.8 need it.
 
 mod handshake;
+mod options;
 mod transfer;
 
 use std::collections::VecDeque;
@@ -32,8 +33,9 @@ use squall_base::LogLevel;
 use squall_clock::{Mono, Nanos};
 use squall_resp::encode_command;
 
-pub use self::handshake::check_plaintext;
+pub use self::handshake::{EXPECT_NODE, WRONG_NODE, check_plaintext};
 use self::handshake::{Handshake, HandshakeReply};
+pub use self::options::ReplicaOptions;
 use self::transfer::{Transfer, TransferPart};
 use crate::{Position, ReplId, ReplOffset};
 
@@ -54,34 +56,6 @@ const RETRY_DELAY_AFTER_BAD_DATA: Nanos = Nanos::from_secs(10);
 /// Part of the error with which a server that is a primary already answers PSYNC FAILOVER. Only the text
 /// identifies that case.
 const ALREADY_PRIMARY: &str = "can't be sent to a master";
-
-/// The replica's settings of redis.conf.
-#[derive(Clone, Debug)]
-pub struct ReplicaOptions {
-    /// `replicaof`.
-    pub host: String,
-    pub port: u16,
-    /// `masteruser` and `masterauth`.
-    pub user: Option<String>,
-    pub password: Option<String>,
-    /// `replica-announce-port`, or the port that this server listens on.
-    pub listening_port: u16,
-    /// `replica-announce-ip`.
-    pub announced_host: Option<String>,
-    /// The value of `REPLCONF version`.
-    pub version: String,
-    /// `repl-timeout`.
-    pub timeout: Nanos,
-    /// How long a connection may take until the primary has answered PSYNC.
-    pub handshake_timeout: Nanos,
-    /// Delay between a failure of the link and the next attempt.
-    pub retry_delay: Nanos,
-    /// The replication id changes with a unit of the stream, and the server says when ([`Replica::rename`]). Otherwise
-    /// it changes as soon as the primary lets this replica continue.
-    pub renamed_by_stream: bool,
-    /// The site that this server belongs to.
-    pub site: Option<String>,
-}
 
 /// What the server has to do, in order.
 #[derive(Clone, PartialEq, Eq, Debug)]

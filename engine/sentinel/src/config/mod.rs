@@ -11,6 +11,7 @@
 //! sentinel leader-epoch <group> <epoch>                 of the last vote
 //! sentinel known-replica <group> <host> <port>          `known-slave` until 5.0
 //! sentinel known-sentinel <group> <host> <port> <id>
+//! # known-dataset <group> <id>                          a comment, since Redis refuses unknown directives
 //! ```
 //!
 //! `parse` reads it, `write` brings its lines up to date.
@@ -23,9 +24,11 @@ use std::fmt;
 
 use squall_base::Address;
 
-pub(crate) use parse::is_group_name;
+pub(crate) use parse::{is_group_name, is_id};
 pub(crate) use settings::{Globals, SetError, Settings};
 pub(crate) use write::rewritten;
+
+const KNOWN_DATASET: &str = "# known-dataset ";
 
 /// A parsed file.
 #[derive(Clone, Debug, Default)]
@@ -45,6 +48,7 @@ pub(crate) struct GroupConfig {
     pub settings: Settings,
     pub config_epoch: u64,
     pub vote_epoch: u64,
+    pub dataset: Option<String>,
     pub replicas: Vec<Address>,
     /// Ids and addresses.
     pub sentinels: Vec<(String, Address)>,
@@ -59,6 +63,7 @@ impl GroupConfig {
             settings: Settings::new(quorum),
             config_epoch: 0,
             vote_epoch: 0,
+            dataset: None,
             replicas: Vec::new(),
             sentinels: Vec::new(),
         }

@@ -3,7 +3,7 @@
 use squall_base::Address;
 use squall_resp::split_line;
 
-use super::{ConfigError, GroupConfig, SentinelConfig, SetError, Settings, is_sentinel_line};
+use super::{ConfigError, GroupConfig, KNOWN_DATASET, SentinelConfig, SetError, Settings, is_sentinel_line};
 
 impl SentinelConfig {
     /// Reads a file. General parameters are ignored.
@@ -34,6 +34,12 @@ impl SentinelConfig {
         for (index, line, words) in lines {
             let values: Vec<&str> = words[2..].iter().map(String::as_str).collect();
             errors.extend(config.read(&words[1], &values).err().map(|message| error(index, line, message)));
+        }
+        let text = String::from_utf8_lossy(text);
+        for (name, id) in text.lines().filter_map(|line| line.strip_prefix(KNOWN_DATASET)?.split_once(' ')) {
+            if let Some(group) = config.groups.iter_mut().find(|group| group.name == name && is_id(id)) {
+                group.dataset = Some(id.to_owned());
+            }
         }
         (config, errors)
     }
@@ -132,7 +138,7 @@ pub(crate) fn is_group_name(name: &str) -> bool {
         && !name.contains(|letter: char| letter.is_whitespace() || letter.is_control() || letter == ',')
 }
 
-fn is_id(text: &str) -> bool {
+pub(crate) fn is_id(text: &str) -> bool {
     text.len() == 40 && text.bytes().all(|byte| byte.is_ascii_hexdigit())
 }
 

@@ -2,8 +2,8 @@
 
 use bytes::Bytes;
 
-use super::is_sentinel_line;
 use super::parse::words;
+use super::{KNOWN_DATASET, is_sentinel_line};
 use crate::core::Core;
 use crate::group::Groups;
 use crate::peer::Peers;
@@ -27,6 +27,9 @@ pub(crate) fn rewritten(old: &[u8], core: &Core, groups: &Groups, peers: &Peers)
     let body = old.strip_suffix(b"\n").unwrap_or(old);
     for line in body.split(|byte| *byte == b'\n').filter(|_| !old.is_empty()) {
         has_heading |= line == HEADING.as_bytes();
+        if line.starts_with(KNOWN_DATASET.as_bytes()) {
+            continue;
+        }
         if !is_sentinel_line(line) {
             push(&mut out, line);
             continue;
@@ -43,6 +46,9 @@ pub(crate) fn rewritten(old: &[u8], core: &Core, groups: &Groups, peers: &Peers)
             has_heading = true;
         }
         push(&mut out, entry.line.as_bytes());
+    }
+    for (name, dataset) in groups.values().filter_map(|group| Some((&group.name, group.dataset.as_ref()?))) {
+        push(&mut out, format!("{KNOWN_DATASET}{name} {dataset}").as_bytes());
     }
     out.into()
 }

@@ -70,7 +70,12 @@ impl Group {
         if !self.is_objectively_down() || self.failover.is_some() {
             return;
         }
-        let rest = Nanos(2 * self.failover_timeout().0);
+        // Each moment with an empty primary loses writes. The votes for a leader that found no replica are still its own.
+        let rest = match self.primary_has_lost_its_data(core) {
+            _ if self.awaits_candidate && self.best_replica(core, true).is_some() => Nanos::ZERO,
+            true => self.election_timeout(core),
+            false => Nanos(2 * self.failover_timeout().0),
+        };
         if let Some(tried) = self.tried_at
             && core.now.mono.since(tried) < rest
         {
@@ -90,6 +95,7 @@ impl Group {
         core.epoch = core.epoch.saturating_add(1);
         core.changed();
         let since = core.now.mono;
+        self.awaits_candidate = false;
         self.failover = Some(Failover { epoch: core.epoch, kind, step: Step::Electing, since });
         self.tried_at = Some(since + core.random_ms(DELAY_MAX_MS));
         for opinion in self.opinions.values_mut() {
@@ -142,6 +148,9 @@ impl Group {
                 self.election_timeouts += 1;
                 // Sentinels that start within the time that a vote takes would split the votes again.
                 self.tried_at = self.tried_at.map(|tried| tried + core.random_ms(timeout.as_millis()));
+                if self.voted_for.as_ref() == Some(&core.my_id) && self.primary_has_lost_its_data(core) {
+                    self.voted_at = None;
+                }
             }
             self.event_of_primary(core, LogLevel::Warning, "-failover-abort-not-elected", "");
             self.failover = None;
@@ -163,6 +172,7 @@ impl Group {
         let Some(replica) = self.best_replica(core, failover.kind == FailoverKind::Automatic) else {
             self.event_of_primary(core, LogLevel::Warning, "-failover-abort-no-good-slave", "");
             self.explain_missing_candidate(core);
+            self.awaits_candidate = !self.settings.is_redis_compatible;
             self.failover = None;
             return;
         };
@@ -209,7 +219,7 @@ impl Group {
         self.opinions.values_mut().for_each(|opinion| opinion.published_at = None);
         // A primary that has restarted without its data counts as down, and takes writes all the same.
         let answers = !self.primary().is_down()
-            || (self.primary().seen_before_restart.is_some() && !self.is_silent(core, &self.primary));
+            || (self.primary_may_be_empty() && !self.is_silent(core, &self.primary));
         if is_coordinated {
             // The old primary is a replica already. Its clients have to ask where the new one is.
             self.order_primary(core, &["CLIENT", "KILL", "TYPE", "normal"], Request::Other);

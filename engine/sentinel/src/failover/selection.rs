@@ -20,10 +20,12 @@ const COMPATIBLE_UNLINKED_PERIODS_MAX: u64 = 10;
 impl Group {
     /// The replica to promote. With `needs_fresh_data`, replicas with old data are ignored.
     pub(super) fn best_replica(&self, core: &Core, needs_fresh_data: bool) -> Option<Address> {
+        let needs_former_dataset = self.primary_has_lost_its_data(core);
         let is_candidate = |replica: &&Server| {
             self.is_reachable(core, replica)
                 && !self.is_foreign(replica)
                 && (!needs_fresh_data || self.has_fresh_data(core, replica))
+                && (!needs_former_dataset || self.has_former_dataset(replica))
         };
         let candidates = self.replicas().filter(is_candidate);
         let best = candidates.min_by(|one, other| {
@@ -73,7 +75,7 @@ impl Group {
         // A primary that restarted as a replica has taken no writes since.
         let heard = match primary.reported {
             // The dataset that the replica holds has taken no writes since the primary restarted without it.
-            Role::Primary if replica.info.refuses_dataset => {
+            Role::Primary if replica.info.refuses_dataset || self.primary_has_other_dataset() => {
                 primary.seen_before_restart.unwrap_or(primary.health.available_at)
             }
             Role::Primary => primary.health.available_at,

@@ -54,6 +54,9 @@ impl Subsystems {
             return self.set_slot(engine, session, args, reply);
         }
         let done = run_order(&mut self.cluster_state.for_command()?.cluster, engine, &subcommand, args)?;
+        if subcommand == b"replicate" && self.replication.refuses_dataset() {
+            self.replication.accept_any_dataset(engine.data.now.mono);
+        }
         match done {
             OrderReply::WhenSaved => self.answer_when_saved(engine, session, reply),
             OrderReply::Text(text) => {

@@ -5,7 +5,7 @@ use squall_base::Address;
 use squall_cluster::Event;
 use squall_commands::Engine;
 
-use crate::cluster::{AssignedRole, bus, routes};
+use crate::cluster::{AssignedPrimary, AssignedRole, bus, identity, routes};
 use crate::effect::{Effect, LinkId};
 use crate::node::turn::Subsystems;
 
@@ -47,13 +47,19 @@ impl Subsystems {
             Event::Persist { generation, text } => {
                 cluster_state.file.write(&mut self.effects, generation, text);
             }
-            Event::Promote => cluster_state.assigned_role = Some(AssignedRole::Primary),
-            Event::StartEmpty => cluster_state.assigned_role = Some(AssignedRole::EmptyPrimary),
-            Event::Follow { host, port, same_shard, .. } => {
+            Event::Promote => cluster_state.become_primary(AssignedRole::Primary),
+            Event::StartEmpty => cluster_state.become_primary(AssignedRole::EmptyPrimary),
+            Event::Follow { primary, host, port, same_shard } => {
                 cluster_state.has_synced &= same_shard;
                 cluster_state.lost_slots.clear();
                 self.slot_migrator.leave();
-                cluster_state.assigned_role = Some(AssignedRole::Replica(Address { host, port }));
+                cluster_state.restored_primary.take_if(|restored| *restored != primary);
+                cluster_state.assigned_role = Some(AssignedRole::Replica(AssignedPrimary {
+                    address: Address { host, port },
+                    id: primary,
+                    identity: identity::identity_of(&cluster_state.cluster, primary),
+                    is_from_file: cluster_state.restored_primary.is_some(),
+                }));
             }
             Event::SlotsLost(slots) => {
                 let keys: usize = slots.iter().map(|slot| engine.data.keys_in_slot(slot)).sum();
@@ -99,6 +105,7 @@ impl Subsystems {
         if cluster_state.routes_version != Some(version) {
             cluster_state.routes_version = Some(version);
             cluster_state.routes_changes += 1;
+            engine.node_status.expected_nodes = identity::expected_nodes(cluster);
             let mut routing = routes::routing(cluster, &engine.config);
             if awaits_successor {
                 routing.paused_slots.extend(cluster.myself().slots.iter());

@@ -116,6 +116,7 @@ impl Subsystems {
         engine.snapshot_requested |= !engine.config.appendonly;
         if let Some(state) = self.cluster_state.running_mut() {
             (state.told_group, state.has_synced, state.assigned_role) = (None, false, None);
+            state.restored_primary = None;
             state.lost_slots.clear();
             state.cluster.leave_shard(engine.data.now);
         }
@@ -125,18 +126,28 @@ impl Subsystems {
     /// Takes the next step of a forgotten node. It keeps its id until its files are empty: under another one, it would
     /// take the keys that it finds after a crash for its own.
     fn retire(&mut self, engine: &mut Engine) {
-        let Some(cluster) = self.cluster_state.protocol() else { return };
+        let Some(ClusterState { cluster, has_dropped_dataset, .. }) = self.cluster_state.running() else {
+            return;
+        };
         let (id, has_keys) = (cluster.myself().id, !engine.data.keyspace.is_empty());
-        let has_work = has_keys || self.group_state.is_configured() || !cluster.myself().is_primary();
+        // Indexes and functions belong to the dataset, also without a key.
+        let has_work = has_keys
+            || !has_dropped_dataset
+            || self.group_state.is_configured()
+            || !cluster.myself().is_primary();
         if has_keys && self.persistence.set_aside != SetAside::Done {
             let aux = self.replication.snapshot_aux(engine);
             self.persistence.set_dataset_aside(engine, &mut self.effects, aux, format!("forgotten-{id}.rdb"));
         } else if has_work {
-            self.leave_shard(engine);
+            let has_left = self.leave_shard(engine);
+            self.cluster_state
+                .running_mut()
+                .into_iter()
+                .for_each(|state| state.has_dropped_dataset = has_left);
         } else if self.persistence.is_at_rest(engine)
             && let Some(state) = self.cluster_state.running_mut()
         {
-            self.persistence.set_aside = SetAside::default();
+            (self.persistence.set_aside, state.has_dropped_dataset) = (SetAside::default(), false);
             state.cluster.retired(engine.data.now);
         }
     }

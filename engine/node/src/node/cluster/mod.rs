@@ -19,7 +19,7 @@ use squall_cluster::{Cluster, ReplicationInfo};
 use squall_commands::config::ConfigSaveBehavior;
 use squall_commands::{Engine, Role};
 
-use crate::cluster::{ClusterPart, ClusterState, options};
+use crate::cluster::{ClusterPart, ClusterState, has_keys_of_shard, options};
 use crate::effect::DiskDone;
 use crate::node::turn::Subsystems;
 use crate::state_file::FileOutcome;
@@ -69,6 +69,7 @@ impl Subsystems {
             self.introduce_members(engine);
         }
         self.poll_cluster(engine);
+        self.cluster_state.close_stranded_clients(engine, &mut self.effects);
         let may_delete = self.cluster_state.check_whole_databases(engine, &mut self.effects);
         // Keys are deleted through the shard's replication stream, which only its primary writes.
         if engine.data.role == Role::Primary && may_delete {
@@ -165,6 +166,9 @@ impl Subsystems {
                     // A node without seeds refuses, and has no drain to end.
                     let _ = cluster.drain(false, engine.data.now);
                 }
+                if cluster.myself().is_primary() && cluster.myself().slots.is_empty() {
+                    self.replication.starts_without_shard();
+                }
                 self.cluster_state.begin(|file| ClusterState::new(engine, cluster, file));
                 // Both have the same period, and share their wake-ups from now on.
                 self.cron.next_round = engine.data.now.mono;
@@ -185,7 +189,7 @@ impl Subsystems {
     /// The dataset is loaded: the role that the cluster has assigned can be applied.
     pub fn cluster_loaded(&mut self, engine: &mut Engine) {
         if let Some(cluster_state) = self.cluster_state.running_mut() {
-            cluster_state.has_synced = !engine.data.keyspace.is_empty();
+            cluster_state.has_synced = has_keys_of_shard(engine, &cluster_state.cluster);
         }
         self.cluster_state.report_records(engine);
         self.cluster_state.reconcile_slots(engine, &mut self.effects);

@@ -23,11 +23,13 @@ impl Subsystems {
         let has_slots = state.cluster.myself().is_voter();
         let part = group.and_then(|group| {
             let may_ask = has_slots || group.service(engine.data.now.mono) == Service::Serves;
-            Some((group.group()?, group.is_primary() && may_ask))
+            let members = group.list().map_or(&[][..], |list| &list.members);
+            let place = members.iter().position(|member| member.id == group.me()).unwrap_or(0);
+            Some((group.group()?, group.is_primary() && may_ask, (place, members.len())))
         });
-        if let Some((group, leads)) = part.filter(|part| state.told_group != Some(*part)) {
+        if let Some((group, leads, seat)) = part.filter(|part| state.told_group != Some(*part)) {
             state.told_group = part;
-            state.cluster.set_group(ShardGroup { shard: shard_of(group), leads }, engine.data.now);
+            state.cluster.set_group(ShardGroup { shard: shard_of(group), leads, seat }, engine.data.now);
         }
         self.poll_cluster(engine);
     }

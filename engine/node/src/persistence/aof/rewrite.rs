@@ -226,7 +226,7 @@ impl Rewrite {
 
 impl AppendLog {
     /// Ends a rewrite that has failed. Its files are not needed, unless the writer has switched to the increment.
-    pub(super) fn give_up_rewrite(&mut self, effects: &mut Effects) {
+    pub fn give_up_rewrite(&mut self, effects: &mut Effects) {
         let Some(rewrite) = self.rewrite.take() else { return };
         let saving = matches!(rewrite.stage, Stage::Saving | Stage::Publishing(..));
         if let Some((file, entry)) = rewrite.increment {

@@ -1,0 +1,33 @@
+//! The options of a replica.
+
+use squall_clock::Nanos;
+
+/// The replica's settings of redis.conf.
+#[derive(Clone, Debug)]
+pub struct ReplicaOptions {
+    /// `replicaof`.
+    pub host: String,
+    pub port: u16,
+    /// `masteruser` and `masterauth`.
+    pub user: Option<String>,
+    pub password: Option<String>,
+    /// `replica-announce-port`, or the port that this server listens on.
+    pub listening_port: u16,
+    /// `replica-announce-ip`.
+    pub announced_host: Option<String>,
+    /// The value of `REPLCONF version`.
+    pub version: String,
+    /// `repl-timeout`.
+    pub timeout: Nanos,
+    /// How long a connection may take until the primary has answered PSYNC.
+    pub handshake_timeout: Nanos,
+    /// Delay between a failure of the link and the next attempt.
+    pub retry_delay: Nanos,
+    /// The replication id changes with a unit of the stream, and the server says when ([`super::Replica::rename`]). Otherwise
+    /// it changes as soon as the primary lets this replica continue.
+    pub renamed_by_stream: bool,
+    /// The site that this server belongs to.
+    pub site: Option<String>,
+    /// In a cluster: the identity of the node that has to answer at this address.
+    pub expected_node: Option<String>,
+}

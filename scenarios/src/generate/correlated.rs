@@ -1,0 +1,82 @@
+//! Correlated failures: a power cut takes several machines at once. They return in any order, some with empty disks.
+//! Each shard keeps a copy, so no more may be lost than the last moments of asynchronous replication.
+
+use rand_chacha::ChaCha8Rng;
+use squall_sim::random::{below, chance};
+use squall_sim::{Fault, FaultStep, Span};
+
+use super::lasting::{set, start_afresh};
+use super::swarm::{expect_zero, pick, unspanned};
+use crate::format::file::{Bound, ClusterSpec, Expectation, Scenario, Setting};
+
+/// Writes have been acknowledged for several times as long before the cut, so an emptied shard exceeds this.
+const LOST_WINDOW_MAX: &str = "2s";
+const DOWNTIME_MAX_MS: u64 = 3_000;
+
+/// The machines of `wiped` lose their disks, and some of `others` their power. Roles are resolved before that.
+pub(super) fn power_cut(
+    rng: &mut ChaCha8Rng,
+    at_ms: u64,
+    wiped: &[String],
+    others: &[String],
+) -> Vec<FaultStep> {
+    let share = *pick(rng, &[0.3, 0.7, 1.0]);
+    let restarted: Vec<&String> =
+        others.iter().filter(|node| !wiped.contains(node) && chance(rng, share)).collect();
+    let hit = wiped.iter().map(|node| (node, true)).chain(restarted.into_iter().map(|node| (node, false)));
+    let step = |(node, empty_disk): (&String, bool)| FaultStep {
+        at: Span::from_millis(at_ms + u64::from(!empty_disk)),
+        lasting: Some(Span::from_millis(2 + below(rng, DOWNTIME_MAX_MS))),
+        fault: Fault::PowerLoss { node: node.clone(), empty_disk },
+    };
+    hit.map(step).collect()
+}
+
+/// What a cluster with `appendfsync always` may lose in such a cut.
+pub(super) fn loss_limit(spec: ClusterSpec) -> Expectation {
+    match spec.groups {
+        true => expect_zero("lost-writes"),
+        false => at_most("lost-window", Bound::Text(LOST_WINDOW_MAX.to_owned())),
+    }
+}
+
+fn at_most(measure: &str, bound: Bound) -> Expectation {
+    Expectation { measure: measure.to_owned(), at_least: None, at_most: Some(bound) }
+}
+
+/// A cluster that is run by hand. Plain replicas need the votes of most primaries, so those keep their disks.
+pub(super) fn in_cluster(rng: &mut ChaCha8Rng, scenario: &mut Scenario, spec: ClusterSpec) {
+    start_afresh(scenario, 1_000);
+    set(scenario, "appendfsync", Setting::Text("always".to_owned()));
+    let nodes = spec.member_names();
+    let most = if spec.groups { spec.primaries } else { (spec.primaries - 1) / 2 };
+    let wiped = &nodes[..1 + below(rng, most.into()) as usize];
+    let at = 6_000 + below(rng, 1_000);
+    scenario.faults.extend(power_cut(rng, at, wiped, &nodes).into_iter().map(unspanned));
+    scenario.fault_phase.duration = Span::from_millis(at + DOWNTIME_MAX_MS + 6_000);
+    scenario.expectations.push(unspanned(loss_limit(spec)));
+}
+
+/// The primary returns empty. Either replicas and sentinels restart with it, or the first failover has found no replica.
+pub(super) fn with_sentinels(rng: &mut ChaCha8Rng, scenario: &mut Scenario) {
+    // Two clients write twice a second: those before the cut are far more, and so are those of two `failover-timeout`s.
+    const LOST_WRITES_MAX: u64 = 100;
+    start_afresh(scenario, 1_000);
+    let servers: Vec<String> = scenario.nodes.iter().map(|node| node.get_ref().name.clone()).collect();
+    let group = scenario.sentinels[0].get_mut();
+    group.config.insert("failover-timeout".to_owned(), Setting::Number(*pick(rng, &[5_000, 60_000])));
+    let sentinels: Vec<String> = group.machine_names().collect();
+    let (at, wiped) =
+        (50_000 + below(rng, 1_000), &servers[..1 + below(rng, servers.len() as u64 - 1) as usize]);
+    let faults = match chance(rng, 0.7) {
+        true => power_cut(rng, at, wiped, &[servers.clone(), sentinels].concat()),
+        false => {
+            let (at, lasting) = (Span::from_millis(at), Some(Span::from_millis(6_000 + below(rng, 6_000))));
+            let loss = Fault::PowerLoss { node: servers[0].clone(), empty_disk: true };
+            [loss, Fault::Isolate { nodes: sentinels }].map(|fault| FaultStep { at, lasting, fault }).to_vec()
+        }
+    };
+    scenario.faults.extend(faults.into_iter().map(unspanned));
+    scenario.fault_phase.duration = Span::from_millis(at + 15_000);
+    scenario.expectations.push(unspanned(at_most("lost-writes", Bound::Count(LOST_WRITES_MAX))));
+}
