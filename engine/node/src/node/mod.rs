@@ -221,7 +221,7 @@ impl Node {
     /// all that waits for it, and with all that a primary or another site sends.
     pub fn intake_of_stuck_log(&self) -> Option<(u64, u64)> {
         let log = &self.subsystems.persistence.log;
-        Some((log.stuck_at()?.0, log.pending_bytes() as u64 + self.engine.stats.replication_input_bytes))
+        Some((log.stuck_at()?.0, log.pending_bytes() + self.engine.stats.replication_input_bytes))
     }
 
     /// The names of the search indexes, for observers.
