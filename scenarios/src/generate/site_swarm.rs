@@ -213,7 +213,7 @@ fn draw_story(family: &mut ChaCha8Rng, seed: u64) -> Story {
 fn sites(rng: &mut ChaCha8Rng, Shape { story, has_clusters, keeps_writes, .. }: Shape) -> Vec<SiteSpec> {
     let count = if story == Story::OneWrite { 3 } else { *pick(rng, &[2, 3, 3, 3, 3, 4]) };
     let site = |(at, (name, letter)): (usize, &(&str, char))| {
-        let shards = has_clusters.then(|| *pick(rng, &[1, 1, 1, 1]));
+        let shards = has_clusters.then(|| *pick(rng, &[1, 2, 2, 3]));
         let size = match story {
             // The replica of a cluster may be elected without the last writes.
             _ if let Some(shards) = shards => shards + u16::from(shards == 3 && !keeps_writes),

@@ -96,7 +96,11 @@ fn disagreement_of_replica_sets(scenario: &Scenario, states: &[&(String, NodeSta
 fn disagreement_of_sites(scenario: &Scenario, states: &[&(String, NodeState)]) -> Option<String> {
     for site in &scenario.sites {
         let own: Vec<_> = states.iter().copied().filter(|(node, _)| site.nodes.contains(node)).collect();
-        if !own.is_empty() && !agree_on_primary(&own) {
+        if site.shards.is_some() {
+            if let Err(reason) = agree_on_views(&own) {
+                return Some(reason);
+            }
+        } else if !own.is_empty() && !agree_on_primary(&own) {
             return Some(format!("not all nodes of {} follow one primary", site.name));
         }
     }
