@@ -162,6 +162,7 @@ fn a_drained_node_closes_and_refuses_the_clients_of_its_proxy_port() {
     assert_eq!(ask(&mut mesh, C, "READY"), "NOTREADY this node is drained");
     assert!(!ask(&mut mesh, C, "CLIENT LIST").contains("sub=1"));
     mesh.proxy_client(C);
+    mesh.run(Nanos::ZERO);
     assert!(format!("{:?}", mesh.reply(C)).contains("This node is drained"));
 }
 

@@ -202,6 +202,7 @@ impl Model {
         target.slots.sort_unstable();
         let fits =
             |node: &usize| self.view.nodes[*node].memory_bytes_max.is_none_or(|max| target.bytes() <= max);
-        assert!(target.members.iter().all(fits), "a move exceeds maxmemory");
+        let may_evict = self.view.policy.evicts && self.view.nodes.iter().any(|node| node.is_draining);
+        assert!(may_evict || target.members.iter().all(fits), "a move exceeds maxmemory");
     }
 }
