@@ -77,9 +77,7 @@ impl Scenario {
     pub fn config_text(&self, node: &NodeSpec) -> String {
         let mut text = BASE_CONFIG.to_owned() + self.compatible.unwrap_or_default().server_config();
         if self.clients.iter().any(|group| group.get_ref().work.kind == WorkloadKind::KeyspaceEvents) {
-            // A cache evicts keys of its own accord, so that event belongs to no write.
-            let classes = if self.server.contains_key("maxmemory-policy") { "Kg$lshzxtd" } else { "KA" };
-            text.push_str(&format!("notify-keyspace-events {classes}\n"));
+            text.push_str("notify-keyspace-events KA\n");
         }
         text.push_str(&self.management_config(node));
         for (name, setting) in self.server.iter().chain(&node.config) {

@@ -66,19 +66,21 @@ pub fn check_pubsub(
         ..
     } in received
     {
+        // A cache may evict a key before it expires. Either way it ends once.
+        let event = event.as_deref().map(|event| if event == "evicted" { "expired" } else { event });
         let publication =
             usize::try_from(message.0).ok().and_then(|number| history.get(number.checked_sub(1)?));
         let meant = |operation: &&Operation| {
             operation.action == Action::Publish
                 && operation.key == *channel
-                && event.as_deref().is_none_or(|event| EVENTS_OF_A_WRITE.contains(&event))
+                && event.is_none_or(|event| EVENTS_OF_A_WRITE.contains(&event))
                 && !matches!(operation.outcome, Outcome::Refused(_))
         };
         let Some(publication) = publication.filter(meant) else {
             risen.insert(*message);
             continue;
         };
-        let count = times.entry((listener, *connection, *message, event.as_deref())).or_default();
+        let count = times.entry((listener, *connection, *message, event)).or_default();
         *count += 1;
         if *count > publication.sends {
             repeated.insert(*message);
@@ -230,6 +232,15 @@ mod tests {
             (found.repeated, found.resurrected, found.reordered),
             (vec![OpId(2)], vec![OpId(3)], vec![])
         );
+    }
+
+    #[test]
+    fn a_key_is_either_evicted_or_expires() {
+        let received = [(1, "evicted"), (2, "evicted"), (2, "expired")].map(|(write, event)| {
+            ReceivedMessage { event: Some(event.to_owned()), ..hear(&[(1, write)]).remove(0) }
+        });
+        let found = channels(&published(), &received);
+        assert_eq!((found.repeated, found.resurrected), (vec![OpId(2)], vec![]));
     }
 
     #[test]
