@@ -100,6 +100,10 @@ fn setuser(context: &mut Context<'_>) -> CommandResult {
     if name.iter().any(|byte| byte.is_ascii_whitespace() || *byte == 0) {
         return Err(CommandError::line("ERR Usernames can't contain spaces or null characters"));
     }
+    // No file could hold such a user.
+    if name.is_empty() {
+        return Err(CommandError::line("ERR Usernames can't be empty"));
+    }
     let rules = rules::join_selector_words(context.args.iter().skip(3)).map_err(|rule| {
         let start: &[u8] = b"ERR Unmatched parenthesis in acl selector starting at '";
         CommandError::Bytes([start, &rule, b"'."].concat())

@@ -300,21 +300,22 @@ impl Selector {
 pub(super) fn join_selector_words<'a>(
     words: impl Iterator<Item = &'a [u8]>,
 ) -> Result<Vec<Vec<u8>>, Vec<u8>> {
-    let mut rules: Vec<Vec<u8>> = Vec::new();
-    let mut open: Option<&[u8]> = None;
-    for word in words {
-        match (open, rules.last_mut()) {
-            (Some(_), Some(selector)) => {
-                selector.push(b' ');
-                selector.extend_from_slice(word);
-            }
-            _ => rules.push(word.to_vec()),
-        }
-        let rule = rules.last().expect("just added");
-        let is_open = rule.starts_with(b"(") && !rule.ends_with(b")");
-        open = is_open.then_some(open.unwrap_or(word));
+    let words: Vec<&[u8]> = words.collect();
+    let (mut rules, mut rest) = (Vec::new(), &words[..]);
+    while let Some(first) = rest.first() {
+        let last = if first.starts_with(b"(") { end_of_selector(rest).ok_or(first.to_vec())? } else { 0 };
+        rules.push(rest[..=last].join(&b' '));
+        rest = &rest[last + 1..];
     }
-    open.map_or(Ok(rules), |start| Err(start.to_vec()))
+    Ok(rules)
+}
+
+/// A pattern may end with a parenthesis too. ACL LIST shows the commands last, so a rule about them takes precedence.
+fn end_of_selector(words: &[&[u8]]) -> Option<usize> {
+    let first = words.iter().position(|word| word.ends_with(b")"))?;
+    let later = words.iter().enumerate().skip(first + 1).take_while(|(_, word)| !word.starts_with(b"("));
+    let last = later.filter(|(_, word)| matches!(word, [b'+' | b'-', .., b')'])).last();
+    Some(last.map_or(first, |(at, _)| at))
 }
 
 /// Parses a list such as `1,2,5`.

@@ -371,7 +371,23 @@ fn a_file_of_users_has_comments_and_any_bytes() {
         assert!(saved.ends_with(&line), "{}", saved.escape_ascii());
     }
     let two_lines = world.call(client, &["ACL", "SETUSER", "app", "+select|0\nuser"]);
-    assert!(matches!(two_lines, Value::Error(_)), "it could not be saved");
+    let nameless = world.call(client, &["ACL", "SETUSER", "", "on"]);
+    assert!(matches!((two_lines, nameless), (Value::Error(_), Value::Error(_))), "they could not be saved");
+}
+
+#[test]
+fn parentheses_in_a_selector_survive_the_file() {
+    let mut disk = crate::common::MemoryDisk::default();
+    disk.files.insert("users.acl".into(), b"user shop ~a) (+get ~b) ~c)\n".to_vec());
+    let mut world = World::on(&["--aclfile", "users.acl"], disk, crate::common::START);
+    let client = world.connect();
+    let selectors = ["(+get ~report:*(draft) &a) +select|1) +set)", "(+get ~(b))"];
+    assert_eq!(world.call(client, &[&["ACL", "SETUSER", "app"], &selectors[..]].concat()), ok());
+    let before = world.call(client, &["ACL", "LIST"]);
+    for command in ["SAVE", "LOAD"] {
+        assert_eq!(world.try_call(client, &["ACL", command]).or_else(|| world.reply(client)), Some(ok()));
+    }
+    assert_eq!(world.call(client, &["ACL", "LIST"]), before);
 }
 
 #[test]
