@@ -36,6 +36,12 @@ pub fn may_repeat(args: Args<'_>) -> bool {
     args.len() > 1 + FREE_NAMINGS
 }
 
+/// Whether a request names something more often than is free.
+#[inline]
+pub fn repeats_arguments(args: Args<'_>) -> bool {
+    args.len() > FREE_NAMINGS && namings(args).values().any(|count| *count > FREE_NAMINGS)
+}
+
 /// Lets `write` write a reply of at most so many bytes. A longer one is not kept, and fails.
 pub fn limit_reply<Context>(
     context: &mut Context,
@@ -128,11 +134,10 @@ fn namings(args: Args<'_>) -> BTreeMap<&[u8], usize> {
 impl Dataset {
     /// What the reply to a request may take beyond its budget. Every argument counts as a key, if there is one of that name.
     pub fn reply_allowance(&self, db: usize, args: Args<'_>) -> usize {
-        let namings = namings(args);
-        if args.len() <= FEW_ARGUMENTS && namings.values().all(|count| *count <= FREE_NAMINGS) {
+        if args.len() <= FEW_ARGUMENTS && !repeats_arguments(args) {
             return usize::MAX;
         }
-        let named: usize = namings.keys().map(|key| self.key_bytes(db, key)).sum();
+        let named: usize = namings(args).keys().map(|key| self.key_bytes(db, key)).sum();
         FREE_NAMINGS * (named + args.span_bytes()) + args.len() * REPLY_BYTES_PER_ARGUMENT
     }
 

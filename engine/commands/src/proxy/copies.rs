@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use squall_dataset::budgets::request_budget;
 use squall_dataset::{Blocking, DataContext};
 use squall_resp::{Args, Output, Reply};
 use squall_store::rdb;
@@ -39,7 +40,7 @@ impl Engine {
         config.cluster_whole_databases.clear();
         let mut data = Dataset::new(Arc::new(config), [0; 32], self.data.now);
         data.caller.protocol = reply.protocol();
-        let (budget, mut bytes) = (self.data.new_budget(), 0);
+        let (budget, mut bytes) = (request_budget(&self.config), 0);
         for (key, payload) in copies {
             bytes += payload.len();
             budget.check_bytes(bytes)?;
@@ -49,6 +50,7 @@ impl Engine {
             data.insert(0, key, value, None);
         }
         let (command, blocking) = (row.id, Blocking::Denied);
-        run(&mut DataContext { data: &mut data, db: 0, args, reply, command, blocking, budget: &budget })
+        DataContext { data: &mut data, db: 0, args, reply, command, blocking, budget: &budget }
+            .read_within_budget(run)
     }
 }

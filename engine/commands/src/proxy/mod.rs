@@ -11,6 +11,7 @@ pub(crate) mod scan;
 mod screening;
 
 pub use placement::{Merge, Placement, Split};
+pub use squall_dataset::budgets::repeats_arguments;
 use squall_resp::OwnedArgs;
 
 use crate::pubsub::Message;

@@ -178,9 +178,11 @@ impl Proxy {
 }
 
 impl ProxyClient {
-    /// A message follows the replies to earlier requests, but does not wait for one that blocks.
+    /// A message follows the replies to earlier requests, but does not wait for one that blocks, or is about to block again.
     pub fn push(&mut self, message: Kind) {
-        let blocks = |part: &Part| part.lane == Lane::Blocking && matches!(part.state, State::InFlight);
+        let blocks = |part: &Part| {
+            part.lane == Lane::Blocking && !matches!(part.state, State::Answered(_) | State::Missing)
+        };
         match self.queue.entries.front_mut().is_none_or(|entry| entry.kind.parts().iter().any(blocks)) {
             true => self.pushes.push(message),
             false => {

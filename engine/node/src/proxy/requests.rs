@@ -348,7 +348,7 @@ impl<N: Surroundings> Request<'_, N> {
                 return self.refuse(row, CommandError::Arity { command: row.full_name.clone() });
             }
             (_, Placement::Streams) if !may_block && let Some(read) = StreamRead::parse(args) => {
-                self.split_streams(row, read)
+                self.split_streams(row, args, read)
             }
             (_, Placement::Combine) => self.combine(row, args),
             _ => return self.refuse(row, CommandError::line(CROSS_SLOT)),
@@ -357,7 +357,7 @@ impl<N: Surroundings> Request<'_, N> {
     }
 
     /// Fetches copies of the keys.
-    fn combine(&mut self, row: &'static Row, args: Args<'_>) {
+    pub fn combine(&mut self, row: &'static Row, args: Args<'_>) {
         let mut keys: Vec<_> =
             key_indexes(row, args).into_iter().map(|index| Bytes::copy_from_slice(args.at(index))).collect();
         keys.sort();

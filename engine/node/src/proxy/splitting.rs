@@ -1,9 +1,11 @@
 //! Requests with keys of several slots that become one part for each slot: MGET and the like, XREAD, and with
 //! `proxy-split-transactions` a transaction of plain writes.
+//!
+//! Each part has a budget of its own. So a read that repeats its keys is not split, but runs here on copies.
 
 use std::collections::BTreeMap;
 
-use squall_commands::proxy::{Merge, Placement, Split};
+use squall_commands::proxy::{Merge, Placement, Split, repeats_arguments};
 use squall_commands::table::Row;
 use squall_commands::{Dispatched, Flag};
 use squall_resp::{Args, OwnedArgs};
@@ -19,11 +21,19 @@ type Pieces = (Vec<(Slot, OwnedArgs)>, Finish);
 
 impl<N: Surroundings> Request<'_, N> {
     pub fn split(&mut self, row: &'static Row, args: Args<'_>, split: Split) {
-        self.send_pieces(row, pieces_of(split, args));
+        let pieces = pieces_of(split, args);
+        let returns_values = split.merge == Merge::ByKey && row.command.flags.has(Flag::ReadOnly);
+        if returns_values && pieces.0.iter().any(|(_, piece)| repeats_arguments(piece.as_args())) {
+            return self.combine(row, args);
+        }
+        self.send_pieces(row, pieces);
     }
 
     /// One XREAD for each stream.
-    pub fn split_streams(&mut self, row: &'static Row, read: StreamRead<'_>) {
+    pub fn split_streams(&mut self, row: &'static Row, args: Args<'_>, read: StreamRead<'_>) {
+        if repeats_arguments(read.keys) {
+            return self.combine(row, args);
+        }
         let pieces = read.keys.iter().zip(read.ids.iter()).map(|(key, id)| {
             let words: Vec<_> = read.head.iter().chain([key, id]).collect();
             (slot_of(key), OwnedArgs::from_slices(&words))

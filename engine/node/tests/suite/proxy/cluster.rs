@@ -72,6 +72,31 @@ fn commands_on_several_slots_are_split_or_combined() {
 }
 
 #[test]
+fn a_read_that_repeats_keys_of_several_slots_has_one_budget() {
+    let mesh = &mut cluster(&["--request-max-bytes", "1mb"]);
+    let client = &mut Plain::at(mesh, C);
+    let value = "v".repeat(20_000);
+    client.ask(
+        mesh,
+        &format!("MSET a {value} b {value} c 1 d 2; XADD {{a}}s 1 f {value}; XADD {{b}}s 1 f {value}"),
+    );
+    client.ask(mesh, "JSON.SET {a}j $ 1; JSON.SET {b}j $ 2; XADD {c}s 1 f v");
+    for request in [
+        "MGET".to_owned() + &" a b".repeat(40),
+        "XREAD STREAMS".to_owned() + &" {a}s {b}s".repeat(40) + &" 0".repeat(80),
+    ] {
+        let reply = client.ask(mesh, &request);
+        assert!(reply.contains("request-max-bytes"), "{reply:.200}");
+    }
+    assert_eq!(client.ask(mesh, "MGET c c d c c x c {c}s"), "[1 1 2 1 1 nil 1 nil]");
+    assert_eq!(client.ask(mesh, "JSON.MGET {a}j {a}j {a}j {a}j {a}j {b}j ."), "[1 1 1 1 1 2]");
+    assert_eq!(
+        client.ask(mesh, "XREAD STREAMS {c}s {c}s {c}s {c}s {c}s x 1 1 0 1 1 0"),
+        "[[{c}s [[1-0 [f v]]]]]"
+    );
+}
+
+#[test]
 fn commands_that_combine_keys_need_nothing_but_keys() {
     let combining = CommandTable::shared().rows().iter().filter(|row| row.placement == Placement::Combine);
     assert!(

@@ -1,7 +1,7 @@
 //! Generated sessions give the same replies and messages at `proxy-port` of a cluster whose slots move as at one standalone
 //! server. In each round one client sends a pipeline to both, while a slot may move and connections stall.
 //!
-//! `SQUALL_LONG=1` plays more seeds.
+//! `SQUALL_LONG=1` plays more seeds, and `SQUALL_SEED=n` only that one.
 
 use std::collections::BTreeMap;
 
@@ -52,7 +52,8 @@ struct Received {
 #[test]
 fn generated_sessions_cannot_tell_the_proxy_from_one_server() {
     let seeds = if std::env::var_os("SQUALL_LONG").is_some() { 300 } else { 4 };
-    for seed in 1..=seeds {
+    let only = std::env::var("SQUALL_SEED").ok().map(|seed| seed.parse().expect("a seed is a number"));
+    for seed in only.map_or(1..=seeds, |seed| seed..=seed) {
         let mut comparison = Comparison::new(seed);
         (0..ROUNDS).for_each(|_| comparison.play_round());
     }
