@@ -39,6 +39,10 @@ impl Group {
     pub fn has_former_dataset(&self, replica: &Server) -> bool {
         match (&replica.info.dataset, self.primary_has_other_dataset()) {
             (Some(_), true) => replica.info.dataset == self.dataset,
+            // Redis names no dataset, and keeps its keys only until its next sync.
+            (None, true) => {
+                replica.was_linked && replica.info.replication_id != self.primary().info.replication_id
+            }
             _ => replica.info.refuses_dataset && replica.linked_at.is_some(),
         }
     }
@@ -49,6 +53,7 @@ impl Group {
             // A replica may take many seconds to find out that it has to refuse.
             let refuses = replica.info.refuses_dataset
                 || replica.info.keeps_dataset
+                || replica.info.dataset.is_none()
                 || replica.reported == Role::Primary;
             !replica.is_down()
                 && refuses
