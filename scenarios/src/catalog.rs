@@ -60,6 +60,8 @@ pub const BUILTIN_SCENARIOS: &[BuiltinScenario] = entries![
     "managed-power-cut-with-a-new-disk",
     "managed-seeds-return-empty",
     "managed-most-primaries-return-empty",
+    "managed-successor-returns-empty",
+    "managed-groups-return-empty",
     "managed-full-cache-shrinks",
     "group-uncommitted-tail",
     "group-rewind-in-another-database",

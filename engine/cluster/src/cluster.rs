@@ -131,6 +131,7 @@ impl Cluster {
         cluster.current_epoch = cluster.current_epoch.max(highest);
         cluster.durability = Durability::new(cluster.state_to_save());
         cluster.is_restarted_primary = cluster.members.me().is_voter();
+        cluster.replication.is_loading = true;
         cluster.log(LogLevel::Notice, format!("Node configuration loaded, I'm {}", cluster.my_id()));
         let primary = cluster.members.me().primary;
         if let Some(primary) = primary {

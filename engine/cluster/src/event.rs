@@ -86,6 +86,10 @@ pub struct ReplicationInfo {
     /// Whether the dataset ever was that of a primary. A replica without a finished first synchronisation has
     /// no data.
     pub has_synced: bool,
+    /// The files are still being read, so `offset` says nothing.
+    pub is_loading: bool,
+    /// The server has `appendonly`, and yet has started without any data.
+    pub has_lost_log: bool,
 }
 
 /// An epoch as log lines show it.

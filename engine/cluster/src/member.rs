@@ -124,6 +124,8 @@ pub struct Member {
     pub is_managed: bool,
     /// It is a primary, and says that it leads its group.
     pub leads_group: bool,
+    /// It is a replica, and says that it is loading its files.
+    pub is_loading: bool,
     /// The secret in its latest gossip (Redis 8).
     pub secret: Option<BusSecret>,
     /// Since when the digest in its messages differs from this node's view of the cluster.
@@ -173,6 +175,7 @@ impl Member {
             is_squall: false,
             is_managed: false,
             leads_group: false,
+            is_loading: false,
             secret: None,
             view_differs_since: None,
             reads_extensions: false,

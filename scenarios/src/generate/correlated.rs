@@ -12,6 +12,8 @@ use crate::format::file::{Bound, ClusterSpec, Expectation, Scenario, Setting};
 /// Writes have been acknowledged for several times as long before the cut, so an emptied shard exceeds this.
 const LOST_WINDOW_MAX: &str = "2s";
 const DOWNTIME_MAX_MS: u64 = 3_000;
+/// By then the others have long stopped speaking of a failure.
+const LATE_MS: u64 = 6_000;
 
 /// The machines of `wiped` lose their disks, and some of `others` their power. Roles are resolved before that.
 pub(super) fn power_cut(
@@ -32,12 +34,29 @@ pub(super) fn power_cut(
     hit.map(step).collect()
 }
 
+/// In some runs the machines that keep their disks return much later. Returns by how much.
+pub(super) fn delay_returns(rng: &mut ChaCha8Rng, steps: &mut [FaultStep]) -> u64 {
+    if !chance(rng, 0.3) {
+        return 0;
+    }
+    for step in steps {
+        if !matches!(step.fault, Fault::PowerLoss { empty_disk: true, .. }) && chance(rng, 0.5) {
+            step.lasting = step.lasting.map(|span| Span::from_millis(span.0.as_millis() + LATE_MS));
+        }
+    }
+    LATE_MS
+}
+
 /// What a cluster with `appendfsync always` may lose in such a cut.
 pub(super) fn loss_limit(spec: ClusterSpec) -> Expectation {
     match spec.groups {
         true => expect_zero("lost-writes"),
-        false => at_most("lost-window", Bound::Text(LOST_WINDOW_MAX.to_owned())),
+        false => lost_window_limit(LOST_WINDOW_MAX),
     }
+}
+
+pub(super) fn lost_window_limit(span: &str) -> Expectation {
+    at_most("lost-window", Bound::Text(span.to_owned()))
 }
 
 fn at_most(measure: &str, bound: Bound) -> Expectation {
@@ -52,8 +71,10 @@ pub(super) fn in_cluster(rng: &mut ChaCha8Rng, scenario: &mut Scenario, spec: Cl
     let most = if spec.groups { spec.primaries } else { (spec.primaries - 1) / 2 };
     let wiped = &nodes[..1 + below(rng, most.into()) as usize];
     let at = 6_000 + below(rng, 1_000);
-    scenario.faults.extend(power_cut(rng, at, wiped, &nodes).into_iter().map(unspanned));
-    scenario.fault_phase.duration = Span::from_millis(at + DOWNTIME_MAX_MS + 6_000);
+    let mut steps = power_cut(rng, at, wiped, &nodes);
+    let delay = delay_returns(rng, &mut steps);
+    scenario.faults.extend(steps.into_iter().map(unspanned));
+    scenario.fault_phase.duration = Span::from_millis(at + DOWNTIME_MAX_MS + delay + 6_000);
     scenario.expectations.push(unspanned(loss_limit(spec)));
 }
 

@@ -9,7 +9,7 @@ use squall_sim::random::{below, chance, seeded_rng};
 use squall_sim::{Fault, FaultStep, Size, Span, Workload, WorkloadKind};
 
 use super::cluster_swarm::{client_groups, configuration, faults, scenario_of};
-use super::correlated::{loss_limit, power_cut};
+use super::correlated::{delay_returns, loss_limit, lost_window_limit, power_cut};
 use super::group_swarm::breaks_promise;
 use super::swarm::{expect_zero, family_of, links, pick, unspanned};
 use super::templates::ClusterDraft;
@@ -260,7 +260,8 @@ fn remove_trouble(draft: &mut ClusterDraft) {
     draft.without.clear();
 }
 
-/// A power cut in place of other trouble. Either seeds lose their disks, or the primaries of any of the shards.
+/// A power cut in place of other trouble. Either seeds lose their disks, or the primaries of any of the shards, and in groups
+/// perhaps one more member. Or a primary is away while its successor loses its disk.
 fn correlated_failure(rng: &mut ChaCha8Rng, draft: &mut ClusterDraft, nodes: &[String]) {
     let spec = draft.spec;
     remove_trouble(draft);
@@ -276,11 +277,30 @@ fn correlated_failure(rng: &mut ChaCha8Rng, draft: &mut ClusterDraft, nodes: &[S
     };
     // All nodes have started by then.
     let at = LASTING_MS - 3_500 + below(rng, 2_000);
-    draft.faults.extend(power_cut(rng, at, &machines[..wiped], &machines));
-    draft.lasting = Span::from_millis(at + 6_000);
+    let (mut wiped, mut limit) = (machines[..wiped].to_vec(), loss_limit(spec));
+    let is_worse = chance(rng, 0.3);
+    let mut steps = if is_worse && !spec.groups {
+        limit = lost_window_limit("4s");
+        successor_returns_empty(rng, at)
+    } else {
+        if is_worse {
+            wiped.push(pick(rng, nodes).clone());
+            limit = loss_limit(ClusterSpec { groups: false, ..spec });
+        }
+        power_cut(rng, at, &wiped, &machines)
+    };
+    draft.lasting = Span::from_millis(at + 6_000 + delay_returns(rng, &mut steps));
+    draft.faults.extend(steps);
     // A node forgets with its disk that it was drained.
     draft.operator.retain(|step| step.at.0.as_millis() + 1_000 < at);
-    draft.expectations = vec![loss_limit(spec)];
+    draft.expectations = vec![limit];
+}
+
+fn successor_returns_empty(rng: &mut ChaCha8Rng, at: u64) -> Vec<FaultStep> {
+    let (primary, later) = (|| "primary of shard 1".to_owned(), 1_000 + below(rng, 1_500));
+    let crash = step(at, Some(later + 1 + below(rng, 2_000)), Fault::Crash { node: primary() });
+    let loss = Fault::PowerLoss { node: primary(), empty_disk: true };
+    vec![crash, step(at + later, Some(1 + below(rng, 1_000)), loss)]
 }
 
 /// Every shard is at its `maxmemory` and evicts when nodes are drained.

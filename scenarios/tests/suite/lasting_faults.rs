@@ -14,6 +14,8 @@ stories! {
     managed_power_cut_with_a_new_disk: "managed-power-cut-with-a-new-disk",
     managed_seeds_return_empty: "managed-seeds-return-empty",
     managed_most_primaries_return_empty: "managed-most-primaries-return-empty",
+    managed_successor_returns_empty: "managed-successor-returns-empty",
+    managed_groups_return_empty: "managed-groups-return-empty",
     managed_full_cache_shrinks: "managed-full-cache-shrinks",
     site_slow_link: "site-slow-link",
 }

@@ -1,6 +1,9 @@
 //! A restarted primary that no replica has replaced, with a dataset older than those of its replicas, or with
 //! none. If it served clients, the replicas would have to drop writes that WAIT had confirmed. So it first
 //! waits for the replicas' offsets, and asks a replica that is ahead to take over.
+//!
+//! That wait is short, since a cache has to come back without its replicas. But a primary that has lost its append-only
+//! file knows that only a replica can have the keys. In a cluster that runs itself it waits as for any last copy.
 
 use squall_base::LogLevel;
 use squall_clock::{Mono, Nanos};
@@ -19,10 +22,16 @@ impl Cluster {
     /// Whether this primary has restarted and may still learn that a replica has more writes. Meanwhile no
     /// replica that is ahead may receive this primary's dataset.
     pub fn may_lack_writes(&self) -> bool {
-        let timeout =
+        let usual =
             Nanos(self.options.manual_failover_timeout.0.saturating_mul(WAIT_MANUAL_FAILOVER_TIMEOUTS));
+        let timeout = self.wait_for_last_copy().map_or(usual, |wait| wait.max(usual));
         let is_over = |since: Mono| self.now.mono.since(since) > timeout;
         self.is_restarted_primary && !self.availability.majority_since().is_some_and(is_over)
+    }
+
+    fn wait_for_last_copy(&self) -> Option<Nanos> {
+        let policy = self.options.management.as_ref()?;
+        (self.replication.has_lost_log && !policy.discards_lost_slots).then_some(policy.replace_after)
     }
 
     /// The replica with the highest offset, if it is ahead of this restarted primary.
@@ -37,11 +46,14 @@ impl Cluster {
         ahead.max_by_key(|node| node.repl_offset).map(|node| node.id)
     }
 
-    /// Whether a replica that could take over has not told its offset since the start, and has not failed. Until it
+    /// Whether a replica that could take over has not told its offset since the start, and may still do so. Until it
     /// has spoken, it is not known whether it is Squall.
     pub(crate) fn awaits_replica_offset(&self) -> bool {
-        let is_silent =
-            |node: &Member| node.data_received.is_none() && !node.no_failover && node.is_healthy();
+        let is_silent = |node: &Member| match node.is_healthy() {
+            _ if node.no_failover => false,
+            true => node.data_received.is_none() || node.is_loading,
+            false => self.wait_for_last_copy().is_some() && !node.has_vanished(),
+        };
         self.replication.offset_at_start.is_some()
             && self.may_lack_writes()
             && self.members.replicas_of(self.my_id()).any(is_silent)

@@ -93,6 +93,7 @@ impl Cluster {
         node.offset_reported_at = Some(now);
         node.is_squall = header.is_squall;
         node.leads_group = header.primary.is_none() && header.message_flags.force_vote;
+        node.is_loading = header.primary.is_some() && header.message_flags.paused;
         node.is_managed = header.cluster_id != ClusterId::UNMANAGED;
         node.reads_extensions |= header.message_flags.extensions;
         node.reads_light = header.flags.has(NodeFlags::READS_LIGHT);

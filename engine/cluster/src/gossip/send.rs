@@ -54,7 +54,7 @@ impl Cluster {
             flags: me.flags(true),
             cluster_ok: self.availability.is_ok(),
             message_flags: MessageFlags {
-                paused: paused_offset.is_some(),
+                paused: paused_offset.is_some() || !me.is_primary() && self.replication.is_loading,
                 force_vote: self.manual_failover.is_some() || self.leads_group(),
                 extensions: true,
             },

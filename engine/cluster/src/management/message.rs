@@ -47,6 +47,8 @@ pub(crate) enum Message {
     Owners(Vec<Row>),
     /// From the manager: all nodes that have reported know the receiver.
     Introduced,
+    /// From a member of a group without a primary, while no manager can act: its address, and the receiver's in its list.
+    RejoinGroup(Vec<String>),
 }
 
 /// What the header does not say of a node that may found a cluster.

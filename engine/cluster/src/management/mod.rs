@@ -6,7 +6,7 @@
 //! - `membership`: the cluster's id, forgotten nodes, and CLUSTER DRAIN; `stored`: what nodes.conf keeps of that;
 //! - `survey`: the manager's rounds; `view`: reports in the planner's terms; `table`: what it tells a partial mesh;
 //! - `report`: what a node says of itself; `orders`: how it checks and takes a step;
-//! - `takeover`: failover when too many primaries have lost their disks for an election;
+//! - `takeover`: failover when too many primaries have lost their disks for an election, or for a manager;
 //! - `message`: all that these send over the bus.
 
 mod founding;
@@ -173,6 +173,7 @@ impl Cluster {
         self.poll_seeds();
         self.poll_duties();
         self.poll_takeover();
+        self.recall_members();
         self.send_owed_report();
         self.poll_survey();
     }
@@ -206,6 +207,7 @@ impl Cluster {
             Message::Owners(_) if !self.is_forgotten() => {}
             Message::Owners(rows) => self.take_rows(header.sender, &rows),
             Message::Introduced => self.introduction.finish(),
+            Message::RejoinGroup(addresses) => self.rejoin_group(header.sender, addresses),
             Message::TableWanted => self.note_table_wanted(header.sender),
             Message::Doubts { doubted, suspected } => self.collect_doubts(header.sender, &doubted, suspected),
             Message::Doubted(nodes) => self.probe_doubted(&nodes),

@@ -74,6 +74,13 @@ impl Cluster {
         }
     }
 
+    /// It needs no ticket: only a node without work obeys, and it gives up unless the group takes it in.
+    pub(super) fn rejoin_group(&mut self, sender: NodeId, addresses: Vec<String>) {
+        if !self.is_forgotten() {
+            _ = self.obey(sender, Order::JoinGroup(addresses));
+        }
+    }
+
     fn check_ticket(&mut self, ticket: Ticket) -> Checked {
         let current = Ticket { issued: ticket.issued, ..self.ticket() };
         assume(ticket == current, "this node has changed since its report")?;

@@ -3,10 +3,15 @@
 //! such primary takes over by itself, as with CLUSTER FAILOVER TAKEOVER.
 //!
 //! A primary that is only silent may serve behind a partition, and still counts as a voter.
+//!
+//! A group needs no takeover, but it needs its members. If most of them have lost their disks, it has no primary until
+//! they are back, and without its vote there may be no manager to order that. So the members that are left recall them.
 
 use squall_base::LogLevel;
 use squall_clock::Nanos;
 
+use super::message::Message;
+use super::view::name_of;
 use crate::NodeId;
 use crate::cluster::Cluster;
 use crate::member::Member;
@@ -38,6 +43,29 @@ impl Cluster {
             // The primary may have used the next epoch without having announced it.
             self.current_epoch = self.current_epoch.next().next();
             self.take_over_primary(primary, self.current_epoch);
+        }
+    }
+
+    pub(super) fn recall_members(&mut self) {
+        let group = self.management.facts.as_ref().and_then(|facts| facts.group.as_ref());
+        let Some(group) = group.filter(|group| !group.knows_primary && !group.is_removed) else { return };
+        let has_majority = self.members.tally().healthy_voters >= self.members.quorum();
+        let Some(own) = group.address.clone() else { return };
+        if has_majority || !self.ticks.is_multiple_of(TICKS_PER_ROLL_CALL) {
+            return;
+        }
+        let shard = self.members.me().shard;
+        let is_free = |node: &&Member| {
+            node.has_joined()
+                && node.is_healthy()
+                && node.is_primary()
+                && !node.is_voter()
+                && node.shard != shard
+        };
+        let free = self.members.peers().filter(is_free).map(|node| (node.id, name_of(node)));
+        let is_listed = |address: &String| group.listed.iter().any(|(listed, _)| listed == address);
+        for (id, address) in free.filter(|(_, address)| is_listed(address)).collect::<Vec<_>>() {
+            self.tell(id, &Message::RejoinGroup(vec![own.clone(), address]));
         }
     }
 

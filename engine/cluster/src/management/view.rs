@@ -38,7 +38,7 @@ enum ShardKey {
 }
 
 /// A hostname outlasts a change of the address.
-fn name_of(node: &Member) -> String {
+pub(super) fn name_of(node: &Member) -> String {
     match [&node.announced.hostname, &node.host].into_iter().find(|host| !host.is_empty()) {
         Some(host) => Address::new(host, node.ports.client).to_string(),
         None => node.id.to_string(),

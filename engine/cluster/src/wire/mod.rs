@@ -101,7 +101,8 @@ impl NodeFlags {
 /// The first byte of `mflags`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct MessageFlags {
-    /// The sender is a primary that blocks writes for a manual failover, so its offset does not change.
+    /// The sender is a primary that blocks writes for a manual failover, so its offset does not change. From a replica
+    /// of Squall: it is loading its files, and has no offset yet.
     pub paused: bool,
     /// A manual failover: vote although the primary is not failed.
     pub force_vote: bool,

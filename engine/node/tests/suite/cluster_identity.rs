@@ -115,6 +115,52 @@ fn a_replica_with_the_file_of_its_former_shard_is_no_candidate() {
     );
 }
 
+#[test]
+fn a_primary_that_has_lost_its_log_waits_for_a_replica_that_is_late() {
+    let (mut mesh, primary, replica) = shard_with_late_replica(|name| name == "nodes.conf");
+    assert_eq!(ask(&mut mesh, primary, "GET a"), "CLUSTERDOWN The cluster is down");
+    mesh.restart(replica, &[]);
+    mesh.run(seconds(15));
+    assert!([primary, replica].iter().all(|at| keys(&mut mesh, *at).contains("\"a\"")));
+}
+
+#[test]
+fn a_primary_that_has_lost_its_log_waits_while_its_replica_loads() {
+    let (mut mesh, primary, replica) = shard_with_late_replica(|name| name == "nodes.conf");
+    mesh.restart(replica, &["--appendonly", "no", "--key-load-delay", "15000000"]);
+    mesh.run(seconds(12));
+    assert_eq!(ask(&mut mesh, primary, "GET a"), "CLUSTERDOWN The cluster is down");
+    mesh.run(seconds(15));
+    assert_eq!(ask(&mut mesh, replica, "GET a"), "1");
+}
+
+#[test]
+fn a_replica_that_is_late_takes_over_from_a_primary_that_has_returned_empty() {
+    let (mut mesh, _, replica) = shard_with_late_replica(|_| false);
+    mesh.restart(replica, &[]);
+    mesh.run(seconds(10));
+    assert_eq!(ask(&mut mesh, replica, "GET a"), "1");
+}
+
+/// The primary with the key `a` has restarted half a minute ago with these of its files. Its replica is still away.
+fn shard_with_late_replica(is_kept: fn(&str) -> bool) -> (Mesh, usize, usize) {
+    let seeds = format!("10.0.0.1:{}", port(A));
+    let options = ["--cluster-enabled", "yes", "--cluster-seeds", &seeds, "--cluster-expect", "6"];
+    let more = ["--appendonly", "yes", "--cluster-node-timeout", "2000"];
+    let mut mesh = Mesh::of(6, &[&options[..], &more].concat());
+    mesh.run(seconds(15));
+    let primary = (0..6).find(|at| ask(&mut mesh, *at, "SET a 1") == "OK").expect("the slot has an owner");
+    mesh.run(seconds(2));
+    let has_copy = |at: &usize| *at != primary && ask(&mut mesh, *at, "DBSIZE").contains('1');
+    let replica = (0..6).find(has_copy).expect("the shard has a replica");
+    ask(&mut mesh, replica, "SAVE");
+    mesh.isolate(replica);
+    mesh.servers[primary].disk.files.retain(|name, _| is_kept(name));
+    mesh.restart(primary, &[]);
+    mesh.run(seconds(30));
+    (mesh, primary, replica)
+}
+
 /// Four shards of one node each. D stays out at first.
 fn managed_cluster() -> Mesh {
     let seeds = format!("10.0.0.1:{}", port(A));

@@ -48,19 +48,31 @@ impl Subsystems {
         // The stream may have begun and ended since the last call.
         let has_streamed = assigned_role.is_none() && self.replication.has_streamed();
         *has_synced |= (link_up || has_streamed) && !engine.data.loading;
+        if !*has_synced && !engine.data.loading && cluster.is_last_resort() {
+            *has_synced = has_keys_of_shard(engine, cluster);
+        }
         // The stream of a new primary may begin at offset zero, which means "no data" to other nodes.
         let offset = match (self.replication.is_following(), *has_synced) {
+            // After a crash the keys of its own files may have no offset. They are still ahead of an empty primary.
+            (true, true) if !has_streamed && !engine.data.keyspace.is_empty() => {
+                self.replication.offset().max(2)
+            }
             (true, true) => self.replication.offset().max(1),
             (true, false) => 0,
             (false, _) => self.replication.offset(),
         };
         self.replication.keep_replicas_ahead(cluster.may_lack_writes());
+        let offset_at_start = self.replication.offset_at_start();
         cluster.set_replication(ReplicationInfo {
             offset,
-            offset_at_start: self.replication.offset_at_start(),
+            offset_at_start,
             link_up,
             down_since,
             has_synced: *has_synced,
+            is_loading: !self.is_up,
+            has_lost_log: engine.config.appendonly
+                && offset_at_start == Some(0)
+                && engine.data.keyspace.is_empty(),
             replicas_online: self.replication.replicas_online(),
         });
         if cluster.poll_timeout() <= engine.data.now.mono {

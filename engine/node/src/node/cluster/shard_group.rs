@@ -44,7 +44,15 @@ impl Subsystems {
         let knows_cluster = me.slots.len() == SLOT_COUNT
             || cluster.members().any(|node| node.id != me.id && node.shard != me.shard && node.is_voter());
         let (shard, bus_offset) = (me.shard, me.ports.bus.wrapping_sub(me.ports.client));
-        let is_there = |node: &&Member| node.shard == shard && node.has_joined() && !node.host.is_empty();
+        // Gossip about its former id can make a member known to all, while it knows nobody and so dials nobody.
+        let my_id = me.id;
+        let is_stranded = |node: &Member| {
+            let is_idle = node.is_primary() && node.slots.is_empty();
+            node.id != my_id && node.has_joined() && is_idle && node.inbound_link.is_none()
+        };
+        let is_there = |node: &&Member| {
+            node.shard == shard && node.has_joined() && !node.host.is_empty() && !is_stranded(node)
+        };
         let members = group.list().map_or(0, |list| list.members.len());
         if !knows_cluster
             || cluster.cluster_id().is_some()
@@ -57,7 +65,9 @@ impl Subsystems {
             None => self.replication.replica_addresses(engine.data.now.mono),
         };
         for Address { host, port } in addresses {
-            let is_known = cluster.members().any(|node| node.host == host && node.ports.client == port);
+            let is_known = cluster
+                .members()
+                .any(|node| node.host == host && node.ports.client == port && !is_stranded(node));
             // The name of a host is none of the cluster's addresses.
             if !is_known
                 && host.parse::<IpAddr>().is_ok()
