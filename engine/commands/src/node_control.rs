@@ -215,6 +215,10 @@ pub trait ConfigControl {
     fn other_servers(&self, _engine: &Engine) -> Vec<(NodeAddress, Direction)> {
         Vec::new()
     }
+    /// Whether this primary has started without files, and a former replica may yet replace it.
+    fn may_have_lost_disk(&self, _engine: &Engine) -> bool {
+        false
+    }
     /// `CONFIG REWRITE`: blocks the session until the file is replaced.
     fn config_rewrite(&mut self, engine: &mut Engine, session: &mut Session) -> CommandResult;
     /// `ACL LOAD` and `ACL SAVE`: block the session until the ACL file is read or replaced.

@@ -134,7 +134,7 @@ fn ready(context: &mut Context<'_>) -> CommandResult {
         Err("the dataset is being loaded")
     } else if engine.scripts.is_suspended() {
         Err("a script keeps the server busy")
-    } else if engine.check_disk().is_err() {
+    } else if engine.check_disk().is_err() || engine.check_log().is_err() {
         Err("writes are refused, because they cannot be saved")
     } else {
         context.node.readiness(engine)

@@ -118,6 +118,11 @@ fn digest(context: &mut Context<'_>) -> CommandResult {
 
 fn fetch(context: &mut Context<'_>) -> CommandResult {
     check_sender(context)?;
+    if context.engine.may_have_lost_settings(context.node) {
+        return Err(CommandError::line(
+            "LOADING This server has started empty, and may have lost its settings",
+        ));
+    }
     let shared = &mut context.engine.shared;
     match context.args.at(2) == text_of(shared.digest).as_bytes() {
         true => context.reply.null(),
@@ -251,9 +256,13 @@ impl Engine {
         is_unapplied || self.is_catching_up() && !self.sources_among(node.other_servers(self)).is_empty()
     }
 
+    /// Settings never travel from a plain replica to its primary, so only a failover would bring them back.
+    pub fn may_have_lost_settings(&self, node: &dyn ConfigControl) -> bool {
+        self.has_proxy_port() && self.shared.digest == 0 && node.may_have_lost_disk(self)
+    }
+
     fn is_catching_up(&self) -> bool {
-        !self.shared.exchanges.has_caught_up
-            && (self.config.proxy_port != 0 || self.config.tls_proxy_port != 0)
+        !self.shared.exchanges.has_caught_up && self.has_proxy_port()
     }
 
     /// The servers that have the current settings: the primaries, since others may be as new as this one.

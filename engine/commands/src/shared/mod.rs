@@ -87,7 +87,12 @@ impl SharedSettings {
 impl Engine {
     #[inline]
     pub fn shares_settings(&self) -> bool {
-        self.shared.is_in_use || self.config.proxy_port != 0 || self.config.tls_proxy_port != 0
+        self.shared.is_in_use || self.has_proxy_port()
+    }
+
+    #[inline]
+    fn has_proxy_port(&self) -> bool {
+        self.config.proxy_port != 0 || self.config.tls_proxy_port != 0
     }
 
     /// Applies what has arrived, and compares with another server if that is due.

@@ -318,6 +318,10 @@ impl ConfigControl for Subsystems {
         self.servers_for_settings(engine)
     }
 
+    fn may_have_lost_disk(&self, engine: &Engine) -> bool {
+        self.replication.may_have_lost_disk(engine.data.now.mono)
+    }
+
     fn config_rewrite(&mut self, engine: &mut Engine, session: &mut Session) -> CommandResult {
         if self.config_rewrite.is_some() {
             return Err(CommandError::line("ERR Rewriting config file: a rewrite is already in progress"));

@@ -48,6 +48,11 @@ impl Subsystems {
         if engine.lacks_shared_settings(self) {
             return Err("the shared settings have not arrived yet");
         }
+        if engine.may_have_lost_settings(self) {
+            return Err(
+                "this primary has started empty, and waits to see whether a former replica replaces it",
+            );
+        }
         match engine.data.index_restoration() {
             Some(_) => Err("indexes are being restored: INFO persistence tells the progress"),
             None => Ok(()),

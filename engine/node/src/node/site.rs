@@ -182,6 +182,12 @@ impl Subsystems {
             (SitesRequest::Link(bytes, slots), Some(site)) => {
                 // What the other site has sent waits for the disk, and is dropped with the connection.
                 engine.check_log().inspect_err(|_| session.close_after_reply = true)?;
+                if self.persistence.log.is_stalled(engine.data.now.mono) {
+                    session.close_after_reply = true;
+                    return Err(CommandError::line(
+                        "MISCONF The disk of the append-only file does not answer",
+                    ));
+                }
                 engine.stats.replication_input_bytes += bytes.len() as u64;
                 let writer = site.writer_for(engine, slots.unwrap_or(SlotRange::all()), may_change)?;
                 (session.peer, session.no_evict) = (Peer::Site, true);

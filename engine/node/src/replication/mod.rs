@@ -5,6 +5,7 @@
 //! - `full_sync`, `snapshot_file`: the dataset on its way to replicas;
 //! - `primary_link`, `stream`: the link to a primary, and the commands that arrive over it; `incoming_dataset`: a
 //!   dataset that is received; `dataset_id`: whether it may replace the old one;
+//! - `empty_start`: whether a primary without files may have lost them;
 //! - `upstream`: what this server does with all that arrives;
 //! - `rewind`: a replica whose history has parted from its primary's;
 //! - `group`: the roles that a group assigns, and the records of its protocol;
@@ -15,6 +16,7 @@
 //! byte.
 
 mod dataset_id;
+mod empty_start;
 mod failover;
 mod full_sync;
 mod group;
@@ -44,6 +46,7 @@ use squall_resp::Reply;
 use squall_store::rdb::{Aux, Loaded, ReplicationAux};
 
 use self::dataset_id::{DatasetId, Origin};
+use self::empty_start::EmptyStart;
 use self::failover::Failover;
 use self::full_sync::FullSync;
 use self::primary_link::{FollowReason, PrimaryLink};
@@ -83,6 +86,8 @@ pub(crate) struct Replication {
     dataset_id: Option<DatasetId>,
     /// The origin of a dataset that this process creates.
     origin: Origin,
+    /// Outside of clusters and groups, until this server has taken another one's dataset.
+    empty_start: Option<EmptyStart>,
     failover: Option<Failover>,
     /// A cluster failover is under way: a replica knows the final offset.
     cluster_failover_started: bool,
@@ -130,6 +135,7 @@ impl Replication {
             role_change: None,
             dataset_id: None,
             origin: if engine.config.cluster_enabled { Origin::Restart } else { Origin::Unknown },
+            empty_start: None,
             failover: None,
             cluster_failover_started: false,
             next_replica_check: engine.data.now.mono,
@@ -160,6 +166,8 @@ impl Replication {
     /// offset any more.
     pub fn restore(&mut self, engine: &mut Engine, effects: &mut Effects, loaded: Option<&Loaded>) {
         self.dataset_id = dataset_id::of_start(engine, loaded, self.origin);
+        let is_plain = !engine.config.cluster_enabled && engine.config.group_members.is_empty();
+        self.empty_start = (is_plain && loaded.is_none()).then(|| EmptyStart::new(engine.data.now.mono));
         self.offset_at_start = match loaded {
             Some(loaded) => loaded.aux.replication.as_ref().map(|aux| aux.offset),
             None => Some(0),

@@ -46,6 +46,12 @@ impl Replication {
         }
         let own = fresh_id(engine);
         let (key, host) = (ReplicaKey(session.id.0), host_of(&session.peer_address));
+        if let (Some(start), SyncRequest::Psync(Some(wanted)) | SyncRequest::Rewind(wanted)) =
+            (&mut self.empty_start, request)
+            && wanted.id != self.primary.history().id
+        {
+            start.note_other_history(key);
+        }
         let answer = self.primary.handle_psync(key, host, request, own, engine.data.now.mono);
         match answer.map_err(|error| CommandError::line(error.to_string()))? {
             PsyncReply::Continue(text) => reply.simple(&text),
@@ -139,7 +145,10 @@ impl Replication {
         let answer = self.primary.replconf(key, host, args, engine.data.now.mono);
         match answer.map_err(|error| CommandError::line(error.to_string()))? {
             ReplconfReply::Ok => reply.ok(),
-            ReplconfReply::Silent => self.answer_satisfied(engine, effects),
+            ReplconfReply::Silent => {
+                self.empty_start.iter_mut().for_each(|start| start.note_acknowledgement(key));
+                self.answer_satisfied(engine, effects)
+            }
             ReplconfReply::SendAck => {}
         }
         self.serve(engine, effects);

@@ -104,6 +104,11 @@ impl Replication {
         }
     }
 
+    pub fn may_have_lost_disk(&self, now: Mono) -> bool {
+        self.upstream.is_none()
+            && self.empty_start.as_ref().is_some_and(|start| start.may_have_lost_disk(now))
+    }
+
     /// How many replicas INFO calls `online`.
     pub fn replicas_online(&self) -> usize {
         self.primary.replicas_with_dataset()

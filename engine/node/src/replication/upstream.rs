@@ -95,7 +95,7 @@ impl Replication {
         }
     }
 
-    /// While appends fail, the stream would pile up in memory. The replica catches up when they succeed again. True if it has
+    /// While appends fail or hang, the stream would pile up in memory. The replica catches up when they succeed again. True if it has
     /// closed the link.
     fn close_unless_logged(
         &mut self,
@@ -104,7 +104,9 @@ impl Replication {
         effects: &mut Effects,
         id: LinkId,
     ) -> bool {
-        let closes = persistence.log.stuck_at().is_some() && self.has_link(id);
+        let is_stuck =
+            persistence.log.stuck_at().is_some() || persistence.log.is_stalled(engine.data.now.mono);
+        let closes = is_stuck && self.has_link(id);
         if closes {
             effects.close_link(id);
             self.link_closed(
@@ -252,6 +254,7 @@ impl Replication {
         dataset: ReceivedDataset,
     ) {
         let ReceivedDataset { position, keyspace, loaded, made_room } = dataset;
+        self.empty_start = None;
         let old = self.dataset_id;
         self.dataset_id = dataset_id_of(&loaded).map(|dataset_id| dataset_id.replacing(old));
         warn_of_skipped_modules(effects, &loaded.aux);

@@ -5,7 +5,7 @@ use squall_node::DiskQueue;
 use squall_resp::Value;
 
 use crate::common::{START, World, ok};
-use crate::mesh::{A, B, Mesh, port, seconds};
+use crate::mesh::{A, B, Mesh, assert_in_step, pair, port, seconds};
 
 fn ready(mesh: &mut Mesh, at: usize) -> String {
     mesh.text(at, &["READY"])
@@ -50,6 +50,47 @@ fn a_replica_is_ready_when_it_could_take_over() {
     mesh.restart(B, &["--replicaof", &format!("primary {}", port(A))]);
     mesh.run(seconds(2));
     assert!(ready(&mut mesh, B).starts_with("NOTREADY"), "its file may be of any age");
+}
+
+#[test]
+fn a_new_primary_behind_the_proxy_is_ready_when_no_former_replica_has_come() {
+    let mut mesh = Mesh::of(2, &["--proxy-port", "6380"]);
+    mesh.replica_of(B, A);
+    mesh.run(seconds(4));
+    assert!([A, B].iter().all(|at| ready(&mut mesh, *at).starts_with("NOTREADY")));
+    mesh.run(seconds(2));
+    assert_eq!([A, B].map(|at| ready(&mut mesh, at)), ["OK", "OK"]);
+}
+
+#[test]
+fn a_primary_that_has_lost_the_shared_users_waits_a_minute_for_a_failover() {
+    let mut mesh = pair(&["--proxy-port", "6380"]);
+    mesh.proxy_client(A);
+    mesh.send(A, &["ACL", "SETUSER", "app", "on", ">secret", "+@all"]);
+    mesh.run(seconds(2));
+    mesh.servers[A].disk.files.clear();
+    mesh.restart(A, &[]);
+    for _ in 0..59 {
+        mesh.run(seconds(1));
+        assert!(ready(&mut mesh, A).starts_with("NOTREADY this primary has started empty"));
+    }
+    mesh.run(seconds(2));
+    assert_eq!(ready(&mut mesh, A), "OK");
+}
+
+#[test]
+fn a_replica_whose_disk_hangs_stops_taking_the_stream() {
+    let mut mesh = pair(&["--appendonly", "yes"]);
+    mesh.servers[B].hold_disk = true;
+    mesh.call(A, &["SET", "k", "1"]);
+    mesh.run(seconds(3));
+    let value = "v".repeat(1 << 20);
+    (0..100).for_each(|_| _ = mesh.call(A, &["SET", "k", &value]));
+    let waiting: usize = mesh.info(B, "aof_buffer_length").parse().expect("a number");
+    assert!((60 << 20..70 << 20).contains(&waiting), "{waiting}");
+    mesh.servers[B].hold_disk = false;
+    mesh.run(seconds(5));
+    assert_in_step(&mut mesh, &[A, B]);
 }
 
 #[test]

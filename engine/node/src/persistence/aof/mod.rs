@@ -305,6 +305,10 @@ impl AppendLog {
         self.writer.as_ref().and_then(Writer::stuck_at)
     }
 
+    pub fn is_stalled(&self, now: Mono) -> bool {
+        self.writer.as_ref().is_some_and(|writer| writer.is_stalled(now))
+    }
+
     /// Whether an append has failed again, so that no client should wait for it.
     pub fn has_given_up(&self) -> bool {
         self.writer.as_ref().is_some_and(Writer::has_given_up)

@@ -107,6 +107,8 @@ const RETRY_PERIOD: Nanos = Nanos::from_secs(1);
 const SYNC_PERIOD: Nanos = Nanos::from_secs(1);
 /// Appends wait for a sync that takes longer than this, so that a loss of power cannot lose more than the last seconds.
 const SYNC_TIMEOUT: Nanos = Nanos::from_secs(2);
+/// What other servers may send while the disk hangs. Clients wait for their replies anyway.
+const STALLED_BYTES_MAX: u64 = 64 << 20;
 
 impl Writer {
     /// A writer for an open file of `size_bytes` durable bytes. Positions start at `start`.
@@ -286,6 +288,13 @@ impl Writer {
     /// How far the log is written, while appends fail.
     pub fn stuck_at(&self) -> Option<LogPosition> {
         self.append_failure.as_ref().map(|_| self.written)
+    }
+
+    /// Whether the disk hangs, and much waits for it already.
+    pub fn is_stalled(&self, now: Mono) -> bool {
+        let append = if let Appending::Underway { began, .. } = self.appending { Some(began) } else { None };
+        let mut began = append.into_iter().chain(self.syncing.as_ref().map(|syncing| syncing.began));
+        self.end.0 - self.written.0 > STALLED_BYTES_MAX && began.any(|began| now.since(began) > SYNC_TIMEOUT)
     }
 
     /// Whether an append has failed twice, so that no client should wait for the next attempt.

@@ -1,0 +1,34 @@
+//! A plain primary that starts without files may be a new server, or may have lost its disk and with it the shared users.
+//! Its configuration names no other server, so it can only wait for a former replica to ask for a sync.
+
+use squall_clock::{Mono, Nanos};
+use squall_replication::ReplicaKey;
+
+/// Replicas try to connect every second.
+const WAIT_FOR_REPLICAS: Nanos = Nanos::from_secs(5);
+/// Without Sentinel nobody may ever replace this server.
+const WAIT_FOR_FAILOVER: Nanos = Nanos::from_secs(60);
+
+pub(super) struct EmptyStart {
+    at: Mono,
+    /// The latest replica with another history, until it has accepted this server's dataset.
+    former_replica: Option<ReplicaKey>,
+}
+
+impl EmptyStart {
+    pub fn new(at: Mono) -> EmptyStart {
+        EmptyStart { at, former_replica: None }
+    }
+
+    pub fn note_other_history(&mut self, replica: ReplicaKey) {
+        self.former_replica = Some(replica);
+    }
+
+    pub fn note_acknowledgement(&mut self, replica: ReplicaKey) {
+        self.former_replica.take_if(|former| *former == replica);
+    }
+
+    pub fn may_have_lost_disk(&self, now: Mono) -> bool {
+        now.since(self.at) < if self.former_replica.is_some() { WAIT_FOR_FAILOVER } else { WAIT_FOR_REPLICAS }
+    }
+}
