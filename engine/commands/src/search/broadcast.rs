@@ -93,6 +93,14 @@ pub(super) fn only_here(context: &mut Context<'_>) -> CommandResult {
     let row = row.filter(|row| row.command.flags.has(Flag::Write) && !has_keys(row));
     let row = row.ok_or(CommandError::line("ERR This command changes no index"))?;
     engine.check_permission(session, &Call::new(row, command))?;
+    // A node that has left its cluster would keep the change, and miss later ones.
+    if engine
+        .routing
+        .as_ref()
+        .is_some_and(|routing| routing.other_primaries.is_empty() && !routing.has_own_slots)
+    {
+        return Err(CommandError::line("CLUSTERDOWN This node belongs to no cluster"));
+    }
     engine.data.propagation.suppress();
     engine.tasks.is_forwarded = true;
     engine.call(row, session, reply.output(), command, *node);

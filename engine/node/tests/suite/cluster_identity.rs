@@ -218,6 +218,10 @@ fn a_drained_node_leaves_its_indexes_behind() {
     assert_eq!(ask(&mut mesh, A, "FT.CREATE old SCHEMA t TAG"), "OK");
     ask(&mut mesh, C, "CLUSTER DRAIN");
     mesh.run(seconds(10));
+    assert!(
+        ask(&mut mesh, C, "FT._LOCAL FT.CREATE old SCHEMA t TAG").starts_with("CLUSTERDOWN"),
+        "a late offer"
+    );
     assert_eq!(ask(&mut mesh, A, "FT.DROPINDEX old"), "OK");
     mesh.restart(C, &[]);
     ask(&mut mesh, C, "CLUSTER DRAIN CANCEL");

@@ -121,6 +121,30 @@ fn a_mixed_quorum_replaces_a_primary_and_redis_py_follows() {
 }
 
 #[test]
+fn a_redis_replica_replaces_a_primary_that_returns_empty() {
+    if !installed("redis-server") {
+        return squall_testkit::skip("no redis-server");
+    }
+    let primary = Server::squall(&[]);
+    let port = primary.port();
+    primary.client().ask(&["SET", "kept", "1"]);
+    let replica = Server::start(Program::Redis, &["--replicaof", "127.0.0.1", &port.to_string()]);
+    eventually("the replica is linked", || replica.info("master_link_status") == "up");
+    let sentinel = Sentinel::start(Program::Squall, port, 1);
+    let ask = |words: &[&str]| format!("{:?}", Client::connect(sentinel.port).ask(words));
+    // So only the empty dataset is a reason for a failover.
+    ask(&["SENTINEL", "SET", "mymaster", "down-after-milliseconds", "600000"]);
+    eventually("the sentinel has asked the replica", || {
+        ask(&["SENTINEL", "REPLICAS", "mymaster"]).contains("\"ok\"")
+    });
+    drop(primary);
+    let empty = Server::start_at(port, &["--repl-diskless-sync-delay", "600"]);
+    eventually("the replica is promoted", || sentinel.primary() == Some(replica.port().to_string()));
+    assert_eq!(replica.client().ask(&["EXISTS", "kept"]), Value::Integer(1));
+    drop(empty);
+}
+
+#[test]
 fn a_coordinated_failover_loses_no_acknowledged_write() {
     let primary = Server::squall(&[]);
     let port = primary.port().to_string();

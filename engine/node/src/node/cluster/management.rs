@@ -133,6 +133,7 @@ impl Subsystems {
         // Indexes and functions belong to the dataset, also without a key.
         let has_work = has_keys
             || !has_dropped_dataset
+            || !engine.data.indexes.is_empty()
             || self.group_state.is_configured()
             || !cluster.myself().is_primary();
         if has_keys && self.persistence.set_aside != SetAside::Done {
