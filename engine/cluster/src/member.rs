@@ -126,6 +126,8 @@ pub struct Member {
     pub leads_group: bool,
     /// It is a replica, and says that it is loading its files.
     pub is_loading: bool,
+    /// When another node has last called it suspected, although it has failed.
+    pub suspected_elsewhere: Option<Mono>,
     /// The secret in its latest gossip (Redis 8).
     pub secret: Option<BusSecret>,
     /// Since when the digest in its messages differs from this node's view of the cluster.
@@ -176,6 +178,7 @@ impl Member {
             is_managed: false,
             leads_group: false,
             is_loading: false,
+            suspected_elsewhere: None,
             secret: None,
             view_differs_since: None,
             reads_extensions: false,

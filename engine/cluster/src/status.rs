@@ -171,6 +171,16 @@ impl Cluster {
         }
     }
 
+    /// The slots that go with [`Cluster::visible_epoch`]. Those that this node is taking belong to the epoch that is being
+    /// written, and are neither announced nor served until then.
+    pub fn slots_of_visible_epoch(&self, node: &Member) -> crate::SlotSet {
+        let mut slots = node.slots.clone();
+        if node.id == self.my_id() && node.is_primary() && self.visible_epoch(node) != node.config_epoch {
+            slots.intersect(&self.durability.saved.slots);
+        }
+        slots
+    }
+
     /// CLUSTER COUNT-FAILURE-REPORTS.
     pub fn failure_reports(&self, id: NodeId) -> Option<usize> {
         let validity = 2 * self.options.node_timeout.0;

@@ -55,7 +55,7 @@ impl Facts {
             primary: member.primary,
             flags: member.flags(member.id == myself),
             epoch: cluster.visible_epoch(member).0,
-            slots: member.slots.clone(),
+            slots: cluster.slots_of_visible_epoch(member),
         };
         let open_slots = cluster.known_open_slots().into_iter().flatten();
         Facts {

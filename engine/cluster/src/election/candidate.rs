@@ -18,7 +18,7 @@ use crate::event::Event;
 use crate::member::Member;
 use crate::probes::ClusterProbe;
 use crate::wire::{Body, Header};
-use crate::{Epoch, ManagementOptions, NodeId};
+use crate::{Epoch, NodeId};
 
 const ELECTION_DELAY_MIN: Nanos = Nanos::from_millis(500);
 const ELECTION_JITTER_MS: u64 = 500;
@@ -134,9 +134,7 @@ impl Cluster {
         if self.group.is_some() {
             return Some(primary.id).filter(|_| self.leads_group() && !primary.slots.is_empty());
         }
-        // Nobody gossips about a node without an address, so a replica that returns late hears no FAIL. The voters know.
-        let has_failed = primary.is_failed() || self.has_vanished_for(primary, 1);
-        let may_replace = is_manual || (has_failed && !self.options.no_failover);
+        let may_replace = is_manual || (primary.is_failed() && !self.options.no_failover);
         if !may_replace || primary.slots.is_empty() {
             return None;
         }
@@ -152,10 +150,13 @@ impl Cluster {
     pub fn is_last_resort(&self) -> bool {
         let me = self.members.me();
         let Some(primary) = me.primary.and_then(|id| self.members.get(id)) else { return false };
-        let is_overdue =
-            |(since, policy): (Mono, &ManagementOptions)| self.now.mono.since(since) >= policy.replace_after;
-        let is_gone = self.has_vanished_for(primary, 2)
-            || self.failed_since(primary.id).zip(self.options.management.as_ref()).is_some_and(is_overdue);
+        let patience = match &self.options.management {
+            _ if primary.has_vanished() => Nanos(self.options.node_timeout.0.saturating_mul(2)),
+            Some(policy) => policy.replace_after,
+            None => return false,
+        };
+        let is_gone =
+            self.failed_since(primary.id).is_some_and(|since| self.now.mono.since(since) >= patience);
         let has_copy = |node: &Member| {
             node.id != me.id && !node.no_failover && !node.is_failed() && node.repl_offset > 0
         };
@@ -163,11 +164,6 @@ impl Cluster {
             && primary.is_voter()
             && self.group.is_none()
             && !self.members.replicas_of(primary.id).any(has_copy)
-    }
-
-    fn has_vanished_for(&self, node: &Member, node_timeouts: u64) -> bool {
-        let silence = self.now.mono.since(node.data_received.unwrap_or(self.started));
-        node.has_vanished() && silence.0 / node_timeouts > self.options.node_timeout.0
     }
 
     fn is_data_too_old(&self) -> bool {

@@ -327,6 +327,9 @@ impl Cluster {
         }
         let now = self.now;
         let Some(node) = self.members.get_mut(entry.node) else { return };
+        if node.is_failed() && entry.flags.has(NodeFlags::SUSPECTED) {
+            node.suspected_elsewhere = Some(now.mono);
+        }
         if !is_failing && node.is_healthy() && node.ping_sent.is_none() && node.failure_reports.is_empty() {
             // The sender has heard from the node, so this node can ping it later.
             let pong_ms = u64::from(entry.pong_received_s) * 1_000;

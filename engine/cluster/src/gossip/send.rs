@@ -183,6 +183,18 @@ impl Cluster {
         // Also nodes without an address: only these reports can make them fail.
         let doubted = doubted.filter(|node| self.is_doubted(node) && node.has_joined());
         chosen.extend(doubted.take(doubted_max).map(|node| node.id));
+        // A node that was away has missed the FAIL, and the draw passes over failed nodes without slots or an address.
+        let is_recent = |at: Mono| self.now.mono.since(at) <= self.options.node_timeout;
+        let is_asked_for =
+            |node: &&Member| node.is_failed() && node.suspected_elsewhere.is_some_and(is_recent);
+        let asked_for: Vec<NodeId> = self
+            .members
+            .restless_peers()
+            .filter(is_asked_for)
+            .map(|node| node.id)
+            .filter(|id| !chosen.contains(id))
+            .collect();
+        chosen.extend(asked_for.into_iter().take(doubted_max));
         chosen.iter().filter_map(|id| self.members.get(*id)).map(|node| self.gossip_entry(node)).collect()
     }
 

@@ -97,9 +97,11 @@ impl Cluster {
         match order {
             Order::Replicate(primary) => {
                 self.check_free(&facts)?;
-                self.replicate(primary, true, now)?;
                 // Its answer names its shard, which it may have changed before it knew this node.
                 self.reach(primary);
+                let knows_shard = self.members.get(primary).is_some_and(|node| node.shard.is_some());
+                assume(knows_shard, "this node does not know that shard yet")?;
+                self.replicate(primary, true, now)?;
             }
             Order::JoinGroup(addresses) => {
                 self.check_free(&facts)?;

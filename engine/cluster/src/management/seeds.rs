@@ -120,7 +120,13 @@ impl Cluster {
     /// Sorted. The error has a name without an address, and the addresses of the others.
     fn seed_addresses(&mut self) -> Result<Vec<Address>, (String, Vec<Address>)> {
         let (mut addresses, mut unknown) = (self.management.seeds.known_members.clone(), None);
-        for seed in self.policy().seeds.clone() {
+        // Without a manager, nobody tells a partial mesh of the members that have returned empty.
+        let ports = self.members.me().ports;
+        let listed = self.stranded_group().into_iter().flat_map(|group| &group.listed);
+        let members = listed.filter_map(|(address, _)| address.parse::<Address>().ok());
+        let members = members
+            .map(|it| Address::new(&it.host, it.port.wrapping_add(ports.bus.wrapping_sub(ports.client))));
+        for seed in self.policy().seeds.iter().cloned().chain(members).collect::<Vec<_>>() {
             if seed.host.parse::<IpAddr>().is_ok() {
                 addresses.push(seed);
                 continue;

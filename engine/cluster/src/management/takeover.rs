@@ -10,6 +10,7 @@
 use squall_base::LogLevel;
 use squall_clock::Nanos;
 
+use super::GroupFacts;
 use super::message::Message;
 use super::view::name_of;
 use crate::NodeId;
@@ -46,24 +47,22 @@ impl Cluster {
         }
     }
 
-    pub(super) fn recall_members(&mut self) {
-        let group = self.management.facts.as_ref().and_then(|facts| facts.group.as_ref());
-        let Some(group) = group.filter(|group| !group.knows_primary && !group.is_removed) else { return };
+    /// This node's group, if it has no primary and no manager can help it.
+    pub(super) fn stranded_group(&self) -> Option<&GroupFacts> {
+        let group = self.management.facts.as_ref()?.group.as_ref()?;
         let has_majority = self.members.tally().healthy_voters >= self.members.quorum();
-        let Some(own) = group.address.clone() else { return };
-        if has_majority || !self.ticks.is_multiple_of(TICKS_PER_ROLL_CALL) {
-            return;
-        }
+        (!group.knows_primary && !group.is_removed && !has_majority).then_some(group)
+    }
+
+    pub(super) fn recall_members(&mut self) {
+        let group = self.stranded_group().filter(|_| self.ticks.is_multiple_of(TICKS_PER_ROLL_CALL));
+        let Some(GroupFacts { address: Some(own), listed, .. }) = group.cloned() else { return };
         let shard = self.members.me().shard;
         let is_free = |node: &&Member| {
-            node.has_joined()
-                && node.is_healthy()
-                && node.is_primary()
-                && !node.is_voter()
-                && node.shard != shard
+            node.has_joined() && node.is_primary() && !node.is_voter() && node.shard != shard
         };
         let free = self.members.peers().filter(is_free).map(|node| (node.id, name_of(node)));
-        let is_listed = |address: &String| group.listed.iter().any(|(listed, _)| listed == address);
+        let is_listed = |address: &String| listed.iter().any(|(listed, _)| listed == address);
         for (id, address) in free.filter(|(_, address)| is_listed(address)).collect::<Vec<_>>() {
             self.tell(id, &Message::RejoinGroup(vec![own.clone(), address]));
         }
