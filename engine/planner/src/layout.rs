@@ -124,12 +124,15 @@ impl<'v> Layout<'v> {
     /// Whether the cluster is new, and waits for its nodes, so that their zones can be mixed.
     pub fn awaits_founders(&mut self) -> bool {
         let (joined, expected) = (self.view.nodes.len(), self.view.policy.founding_nodes);
-        let awaits = self.view.founder.is_some() && joined < expected;
-        if awaits {
-            self.plan.warnings.clear();
-            self.wait(format!("{joined} of {expected} nodes have joined"));
-        }
-        awaits
+        let reason = match self.view.founder.map(|founder| &self.view.nodes[founder]) {
+            Some(_) if joined < expected => format!("{joined} of {expected} nodes have joined"),
+            // The others could form all shards without it, and only it can take the first slots.
+            Some(founder) if !founder.is_present() => format!("the founder {} is busy", founder.name),
+            _ => return false,
+        };
+        self.plan.warnings.clear();
+        self.wait(reason);
+        true
     }
 
     /// The founder takes all slots, once its shard has its copies. A single claim cannot conflict with another.

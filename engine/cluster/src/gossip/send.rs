@@ -284,12 +284,27 @@ impl Cluster {
                 // No answer on this link for half the timeout: open a new one before the node is suspected.
                 // The same for a connection that is not established, since the system retries ever less
                 // often. The other link of the pair says nothing about this one.
-                Some(pinged) if now.since(pinged) > half => stuck.extend(node.outbound_link.filter(is_old)),
+                Some(pinged) if now.since(pinged) > half => stuck.extend(
+                    node.outbound_link
+                        .filter(|link| is_old(link) || self.has_lost_its_syn(node, *link, pinged)),
+                ),
                 _ => {}
             }
         }
         silent.into_iter().for_each(|id| self.ping(id, GossipKind::Ping));
         stuck.into_iter().for_each(|link| self.close(link));
+    }
+
+    /// Whether the first new link after an unanswered ping is slow to open. In a partial mesh the node sends nothing
+    /// unasked, so one more lost packet would make it a suspect. Later attempts get their full time, for slow networks.
+    fn has_lost_its_syn(&self, node: &Member, link: BusLink, pinged: Mono) -> bool {
+        let Some(created) = self.links.get(link).map(|link| link.created.mono) else { return false };
+        let fifths = |span: Nanos| span.0.saturating_mul(5) / self.options.node_timeout.0.max(1);
+        let is_first = (2..4).contains(&fifths(created.since(pinged)));
+        self.is_partial_mesh()
+            && !node.outbound_is_open
+            && is_first
+            && fifths(self.now.mono.since(created)) > 0
     }
 
     pub(crate) fn broadcast_published(&mut self, sharded: bool, channel: Bytes, message: Bytes) {

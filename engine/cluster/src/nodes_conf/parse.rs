@@ -71,7 +71,8 @@ impl ParsedConf {
     fn apply_line(&mut self, line: Line) -> Result<(), &'static str> {
         let id = line.node.id;
         let known = |other: &NodeId| self.nodes.get(*other).is_some();
-        if !line.node.primary.iter().all(known) {
+        // Another node may follow one that this node has not met yet.
+        if id == self.nodes.me().id && !line.node.primary.iter().all(known) {
             return Err("its primary is not in the file");
         }
         for (slot, other, is_migrating) in line.open_slots {

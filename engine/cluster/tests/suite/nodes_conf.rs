@@ -45,6 +45,14 @@ fn a_slot_migrating_to_a_forgotten_node_does_not_prevent_the_start() {
     assert!(again.migrating_to(slot).is_none());
 }
 
+/// A handshake can show a replica before its primary.
+#[test]
+fn a_replica_of_an_unknown_node_does_not_prevent_the_start() {
+    let cluster =
+        read(&FROM_REDIS.replace("slave ddc752ae", "slave 00c752ae")).expect("this node writes such files");
+    assert!(cluster.nodes_conf_text().contains("slave 00c752ae"));
+}
+
 #[test]
 fn a_written_file_is_read_again() {
     let cluster = read(FROM_REDIS).expect("a file of redis-server");
@@ -66,7 +74,8 @@ fn an_invalid_file_is_refused_with_its_line() {
     let vars = "\nvars currentEpoch 5 lastVoteEpoch 5\n";
     assert_eq!(refusal(&(lines.replace("myself,", "") + vars)), NodesConfError::NoMyself);
     assert_eq!(refusal(&FROM_REDIS.replace("0-5000", "0-5001")).to_string(), "line 3: a slot has two owners");
-    let unknown_primary = FROM_REDIS.replace("slave ddc752ae", "slave 00c752ae");
+    let unknown_primary =
+        FROM_REDIS.replace("myself,", "").replace("slave ddc752ae", "myself,slave 00c752ae");
     assert_eq!(refusal(&unknown_primary).to_string(), "line 4: its primary is not in the file");
     assert_eq!(refusal(&FROM_REDIS.replace("16383", "16384")).to_string(), "line 1: this is no slot");
 }
