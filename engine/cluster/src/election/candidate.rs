@@ -166,6 +166,18 @@ impl Cluster {
             && !self.members.replicas_of(primary.id).any(has_copy)
     }
 
+    /// Whether no other node of the shard can return with keys: each has lost its disk, or says that it has none.
+    pub fn is_shard_without_keys(&self) -> bool {
+        let me = self.members.me();
+        let is_empty = |node: &Member| {
+            node.is_healthy() && node.data_received.is_some() && !node.is_loading && node.repl_offset == 0
+        };
+        me.primary.and_then(|id| self.members.get(id)).is_some_and(|primary| {
+            let mut siblings = self.members.replicas_of(primary.id).filter(|node| node.id != me.id);
+            primary.has_vanished() && siblings.all(|node| node.has_vanished() || is_empty(node))
+        })
+    }
+
     fn is_data_too_old(&self) -> bool {
         let factor = self.options.replica_validity_factor;
         let Some(since) = self.replication.down_since.filter(|_| factor > 0) else { return false };

@@ -49,7 +49,10 @@ impl Subsystems {
         let has_streamed = assigned_role.is_none() && self.replication.has_streamed();
         *has_synced |= (link_up || has_streamed) && !engine.data.loading;
         if !*has_synced && !engine.data.loading && cluster.is_last_resort() {
-            *has_synced = has_keys_of_shard(engine, cluster);
+            // A file with a history and no keys is the copy of an empty shard, or an old one.
+            let is_empty_copy = engine.data.keyspace.is_empty() && self.replication.has_history();
+            *has_synced =
+                has_keys_of_shard(engine, cluster) || is_empty_copy && cluster.is_shard_without_keys();
         }
         // The stream of a new primary may begin at offset zero, which means "no data" to other nodes.
         let offset = match (self.replication.is_following(), *has_synced) {
