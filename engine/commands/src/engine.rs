@@ -201,6 +201,8 @@ impl Engine {
     pub(crate) fn deliver_notifications(&mut self) {
         for notification in self.data.take_notifications() {
             match notification {
+                // The commands of the append-only file have raised theirs when they were new.
+                Notification::Event { .. } if self.data.loading => {}
                 Notification::Event { name, db, key, .. } if self.comes_of_slot_move(name, db, &key) => {}
                 Notification::Event { name, db, key, subkeys } => {
                     self.publish_event(name, db, &key);

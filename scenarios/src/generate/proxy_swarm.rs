@@ -34,11 +34,16 @@ pub(super) fn add_plain_clients(seed: u64, scenario: &mut Scenario) {
     }
     let rng = &mut seeded_rng(seed, "plain clients", 0);
     let nodes: Vec<String> = scenario.nodes.iter().map(|node| node.get_ref().name.clone()).collect();
+    // A limit of the outage includes the timeouts of the clients that it was made for.
+    let limits_outage =
+        scenario.expectations.iter().any(|expected| expected.get_ref().measure == "longest-outage");
+    let timeouts = scenario.clients.iter().map(|group| group.get_ref().work.timeout.0.as_millis());
+    let timeout_ms = timeouts.max().filter(|_| limits_outage).unwrap_or(2_000);
     let plain = |kind| Workload {
         proxy: true,
         rate: 5.0,
         keys: 16,
-        ..Workload::on_nodes(kind, nodes.clone(), 2_000)
+        ..Workload::on_nodes(kind, nodes.clone(), timeout_ms)
     };
     let (moving, keeps_users) = (moving_slots(scenario), nodes.iter().any(|node| keeps_disk(scenario, node)));
     let user = Workload { own_user: true, reads: 0.7, rate: 10.0, ..plain(WorkloadKind::Counters) };

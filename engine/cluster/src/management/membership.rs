@@ -185,7 +185,8 @@ impl Cluster {
     pub(super) fn learn_member(&mut self, id: NodeId, host: &str, ports: Ports) -> bool {
         if let Some(node) = self.members.get(id) {
             let has_moved = !host.is_empty() && (node.host != host || node.ports != ports);
-            if has_moved && self.is_partial_mesh() && id != self.my_id() && !node.outbound_is_open {
+            let answers_there = node.outbound_is_open && node.dialled_host() == node.host;
+            if has_moved && self.is_partial_mesh() && id != self.my_id() && !answers_there {
                 self.change_address(id, host.to_owned(), ports);
             }
             return false;

@@ -217,6 +217,24 @@ fn a_client_that_waits_gets_no_job_of_the_past_from_a_reload() {
     assert_eq!(world.received(worker), b"*2\r\n$4\r\njobs\r\n$3\r\nnew\r\n");
 }
 
+#[test]
+fn a_reload_raises_no_events() {
+    let mut world = World::new(&[
+        "--appendonly",
+        "yes",
+        "--enable-debug-command",
+        "yes",
+        "--notify-keyspace-events",
+        "KA",
+    ]);
+    let (client, listener) = (world.connect(), world.connect());
+    world.call(client, &["SET", "k", "v"]);
+    world.call(listener, &["PSUBSCRIBE", "*"]);
+    world.send(client, b"DEBUG LOADAOF\r\n");
+    world.advance(Nanos::from_secs(1));
+    assert_eq!((world.reply(client), world.reply(listener)), (Some(ok()), None));
+}
+
 /// The replicas would keep the newer dataset, at the same offset.
 #[test]
 fn an_older_file_is_not_read_beside_replicas() {
