@@ -55,8 +55,8 @@ pub struct RunRecord {
     /// The number of restarted processes.
     pub(crate) restarts: u64,
     /// The final digest of each node.
-    pub(crate) final_datasets: Vec<DatasetSample>,
-    pub(crate) final_data: Option<FinalData>,
+    pub final_datasets: Vec<DatasetSample>,
+    pub final_data: Option<FinalData>,
     /// In a cluster: the final view of each node.
     pub final_views: Vec<ObservedView>,
     /// Keys at a primary in slots that it does not own.

@@ -1,5 +1,8 @@
 //! Calibrations of replication, memory and sites.
 
+use squall_scenarios::run::run_record::RunRecord;
+use squall_sim::Action;
+
 use super::{Calibration, lasting, millis};
 
 /// The bytes of an APPEND with a value of 1000 bytes in the replication stream, of a SELECT, and of a PING.
@@ -137,7 +140,21 @@ pub(super) fn of_sites() -> Vec<Calibration> {
             .send(4_000, "b", "INCR count")
             .script(5_000, "a", large)
             .script(5_000, "b", large)
-            .exactly("reconciled-keys", 1)
-            .exactly("excused", 0),
+            .exactly("reconciled-keys", 1),
+        // Clients count at both sites. The increments that one of them has made meanwhile are lost.
+        sites(20)
+            .line("server.site-log-max-size = '32kb'")
+            .client("v", "kind = 'counters', keys = 1, rate = 10, write_to = ['a']")
+            .client("w", "kind = 'counters', keys = 1, rate = 10, write_to = ['b']")
+            .fault(500, 8_000, "partition", "left = ['a'], right = ['b']")
+            .script(5_000, "a", large)
+            .script(5_000, "b", large)
+            .equal_to_count("excused", missing_increments),
     ]
+}
+
+fn missing_increments(record: &RunRecord) -> u64 {
+    let sent = record.history.iter().filter(|operation| operation.action == Action::Increment).count();
+    let counted: i64 = record.final_data.iter().flat_map(|data| data.counters.values()).sum();
+    sent as u64 - counted as u64
 }
