@@ -104,6 +104,13 @@ impl Engine {
         if self.data.is_held(Hold::Pause) && !session.is_replica() && self.is_paused(request) {
             return Err(Admission::Wait(Hold::Pause));
         }
+        // Messages take no room in a site's log, and a Sentinel's must not wait.
+        if self.data.is_held(Hold::Backpressure)
+            && call.row.sending != Sending::Publish
+            && self.may_write(request)
+        {
+            return Err(Admission::Wait(Hold::Backpressure));
+        }
         if self.lacks_whole_databases_note() && self.may_write(request) {
             self.note_whole_databases();
         }

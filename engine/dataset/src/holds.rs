@@ -20,6 +20,8 @@ pub enum Hold {
     Import,
     /// This site takes no writes yet.
     Site,
+    /// This site has no room for more writes until the connected ones have answered.
+    Backpressure,
     /// A script waits for its next time slice.
     Script,
     /// MIGRATE has sent keys and not deleted them yet.
@@ -105,6 +107,7 @@ impl Dataset {
             Hold::Loading => self.loading,
             Hold::Import => self.config.import_mode,
             Hold::Site => self.site.as_ref().is_some_and(|site| !site.may_write_everywhere()),
+            Hold::Backpressure => self.site.iter().flat_map(|site| &site.ranges).any(|it| it.holds_writes),
             // The engine knows these. Expiry and reads, the writers that ask here, do not wait for them.
             Hold::Script | Hold::KeysInTransit | Hold::Disk | Hold::Slot(_) => false,
         }

@@ -3,7 +3,7 @@
 //! can be the one that the other site has.
 //!
 //! Deleted keys are not bounded by the dataset. So they share a fixed number of rows, which tell only that a key may have
-//! been deleted.
+//! been deleted. So do keys that were deleted as expired. One that was begun anew at that has a second row.
 
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
@@ -20,6 +20,8 @@ const DB_MAX: usize = 255;
 const WRITERS_MAX: usize = 8;
 /// The deleted keys of a database have so many rows for each writer. The next id stands for a flush.
 const DELETION_IDS: u64 = 1 << 16;
+/// The keys that were deleted as expired have so many, after that of the flush.
+const EXPIRY_IDS: u64 = 1 << 10;
 /// The clocks of sites are taken to differ by less.
 const SKEW_MS_MAX: u64 = 600_000;
 
@@ -37,6 +39,14 @@ fn deletion_id(id: u64) -> u64 {
 
 fn flush_id(id: u64) -> u64 {
     id >> 56 << 56 | DELETION_IDS
+}
+
+fn expiry_id(id: u64) -> u64 {
+    flush_id(id) + 1 + id % EXPIRY_IDS
+}
+
+fn renewal_id(id: u64) -> u64 {
+    id ^ 1 << 55
 }
 
 /// Whether the change surely came first. A batch does not name all that its author had seen.
@@ -68,6 +78,16 @@ impl ChangedKeys {
         self.versions(deletion_id(id_of(key))).chain(self.versions(flush_id(id_of(key)))).any(counts)
     }
 
+    /// The batches that have found the key expired, and have begun it anew.
+    pub fn renewals(&self, key: Key<'_>) -> impl Iterator<Item = Version> {
+        self.versions(renewal_id(id_of(key)))
+    }
+
+    /// The batches that may have deleted the key as expired.
+    pub fn expiries(&self, key: Key<'_>) -> impl Iterator<Item = Version> {
+        self.versions(expiry_id(id_of(key)))
+    }
+
     fn versions(&self, id: u64) -> impl Iterator<Item = Version> {
         self.0.candidates(id).filter(move |row| row.0 == id).map(|row| row.1)
     }
@@ -78,8 +98,14 @@ impl ChangedKeys {
     }
 
     pub(crate) fn note(&mut self, batch: &Batch, store: &impl Store) {
-        for effect in batch.effects().filter(|effect| store.owns(effect.key)) {
+        let mut effects = batch.effects().filter(|effect| store.owns(effect.key)).peekable();
+        while let Some(effect) = effects.next() {
             let id = id_of(effect.key);
+            if effect.change == Change::DELETE_EXPIRED {
+                while self.remove_oldest(renewal_id(id)).is_some() {}
+                let is_renewed = effects.peek().is_some_and(|next| next.key == effect.key);
+                self.raise(if is_renewed { renewal_id(id) } else { expiry_id(id) }, batch.version);
+            }
             match effect.change {
                 Change::WithinSite(_) => {}
                 Change::Flush => {

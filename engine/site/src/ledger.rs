@@ -63,6 +63,11 @@ impl Batch {
         learned.write(out);
     }
 
+    /// What its author had seen since its last batch.
+    pub fn learned(&self) -> &VersionVector {
+        &self.learned
+    }
+
     pub fn effects(&self) -> Effects<'_> {
         Effects(Reader(&self.bytes[self.effects_at..]))
     }
@@ -144,7 +149,7 @@ impl Ledger {
     }
 
     /// What a writer had seen at its last batch.
-    pub(crate) fn knew(&self, writer: Writer) -> VersionVector {
+    pub fn knew(&self, writer: Writer) -> VersionVector {
         self.accounts.get(&writer).map(|account| account.knew.clone()).unwrap_or_default()
     }
 
@@ -237,7 +242,7 @@ impl Ledger {
     }
 
     /// The size of those of these batches that are in the log.
-    fn bytes_within(&self, batches: &VersionVector) -> u64 {
+    pub(crate) fn bytes_within(&self, batches: &VersionVector) -> u64 {
         let count = |writer| batches.of(writer).saturating_sub(self.dropped.of(writer)) as usize;
         self.accounts.iter().map(|(writer, account)| account.log.bytes_of(count(*writer))).sum()
     }
@@ -323,7 +328,7 @@ impl Ledger {
         self.writers_of(site).map(Writer::era).max().unwrap_or(0) + 1
     }
 
-    fn writers_of(&self, site: &str) -> impl Iterator<Item = Writer> {
+    pub(crate) fn writers_of(&self, site: &str) -> impl Iterator<Item = Writer> {
         self.accounts.iter().filter(move |(_, account)| account.site == site).map(|(writer, _)| *writer)
     }
 

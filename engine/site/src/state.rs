@@ -74,6 +74,22 @@ impl State {
         self.versions.note(effect, self.open.as_ref().expect("a batch is open").version);
     }
 
+    /// The next batch of a writer that has seen all that is here. The store does not show it, so it has to be merged.
+    pub fn compose<'a>(
+        &self,
+        (writer, site): (Writer, &str),
+        unix_ms: u64,
+        effects: impl Iterator<Item = Effect<'a>>,
+    ) -> Batch {
+        let version = Version { unix_ms, writer, number: self.ledger.seen.of(writer) + 1 };
+        Batch::new(
+            version,
+            if version.number == 1 { site } else { "" },
+            &self.ledger.news_for(writer),
+            effects,
+        )
+    }
+
     /// The size of the open batch.
     pub fn open_bytes(&self) -> usize {
         self.written.len()

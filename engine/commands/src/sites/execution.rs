@@ -58,8 +58,14 @@ impl Engine {
             self.data.delete_expired_namesakes(slots, batch);
         }
         self.data.seal_batch();
+        let orphans = self.data.find_orphans(slots, record);
         self.apply_site_record(slots, record, &self.config.clone().site_id)?;
         self.data.propagate_record(slots, record);
+        if !orphans.is_empty()
+            && let Some(adoption) = self.data.adopt(slots, orphans)
+        {
+            return self.write_site_record(slots, &adoption);
+        }
         if self.data.has_notifications() {
             self.deliver_notifications();
         }

@@ -155,7 +155,7 @@ impl<'a> Author<'a> {
     pub fn replace_as(&mut self, key: Key<'_>, merging: Merging) {
         let entry = self.entry(key);
         let expires = entry.and_then(expiry_of);
-        if let Some(string) = entry.and_then(Entry::string) {
+        if let Some(string) = entry.and_then(Entry::string).filter(|_| merging == Merging::Newest) {
             return self.note(key, Change::Set { bytes: string.as_bytes(&mut itoa::Buffer::new()), expires });
         }
         self.note(key, Change::DELETE);

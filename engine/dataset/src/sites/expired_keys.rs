@@ -1,14 +1,10 @@
 //! Keeps expired keys from coming back. Such a key stays until no site can have prolonged it, and would take the longer
 //! time of any write that it meets meanwhile. So this site deletes it when it must not come back.
-//!
-//! Another site may also delete a key as expired that this one has prolonged in time: on the word of a second primary of
-//! this site, or for want of memory. This site then writes the key anew.
 
-use squall_site::{Batch, Change, Effect, Key, SlotRange, Version};
+use squall_site::{Batch, Change, Effect, Key, SlotRange};
 
 use super::author::Author;
 use super::eviction::begins_anew;
-use super::site::Shared;
 use crate::Dataset;
 
 impl Author<'_> {
@@ -40,41 +36,6 @@ impl Dataset {
         }
     }
 
-    /// Before a batch of another site merges. The write gets the time of the delete, so later values of that site win.
-    pub fn keep_prolonged_keys(&mut self, slots: SlotRange, batch: &Batch) {
-        for Effect { key, .. } in batch.effects().filter(|effect| effect.change == Change::DELETE_EXPIRED) {
-            if !self.has_prolonged(slots, key, batch) {
-                continue;
-            }
-            let is_begun_anew = batch.effects().filter(|effect| effect.key == key).count() > 1;
-            // Unless this site is outdated, the others show its other writes while they lack the key.
-            if self.select_range_of(key) || is_begun_anew {
-                let mut losses = std::mem::take(&mut self.site_mut().losses);
-                losses.keys += 1;
-                losses.keep(self, key, true, self.now.unix_ms().0);
-                self.site_mut().losses = losses;
-            }
-            self.seal_batch();
-            if let Some(mut author) = self.author().filter(|_| !is_begun_anew) {
-                author.now_ms = batch.version.unix_ms;
-                author.replace(key);
-            }
-        }
-    }
-
-    /// Whether this site has given the key a time that still runs, and that the author of the batch had not seen.
-    fn has_prolonged(&self, slots: SlotRange, key: Key<'_>, batch: &Batch) -> bool {
-        let shared = self.site.as_ref().and_then(|site| site.range(slots)?.shared.as_ref());
-        let Some(Shared { state, home, .. }) = shared.filter(|it| it.state.versions.has(key)) else {
-            return false;
-        };
-        let is_own = |by: Version| state.ledger.site_of(by.writer).is_none_or(|site| site == home);
-        state.versions.is_prolonged(key, (batch.version, &state.ledger.knew_at(batch)), is_own)
-            && key.db < self.keyspace.databases()
-            && self.keyspace.db(key.db).contains(key.name)
-            && !self.has_expired(key)
-    }
-
     /// Before DEL: the command finds no expired key, but another site may have prolonged it.
     pub(super) fn delete_expired_among<'a>(&mut self, db: usize, names: impl Iterator<Item = &'a [u8]>) {
         for name in names {
@@ -84,7 +45,7 @@ impl Dataset {
         }
     }
 
-    fn has_expired(&self, key: Key<'_>) -> bool {
+    pub(super) fn has_expired(&self, key: Key<'_>) -> bool {
         key.db < self.keyspace.databases()
             && self.keyspace.db(key.db).lookup(key.name).is_some_and(|it| it.is_expired(self.now.unix_ms()))
     }

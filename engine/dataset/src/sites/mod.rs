@@ -7,7 +7,9 @@
 //! - `elements`: values as elements with names; `keys`: the keyspace while effects merge into it; `definitions`:
 //!   search indexes;
 //! - `edits`: changes within documents, series and the other types of modules; `numbers`: increments;
-//! - `eviction`: keys that only this site drops; `expired_keys`: those that must not come back;
+//!   `orphans`: members whose value another site has emptied and created again;
+//! - `eviction`: keys that only this site drops; `expired_keys`: those that must not come back; `prolonged_keys`:
+//!   those that must;
 //! - `copy`: the dataset of another site; `recovery`, `reconciliation`: this site's writes are added to it;
 //!   `losses`: those that may be lost by that;
 //! - `records`: the records of the replication stream; `check`: comparing two sites; `values`: SITES VALUES.
@@ -28,6 +30,8 @@ mod list_effects;
 mod list_ids;
 mod losses;
 mod numbers;
+mod orphans;
+mod prolonged_keys;
 mod reconciliation;
 mod records;
 mod recovery;

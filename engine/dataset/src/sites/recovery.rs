@@ -3,11 +3,13 @@
 
 use rand_core::Rng;
 use squall_site::{
-    Key, Ledger, Loser, Rebase, Rebaser, Record, Recovery, SlotRange, VersionVector, Writer, run_bytes,
+    Key, Ledger, Loser, Protocol, Rebase, Rebaser, Record, Recovery, SlotRange, VersionVector, Writer,
+    run_bytes,
 };
 
 use super::copy::Received;
 use super::losses::Reconciled;
+use super::prolonged_keys::ExpirySearch;
 use super::reconciliation::Reconciler;
 use super::records::{FindLocalCommand, NO_DATASET};
 use super::site::Shared;
@@ -21,6 +23,7 @@ pub(super) const SLICE_LOG_BYTES: usize = 32 << 10;
 /// How far a [`Recovery`] has come.
 #[derive(Default)]
 pub struct RecoveryProgress {
+    expiries: ExpirySearch,
     stage: Stage,
     reconciled: Reconciled,
     /// How long the next slice has to be, after one with late edits.
@@ -34,23 +37,30 @@ struct Stage {
 }
 
 impl Stage {
-    /// With `token`, the result is a fork by that writer. True when it is complete.
+    /// `token` is a writer that nobody has. With `forks`, the result is a fork by it. True when it is complete.
     fn step(
         &mut self,
         data: &Dataset,
         own: &Shared,
-        (rebase, token): (Option<&Rebase>, Option<Writer>),
+        (rebase, forks, token): (Option<&Rebase>, bool, Writer),
         changes: &mut Changes<'_>,
     ) -> Result<bool, String> {
-        if let (None, Some(writer)) = (rebase, token) {
-            let reconciler = self.reconciler.get_or_insert_with(|| Reconciler::new(writer, own, changes));
+        if forks && rebase.is_none() {
+            let reconciler = self.reconciler.get_or_insert_with(|| Reconciler::new(token, own, changes));
             return reconciler.step(data, own, changes);
         }
         let has_all = catch_up((data, own), rebase, &mut self.rebaser, changes)? && !changes.has_losses();
-        match token.filter(|_| has_all) {
-            Some(writer) if changes.drop_log()? => changes.fork(own, writer).map(|()| true),
-            Some(_) => Ok(false),
-            None => Ok(has_all),
+        if has_all && own.state.ledger.protocol >= Protocol::Third {
+            let Received { data: their_keys, shared: theirs, .. } = &mut *changes.received;
+            their_keys.now = data.now;
+            let adoption =
+                their_keys.adopt_as(token, theirs, &own.home, data.find_orphans_beside(own, theirs));
+            adoption.map_or(Ok(()), |record| changes.make(record))?;
+        }
+        match has_all && forks {
+            true if changes.drop_log()? => changes.fork(own, token).map(|()| true),
+            true => Ok(false),
+            false => Ok(has_all),
         }
     }
 }
@@ -167,13 +177,20 @@ impl Dataset {
             return Ok(Some(Record::FullSyncEnd { keeps_own: true, rebase: rebase.cloned() }));
         }
         let mut copy = std::mem::take(&mut range.copy);
-        let mut changes = Changes::to(copy.received(self, find)?, &mut progress.reconciled, find);
+        let received = copy.received(self, find)?;
+        let is_prepared = matches!(recovery, Recovery::Discard | Recovery::Reconcile)
+            || self.keep_keys_prolonged_beside(
+                slots,
+                (&received.shared, &received.data),
+                &mut progress.expiries,
+            ) && self.site_mut().losses.are_kept();
+        let mut changes = Changes::to(received, &mut progress.reconciled, find);
         changes.bytes_max = SLICE_BYTES.max(progress.run_bytes);
-        let token = recovery.forks().then(|| Writer::new(0, self.rng.next_u64()));
-        let own = self.site.as_ref().and_then(|site| site.range(slots)?.shared.as_ref());
-        let is_complete = match own.filter(|_| *recovery != Recovery::Discard) {
+        let token = Writer::new(0, self.rng.next_u64());
+        let is_complete = match self.shared_of(slots).filter(|_| *recovery != Recovery::Discard) {
             None => Ok(true),
-            Some(own) => progress.stage.step(self, own, (rebase, token), &mut changes),
+            Some(_) if !is_prepared => Ok(false),
+            Some(own) => progress.stage.step(self, own, (rebase, recovery.forks(), token), &mut changes),
         };
         progress.run_bytes = run_bytes(changes.received.put_in_order());
         self.site_mut().losses.absorb(&mut changes.reconciled.losses);

@@ -59,6 +59,8 @@ pub struct SiteRange {
     pub writer: Option<Writer>,
     /// Set by the node: the error for writes, while the range must take none.
     pub refusal: Option<String>,
+    /// Set by the node: writes wait for the other sites.
+    pub holds_writes: bool,
 }
 
 /// What is the same at all sites that have the same batches.
@@ -94,7 +96,14 @@ impl BesideKeys {
 
 impl SiteRange {
     pub fn new(slots: SlotRange) -> SiteRange {
-        SiteRange { slots, shared: None, copy: IncomingCopy::default(), writer: None, refusal: None }
+        SiteRange {
+            slots,
+            shared: None,
+            copy: IncomingCopy::default(),
+            writer: None,
+            refusal: None,
+            holds_writes: false,
+        }
     }
 
     pub fn state(&self) -> Option<&State> {
@@ -196,10 +205,10 @@ impl Site {
         self.all_shared().rev().flat_map(|shared| shared.beside.definitions.clone()).collect()
     }
 
-    /// Whether no request can be refused for the site's sake.
+    /// Whether no request can be refused or held for the site's sake.
     #[inline]
     pub fn serves_all_slots(&self) -> bool {
-        matches!(&self.ranges[..], [only] if only.is_serving() && only.slots.is_all())
+        matches!(&self.ranges[..], [only] if only.is_serving() && !only.holds_writes && only.slots.is_all())
     }
 
     /// Whether the running command may write.
@@ -281,6 +290,10 @@ impl Dataset {
     #[inline]
     pub(super) fn site_mut(&mut self) -> &mut Site {
         self.site.get_or_insert_with(|| Site::new(self.config.cluster_enabled))
+    }
+
+    pub(super) fn shared_of(&self, slots: SlotRange) -> Option<&Shared> {
+        self.site.as_ref()?.range(slots)?.shared.as_ref()
     }
 
     /// The slot that decides the range of a key. `None` outside a cluster.

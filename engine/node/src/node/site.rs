@@ -100,6 +100,7 @@ impl Subsystems {
             site.writers.iter_mut().for_each(|writer| writer.end_slice(self.replication.offset()));
             site.send(engine, &mut self.effects);
         }
+        self.wake_waiters(engine);
     }
 
     /// Begins to send a dataset that another site has asked for, if the snapshot cursor is free.

@@ -2,8 +2,8 @@
 
 use std::fmt::Write as _;
 
-use squall_commands::Engine;
 use squall_commands::sites::SiteRange;
+use squall_commands::{Engine, Hold};
 use squall_site::{Ledger, PeerState, PeerView, Standing, State};
 
 use super::{LOST_VALUES_FILE, SitePrimary, all_ranges, ledger};
@@ -62,6 +62,9 @@ pub(crate) fn lines(engine: &Engine, primary: Option<&SitePrimary>) -> Vec<Strin
         Some(primary) => {
             match (primary.standing(engine), all_ranges(engine).iter().find_map(|it| it.refusal.as_ref())) {
                 (Standing::Serving, Some(refusal)) => format!("{own}, this site, refuses writes: {refusal}"),
+                (Standing::Serving, None) if engine.is_held(Hold::Backpressure) => {
+                    format!("{own}, this site, holds writes back until other sites have answered")
+                }
                 (standing, _) => format!("{own}, this site, {standing}"),
             }
         }

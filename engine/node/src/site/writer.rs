@@ -27,6 +27,8 @@ const WRITTEN_BYTES_PER_SLICE: u64 = 16 << 10;
 const UNTOLD_BYTES_MAX: usize = 1 << 20;
 /// Messages of PUBLISH wait while more than this is on its way to a site.
 const PUBLISH_BACKLOG_BYTES_MAX: usize = 16 << 20;
+/// Writes wait for 15 seconds at most: the time to find a silent site away, and some slow round trips.
+const PATIENCE_TICKS: u32 = 150;
 
 pub(crate) struct RangeWriter {
     pub slots: SlotRange,
@@ -61,6 +63,7 @@ fn options(engine: &Engine) -> Options {
             .filter(|_| config.cluster_enabled)
             .collect(),
         sends_only_safe: !config.group_members.is_empty(),
+        patience_ticks: PATIENCE_TICKS,
     }
 }
 
@@ -99,7 +102,7 @@ impl RangeWriter {
         self.abort_full_sync(engine);
         self.links.close_all(engine, effects);
         if let Some(range) = engine.data.site.as_mut().and_then(|site| site.range_mut(self.slots)) {
-            (range.writer, range.refusal) = (None, None);
+            (range.writer, range.refusal, range.holds_writes) = (None, None, false);
         }
     }
 
@@ -283,6 +286,10 @@ impl RangeWriter {
     pub fn send(&mut self, engine: &mut Engine, effects: &mut Effects) {
         if engine.config.site_refuse_writes {
             self.inform(engine);
+        }
+        let holds_writes = self.exchange.holds_writes(ledger(engine, self.slots));
+        if let Some(range) = engine.data.site.as_mut().and_then(|site| site.range_mut(self.slots)) {
+            range.holds_writes = holds_writes;
         }
         self.has_batches = self.exchange.send_batches(ledger(engine, self.slots));
         self.exchange.send_messages(|to| links::waiting_bytes(effects, to) < PUBLISH_BACKLOG_BYTES_MAX);

@@ -3,7 +3,7 @@
 use squall_clock::Nanos;
 
 use crate::mesh::{A, B, C, Mesh, port, seconds};
-use crate::sites::{assert_at_rest, assert_says, heal, say, sites, start, start_as};
+use crate::sites::{assert_at_rest, assert_says, flat, heal, say, sites, start, start_as};
 
 const LIMIT: u64 = 1 << 20;
 
@@ -18,6 +18,17 @@ pub fn figure(mesh: &mut Mesh, at: usize, field: &str) -> u64 {
     mesh.info(at, field).parse().expect("a number")
 }
 
+/// A write that meets the limit waits until a silent site counts as away.
+pub fn late_reply(mesh: &mut Mesh, at: usize) -> String {
+    for _ in 0..35 {
+        if let Some(reply) = mesh.reply(at) {
+            return flat(&reply);
+        }
+        mesh.run(Nanos::from_millis(100));
+    }
+    panic!("no reply");
+}
+
 /// Runs a command for each of `count` numbers, which is `n` in it. The limit holds meanwhile.
 pub fn repeat(mesh: &mut Mesh, at: usize, count: usize, command: &str) {
     for first in (0..count).step_by(count.min(400)) {
@@ -25,7 +36,7 @@ pub fn repeat(mesh: &mut Mesh, at: usize, count: usize, command: &str) {
             format!("for n = {first}, {first} + math.min({count}, 400) - 1 do redis.call({command}) end");
         mesh.send(at, &["EVAL", &script, "0"]);
         mesh.run(Nanos::from_millis(100));
-        assert_eq!(mesh.reply(at), Some(squall_resp::Value::Null));
+        assert_eq!(late_reply(mesh, at), "nil");
         let used = figure(mesh, at, "site_log_bytes") + figure(mesh, at, "site_version_bytes");
         assert!(used <= figure(mesh, at, "site_log_max_bytes"), "{used}");
     }

@@ -4,7 +4,7 @@ use squall_clock::Nanos;
 use squall_node::LOST_VALUES_FILE;
 
 use crate::mesh::{A, B, C, Mesh, port, seconds};
-use crate::site_limits::{figure, limited, reconcile, repeat};
+use crate::site_limits::{figure, late_reply, limited, reconcile, repeat};
 use crate::sites::{assert_at_rest, assert_says, heal, say, sites, start, start_as};
 
 /// Feeds the file of a site to the plain server `C`, and returns the end of each name there with the reply to `read`.
@@ -231,4 +231,101 @@ fn late_edits_of_a_hot_key_are_put_in_order_once_for_many() {
     let changes = figure(mesh, B, "rdb_changes_since_last_save") - changes;
     assert!((6_000..7_500).contains(&changes), "each ordering counts as one more change: {changes}");
     assert_at_rest(mesh, &[A, B, C]);
+}
+
+#[test]
+fn connected_sites_keep_writes_that_are_longer_than_their_logs() {
+    let mesh = &mut limited(2);
+    let script = "redis.call('SET', ARGV[1], string.rep('x', 1500000)) redis.call('INCR', 'n')";
+    for _ in 0..5 {
+        [A, B].into_iter().for_each(|at| mesh.send(at, &["EVAL", script, "0", &at.to_string()]));
+        assert_eq!([A, B].map(|at| late_reply(mesh, at)), ["nil"; 2]);
+    }
+    reconcile(mesh);
+    assert_eq!(say(mesh, A, "GET n"), "10");
+    assert_eq!([A, B].map(|at| figure(mesh, at, "site_copies")), [0; 2]);
+    assert_at_rest(mesh, &[A, B]);
+}
+
+#[test]
+fn writes_wait_for_a_slow_site_while_edits_fill_the_limit() {
+    let mesh = &mut limited(2);
+    say(mesh, B, "SET k b; CLIENT PAUSE 6000 WRITE");
+    let script = "for n = 1, 8000 do redis.call('ZINCRBY', 'z', 0.1, 'm') end";
+    mesh.call(A, &["EVAL", script, "0"]);
+    assert_eq!([say(mesh, A, "GET k"), say(mesh, A, "PUBLISH channel message")], ["b", "0"]);
+    assert_says(mesh, A, "SITES", "holds writes back");
+    assert_eq!(mesh.try_call(A, &["INCR", "n"]), None);
+    mesh.run(seconds(8));
+    assert_eq!([say(mesh, B, "GET n"), mesh.info(B, "site_copies")], ["1", "0"]);
+    assert_at_rest(mesh, &[A, B]);
+}
+
+#[test]
+fn a_site_that_stays_paused_piles_up_no_writes_and_is_waited_for_15_seconds() {
+    let mesh = &mut limited(2);
+    say(mesh, B, "CLIENT PAUSE 100000 WRITE");
+    let script = "redis.call('SET', 'k', string.rep('x', 900000)) redis.call('INCR', 'n')";
+    let mut waits = 0;
+    for _ in 0..61 {
+        if mesh.try_call(A, &["EVAL", script, "0"]).is_none() {
+            waits += 1;
+            mesh.run(seconds(15));
+            assert_eq!(late_reply(mesh, A), "nil");
+        }
+        mesh.run(Nanos::from_millis(100));
+    }
+    assert!(figure(mesh, B, "total_net_repl_input_bytes") < 40 << 20);
+    assert_eq!(waits, 3, "for its batches, and for each of two full syncs");
+    say(mesh, B, "CLIENT UNPAUSE");
+    reconcile(mesh);
+    assert_eq!(say(mesh, B, "GET n"), "61");
+    assert_at_rest(mesh, &[A, B]);
+}
+
+/// `A` prolongs keys, which expire at `B`. The site `full` overflows its log before they meet again.
+fn prolong_apart(keys: &[&str], before: &str, expired: &str, full: Option<usize>) -> Mesh {
+    let mut whole = limited(2);
+    let mesh = &mut whole;
+    say(mesh, A, before);
+    keys.iter().for_each(|key| _ = say(mesh, A, &format!("EXPIRE {key} 4")));
+    heal(mesh);
+    mesh.isolate(A);
+    keys.iter().for_each(|key| _ = say(mesh, A, &format!("EXPIRE {key} 600")));
+    mesh.run(seconds(4));
+    say(mesh, B, expired);
+    if let Some(at) = full {
+        repeat(mesh, at, 2_000, "'SET', 'filler', string.rep('x', 1000)");
+    }
+    reconcile(mesh);
+    assert_at_rest(mesh, &[A, B]);
+    whole
+}
+
+#[test]
+fn a_prolonged_key_keeps_its_elements_where_another_site_has_begun_it_anew() {
+    for full in [None, Some(A), Some(B)] {
+        let mesh = &mut prolong_apart(
+            &["h", "l", "n", "p", "j"],
+            r#"HSET h a 1 b 1; RPUSH l a; SET n 10; PFADD p a; JSON.SET j $ {"a":1}"#,
+            r#"HSET h b 2; RPUSH l b; INCR n; PFADD p b; JSON.SET j $ {"b":2}"#,
+            full,
+        );
+        let reads = ["HMGET h a b", "LRANGE l 0 -1", "GET n", "PFCOUNT p", "JSON.OBJLEN j"];
+        assert_eq!(reads.map(|read| say(mesh, B, read)), ["1 2", "a b", "11", "2", "2"], "{full:?}");
+        assert_eq!(figure(mesh, B, "site_reconciled_keys"), 0);
+    }
+}
+
+#[test]
+fn a_prolonged_key_that_a_full_site_has_deleted_comes_back() {
+    for full in [None, Some(A), Some(B)] {
+        let frees = "CONFIG SET maxmemory 1; SET other 1; CONFIG SET maxmemory 0";
+        let mesh = &mut prolong_apart(&["session"], "SET session v", frees, full);
+        assert_eq!(
+            [say(mesh, B, "GET session"), mesh.info(B, "site_reconciled_keys")],
+            ["v", "1"],
+            "{full:?}"
+        );
+    }
 }

@@ -8,6 +8,7 @@ use rand_core::{Rng, SeedableRng};
 use squall_clock::Nanos;
 
 use crate::mesh::{A, B, C, Mesh, port, seconds};
+use crate::site_limits::late_reply;
 use crate::sites::{assert_at_rest, heal, say, sites, start, start_as};
 
 /// The number in a variant is the side that it is about: 0 for the left, 1 for the right.
@@ -40,7 +41,7 @@ fn fill(mesh: &mut Mesh, at: usize, command: &str) {
             format!("redis.call('SELECT', 1) for n = {first}, {first} + 499 do redis.call({command}) end");
         mesh.send(at, &["EVAL", &script, "0"]);
         mesh.run(Nanos::from_millis(200));
-        assert_eq!(mesh.reply(at), Some(squall_resp::Value::Null));
+        assert_eq!(late_reply(mesh, at), "nil");
     }
 }
 
@@ -231,14 +232,17 @@ impl Type {
                     2 | 3 => (Write::Remove, self.remove),
                     _ => (Write::None, ""),
                 };
-                // A side that began the key anew would replace it.
                 let list = if write == Write::Remove { &mut removals[side] } else { &mut commands[1 + side] };
                 list.push(filled(pattern, element, amount));
                 if pattern.is_empty() { Write::None } else { write }
             });
             *number = merged(element + 100, writes, self.read.starts_with("JSON"));
         }
-        commands[1..].iter_mut().zip(removals).for_each(|(commands, removals)| commands.extend(removals));
+        // A side that removes first may empty the key, and begin it anew.
+        for (commands, removals) in commands[1..].iter_mut().zip(removals) {
+            let at = [0, commands.len()][rng.next_u32() as usize % 2];
+            commands.splice(at..at, removals);
+        }
         elements
     }
 }

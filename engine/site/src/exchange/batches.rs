@@ -7,6 +7,7 @@ use std::collections::VecDeque;
 
 use super::{Action, Exchange, Peer};
 use crate::ledger::{Batch, Fit, Ledger};
+use crate::log::logged_size;
 use crate::message::{Message, Protocol};
 use crate::record::Record;
 use crate::version_vector::VersionVector;
@@ -93,6 +94,18 @@ impl Exchange {
             }
         }
         has_more
+    }
+
+    /// A sender's window moves on with its log, also while nothing is applied here. Over a new connection it sends only what
+    /// follows on this site's batches.
+    pub(super) fn close_overrun_connections(&mut self) {
+        let is_overrun = |batches: &VecDeque<Batch>| {
+            batches.iter().skip(1).map(|batch| logged_size(&batch.bytes)).sum::<u64>() > 2 * WINDOW_BYTES
+        };
+        let overrun = self.peers.values().filter(|peer| peer.waiting.values().any(is_overrun));
+        for connection in overrun.filter_map(|peer| peer.accepted).collect::<Vec<_>>() {
+            self.close(connection);
+        }
     }
 
     /// The last record has taken so many steps to put late edits in order.

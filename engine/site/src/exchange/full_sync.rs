@@ -162,10 +162,11 @@ impl Exchange {
     }
 
     pub(super) fn request_full_sync(&mut self, ledger: Option<&Ledger>, now: Mono) {
-        for peer in
-            self.peers.values_mut().filter(|it| it.heard_at.is_some_and(|at| now >= at + CONNECTING_TIME))
-        {
-            (peer.stable, peer.will_fork) = (VersionVector::default(), false);
+        for peer in self.peers.values_mut() {
+            peer.is_long_gone = peer.heard_at.is_some_and(|at| now >= at + CONNECTING_TIME);
+            if peer.is_long_gone {
+                (peer.stable, peer.will_fork) = (VersionVector::default(), false);
+            }
         }
         self.shared(ledger).into_iter().for_each(|ledger| self.update_fence(ledger));
         self.break_deadlock();
@@ -311,6 +312,7 @@ impl Exchange {
         let may_serve = self.safe.is_some() && !self.rebases();
         let peer = self.peers.values_mut().find(|peer| peer.wants_full_sync && may_serve)?;
         (peer.wants_full_sync, peer.served) = (false, ledger.seen.clone());
+        peer.snapshot = Some(ledger.seen.clone());
         peer.dialed
     }
 

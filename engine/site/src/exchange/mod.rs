@@ -3,13 +3,14 @@
 //!
 //! - `admission`: whose connections count; `batches`: which batches leave, and when one that came is applied;
 //! - `stability`: when versions and batches are dropped; `full_sync`: founding, joining, and sites that the log does not reach;
-//! - `messages`: PUBLISH; `view`: what an operator is told.
+//! - `backpressure`: when clients wait for the other sites; `messages`: PUBLISH; `view`: what an operator is told.
 //!
 //! The calling contract: after any call, apply each [`Exchange::next_record`] while the dataset may change, call
 //! [`Exchange::send_batches`], and carry out each [`Exchange::next_action`]. A record that founds or replaces the dataset
 //! ends the exchange: close its connections, and begin another one with a new writer.
 
 mod admission;
+mod backpressure;
 mod batches;
 mod full_sync;
 mod messages;
@@ -43,6 +44,8 @@ pub struct Options {
     pub whole_databases: Vec<usize>,
     /// Batches leave only when they are safe. So other sites never see a write that a group has not committed.
     pub sends_only_safe: bool,
+    /// For how many ticks in a row the writes of clients may wait for connected sites.
+    pub patience_ticks: u32,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
@@ -80,6 +83,8 @@ pub struct Exchange {
     /// What other sites know to be at every site. A site that lacks some of it has lost data.
     agreed_elsewhere: VersionVector,
     memory: Memory,
+    /// How many ticks in a row have found the limit full of what connected sites need.
+    congested_ticks: u32,
     /// No new batch leaves, since this site lacks values whose versions another one has dropped.
     is_fenced: bool,
     sync: Option<IncomingSync>,
@@ -114,6 +119,10 @@ struct Peer {
     sent: VersionVector,
     /// What a full sync over `dialed` has.
     served: VersionVector,
+    /// The same, also after that connection has ended.
+    snapshot: Option<VersionVector>,
+    /// It has been silent for longer than it takes to connect.
+    is_long_gone: bool,
     /// The last batch of this writer that went over any earlier connection.
     sent_before: u64,
     /// Batches that came over `accepted` and wait for their causes.
@@ -168,6 +177,7 @@ impl Exchange {
             joins,
             agreed_elsewhere: VersionVector::default(),
             memory: Memory::unlimited(),
+            congested_ticks: 0,
             is_fenced: false,
             sync: None,
             has_broken_sync: false,
@@ -280,11 +290,15 @@ impl Exchange {
         self.may_stabilize = true;
         self.pace.tick();
         let is_new = now.mono < *self.began.get_or_insert(now.mono) + CONNECTING_TIME;
-        let may_fork = self.shared(ledger).is_some_and(|ledger| ledger.is_upgraded());
+        self.congested_ticks =
+            if self.is_congested(ledger) { self.congested_ticks.saturating_add(1) } else { 0 };
+        let waits = |ledger| self.is_patient() && self.awaits_stability(ledger);
+        let may_fork = self.shared(ledger).is_some_and(|ledger| ledger.is_upgraded() && !waits(ledger));
         self.memory.tick(may_fork, is_new, self.peers.values().all(|peer| peer.connected().is_some()));
         if let Some(ledger) = ledger {
             self.take_reports(ledger);
         }
+        self.close_overrun_connections();
         self.request_full_sync(ledger, now.mono);
         self.tell_changes(ledger, now);
         self.send_statuses(ledger, now);

@@ -8,6 +8,8 @@
 //!    them have, none will merge a concurrent batch, so they drop their edits too. The site that is away has to rebase.
 //! 3. If versions stay above the limit, this site forks. All others will have to rebase, so only one of those that are
 //!    connected does it.
+//!
+//! For the sake of connected sites, `backpressure` comes before steps 1 and 3.
 
 use super::{Exchange, Peer};
 use crate::ledger::Ledger;
@@ -49,6 +51,8 @@ pub(super) struct Memory {
     pub bytes_max: u64,
     pub log_bytes_max: u64,
     pub version_bytes: u64,
+    /// The same, also while some are being dropped.
+    last_version_bytes: u64,
     backlog_bytes_max: u64,
     /// How many ticks have found the versions above the limit.
     excess_ticks: u32,
@@ -63,6 +67,19 @@ impl Memory {
 
     pub fn is_half_full(&self, log_bytes: u64) -> bool {
         log_bytes + self.version_bytes > self.bytes_max / 2 || log_bytes > self.log_bytes_max / 2
+    }
+
+    pub fn has_excess(&self) -> bool {
+        self.last_version_bytes > self.bytes_max
+    }
+
+    /// What the versions leave to the log.
+    pub fn log_room_bytes(&self) -> u64 {
+        self.room_beside(self.last_version_bytes)
+    }
+
+    fn room_beside(&self, version_bytes: u64) -> u64 {
+        self.log_bytes_max.min(self.bytes_max - version_bytes.min(self.bytes_max / 8 * 7))
     }
 
     /// A new writer may have taken a dataset with more versions than its limit. If it dropped them before the others have
@@ -143,6 +160,7 @@ impl Exchange {
         let bytes_max = limit_bytes.max(COMMON_LIMIT_BYTES_MIN);
         (self.memory.bytes_max, self.memory.log_bytes_max) = (bytes_max, limit_bytes);
         self.memory.version_bytes = version_bytes.unwrap_or(0);
+        self.memory.last_version_bytes = version_bytes.unwrap_or(self.memory.last_version_bytes);
         if version_bytes.is_some_and(|bytes| bytes <= bytes_max) {
             self.memory.excess_ticks = 0;
         }
@@ -182,7 +200,10 @@ impl Exchange {
     }
 
     /// The connected sites that have all that is stable here, and so go on merging with this one.
-    fn keeping_up<'e>(&'e self, ledger: &'e Ledger) -> impl Iterator<Item = (&'e Peer, &'e Status)> {
+    pub(super) fn keeping_up<'e>(
+        &'e self,
+        ledger: &'e Ledger,
+    ) -> impl Iterator<Item = (&'e Peer, &'e Status)> {
         let connected = self.peers.values().filter_map(|peer| Some((peer, peer.connected()?)));
         connected.filter(|(_, status)| status.seen.covers(&ledger.stable))
     }
@@ -241,7 +262,7 @@ impl Exchange {
 
     /// What keeps the log and the versions within their limit.
     pub(super) fn next_trimming_record(&mut self, ledger: &Ledger) -> Option<Record> {
-        let Memory { bytes_max, log_bytes_max, version_bytes, .. } = self.memory;
+        let Memory { log_bytes_max, version_bytes, .. } = self.memory;
         let (forks, log_bytes) = (self.is_fork_due(ledger), ledger.log_and_backlog_bytes());
         if forks && log_bytes <= TRIMMED_BYTES_MAX {
             let nobody = Writer::new(0, !self.writer.0);
@@ -258,14 +279,13 @@ impl Exchange {
         if let Some(record) = self.next_forcing_record(ledger) {
             return Some(record);
         }
-        let room = if forks { 0 } else { bytes_max - version_bytes.min(bytes_max / 8 * 7) };
-        let excess =
-            log_bytes.checked_sub(room.min(log_bytes_max)).filter(|excess| *excess > 0)? + log_bytes_max / 16;
-        let seen_by_all = self.seen_by_all(ledger);
-        let within = [&ledger.agreed, &seen_by_all]
-            .into_iter()
-            .find(|it| !ledger.dropped.covers(it))
-            .unwrap_or(&ledger.seen);
+        let room = if forks { 0 } else { self.memory.room_beside(version_bytes) };
+        let excess = log_bytes.checked_sub(room).filter(|excess| *excess > 0)? + log_bytes_max / 16;
+        let spare = if self.is_patient() && !forks { self.delivered(ledger) } else { ledger.seen.clone() };
+        let mut seen_by_all = self.seen_by_all(ledger);
+        seen_by_all.intersect(&spare);
+        let within =
+            [&ledger.agreed, &seen_by_all, &spare].into_iter().find(|it| !ledger.dropped.covers(it))?;
         let dropped = ledger.dropping(within, &self.options.site, excess.min(TRIMMED_BYTES_MAX));
         Some(Record::Stable { stable: VersionVector::default(), dropped })
     }

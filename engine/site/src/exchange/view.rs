@@ -194,13 +194,17 @@ impl Exchange {
                 self.tell(&subject, LogLevel::Warning, line);
             }
         }
+        if self.holds_writes(ledger) {
+            let line = "Writes wait for other sites: site-log-max-size is too small for those on their way";
+            self.tell("backpressure", LogLevel::Warning, line.to_owned());
+        }
         let Some(ledger) = ledger else { return };
         let line = if !ledger.agreed.covers(&ledger.dropped) || ledger.agreed != ledger.stable {
             "The log for other sites has reached site-log-max-size: a site that is away will need a whole dataset"
         } else if self.memory.is_half_full(ledger.log_bytes()) {
             "The log for other sites takes more than half of site-log-max-size"
         } else {
-            return drop(self.told.remove("the log"));
+            return ["the log", "backpressure"].into_iter().for_each(|it| drop(self.told.remove(it)));
         };
         self.tell("the log", LogLevel::Warning, line.to_owned());
     }

@@ -4,18 +4,22 @@
 //! logged, to be merged again.
 
 use super::element::{Element, Value};
+use super::name::Name;
+use super::orphans::{Orphans, added_member};
 use super::patches::Patches;
 use super::places::{Mark, Place, Target};
 use crate::codec::{Put, Reader};
 use crate::edit::{Edit, Number, Operation, Segment};
 use crate::effect::{Kind, Step};
 use crate::store::{Content, Key, Store};
-use crate::version_vector::VersionVector;
+use crate::version_vector::{Version, VersionVector};
 
 /// About what is kept of an edit besides its bytes.
 pub(super) const EDIT_BYTES: usize = 160;
 /// Added to a stored flag if `emptied` follows.
 const HAS_EMPTIED: u64 = 2;
+/// The same for `orphans`.
+const HAS_ORPHANS: u64 = 4;
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Edits {
@@ -30,6 +34,8 @@ pub(super) struct Edits {
     remains: Vec<u8>,
     /// The edits with [`Operation::Emptied`] that no other has seen.
     emptied: Vec<Mark>,
+    /// `None` unless the values have replaced one that was emptied.
+    pub orphans: Option<Orphans>,
     has_late_increment: bool,
 }
 
@@ -125,7 +131,13 @@ impl Element {
             true => is_shown && (self.edits.is_some() || stored.store.has(stored.key, stored.name)),
             false => knows_any(knew, self.values.iter()),
         };
-        let Some(edit) = Edit::read(bytes).filter(|_| has_value) else { return false };
+        let Some(edit) = Edit::read(bytes) else { return false };
+        if !has_value {
+            if let Some(orphans) = self.edits.as_mut().and_then(|edits| edits.orphans.as_mut()) {
+                orphans.extend(added_member(&edit).map(|name| (name.into(), mark.version)));
+            }
+            return false;
+        }
         self.hold(|| stored.store.get(stored.key, stored.name));
         let is_shown = is_shown && (is_stable || knows_any(knew, self.shown_values()));
         let edits = self.edits.get_or_insert_default();
@@ -182,7 +194,7 @@ impl Element {
     }
 
     /// Forgets the edits whose values are gone.
-    pub fn drop_orphans(&mut self) {
+    pub fn drop_void_edits(&mut self) {
         if let Some(edits) = &mut self.edits {
             edits.log.retain(|logged| knows_any(&logged.knew, self.values.iter()));
         }
@@ -191,7 +203,7 @@ impl Element {
 
     pub fn drop_values(&mut self) {
         self.values = Vec::new();
-        self.edits.iter_mut().for_each(|edits| edits.log = Vec::new());
+        self.edits.iter_mut().for_each(|edits| (edits.log, edits.orphans) = (Vec::new(), None));
     }
 
     /// Drops the versions of the periods up to `period`. False if none is left.
@@ -215,6 +227,15 @@ impl Edits {
     fn enter(&mut self, edit: &Edit<'_>, mark: Mark) {
         self.seen.raise(mark.version.writer, mark.version.number);
         self.are_ordered |= matches!(edit.operation, Operation::Increment { .. } | Operation::Patch(..));
+        if let Some((orphans, name)) = self.orphans.as_mut().zip(added_member(edit)) {
+            orphans.remove(&name.into());
+        }
+    }
+
+    /// The members that edits have added to the value itself.
+    pub fn added_members(&self) -> impl Iterator<Item = (&Name, Version)> {
+        let members = self.root.names().flat_map(|(_, of_type)| of_type.names());
+        members.filter_map(|(name, place)| Some((name, place.added_by()?)))
     }
 
     /// False if the edit is void.
@@ -266,13 +287,17 @@ impl Edits {
 
     pub fn memory_bytes(&self) -> usize {
         let logged: usize = self.log.iter().map(|it| EDIT_BYTES + it.edit.len()).sum();
-        logged.max(self.root.memory_bytes() + self.patches.memory_bytes())
+        let of_orphans = self.orphans.as_ref().map_or(0, |orphans| orphans.len() * EDIT_BYTES);
+        logged.max(self.root.memory_bytes() + self.patches.memory_bytes()) + of_orphans
     }
 
     pub fn write(&self, out: &mut Vec<u8>) {
         self.root.write(out);
         self.patches.write(out);
-        out.number(u64::from(self.are_ordered) + if self.emptied.is_empty() { 0 } else { HAS_EMPTIED });
+        let has_emptied = if self.emptied.is_empty() { 0 } else { HAS_EMPTIED };
+        out.number(
+            u64::from(self.are_ordered) + has_emptied + self.orphans.as_ref().map_or(0, |_| HAS_ORPHANS),
+        );
         self.seen.write(out);
         out.list(&self.log, |out, logged| {
             logged.mark.write(out);
@@ -282,6 +307,12 @@ impl Edits {
         out.string(&self.remains);
         if !self.emptied.is_empty() {
             out.list(&self.emptied, |out, mark| mark.write(out));
+        }
+        if let Some(orphans) = &self.orphans {
+            out.list(orphans, |out, (name, by)| {
+                out.string(name);
+                by.write(out);
+            });
         }
     }
 
@@ -302,6 +333,10 @@ impl Edits {
             log: from.list(logged)?,
             remains: from.string()?.to_vec(),
             emptied: if flags & HAS_EMPTIED == 0 { Vec::new() } else { from.list(Mark::read)? },
+            orphans: match flags & HAS_ORPHANS {
+                0 => None,
+                _ => Some(from.list(|from| Some((from.string()?.into(), Version::read(from)?)))?),
+            },
             has_late_increment: false,
         })
     }

@@ -104,7 +104,7 @@ impl Element {
 
     pub fn remove_seen(&mut self, author: Author<'_>) {
         self.values.retain(|value| !author.knew.has(value.version));
-        self.drop_orphans();
+        self.drop_void_edits();
     }
 
     /// Takes the content that the store has, before the store shows something else.

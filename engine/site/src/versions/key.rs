@@ -111,6 +111,11 @@ impl KeyVersions {
                 let mut element = Element::of(version, merging, period);
                 // Once this site has edited it, the store has the first content no more.
                 element.hold(|| (kind == Kind::Whole).then(|| Content::of(bytes)));
+                if merging == Merging::First
+                    && let Some(old) = self.elements.get_mut(&(kind, name.into()))
+                {
+                    element.keep_orphans(old.orphans_after_creation(None));
+                }
                 self.elements.insert((kind, name.into()), element);
             }
             Change::Edit { kind, element, stamp, edit } => {
@@ -411,7 +416,10 @@ impl<S: Store> Merge<'_, S> {
 
     /// A put or a removal.
     fn replace(&mut self, element: &mut Element, name: &[u8], change: Change<'_>) {
+        let creates = matches!(change, Change::Put { merging: Merging::First, .. });
+        let orphans = creates.then(|| element.orphans_after_creation(Some(self.author.knew))).flatten();
         element.remove_seen(self.author);
+        element.keep_orphans(orphans);
         element.period = self.period;
         if let Change::Put { bytes, expires, merging, .. } = change {
             element.hold(|| self.store.get(self.key, name));

@@ -9,10 +9,12 @@
 
 mod edits;
 mod element;
+mod gap_buffer;
 mod key;
 mod kinds;
 mod name;
 mod ordered;
+mod orphans;
 mod patches;
 mod places;
 mod sum;
@@ -254,7 +256,7 @@ impl Versions {
         self.edit_bytes
     }
 
-    pub(crate) fn keys(&self) -> impl Iterator<Item = Key<'_>> {
+    pub fn keys(&self) -> impl Iterator<Item = Key<'_>> {
         self.keys.iter().map(Row::key)
     }
 

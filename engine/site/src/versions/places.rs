@@ -12,6 +12,7 @@
 use std::collections::BTreeMap;
 
 use super::edits::EDIT_BYTES;
+use super::gap_buffer::GapBuffer;
 use super::name::Name;
 use super::sum::Sum;
 use crate::codec::{Put, Reader};
@@ -57,7 +58,9 @@ struct Within {
     names: BTreeMap<Name, Place>,
     /// No name was added with a greater stamp.
     last_added: Stamp,
-    items: Vec<Item>,
+    items: GapBuffer<Item>,
+    /// At least so many items at the end are new, shown, and in the order of their stamps, as appends leave them.
+    appended: usize,
     sum: Option<Sum>,
 }
 
@@ -203,6 +206,15 @@ impl Place {
         increments * EDIT_BYTES + places.map(|place| EDIT_BYTES + place.memory_bytes()).sum::<usize>()
     }
 
+    /// The names within it that have edits, and are not removed.
+    pub fn names(&self) -> impl Iterator<Item = (&Name, &Place)> {
+        self.content.iter().flat_map(|within| &within.names).filter(|(_, place)| place.removals.is_empty())
+    }
+
+    pub fn added_by(&self) -> Option<Version> {
+        self.born.map(|mark| mark.version)
+    }
+
     pub fn sum(&mut self) -> Option<&mut Sum> {
         self.content.as_mut()?.sum.as_mut()
     }
@@ -245,10 +257,11 @@ impl Place {
                 place.write(out);
             });
             out.number(within.last_added.0);
-            out.list(&within.items, |out, item| {
+            out.number(within.items.len() as u64);
+            for item in within.items.iter() {
                 item.place.write(out);
                 out.number(item.untouched as u64);
-            });
+            }
             out.list(&within.sum, |out, sum| sum.write(out));
         });
     }
@@ -265,7 +278,8 @@ impl Place {
                 set: from.option(Mark::read).filter(|_| depth <= PATH_MAX)?,
                 names: from.list(|from| Some((from.string()?.into(), Place::read(from, depth + 1)?)))?,
                 last_added: Stamp(from.number()?),
-                items: from.list(item)?,
+                items: from.list::<_, Vec<Item>>(item)?.into(),
+                appended: 0,
                 sum: from.option(Sum::read)?,
             }))
         };
@@ -310,7 +324,7 @@ impl Within {
     }
 
     fn fill(&mut self, gap: &Gap, place: Place) {
-        if let Some(before) = self.items[..gap.index].last_mut() {
+        if let Some(before) = self.items.before_mut(gap.index) {
             before.untouched -= gap.untouched;
         }
         self.items.insert(gap.index, Item { place, untouched: gap.untouched });
@@ -319,16 +333,17 @@ impl Within {
     /// The item that had so many behind it for an author, and how many it has now.
     fn item(&mut self, behind: usize, knew: &VersionVector) -> (&mut Place, usize) {
         let Gap { index, untouched, shown } = self.gap(behind + 1, knew);
+        self.appended = self.appended.min(shown.saturating_sub(1));
         let Some(untouched) = untouched.checked_sub(1) else {
-            let place = &mut self.items[index].place;
+            let place = &mut self.items.before_mut(index + 1).expect("the walk has passed it").place;
             let shown = shown - usize::from(place.removals.is_empty());
             return (place, shown);
         };
         self.fill(&Gap { index, untouched, shown }, Place::default());
-        if let Some(before) = self.items[..index].last_mut() {
+        if let Some(before) = self.items.before_mut(index) {
             before.untouched -= 1;
         }
-        (&mut self.items[index].place, shown - 1)
+        (&mut self.items.before_mut(index + 1).expect("it was just filled in").place, shown - 1)
     }
 
     fn insert(
@@ -339,8 +354,8 @@ impl Within {
         knew: &VersionVector,
         target: &mut impl Target,
     ) -> bool {
-        let mut gap = self.gap(behind, knew);
-        while let Some(next) = self.items[..gap.index].last()
+        let mut gap = if behind == 0 { self.gap_among_appended(mark) } else { self.gap(behind, knew) };
+        while let Some(next) = self.items.before(gap.index)
             && next.untouched == gap.untouched
             && is_later(next.place.born, mark)
         {
@@ -351,14 +366,36 @@ impl Within {
         edit.path.push(Segment::FromEnd(gap.shown));
         let is_inserted = target.edit(&edit);
         if is_inserted {
+            let is_in_order = behind == 0 && self.items.len() - gap.index <= self.appended;
+            self.appended = if is_in_order { self.appended + 1 } else { self.appended.min(gap.shown) };
             self.fill(&gap, Place { born: Some(mark), ..Place::default() });
         }
         is_inserted
     }
 
+    /// Passes the appended items that are later than an append, by bisection.
+    fn gap_among_appended(&mut self, mark: Mark) -> Gap {
+        let len = self.items.len();
+        let born = |behind: usize| {
+            let item = self.items.before(len - behind)?;
+            item.place.born.filter(|_| item.untouched == 0 && item.place.removals.is_empty())
+        };
+        while let Some(next) = born(self.appended).filter(|next| next.rank() > mark.rank())
+            && self.appended.checked_sub(1).is_none_or(|first| is_later(born(first), next))
+        {
+            self.appended += 1;
+        }
+        let (mut later, mut later_max) = (0, self.appended);
+        while later < later_max {
+            let middle = later.midpoint(later_max);
+            if is_later(born(middle), mark) { later = middle + 1 } else { later_max = middle }
+        }
+        Gap { index: len - later, untouched: 0, shown: later }
+    }
+
     fn drop_items_until(&mut self, period: u64) {
         let mut kept: Vec<Item> = Vec::new();
-        for mut item in std::mem::take(&mut self.items) {
+        for mut item in std::mem::take(&mut self.items).into_items() {
             // A tombstone stays while it keeps inserts from passing the item before it.
             let shields = kept.last().is_some_and(|it| it.untouched == 0 && it.place.born.is_some());
             let is_gone = item.place.drop_until(period) && !shields;
@@ -368,6 +405,6 @@ impl Within {
                 before.untouched += item.untouched + usize::from(!is_gone);
             }
         }
-        self.items = kept;
+        (self.items, self.appended) = (kept.into(), 0);
     }
 }

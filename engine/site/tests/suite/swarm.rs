@@ -104,6 +104,8 @@ impl World {
                 databases: 1,
                 whole_databases: Vec::new(),
                 sends_only_safe: rng.next_u32() % 5 == 0,
+                // These writers do not wait, so logs overflow only after it.
+                patience_ticks: seed as u32 % 2 * 3,
             };
             let exchange = Exchange::new(options.clone(), Writer::new(0, rng.next_u64()), None);
             let memory = match story {

@@ -91,6 +91,12 @@ impl<'a> Editor<'a> {
 }
 
 impl Edits {
+    pub(super) fn add_member(&mut self, document: &Document, name: &[u8]) -> Option<()> {
+        let text = text_of(&Document::copy(document.value().member(name)?.1));
+        self.push(Type::Document, &[Segment::Name(name)], Operation::Add(&text, 0));
+        Some(())
+    }
+
     /// Adds the members of `other` to `own`, in objects of any depth. `None` unless both are objects.
     pub(super) fn add_members<'a>(
         &mut self,

@@ -213,6 +213,21 @@ pub(super) fn to_unite(entry: &Entry, mut value: Value) -> Option<Vec<Vec<u8>>> 
     edits.list
 }
 
+/// The edit that adds a member of this value to another one.
+pub(super) fn to_add(entry: &Entry, name: &[u8]) -> Option<Vec<u8>> {
+    let mut edits = Edits { list: Some(Vec::new()), fit_one_value: false };
+    match Type::of(entry.data_type())? {
+        Type::Document => edits.add_member(entry.collection::<Document>()?, name)?,
+        Type::VectorSet => edits.put_vector(entry.collection::<VectorSet>()?, name, vector_set::CANDIDATES),
+        Type::Array => {
+            let index = number_in(name)?;
+            edits.put_in_array(index, &entry.collection::<Array>()?.get(index)?.to_vec());
+        }
+        Type::Series | Type::Bloom | Type::CountMin => {}
+    }
+    edits.list?.pop()
+}
+
 /// The keyspace event of an edit.
 pub(super) fn event_of(kind: Kind, edit: &[u8]) -> Option<(EventClass, &'static str)> {
     let Edit { path, operation } = Edit::read(edit)?;

@@ -12,7 +12,7 @@ use squall_store::{EncodingLimits, Projection, Quantization, StoredVector, Vecto
 use super::{Edits, Type};
 
 /// For the elements of a concurrent set, whose EF is not known.
-const CANDIDATES: usize = 200;
+pub(super) const CANDIDATES: usize = 200;
 
 impl Edits {
     /// After the change. `candidates` is the EF of VADD.

@@ -1,0 +1,58 @@
+//! Backpressure. At its limit a site drops nothing that a connected site still needs for merging, and makes its clients wait
+//! instead. A site that brings no relief in time is treated like one that is away.
+
+use super::{Exchange, Peer};
+use crate::ledger::Ledger;
+use crate::message::Protocol;
+use crate::version_vector::VersionVector;
+
+impl Peer {
+    /// The batches that it has, or gets by a full sync. The end of that closes its connections for a moment.
+    fn will_have(&self) -> Option<VersionVector> {
+        let is_syncing = self.snapshot.is_some() && !self.is_long_gone;
+        let status = self.connected().filter(|it| it.origin.is_some());
+        let mut seen = status.or(self.status.as_deref().filter(|_| is_syncing))?.seen.clone();
+        self.snapshot.iter().for_each(|snapshot| seen.unite(snapshot));
+        Some(seen)
+    }
+}
+
+impl Exchange {
+    /// Whether the writes of clients have to wait.
+    pub fn holds_writes(&self, ledger: Option<&Ledger>) -> bool {
+        self.is_patient() && self.is_congested(ledger)
+    }
+
+    pub(super) fn is_patient(&self) -> bool {
+        self.congested_ticks < self.options.patience_ticks
+    }
+
+    pub(super) fn is_congested(&self, ledger: Option<&Ledger>) -> bool {
+        let Some(ledger) = self.shared(ledger) else { return false };
+        let (bytes_max, log_bytes) = (self.memory.log_room_bytes() / 4 * 3, ledger.log_and_backlog_bytes());
+        // Edits go only after a write that each absent site surely lacks.
+        let needs_a_write = |peer: &Peer| peer.left_at.as_ref().is_some_and(|had| had.covers(&ledger.seen));
+        log_bytes > bytes_max && log_bytes - ledger.bytes_within(&self.delivered(ledger)) > bytes_max
+            || self.awaits_stability(ledger) && !self.peers.values().any(needs_a_write)
+    }
+
+    /// Whether the versions are above the limit, and will go once the connected sites have answered.
+    pub(super) fn awaits_stability(&self, ledger: &Ledger) -> bool {
+        self.memory.has_excess()
+            && ledger.protocol >= Protocol::Third
+            && self.keeping_up(ledger).next().is_some()
+    }
+
+    /// All batches but those of this site that are yet to reach a site which takes them from the log.
+    pub(super) fn delivered(&self, ledger: &Ledger) -> VersionVector {
+        let own = || ledger.writers_of(&self.options.site);
+        let is_reached = |has: &VersionVector| own().all(|it| has.of(it) >= ledger.dropped.of(it));
+        let mut delivered = ledger.seen.clone();
+        for mut has in self.peers.values().filter_map(Peer::will_have).filter(is_reached) {
+            let others = ledger.seen.iter().filter(|(it, _)| ledger.site_of(*it) != Some(&self.options.site));
+            others.for_each(|(writer, number)| has.raise(writer, number));
+            delivered.intersect(&has);
+        }
+        delivered
+    }
+}
