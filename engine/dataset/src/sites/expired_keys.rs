@@ -8,11 +8,13 @@ use super::eviction::begins_anew;
 use crate::Dataset;
 
 impl Author<'_> {
-    /// Whether this site has written a value of the key that is not stable.
-    fn has_written(&self, key: Key<'_>) -> bool {
+    /// Whether this site has written a value of the key that the author of the batch had not seen. The batch itself removes
+    /// the others, and a second delete would keep a site that has prolonged the key from bringing it back.
+    fn has_written_beside(&self, key: Key<'_>, batch: &Batch) -> bool {
         let (state, home) = (&self.shared.state, &self.shared.home);
         let is_own = |writer| state.ledger.site_of(writer).is_none_or(|site| site == home);
-        state.versions.values(key).iter().any(|(.., value)| is_own(value.version.writer))
+        let knew = state.ledger.knew_at(batch);
+        state.versions.values(key).iter().any(|(.., it)| is_own(it.version.writer) && !knew.has(it.version))
     }
 }
 
@@ -29,7 +31,7 @@ impl Dataset {
                 && self.is_in(slots, key)
                 && self.has_expired(key)
                 && self.select_range_of(key)
-                && self.author().is_some_and(|author| author.has_written(key))
+                && self.author().is_some_and(|author| author.has_written_beside(key, batch))
             {
                 self.delete_expired_now(key);
             }

@@ -329,3 +329,22 @@ fn a_prolonged_key_that_a_full_site_has_deleted_comes_back() {
         );
     }
 }
+
+#[test]
+fn a_prolonged_key_comes_back_although_its_first_site_has_heard_of_the_expiry() {
+    for (first, full) in [(A, C), (C, A)] {
+        let mesh = &mut sites(3);
+        say(mesh, first, "SET session v EX 3");
+        mesh.isolate(B);
+        say(mesh, B, "EXPIRE session 600");
+        mesh.run(seconds(4));
+        say(mesh, full, "CONFIG SET maxmemory 1; SET other 1; CONFIG SET maxmemory 0");
+        mesh.run(seconds(1));
+        mesh.isolate(full);
+        mesh.servers[B].isolated = false;
+        mesh.run(seconds(4));
+        reconcile(mesh);
+        assert_eq!(say(mesh, A, "GET session"), "v", "{first}");
+        assert_at_rest(mesh, &[A, B, C]);
+    }
+}
