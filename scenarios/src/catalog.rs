@@ -229,6 +229,7 @@ pub const BUILTIN_SCENARIOS: &[BuiltinScenario] = entries![
     "site-busiest-is-cut-off",
     "site-edits-fill-the-limit",
     "site-edits-outrun-slow-links",
+    "site-paused-while-edits-fill-the-limit",
     "site-both-logs-overflow",
     "site-late-clock-changes-a-key",
     "site-copy-beside-a-far-site",
