@@ -23,6 +23,10 @@ impl Cluster {
             Message::Light(published) => {
                 *self.messages_received.entry(published.kind()).or_default() += 1;
                 let now = self.now.mono;
+                // The greeting came before this node knew the sender, and only a new link brings another one.
+                if self.is_partial_mesh() && self.links.get(link).is_some_and(|link| link.node.is_none()) {
+                    return self.close(link);
+                }
                 // Later messages may have come over the sender's new link.
                 let known =
                     self.links.get(link).filter(|_| !self.links.is_replaced(link)).and_then(|link| link.node);

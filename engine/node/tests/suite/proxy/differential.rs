@@ -52,7 +52,7 @@ struct Received {
 #[test]
 fn generated_sessions_cannot_tell_the_proxy_from_one_server() {
     let seeds = if std::env::var_os("SQUALL_LONG").is_some() { 300 } else { 4 };
-    let only = std::env::var("SQUALL_SEED").ok().map(|seed| seed.parse().expect("a seed is a number"));
+    let only = std::env::var_os("SQUALL_SEED").and_then(|seed| seed.to_str()?.parse().ok());
     for seed in only.map_or(1..=seeds, |seed| seed..=seed) {
         let mut comparison = Comparison::new(seed);
         (0..ROUNDS).for_each(|_| comparison.play_round());
