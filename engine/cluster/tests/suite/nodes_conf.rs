@@ -74,9 +74,8 @@ fn an_invalid_file_is_refused_with_its_line() {
     let vars = "\nvars currentEpoch 5 lastVoteEpoch 5\n";
     assert_eq!(refusal(&(lines.replace("myself,", "") + vars)), NodesConfError::NoMyself);
     assert_eq!(refusal(&FROM_REDIS.replace("0-5000", "0-5001")).to_string(), "line 3: a slot has two owners");
-    let unknown_primary =
-        FROM_REDIS.replace("myself,", "").replace("slave ddc752ae", "myself,slave 00c752ae");
-    assert_eq!(refusal(&unknown_primary).to_string(), "line 4: its primary is not in the file");
+    let own_line = FROM_REDIS.lines().nth(3).unwrap().replace("slave", "myself,slave");
+    assert_eq!(refusal(&(own_line + vars)).to_string(), "line 1: its primary is not in the file");
     assert_eq!(refusal(&FROM_REDIS.replace("16383", "16384")).to_string(), "line 1: this is no slot");
 }
 
