@@ -10,7 +10,7 @@ use super::swarm::{expect_zero, pick, unspanned};
 use crate::format::file::{Bound, ClusterSpec, Expectation, Scenario, Setting};
 
 /// Writes have been acknowledged for several times as long before the cut, so an emptied shard exceeds this.
-const LOST_WINDOW_MAX: &str = "2s";
+pub(super) const LOST_WINDOW_MAX: &str = "2s";
 const DOWNTIME_MAX_MS: u64 = 3_000;
 /// By then the others have long stopped speaking of a failure.
 const LATE_MS: u64 = 6_000;

@@ -9,7 +9,7 @@ use squall_sim::random::{below, chance, seeded_rng};
 use squall_sim::{Fault, FaultStep, Size, Span, Workload, WorkloadKind};
 
 use super::cluster_swarm::{client_groups, configuration, faults, scenario_of};
-use super::correlated::{delay_returns, loss_limit, lost_window_limit, power_cut};
+use super::correlated::{LOST_WINDOW_MAX, delay_returns, loss_limit, lost_window_limit, power_cut};
 use super::group_swarm::breaks_promise;
 use super::swarm::{expect_zero, family_of, links, pick, unspanned};
 use super::templates::ClusterDraft;
@@ -277,17 +277,15 @@ fn correlated_failure(rng: &mut ChaCha8Rng, draft: &mut ClusterDraft, nodes: &[S
     };
     // All nodes have started by then.
     let at = LASTING_MS - 3_500 + below(rng, 2_000);
-    let (mut wiped, mut limit) = (machines[..wiped].to_vec(), loss_limit(spec));
-    let is_worse = chance(rng, 0.3);
-    let mut steps = if is_worse && !spec.groups {
-        limit = lost_window_limit("4s");
-        successor_returns_empty(rng, at)
-    } else {
-        if is_worse {
+    let mut wiped = machines[..wiped].to_vec();
+    let (mut steps, limit) = match (chance(rng, 0.3), spec.groups) {
+        (false, _) => (power_cut(rng, at, &wiped, &machines), loss_limit(spec)),
+        (true, false) => (successor_returns_empty(rng, at), lost_window_limit("4s")),
+        // A group that loses most of its disks may lose its last writes.
+        (true, true) => {
             wiped.push(pick(rng, nodes).clone());
-            limit = loss_limit(ClusterSpec { groups: false, ..spec });
+            (power_cut(rng, at, &wiped, &machines), lost_window_limit(LOST_WINDOW_MAX))
         }
-        power_cut(rng, at, &wiped, &machines)
     };
     draft.lasting = Span::from_millis(at + 6_000 + delay_returns(rng, &mut steps));
     draft.faults.extend(steps);

@@ -124,8 +124,7 @@ impl Cluster {
         let ports = self.members.me().ports;
         let listed = self.stranded_group().into_iter().flat_map(|group| &group.listed);
         let members = listed.filter_map(|(address, _)| address.parse::<Address>().ok());
-        let members = members
-            .map(|it| Address::new(&it.host, it.port.wrapping_add(ports.bus.wrapping_sub(ports.client))));
+        let members = members.map(|it| Address::new(&it.host, ports.bus_port_for(it.port)));
         for seed in self.policy().seeds.iter().cloned().chain(members).collect::<Vec<_>>() {
             if seed.host.parse::<IpAddr>().is_ok() {
                 addresses.push(seed);

@@ -143,6 +143,13 @@ pub struct Ports {
     pub other_client: u16,
 }
 
+impl Ports {
+    /// The bus port of a node with this client port, if the two lie as far apart as these.
+    pub fn bus_port_for(self, client: u16) -> u16 {
+        client.wrapping_add(self.bus.wrapping_sub(self.client))
+    }
+}
+
 /// What a message says of a third node.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct GossipEntry {

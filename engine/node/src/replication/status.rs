@@ -104,11 +104,6 @@ impl Replication {
         }
     }
 
-    /// Whether the dataset has a replication id and an offset.
-    pub fn has_history(&self) -> bool {
-        self.primary.position().is_some()
-    }
-
     pub fn may_have_lost_disk(&self, now: Mono) -> bool {
         self.upstream.is_none()
             && self.empty_start.as_ref().is_some_and(|start| start.may_have_lost_disk(now))

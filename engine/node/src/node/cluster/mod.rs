@@ -50,7 +50,7 @@ impl Subsystems {
         *has_synced |= (link_up || has_streamed) && !engine.data.loading;
         if !*has_synced && !engine.data.loading && cluster.is_last_resort() {
             // A file with a history and no keys is the copy of an empty shard, or an old one.
-            let is_empty_copy = engine.data.keyspace.is_empty() && self.replication.has_history();
+            let is_empty_copy = engine.data.keyspace.is_empty() && self.replication.position().is_some();
             *has_synced =
                 has_keys_of_shard(engine, cluster) || is_empty_copy && cluster.is_shard_without_keys();
         }

@@ -43,9 +43,8 @@ impl Subsystems {
         let me = cluster.myself();
         let knows_cluster = me.slots.len() == SLOT_COUNT
             || cluster.members().any(|node| node.id != me.id && node.shard != me.shard && node.is_voter());
-        let (shard, bus_offset) = (me.shard, me.ports.bus.wrapping_sub(me.ports.client));
+        let (my_id, shard, ports) = (me.id, me.shard, me.ports);
         // Gossip about its former id can make a member known to all, while it knows nobody and so dials nobody.
-        let my_id = me.id;
         let is_stranded = |node: &Member| {
             let is_idle = node.is_primary() && node.slots.is_empty();
             node.id != my_id && node.has_joined() && is_idle && node.inbound_link.is_none()
@@ -71,7 +70,7 @@ impl Subsystems {
             // The name of a host is none of the cluster's addresses.
             if !is_known
                 && host.parse::<IpAddr>().is_ok()
-                && let Err(reason) = cluster.meet(&host, port, port.wrapping_add(bus_offset), engine.data.now)
+                && let Err(reason) = cluster.meet(&host, port, ports.bus_port_for(port), engine.data.now)
             {
                 self.effects.warning(format!("The member {host}:{port} cannot join the cluster: {reason}"));
             }
