@@ -150,6 +150,7 @@ fn merges(comparison: &Comparison<'_>) -> Result<Table, Failure> {
         (&["ZADD", "k", "0", "m"][..], &["ZINCRBY", "k", "0.1", "m"][..]),
         (&["SETRANGE", "k", "99", "x"], &["APPEND", "k", "#"]),
         (&["JSON.SET", "k", "$", "[]"], &["JSON.ARRAPPEND", "k", "$", "1"]),
+        (&["JSON.SET", "k", "$", "[]"], &["JSON.ARRINSERT", "k", "$", "0", "1"]),
     ] {
         let [_, few] = write_and_merge(comparison, first, command, HOT_WRITES)?;
         let [_, many] = write_and_merge(comparison, first, command, 10 * HOT_WRITES)?;

@@ -9,7 +9,7 @@
 
 mod edits;
 mod element;
-mod gap_buffer;
+mod items;
 mod key;
 mod kinds;
 mod name;
@@ -17,6 +17,7 @@ mod ordered;
 mod orphans;
 mod patches;
 mod places;
+mod ranks;
 mod sum;
 
 use std::collections::BTreeMap;
@@ -288,6 +289,17 @@ impl Versions {
     /// Whether this site may send an edit of an element in place of its result.
     pub fn is_editable(&self, key: Key<'_>, kind: Kind, element: &[u8]) -> bool {
         self.find(key).and_then(|form| form.with_element(kind, element, Element::is_held)).unwrap_or(true)
+    }
+
+    /// Looks at the values that an element shows. `None` if it has no versions.
+    pub fn with_shown_values<R>(
+        &self,
+        key: Key<'_>,
+        kind: Kind,
+        element: &[u8],
+        look: impl FnOnce(&[&Value]) -> R,
+    ) -> Option<R> {
+        self.find(key)?.with_element(kind, element, |it| look(&it.shown_values().collect::<Vec<_>>()))
     }
 
     /// Whether an author has seen any value of an element that the store has.

@@ -12,8 +12,9 @@
 use std::collections::BTreeMap;
 
 use super::edits::EDIT_BYTES;
-use super::gap_buffer::GapBuffer;
+use super::items::{Gap, Item, Items};
 use super::name::Name;
+use super::ranks::Ranks;
 use super::sum::Sum;
 use crate::codec::{Put, Reader};
 use crate::edit::{Edit, Number, Operation, PATH_MAX, Segment, Stamp};
@@ -46,8 +47,8 @@ pub(super) type Rank = (Stamp, Writer);
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Place {
-    born: Option<Mark>,
-    removals: Vec<Mark>,
+    pub born: Option<Mark>,
+    pub removals: Vec<Mark>,
     content: Option<Box<Within>>,
 }
 
@@ -58,27 +59,10 @@ struct Within {
     names: BTreeMap<Name, Place>,
     /// No name was added with a greater stamp.
     last_added: Stamp,
-    items: GapBuffer<Item>,
-    /// At least so many items at the end are new, shown, and in the order of their stamps, as appends leave them.
-    appended: usize,
+    /// Of the names that are new and not removed. Made when one is added late.
+    ranks: Option<Box<Ranks>>,
+    items: Items,
     sum: Option<Sum>,
-}
-
-#[derive(Clone, Debug, Default)]
-struct Item {
-    place: Place,
-    /// How many items without edits follow it, up to the next one with edits or the end.
-    untouched: usize,
-}
-
-/// Where a walk from the end of a sequence has stopped.
-struct Gap {
-    /// The items from this one on are behind it.
-    index: usize,
-    /// So many untouched ones after the item before `index` are behind it, too.
-    untouched: usize,
-    /// How many items behind it are shown.
-    shown: usize,
 }
 
 impl Mark {
@@ -131,7 +115,13 @@ impl Place {
                 (Segment::FromEnd(behind), Operation::Insert(_)) if at + 1 == len => {
                     return within.insert(behind, edit, mark, knew, target);
                 }
-                (Segment::Name(name), _) => within.names.entry(name.into()).or_default(),
+                (Segment::Name(name), operation) => {
+                    let member = within.names.entry(name.into()).or_default();
+                    if at + 1 == len && operation == Operation::Remove && is_known(member.born, knew) {
+                        member.leave(&mut within.ranks);
+                    }
+                    member
+                }
                 (Segment::FromEnd(behind), _) => {
                     let (item, shown) = within.item(behind, knew);
                     edit.path[at] = Segment::FromEnd(shown);
@@ -183,27 +173,26 @@ impl Place {
             steps += sum.put_in_order();
             target.set_number(path, sum.total);
         }
-        let items = within.items.iter_mut().rev().map(|item| {
-            let segment = Segment::FromEnd(behind + item.untouched);
-            behind += item.untouched + usize::from(item.place.removals.is_empty());
-            (segment, &mut item.place)
-        });
-        for (segment, place) in
-            within.names.iter_mut().map(|(name, it)| (Segment::Name(name), it)).chain(items)
-        {
+        let mut visit = |segment, place: &'p mut Place| {
             path.push(segment);
             steps += place.put_in_order(path, target);
             path.pop();
-        }
+        };
+        within.names.iter_mut().for_each(|(name, place)| visit(Segment::Name(name), place));
+        within.items.for_each_from_end(&mut |item| {
+            let segment = Segment::FromEnd(behind + item.untouched);
+            behind += item.untouched + usize::from(item.place.removals.is_empty());
+            visit(segment, &mut item.place);
+        });
         steps
     }
 
     /// About what the edits within it take.
     pub fn memory_bytes(&self) -> usize {
         let Some(within) = &self.content else { return 0 };
-        let places = within.names.values().chain(within.items.iter().map(|item| &item.place));
-        let increments = within.sum.as_ref().map_or(0, |sum| sum.increments.len());
-        increments * EDIT_BYTES + places.map(|place| EDIT_BYTES + place.memory_bytes()).sum::<usize>()
+        let mut bytes = within.sum.as_ref().map_or(0, |sum| sum.increments.len()) * EDIT_BYTES;
+        within.items.for_each(&mut |item| bytes += EDIT_BYTES + item.place.memory_bytes());
+        bytes + within.names.values().map(|place| EDIT_BYTES + place.memory_bytes()).sum::<usize>()
     }
 
     /// The names within it that have edits, and are not removed.
@@ -219,6 +208,15 @@ impl Place {
         self.content.as_mut()?.sum.as_mut()
     }
 
+    /// `None` unless it is new, and not removed.
+    fn rank(&self) -> Option<Rank> {
+        self.born.filter(|_| self.removals.is_empty()).map(|born| born.rank())
+    }
+
+    fn leave(&self, ranks: &mut Option<Box<Ranks>>) {
+        ranks.iter_mut().zip(self.rank()).for_each(|(ranks, rank)| ranks.remove(rank));
+    }
+
     fn is_there_for(&self, knew: &VersionVector) -> bool {
         self.removals.is_empty() && is_known(self.born, knew)
     }
@@ -229,7 +227,7 @@ impl Place {
         is_open.then(|| &mut **self.content.get_or_insert_default())
     }
 
-    fn was_shown_to(&self, knew: &VersionVector) -> bool {
+    pub fn was_shown_to(&self, knew: &VersionVector) -> bool {
         is_known(self.born, knew) && !self.removals.iter().any(|removal| knew.has(removal.version))
     }
 
@@ -240,6 +238,7 @@ impl Place {
             within.set.take_if(|mark| mark.period <= period);
             within.sum.take_if(|sum| sum.drop_until(period));
             within.names.retain(|_, place| !place.drop_until(period) && !place.is_empty());
+            within.ranks = None;
             within.drop_items_until(period);
         }
         self.content
@@ -258,10 +257,10 @@ impl Place {
             });
             out.number(within.last_added.0);
             out.number(within.items.len() as u64);
-            for item in within.items.iter() {
+            within.items.for_each(&mut |item| {
                 item.place.write(out);
                 out.number(item.untouched as u64);
-            }
+            });
             out.list(&within.sum, |out, sum| sum.write(out));
         });
     }
@@ -278,8 +277,8 @@ impl Place {
                 set: from.option(Mark::read).filter(|_| depth <= PATH_MAX)?,
                 names: from.list(|from| Some((from.string()?.into(), Place::read(from, depth + 1)?)))?,
                 last_added: Stamp(from.number()?),
-                items: from.list::<_, Vec<Item>>(item)?.into(),
-                appended: 0,
+                ranks: None,
+                items: from.list(item)?,
                 sum: from.option(Sum::read)?,
             }))
         };
@@ -297,30 +296,22 @@ impl Within {
         if is_later(place.born, mark) {
             return false;
         }
+        place.leave(&mut self.ranks);
+        self.ranks.iter_mut().for_each(|ranks| ranks.insert(mark.rank()));
         *place = Place { born: Some(mark), ..Place::default() };
         if let Operation::Add(_, later) = &mut edit.operation
             && mark.stamp <= self.last_added
         {
-            *later =
-                self.names.values().filter(|it| it.removals.is_empty() && is_later(it.born, mark)).count();
+            let ranks = self.ranks.get_or_insert_with(|| {
+                let mut ranks = Box::<Ranks>::default();
+                self.names.values().filter_map(Place::rank).for_each(|rank| ranks.insert(rank));
+                ranks
+            });
+            *later = ranks.count_later(mark.rank());
         }
         self.last_added = self.last_added.max(mark.stamp);
         target.edit(&edit);
         true
-    }
-
-    /// Walks from the end past so many of the items that an author had.
-    fn gap(&self, mut behind: usize, knew: &VersionVector) -> Gap {
-        let mut gap = Gap { index: self.items.len(), untouched: 0, shown: 0 };
-        for item in self.items.iter().rev() {
-            if behind <= item.untouched {
-                break;
-            }
-            behind -= item.untouched + usize::from(item.place.was_shown_to(knew));
-            gap.shown += item.untouched + usize::from(item.place.removals.is_empty());
-            gap.index -= 1;
-        }
-        Gap { untouched: behind, shown: gap.shown + behind, ..gap }
     }
 
     fn fill(&mut self, gap: &Gap, place: Place) {
@@ -332,8 +323,7 @@ impl Within {
 
     /// The item that had so many behind it for an author, and how many it has now.
     fn item(&mut self, behind: usize, knew: &VersionVector) -> (&mut Place, usize) {
-        let Gap { index, untouched, shown } = self.gap(behind + 1, knew);
-        self.appended = self.appended.min(shown.saturating_sub(1));
+        let Gap { index, untouched, shown } = self.items.gap(behind + 1, knew, None);
         let Some(untouched) = untouched.checked_sub(1) else {
             let place = &mut self.items.before_mut(index + 1).expect("the walk has passed it").place;
             let shown = shown - usize::from(place.removals.is_empty());
@@ -354,48 +344,19 @@ impl Within {
         knew: &VersionVector,
         target: &mut impl Target,
     ) -> bool {
-        let mut gap = if behind == 0 { self.gap_among_appended(mark) } else { self.gap(behind, knew) };
-        while let Some(next) = self.items.before(gap.index)
-            && next.untouched == gap.untouched
-            && is_later(next.place.born, mark)
-        {
-            let shown = gap.shown + usize::from(next.place.removals.is_empty());
-            gap = Gap { index: gap.index - 1, untouched: 0, shown };
-        }
+        let gap = self.items.gap(behind, knew, Some(mark.rank()));
         edit.path.pop();
         edit.path.push(Segment::FromEnd(gap.shown));
         let is_inserted = target.edit(&edit);
         if is_inserted {
-            let is_in_order = behind == 0 && self.items.len() - gap.index <= self.appended;
-            self.appended = if is_in_order { self.appended + 1 } else { self.appended.min(gap.shown) };
             self.fill(&gap, Place { born: Some(mark), ..Place::default() });
         }
         is_inserted
     }
 
-    /// Passes the appended items that are later than an append, by bisection.
-    fn gap_among_appended(&mut self, mark: Mark) -> Gap {
-        let len = self.items.len();
-        let born = |behind: usize| {
-            let item = self.items.before(len - behind)?;
-            item.place.born.filter(|_| item.untouched == 0 && item.place.removals.is_empty())
-        };
-        while let Some(next) = born(self.appended).filter(|next| next.rank() > mark.rank())
-            && self.appended.checked_sub(1).is_none_or(|first| is_later(born(first), next))
-        {
-            self.appended += 1;
-        }
-        let (mut later, mut later_max) = (0, self.appended);
-        while later < later_max {
-            let middle = later.midpoint(later_max);
-            if is_later(born(middle), mark) { later = middle + 1 } else { later_max = middle }
-        }
-        Gap { index: len - later, untouched: 0, shown: later }
-    }
-
     fn drop_items_until(&mut self, period: u64) {
         let mut kept: Vec<Item> = Vec::new();
-        for mut item in std::mem::take(&mut self.items).into_items() {
+        std::mem::take(&mut self.items).take_each(&mut |mut item| {
             // A tombstone stays while it keeps inserts from passing the item before it.
             let shields = kept.last().is_some_and(|it| it.untouched == 0 && it.place.born.is_some());
             let is_gone = item.place.drop_until(period) && !shields;
@@ -404,7 +365,7 @@ impl Within {
             } else if let Some(before) = kept.last_mut() {
                 before.untouched += item.untouched + usize::from(!is_gone);
             }
-        }
-        (self.items, self.appended) = (kept.into(), 0);
+        });
+        self.items = kept.into_iter().collect();
     }
 }

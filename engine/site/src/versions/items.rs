@@ -1,0 +1,280 @@
+//! The edited items of a sequence, in a B-tree. An index counts the items that its author had, so each node caches its counts
+//! for the last few authors. A walk passes such a node in one step.
+
+use std::ops::Range;
+
+use super::places::{Place, Rank};
+use crate::version_vector::{VersionVector, Writer};
+
+const CHILDREN_MAX: usize = 16;
+/// One for each site.
+const SUMMARIES_MAX: usize = 8;
+
+#[derive(Clone, Debug, Default)]
+pub(super) struct Item {
+    pub place: Place,
+    /// How many items without edits follow it, up to the next one with edits or the end.
+    pub untouched: usize,
+}
+
+/// Where a walk from the end of a sequence has stopped.
+#[derive(PartialEq, Eq, Debug)]
+pub(super) struct Gap {
+    /// The items from this one on are behind it.
+    pub index: usize,
+    /// So many untouched ones after the item before `index` are behind it, too.
+    pub untouched: usize,
+    /// How many items behind it are shown.
+    pub shown: usize,
+}
+
+#[derive(Clone, Debug, Default)]
+pub(super) struct Items {
+    len: usize,
+    /// A leaf has only items, any other node only children.
+    items: Vec<Item>,
+    children: Vec<Items>,
+    /// The one that was used last is the last.
+    summaries: Vec<Summary>,
+}
+
+/// Of some items, with the untouched ones that follow them.
+#[derive(Clone, Copy, Debug)]
+struct Counts {
+    /// How many an author had.
+    had: usize,
+    shown: usize,
+    /// The earliest insert, if all are new.
+    earliest: Option<Rank>,
+}
+
+#[derive(Clone, Debug)]
+struct Summary {
+    counts: Counts,
+    /// It holds for authors whose last batch of each of these writers is in the range.
+    bounds: Vec<(Writer, Range<u64>)>,
+}
+
+impl Item {
+    fn counts(&self, knew: &VersionVector) -> Counts {
+        Counts {
+            had: self.untouched + usize::from(self.place.was_shown_to(knew)),
+            shown: self.untouched + usize::from(self.place.removals.is_empty()),
+            earliest: self.place.born.filter(|_| self.untouched == 0).map(|born| born.rank()),
+        }
+    }
+}
+
+impl Counts {
+    fn plus(self, other: Counts) -> Counts {
+        let earliest = self.earliest.min(other.earliest);
+        Counts { had: self.had + other.had, shown: self.shown + other.shown, earliest }
+    }
+}
+
+impl Summary {
+    fn narrow(&mut self, writer: Writer, to: Range<u64>) {
+        match self.bounds.iter_mut().find(|(other, _)| *other == writer) {
+            Some((_, range)) => *range = range.start.max(to.start)..range.end.min(to.end),
+            None => self.bounds.push((writer, to)),
+        }
+    }
+}
+
+impl Gap {
+    /// During a walk, `untouched` is the number of the author's items that are yet to be passed.
+    fn pass(&mut self, len: usize, counts: Counts) {
+        self.index -= len;
+        self.untouched = self.untouched.saturating_sub(counts.had);
+        self.shown += counts.shown;
+    }
+}
+
+fn is_later(born: Option<Rank>, insert: Option<Rank>) -> bool {
+    insert.is_some() && born > insert
+}
+
+impl FromIterator<Item> for Items {
+    fn from_iter<I: IntoIterator<Item = Item>>(all: I) -> Items {
+        let mut items = Items::default();
+        all.into_iter().for_each(|item| items.insert(items.len, item));
+        items
+    }
+}
+
+impl Items {
+    fn of(items: Vec<Item>, children: Vec<Items>) -> Items {
+        let len = items.len() + children.iter().map(Items::len).sum::<usize>();
+        Items { len, items, children, summaries: Vec::new() }
+    }
+
+    pub fn len(&self) -> usize {
+        self.len
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.len == 0
+    }
+
+    /// Walks from the end past so many of the items that an author had. An `insert` also passes the later ones at its place.
+    pub fn gap(&mut self, behind: usize, knew: &VersionVector, insert: Option<Rank>) -> Gap {
+        let mut gap = Gap { index: self.len, untouched: behind, shown: 0 };
+        self.walk(&mut gap, knew, insert);
+        Gap { shown: gap.shown + gap.untouched, ..gap }
+    }
+
+    /// True if the walk has passed all items.
+    fn walk(&mut self, gap: &mut Gap, knew: &VersionVector, insert: Option<Rank>) -> bool {
+        for child in self.children.iter_mut().rev() {
+            match child.cached_counts(knew) {
+                Some(all)
+                    if gap.untouched > all.had || gap.untouched == 0 && is_later(all.earliest, insert) =>
+                {
+                    gap.pass(child.len, all)
+                }
+                _ if !child.walk(gap, knew, insert) => return false,
+                Some(_) => {}
+                None => child.summarize(knew),
+            }
+        }
+        for item in self.items.iter().rev() {
+            let is_rival = || is_later(item.place.born.map(|born| born.rank()), insert);
+            if gap.untouched < item.untouched || gap.untouched == item.untouched && !is_rival() {
+                return false;
+            }
+            gap.pass(1, item.counts(knew));
+        }
+        true
+    }
+
+    fn cached_counts(&mut self, knew: &VersionVector) -> Option<Counts> {
+        let holds = |it: &Summary| it.bounds.iter().all(|(writer, range)| range.contains(&knew.of(*writer)));
+        let at = self.summaries.iter().rposition(holds)?;
+        if at + 1 < self.summaries.len() {
+            self.summaries[at..].rotate_left(1);
+        }
+        self.summaries.last().map(|summary| summary.counts)
+    }
+
+    /// After a walk of this author has passed all children.
+    fn summarize(&mut self, knew: &VersionVector) {
+        let parts = self.children.iter().map(|child| child.summaries.last().expect("it was passed"));
+        let counts = parts.clone().map(|it| it.counts).chain(self.items.iter().map(|it| it.counts(knew)));
+        let counts = counts.reduce(Counts::plus).expect("no child is empty");
+        let mut summary = Summary { counts, bounds: Vec::new() };
+        parts.flat_map(|it| &it.bounds).for_each(|(writer, range)| summary.narrow(*writer, range.clone()));
+        let marks = self.items.iter().flat_map(|item| item.place.born.iter().chain(&item.place.removals));
+        for by in marks.map(|mark| mark.version) {
+            summary.narrow(by.writer, if knew.has(by) { by.number..u64::MAX } else { 0..by.number });
+        }
+        if self.summaries.len() == SUMMARIES_MAX {
+            self.summaries.remove(0);
+        }
+        self.summaries.reserve_exact(1);
+        self.summaries.push(summary);
+    }
+
+    /// The child with the item before a gap, or else the first, and the index of the gap there.
+    fn child_at(&self, mut gap: usize) -> Option<(usize, usize)> {
+        for (at, child) in self.children.iter().enumerate() {
+            if gap <= child.len {
+                return Some((at, gap));
+            }
+            gap -= child.len;
+        }
+        None
+    }
+
+    /// The item before the gap with this index. The first gap has none.
+    pub fn before_mut(&mut self, gap: usize) -> Option<&mut Item> {
+        self.summaries.clear();
+        match self.child_at(gap) {
+            Some((at, gap)) => self.children[at].before_mut(gap),
+            None => self.items.get_mut(gap.checked_sub(1)?),
+        }
+    }
+
+    pub fn insert(&mut self, gap: usize, item: Item) {
+        if let Some(second) = self.insert_or_split(gap, item) {
+            *self = Items::of(Vec::new(), vec![std::mem::take(self), second]);
+        }
+    }
+
+    /// Returns the second half of a node that has become full.
+    fn insert_or_split(&mut self, gap: usize, item: Item) -> Option<Items> {
+        self.summaries.clear();
+        self.len += 1;
+        match self.child_at(gap) {
+            Some((at, gap)) => {
+                let second = self.children[at].insert_or_split(gap, item)?;
+                self.children.insert(at + 1, second);
+            }
+            None => self.items.insert(gap, item),
+        }
+        (self.items.len() + self.children.len() == CHILDREN_MAX).then(|| {
+            let Items { items, children, len, .. } = self;
+            let second = Items::of(items.split_off(items.len() / 2), children.split_off(children.len() / 2));
+            items.shrink_to_fit();
+            *len -= second.len;
+            second
+        })
+    }
+
+    pub fn for_each(&self, visit: &mut impl FnMut(&Item)) {
+        self.children.iter().for_each(|child| child.for_each(visit));
+        self.items.iter().for_each(visit);
+    }
+
+    /// `visit` may change only the content of items.
+    pub fn for_each_from_end<'i>(&'i mut self, visit: &mut impl FnMut(&'i mut Item)) {
+        self.children.iter_mut().rev().for_each(|child| child.for_each_from_end(visit));
+        self.items.iter_mut().rev().for_each(visit);
+    }
+
+    pub fn take_each(self, take: &mut impl FnMut(Item)) {
+        self.children.into_iter().for_each(|child| child.take_each(take));
+        self.items.into_iter().for_each(take);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::places::Mark;
+    use super::*;
+    use crate::{Stamp, Version};
+
+    #[test]
+    fn a_tree_finds_the_same_gaps_as_one_leaf() {
+        let mut random = 1_u64;
+        let mut below = |end: usize| {
+            random = random.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
+            (random >> 33) as usize % end
+        };
+        let (mut tree, mut leaf) = (Items::default(), Items::default());
+        let mut authors: [VersionVector; 3] = Default::default();
+        for _ in 0..5_000 {
+            let (author, other) = (below(3), authors[below(3)].clone());
+            let (knew, writer) = (&mut authors[author], Writer(author as u64));
+            if below(200) == 0 {
+                knew.unite(&other);
+            }
+            let number = knew.of(writer) + 1;
+            knew.raise(writer, number);
+            let version = Version { unix_ms: 0, writer, number };
+            let mark = Mark { stamp: Stamp(number + 500 * writer.0), version, period: 0 };
+            let (behind, insert) = (below(2) * below(tree.len + 1), (below(3) > 0).then(|| mark.rank()));
+            let gap = tree.gap(behind, knew, insert);
+            assert_eq!(gap, leaf.gap(behind, knew, insert));
+            if insert.is_some() {
+                let mut item = Item { untouched: below(50) / 49 * 3, ..Item::default() };
+                item.place.born = Some(mark);
+                tree.insert(gap.index, item.clone());
+                leaf.items.insert(gap.index, item);
+                leaf.len += 1;
+            } else {
+                let both = [&mut tree, &mut leaf].into_iter().filter_map(|it| it.before_mut(gap.index));
+                both.for_each(|item| item.place.removals.push(mark));
+            }
+        }
+    }
+}
