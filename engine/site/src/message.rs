@@ -93,6 +93,8 @@ pub struct Status {
     pub will_fork: bool,
     /// An id of its process, and the number of keys at which that may have lost a write. From the third version on.
     pub losses: (u64, u64),
+    /// The dataset that it is taking has at least these batches. It will need the later ones from the logs.
+    pub snapshot: Option<VersionVector>,
 }
 
 /// How two datasets differ.
@@ -219,6 +221,7 @@ impl Status {
         }
         if self.protocol >= Protocol::Third {
             [self.protocol as u64, self.losses.0, self.losses.1].into_iter().for_each(|it| out.number(it));
+            out.list(&self.snapshot, |out, snapshot| snapshot.write(out));
         }
     }
 
@@ -254,6 +257,11 @@ impl Status {
         if from.0.is_empty() {
             return Some(status);
         }
-        Some(Status { protocol: Protocol::read(from)?, losses: (from.number()?, from.number()?), ..status })
+        Some(Status {
+            protocol: Protocol::read(from)?,
+            losses: (from.number()?, from.number()?),
+            snapshot: from.option(VersionVector::read)?,
+            ..status
+        })
     }
 }

@@ -27,7 +27,7 @@ const WRITTEN_BYTES_PER_SLICE: u64 = 16 << 10;
 const UNTOLD_BYTES_MAX: usize = 1 << 20;
 /// Messages of PUBLISH wait while more than this is on its way to a site.
 const PUBLISH_BACKLOG_BYTES_MAX: usize = 16 << 20;
-/// Writes wait for 15 seconds at most: the time to find a silent site away, and some slow round trips.
+/// Writes wait for 15 seconds without progress: the time to find a silent site away, and some slow round trips.
 const PATIENCE_TICKS: u32 = 150;
 
 pub(crate) struct RangeWriter {
@@ -248,7 +248,10 @@ impl RangeWriter {
         let has_evicted = |engine: &Engine| engine.data.site.as_ref().is_some_and(|site| site.has_evicted());
         let had_evicted = has_evicted(engine);
         match engine.recover_site(self.slots, recovery, &mut self.recovery) {
-            Ok(false) => self.has_records = true,
+            Ok(false) => {
+                self.has_records = true;
+                self.exchange.recovered_slice();
+            }
             Ok(true) => {
                 if *recovery == Recovery::Reconcile {
                     let line = "This site has reconciled its keys with those of another";

@@ -318,3 +318,78 @@ fn a_rebased_delete_leaves_the_elements_that_its_site_had_not_seen() {
     heal(mesh);
     assert_at_rest(mesh, &[A, B]);
 }
+
+#[test]
+fn a_slow_full_sync_completes_while_any_site_fills_its_log() {
+    for busy in [A, B, C] {
+        let mesh = &mut limited(3);
+        [A, B, C].into_iter().for_each(|at| _ = say(mesh, at, "CONFIG SET site-log-max-size 64kb"));
+        mesh.isolate(B);
+        for key in 0..30 {
+            let noise = "local t = {} for n = 1, 1250 do t[n] = redis.sha1hex(ARGV[1] .. '-' .. n) end";
+            let script = format!("{noise} redis.call('SET', ARGV[1], table.concat(t))");
+            mesh.send(A, &["EVAL", &script, "0", &key.to_string()]);
+            mesh.run(Nanos::from_millis(200));
+        }
+        mesh.servers[B].isolated = false;
+        // At 50 kB a second the dataset takes half a minute, and the writes fill a log in seven seconds.
+        let write =
+            ["EVAL", "redis.call('SET', 'k', string.rep('x', 1000)) return redis.call('INCR', 'n')", "0"];
+        let (mut reply, mut count) = (mesh.ask(busy, &write), 0);
+        for _ in 0..600 {
+            mesh.wait(Nanos::from_millis(90));
+            (0..10).for_each(|_| _ = mesh.step(500));
+            if reply.take().or_else(|| mesh.reply(busy)).is_some() {
+                (reply, count) = (mesh.ask(busy, &write), count + 1);
+            }
+        }
+        let lines = mesh.servers.iter().flat_map(|server| &server.logs);
+        let syncs = lines.filter(|line| line.contains("nyc gets this site's dataset")).count();
+        assert_eq!(syncs, 2, "{busy}: one to join, and this one: {:#?}", mesh.servers[B].logs);
+        assert!(count > 200, "{busy}: {count}");
+        reconcile(mesh);
+        assert_eq!(say(mesh, B, "GET n"), (count + 1).to_string());
+        assert_at_rest(mesh, &[A, B, C]);
+    }
+}
+
+#[test]
+fn a_site_whose_disk_hangs_stops_taking_the_writes_of_others() {
+    let mesh = &mut sites(2);
+    mesh.servers[B].hold_disk = true;
+    say(mesh, A, "SET k 1");
+    mesh.run(seconds(3));
+    let value = "v".repeat(1 << 20);
+    for _ in 0..120 {
+        mesh.call(A, &["SET", "k", &value]);
+        mesh.run(Nanos::from_millis(100));
+    }
+    for field in ["aof_buffer_length", "site_log_bytes", "total_net_repl_input_bytes"] {
+        let bytes = figure(mesh, B, field);
+        assert!(bytes < 70 << 20, "{field}: {bytes}");
+    }
+    assert_says(mesh, A, "SITES", "does not answer");
+    mesh.servers[B].hold_disk = false;
+    reconcile(mesh);
+    assert_at_rest(mesh, &[A, B]);
+}
+
+#[test]
+fn two_pairs_of_sites_come_together_while_all_of_them_write() {
+    let (mesh, all) = (&mut limited(4), [A, B, C, 3]);
+    mesh.divide(Some(C));
+    for at in [A, C] {
+        repeat(mesh, at, 2_000, &format!("'SET', 'filler{at}', string.rep('x', 1000)"));
+    }
+    mesh.divide(None);
+    for n in 0..1_000 {
+        all.into_iter().for_each(|at| mesh.send(at, &["SET", &format!("{at}-{n}"), "1"]));
+        mesh.wait(Nanos::from_millis(30));
+        mesh.step(usize::MAX);
+    }
+    assert_eq!(all.map(|at| say(mesh, at, "EXISTS 0-950 1-950 2-950 3-950")), ["4"; 4]);
+    reconcile(mesh);
+    assert_eq!(all.map(|at| figure(mesh, at, "site_copies")), [1; 4], "one fork is enough");
+    assert_eq!(say(mesh, A, "DBSIZE"), "4002");
+    assert_at_rest(mesh, &all);
+}

@@ -6,6 +6,7 @@ use squall_clock::{Nanos, Now};
 use super::{Action, Connection, Exchange, Peer};
 use crate::ledger::Ledger;
 use crate::message::{Message, Status};
+use crate::version_vector::VersionVector;
 
 /// A writer that has been silent for this long gives way to any other of its site.
 const SILENCE: Nanos = Nanos::from_secs(1);
@@ -33,7 +34,8 @@ impl Exchange {
         let peer = self.peers.get_mut(&site).expect("it is listed");
         if is_successor {
             // The new writer may have lost what the old one has reported.
-            *peer = Peer { dialed: peer.dialed, sent_before: peer.sent_before, ..Peer::default() };
+            let snapshot = peer.snapshot.as_ref().map(|_| VersionVector::default());
+            *peer = Peer { snapshot, dialed: peer.dialed, sent_before: peer.sent_before, ..Peer::default() };
         }
         match connection {
             Connection::Dialed(_) => (peer.is_answering, peer.trouble) = (true, None),
@@ -48,7 +50,11 @@ impl Exchange {
             peer.stable.clone_from(&status.stable);
             peer.will_fork = status.will_fork;
             self.agreed_elsewhere.unite(&status.agreed);
+            status.snapshot.iter().for_each(|it| peer.snapshot.get_or_insert_default().unite(it));
             peer.status = Some(status);
+        }
+        if peer.connected().is_some_and(|status| status.snapshot.is_none()) {
+            peer.snapshot.take_if(|it| *it == VersionVector::default());
         }
         if is_first {
             self.send_status(&site, connection, ledger, now);

@@ -27,6 +27,18 @@ impl Exchange {
         self.congested_ticks < self.options.patience_ticks
     }
 
+    /// The wait begins anew while a full sync advances: without the batches since its snapshot, another one would follow.
+    pub(super) fn count_congestion(&mut self, ledger: Option<&Ledger>) {
+        let own = self.sync.as_ref().map_or(0, |sync| sync.recorded_bytes);
+        let statuses = self.peers.values().filter_map(|peer| peer.status.as_ref());
+        let synced_bytes = statuses.map(|status| status.synced_bytes).fold(own, u64::saturating_add);
+        if synced_bytes > self.synced_bytes_max || !self.is_congested(ledger) {
+            (self.congested_ticks, self.synced_bytes_max) = (0, synced_bytes);
+        } else {
+            self.congested_ticks = self.congested_ticks.saturating_add(1);
+        }
+    }
+
     pub(super) fn is_congested(&self, ledger: Option<&Ledger>) -> bool {
         let Some(ledger) = self.shared(ledger) else { return false };
         let (bytes_max, log_bytes) = (self.memory.log_room_bytes() / 4 * 3, ledger.log_and_backlog_bytes());
@@ -43,7 +55,8 @@ impl Exchange {
             && self.keeping_up(ledger).next().is_some()
     }
 
-    /// All batches but those of this site that are yet to reach a site which takes them from the log.
+    /// All batches but those of this site that are yet to reach a site which takes them from the log, and those
+    /// that this site has to add to the dataset which it is taking.
     pub(super) fn delivered(&self, ledger: &Ledger) -> VersionVector {
         let own = || ledger.writers_of(&self.options.site);
         let is_reached = |has: &VersionVector| own().all(|it| has.of(it) >= ledger.dropped.of(it));
@@ -53,6 +66,8 @@ impl Exchange {
             others.for_each(|(writer, number)| has.raise(writer, number));
             delivered.intersect(&has);
         }
+        let snapshot = self.sync.as_ref().map(|sync| &sync.snapshot).filter(|it| it.covers(&ledger.dropped));
+        snapshot.into_iter().for_each(|snapshot| delivered.intersect(snapshot));
         delivered
     }
 }

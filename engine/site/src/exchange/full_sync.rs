@@ -50,6 +50,8 @@ impl Recovery {
 #[derive(Clone, Debug, Default)]
 pub(super) struct IncomingSync {
     pub from: String,
+    /// The dataset has at least these batches.
+    pub snapshot: VersionVector,
     parts: VecDeque<Bytes>,
     is_complete: bool,
     pub recorded_bytes: u64,
@@ -183,7 +185,8 @@ impl Exchange {
             && let Some(connection) = self.peers[&from].accepted
         {
             self.actions.push_back(Action::Send(connection, Message::FullSyncWanted));
-            self.sync = Some(IncomingSync { from, recovery, ..IncomingSync::default() });
+            let snapshot = self.peers[&from].connected().map(|it| it.seen.clone()).unwrap_or_default();
+            self.sync = Some(IncomingSync { from, snapshot, recovery, ..IncomingSync::default() });
         }
     }
 
@@ -288,6 +291,11 @@ impl Exchange {
     /// Once all parts of a full sync are recorded: what is to be done before the dataset replaces this one.
     pub fn recovery(&self) -> Option<&Recovery> {
         self.sync.as_ref().filter(|sync| sync.is_complete && sync.parts.is_empty()).map(|sync| &sync.recovery)
+    }
+
+    /// A slice of the recovery is done. It counts as a byte, so that the other sites see progress.
+    pub fn recovered_slice(&mut self) {
+        self.sync.iter_mut().for_each(|sync| sync.recorded_bytes += 1);
     }
 
     /// Of sites that all have no data, the first by name begins.

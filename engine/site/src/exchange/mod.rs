@@ -85,6 +85,8 @@ pub struct Exchange {
     memory: Memory,
     /// How many ticks in a row have found the limit full of what connected sites need.
     congested_ticks: u32,
+    /// The furthest that full syncs have come during those ticks.
+    synced_bytes_max: u64,
     /// No new batch leaves, since this site lacks values whose versions another one has dropped.
     is_fenced: bool,
     sync: Option<IncomingSync>,
@@ -119,7 +121,7 @@ struct Peer {
     sent: VersionVector,
     /// What a full sync over `dialed` has.
     served: VersionVector,
-    /// The same, also after that connection has ended.
+    /// What its full sync from any site has. Empty from the end of that until its next writer is connected.
     snapshot: Option<VersionVector>,
     /// It has been silent for longer than it takes to connect.
     is_long_gone: bool,
@@ -178,6 +180,7 @@ impl Exchange {
             agreed_elsewhere: VersionVector::default(),
             memory: Memory::unlimited(),
             congested_ticks: 0,
+            synced_bytes_max: 0,
             is_fenced: false,
             sync: None,
             has_broken_sync: false,
@@ -290,8 +293,7 @@ impl Exchange {
         self.may_stabilize = true;
         self.pace.tick();
         let is_new = now.mono < *self.began.get_or_insert(now.mono) + CONNECTING_TIME;
-        self.congested_ticks =
-            if self.is_congested(ledger) { self.congested_ticks.saturating_add(1) } else { 0 };
+        self.count_congestion(ledger);
         let waits = |ledger| self.is_patient() && self.awaits_stability(ledger);
         let may_fork = self.shared(ledger).is_some_and(|ledger| ledger.is_upgraded() && !waits(ledger));
         self.memory.tick(may_fork, is_new, self.peers.values().all(|peer| peer.connected().is_some()));
@@ -384,6 +386,7 @@ impl Exchange {
             agreed: of_ledger(|ledger| &ledger.agreed),
             whole_databases: self.options.whole_databases.clone(),
             will_fork: self.will_fork(),
+            snapshot: self.sync.as_ref().map(|sync| sync.snapshot.clone()),
         };
         self.actions.push_back(Action::Send(connection, Message::Status(Box::new(status))));
     }

@@ -34,6 +34,7 @@ fn messages_are_read_as_they_were_written() {
         lead_ms: -3,
         protocol: squall_site::Protocol::NEWEST,
         losses: (7, 3),
+        snapshot: Some(seen.clone()),
         whole_databases: vec![2],
         ..Status::default()
     };
