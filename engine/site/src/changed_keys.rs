@@ -3,7 +3,8 @@
 //! can be the one that the other site has.
 //!
 //! Deleted keys are not bounded by the dataset. So they share a fixed number of rows, which tell only that a key may have
-//! been deleted. So do keys that were deleted as expired. One that was begun anew at that has a second row.
+//! been deleted. So do keys that were deleted as expired. One that was begun anew at that has a row for this,
+//! and one for its writer's last change before.
 
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
@@ -49,6 +50,10 @@ fn renewal_id(id: u64) -> u64 {
     id ^ 1 << 55
 }
 
+fn before_renewal_id(id: u64) -> u64 {
+    id ^ 1 << 54
+}
+
 /// Whether the change surely came first. A batch does not name all that its author had seen.
 fn is_before(change: Version, batch: &Batch) -> bool {
     match change.writer == batch.version.writer {
@@ -88,6 +93,12 @@ impl ChangedKeys {
         self.versions(expiry_id(id_of(key)))
     }
 
+    /// Whether one of the batches that `counts` may have changed the key without having seen `delete`.
+    pub fn may_precede(&self, key: Key<'_>, delete: Version, counts: impl Fn(Version) -> bool) -> bool {
+        let mut changes = self.versions(id_of(key)).chain(self.versions(before_renewal_id(id_of(key))));
+        changes.any(|it| counts(it) && (it.writer != delete.writer || it.number < delete.number))
+    }
+
     fn versions(&self, id: u64) -> impl Iterator<Item = Version> {
         self.0.candidates(id).filter(move |row| row.0 == id).map(|row| row.1)
     }
@@ -105,6 +116,8 @@ impl ChangedKeys {
                 while self.remove_oldest(renewal_id(id)).is_some() {}
                 let is_renewed = effects.peek().is_some_and(|next| next.key == effect.key);
                 self.raise(if is_renewed { renewal_id(id) } else { expiry_id(id) }, batch.version);
+                let last = self.versions(id).find(|it| is_renewed && it.writer == batch.version.writer);
+                last.into_iter().for_each(|last| self.raise(before_renewal_id(id), last));
             }
             match effect.change {
                 Change::WithinSite(_) => {}

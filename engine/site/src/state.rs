@@ -90,6 +90,10 @@ impl State {
         )
     }
 
+    pub fn open_version(&self) -> Option<Version> {
+        self.open.as_ref().map(|batch| batch.version)
+    }
+
     /// The size of the open batch.
     pub fn open_bytes(&self) -> usize {
         self.written.len()

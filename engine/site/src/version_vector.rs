@@ -32,11 +32,11 @@ impl Version {
     /// In place of a version that was dropped. Everybody has seen it.
     pub const STABLE: Version = Version { unix_ms: 0, writer: Writer(0), number: 0 };
 
-    pub(crate) fn write(self, out: &mut Vec<u8>) {
+    pub fn write(self, out: &mut Vec<u8>) {
         [self.unix_ms, self.writer.0, self.number].into_iter().for_each(|number| out.number(number));
     }
 
-    pub(crate) fn read(from: &mut Reader<'_>) -> Option<Version> {
+    pub fn read(from: &mut Reader<'_>) -> Option<Version> {
         Some(Version { unix_ms: from.number()?, writer: Writer(from.number()?), number: from.number()? })
     }
 }

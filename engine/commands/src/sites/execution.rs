@@ -59,8 +59,12 @@ impl Engine {
         }
         self.data.seal_batch();
         let orphans = self.data.find_orphans(slots, record);
+        let knew = self.data.watch_late_writes(slots, record);
         self.apply_site_record(slots, record, &self.config.clone().site_id)?;
         self.data.propagate_record(slots, record);
+        if let Some(increments) = knew.and_then(|knew| self.data.repeat_late_writes(slots, record, knew)) {
+            self.write_site_record(slots, &increments)?;
+        }
         if !orphans.is_empty()
             && let Some(adoption) = self.data.adopt(slots, orphans)
         {

@@ -9,7 +9,7 @@
 //! - `edits`: changes within documents, series and the other types of modules; `numbers`: increments;
 //!   `orphans`: members whose value another site has emptied and created again;
 //! - `eviction`: keys that only this site drops; `expired_keys`: those that must not come back; `prolonged_keys`:
-//!   those that must;
+//!   those that must; `late_writes`: what those lack;
 //! - `copy`: the dataset of another site; `recovery`, `reconciliation`: this site's writes are added to it;
 //!   `losses`: those that may be lost by that;
 //! - `records`: the records of the replication stream; `check`: comparing two sites; `values`: SITES VALUES.
@@ -26,6 +26,7 @@ mod eviction;
 mod expired_keys;
 mod expiry;
 mod keys;
+mod late_writes;
 mod list_effects;
 mod list_ids;
 mod losses;

@@ -14,12 +14,13 @@ use super::recovery::SLICE_LOG_BYTES;
 use super::site::Shared;
 use crate::Dataset;
 
-/// How far a received dataset has been searched for such deletes.
+/// How far a received dataset has been searched for such deletes, and then for late writes.
 #[derive(Default)]
 pub(super) struct ExpirySearch {
     read: VersionVector,
     /// What each writer had seen at its last batch that is read, at least.
     knew: BTreeMap<Writer, VersionVector>,
+    has_all_deletes: bool,
     is_complete: bool,
 }
 
@@ -87,16 +88,26 @@ impl Dataset {
             let first = || own.map(|own| own.state.ledger.knew(writer)).unwrap_or_default();
             let knew = search.knew.entry(writer).or_insert_with(first);
             knew.unite(batch.learned());
-            self.undo_expiries(slots, &batch, knew);
+            knew.raise(writer, number);
+            match search.has_all_deletes {
+                // A full sync may break and be repeated, so no increment is added.
+                true => _ = self.take_late_writes(slots, (&batch, knew), None),
+                false => self.undo_expiries(slots, &batch, knew),
+            }
             search.read.raise(writer, number);
             bytes += batch.bytes.len();
             if bytes >= SLICE_LOG_BYTES {
                 return false;
             }
         }
-        self.undo_dropped_expiries(slots, theirs, their_keys);
-        search.is_complete = true;
-        true
+        match search.has_all_deletes {
+            true => self.count_dropped_late_writes(slots, theirs),
+            false => self.undo_dropped_expiries(slots, theirs, their_keys),
+        }
+        let is_complete =
+            search.has_all_deletes || self.shared_of(slots).is_none_or(|it| it.beside.rewrites.is_empty());
+        *search = ExpirySearch { has_all_deletes: true, is_complete, ..ExpirySearch::default() };
+        is_complete
     }
 
     /// Of batches that have left the log, only the changed keys tell.
@@ -144,6 +155,7 @@ impl Dataset {
         self.select_range_of(key);
         if let Some(mut author) = self.author() {
             author.now_ms = delete.unix_ms.saturating_sub(1);
+            author.begin_rewrite(key, delete);
             author.write_again(key, merging);
         }
         self.seal_batch();

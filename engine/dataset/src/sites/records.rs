@@ -214,6 +214,7 @@ impl Dataset {
         }
         self.put_edits_in_order(shared);
         let Shared { state, beside, .. } = shared;
+        let was_stable = state.ledger.stable.clone();
         if !state.settle(record, &Keys { data: self, beside, list_event: "" }) {
             return Err("batches are missing that every site should have".to_owned());
         }
@@ -221,6 +222,9 @@ impl Dataset {
             state.versions.sweep();
         }
         beside.evictions.forget_stable(&state.ledger);
+        if state.ledger.stable != was_stable {
+            beside.rewrites.forget(&state.ledger.stable);
+        }
         Ok(false)
     }
 
@@ -256,6 +260,7 @@ impl Dataset {
             home.clone_from(&self.config.site_id);
         }
         let is_own = state.ledger.site_of_batch(batch) == home;
+        beside.rewrites.note(batch);
         self.prefetch_keys(batch, state);
         let (mut dirty, mut defines) = (self.dirty, false);
         let keys = &mut Keys { data: self, beside, list_event: "rpush" };

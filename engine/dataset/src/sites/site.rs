@@ -9,6 +9,7 @@ use squall_store::Slot;
 use super::copy::IncomingCopy;
 use super::definitions::Definitions;
 use super::eviction::Evictions;
+use super::late_writes::Rewrites;
 use super::list_ids::ListIds;
 use super::losses::Losses;
 use crate::Dataset;
@@ -81,6 +82,7 @@ pub(super) struct BesideKeys {
     /// Search indexes, aliases and dictionaries, each as the commands that make it.
     pub definitions: Definitions,
     pub evictions: Evictions,
+    pub rewrites: Rewrites,
 }
 
 impl BesideKeys {
@@ -90,6 +92,7 @@ impl BesideKeys {
             lists: ListIds::new(seed),
             definitions: BTreeMap::new(),
             evictions: Evictions::default(),
+            rewrites: Rewrites::default(),
         }
     }
 }

@@ -32,10 +32,12 @@ impl LostValues {
             losses.id = engine.data.rng.next_u64() | 1;
         }
         let keys = losses.keys.saturating_sub(std::mem::replace(&mut self.told, losses.keys));
-        effects.warning(match std::mem::take(&mut losses.unnamed) {
-            0 => format!("Writes of {keys} more keys may be lost between sites. {LOST_VALUES_FILE} gets the losing values"),
-            unnamed => format!("Writes of {keys} more keys may be lost between sites. {LOST_VALUES_FILE} has no room for {unnamed}"),
-        });
+        let line = format!("Writes of {keys} more keys may be lost between sites. {LOST_VALUES_FILE}");
+        match std::mem::take(&mut losses.unnamed) {
+            0 if keys == 0 => {}
+            0 => effects.warning(format!("{line} gets the losing values")),
+            unnamed => effects.warning(format!("{line} has no room for {unnamed}")),
+        }
         losses.is_being_written = true;
         self.work = Some(FileWork::Reading(FileRead::begin(
             effects,

@@ -348,3 +348,97 @@ fn a_prolonged_key_comes_back_although_its_first_site_has_heard_of_the_expiry() 
         assert_at_rest(mesh, &[A, B, C]);
     }
 }
+
+/// `A` prolongs `k`, `B` finds it expired and begins it anew, and `A` writes it again. The write `late` of `C` is on its way.
+fn rewrite_without(before: &str, late: &str, anew: &str) -> Mesh {
+    let mut whole = limited(3);
+    let mesh = &mut whole;
+    say(mesh, A, &format!("{before}; EXPIRE k 4"));
+    heal(mesh);
+    [A, C].into_iter().for_each(|at| mesh.isolate(at));
+    say(mesh, A, "EXPIRE k 600");
+    say(mesh, C, late);
+    mesh.run(seconds(4));
+    say(mesh, B, anew);
+    mesh.servers[A].isolated = false;
+    mesh.run(seconds(2));
+    whole
+}
+
+/// Heals the partition, and returns the late writes that `A` has kept of one key.
+fn late_writes(mesh: &mut Mesh) -> String {
+    reconcile(mesh);
+    assert_at_rest(mesh, &[A, B, C]);
+    assert_eq!([A, B, C].map(|at| figure(mesh, at, "site_reconciled_keys")), [1; 3]);
+    lost_values(mesh, A, |_| "LRANGE @ 0 -1").concat()
+}
+
+#[test]
+fn late_increments_reach_a_prolonged_key_that_was_written_again() {
+    for (add, read) in
+        [("INCRBY k #", "GET k"), ("HINCRBY k f #", "HGET k f"), ("ZINCRBY k # m", "ZSCORE k m")]
+    {
+        let [before, late, anew, after] = ["1", "10", "100", "1000"].map(|amount| add.replace('#', amount));
+        for (also, first_to_meet) in [("", A), ("", B), ("; EXPIRE k 600", A), ("; EXPIRE k 600", B)] {
+            let mesh = &mut rewrite_without(&before, &format!("{late}; {late}{also}"), &anew);
+            mesh.isolate(A + B - first_to_meet);
+            say(mesh, A, &after);
+            mesh.servers[C].isolated = false;
+            mesh.run(seconds(2));
+            say(mesh, C, &after);
+            reconcile(mesh);
+            let result = [say(mesh, B, read), mesh.info(B, "site_reconciled_keys")];
+            assert_eq!(result, ["2121", "0"], "{add}{also} {first_to_meet}");
+            assert_at_rest(mesh, &[A, B, C]);
+        }
+    }
+}
+
+#[test]
+fn other_late_writes_of_a_prolonged_key_are_counted_and_kept() {
+    for (before, late, anew, kept) in [
+        ("HSET k a 1 b 1", "HSET k a 2 new 1; HDEL k b", "HSET k c 1", "set a 2 delete b "),
+        ("SADD k a", "DEL k", "SADD k b", "delete  "),
+        ("SADD k a", "FLUSHALL", "SADD k b", "delete  "),
+        ("SET k 1", "INCRBYFLOAT k 0.5", "INCR k", "add  0.5"),
+        ("SET k 1.5", "", "INCRBYFLOAT k 0.25", "add  0.25"),
+        (r#"JSON.SET k $ {"n":[1]}"#, "JSON.NUMINCRBY k $.n[0] 2", "JSON.SET k $ {}", "add .n[-1] 2"),
+    ] {
+        assert_eq!(late_writes(&mut rewrite_without(before, late, anew)), format!("late:k {kept}"));
+    }
+}
+
+#[test]
+fn late_increments_are_kept_after_a_restart() {
+    for command in ["PING", "BGREWRITEAOF"] {
+        let mesh = &mut rewrite_without("SET k 1", "INCRBY k 10", "INCR k");
+        say(mesh, A, command);
+        mesh.run(seconds(1));
+        start(mesh, A, 3);
+        assert_eq!(late_writes(mesh), "late:k add  10");
+    }
+}
+
+#[test]
+fn late_increments_that_come_with_a_full_sync_are_counted() {
+    for is_logged in [false, true] {
+        let mesh = &mut limited(2);
+        say(mesh, A, "SET k 1 EX 20");
+        heal(mesh);
+        mesh.isolate(A);
+        say(mesh, A, "EXPIRE k 600");
+        let overflow = |mesh: &mut Mesh| repeat(mesh, B, 2_000, "'SET', 'filler', string.rep('x', 1000)");
+        overflow(mesh);
+        say(mesh, B, "INCRBY k 10");
+        mesh.run(seconds(20));
+        say(mesh, B, "INCR k");
+        if !is_logged {
+            overflow(mesh);
+        }
+        reconcile(mesh);
+        assert_eq!(figure(mesh, B, "site_reconciled_keys"), 1);
+        let kept = lost_values(mesh, A, |_| "LRANGE @ 0 -1").concat();
+        assert_eq!(kept, if is_logged { "late:k add  10" } else { "" });
+        assert_at_rest(mesh, &[A, B]);
+    }
+}
