@@ -9,5 +9,6 @@ mod ranges;
 
 pub use commands::COMMANDS;
 pub use squall_dataset::sites::{
-    LOST_VALUES_BYTES_MAX, RecoveryProgress, Sending, SiteRange, SlotScan, different_keys, record_name,
+    LOST_NAMES_BYTES, LOST_VALUES_BYTES_MAX, RecoveryProgress, Sending, SiteRange, SlotScan, different_keys,
+    record_name,
 };

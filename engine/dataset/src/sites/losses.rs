@@ -22,7 +22,7 @@ use crate::Dataset;
 /// The size of the file, and of what waits for it.
 pub const LOST_VALUES_BYTES_MAX: usize = 32 << 20;
 /// Values leave this much for the names of further keys.
-const NAMES_BYTES: usize = 4 << 20;
+pub const LOST_NAMES_BYTES: usize = 4 << 20;
 /// What a command takes besides its name and its value.
 const COMMAND_BYTES: usize = 80;
 
@@ -94,7 +94,7 @@ impl Losses {
     fn room_beside(&mut self, name: &[u8]) -> Option<usize> {
         let room = LOST_VALUES_BYTES_MAX.checked_sub(self.commands.len() + name.len() + COMMAND_BYTES);
         self.unnamed += u64::from(room.is_none());
-        room.map(|room| room.saturating_sub(NAMES_BYTES))
+        room.map(|room| room.saturating_sub(LOST_NAMES_BYTES))
     }
 
     /// Takes over what a slice of a reconciliation has noted.

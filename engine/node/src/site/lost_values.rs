@@ -1,13 +1,14 @@
 //! The file with the values that reconciliations have lost, as commands. The oldest ones make room for new ones. Each
 //! change replaces the whole file, so a crash leaves no torn command.
 
+use std::collections::VecDeque;
 use std::io::ErrorKind;
 
 use bytes::{Buf, BytesMut};
 use rand_core::Rng;
 use squall_commands::Engine;
-use squall_commands::sites::LOST_VALUES_BYTES_MAX;
-use squall_resp::{Limits, Parsed, RequestParser};
+use squall_commands::sites::{LOST_NAMES_BYTES, LOST_VALUES_BYTES_MAX};
+use squall_resp::{Limits, Parsed, RequestParser, encode_command};
 
 use crate::atomic_file::{AtomicWrite, FileRead, FileWork};
 use crate::effect::{DiskDone, DiskOwner, DiskQueue, Effects};
@@ -87,13 +88,26 @@ impl LostValues {
     }
 }
 
-/// What is no command is dropped up to the start of the next one.
+/// The oldest values leave their names, as far as those have room. What is no command is dropped up to the start of the next one.
 fn drop_oldest(commands: &mut BytesMut) {
-    while commands.len() > LOST_VALUES_BYTES_MAX {
-        let len = match RequestParser::new().parse(commands, &Limits::OF_SERVERS) {
-            Ok(Parsed::Command { consumed }) => consumed,
+    let (mut names, mut names_bytes) = (VecDeque::new(), 0);
+    while names_bytes + commands.len() > LOST_VALUES_BYTES_MAX {
+        let mut parser = RequestParser::new();
+        let len = match parser.parse(commands, &Limits::OF_SERVERS) {
+            Ok(Parsed::Command { consumed }) => {
+                let (mut echo, name) = (BytesMut::new(), parser.args(commands).get(1).unwrap_or_default());
+                encode_command(&mut echo, [b"ECHO", name].into_iter());
+                names_bytes += echo.len();
+                names.push_back(echo);
+                consumed
+            }
             _ => commands[1..].iter().position(|byte| *byte == b'*').map_or(commands.len(), |at| at + 1),
         };
         commands.advance(len);
+        while let Some(oldest) = names.pop_front_if(|_| names_bytes > LOST_NAMES_BYTES) {
+            names_bytes -= oldest.len();
+        }
     }
+    let rest = std::mem::take(commands);
+    names.into_iter().chain([rest]).for_each(|part| commands.unsplit(part));
 }

@@ -100,7 +100,7 @@ pub(crate) fn lines(engine: &Engine, primary: Option<&SitePrimary>) -> Vec<Strin
     let Some(site) = &engine.data.site else { return lines };
     if site.losses.total() > 0 {
         lines.push(format!(
-            "writes of {} keys may be lost; {LOST_VALUES_FILE} here has got {} of them",
+            "writes of {} keys may be lost; {} were counted here, and {LOST_VALUES_FILE} has the newest values",
             site.losses.total(),
             site.losses.keys
         ));
