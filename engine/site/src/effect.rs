@@ -98,6 +98,8 @@ pub enum Change<'a> {
     Expire(Option<u64>),
     /// Removes the key's expiry time without a word about a new one: the key begins or ends.
     DropExpiry,
+    /// The same for a key that begins, from the third version on. Concurrent times that have passed by then do not count.
+    Begin,
     Delete {
         has_expired: bool,
         /// Only rebasing reads them: without versions, nothing else tells what the author had seen.
@@ -208,6 +210,7 @@ impl<'a> Effect<'a> {
             Change::DropExpiry => out.push(6),
             Change::Delete { elements: Some(Elements { kind, names }), .. } => begin(12, kind, names),
             Change::Delete { has_expired, .. } => out.extend([7, u8::from(has_expired)]),
+            Change::Begin => out.push(13),
             Change::Flush => out.push(8),
             Change::WithinSite(commands) => {
                 out.push(9);
@@ -246,6 +249,7 @@ impl<'a> Effect<'a> {
                 has_expired: false,
                 elements: Some(Elements { kind: Kind::read(from)?, names: from.string()? }),
             },
+            13 => Change::Begin,
             8 => Change::Flush,
             9 => Change::WithinSite(from.string()?),
             11 => Change::Edit {

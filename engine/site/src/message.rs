@@ -19,7 +19,7 @@ pub enum Protocol {
     First,
     /// Edits, forced stability and forks.
     Second,
-    /// Edits that empty a value, runs of batches, and connected sites that drop their edits together.
+    /// Edits that empty a value, effects that begin a key, runs of batches, and connected sites that drop their edits together.
     Third,
 }
 
@@ -95,6 +95,8 @@ pub struct Status {
     pub losses: (u64, u64),
     /// The dataset that it is taking has at least these batches. It will need the later ones from the logs.
     pub snapshot: Option<VersionVector>,
+    /// It has not heard yet that its dataset is current, so it cannot vouch for another one.
+    pub may_be_outdated: bool,
 }
 
 /// How two datasets differ.
@@ -222,6 +224,7 @@ impl Status {
         if self.protocol >= Protocol::Third {
             [self.protocol as u64, self.losses.0, self.losses.1].into_iter().for_each(|it| out.number(it));
             out.list(&self.snapshot, |out, snapshot| snapshot.write(out));
+            out.flag(self.may_be_outdated);
         }
     }
 
@@ -261,6 +264,7 @@ impl Status {
             protocol: Protocol::read(from)?,
             losses: (from.number()?, from.number()?),
             snapshot: from.option(VersionVector::read)?,
+            may_be_outdated: from.flag()?,
             ..status
         })
     }

@@ -188,7 +188,7 @@ impl Rebaser {
         }
         let is_lossless = match change {
             // The author has begun or emptied the key. The time belongs to elements that it had not seen.
-            Change::DropExpiry => {
+            Change::DropExpiry | Change::Begin => {
                 self.begun.insert((key.db, key.name.to_vec()));
                 return true;
             }

@@ -1,7 +1,9 @@
 //! Writes effects of this site into the open batch. The keyspace shows them already.
 
 use squall_config::Config;
-use squall_site::{Batch, Change, Content, Edit, Effect, Key, Kind, Merging, Operation, Step, Writer};
+use squall_site::{
+    Batch, Change, Content, Edit, Effect, Key, Kind, Merging, Operation, Protocol, Step, Writer,
+};
 use squall_store::{End, Entry, Keyspace, List, Stream, ZSet};
 
 use super::elements::{content_of, expiry_of, kind_of, try_each_name};
@@ -96,13 +98,24 @@ impl<'a> Author<'a> {
     pub fn note(&mut self, key: Key<'_>, change: Change<'_>) {
         let Shared { state, beside, .. } = &mut *self.shared;
         match change {
-            Change::Set { .. } | Change::Delete { .. } | Change::DropExpiry => beside.lists.forget(key),
+            Change::Set { .. } | Change::Delete { .. } | Change::DropExpiry | Change::Begin => {
+                beside.lists.forget(key)
+            }
             Change::Flush => beside.lists.flush(key.db),
             _ => {}
         }
         beside.evictions.note(&Effect { key, change });
         state.open(self.writer, &self.config.site_id, self.now_ms);
         state.note(&Effect { key, change });
+    }
+
+    /// Says that the key begins. False unless every site reads that.
+    pub fn begin(&mut self, key: Key<'_>) -> bool {
+        let is_read = self.shared.state.ledger.protocol >= Protocol::Third;
+        if is_read {
+            self.note(key, Change::Begin);
+        }
+        is_read
     }
 
     pub fn put(&mut self, key: Key<'_>, kind: Kind, element: &[u8], content: &Content, merging: Merging) {
@@ -160,6 +173,7 @@ impl<'a> Author<'a> {
         }
         self.note(key, Change::DELETE);
         let Some(entry) = entry else { return };
+        self.begin(key);
         if let Some(list) = entry.collection::<List>() {
             self.pushed(key, &list, End::Tail, list.len());
         } else if let Some(stream) = entry.collection::<Stream>() {

@@ -398,7 +398,8 @@ impl Author<'_> {
             .filter(|kind| entry.is_none_or(|entry| kind_of(entry) == *kind))?;
         if before.has_expired {
             self.note(key, Change::DELETE_EXPIRED);
-        } else if before.kind.is_none() {
+        }
+        if before.kind.is_none() && !self.begin(key) && !before.has_expired {
             self.note(key, Change::DropExpiry);
         }
         match call.part {

@@ -79,7 +79,7 @@ fn id(key: Key<'_>) -> u64 {
 
 /// Whether nothing is left of what the author had seen of the key.
 pub(super) fn begins_anew(change: Change<'_>) -> bool {
-    matches!(change, Change::Set { .. } | Change::Delete { .. } | Change::DropExpiry)
+    matches!(change, Change::Set { .. } | Change::Delete { .. } | Change::DropExpiry | Change::Begin)
 }
 
 impl Evictions {

@@ -1,20 +1,22 @@
 //! Keeps expired keys from coming back. Such a key stays until no site can have prolonged it, and would take the longer
 //! time of any write that it meets meanwhile. So this site deletes it when it must not come back.
 
-use squall_site::{Batch, Change, Effect, Key, SlotRange};
+use std::collections::BTreeSet;
+
+use squall_site::{Batch, Change, Effect, Key, SlotRange, Version};
 
 use super::author::Author;
 use super::eviction::begins_anew;
+use super::site::Shared;
 use crate::Dataset;
 
 impl Author<'_> {
-    /// Whether this site has written a value of the key that the author of the batch had not seen. The batch itself removes
-    /// the others, and a second delete would keep a site that has prolonged the key from bringing it back.
-    fn has_written_beside(&self, key: Key<'_>, batch: &Batch) -> bool {
+    /// Whether this site has written a value of the key that another site has not removed. A second delete of the others
+    /// would keep a site that has prolonged the key from bringing it back.
+    fn has_written_beside(&self, key: Key<'_>, is_removed: impl Fn(Version) -> bool) -> bool {
         let (state, home) = (&self.shared.state, &self.shared.home);
         let is_own = |writer| state.ledger.site_of(writer).is_none_or(|site| site == home);
-        let knew = state.ledger.knew_at(batch);
-        state.versions.values(key).iter().any(|(.., it)| is_own(it.version.writer) && !knew.has(it.version))
+        state.versions.values(key).iter().any(|(.., it)| is_own(it.version.writer) && !is_removed(it.version))
     }
 }
 
@@ -31,11 +33,37 @@ impl Dataset {
                 && self.is_in(slots, key)
                 && self.has_expired(key)
                 && self.select_range_of(key)
-                && self.author().is_some_and(|author| author.has_written_beside(key, batch))
+                && self.author().is_some_and(|it| {
+                    let knew = it.shared.state.ledger.knew_at(batch);
+                    it.has_written_beside(key, |by| knew.has(by))
+                })
             {
                 self.delete_expired_now(key);
             }
         }
+    }
+
+    /// The same before this site's writes merge into the dataset `theirs`.
+    pub(super) fn delete_expired_namesakes_beside(&mut self, slots: SlotRange, theirs: &Shared) {
+        let Some(Shared { state, .. }) = self.shared_of(slots) else { return };
+        let is_namesake = |key: &Key<'_>| {
+            theirs.state.versions.is_begun_beyond(*key, &state.ledger.seen) && self.has_expired(*key)
+        };
+        let mut found: Vec<_> =
+            state.versions.keys().filter(is_namesake).map(|key| (key.db, key.name.to_vec())).collect();
+        found.sort_unstable();
+        for (db, name) in found {
+            let key = Key { db, name: &name };
+            let left: BTreeSet<_> =
+                theirs.state.versions.values(key).iter().map(|(.., it)| it.version).collect();
+            let is_removed = |by| theirs.state.ledger.seen.has(by) && !left.contains(&by);
+            if self.select_range_of(key)
+                && self.author().is_some_and(|it| it.has_written_beside(key, is_removed))
+            {
+                self.delete_expired_now(key);
+            }
+        }
+        self.seal_batch();
     }
 
     /// Before DEL: the command finds no expired key, but another site may have prolonged it.

@@ -120,7 +120,7 @@ impl Keys<'_> {
                 self.data.stats.expired_keys += 1;
                 return self.data.notify(EventClass::Expired, "expired", db, name);
             }
-            Change::DropExpiry | Change::Flush | Change::WithinSite(_) => return,
+            Change::DropExpiry | Change::Begin | Change::Flush | Change::WithinSite(_) => return,
         };
         if kind != Kind::Stream || element.first() == Some(&ENTRY) {
             let (class, names) = events(kind);

@@ -63,7 +63,11 @@ impl Dataset {
             if !self.has_prolonged(slots, key, (batch.version, knew)) {
                 continue;
             }
-            let next = effects.clone().next().filter(|next| next.key == key).map(|next| next.change);
+            let next = effects
+                .clone()
+                .find(|it| it.change != Change::Begin)
+                .filter(|next| next.key == key)
+                .map(|next| next.change);
             if next.is_none() {
                 self.count_absence(key);
             }
@@ -102,7 +106,10 @@ impl Dataset {
         }
         match search.has_all_deletes {
             true => self.count_dropped_late_writes(slots, theirs),
-            false => self.undo_dropped_expiries(slots, theirs, their_keys),
+            false => {
+                self.delete_expired_namesakes_beside(slots, theirs);
+                self.undo_dropped_expiries(slots, theirs, their_keys);
+            }
         }
         let is_complete =
             search.has_all_deletes || self.shared_of(slots).is_none_or(|it| it.beside.rewrites.is_empty());

@@ -213,7 +213,7 @@ impl Reconciler {
         });
         let effects = whole.effects().filter(|effect| match effect.change {
             _ if !unites => true,
-            Change::Delete { .. } => false,
+            Change::Delete { .. } | Change::Begin => false,
             Change::Put { element, .. } => is_newer || theirs.get(key, element).is_none(),
             _ => is_newer,
         });

@@ -82,7 +82,15 @@ impl FieldSource for StoredSite {
 }
 
 impl SiteRange {
-    /// For another site or shard, which needs neither the backlog nor a dataset that this one is receiving.
+    /// For a full sync. The backlog takes the place of the other site's own, if its release has one.
+    pub fn to_fields_with_backlog(&self) -> LongFields {
+        if self.ledger().is_none_or(|ledger| ledger.protocol < Protocol::Third) {
+            return self.to_fields();
+        }
+        LongFields::of(Arc::new(StoredSite(vec![StoredRange::of(self, &IncomingCopy::default())])))
+    }
+
+    /// For another shard: without the backlog, and without a dataset that this one is receiving.
     pub fn to_fields(&self) -> LongFields {
         let mut stored = StoredRange::of(self, &IncomingCopy::default());
         stored.shared.iter_mut().for_each(|shared| shared.state.ledger.drop_backlog());

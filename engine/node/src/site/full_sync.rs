@@ -23,7 +23,7 @@ impl FullSync {
     pub fn begin(engine: &mut Engine, slots: SlotRange, to: Connection, mut aux: Aux) -> FullSync {
         let range = range(engine, slots).expect("the range is served");
         let seen = range.ledger().map(|ledger| ledger.seen.clone()).unwrap_or_default();
-        aux.attachments.site = range.to_fields();
+        aux.attachments.site = range.to_fields_with_backlog();
         let access_clock = access_clock::snapshot_recency(&engine.config, engine.data.now);
         let options =
             SnapshotOptions { compress: true, checksum: true, access_clock, series: VersionSeries::Redis };

@@ -64,6 +64,7 @@ fn options(engine: &Engine) -> Options {
             .collect(),
         sends_only_safe: !config.group_members.is_empty(),
         patience_ticks: PATIENCE_TICKS,
+        refuses_at_risk: config.site_refuse_writes,
     }
 }
 
@@ -76,7 +77,7 @@ impl RangeWriter {
         }
         let era = ledger(engine, slots).map_or(0, |ledger| ledger.next_era(&engine.config.site_id));
         let writer = Writer::new(era, random);
-        let begun = RangeWriter {
+        let mut begun = RangeWriter {
             slots,
             exchange: Exchange::new(options(engine), writer, joins),
             links: SiteLinks::new(Some(slots).filter(|_| engine.config.cluster_enabled)),
@@ -94,6 +95,8 @@ impl RangeWriter {
         if let Some(range) = engine.data.site.as_mut().and_then(|site| site.range_mut(slots)) {
             range.writer = Some(writer);
         }
+        // The backlog stays until the first tick gives this range its share.
+        begun.exchange.set_backlog(u64::MAX);
         begun.inform(engine);
         begun
     }

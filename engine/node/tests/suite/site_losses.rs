@@ -442,3 +442,99 @@ fn late_increments_that_come_with_a_full_sync_are_counted() {
         assert_at_rest(mesh, &[A, B]);
     }
 }
+
+#[test]
+fn a_key_that_has_expired_does_not_take_a_later_one_of_its_name() {
+    for full in [None, Some(A), Some(B)] {
+        let mesh = &mut limited(2);
+        mesh.isolate(A);
+        let writes = r#"INCR n; HSET h @ 1; RPUSH l @; JSON.SET j $ {"@":1}"#;
+        say(mesh, A, &writes.replace('@', "old"));
+        say(mesh, A, "EXPIRE n 1; EXPIRE h 1; EXPIRE l 1; EXPIRE j 1");
+        mesh.run(seconds(2));
+        say(mesh, B, &writes.replace('@', "new"));
+        full.into_iter().for_each(|at| repeat(mesh, at, 2_000, "'SET', 'filler', string.rep('x', 1000)"));
+        reconcile(mesh);
+        let reads = ["GET n", "HKEYS h", "LRANGE l 0 -1", "JSON.OBJKEYS j", "TTL h"];
+        assert_eq!(reads.map(|read| say(mesh, A, read)), ["1", "new", "new", "new", "-1"], "{full:?}");
+        assert_at_rest(mesh, &[A, B]);
+    }
+}
+
+#[test]
+fn a_site_that_refuses_writes_keeps_a_request_that_passes_the_limit() {
+    let edits = "for n = 1, 9000 do redis.call('ZINCRBY', 'z', 0.1, 'm') end";
+    for script in ["redis.call('SET', 'k', string.rep('x', 1500000))", edits] {
+        let mesh = &mut limited(2);
+        mesh.isolate(A);
+        for at in [A, B] {
+            say(mesh, at, "CONFIG SET site-refuse-writes-at-risk yes; INCR n");
+            mesh.call(at, &["EVAL", script, "0"]);
+            mesh.run(seconds(5));
+            assert_says(mesh, at, "INCR n", "MASTERDOWN");
+        }
+        reconcile(mesh);
+        assert_at_rest(mesh, &[A, B]);
+        assert_eq!([say(mesh, A, "INCR n"), mesh.info(A, "site_reconciled_keys")], ["3", "0"]);
+    }
+}
+
+#[test]
+fn two_sites_that_have_started_do_not_vouch_for_each_other() {
+    let mesh = &mut sites(3);
+    mesh.isolate(C);
+    for (restarted, reply) in [(&[A][..], "OK"), (&[B], "OK"), (&[A, B], "MASTERDOWN")] {
+        mesh.divide(Some(B));
+        restarted.iter().for_each(|at| start(mesh, *at, 3));
+        mesh.divide(None);
+        mesh.run(seconds(2));
+        assert_says(mesh, restarted[0], "CONFIG SET site-refuse-writes-at-risk yes; SET k v", reply);
+    }
+    heal(mesh);
+    assert_eq!(say(mesh, A, "SET k v"), "OK");
+}
+
+#[test]
+fn a_backup_merges_from_the_backlog_a_second_time() {
+    let mesh = &mut sites(2);
+    say(mesh, A, "MSET k0 0 k1 0");
+    heal(mesh);
+    let backup = mesh.servers[A].disk.clone();
+    for key in ["k0", "k1"] {
+        say(mesh, B, &format!("SET {key} new"));
+        heal(mesh);
+        mesh.isolate(B);
+        mesh.servers[A].disk = backup.clone();
+        start(mesh, A, 2);
+        say(mesh, A, &format!("DEL {key}"));
+        reconcile(mesh);
+    }
+    assert_eq!([say(mesh, A, "MGET k0 k1"), mesh.info(A, "site_reconciled_keys")], ["new new", "0"]);
+    assert_at_rest(mesh, &[A, B]);
+}
+
+#[test]
+fn a_value_that_leaves_the_file_leaves_its_name() {
+    let mesh = &mut rewrite_without("SADD k a", "DEL k", "SADD k b");
+    let old = format!("*3\r\n$5\r\nRPUSH\r\n$3\r\nold\r\n$1048540\r\n{}\r\n", "x".repeat(1_048_540));
+    mesh.servers[A].disk.files.insert(LOST_VALUES_FILE.to_owned(), old.repeat(32).into());
+    reconcile(mesh);
+    let file = &mesh.servers[A].disk.files[LOST_VALUES_FILE];
+    assert!(file.len() < 32 << 20 && file.starts_with(b"*2\r\n$4\r\nECHO\r\n$3\r\nold\r\n*3"));
+}
+
+#[test]
+fn deletes_do_not_touch_the_elements_that_have_outlasted_an_earlier_one() {
+    let mesh = &mut sites(2);
+    mesh.isolate(A);
+    for n in 0..300 {
+        say(mesh, A, &format!("SADD k {n}"));
+        say(mesh, B, &format!("SADD k b {n}; DEL k"));
+    }
+    let before = figure(mesh, A, "rdb_changes_since_last_save");
+    reconcile(mesh);
+    let changes = figure(mesh, A, "rdb_changes_since_last_save") - before;
+    assert!(changes < 3_000, "{changes}");
+    assert_eq!(say(mesh, A, "SCARD k"), "300");
+    assert_at_rest(mesh, &[A, B]);
+}

@@ -46,6 +46,8 @@ pub struct Options {
     pub sends_only_safe: bool,
     /// For how many ticks in a row the writes of clients may wait for connected sites.
     pub patience_ticks: u32,
+    /// Clients cannot write while there is a [`Exchange::risk_of_loss`].
+    pub refuses_at_risk: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
@@ -294,7 +296,7 @@ impl Exchange {
         self.pace.tick();
         let is_new = now.mono < *self.began.get_or_insert(now.mono) + CONNECTING_TIME;
         self.count_congestion(ledger);
-        let waits = |ledger| self.is_patient() && self.awaits_stability(ledger);
+        let waits = |ledger| self.keeps_all(ledger) || self.is_patient() && self.awaits_stability(ledger);
         let may_fork = self.shared(ledger).is_some_and(|ledger| ledger.is_upgraded() && !waits(ledger));
         self.memory.tick(may_fork, is_new, self.peers.values().all(|peer| peer.connected().is_some()));
         if let Some(ledger) = ledger {
@@ -387,6 +389,7 @@ impl Exchange {
             whole_databases: self.options.whole_databases.clone(),
             will_fork: self.will_fork(),
             snapshot: self.sync.as_ref().map(|sync| sync.snapshot.clone()),
+            may_be_outdated: !self.is_whole && !self.is_current,
         };
         self.actions.push_back(Action::Send(connection, Message::Status(Box::new(status))));
     }

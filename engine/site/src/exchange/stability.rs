@@ -116,8 +116,10 @@ impl Exchange {
     pub(super) fn take_reports(&mut self, ledger: &Ledger) {
         let is_here = |seen: &VersionVector| ledger.seen.covers(seen);
         self.is_whole |= self.peers.values().all(|peer| peer.answer.as_ref().is_some_and(is_here));
-        // Each site has all that is stable at any, so one answer shows that this dataset is no old one.
-        self.is_current |= self.peers.values().any(|peer| peer.answer.as_ref().is_some_and(is_here));
+        // Each site has all that is stable at any, so one current site shows that this dataset is no old one.
+        let mut current =
+            self.peers.values().filter(|peer| peer.status.as_ref().is_some_and(|it| !it.may_be_outdated));
+        self.is_current |= current.any(|peer| peer.answer.as_ref().is_some_and(is_here));
         for peer in self.peers.values_mut() {
             peer.left_at = peer
                 .connected()
@@ -183,6 +185,17 @@ impl Exchange {
         }
     }
 
+    /// A site that refuses writes gives up nothing, although its last request may have passed the limit. That ends when other
+    /// sites, which do not refuse them, have sent more than their own limits hold.
+    pub(super) fn keeps_all(&self, ledger: &Ledger) -> bool {
+        self.options.refuses_at_risk && {
+            let mut own = ledger.agreed.clone();
+            ledger.writers_of(&self.options.site).for_each(|it| own.raise(it, ledger.seen.of(it)));
+            let of_others = ledger.log_and_backlog_bytes() - ledger.bytes_within(&own);
+            of_others <= self.memory.log_bytes_max.saturating_mul(self.peers.len() as u64)
+        }
+    }
+
     pub(super) fn next_stable_record(&mut self, ledger: &Ledger) -> Option<Record> {
         let mut stable = ledger.agreed.clone();
         if std::mem::take(&mut self.may_stabilize)
@@ -228,6 +241,7 @@ impl Exchange {
         self.memory.may_force = false;
         let mut stable = VersionVector::default();
         if self.memory.version_bytes > version_share_bytes(self.memory.bytes_max)
+            && !self.keeps_all(ledger)
             && (have_followed || !is_pending)
         {
             stable.clone_from(&ledger.seen);
@@ -282,6 +296,7 @@ impl Exchange {
         let room = if forks { 0 } else { self.memory.room_beside(version_bytes) };
         let excess = log_bytes.checked_sub(room).filter(|excess| *excess > 0)? + log_bytes_max / 16;
         let spare = if self.is_patient() && !forks { self.delivered(ledger) } else { ledger.seen.clone() };
+        let spare = if self.keeps_all(ledger) && !forks { ledger.agreed.clone() } else { spare };
         let mut seen_by_all = self.seen_by_all(ledger);
         seen_by_all.intersect(&spare);
         let within =

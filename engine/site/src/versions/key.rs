@@ -10,6 +10,7 @@ use super::element::{Element, Value};
 use super::kinds::KindSummary;
 use super::name::Name;
 use super::places::Mark;
+use super::survivors::Survivors;
 use super::{Author, Unordered};
 use crate::codec::{Put, Reader};
 use crate::effect::{Change, Kind, Merging, Step};
@@ -20,6 +21,8 @@ use crate::version_vector::Version;
 const PLAIN_ELEMENTS_MAX: usize = 8;
 /// Added to the kind of a stored element that has edits.
 const HAS_EDITS: u8 = 64;
+/// Stands for [`Change::Begin`] among the expiry times.
+const BEGUN: Option<u64> = Some(0);
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct KeyVersions {
@@ -32,6 +35,7 @@ pub(super) struct KeyVersions {
     pub edit_bytes: usize,
     /// Only while there are several kinds, and not always then.
     summary: Option<Box<KindSummary>>,
+    survivors: Option<Box<Survivors>>,
 }
 
 impl KeyVersions {
@@ -60,6 +64,19 @@ impl KeyVersions {
     pub fn has_single_values(&self) -> bool {
         let is_single = |element: &Element| element.values.len() == 1 && element.edits.is_none();
         !self.has_several_kinds() && self.elements.values().all(is_single)
+    }
+
+    pub fn beginnings(&self) -> impl Iterator<Item = Version> {
+        self.times.iter().filter(|(_, time)| *time == BEGUN).map(|(by, _)| *by)
+    }
+
+    fn update_survivors(&mut self, change: Change<'_>) {
+        let (Some(survivors), Some((kind, name))) = (&mut self.survivors, change.element()) else { return };
+        if kind != survivors.kind || survivors.put_since.len() > self.elements.len() {
+            self.survivors = None;
+        } else if matches!(change, Change::Put { .. }) {
+            survivors.put_since.insert(name.into());
+        }
     }
 
     fn count_held(&mut self, change: Change<'_>) {
@@ -98,6 +115,7 @@ impl KeyVersions {
     pub fn note(&mut self, change: Change<'_>, version: Version, period: u64) {
         self.summary = None;
         self.count_held(change);
+        self.update_survivors(change);
         if let Some((kind, _)) = change.element()
             && self.has_other_kind(kind)
         {
@@ -129,6 +147,7 @@ impl KeyVersions {
             }
             Change::Remove { kind, element } => drop(self.elements.remove(&(kind, element.into()))),
             Change::Expire(expires) => (self.times, self.times_period) = (vec![(version, expires)], period),
+            Change::Begin => self.note(Change::Expire(BEGUN), version, period),
             Change::DropExpiry => self.times.clear(),
             Change::WithinSite(_) => {}
             Change::Delete { .. } | Change::Flush => *self = KeyVersions::default(),
@@ -139,7 +158,7 @@ impl KeyVersions {
     pub fn drop_until(&mut self, period: u64) {
         if !self.has_several_kinds() || self.elements.values().all(|element| element.period <= period) {
             self.elements.retain(|_, element| element.drop_until(period));
-            self.summary = None;
+            (self.summary, self.survivors) = (None, None);
         }
         if self.times_period <= period {
             self.times.clear();
@@ -176,6 +195,7 @@ impl KeyVersions {
             held_bytes: 0,
             edit_bytes: 0,
             summary: None,
+            survivors: None,
         })
     }
 }
@@ -194,6 +214,7 @@ pub(super) struct Merge<'a, S> {
 impl<S: Store> Merge<'_, S> {
     pub fn apply(&mut self, change: Change<'_>) {
         self.versions.count_held(change);
+        self.versions.update_survivors(change);
         let head = self.store.head(self.key);
         if let Some((_, time @ Some(_))) = head
             && self.versions.times.is_empty()
@@ -219,15 +240,40 @@ impl<S: Store> Merge<'_, S> {
                 self.remove_seen_times();
                 self.versions.times.push((self.author.version, expires));
             }
+            Change::Begin => return self.apply(Change::Expire(BEGUN)),
             Change::DropExpiry => self.remove_seen_times(),
             Change::WithinSite(_) => {}
             Change::Delete { .. } | Change::Flush => {
                 self.remove_seen_times();
-                self.take_out(None);
-                self.put_back();
+                self.delete(head.map(|(kind, _)| kind));
             }
         }
         self.show_time();
+    }
+
+    /// Removes what the author had seen.
+    fn delete(&mut self, shown: Option<Kind>) {
+        let known = self.versions.survivors.take();
+        if let Some(mut survivors) =
+            known.filter(|it| Some(it.kind) == shown && it.are_unknown_to(self.author.knew))
+        {
+            let kind = survivors.kind;
+            for name in std::mem::take(&mut survivors.put_since) {
+                self.change_element(kind, &name, Change::Remove { kind, element: &name }, true);
+                self.versions.elements.get(&(kind, name)).into_iter().for_each(|it| survivors.add(it));
+            }
+            self.versions.survivors = Some(survivors);
+            return;
+        }
+        self.take_out(None);
+        self.put_back();
+        if let Some(kind @ (Kind::Hash | Kind::Set | Kind::SortedSet | Kind::List)) = shown
+            && !self.versions.elements.is_empty()
+            && !self.versions.has_other_kind(kind)
+        {
+            let survivors = self.versions.survivors.insert(Box::new(Survivors::new(kind)));
+            self.versions.elements.values().for_each(|element| survivors.add(element));
+        }
     }
 
     /// Takes the whole key out of the store and puts it back only if another kind may have to be shown.
@@ -292,7 +338,7 @@ impl<S: Store> Merge<'_, S> {
         self.versions.times_period = self.period;
     }
 
-    /// Of concurrent times the latest counts.
+    /// Of concurrent times the latest counts, unless it had passed when another site began the key.
     pub fn show_time(&mut self) {
         let Some((_, shown)) = self.store.head(self.key) else {
             self.versions.times_period = self.period;
@@ -300,6 +346,7 @@ impl<S: Store> Merge<'_, S> {
         };
         let times = self.versions.times.iter().map(|(_, time)| *time);
         let latest = times.max_by_key(|time| time.unwrap_or(u64::MAX)).flatten();
+        let latest = latest.filter(|time| self.versions.beginnings().all(|by| by.unix_ms < *time));
         if latest != shown {
             self.store.set_expiry(self.key, latest);
         }
@@ -308,7 +355,7 @@ impl<S: Store> Merge<'_, S> {
 
     /// Removes what the author had seen, unless it is of the kind `spared`, and takes the rest out of the store.
     pub fn take_out(&mut self, spared: Option<Kind>) {
-        self.versions.summary = None;
+        (self.versions.summary, self.versions.survivors) = (None, None);
         self.versions.elements.retain(|(kind, name), element| {
             if Some(*kind) != spared {
                 element.remove_seen(self.author);
@@ -392,6 +439,7 @@ impl<S: Store> Merge<'_, S> {
             // Stable values are one with the edits that the author had seen, and the step comes after those.
             if is_shown && on == Version::STABLE && element.is_known_to(self.author) {
                 element.drop_values();
+                self.versions.survivors = None;
             }
             element.hold(|| self.store.get(self.key, name));
         }

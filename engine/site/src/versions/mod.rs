@@ -19,6 +19,7 @@ mod patches;
 mod places;
 mod ranks;
 mod sum;
+mod survivors;
 
 use std::collections::BTreeMap;
 use std::hash::BuildHasher;
@@ -323,6 +324,12 @@ impl Versions {
     ) -> bool {
         let versions = self.find(key).cloned().map(Form::into_general);
         versions.is_some_and(|versions| versions.is_prolonged(Author { version, knew }, counts))
+    }
+
+    /// Whether a batch beyond `seen` has begun the key, and it has got no expiry time since.
+    pub fn is_begun_beyond(&self, key: Key<'_>, seen: &VersionVector) -> bool {
+        let versions = self.find(key).cloned().map(Form::into_general);
+        versions.is_some_and(|versions| versions.beginnings().any(|by| !seen.has(by)))
     }
 
     /// The values of a key that have versions, each with its kind and the name of its element.

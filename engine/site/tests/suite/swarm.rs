@@ -106,6 +106,7 @@ impl World {
                 sends_only_safe: rng.next_u32() % 5 == 0,
                 // These writers do not wait, so logs overflow only after it.
                 patience_ticks: seed as u32 % 2 * 3,
+                refuses_at_risk: false,
             };
             let exchange = Exchange::new(options.clone(), Writer::new(0, rng.next_u64()), None);
             let memory = match story {

@@ -1,0 +1,34 @@
+//! The elements that have outlasted a delete of their key. The next delete of an author who has still seen none of them
+//! looks only at those that were put since.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::element::Element;
+use super::name::Name;
+use crate::effect::Kind;
+use crate::version_vector::{VersionVector, Writer};
+
+#[derive(Clone, Debug)]
+pub(super) struct Survivors {
+    pub kind: Kind,
+    /// For each writer, a number that none of their values is below.
+    oldest: BTreeMap<Writer, u64>,
+    pub put_since: BTreeSet<Name>,
+}
+
+impl Survivors {
+    pub fn new(kind: Kind) -> Survivors {
+        Survivors { kind, oldest: BTreeMap::new(), put_since: BTreeSet::new() }
+    }
+
+    pub fn add(&mut self, element: &Element) {
+        for version in element.values.iter().map(|value| value.version) {
+            let oldest = self.oldest.entry(version.writer).or_insert(version.number);
+            *oldest = version.number.min(*oldest);
+        }
+    }
+
+    pub fn are_unknown_to(&self, knew: &VersionVector) -> bool {
+        self.oldest.iter().all(|(writer, number)| knew.of(*writer) < *number)
+    }
+}
