@@ -293,6 +293,7 @@ impl Ledger {
         let first = |writer| self.logged(writer, other.of(writer).max(self.dropped.of(writer)) + 1);
         self.writers_of(site)
             .filter_map(|writer| Some(Version::read(&mut Reader(&first(writer)?.0))?.unix_ms))
+            .filter(|unix_ms| *unix_ms != Version::LONG_AGO_MS)
             .min()
     }
 

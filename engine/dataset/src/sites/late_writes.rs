@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 
 use squall_site::codec::{Put, Reader, piece};
 use squall_site::{
-    Batch, Change, Content, Effect, Key, Kind, Merging, Record, SlotRange, Value, Version, VersionVector,
-    Writer,
+    Batch, Change, Content, Effect, Key, Kind, Merging, Record, SlotRange, Step, Value, Version,
+    VersionVector, Writer,
 };
 
 use super::author::Author;
@@ -22,8 +22,13 @@ struct Rewrite {
     version: Version,
     /// The batch that has deleted the key as expired.
     delete: Version,
-    is_counted: bool,
+    /// The SET whose string it repeats, if this process knows one. That would have outlasted concurrent writes, too.
+    origin: Version,
+    counted_at_ms: Option<u64>,
 }
+
+/// The steps that a writer adds to its rewrites, by database and key. Each has its kind, its element and the rewrite.
+type Steps = BTreeMap<(usize, Vec<u8>), Vec<(Kind, Vec<u8>, Version, Step)>>;
 
 /// The rewrites of all sites that are not stable, by database and key.
 #[derive(Clone, Default)]
@@ -38,8 +43,8 @@ impl Rewrites {
         self.0.get(&(key.db, key.name.to_vec())).map_or(&[], |rewrites| rewrites)
     }
 
-    fn insert(&mut self, key: Key<'_>, version: Version, delete: Version) {
-        let rewrite = Rewrite { version, delete, is_counted: false };
+    fn insert(&mut self, key: Key<'_>, version: Version, delete: Version, origin: Version) {
+        let rewrite = Rewrite { version, delete, origin, counted_at_ms: None };
         self.0.entry((key.db, key.name.to_vec())).or_default().push(rewrite);
     }
 
@@ -48,7 +53,7 @@ impl Rewrites {
         let (key, rest) = marker_of(batch)?;
         let (writer, number) = std::str::from_utf8(rest).ok()?.trim_start().split_once(' ')?;
         let (writer, number) = (Writer(writer.parse().ok()?), number.parse().ok()?);
-        self.insert(key, batch.version, Version { unix_ms: 0, writer, number });
+        self.insert(key, batch.version, Version { unix_ms: 0, writer, number }, Version::STABLE);
         Some(())
     }
 
@@ -74,7 +79,7 @@ impl Rewrites {
 
     pub fn read_row(&mut self, from: &mut Reader<'_>) -> Option<()> {
         let key = Key { db: from.index()?, name: from.string()? };
-        self.insert(key, Version::read(from)?, Version::read(from)?);
+        self.insert(key, Version::read(from)?, Version::read(from)?, Version::STABLE);
         Some(())
     }
 }
@@ -91,13 +96,37 @@ impl Author<'_> {
         let marker = format!("{AGAIN} {} {}", delete.writer.0, delete.number);
         self.note(key, Change::WithinSite(marker.as_bytes()));
         let version = self.shared.state.open_version().expect("an effect was written");
-        self.shared.beside.rewrites.insert(key, version, delete);
+        let set =
+            |shown: &[&Value]| shown.iter().find(|it| it.merging == Merging::Newest).map(|it| it.version);
+        let origin = self.shared.state.versions.with_shown_values(key, Kind::String, b"", set).flatten();
+        self.shared.beside.rewrites.insert(key, version, delete, origin.unwrap_or(Version::STABLE));
     }
 }
 
 impl Shared {
     fn has_made(&self, rewrite: &Rewrite) -> bool {
         self.state.ledger.site_of(rewrite.version.writer) == Some(&self.home)
+    }
+
+    /// The step on the rewrite `on` that has the result of a late change. A delete takes the old number out of the sum.
+    fn step_for<'e>(
+        &self,
+        Effect { key, change }: Effect<'e>,
+        on: Version,
+    ) -> Option<(Kind, &'e [u8], Step)> {
+        let versions = &self.state.versions;
+        let (kind, element, step) = match change {
+            Change::Step { kind, element, step, .. } => (kind, element, step),
+            Change::Delete { .. } => {
+                let old = |shown: &[&Value]| {
+                    shown.iter().find(|it| it.version == on && shown.len() > 1)?.content.as_ref()?.number()
+                };
+                let old = versions.with_shown_values(key, Kind::String, b"", old)??;
+                (Kind::String, &b""[..], Step::Add(old.wrapping_neg()))
+            }
+            _ => return None,
+        };
+        (versions.base_of(key, kind, element, step) == Some(on)).then_some((kind, element, step))
     }
 
     /// The keys of the rewrites of this site that `counts`.
@@ -126,54 +155,61 @@ impl Dataset {
         let writer = self.site.as_ref()?.range(slots)?.writer?;
         let marker = Change::WithinSite(AGAIN.as_bytes());
         let mut effects = vec![Effect { key: Key { db: 0, name: b"" }, change: marker }];
+        let mut steps = Steps::new();
         for batch in record.batches() {
             knew.unite(batch.learned());
             knew.raise(batch.version.writer, batch.version.number);
-            effects.extend(self.take_late_writes(slots, (batch, &knew), Some(writer)));
+            self.take_late_writes(slots, (batch, &knew), Some((writer, &mut steps)));
+        }
+        for ((db, name), steps) in &steps {
+            for &(kind, ref element, on, step) in steps {
+                effects.push(Effect {
+                    key: Key { db: *db, name },
+                    change: Change::Step { kind, element, on, step },
+                });
+            }
         }
         let state = &self.shared_of(slots).filter(|_| effects.len() > 1)?.state;
         let now_ms = self.now.unix_ms().0;
         Some(Record::Batch(state.compose((writer, &self.config.site_id), now_ms, effects.into_iter())))
     }
 
-    /// Returns the late increments that `writer` can add to its own rewrites, and keeps the other late writes. A successor
+    /// Collects the steps that a writer can add to its own rewrites, and keeps the other late writes. A successor
     /// adds none, since it cannot tell which ones were added and sent before.
-    pub(super) fn take_late_writes<'b>(
+    pub(super) fn take_late_writes(
         &mut self,
         slots: SlotRange,
-        (batch, knew): (&'b Batch, &VersionVector),
-        writer: Option<Writer>,
-    ) -> Vec<Effect<'b>> {
-        let (mut steps, is_new) = (Vec::new(), marker_of(batch).is_none());
-        for effect @ Effect { key, change } in
-            batch.effects().filter(|it| is_new || matches!(it.change, Change::Step { .. }))
-        {
-            let Some(own) = self.shared_of(slots) else { break };
-            if change == Change::Flush {
-                let outlasts = |it: &Rewrite| !knew.has(it.version) && !knew.has(it.delete);
-                for (db, name) in own.rewritten_keys(|other, it| other.db == key.db && outlasts(it)) {
-                    self.keep_late_write(slots, Key { db, name: &name }, Some(Change::DELETE));
-                }
-                continue;
-            }
+        (batch, knew): (&Batch, &VersionVector),
+        mut adder: Option<(Writer, &mut Steps)>,
+    ) {
+        let is_new = marker_of(batch).is_none();
+        let mut take = |data: &mut Dataset, effect @ Effect { key, change }: Effect<'_>| {
+            let Some(own) = data.shared_of(slots) else { return };
             // Each site that has written a key again after one delete adds the increments to its own value.
             let unseen =
                 |it: &&Rewrite| own.has_made(it) && !knew.has(it.version) && (is_new || !knew.has(it.delete));
             let mut rewrites = own.beside.rewrites.of(key).iter().filter(unseen);
-            let found = rewrites.rfind(|it| self.is_undone_by(own, it, effect, (batch.version, knew)));
-            let Some(on) = found.map(|rewrite| rewrite.version) else { continue };
-            match change {
-                Change::Step { kind, element, step, .. }
-                    if is_new
-                        && writer == Some(on.writer)
-                        && own.state.versions.base_of(key, kind, element, step) == Some(on) =>
-                {
-                    steps.push(Effect { key, change: Change::Step { kind, element, on, step } })
-                }
-                _ => self.keep_late_write(slots, key, Some(change)),
+            let found = rewrites.rfind(|it| data.is_undone_by(own, it, effect, (batch.version, knew)));
+            let Some(on) = found.map(|rewrite| rewrite.version) else { return };
+            let adder = adder.as_mut().filter(|(writer, _)| is_new && *writer == on.writer);
+            let Some(((_, steps), (kind, element, step))) = adder.zip(own.step_for(effect, on)) else {
+                return data.keep_late_write(slots, key, Some(change));
+            };
+            let steps = steps.entry((key.db, key.name.to_vec())).or_default();
+            if matches!(change, Change::Delete { .. }) {
+                steps.clear();
+            }
+            steps.push((kind, element.to_vec(), on, step));
+        };
+        for effect in batch.effects().filter(|it| is_new || matches!(it.change, Change::Step { .. })) {
+            let Some(own) = self.shared_of(slots).filter(|_| effect.change == Change::Flush) else {
+                take(self, effect);
+                continue;
+            };
+            for (db, name) in own.rewritten_keys(|key, _| key.db == effect.key.db) {
+                take(self, Effect { key: Key { db, name: &name }, change: Change::DELETE });
             }
         }
-        steps
     }
 
     /// Whether a concurrent effect would be shown, if the key had stayed in place of being written again.
@@ -186,16 +222,23 @@ impl Dataset {
     ) -> bool {
         let Some(entry) = self.keyspace.db(key.db).lookup(key.name) else { return false };
         let is_old = !knew.has(rewrite.delete);
+        let replaces = is_old && knew.has(rewrite.origin);
         let string = matches!(change, Change::Set { .. }).then_some((Kind::String, &b""[..]));
         let Some((kind, element)) = change.element().or(string) else {
-            return is_old && matches!(change, Change::Delete { has_expired: false, .. });
+            let is_there = |shown: &[&Value]| shown.iter().any(|it| it.version == rewrite.version);
+            let is_shown = |(kind, name, _): &(Kind, Vec<u8>, Value)| {
+                own.state.versions.with_shown_values(key, *kind, name, is_there) == Some(true)
+            };
+            return replaces
+                && matches!(change, Change::Delete { has_expired: false, .. })
+                && own.state.versions.values(key).iter().any(is_shown);
         };
         let is_rewrite = |version| own.beside.rewrites.of(key).iter().any(|it| it.version == version);
         let is_undone = |shown: &[&Value]| {
             let Some(again) = shown.iter().find(|it| it.version == rewrite.version) else { return false };
             let content = || again.content.as_deref().cloned().or_else(|| content_of(entry, element));
             let hides =
-                |bytes| is_old && version < again.version && content().is_none_or(|it| it.bytes != bytes);
+                |bytes| replaces && version < again.version && content().is_none_or(|it| it.bytes != bytes);
             // Counters are added to whole numbers only.
             let hides_counters = || content().as_ref().and_then(Content::number).is_none();
             match change {
@@ -229,12 +272,12 @@ impl Dataset {
     }
 
     fn keep_late_write(&mut self, slots: SlotRange, key: Key<'_>, change: Option<Change<'_>>) {
-        let site = self.site_mut();
+        let (now_ms, site) = (self.now.unix_ms().0, self.site_mut());
         let own = site.range_mut(slots).and_then(|range| range.shared.as_mut());
         let first =
             own.and_then(|own| own.beside.rewrites.0.get_mut(&(key.db, key.name.to_vec()))?.first_mut());
-        let Some(Rewrite { version, is_counted, .. }) = first else { return };
-        let (unix_ms, is_first) = (version.unix_ms, !std::mem::replace(is_counted, true));
+        let Some(Rewrite { counted_at_ms, .. }) = first else { return };
+        let (is_first, unix_ms) = (counted_at_ms.is_none(), *counted_at_ms.get_or_insert(now_ms));
         site.losses.keys += u64::from(is_first);
         site.losses.keep_change(key, change, unix_ms);
     }

@@ -95,7 +95,7 @@ impl Dataset {
             knew.raise(writer, number);
             match search.has_all_deletes {
                 // A full sync may break and be repeated, so no increment is added.
-                true => _ = self.take_late_writes(slots, (&batch, knew), None),
+                true => self.take_late_writes(slots, (&batch, knew), None),
                 false => self.undo_expiries(slots, &batch, knew),
             }
             search.read.raise(writer, number);
@@ -156,12 +156,14 @@ impl Dataset {
         }
     }
 
-    /// The write gets a time before that of the delete, so later values of that site win.
+    /// The write gets the time of the newest value that it repeats, and one before that of the delete. So later values win.
     fn write_before(&mut self, key: Key<'_>, delete: Version, merging: Merging) {
         self.seal_batch();
         self.select_range_of(key);
         if let Some(mut author) = self.author() {
-            author.now_ms = delete.unix_ms.saturating_sub(1);
+            let values = author.shared.state.versions.values(key);
+            let newest = values.iter().map(|(.., value)| value.version.unix_ms).max();
+            author.now_ms = newest.unwrap_or(Version::LONG_AGO_MS).min(delete.unix_ms.saturating_sub(1));
             author.begin_rewrite(key, delete);
             author.write_again(key, merging);
         }

@@ -395,9 +395,19 @@ fn late_increments_reach_a_prolonged_key_that_was_written_again() {
 }
 
 #[test]
+fn a_late_set_or_delete_replaces_the_old_part_of_a_counter() {
+    for (late, sum) in [("SET k 20 KEEPTTL; INCR k", "121"), ("INCR k; DEL k; FLUSHALL", "100")] {
+        let mesh = &mut rewrite_without("SET k 5", late, "INCRBY k 100");
+        reconcile(mesh);
+        assert_eq!([say(mesh, B, "GET k"), mesh.info(B, "site_reconciled_keys")], [sum, "0"]);
+        assert_at_rest(mesh, &[A, B, C]);
+    }
+}
+
+#[test]
 fn other_late_writes_of_a_prolonged_key_are_counted_and_kept() {
     for (before, late, anew, kept) in [
-        ("HSET k a 1 b 1", "HSET k a 2 new 1; HDEL k b", "HSET k c 1", "set a 2 delete b "),
+        ("HSET k a 1 b 1", "HSET k a 2 new 1; HDEL k b", "HSET k c 1", "delete b "),
         ("SADD k a", "DEL k", "SADD k b", "delete  "),
         ("SADD k a", "FLUSHALL", "SADD k b", "delete  "),
         ("SET k 1", "INCRBYFLOAT k 0.5", "INCR k", "add  0.5"),
