@@ -54,7 +54,10 @@ pub enum Event {
     /// The manual failover ended, with or without success.
     ResumeWrites,
     /// A client published at another node.
-    Published(Published),
+    Published {
+        published: Published,
+        at_primary: bool,
+    },
     /// `cluster_state` of this node changed.
     Availability {
         ok: bool,

@@ -33,6 +33,8 @@ pub struct Link {
     pub created: Now,
     /// When it has last carried a message.
     pub used: Mono,
+    /// The sender's role in the last header on this link, which holds for the light messages behind it.
+    pub is_from_primary: bool,
     /// The addresses of both ends; `local_host` is only known for inbound links.
     pub peer_host: String,
     pub local_host: String,
@@ -98,6 +100,7 @@ impl Cluster {
             node: None,
             created: now,
             used: now.mono,
+            is_from_primary: false,
             peer_host,
             local_host,
         })
@@ -170,7 +173,12 @@ impl Cluster {
                 }
             };
             match decode(&input.split_to(len).freeze()) {
-                Ok(message) => self.receive(id, message),
+                Ok(message) => {
+                    if let wire::Message::Full { header, .. } = &message {
+                        link.is_from_primary = header.primary.is_none();
+                    }
+                    self.receive(id, message)
+                }
                 Err(error) => self.reject_message(id, error),
             }
         }
@@ -274,6 +282,7 @@ impl Cluster {
             node: None,
             created: self.now,
             used: self.now.mono,
+            is_from_primary: false,
             peer_host: host.clone(),
             local_host: String::new(),
         });
@@ -323,17 +332,17 @@ impl Cluster {
         }
     }
 
-    /// A partial mesh uses the link that this node opens, since the peer may close its own at any time.
+    /// A partial mesh uses the link that this node opens, since the peer may close its own at any time. So do published
+    /// messages in any mesh: over two links they would change their order.
     fn send_encoded(&mut self, id: NodeId, kind: MessageKind, bytes: Bytes) {
         let Some(node) = self.members.get(id) else { return };
-        if node.outbound_is_open || !self.is_partial_mesh() {
+        let is_published = matches!(kind, MessageKind::Publish | MessageKind::PublishSharded);
+        if node.outbound_is_open || !self.is_partial_mesh() && !is_published {
             return node.any_link().into_iter().for_each(|link| self.transmit(link, kind, bytes.clone()));
         }
-        if !node.is_failed()
-            && let Some(link) = self.open_link(id)
-        {
+        let may_be_up = if self.is_partial_mesh() { !node.is_failed() } else { node.inbound_link.is_some() };
+        if may_be_up && let Some(link) = self.open_link(id) {
             // The peer takes a light or a long message only when it knows whose link this is.
-            let is_published = matches!(kind, MessageKind::Publish | MessageKind::PublishSharded);
             let header = self.header().filter(|_| is_published && !self.links.waiting.contains_key(&link));
             let greeting = header.map(|header| (MessageKind::Pong, encode(&header, &self.bare_pong())));
             let waiting = self.links.waiting.entry(link).or_default();

@@ -174,7 +174,7 @@ impl World {
                 }
                 Event::SlotMigration(order) => self.execute_migration_order(machine, order),
                 Event::Management(order) => self.execute_management_order(machine, order),
-                Event::Published(_) => self.machines[machine].published += 1,
+                Event::Published { .. } => self.machines[machine].published += 1,
                 Event::Log { .. } => {}
             }
         }

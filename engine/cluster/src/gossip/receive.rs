@@ -33,7 +33,8 @@ impl Cluster {
                 let known = known.and_then(|node| self.members.get_mut(node));
                 if let Some(node) = known.filter(|node| node.has_joined()) {
                     node.data_received = Some(now);
-                    self.push(Event::Published(published));
+                    let at_primary = self.links.get(link).is_some_and(|link| link.is_from_primary);
+                    self.push(Event::Published { published, at_primary });
                 }
                 return;
             }
@@ -64,7 +65,9 @@ impl Cluster {
             // It was sent into a cut, and TCP has repeated it long after the cut's end.
             Body::Fail(_) | Body::Publish(_) if self.links.is_replaced(link) => {}
             Body::Fail(node) => self.handle_fail(header.sender, node),
-            Body::Publish(published) => self.push(Event::Published(published)),
+            Body::Publish(published) => {
+                self.push(Event::Published { published, at_primary: header.primary.is_none() })
+            }
             Body::VoteRequest => self.handle_vote_request(&header),
             Body::Vote => self.count_vote(&header),
             Body::Update { config_epoch, node, slots } => self.apply_update(config_epoch, node, &slots),

@@ -13,6 +13,10 @@ impl Engine {
         let (Some(before), Some(routing)) = (before, self.routing.as_deref()) else { return };
         let (lost, lost_by_shard) =
             (routing.slots_lost_since(before), routing.shard_slots_lost_since(before));
+        if !self.proxied_listeners.is_empty() {
+            let gained = before.slots_lost_since(routing);
+            gained.into_iter().for_each(|slot| self.announce_import(slot));
+        }
         self.offer_indexes(before);
         self.compare_whole_databases();
         for slot in &lost {

@@ -43,6 +43,8 @@ pub const WAITED: &[u8] = b"@waited";
 pub const SYNC: &[u8] = b"@sync";
 /// A request: `@receivers channel` counts who gets a message on the channel here.
 pub const RECEIVERS: &[u8] = b"@receivers";
+/// A push with the number of a slot that the server has taken over. It precedes the messages of the slot's shard channels.
+pub const IMPORTED: &[u8] = b"imported";
 /// A request for the patterns with subscribers.
 pub const PATTERNS: &[u8] = b"@patterns";
 

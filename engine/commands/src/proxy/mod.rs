@@ -13,6 +13,7 @@ mod screening;
 pub use placement::{Merge, Placement, Split};
 pub use squall_dataset::budgets::repeats_arguments;
 use squall_resp::OwnedArgs;
+use squall_store::Slot;
 
 use crate::pubsub::Message;
 use crate::session::Via;
@@ -105,6 +106,16 @@ impl Engine {
             if self.clients.get(*id).is_some_and(|link| link.session.is_subscribed) {
                 self.clients.push_message(*id, &Message::of(&[b"demoted"]));
                 self.clients.get_mut(*id).into_iter().for_each(|link| link.session.close_after_reply = true);
+            }
+        }
+    }
+
+    /// Tells the links with shard channels in a slot that their messages come from this node now.
+    pub(crate) fn announce_import(&mut self, slot: Slot) {
+        for id in self.subscriptions.listeners_of_slot(slot) {
+            if self.proxied_listeners.get(&id) == Some(&Via::Forwarded) {
+                let message = Message::of(&[forwarded::IMPORTED, slot.number().to_string().as_bytes()]);
+                self.clients.push_message(id, &message);
             }
         }
     }

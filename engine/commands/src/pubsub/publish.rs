@@ -17,7 +17,7 @@ pub(super) fn publish(context: &mut Context<'_>) -> CommandResult {
 
 pub(super) fn spublish(context: &mut Context<'_>) -> CommandResult {
     let (channel, message) = (context.arg(1), context.arg(2));
-    let receivers = context.engine.publish_to_shard(channel, message);
+    let receivers = context.engine.publish_to_shard(channel, message, false);
     forward(context, true);
     context.reply.integer(receivers as i64);
     Ok(())
@@ -138,8 +138,13 @@ impl Engine {
         receivers
     }
 
-    pub fn publish_to_shard(&mut self, channel: &[u8], message: &[u8]) -> usize {
-        let listeners = self.hearers(SubscriptionKind::ShardChannel, channel, false).collect();
+    /// Clients of `proxy-port` get a primary's messages from that primary alone. At its successor they have subscribed
+    /// since the failover, and may have newer messages already.
+    pub fn publish_to_shard(&mut self, channel: &[u8], message: &[u8], from_other_primary: bool) -> usize {
+        let listeners = self
+            .hearers(SubscriptionKind::ShardChannel, channel, false)
+            .filter(|id| !from_other_primary || !self.proxied_listeners.contains_key(id))
+            .collect();
         self.send_to(listeners, &[b"smessage", channel, message])
     }
 

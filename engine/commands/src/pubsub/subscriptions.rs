@@ -185,6 +185,11 @@ impl Subscriptions {
         }
     }
 
+    /// The subscribers of any shard channel in a slot.
+    pub fn listeners_of_slot(&self, slot: Slot) -> BTreeSet<ClientId> {
+        self.shard_channels.get(&slot).into_iter().flat_map(Listeners::values).flatten().copied().collect()
+    }
+
     /// Removes all subscriptions to channels of a slot that another node has taken over, and returns them.
     pub fn remove_slot(&mut self, slot: Slot) -> Vec<(ClientId, Bytes)> {
         let mut removed = Vec::new();

@@ -5,14 +5,13 @@ use std::io;
 
 use bytes::Bytes;
 use squall_clock::Nanos;
-use squall_commands::proxy::forwarded::{ANYWHERE, SYNC};
 use squall_commands::{ClientId, Engine, LogLevel};
 use squall_resp::Value;
 
 use super::links::{Awaited, IDLE_MAX, ShardLink, Ticket};
 use super::queue::{Kind, Lane, ProxyClient, Repeat, State, Target};
 use super::routes::THIS_SERVER;
-use super::sending::{put, timed_out};
+use super::sending::timed_out;
 use super::{Proxy, calls};
 use crate::effect::{Effects, LinkId};
 use crate::peers::{login_advice, tls_failure};
@@ -141,9 +140,7 @@ impl Proxy {
                     losses.push((link.peer.id, Loss::Retired))
                 }
                 _ if link.holder.is_some() && quiet >= HEARTBEAT_PERIOD => {
-                    link.peer
-                        .write(effects, |out| [ANYWHERE, SYNC].iter().for_each(|name| put(out, &[name])));
-                    link.expect(Awaited::Heartbeat, now);
+                    link.send_heartbeat(effects, Awaited::Heartbeat, now)
                 }
                 _ => {}
             }
@@ -171,7 +168,7 @@ impl ShardLink {
             _ if is_former => Some(SUCCESSION_GRACE),
             _ if self.peer.holds_requests() => Some(LOGIN_TIMEOUT),
             Awaited::Part { may_block: true, .. } => None,
-            Awaited::Part { .. } | Awaited::Heartbeat => {
+            Awaited::Part { .. } | Awaited::Heartbeat | Awaited::Handover(_) => {
                 Some(Nanos::from_millis(engine.config.proxy_timeout_ms))
             }
         }

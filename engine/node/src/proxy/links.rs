@@ -7,12 +7,15 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use squall_base::Address;
 use squall_clock::{Mono, Nanos};
+use squall_commands::proxy::forwarded::{ANYWHERE, SYNC};
 use squall_commands::scripts::ScriptDigest;
 use squall_commands::tasks::CallId;
 use squall_commands::{ClientId, Engine};
+use squall_store::Slot;
 
 use super::frames::Framer;
 use super::routes::{Routes, ServerId, THIS_SERVER};
+use super::sending::put;
 use crate::effect::{Effects, LinkId};
 use crate::peers::{PeerLink, Purpose};
 
@@ -67,8 +70,13 @@ pub(super) struct ShardLink {
 #[derive(Clone, Copy)]
 pub(super) enum Awaited {
     Call(CallId),
-    Part { ticket: Ticket, may_block: bool },
+    Part {
+        ticket: Ticket,
+        may_block: bool,
+    },
     Heartbeat,
+    /// The heartbeat for which the messages of a slot are held.
+    Handover(Slot),
 }
 
 /// Names a part of an entry in a client's queue.
@@ -85,6 +93,16 @@ impl ShardLink {
             self.last_active = now;
         }
         self.awaited.push_back(awaited);
+    }
+
+    pub fn send_heartbeat(&mut self, effects: &mut Effects, awaited: Awaited, now: Mono) {
+        self.peer.write(effects, |out| [ANYWHERE, SYNC].iter().for_each(|name| put(out, &[name])));
+        self.expect(awaited, now);
+    }
+
+    /// Whether the last request on the link is one that blocks.
+    pub fn may_block(&self) -> bool {
+        matches!(self.awaited.back(), Some(Awaited::Part { may_block: true, .. }))
     }
 
     /// A link that refuses has to answer all its requests first: their clients must learn of the refusal before they

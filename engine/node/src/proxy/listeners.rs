@@ -161,6 +161,9 @@ impl Proxy {
             || session.is_monitor()
             || client.is_subscription_prepared
             || engine.data.tracking.is_broadcasting(session.id);
+        if !listens {
+            client.handovers = Default::default();
+        }
         let watching = client.watch.as_ref().and_then(|watch| watch.link);
         client.own_links.retain(|_, id| {
             let Some(link) = self.links.get_mut(*id) else { return false };

@@ -5,7 +5,7 @@
 //! of the links.
 //!
 //! - `requests`: a request becomes an entry of the queue; `transactions`, `listeners`: those with state;
-//!   `splitting`, `streams`: those with keys of several slots;
+//!   `splitting`, `streams`: those with keys of several slots; `handovers`: shard channels whose slot moves;
 //! - `queue`: a client's entries; `sending`: their way to a link, also again; `replies`: their way back; `merge`, `info`:
 //!   several replies become one; `memcached`: a reply in Memcached's protocols; `failures`: lost links, silent servers, and changes of the routes;
 //! - `routes`: which server has which slot; `links`: the connections, which the queries of a cluster use too (`calls`);
@@ -18,6 +18,7 @@
 mod calls;
 mod failures;
 mod frames;
+mod handovers;
 mod info;
 mod links;
 mod listeners;
@@ -94,7 +95,7 @@ impl Proxy {
             Some(last) => last.ends_batch = true,
             None => client.queue.release(&mut connection.output),
         }
-        connection.session.proxy_bytes = client.queue.bytes;
+        connection.session.proxy_bytes = client.held_bytes();
     }
 
     /// Whether all replies are in the client's output, so that more can be written there. If not, the session is

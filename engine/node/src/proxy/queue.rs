@@ -10,6 +10,7 @@ use squall_commands::scripts::ScriptDigest;
 use squall_resp::{Output, OwnedArgs};
 use squall_store::Slot;
 
+use super::handovers::Handovers;
 use super::links::Ticket;
 use super::routes::ServerId;
 use super::streams::ReplyLimits;
@@ -52,6 +53,7 @@ pub(super) struct ProxyClient {
     pub written: Vec<(ServerId, u64)>,
     /// Messages that need not wait for the blocking request in the queue.
     pub pushes: Vec<Kind>,
+    pub handovers: Handovers,
     /// A write has an unknown outcome, or messages may have been lost.
     pub must_close: bool,
     /// It would take the replies that are left for those to other requests.
@@ -221,12 +223,19 @@ impl ProxyClient {
             is_subscription_prepared: false,
             written: Vec::new(),
             pushes: Vec::new(),
+            handovers: Handovers::default(),
             must_close: false,
             is_out_of_step: false,
             retry_at: None,
             failures: 0,
             failing: None,
         }
+    }
+
+    /// What counts as the client's output, although it is still here.
+    #[inline]
+    pub fn held_bytes(&self) -> usize {
+        self.queue.bytes + self.handovers.bytes
     }
 
     /// Whether the next request has to wait.

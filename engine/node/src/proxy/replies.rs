@@ -92,7 +92,8 @@ impl Proxy {
                     self.take_reply(engine, client, id, ticket, input, len);
                     continue;
                 }
-                (None, Some(client)) => client.take_push(engine, &input[..len]),
+                (Some(Awaited::Handover(slot)), Some(client)) => client.advance_handover(engine, id, slot),
+                (None, Some(client)) => self.order_push(engine, effects, client, id, &input[..len]),
                 _ => {}
             }
             input.advance(len);
@@ -208,7 +209,7 @@ impl Proxy {
         if is_unblocked {
             session.blocked = None;
         }
-        session.proxy_bytes = client.queue.bytes;
+        session.proxy_bytes = client.held_bytes();
         let (has_news, closes) =
             (is_unblocked || output.len() > sent || client.queue.entries.is_empty(), client.must_close);
         if closes {

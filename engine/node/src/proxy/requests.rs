@@ -113,6 +113,12 @@ impl<N: Surroundings> Request<'_, N> {
             Placement::Server | Placement::Connection | Placement::Session | Placement::Unwatch => {
                 self.change_connection(row, args)
             }
+            // The bus would carry no message to or from this node, and its clients could not tell.
+            Placement::Subscribe | Placement::Publish
+                if is_cluster && self.node.proxy().0.routes.primaries.is_empty() =>
+            {
+                self.refuse(row, CommandError::line("CLUSTERDOWN This node knows no shard of a cluster yet"))
+            }
             Placement::Subscribe => self.subscribe(row, args),
             Placement::Unsubscribe | Placement::Listen => self.listen(row, args),
             Placement::Watch => self.watch(row, args),

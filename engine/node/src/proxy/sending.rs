@@ -7,7 +7,7 @@ use squall_commands::{ClientId, Engine, Session};
 use squall_resp::{Protocol, encode_command};
 
 use super::Proxy;
-use super::links::{Awaited, Ticket};
+use super::links::{Awaited, ShardLink, Ticket};
 use super::queue::{Kind, Lane, Part, ProxyClient, Repeat, Round, State, Target};
 use super::routes::{Primary, ServerId, THIS_SERVER};
 use crate::effect::{Effects, LinkId};
@@ -272,11 +272,7 @@ impl Proxy {
         let (Some(Some(client)), Some(connection)) = (self.clients.get(&id), engine.clients.get(id)) else {
             return false;
         };
-        let is_blocked = |link: &LinkId| {
-            self.links.get(*link).is_some_and(|link| {
-                matches!(link.awaited.back(), Some(Awaited::Part { may_block: true, .. }))
-            })
-        };
+        let is_blocked = |link: &LinkId| self.links.get(*link).is_some_and(ShardLink::may_block);
         let servers: Vec<_> =
             client.own_links.iter().filter(|(_, link)| is_blocked(link)).map(|(server, _)| *server).collect();
         let request =

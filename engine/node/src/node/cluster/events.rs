@@ -82,9 +82,9 @@ impl Subsystems {
                 self.replication.set_cluster_failover(engine, false);
                 self.flush_writes(engine, None);
             }
-            Event::Published(published) => {
+            Event::Published { published, at_primary } => {
                 match published.sharded {
-                    true => engine.publish_to_shard(&published.channel, &published.message),
+                    true => engine.publish_to_shard(&published.channel, &published.message, at_primary),
                     false => engine.publish(&published.channel, &published.message),
                 };
                 self.flush_writes(engine, None);

@@ -443,3 +443,65 @@ fn a_slot_that_goes_back_at_once_changes_its_owner_once() {
         assert_eq!(Plain::at(mesh, C).ask(mesh, "EXISTS b"), "0");
     }
 }
+
+#[test]
+fn a_shard_channel_keeps_its_order_when_its_slot_moves() {
+    let mesh = &mut cluster(&[]);
+    let listener = &mut Plain::at(mesh, B);
+    assert_eq!(listener.ask(mesh, "SSUBSCRIBE b"), "[ssubscribe b 1]");
+    stall(mesh, B, A, true);
+    assert_eq!(order(mesh, A, "SPUBLISH b first"), "1");
+    let [source, target] = [A, B].map(|at| order(mesh, at, "CLUSTER MYID"));
+    order(mesh, B, &format!("CLUSTER SETSLOT 3300 IMPORTING {source}"));
+    assert_eq!(order(mesh, B, &format!("CLUSTER SETSLOT 3300 NODE {target}")), "OK");
+    assert_eq!(order(mesh, B, "SPUBLISH b second"), "1");
+    assert_eq!(listener.receive(mesh, seconds(1)), "");
+    stall(mesh, B, A, false);
+    assert_eq!(listener.receive(mesh, seconds(1)), "[smessage b first]; [smessage b second]");
+}
+
+#[test]
+fn a_former_primarys_message_does_not_follow_those_of_its_successor() {
+    let mesh = &mut cluster(&[]);
+    stall(mesh, A, C, true);
+    assert_eq!(order(mesh, A, "SPUBLISH b old"), "0");
+    assert_eq!(order(mesh, C, "CLUSTER FAILOVER TAKEOVER"), "OK");
+    mesh.run(seconds(1));
+    let listener = &mut Plain::at(mesh, C);
+    assert_eq!(listener.ask(mesh, "SSUBSCRIBE b"), "[ssubscribe b 1]");
+    assert_eq!(order(mesh, C, "SPUBLISH b new"), "1");
+    stall(mesh, A, C, false);
+    assert_eq!(listener.receive(mesh, seconds(1)), "[smessage b new]");
+}
+
+#[test]
+fn messages_keep_their_order_when_a_link_of_the_bus_breaks() {
+    let mesh = &mut cluster(&[]);
+    let listener = &mut Plain::at(mesh, B);
+    assert_eq!(listener.ask(mesh, "SUBSCRIBE news"), "[subscribe news 1]");
+    mesh.servers[B].deaf = true;
+    for number in mesh.wires_of(B) {
+        if mesh.wires[&number].replica == A {
+            mesh.cut(number);
+        }
+    }
+    mesh.servers[B].deaf = false;
+    stall(mesh, B, A, true);
+    for text in ["first", "second"] {
+        order(mesh, A, &format!("PUBLISH news {text}"));
+        mesh.run(seconds(1));
+    }
+    stall(mesh, B, A, false);
+    assert_eq!(listener.receive(mesh, seconds(1)), "[message news first]; [message news second]");
+}
+
+#[test]
+fn a_node_that_returns_empty_refuses_to_publish_and_to_subscribe() {
+    let mesh = &mut cluster(&[]);
+    mesh.servers[A].disk = Default::default();
+    mesh.restart(A, &[]);
+    let client = &mut Plain::at(mesh, A);
+    for request in ["PUBLISH news hi", "SUBSCRIBE news"] {
+        assert_eq!(client.ask(mesh, request), "CLUSTERDOWN This node knows no shard of a cluster yet");
+    }
+}

@@ -1,0 +1,100 @@
+//! Keeps the messages of a shard channel in order when its slot moves.
+//!
+//! They come over two links then. The new owner announces the slot before its first message. Its messages are held until
+//! the other primaries have answered a heartbeat, which follows all that the former owner has published.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::Bytes;
+use squall_commands::Engine;
+use squall_commands::proxy::forwarded::IMPORTED;
+use squall_store::{Slot, slot_of};
+
+use super::links::Awaited;
+use super::queue::ProxyClient;
+use super::{Proxy, frames};
+use crate::effect::{Effects, LinkId};
+
+/// The slots for which a client's messages are held.
+#[derive(Default)]
+pub(super) struct Handovers {
+    by_slot: BTreeMap<Slot, Handover>,
+    pub bytes: usize,
+}
+
+struct Handover {
+    /// The link to the new owner.
+    owner: LinkId,
+    unanswered: BTreeSet<LinkId>,
+    messages: Vec<Bytes>,
+}
+
+impl Proxy {
+    /// Passes a push on to its client, or holds it.
+    pub(super) fn order_push(
+        &mut self,
+        engine: &Engine,
+        effects: &mut Effects,
+        client: &mut ProxyClient,
+        link: LinkId,
+        frame: &[u8],
+    ) {
+        let mut words = frames::elements(frame).map_while(frames::content);
+        match (words.next(), words.next()) {
+            (Some(IMPORTED), Some(number)) => {
+                if let Some(slot) =
+                    str::from_utf8(number).ok().and_then(|text| Slot::checked(text.parse().ok()?))
+                {
+                    self.begin_handover(engine, effects, client, link, slot);
+                }
+            }
+            (Some(b"smessage"), Some(channel))
+                if let Some(handover) = client.handovers.by_slot.get_mut(&slot_of(channel))
+                    && handover.owner == link =>
+            {
+                client.handovers.bytes += frame.len();
+                handover.messages.push(Bytes::copy_from_slice(frame));
+            }
+            _ if client.must_close => {}
+            _ => client.take_push(engine, frame),
+        }
+    }
+
+    fn begin_handover(
+        &mut self,
+        engine: &Engine,
+        effects: &mut Effects,
+        client: &mut ProxyClient,
+        owner: LinkId,
+        slot: Slot,
+    ) {
+        // Nothing tells which of two moves was the first.
+        client.must_close |= client.handovers.by_slot.contains_key(&slot);
+        let mut unanswered = BTreeSet::new();
+        for id in client.own_links.values().filter(|id| **id != owner) {
+            // Behind a blocking request, the answer could take any time.
+            if let Some(link) = self.links.get_mut(*id).filter(|link| link.is_listening && !link.may_block())
+            {
+                link.send_heartbeat(effects, Awaited::Handover(slot), engine.data.now.mono);
+                unanswered.insert(*id);
+            }
+        }
+        if !unanswered.is_empty() {
+            client.handovers.by_slot.insert(slot, Handover { owner, unanswered, messages: Vec::new() });
+        }
+    }
+}
+
+impl ProxyClient {
+    /// A primary has answered the heartbeat of a handover.
+    pub fn advance_handover(&mut self, engine: &Engine, link: LinkId, slot: Slot) {
+        let Some(handover) = self.handovers.by_slot.get_mut(&slot) else { return };
+        handover.unanswered.remove(&link);
+        if handover.unanswered.is_empty() && !self.must_close {
+            for frame in self.handovers.by_slot.remove(&slot).into_iter().flat_map(|done| done.messages) {
+                self.handovers.bytes -= frame.len();
+                self.take_push(engine, &frame);
+            }
+        }
+    }
+}
