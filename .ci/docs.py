@@ -203,7 +203,7 @@ class Terminal:
             time.sleep(POLL_SECONDS)
 
     def run(self, block: Block) -> None:
-        text = block.text.replace("cargo run --release --bin squall --", "squall")
+        text = block.text.replace("cargo run --profile quick --bin squall --", "squall")
         for replacement in block.arguments("replace"):
             old, new = shlex.split(replacement)
             if old not in text:

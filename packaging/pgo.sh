@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Builds squall-server with the profile `dist` and profile-guided optimisation: builds an instrumented server, runs
+# Builds squall-server with profile-guided optimisation: builds an instrumented server, runs
 # `squall-bench train` on it, and builds the server again with the counts.
 #
 #   packaging/pgo.sh                    for this machine; the result is target/pgo/squall-server
@@ -17,12 +17,12 @@ target=${2:-$(rustc --print host-tuple)}
 profdata=$(rustc --print target-libdir)/../bin/llvm-profdata
 [ -x "$profdata" ] || { echo "there is no llvm-profdata; install it with: rustup component add llvm-tools" >&2; exit 1; }
 work=$(realpath -m "${CARGO_TARGET_DIR:-target}/pgo")
-server=$work/build/$target/dist/squall-server
+server=$work/build/$target/release/squall-server
 
 # With `--target`, the flags do not reach build scripts and macros. In this form a flag may contain spaces.
 build() {
     local IFS=$'\x1f'
-    CARGO_ENCODED_RUSTFLAGS="$*" cargo "$command" --profile dist --target "$target" --target-dir "$work/build" --bin squall-server
+    CARGO_ENCODED_RUSTFLAGS="$*" cargo "$command" --release --target "$target" --target-dir "$work/build" --bin squall-server
 }
 
 echo "== the instrumented server"
@@ -31,7 +31,7 @@ build "-Cprofile-generate=$work/prof" -Clinker=cc
 
 echo "== training"
 rm -rf "$work/prof"
-cargo run --profile dist -p squall-bench -- train "$server"
+cargo run --release -p squall-bench -- train "$server"
 # Without `--sparse`, functions that have not run would be optimised for size.
 "$profdata" merge --sparse --output "$work/squall-server.profdata" "$work/prof"
 

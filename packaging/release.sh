@@ -29,15 +29,15 @@ for architecture in ${TARGETS:-x86_64 aarch64}; do
     # Debian's name
     case $architecture in x86_64) debian=amd64 ;; aarch64) debian=arm64 ;; esac
     echo "== $target"
-    binaries=$CARGO_TARGET_DIR/$target/dist
+    binaries=$CARGO_TARGET_DIR/$target/release
     # Profile-guided optimisation has to run the server.
     if [ "$architecture" = "$(uname -m)" ]; then
         packaging/pgo.sh zigbuild "$target"
         install -D -t "$binaries" "$CARGO_TARGET_DIR/pgo/squall-server"
     else
-        cargo zigbuild --profile dist --target "$target" --bin squall-server
+        cargo zigbuild --release --target "$target" --bin squall-server
     fi
-    (cd "$work/sources" && cargo zigbuild --profile dist --target "$target" --bin squall)
+    (cd "$work/sources" && cargo zigbuild --release --target "$target" --bin squall)
     packaging/testbed/pack.sh "$binaries" "$architecture" "$out"
 
     name=squall-$version-$architecture-linux

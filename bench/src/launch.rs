@@ -40,7 +40,7 @@ impl ServerProgram {
         let program = given.unwrap_or(&beside);
         if !program.exists() {
             let cause = format!("there is no {}", program.display());
-            return Err(format!("{cause}; build it with: cargo build --profile dist -p squall-server").into());
+            return Err(format!("{cause}; build it with: cargo build --release -p squall-server").into());
         }
         ServerProgram::new("squall".to_owned(), program)
     }

@@ -61,12 +61,12 @@ enum Action {
 /// CPU time is that of the server's process, from /proc/PID. It is the most reliable figure on a busy computer.
 /// With two peers and 5 rounds the default parts take one to two hours.
 ///
-/// Build both with the profile `dist` first:
-///     cargo build --profile dist -p squall-server
-///     cargo run --profile dist -p squall-bench -- compare --peer redis-server
+/// Build both with `--release` first:
+///     cargo build --release -p squall-server
+///     cargo run --release -p squall-bench -- compare --peer redis-server
 ///
 /// A quick comparison of two commands:
-///     cargo run --profile dist -p squall-bench -- compare --parts commands --tests get,set --rounds 3
+///     cargo run --release -p squall-bench -- compare --parts commands --tests get,set --rounds 3
 #[derive(Parser)]
 #[command(verbatim_doc_comment)]
 pub struct CompareOptions {

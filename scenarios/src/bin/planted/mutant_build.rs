@@ -36,7 +36,7 @@ impl MutantBuild {
     /// Updates the copy, plants these bugs behind their switches, and builds.
     pub fn build_with_bugs(&self, all: &[PlantedBug]) -> Result<(), String> {
         self.copy_sources(&switched_texts(all, &self.root)?)?;
-        match self.cargo(&["build", "--release", "--bin", "squall"]).status() {
+        match self.cargo(&["build", "--profile=quick", "--bin", "squall"]).status() {
             Ok(status) if status.success() => Ok(()),
             Ok(_) => Err("the sources do not build with the bugs in them".to_owned()),
             Err(error) => Err(format!("cargo: {error}")),
@@ -46,15 +46,24 @@ impl MutantBuild {
     fn cargo(&self, words: &[&str]) -> Command {
         let mut command = Command::new("cargo");
         // Compiling quickly matters more than the speed of the result.
-        command.args(words).env("CARGO_PROFILE_RELEASE_CODEGEN_UNITS", "16");
+        command.args(words).env("CARGO_PROFILE_QUICK_CODEGEN_UNITS", "16");
         command.env("CARGO_INCREMENTAL", "1").env("CARGO_TARGET_DIR", &self.build).current_dir(&self.copy);
         command
     }
 
     /// Whether a test of the node fails with one of the bugs. The first call builds those tests.
     pub fn fails_node_test(&self, bug: &str, test: &str) -> Result<bool, String> {
-        let mut command =
-            self.cargo(&["test", "--release", "-p", "squall-node", "--test", "suite", "--", "--exact", test]);
+        let mut command = self.cargo(&[
+            "test",
+            "--profile=quick",
+            "-p",
+            "squall-node",
+            "--test",
+            "suite",
+            "--",
+            "--exact",
+            test,
+        ]);
         let output = command.env(SWITCH, bug).output().map_err(|error| format!("cargo: {error}"))?;
         match String::from_utf8_lossy(&output.stdout).contains("running 1 test") {
             true => Ok(!output.status.success()),
@@ -64,7 +73,7 @@ impl MutantBuild {
 
     /// The binary with the bugs.
     pub fn binary(&self) -> PathBuf {
-        self.build.join("release/squall")
+        self.build.join("quick/squall")
     }
 
     /// Runs the mutated `squall` with one of its bugs, within a limit of CPU time. Failures go to its standard error,
