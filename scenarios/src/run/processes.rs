@@ -125,11 +125,14 @@ pub(crate) fn start_clients<W: Testbed>(
             pool.running.set(pool.running.get() + 1);
             let program = move |host: W::Host| {
                 let client = WorkloadClient::new(&host, number, &work, &history);
-                let pool = pool.clone();
+                let (pool, drain_time) = (pool.clone(), work.drain_time());
                 Box::pin(async move {
                     let stopped = Rc::clone(&pool.stopped);
                     client.run(move || stopped.get()).await;
                     pool.running.set(pool.running.get() - 1);
+                    if let Some(time) = drain_time {
+                        host.sleep_until(host.now().mono + time).await;
+                    }
                 }) as Process
             };
             world.start(machine, Rc::new(program));

@@ -269,11 +269,14 @@ impl<W: Testbed> Runner<W> {
             return Err(self.explain_failed_recovery().await);
         }
         self.await_guests().await;
-        let mut works = self.scenario.clients.iter().map(|group| &group.get_ref().work);
-        if works.any(|work| work.proxy && work.kind.is_pubsub()) {
+        let drain_time = self.scenario.clients.iter().find_map(|group| group.get_ref().work.drain_time());
+        if drain_time.is_some() {
             self.world.sleep(LINKS_RECOVER_WITHIN + LISTENING).await;
         }
         record.stopped = self.stop_clients().await?;
+        if let Some(time) = drain_time {
+            self.world.sleep(time).await;
+        }
         let FinalState { datasets, data, views, stray_keys } = self.await_final_state().await?;
         // A replica that cannot keep up catches up only when the clients have stopped.
         record.agreed = agreed.map(|agreed| agreed.get().unwrap_or(self.world.now()));

@@ -18,6 +18,7 @@ mod values;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use squall_clock::Nanos;
 use squall_net::Address;
 
 use crate::cluster_client::SLOT_COUNT;
@@ -232,6 +233,12 @@ impl Default for Workload {
 }
 
 impl Workload {
+    /// How long subscribers at `proxy-port` go on reading after the clients have stopped. A message that TCP is still
+    /// retransmitting is not a missed one.
+    pub fn drain_time(&self) -> Option<Nanos> {
+        (self.proxy && self.kind.is_pubsub()).then_some(Nanos::from_secs(2))
+    }
+
     /// A default workload: a few writes per second.
     pub fn on_nodes(kind: WorkloadKind, nodes: Vec<String>, timeout_ms: u64) -> Workload {
         Workload {

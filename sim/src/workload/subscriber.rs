@@ -72,6 +72,8 @@ impl<H: TestbedHost> Subscriber<H> {
                 self.receive_all(number, &stop).await;
                 if !stop() {
                     self.complete(Outcome::Unknown("the subscription has ended".to_owned()));
+                } else if let Some(time) = self.work.drain_time() {
+                    self.drain(connection, time).await;
                 }
             }
             self.client.switch_node();
@@ -111,7 +113,7 @@ impl<H: TestbedHost> Subscriber<H> {
             if self.work.subscribers_publish && !self.publish_if_due().await {
                 return;
             }
-            match self.client.receive(self.work.timeout.0).await {
+            match self.receive(connection, self.work.timeout.0).await {
                 // The history may have been taken.
                 _ if stop() && self.publication.is_some() => return,
                 Ok(Some(value)) => {
@@ -127,24 +129,6 @@ impl<H: TestbedHost> Subscriber<H> {
                         Value::Error(error) => self.complete(Outcome::Unknown(error.clone())),
                         _ => {}
                     }
-                    if let Some((channel, message, event)) = self.message_in(&value) {
-                        self.host.world().trace(
-                            &self.name,
-                            format_args!("hears {} on {}", message.0, event.as_ref().unwrap_or(&channel)),
-                        );
-                        let (listener, node) = (self.name.clone(), self.client.current_node());
-                        let (since, at) = (self.subscribed_at, self.host.now().mono);
-                        self.history.record_received(ReceivedMessage {
-                            message,
-                            channel,
-                            event,
-                            subscriber: listener,
-                            node,
-                            connection,
-                            subscribed_at: since,
-                            at,
-                        });
-                    }
                 }
                 Ok(None) if !asked => {
                     asked = true;
@@ -155,6 +139,40 @@ impl<H: TestbedHost> Subscriber<H> {
                 Ok(None) | Err(_) => return,
             }
         }
+    }
+
+    /// Reads the messages that were on their way when the clients stopped. The subscription counts as ended.
+    async fn drain(&mut self, connection: u64, time: Nanos) {
+        let deadline = self.host.now().mono + time;
+        while self.client.connection_number() == Some(connection) && self.host.now().mono < deadline {
+            if self.receive(connection, deadline.since(self.host.now().mono)).await.is_err() {
+                return;
+            }
+        }
+    }
+
+    /// The next value, if one arrives in time. A message is recorded.
+    async fn receive(&mut self, connection: u64, timeout: Nanos) -> Result<Option<Value>, ()> {
+        let Some(value) = self.client.receive(timeout).await.map_err(drop)? else { return Ok(None) };
+        if let Some((channel, message, event)) = self.message_in(&value) {
+            self.host.world().trace(
+                &self.name,
+                format_args!("hears {} on {}", message.0, event.as_ref().unwrap_or(&channel)),
+            );
+            let (listener, node) = (self.name.clone(), self.client.current_node());
+            let (since, at) = (self.subscribed_at, self.host.now().mono);
+            self.history.record_received(ReceivedMessage {
+                message,
+                channel,
+                event,
+                subscriber: listener,
+                node,
+                connection,
+                subscribed_at: since,
+                at,
+            });
+        }
+        Ok(Some(value))
     }
 
     /// False if the connection has failed.
