@@ -49,8 +49,11 @@ fn lost_increments<'a>(record: &'a RunRecord, data: &FinalData) -> Vec<&'a Opera
     let mut lost = Vec::new();
     for ((key, count), mut rivals) in by_count {
         if data.counters.get(key).is_some_and(|held| count <= *held) {
-            // The survivor is that of the node that was promoted last.
-            rivals.sort_by_key(|increment| (promoted_after(increment), increment.completed));
+            // The survivor is that of the node that was promoted last. Behind a proxy only the time tells.
+            let is_direct = rivals.iter().all(|increment| !record.proxy_clients.contains(&increment.client));
+            rivals.sort_by_key(|increment| {
+                (promoted_after(increment).filter(|_| is_direct), increment.completed)
+            });
             rivals.pop();
         }
         lost.extend(rivals);

@@ -32,6 +32,8 @@ pub struct RunRecord {
     /// When the clients stopped, or the wait for them was given up.
     pub stopped: Mono,
     pub history: Vec<Operation>,
+    /// The clients of `proxy-port`. The node of such an operation may only have forwarded it.
+    pub(crate) proxy_clients: BTreeSet<String>,
     pub(crate) lock_holds: Vec<LockHold>,
     pub(crate) received_messages: Vec<ReceivedMessage>,
     pub(crate) subscriptions: Vec<Subscription>,

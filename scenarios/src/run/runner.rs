@@ -183,7 +183,9 @@ impl<W: Testbed> Runner<W> {
         phases.abort_reason = self.run_until_halted(&mut phases).await.err();
         let completed_orders = self.orders.borrow().clone();
         let later = self.scenario.operator.iter().skip(completed_orders.len());
+        let proxied = self.scenario.clients.iter().filter(|group| group.get_ref().work.proxy);
         let mut record = RunRecord {
+            proxy_clients: proxied.flat_map(|group| group.get_ref().machine_names()).collect(),
             unfinished_orders: later.map(|step| step.get_ref().to_string()).collect(),
             completed_orders,
             history: match self.clients.is_idle() {
