@@ -18,7 +18,7 @@ use super::{Workload, WorkloadKind, WriteConfirmation};
 use super::{merging, mixed_commands, user};
 use crate::any_client::AnyClient;
 use crate::checkers::LockHold;
-use crate::client::CallError;
+use crate::client::{CallError, Client};
 use crate::history::{Action, Answer, History, LIMIT_MARK, OpId, Outcome};
 use crate::host::SimHost;
 use crate::random::{below, chance, seeded_rng};
@@ -26,6 +26,8 @@ use crate::testbed::{Testbed, TestbedHost};
 
 /// The delay before a client tries the next node. Without it, a client would loop while all nodes refuse.
 const SWITCH_NODE_DELAY: Nanos = Nanos::from_millis(20);
+/// The share of its operations for which a client with `own_user` connects to the next node.
+const RECONNECT_SHARE: f64 = 0.5;
 
 /// The client of a workload.
 pub struct WorkloadClient<H: TestbedHost = SimHost> {
@@ -108,6 +110,10 @@ impl<H: TestbedHost> WorkloadClient<H> {
             if has_new_user.take() {
                 self.log_in();
             }
+            // As behind a load balancer, new connections reach a node as soon as it is ready.
+            if self.workload.own_user && chance(&mut self.rng, RECONNECT_SHARE) {
+                self.plain_clients().for_each(Client::switch_node);
+            }
             let since = if self.workload.open { due } else { self.host.now().mono };
             self.run_operation(since).await;
             due = if self.workload.open { due + period } else { (due + period).max(self.host.now().mono) };
@@ -115,11 +121,15 @@ impl<H: TestbedHost> WorkloadClient<H> {
     }
 
     fn log_in(&mut self) {
-        for client in [&mut self.writer].into_iter().chain(&mut self.reader) {
-            if let AnyClient::NodeList(client) = client {
-                client.use_user(&self.name);
-            }
-        }
+        let name = self.name.clone();
+        self.plain_clients().for_each(|client| client.use_user(&name));
+    }
+
+    fn plain_clients(&mut self) -> impl Iterator<Item = &mut Client<H>> {
+        [&mut self.writer].into_iter().chain(&mut self.reader).filter_map(|client| match client {
+            AnyClient::NodeList(client) => Some(client),
+            _ => None,
+        })
     }
 
     async fn run_operation(&mut self, since: Mono) {
