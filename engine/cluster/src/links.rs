@@ -21,8 +21,9 @@ use crate::{NodeId, wire};
 const UNKNOWN_SENDER_BYTES_MAX: usize = 8 * 1024 * 1024;
 /// Least time that a handshake may take.
 const HANDSHAKE_TIMEOUT_MIN: Nanos = Nanos::from_secs(1);
-/// So many messages wait for a link to open. Further ones are dropped.
+/// So many messages, or bytes, wait for a link to open. Further ones are dropped.
 const WAITING_MESSAGES_MAX: usize = 4_096;
+const WAITING_BYTES_MAX: usize = 16 << 20;
 
 #[derive(Debug)]
 pub struct Link {
@@ -347,7 +348,9 @@ impl Cluster {
             let greeting = header.map(|header| (MessageKind::Pong, encode(&header, &self.bare_pong())));
             let waiting = self.links.waiting.entry(link).or_default();
             waiting.extend(greeting);
-            waiting.extend((waiting.len() < WAITING_MESSAGES_MAX).then_some((kind, bytes)));
+            let has_room = waiting.len() < WAITING_MESSAGES_MAX
+                && waiting.iter().map(|(_, bytes)| bytes.len()).sum::<usize>() < WAITING_BYTES_MAX;
+            waiting.extend(has_room.then_some((kind, bytes)));
         }
     }
 

@@ -49,7 +49,8 @@ impl Proxy {
                 }
             }
             (Some(b"smessage"), Some(channel))
-                if let Some(handover) = client.handovers.by_slot.get_mut(&slot_of(channel))
+                if !client.handovers.by_slot.is_empty()
+                    && let Some(handover) = client.handovers.by_slot.get_mut(&slot_of(channel))
                     && handover.owner == link =>
             {
                 client.handovers.bytes += frame.len();
