@@ -59,7 +59,7 @@ impl Dataset {
 impl Author<'_> {
     fn name_elements<'a>(&self, key: Key<'a>, room: &mut usize) -> Option<Named<'a>> {
         let (entry, mut names) = (self.entry(key)?, Vec::new());
-        let mut add = |name: &[u8]| {
+        let add = |name: &[u8]| {
             *room = room.checked_sub(key.name.len() + name.len() + REMOVAL_HEAD_BYTES)?;
             names.string(name);
             Some(())
@@ -67,7 +67,7 @@ impl Author<'_> {
         let kind = kind_of(entry);
         match kind {
             Kind::Hash | Kind::Set | Kind::SortedSet => try_each_name(entry, add)?,
-            Kind::List => self.shared.beside.lists.ids(key)?.iter().try_for_each(|id| add(id))?,
+            Kind::List => self.shared.beside.lists.ids(key)?.iter().try_for_each(add)?,
             Kind::String | Kind::Whole | Kind::Stream => return None,
         }
         Some((key, kind, names))

@@ -15,8 +15,8 @@ use squall_store::{
 use super::definitions::DEFINITIONS_DB;
 use super::edits;
 use super::elements::{ENTRY, content_of, expiry_of, kind_of, stream_id};
+use super::list_ids::is_id;
 use super::site::BesideKeys;
-use super::sorted_ids::Id;
 use crate::removal::Removal;
 use crate::{Dataset, hyperloglog};
 
@@ -38,9 +38,9 @@ impl Keys<'_> {
         }
     }
 
-    fn put_in_list(&mut self, key: Key<'_>, id: Id, bytes: &[u8]) {
+    fn put_in_list(&mut self, key: Key<'_>, id: &[u8], bytes: &[u8]) {
         let ids = self.beside.lists.edit(key);
-        let place = ids.search(&id);
+        let place = ids.search(id);
         self.list_event = match place {
             Ok(_) => "lset",
             Err(at) if at == ids.len() => "rpush",
@@ -181,10 +181,8 @@ impl Store for Keys<'_> {
                     zset.insert(element, score, limits);
                 });
             }
-            Kind::List => {
-                let Ok(id) = element.try_into() else { return };
-                self.put_in_list(key, id, bytes);
-            }
+            Kind::List if is_id(element) => self.put_in_list(key, element, bytes),
+            Kind::List => {}
             Kind::Stream => {
                 self.change(key, |stream, limits| _ = put_in_stream(stream, element, bytes, limits))
             }

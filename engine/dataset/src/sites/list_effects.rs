@@ -3,12 +3,14 @@
 use std::borrow::Cow;
 
 use squall_resp::Args;
-use squall_site::{Change, Content, Key, Kind, Merging};
+use squall_site::{Change, Content, Key, Kind, Merging, Protocol};
 use squall_store::{End, List, parse_i64};
 
 use super::author::Author;
 use super::list_ids;
-use super::sorted_ids::Id;
+
+/// Bounds the memory of an id. Only inserts that keep falling between the last two come near it.
+const ID_SEGMENTS_MAX: usize = 128;
 
 /// Where the elements are that LREM or LINSERT will find, in the order in which they find them.
 pub(super) fn matches(name: &str, args: Args<'_>, list: &List) -> Vec<usize> {
@@ -41,6 +43,16 @@ fn ends(name: &str, args: Args<'_>) -> Option<(End, End)> {
     })
 }
 
+/// How many elements a command asks to move.
+fn moved_count(name: &str, args: Args<'_>) -> Option<usize> {
+    let count = match name {
+        "lmovem" => args.get(6),
+        "blmovem" => args.get(7),
+        _ => None,
+    };
+    count.map_or(Some(1), parse_i64)?.try_into().ok()
+}
+
 impl Author<'_> {
     /// `None` if the list has to be sent as a whole.
     pub(crate) fn list_changed(
@@ -59,8 +71,8 @@ impl Author<'_> {
             || parse_i64(args.at(2)).map(|at| if at < 0 { (at + before as i64).max(0) } else { at } as usize);
         match name {
             "lset" => {
-                let id = ids.get(index()?)?;
-                self.put_element(key, id, args.at(3));
+                let id = ids.get(index()?)?.to_vec();
+                self.put_element(key, &id, args.at(3));
             }
             "ltrim" => {
                 let first = index()?.min(before - len);
@@ -68,11 +80,17 @@ impl Author<'_> {
                 self.popped(key, End::Tail, before - len - first);
             }
             "lrem" => {
-                let mut gone: Vec<Id> = matches.iter().map(|at| ids.get(*at)).collect::<Option<_>>()?;
+                let mut gone: Vec<Box<[u8]>> =
+                    matches.iter().map(|at| ids.get(*at).map(Box::from)).collect::<Option<_>>()?;
                 gone.sort_unstable();
                 match matches {
                     [only] => drop(ids.remove(*only)),
-                    _ => *ids = ids.iter().copied().filter(|id| gone.binary_search(id).is_err()).collect(),
+                    _ => {
+                        *ids = ids
+                            .iter()
+                            .filter(|id| gone.binary_search_by(|it| it[..].cmp(id)).is_err())
+                            .collect()
+                    }
                 }
                 self.removed(key, &gone);
             }
@@ -80,15 +98,19 @@ impl Author<'_> {
                 0 => self.pushed(key, list, End::Head, 1),
                 at if at >= before => self.pushed(key, list, End::Tail, 1),
                 at => {
-                    let id = list_ids::between(&ids.get(at - 1)?, &ids.get(at)?, mark)?;
-                    ids.insert(at, id);
-                    self.put_element(key, id, args.at(4));
+                    let segments_max = if self.shared.state.ledger.protocol >= Protocol::Third {
+                        ID_SEGMENTS_MAX
+                    } else {
+                        1
+                    };
+                    let id = list_ids::between(ids.get(at - 1)?, ids.get(at)?, mark, segments_max)?;
+                    ids.insert(at, &id);
+                    self.put_element(key, &id, args.at(4));
                 }
             },
-            // It is not known how many elements went round.
-            "lmovem" | "blmovem" if before == len => return None,
             _ => {
-                let ((from, to), turned) = (ends(name, args)?, usize::from(before == len));
+                let (from, to) = ends(name, args)?;
+                let turned = if before == len { moved_count(name, args)?.min(len) } else { 0 };
                 self.popped(key, from, before.saturating_sub(len) + turned);
                 self.pushed(key, list, to, len.saturating_sub(before) + turned);
             }
@@ -105,23 +127,23 @@ impl Author<'_> {
         };
         for item in outside_in.into_iter().rev() {
             let id = list_ids::push(self.shared.beside.lists.edit(key), end, self.now_ms, mark);
-            self.put_element(key, id, item.as_bytes(&mut itoa::Buffer::new()));
+            self.put_element(key, &id, item.as_bytes(&mut itoa::Buffer::new()));
         }
     }
 
     fn popped(&mut self, key: Key<'_>, end: End, count: usize) {
         let ids = self.shared.beside.lists.edit(key);
-        let gone: Vec<Id> = (0..count)
+        let gone: Vec<_> = (0..count)
             .map_while(|_| ids.remove(if end == End::Head { 0 } else { ids.len().checked_sub(1)? }))
             .collect();
         self.removed(key, &gone);
     }
 
-    fn removed(&mut self, key: Key<'_>, gone: &[Id]) {
+    fn removed(&mut self, key: Key<'_>, gone: &[Box<[u8]>]) {
         gone.iter().for_each(|id| self.note(key, Change::Remove { kind: Kind::List, element: id }));
     }
 
-    fn put_element(&mut self, key: Key<'_>, id: Id, bytes: &[u8]) {
-        self.put(key, Kind::List, &id, &Content::of(bytes), Merging::Newest);
+    fn put_element(&mut self, key: Key<'_>, id: &[u8], bytes: &[u8]) {
+        self.put(key, Kind::List, id, &Content::of(bytes), Merging::Newest);
     }
 }

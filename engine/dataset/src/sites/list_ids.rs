@@ -2,7 +2,8 @@
 //! pop the same of several equal jobs would remove two.
 //!
 //! ```text
-//! id:  position, 7 bytes | mark of the writer, 2 bytes
+//! id:       one segment, and more where its neighbours have left no position between them (Logoot)
+//! segment:  position, 7 bytes | mark of the writer, 2 bytes
 //! ```
 
 use std::hash::BuildHasher;
@@ -13,12 +14,16 @@ use squall_site::codec::{Put, Reader, piece};
 use squall_site::{Key, Table};
 use squall_store::{End, Keyspace, List};
 
-use super::sorted_ids::{Id, SortedIds};
+use super::sorted_ids::{Segment, SortedIds};
 
 const MIDDLE: u64 = 1 << 55;
 /// Positions in one millisecond, and between two neighbours.
 const PER_MS: u64 = 1 << 12;
 const GAP: u64 = 1 << 10;
+/// Between two neighbours in a further segment.
+const INNER_GAP: u64 = 1 << 32;
+/// Added to the stored number of a list's ids if each has its length before it.
+const HAS_LENGTHS: u64 = 1 << 48;
 
 #[derive(Clone)]
 pub(super) struct ListIds {
@@ -39,17 +44,17 @@ impl Row {
     }
 }
 
-fn id_at(position: u64, mark: u16) -> Id {
+fn id_at(position: u64, mark: u16) -> Segment {
     let number = u128::from(position) << 16 | u128::from(mark);
     *number.to_be_bytes().last_chunk().expect("sixteen bytes")
 }
 
-fn position(id: &Id) -> u64 {
+fn position(id: &[u8]) -> u64 {
     u64::from_be_bytes(*id.first_chunk().expect("nine bytes")) >> 8
 }
 
 /// Adds an id at an end: the later, the further out.
-pub(super) fn push(ids: &mut SortedIds, end: End, now_ms: u64, mark: u16) -> Id {
+pub(super) fn push(ids: &mut SortedIds, end: End, now_ms: u64, mark: u16) -> Segment {
     let time = now_ms.saturating_mul(PER_MS).min(MIDDLE / 2);
     let id = match end {
         End::Tail => {
@@ -60,14 +65,38 @@ pub(super) fn push(ids: &mut SortedIds, end: End, now_ms: u64, mark: u16) -> Id 
             id_at(before.min(MIDDLE - time), mark)
         }
     };
-    ids.insert(if end == End::Head { 0 } else { ids.len() }, id);
+    ids.insert(if end == End::Head { 0 } else { ids.len() }, &id);
     id
 }
 
-/// `None` if there is no room.
-pub(super) fn between(before: &Id, after: &Id, mark: u16) -> Option<Id> {
-    let middle = position(before).midpoint(position(after));
-    (middle > position(before)).then(|| id_at(middle, mark))
+/// `None` if it would need more segments than `segments_max`.
+pub(super) fn between(before: &[u8], after: &[u8], mark: u16, segments_max: usize) -> Option<Vec<u8>> {
+    let [mut lower, mut upper]: [&[Segment]; 2] = [before, after].map(|id| id.as_chunks().0);
+    let mut id = Vec::new();
+    for _ in 0..segments_max {
+        let (low, high) = (lower.split_off_first(), upper.split_off_first());
+        let (from, to) = (low.map_or(0, |it| position(it)), high.map_or(2 * MIDDLE, |it| position(it)));
+        // Inserts mostly go on in one direction, so an open side keeps its room.
+        let chosen = match (low, high) {
+            (Some(_), None) => from.midpoint(to).min(from + INNER_GAP),
+            (None, Some(_)) => from.midpoint(to).max(to.saturating_sub(INNER_GAP)),
+            _ => from.midpoint(to),
+        };
+        if chosen > from {
+            id.extend(id_at(chosen, mark));
+            return Some(id);
+        }
+        let segment = low.copied().unwrap_or_default();
+        if high != Some(&segment) {
+            upper = &[];
+        }
+        id.extend(segment);
+    }
+    None
+}
+
+pub(super) fn is_id(name: &[u8]) -> bool {
+    !name.is_empty() && name.len().is_multiple_of(size_of::<Segment>())
 }
 
 impl ListIds {
@@ -96,7 +125,7 @@ impl ListIds {
     }
 
     pub fn index(&self, key: Key<'_>, id: &[u8]) -> Option<usize> {
-        self.ids(key)?.search(id.try_into().ok()?).ok()
+        self.ids(key)?.search(id).ok()
     }
 
     pub fn edit(&mut self, key: Key<'_>) -> &mut SortedIds {
@@ -126,15 +155,21 @@ impl ListIds {
         piece(|out| out.number(self.lists.len() as u64)).chain(self.lists.into_pieces(|out, row| {
             out.number(row.db as u64);
             out.string(&row.name);
-            out.number(row.ids.len() as u64);
-            out.extend(row.ids.iter().flatten());
+            let has_lengths = row.ids.may_have_long_ids();
+            out.number(row.ids.len() as u64 + if has_lengths { HAS_LENGTHS } else { 0 });
+            row.ids
+                .iter()
+                .for_each(|id| if has_lengths { out.string(id) } else { out.extend_from_slice(id) });
         }))
     }
 
     pub fn read_row(&mut self, from: &mut Reader<'_>) -> Option<()> {
-        let (key, count) = (Key { db: from.index()?, name: from.string()? }, from.index()?);
-        let (ids, _) = from.0.split_off(..count.checked_mul(size_of::<Id>())?)?.as_chunks();
-        *self.edit(key) = ids.iter().copied().collect();
+        let (key, count) = (Key { db: from.index()?, name: from.string()? }, from.number()?);
+        let read = |_| match count & HAS_LENGTHS {
+            0 => from.0.split_off(..size_of::<Segment>()),
+            _ => from.string().filter(|id| is_id(id)),
+        };
+        *self.edit(key) = (0..count & !HAS_LENGTHS).map(read).collect::<Option<_>>()?;
         Some(())
     }
 }

@@ -282,3 +282,26 @@ fn generated_writes_of_all_types_merge_as_the_model_says() {
         }
     }
 }
+
+#[test]
+fn many_inserts_at_one_position_keep_each_element_once_and_in_order() {
+    let sides = ["a", "b"].map(|side| {
+        let mut commands = format!("LINSERT l AFTER middle {side}z0");
+        for n in 1..=100 {
+            let (place, last) = (["BEFORE", "AFTER"][n % 2], n - 1);
+            commands += &format!("; LINSERT l AFTER first {side}x{n}; LINSERT l BEFORE last {side}y{n}");
+            commands += &format!("; LINSERT l {place} {side}z{last} {side}z{n}");
+        }
+        commands
+    });
+    let before = "RPUSH l first middle last";
+    let alone =
+        sides.each_ref().map(|side| say(&mut sites(2), A, &format!("{before}; {side}; LRANGE l 0 -1")));
+    for path in PATHS {
+        let (mut mesh, servers) = path.play(before, [&sides[0], &sides[1]]);
+        assert_at_rest(&mut mesh, &servers);
+        let list = say(&mut mesh, servers[0], "LRANGE l 0 -1");
+        let without = |other| Vec::from_iter(list.split(' ').filter(|it| !it.starts_with(other))).join(" ");
+        assert_eq!(['b', 'a'].map(without), alone, "{path:?}");
+    }
+}
