@@ -151,6 +151,8 @@ fn merges(comparison: &Comparison<'_>) -> Result<Table, Failure> {
         (&["SETRANGE", "k", "99", "x"], &["APPEND", "k", "#"]),
         (&["JSON.SET", "k", "$", "[]"], &["JSON.ARRAPPEND", "k", "$", "1"]),
         (&["JSON.SET", "k", "$", "[]"], &["JSON.ARRINSERT", "k", "$", "0", "1"]),
+        (&["TS.CREATE", "k"], &["TS.ADD", "k", "#", "1"]),
+        (&["RPUSH", "k", "a", "b"], &["LINSERT", "k", "AFTER", "a", "#"]),
     ] {
         let [_, few] = write_and_merge(comparison, first, command, HOT_WRITES)?;
         let [_, many] = write_and_merge(comparison, first, command, 10 * HOT_WRITES)?;

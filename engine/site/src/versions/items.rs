@@ -239,17 +239,17 @@ impl Items {
 
 #[cfg(test)]
 mod tests {
+    use rand_chacha::ChaCha8Rng;
+    use rand_core::{Rng, SeedableRng};
+
     use super::super::places::Mark;
     use super::*;
     use crate::{Stamp, Version};
 
     #[test]
     fn a_tree_finds_the_same_gaps_as_one_leaf() {
-        let mut random = 1_u64;
-        let mut below = |end: usize| {
-            random = random.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
-            (random >> 33) as usize % end
-        };
+        let mut rng = ChaCha8Rng::seed_from_u64(1);
+        let mut below = |end: usize| rng.next_u32() as usize % end;
         let (mut tree, mut leaf) = (Items::default(), Items::default());
         let mut authors: [VersionVector; 3] = Default::default();
         for _ in 0..5_000 {

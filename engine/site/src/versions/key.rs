@@ -35,7 +35,9 @@ pub(super) struct KeyVersions {
     pub edit_bytes: usize,
     /// Only while there are several kinds, and not always then.
     summary: Option<Box<KindSummary>>,
-    survivors: Option<Box<Survivors>>,
+    pub survivors: Option<Box<Survivors>>,
+    /// Survivors that are shown until the end of the record, also beside a newer value of another kind.
+    pub deferred: Option<Box<Survivors>>,
 }
 
 impl KeyVersions {
@@ -43,7 +45,7 @@ impl KeyVersions {
         self.elements.is_empty() && self.times.is_empty()
     }
 
-    fn has_several_kinds(&self) -> bool {
+    pub fn has_several_kinds(&self) -> bool {
         let mut kinds = self.elements.keys().map(|(kind, _)| *kind);
         kinds.next().zip(kinds.next_back()).is_some_and(|(first, last)| first != last)
     }
@@ -196,6 +198,7 @@ impl KeyVersions {
             edit_bytes: 0,
             summary: None,
             survivors: None,
+            deferred: None,
         })
     }
 }
@@ -214,6 +217,9 @@ pub(super) struct Merge<'a, S> {
 impl<S: Store> Merge<'_, S> {
     pub fn apply(&mut self, change: Change<'_>) {
         self.versions.count_held(change);
+        if self.defer(change) {
+            return self.show_time();
+        }
         self.versions.update_survivors(change);
         let head = self.store.head(self.key);
         if let Some((_, time @ Some(_))) = head
@@ -265,14 +271,19 @@ impl<S: Store> Merge<'_, S> {
             self.versions.survivors = Some(survivors);
             return;
         }
+        let had_several_kinds = self.versions.has_several_kinds();
         self.take_out(None);
         self.put_back();
-        if let Some(kind @ (Kind::Hash | Kind::Set | Kind::SortedSet | Kind::List)) = shown
-            && !self.versions.elements.is_empty()
+        if let Some(&(kind @ (Kind::Hash | Kind::Set | Kind::SortedSet | Kind::List), _)) =
+            self.versions.elements.keys().next()
+            && shown.is_some()
             && !self.versions.has_other_kind(kind)
         {
             let survivors = self.versions.survivors.insert(Box::new(Survivors::new(kind)));
             self.versions.elements.values().for_each(|element| survivors.add(element));
+            if had_several_kinds {
+                self.begin_deferring();
+            }
         }
     }
 
@@ -355,9 +366,13 @@ impl<S: Store> Merge<'_, S> {
 
     /// Removes what the author had seen, unless it is of the kind `spared`, and takes the rest out of the store.
     pub fn take_out(&mut self, spared: Option<Kind>) {
-        (self.versions.summary, self.versions.survivors) = (None, None);
+        self.take_out_sparing(|kind| Some(kind) == spared);
+    }
+
+    pub fn take_out_sparing(&mut self, is_spared: impl Fn(Kind) -> bool) {
+        (self.versions.summary, self.versions.survivors, self.versions.deferred) = (None, None, None);
         self.versions.elements.retain(|(kind, name), element| {
-            if Some(*kind) != spared {
+            if !is_spared(*kind) {
                 element.remove_seen(self.author);
             }
             element.hold(|| self.store.get(self.key, name));
@@ -386,7 +401,7 @@ impl<S: Store> Merge<'_, S> {
     }
 
     /// `is_shown`: the store has the key, and has to show the result.
-    fn change_element(&mut self, kind: Kind, name: &[u8], change: Change<'_>, is_shown: bool) {
+    pub fn change_element(&mut self, kind: Kind, name: &[u8], change: Change<'_>, is_shown: bool) {
         let place = (kind, Name::from(name));
         let mut element = self.versions.elements.remove(&place).unwrap_or_default();
         let is_outdated = match change {

@@ -7,6 +7,7 @@
 //! shown         the newest value, and all concurrent counters
 //! ```
 
+mod deferred;
 mod edits;
 mod element;
 mod items;
@@ -41,6 +42,8 @@ use crate::version_vector::{Version, VersionVector};
 
 /// Versions that a sweep looks at in one step: a few milliseconds of work.
 const SWEPT_BYTES: usize = 2 << 20;
+/// Taking an element out of the store and putting it back, in [`Versions::ordering_steps`].
+const STEPS_PER_REBUILT_ELEMENT: usize = 4;
 
 /// The batch that is being merged, and what its author had seen.
 #[derive(Clone, Copy)]
@@ -49,7 +52,7 @@ pub(crate) struct Author<'a> {
     pub knew: &'a VersionVector,
 }
 
-/// The elements with late edits, by database, key, kind and name. True for a HyperLogLog whose values are not united yet.
+/// The elements with late edits or deferred changes, by database, key, kind and name. True for a HyperLogLog whose values are not united yet.
 type Unordered = BTreeMap<(usize, Name, (Kind, Name)), bool>;
 
 #[derive(Clone, Debug)]
@@ -393,6 +396,13 @@ impl Versions {
     pub fn put_in_order(&mut self, store: &mut impl Store) {
         while let Some(((db, name, place), is_ununited)) = self.unordered.pop_first() {
             let key = Key { db, name: &name };
+            if let Some(Form::General(versions)) = self.find(key)
+                && versions.deferred.is_some()
+            {
+                self.ordering_steps += versions.elements.len() * STEPS_PER_REBUILT_ELEMENT;
+                let nobody = Author { version: Version::STABLE, knew: &VersionVector::default() };
+                self.merge_key(key, nobody, store, |merge| merge.end_deferring());
+            }
             if let Some(row) = self.keys.get_mut(hash(&self.hasher, key), |row| row.key() == key)
                 && let Form::General(versions) = &mut row.form
                 && let Some(element) = Arc::make_mut(versions).elements.get_mut(&place)

@@ -233,9 +233,24 @@ impl TimeSeries {
         if last.is_none_or(|last| last.time < sample.time) {
             self.append(sample);
             self.compact_appended(last, sample);
-        } else if sample.time >= self.oldest_kept() && self.upsert(sample, DuplicatePolicy::Last) == Ok(true)
-        {
-            self.compact_changed(sample.time, sample.time);
+        } else if sample.time >= self.oldest_kept() {
+            self.shorten_chunk_at(sample.time);
+            if self.upsert(sample, DuplicatePolicy::Last) == Ok(true) {
+                self.compact_changed(sample.time, sample.time);
+            }
+        }
+    }
+
+    /// A late sample has its whole chunk encoded again, and after a partition all are late.
+    fn shorten_chunk_at(&mut self, time: u64) {
+        const SAMPLES_MAX: usize = 256;
+        loop {
+            let long =
+                self.chunks.iter_from_floor(time).next().filter(|(_, chunk)| chunk.len() > SAMPLES_MAX);
+            let Some((first, chunk)) = long else { return };
+            let samples: Vec<Sample> = chunk.samples().collect();
+            self.remove_chunk(first);
+            samples.chunks(samples.len().div_ceil(2)).for_each(|half| self.insert_samples(half));
         }
     }
 

@@ -1,0 +1,67 @@
+//! A key is rebuilt whenever the kind that it shows changes. An author who sets and deletes it in turns would have the
+//! concurrent elements of another kind rebuilt each time. So those stay shown until the end of the record.
+
+use super::key::Merge;
+use super::name::Name;
+use crate::effect::{Change, Kind};
+use crate::store::Store;
+
+impl<S: Store> Merge<'_, S> {
+    /// After a delete whose survivors had values of another kind beside them.
+    pub fn begin_deferring(&mut self) {
+        self.versions.deferred = self.versions.survivors.take();
+        if let Some(survivors) = &self.versions.deferred {
+            let place = (survivors.kind, Name::from(&b""[..]));
+            self.unordered.entry((self.key.db, self.key.name.into(), place)).or_default();
+        }
+    }
+
+    /// Merges a change into the versions alone. False if it has yet to be merged.
+    pub fn defer(&mut self, change: Change<'_>) -> bool {
+        let Some(survivors) = &self.versions.deferred else { return false };
+        let (shown, is_unknown) = (survivors.kind, survivors.are_unknown_to(self.author.knew));
+        // A cache may have evicted the key.
+        let stays = is_unknown && self.store.head(self.key).is_some();
+        match (change, change.element()) {
+            (Change::Delete { .. }, _) if stays => {
+                self.remove_seen_times();
+                self.remove_seen_except(&[shown]);
+            }
+            (_, Some((kind, name))) if stays && kind != shown => {
+                self.remove_seen_except(&[shown, kind]);
+                self.change_element(kind, name, change, false);
+                *self.conflicts += u64::from(self.versions.has_several_kinds());
+            }
+            (Change::Delete { .. }, _) | (_, Some(_)) => {
+                self.end_deferring();
+                return false;
+            }
+            _ => return false,
+        }
+        self.store.touch(self.key);
+        true
+    }
+
+    /// Shows the kind of the newest value.
+    pub fn end_deferring(&mut self) {
+        self.versions.deferred = None;
+        if self.versions.has_several_kinds() && self.store.head(self.key).is_some() {
+            self.take_out_sparing(|_| true);
+            self.put_back();
+            self.show_time();
+        }
+    }
+
+    fn remove_seen_except(&mut self, spared: &[Kind]) {
+        let elements = &mut self.versions.elements;
+        for kind in (0..).map_while(Kind::numbered).filter(|kind| !spared.contains(kind)) {
+            let mut emptied = Vec::new();
+            let from_first = elements.range_mut((kind, Name::from(&b""[..]))..);
+            for (place, element) in from_first.take_while(|(place, _)| place.0 == kind) {
+                element.remove_seen(self.author);
+                emptied.extend(element.values.is_empty().then(|| place.clone()));
+            }
+            emptied.iter().for_each(|place| drop(elements.remove(place)));
+        }
+    }
+}
