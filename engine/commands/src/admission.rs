@@ -4,16 +4,17 @@
 //! [`Preconditions`], the state of the server and of the session yields the set of unmet ones, and only if
 //! the two sets intersect are the checks made one by one.
 
+use squall_clock::Nanos;
 pub(crate) use squall_dataset::error::OUT_OF_MEMORY;
 use squall_dataset::error::READONLY;
-use squall_dataset::sites::Sending;
+use squall_dataset::sites::{EXPIRY_AT_RISK, Sending};
 use squall_resp::Protocol;
 
 use crate::cluster::Redirect;
 use crate::eviction::EvictionOutcome;
 use crate::request::{Call, Request};
 use crate::session::Via;
-use crate::table::{Flag, Preconditions, Row};
+use crate::table::{Flag, Group, Preconditions, Row};
 use crate::{CommandError, CommandResult, Engine, Hold, Role, Session};
 
 const MISCONF_SNAPSHOT: &str = "MISCONF Redis is configured to save RDB snapshots, but it's currently unable to persist to disk. \
@@ -111,10 +112,35 @@ impl Engine {
         {
             return Err(Admission::Wait(Hold::Backpressure));
         }
+        if self.data.guards_expired_keys() {
+            self.check_expired_keys(request, db)?;
+        }
         if self.lacks_whole_databases_note() && self.may_write(request) {
             self.note_whole_databases();
         }
         Ok(())
+    }
+
+    /// A request that may begin an expired key anew waits for the other sites, and is refused if they take too long.
+    #[cold]
+    fn check_expired_keys(&mut self, request: &Request<'_>, db: usize) -> Result<(), Admission> {
+        const WAIT_MS_MAX: u64 = 3_000;
+        const RETRY_DELAY: Nanos = Nanos::from_millis(20);
+        let may_begin = |call: &&Call<'_>| match call.row.sending {
+            Sending::Within(_) => call.has(Flag::DenyOom),
+            _ => call.row.command.group == Group::Scripting && self.may_write(request),
+        };
+        let names = request.calls().iter().filter(may_begin).flat_map(Call::key_names);
+        let Some(at) = names.filter_map(|name| self.data.unconfirmed_expiry(db, name)).min() else {
+            return Ok(());
+        };
+        if self.data.now.unix_ms().0 > at.0 + WAIT_MS_MAX {
+            return Err(CommandError::line(EXPIRY_AT_RISK).into());
+        }
+        if !self.data.is_held(Hold::Expiry) {
+            self.data.write_holds.by_expiry = Some(self.data.now.mono + RETRY_DELAY);
+        }
+        Err(Admission::Wait(Hold::Expiry))
     }
 
     fn may_write(&self, request: &Request<'_>) -> bool {
@@ -169,7 +195,13 @@ impl Engine {
             Preconditions::WRITE,
         );
         require(self.data.is_held(Hold::Failover) || self.has_paused_slots(), Preconditions::WRITE);
-        require(self.data.site.as_ref().is_some_and(|site| !site.serves_all_slots()), Preconditions::ANY);
+        require(
+            self.data
+                .site
+                .as_ref()
+                .is_some_and(|site| !site.serves_all_slots() || self.data.guards_expired_keys()),
+            Preconditions::ANY,
+        );
         require(self.node_status.primary_link_down, Preconditions::NOT_WHILE_STALE);
         Preconditions(bits)
     }

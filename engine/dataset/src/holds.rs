@@ -22,6 +22,8 @@ pub enum Hold {
     Site,
     /// This site has no room for more writes until the connected ones have answered.
     Backpressure,
+    /// The other sites have yet to confirm that a key has expired.
+    Expiry,
     /// A script waits for its next time slice.
     Script,
     /// MIGRATE has sent keys and not deleted them yet.
@@ -81,6 +83,8 @@ pub struct WriteHolds {
     pub by_group: bool,
     /// A shutdown waits for the replicas, at most until then.
     pub by_shutdown: Option<Mono>,
+    /// Requests that wait for [`Hold::Expiry`] are tried again then.
+    pub by_expiry: Option<Mono>,
 }
 
 /// `CLIENT PAUSE`: its end, and whether it holds back reads as well as writes.
@@ -108,6 +112,7 @@ impl Dataset {
             Hold::Import => self.config.import_mode,
             Hold::Site => self.site.as_ref().is_some_and(|site| !site.may_write_everywhere()),
             Hold::Backpressure => self.site.iter().flat_map(|site| &site.ranges).any(|it| it.holds_writes),
+            Hold::Expiry => holds.by_expiry.is_some_and(|until| self.now.mono < until),
             // The engine knows these. Expiry and reads, the writers that ask here, do not wait for them.
             Hold::Script | Hold::KeysInTransit | Hold::Disk | Hold::Slot(_) => false,
         }

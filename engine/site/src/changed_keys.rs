@@ -4,7 +4,7 @@
 //!
 //! Deleted keys are not bounded by the dataset. So they share a fixed number of rows, which tell only that a key may have
 //! been deleted. So do keys that were deleted as expired. One that was begun anew at that has a row for this,
-//! and one for its writer's last change before.
+//! and one for its writer's last change before. A string that was appended to has a row for that, too.
 
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
@@ -54,6 +54,10 @@ fn before_renewal_id(id: u64) -> u64 {
     id ^ 1 << 54
 }
 
+fn append_id(id: u64) -> u64 {
+    id ^ 1 << 53
+}
+
 /// Whether the change surely came first. A batch does not name all that its author had seen.
 fn is_before(change: Version, batch: &Batch) -> bool {
     match change.writer == batch.version.writer {
@@ -81,6 +85,11 @@ impl ChangedKeys {
     /// Whether one of the batches that `counts` may have deleted the key.
     pub fn may_have_deleted(&self, key: Key<'_>, counts: impl Fn(Version) -> bool) -> bool {
         self.versions(deletion_id(id_of(key))).chain(self.versions(flush_id(id_of(key)))).any(counts)
+    }
+
+    /// Whether one of the batches that `counts` has appended to the key.
+    pub fn has_appended(&self, key: Key<'_>, counts: impl Fn(Version) -> bool) -> bool {
+        self.versions(append_id(id_of(key))).any(counts)
     }
 
     /// The batches that have found the key expired, and have begun it anew.
@@ -128,7 +137,7 @@ impl ChangedKeys {
                     self.raise(flush_id(id), batch.version);
                 }
                 change if store.head(effect.key).is_none() => {
-                    while self.remove_oldest(id).is_some() {}
+                    while self.remove_oldest(id).or_else(|| self.remove_oldest(append_id(id))).is_some() {}
                     if matches!(
                         change,
                         Change::Delete { has_expired: false, .. }
@@ -137,6 +146,9 @@ impl ChangedKeys {
                     ) {
                         self.raise(deletion_id(id), batch.version);
                     }
+                }
+                change if change.is_append() => {
+                    [id, append_id(id)].into_iter().for_each(|id| self.raise(id, batch.version))
                 }
                 _ => self.raise(id, batch.version),
             }

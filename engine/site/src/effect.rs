@@ -5,7 +5,7 @@
 //! ```
 
 use crate::codec::{Put, Reader};
-use crate::edit::{Edit, Stamp};
+use crate::edit::{Edit, Operation, Patch, Stamp};
 use crate::store::Key;
 use crate::version_vector::Version;
 
@@ -128,6 +128,11 @@ impl<'a> Elements<'a> {
 impl<'a> Change<'a> {
     pub const DELETE: Change<'a> = Change::Delete { has_expired: false, elements: None };
     pub const DELETE_EXPIRED: Change<'a> = Change::Delete { has_expired: true, elements: None };
+
+    pub fn is_append(self) -> bool {
+        let Change::Edit { kind: Kind::String, edit, .. } = self else { return false };
+        Edit::read(edit).is_some_and(|edit| matches!(edit.operation, Operation::Patch(Patch::Append(_), _)))
+    }
 
     /// The one element that it changes.
     pub fn element(self) -> Option<(Kind, &'a [u8])> {

@@ -7,6 +7,7 @@ use squall_site::{
 use squall_store::{End, Entry, Keyspace, List, Stream, ZSet};
 
 use super::elements::{content_of, expiry_of, kind_of, try_each_name};
+use super::eviction::begins_anew;
 use super::site::Shared;
 use crate::Dataset;
 
@@ -98,9 +99,7 @@ impl<'a> Author<'a> {
     pub fn note(&mut self, key: Key<'_>, change: Change<'_>) {
         let Shared { state, beside, .. } = &mut *self.shared;
         match change {
-            Change::Set { .. } | Change::Delete { .. } | Change::DropExpiry | Change::Begin => {
-                beside.lists.forget(key)
-            }
+            _ if begins_anew(change) => beside.lists.forget(key),
             Change::Flush => beside.lists.flush(key.db),
             _ => {}
         }

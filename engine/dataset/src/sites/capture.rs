@@ -10,11 +10,12 @@ use super::author::Author;
 use super::deletes::run_delete;
 use super::edits;
 use super::elements::{content_of, expiry_of, kind_of, len_of};
+use super::expiry::EXPIRY_AT_RISK;
 use super::list_effects;
 use super::numbers::COUNTER_MAX;
 use super::sending::{Part, Sending};
 use super::site::Site;
-use crate::table::{Command, Group, Handler};
+use crate::table::{Command, Flag, Group, Handler};
 use crate::{CommandError, CommandResult, Dataset};
 
 /// A batch that is longer ends with its request.
@@ -312,6 +313,13 @@ impl Dataset {
         let (now, mut befores) = (self.now.unix_ms(), Vec::with_capacity(1));
         for found in command.find_keys(call.args).unwrap_or_default() {
             let name = call.args.at(found.index);
+            // Admission does not know all keys of a script.
+            if self.guards_expired_keys()
+                && command.flags.has(Flag::DenyOom)
+                && self.unconfirmed_expiry(db, name).is_some()
+            {
+                return Err(CommandError::line(EXPIRY_AT_RISK));
+            }
             if matches!(command.group, Group::Hash | Group::Set) {
                 self.expire_shared_fields(Key { db, name }, now, usize::MAX);
             }

@@ -11,10 +11,12 @@ use crate::Dataset;
 use crate::removal::Removal;
 
 const EVICTION_SWEEP_ENTRIES: usize = 64;
+pub const EXPIRY_AT_RISK: &str = "MASTERDOWN This key has expired here, but another site may have prolonged it, and this site has site-refuse-writes-at-risk.";
 
 impl Dataset {
     /// Deletes what had expired at `horizon`, examining about `budget` entries in each database.
     pub fn expire_shared(&mut self, horizon: UnixMs, budget: usize) {
+        self.site_mut().expiry_horizon_ms = horizon.0;
         if !self.active_expire || !self.site_mut().ranges.iter().any(SiteRange::may_write) {
             return;
         }
@@ -45,11 +47,26 @@ impl Dataset {
         }
     }
 
+    /// A cache may lose any key.
+    #[inline]
+    pub fn guards_expired_keys(&self) -> bool {
+        self.config.site_refuse_writes && !self.is_cache()
+    }
+
+    /// When the key has expired, if another site may have prolonged it. Beginning it anew would drop the value that the
+    /// writes of that site need.
+    pub fn unconfirmed_expiry(&self, db: usize, name: &[u8]) -> Option<UnixMs> {
+        let site = self.site.as_deref()?;
+        let entry = self.keyspace.db(db).lookup(name).filter(|it| it.is_expired(self.now.unix_ms()))?;
+        let range = self.site_slot(db, name).map_or(site.ranges.first(), |slot| site.range_with(slot));
+        let is_stable = !range.filter(|it| it.may_write())?.state()?.versions.has(Key { db, name });
+        entry.expire_at().filter(|at| !is_stable || at.0 >= site.expiry_horizon_ms)
+    }
+
     /// Deletes some keys that have expired here, although another site may have prolonged them: memory is short. False if
     /// there are none, or if the site refuses writes in place of losing them.
     pub fn evict_expired(&mut self) -> bool {
-        let refuses = self.config.site_refuse_writes && !self.is_cache();
-        if refuses || !self.site.as_ref().is_some_and(|site| site.may_write_everywhere()) {
+        if self.guards_expired_keys() || !self.site.as_ref().is_some_and(|site| site.may_write_everywhere()) {
             return false;
         }
         self.send_changes();

@@ -14,7 +14,8 @@ use super::elements::content_of;
 use super::site::Shared;
 use crate::Dataset;
 
-/// Begins a batch that repeats earlier writes. In a rewrite, the writer and the number of the delete follow.
+/// Begins a batch that repeats earlier writes. In a rewrite, the writer and the number of the delete follow. It travels
+/// as [`Change::WithinSite`], which older releases ignore.
 const AGAIN: &str = "again";
 
 #[derive(Clone, Copy)]

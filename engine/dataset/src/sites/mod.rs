@@ -46,6 +46,7 @@ mod values;
 pub use capture::{SiteCommand, run_at_site};
 pub use check::{SlotScan, different_keys};
 pub use edits::{Editor, Edits};
+pub use expiry::EXPIRY_AT_RISK;
 pub use losses::{LOST_NAMES_BYTES, LOST_VALUES_BYTES_MAX, Losses};
 pub use records::{FindLocalCommand, parse_record, record_name};
 pub use recovery::RecoveryProgress;

@@ -20,8 +20,15 @@ pub(super) struct ExpirySearch {
     read: VersionVector,
     /// What each writer had seen at its last batch that is read, at least.
     knew: BTreeMap<Writer, VersionVector>,
-    has_all_deletes: bool,
-    is_complete: bool,
+    phase: Phase,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Default)]
+enum Phase {
+    #[default]
+    Deletes,
+    LateWrites,
+    Complete,
 }
 
 impl Author<'_> {
@@ -83,7 +90,9 @@ impl Dataset {
         (theirs, their_keys): (&Shared, &Dataset),
         search: &mut ExpirySearch,
     ) -> bool {
-        let Some(own) = self.shared_of(slots).filter(|_| !search.is_complete) else { return true };
+        let Some(own) = self.shared_of(slots).filter(|_| search.phase != Phase::Complete) else {
+            return true;
+        };
         let (ledger, mut bytes) = (&theirs.state.ledger, 0);
         search.read.unite(&own.state.ledger.seen);
         search.read.unite(&ledger.dropped);
@@ -93,7 +102,7 @@ impl Dataset {
             let knew = search.knew.entry(writer).or_insert_with(first);
             knew.unite(batch.learned());
             knew.raise(writer, number);
-            match search.has_all_deletes {
+            match search.phase == Phase::LateWrites {
                 // A full sync may break and be repeated, so no increment is added.
                 true => self.take_late_writes(slots, (&batch, knew), None),
                 false => self.undo_expiries(slots, &batch, knew),
@@ -104,16 +113,17 @@ impl Dataset {
                 return false;
             }
         }
-        match search.has_all_deletes {
+        match search.phase == Phase::LateWrites {
             true => self.count_dropped_late_writes(slots, theirs),
             false => {
                 self.delete_expired_namesakes_beside(slots, theirs);
                 self.undo_dropped_expiries(slots, theirs, their_keys);
             }
         }
-        let is_complete =
-            search.has_all_deletes || self.shared_of(slots).is_none_or(|it| it.beside.rewrites.is_empty());
-        *search = ExpirySearch { has_all_deletes: true, is_complete, ..ExpirySearch::default() };
+        let is_complete = search.phase == Phase::LateWrites
+            || self.shared_of(slots).is_none_or(|it| it.beside.rewrites.is_empty());
+        let phase = if is_complete { Phase::Complete } else { Phase::LateWrites };
+        *search = ExpirySearch { phase, ..ExpirySearch::default() };
         is_complete
     }
 

@@ -9,11 +9,11 @@
 //! A site knows its changes from its log and its [`ChangedKeys`]. Deletes need no record: a key that the other site has not
 //! changed, and that is missing here, was deleted here. A key that both may have changed counts as a loss.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use squall_site::{
-    Batch, Change, ChangedKeys, Effect, Key, Kind, Loser, Record, State, Store, Version, VersionVector,
-    Writer,
+    Batch, Change, ChangedKeys, Effect, Key, Kind, Loser, Operation, Patch, Record, State, Store, Undo,
+    Version, VersionVector, Writer,
 };
 use squall_store::{Cursor, Entry};
 
@@ -41,6 +41,8 @@ pub(super) struct Reconciler {
     /// This site's batches whose keys are in `pending`, or have been carried over.
     read: VersionVector,
     pending: BTreeMap<OwnedKey, Version>,
+    /// The keys to which those batches have appended.
+    appended: BTreeSet<OwnedKey>,
     /// The pass over the keys: first this site's databases, then the other's.
     scan: (usize, Cursor),
 }
@@ -58,6 +60,7 @@ impl Reconciler {
                 .flatten()
                 .map(|name| ((DEFINITIONS_DB, name.clone()), Version::STABLE))
                 .collect(),
+            appended: BTreeSet::new(),
             scan: (0, Cursor::START),
         }
     }
@@ -115,6 +118,7 @@ impl Reconciler {
         let (read, mut bytes) = (self.read.clone(), 0);
         for batch in ledger.batches_beyond(&read).into_iter().flatten() {
             for Effect { key, change } in batch.effects() {
+                self.appended.extend(change.is_append().then(|| (key.db, key.name.to_vec())));
                 match change {
                     Change::WithinSite(_) => {}
                     Change::Flush => self.scan = (0, Cursor::START),
@@ -194,7 +198,13 @@ impl Reconciler {
         let have_deleted =
             || self.their_keys.as_ref().is_some_and(|keys| keys.may_have_deleted(key, is_new_here));
         let have_changed = their_change.is_some() || !is_current || their_kind.is_none() && have_deleted();
+        let has_appended = own.state.changed.has_appended(key, is_new_there)
+            || !self.appended.is_empty() && self.appended.contains(&(key.db, key.name.to_vec()));
+        let have_appended = || {
+            !is_current || self.their_keys.as_ref().is_some_and(|keys| keys.has_appended(key, is_new_here))
+        };
         let is_same = match (entry, their_kind) {
+            (Some(_), _) if has_appended && have_appended() => false,
             (Some(entry), Some(Kind::String)) => is_same_text(entry, key, &theirs),
             _ => !exists && their_kind.is_none(),
         };
@@ -209,7 +219,14 @@ impl Reconciler {
         let whole = Author::describe(data, scratch, self.writer, |author| match definition {
             Some(bytes) => author.note(key, Change::Set { bytes, expires: None }),
             None if entry.is_none() => author.note(key, Change::DELETE),
-            None => author.replace(key),
+            None => {
+                author.replace(key);
+                // An empty append marks the key for a third site that has made the same one.
+                if let Some(string) = entry.and_then(Entry::string).filter(|_| has_appended) {
+                    let undo = Undo { len: string.len(), overwritten: b"" };
+                    author.edit_element(key, Kind::String, b"", Operation::Patch(Patch::Append(b""), undo));
+                }
+            }
         });
         let effects = whole.effects().filter(|effect| match effect.change {
             _ if !unites => true,

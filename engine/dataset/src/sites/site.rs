@@ -31,6 +31,8 @@ pub struct Site {
     /// How often the dataset of another site has replaced one that this site had.
     pub copies: u64,
     pub losses: Losses,
+    /// A time that the clocks of all other sites had reached when they sent what is here.
+    pub(super) expiry_horizon_ms: u64,
     /// A client has flushed a database, and the node has not told the cluster yet.
     pub has_flushed: bool,
     /// Keys that have changed and have no effects yet.

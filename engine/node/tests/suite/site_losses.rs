@@ -548,3 +548,64 @@ fn deletes_do_not_touch_the_elements_that_have_outlasted_an_earlier_one() {
     assert_eq!(say(mesh, A, "SCARD k"), "300");
     assert_at_rest(mesh, &[A, B]);
 }
+
+#[test]
+fn a_large_key_is_not_rebuilt_for_each_value_of_another_type() {
+    for (last, read, expected) in
+        [("", "SCARD k", "1200"), ("INCR k; INCR k", "GET k", "2"), ("SADD k b", "SCARD k", "1201")]
+    {
+        let mesh = &mut sites(2);
+        mesh.isolate(A);
+        repeat(mesh, A, 1_200, "'SADD', 'k', n");
+        (0..300).for_each(|_| _ = say(mesh, B, "SET k b EX 900; DEL k; HSET k f 1; DEL k"));
+        say(mesh, B, last);
+        let before = figure(mesh, A, "rdb_changes_since_last_save");
+        reconcile(mesh);
+        let changes = figure(mesh, A, "rdb_changes_since_last_save") - before;
+        assert!(changes < 20_000, "{changes}");
+        assert_eq!([say(mesh, A, read), say(mesh, A, "TTL k")], [expected, "-1"]);
+        assert_at_rest(mesh, &[A, B]);
+    }
+}
+
+#[test]
+fn equal_appends_are_counted_by_a_reconciliation() {
+    for writers in [[A, B], [A, C], [B, C]] {
+        let mesh = &mut limited(3);
+        say(mesh, A, "SETRANGE dropped 99 a; SETRANGE logged 99 a; SETRANGE alone 99 a");
+        heal(mesh);
+        [A, B].into_iter().for_each(|at| mesh.isolate(at));
+        say(mesh, writers[0], "APPEND alone x");
+        writers.into_iter().for_each(|at| _ = say(mesh, at, "APPEND dropped x"));
+        [A, B, C]
+            .into_iter()
+            .for_each(|at| repeat(mesh, at, 2_000, "'SET', 'filler', string.rep('x', 1000)"));
+        writers.into_iter().for_each(|at| _ = say(mesh, at, "APPEND logged x"));
+        mesh.servers[B].isolated = false;
+        mesh.run(seconds(10));
+        reconcile(mesh);
+        assert_eq!(figure(mesh, A, "site_reconciled_keys"), 2, "{writers:?}");
+        assert_at_rest(mesh, &[A, B, C]);
+    }
+}
+
+#[test]
+fn a_site_that_refuses_writes_begins_no_key_anew_that_may_be_prolonged() {
+    let mesh = &mut sites(2);
+    say(mesh, B, "CONFIG SET site-refuse-writes-at-risk yes; SET n 5 PX 5");
+    mesh.run(Nanos::from_millis(6));
+    assert_eq!(mesh.try_call(B, &["INCR", "n"]), None);
+    mesh.run(seconds(1));
+    assert_eq!(late_reply(mesh, B), "1");
+    say(mesh, B, "SET k 1.5 EX 2; SET other 1 EX 2");
+    mesh.run(seconds(1));
+    mesh.isolate(A);
+    say(mesh, A, "EXPIRE k 600");
+    mesh.run(seconds(5));
+    for write in ["INCR k", "EVAL redis.call('INCR','n') 1 k", "EVAL redis.call('INCR','k') 0"] {
+        assert_says(mesh, B, write, "MASTERDOWN This key has expired here");
+    }
+    assert_eq!(say(mesh, B, "SET other 2; MGET n k other"), "1 nil 2");
+    heal(mesh);
+    assert_eq!([say(mesh, B, "INCRBYFLOAT k 1"), mesh.info(B, "site_reconciled_keys")], ["2.5", "0"]);
+}
