@@ -296,9 +296,10 @@ fn correlated_failure(rng: &mut ChaCha8Rng, draft: &mut ClusterDraft, nodes: &[S
 
 fn successor_returns_empty(rng: &mut ChaCha8Rng, at: u64) -> Vec<FaultStep> {
     let (primary, later) = (|| "primary of shard 1".to_owned(), 1_000 + below(rng, 3_000));
-    let crash = step(at, Some(later + 1 + below(rng, 2_000)), Fault::Crash { node: primary() });
+    let absences = [Fault::Crash { node: primary() }, Fault::Isolate { nodes: vec![primary()] }];
+    let absence = step(at, Some(later + 1 + below(rng, 2_000)), pick(rng, &absences).clone());
     let loss = Fault::PowerLoss { node: primary(), empty_disk: true };
-    vec![crash, step(at + later, Some(1 + below(rng, 1_000)), loss)]
+    vec![absence, step(at + later, Some(1 + below(rng, 1_000)), loss)]
 }
 
 /// Every shard is at its `maxmemory` and evicts when nodes are drained.
