@@ -60,8 +60,23 @@ pub enum CloseReason {
 pub(crate) struct Links {
     by_id: BTreeMap<BusLink, Link>,
     last_id: u64,
-    /// The messages for links that are not open yet.
-    waiting: BTreeMap<BusLink, Vec<(MessageKind, Bytes)>>,
+    waiting: BTreeMap<BusLink, Waiting>,
+}
+
+/// The messages for a link that is not open yet.
+#[derive(Default)]
+struct Waiting {
+    messages: Vec<(MessageKind, Bytes)>,
+    bytes: usize,
+}
+
+impl Waiting {
+    fn push(&mut self, kind: MessageKind, bytes: Bytes) {
+        if self.messages.len() < WAITING_MESSAGES_MAX && self.bytes < WAITING_BYTES_MAX {
+            self.bytes += bytes.len();
+            self.messages.push((kind, bytes));
+        }
+    }
 }
 
 impl Links {
@@ -119,7 +134,7 @@ impl Cluster {
         let (node_id, unanswered) = (node.id, node.ping_sent);
         let meet = matches!(node.join_state, JoinState::Handshake { meet: true, .. });
         // These are older than the ping.
-        for (kind, bytes) in self.links.waiting.remove(&id).unwrap_or_default() {
+        for (kind, bytes) in self.links.waiting.remove(&id).unwrap_or_default().messages {
             self.transmit(id, kind, bytes);
         }
         if unanswered.is_some() || !self.is_partial_mesh() {
@@ -345,12 +360,10 @@ impl Cluster {
         if may_be_up && let Some(link) = self.open_link(id) {
             // The peer takes a light or a long message only when it knows whose link this is.
             let header = self.header().filter(|_| is_published && !self.links.waiting.contains_key(&link));
-            let greeting = header.map(|header| (MessageKind::Pong, encode(&header, &self.bare_pong())));
+            let greeting = header.map(|header| encode(&header, &self.bare_pong()));
             let waiting = self.links.waiting.entry(link).or_default();
-            waiting.extend(greeting);
-            let has_room = waiting.len() < WAITING_MESSAGES_MAX
-                && waiting.iter().map(|(_, bytes)| bytes.len()).sum::<usize>() < WAITING_BYTES_MAX;
-            waiting.extend(has_room.then_some((kind, bytes)));
+            greeting.into_iter().for_each(|pong| waiting.push(MessageKind::Pong, pong));
+            waiting.push(kind, bytes);
         }
     }
 

@@ -1,5 +1,7 @@
 //! Clusters that run themselves above `cluster-full-mesh-nodes-max`: few links, and the same promises.
 
+use std::collections::BTreeSet;
+
 use squall_clock::Nanos;
 use squall_cluster::{Cluster, Options, Slot};
 use squall_cluster_sim::World;
@@ -65,6 +67,18 @@ fn a_published_message_opens_the_links_that_it_needs() {
         assert!(world.machines.iter().all(|machine| machine.published == times * 29));
         assert!(most_links(&world) <= 10, "{} links", most_links(&world));
     }
+}
+
+#[test]
+fn at_most_16_mb_wait_for_a_link_to_open() {
+    let mut world = formed(2, 8);
+    let message = bytes::Bytes::from(vec![b'x'; 4 << 20]);
+    world.run_command(0, |cluster, now| {
+        (0..6).for_each(|_| cluster.publish(false, "ch".into(), message.clone(), now))
+    });
+    world.run_ms(NODE_TIMEOUT_MS);
+    let received: BTreeSet<_> = world.machines[1..].iter().map(|machine| machine.published).collect();
+    assert_eq!(received, [4, 6].into(), "links that were open carry all");
 }
 
 #[test]
