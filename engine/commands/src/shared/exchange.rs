@@ -51,8 +51,8 @@ pub(super) struct Exchanges {
     busy: BTreeSet<NodeAddress>,
     /// Changes that are under way to each server.
     sendings: BTreeMap<NodeAddress, usize>,
-    /// Servers that still differed after an exchange: this server's digest then, and theirs.
-    settled: BTreeMap<NodeAddress, (u64, u64)>,
+    /// Servers that still differed after an exchange: its direction, this server's digest then, and theirs.
+    settled: BTreeMap<NodeAddress, (Direction, u64, u64)>,
     /// Servers that refuse this one, with their error until it is logged.
     refusing: BTreeMap<NodeAddress, Option<String>>,
 }
@@ -335,7 +335,7 @@ fn is_final(answer: &Value) -> bool {
 fn compare(task: &Task<'_>, server: &NodeAddress, direction: Direction, is_source: bool) {
     let with = server.clone();
     let known = task.with_engine(move |engine| match engine.shared.exchanges.settled.get(&with) {
-        Some((mine, theirs)) if *mine == engine.shared.digest => *theirs,
+        Some((way, mine, theirs)) if (*way, *mine) == (direction, engine.shared.digest) => *theirs,
         _ => engine.shared.digest,
     });
     let (with, answer) = (server.clone(), ask(task, server, b"FETCH", text_of(known).as_bytes()));
@@ -367,7 +367,7 @@ fn compare(task: &Task<'_>, server: &NodeAddress, direction: Direction, is_sourc
         match direction {
             Direction::Both => None,
             Direction::FromIt | Direction::ToIt => {
-                shared.exchanges.settled.insert(with, (shared.digest, theirs.digest()))
+                shared.exchanges.settled.insert(with, (direction, shared.digest, theirs.digest()))
             }
         };
         (theirs.digest() != before).then(|| shared.settings.encode())

@@ -3,7 +3,7 @@
 use squall_clock::Nanos;
 use squall_resp::Value;
 
-use crate::mesh::{A, B, C, Mesh, port, seconds};
+use crate::mesh::{A, B, C, Mesh, pair, port, seconds};
 
 const D: usize = 3;
 const FILE: &str = "shared-settings.dat";
@@ -207,6 +207,23 @@ fn groups_and_replicas_share_settings() {
         assert_eq!(has(mesh, C), [true; 4]);
     }
     assert!(!ask(replicas, A, "ACL USERS").contains("stranger"), "a replica gives its primary nothing");
+}
+
+/// As a primary it has compared its settings with the replica's, and was not allowed to take them.
+#[test]
+fn a_primary_that_returns_empty_gets_the_settings_from_its_successor() {
+    let mesh = &mut pair(&["--proxy-port", "6380", "--replica-keep-dataset", "no"]);
+    set_all(mesh, A);
+    mesh.servers[A].disk.files.clear();
+    mesh.restart(A, &[]);
+    mesh.run(seconds(10));
+    assert_eq!(ask(mesh, B, "REPLICAOF NO ONE"), "OK");
+    mesh.replica_of(A, B);
+    let is_ready = (0..2_000).any(|_| {
+        mesh.run(Nanos::from_millis(1));
+        ask(mesh, A, "READY") == "OK"
+    });
+    assert!(is_ready && ask(mesh, A, "ACL USERS").contains("app"));
 }
 
 #[test]
