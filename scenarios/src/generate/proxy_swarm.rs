@@ -33,7 +33,9 @@ pub(super) fn add_plain_clients(seed: u64, scenario: &mut Scenario) {
         return;
     }
     let rng = &mut seeded_rng(seed, "plain clients", 0);
-    let nodes: Vec<String> = scenario.nodes.iter().map(|node| node.get_ref().name.clone()).collect();
+    let mut nodes: Vec<String> = scenario.nodes.iter().map(|node| node.get_ref().name.clone()).collect();
+    // The clients begin at the first nodes, and subscribers stay there.
+    nodes.sort_by_key(|node| !is_drained(scenario, node));
     // A limit of the outage includes the timeouts of the clients that it was made for.
     let limits_outage =
         scenario.expectations.iter().any(|expected| expected.get_ref().measure == "longest-outage");
@@ -87,6 +89,11 @@ fn moving_slots(scenario: &Scenario) -> Option<[u16; 2]> {
         },
         _ => None,
     })
+}
+
+fn is_drained(scenario: &Scenario, name: &str) -> bool {
+    let drains = |order: &Order| matches!(order, Order::Send { node, words } if node == name && words == &["CLUSTER", "DRAIN"]);
+    scenario.operator.iter().any(|step| drains(&step.get_ref().order))
 }
 
 fn keeps_disk(scenario: &Scenario, name: &str) -> bool {
