@@ -12,6 +12,8 @@ const UNEVEN_DIVISOR: u64 = 5;
 const EVEN_DIVISOR: u64 = 20;
 /// This part of `maxmemory` is left free, since sizes are estimates and keys grow.
 const RESERVE_DIVISOR: u64 = 10;
+/// Moves begin only with this part free. The memory of a full cache fluctuates, and the plan would change with it.
+const INITIAL_RESERVE_DIVISOR: u64 = 5;
 /// For a drain, a shard that evicts takes up to this part of `maxmemory` in one move, however full it is.
 const EVICTED_DIVISOR: u64 = 2;
 /// So many takers are tried for one giver, and so it gives to no more at once.
@@ -155,9 +157,11 @@ impl Layout<'_> {
     fn limits(&self, giver: &Giver, taker: Load, mean: u64, is_first: bool) -> Limits {
         // Rebalancing evicts nothing. A drain is an order.
         let may_evict = giver.is_leaving && self.view.policy.evicts && self.has_drain();
+        let is_under_way = self.view.is_rebalancing || giver.is_leaving;
+        let reserve_divisor = if is_under_way { RESERVE_DIVISOR } else { INITIAL_RESERVE_DIVISOR };
         let room = self.members(taker.shard).filter_map(|(_, node)| {
             let max = node.memory_bytes_max?;
-            let free = (max - max / RESERVE_DIVISOR).saturating_sub(node.memory_bytes.max(SLOT_WEIGHT));
+            let free = (max - max / reserve_divisor).saturating_sub(node.memory_bytes.max(SLOT_WEIGHT));
             Some(if may_evict { free.max(max / EVICTED_DIVISOR) } else { free })
         });
         let (room_bytes, lack) = (room.min().unwrap_or(u64::MAX), mean.saturating_sub(taker.weight));

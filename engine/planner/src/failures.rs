@@ -53,6 +53,11 @@ impl Layout<'_> {
                     if self.is_available(number) {
                         self.step(&[number], Step::Release { node: place, shard: number });
                     }
+                } else if node.presence == Presence::Overdue && has_primary && self.has_single_copy(number) {
+                    self.warn(format!(
+                        "{} has failed, and stays a member until its shard has a replica again",
+                        node.name
+                    ));
                 } else if node.is_gone()
                     && (has_primary || shard.slots.is_empty() && self.is_deserted(number))
                 {
@@ -68,6 +73,14 @@ impl Layout<'_> {
                 }
             }
         }
+    }
+
+    /// Whether only the primary has the keys. If it loses them, a failed member can still bring them back, but a forgotten
+    /// one cannot. A cache does not wait for that.
+    fn has_single_copy(&self, shard: usize) -> bool {
+        let policy = &self.view.policy;
+        let wants_replica = policy.copies > 1 && !policy.has_groups && !policy.discards_lost_slots;
+        wants_replica && self.has_slots(shard) && self.copies(shard) < 2
     }
 
     fn is_deserted(&self, shard: usize) -> bool {

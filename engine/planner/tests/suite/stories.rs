@@ -45,6 +45,17 @@ fn a_silent_node_keeps_its_place() {
 }
 
 #[test]
+fn a_failed_node_is_forgotten_only_when_its_shard_has_a_replica_again() {
+    let mut model = Model::formed(2, "aabbcc");
+    model.lose(0, Presence::Overdue);
+    assert!(says(&model.settle().warnings, "n0 has failed, and stays a member"));
+    model.start_node("a");
+    assert!(!plan(&model.view).steps.contains(&Step::Forget { node: 0 }));
+    model.settle();
+    assert!(model.view.nodes.iter().all(|node| node.name != "n0"));
+}
+
+#[test]
 fn lost_slots_are_served_again_only_in_a_cache() {
     let mut model = Model::formed(1, "abcd");
     model.lose(0, Presence::Overdue);
@@ -77,6 +88,18 @@ fn full_shards_that_evict_take_slots_for_a_drain_only() {
     model.view.nodes[fullest].is_draining = true;
     model.settle();
     assert_eq!(model.view.nodes.len(), 3);
+}
+
+#[test]
+fn the_plan_of_a_full_cache_does_not_change_with_each_eviction() {
+    let mut model = Model::formed(1, "abc");
+    model.view.shards[0].slots.iter_mut().for_each(|(_, bytes)| *bytes = 1_000);
+    for (used, is_settled) in [(99_000, true), (85_000, true), (70_000, false)] {
+        for node in &mut model.view.nodes {
+            (node.memory_bytes, node.memory_bytes_max) = (used, Some(100_000));
+        }
+        assert_eq!(plan(&model.view).is_settled(), is_settled, "{used}");
+    }
 }
 
 #[test]
