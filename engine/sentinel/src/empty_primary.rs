@@ -18,6 +18,13 @@ use crate::server::{Role, Server};
 /// The time for replicas to start, beside `failover-timeout`.
 const GRACE: Nanos = Nanos::from_secs(60);
 
+impl Server {
+    /// Whether it acts as a primary, and has lost the group's dataset with its disk.
+    pub fn has_returned_empty(&self, dataset: &Option<String>) -> bool {
+        self.info.has_started_empty && dataset.is_some() && self.info.dataset != *dataset
+    }
+}
+
 impl Group {
     /// Whether the primary has just started with another dataset than the group's.
     pub fn primary_may_be_empty(&self) -> bool {

@@ -93,12 +93,11 @@ impl Group {
             return self.promoted(core, address);
         }
         let timeout = Nanos(ROLE_TIMEOUT_PERIODS * core.timings.publish_period().0);
-        let since = self.servers[address].reported_at;
-        if self.failover.is_none()
-            && self.primary_is_sane(core)
-            && core.now.mono.since(since) > timeout
-            && !self.servers[address].is_down()
-        {
+        let server = &self.servers[address];
+        let is_overdue = core.now.mono.since(server.reported_at) > timeout && !server.is_down();
+        // No newer configuration names an empty server, and each write that it acknowledges is lost.
+        let is_due = is_overdue || server.has_returned_empty(&self.dataset);
+        if is_due && self.failover.is_none() && self.primary_is_sane(core) {
             let primary = self.primary.clone();
             self.order_role(core, address, Some(&primary));
             self.event_of_server(core, LogLevel::Notice, "+convert-to-slave", address, "");

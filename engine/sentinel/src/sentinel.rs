@@ -414,7 +414,7 @@ impl Group {
             }
             // A replica that has no link will have one soon, or its data gets old.
             let is_unlinked = server.reported == Role::Replica && !server.info.is_linked;
-            let info_period = match is_urgent || is_unlinked {
+            let info_period = match is_urgent || is_unlinked || server.has_returned_empty(&self.dataset) {
                 true => core.timings.ping_period().min(core.timings.info_period()),
                 false => core.timings.info_period(),
             };

@@ -14,6 +14,8 @@ pub(crate) struct ServerInfo {
     /// Only Squall names its dataset. The id changes when a primary restarts without its files.
     pub dataset: Option<String>,
     pub uptime_seconds: u64,
+    /// It has started without files, and has been a primary ever since. So no sentinel has promoted it.
+    pub has_started_empty: bool,
     /// Replicas that a primary lists.
     pub replicas: Vec<Address>,
     pub primary: Option<Address>,
@@ -39,6 +41,7 @@ impl Default for ServerInfo {
             replication_id: String::new(),
             dataset: None,
             uptime_seconds: 0,
+            has_started_empty: false,
             replicas: Vec::new(),
             primary: None,
             is_linked: false,
@@ -72,6 +75,7 @@ impl ServerInfo {
                 "master_replid" => info.replication_id = value.to_owned(),
                 "dataset_id" if is_id(value) => info.dataset = Some(value.to_owned()),
                 "uptime_in_seconds" => info.uptime_seconds = value.parse().unwrap_or_default(),
+                "started_empty" => info.has_started_empty = value == "1",
                 "master_host" => host = value,
                 "master_port" => port = value,
                 "master_link_status" => info.is_linked = value == "up",

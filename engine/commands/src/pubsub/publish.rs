@@ -184,4 +184,9 @@ impl Engine {
         self.subscribers(SubscriptionKind::Channel, channel).count()
             + self.subscriptions.matching(channel).map(of_pattern).sum::<usize>()
     }
+
+    /// Sentinels subscribe to their hello channel at each server that they monitor.
+    pub fn is_watched_by_sentinel(&self) -> bool {
+        self.subscribers(SubscriptionKind::Channel, b"__sentinel__:hello").next().is_some()
+    }
 }

@@ -4,7 +4,7 @@
 use squall_clock::{Mono, Nanos};
 use squall_replication::ReplicaKey;
 
-/// Replicas try to connect every second.
+/// Replicas and sentinels try to connect every second.
 const WAIT_FOR_REPLICAS: Nanos = Nanos::from_secs(5);
 /// Without Sentinel nobody may ever replace this server.
 const WAIT_FOR_FAILOVER: Nanos = Nanos::from_secs(60);
@@ -29,6 +29,10 @@ impl EmptyStart {
     }
 
     pub fn may_have_lost_disk(&self, now: Mono) -> bool {
-        now.since(self.at) < if self.former_replica.is_some() { WAIT_FOR_FAILOVER } else { WAIT_FOR_REPLICAS }
+        self.is_waiting(now, self.former_replica.is_some())
+    }
+
+    pub fn is_waiting(&self, now: Mono, expects_failover: bool) -> bool {
+        now.since(self.at) < if expects_failover { WAIT_FOR_FAILOVER } else { WAIT_FOR_REPLICAS }
     }
 }

@@ -12,6 +12,7 @@ use squall_commands::{ClientId, CommandError, CommandResult, Engine, Hold, Sessi
 use squall_replication::{Backlog, PrimaryEvent, PsyncReply, ReplconfReply, ReplicaKey, SyncRequest};
 use squall_resp::{Args, Reply};
 
+use super::empty_start::EmptyStart;
 use super::{Replication, RoleChange, fresh_id};
 use crate::effect::{Effect, Effects};
 use crate::probes::Probe;
@@ -39,12 +40,6 @@ impl Replication {
             return Err(CommandError::line("NOMASTERLINK Can't SYNC while not connected with my master"));
         }
         let request = SyncRequest::parse(args).map_err(|error| CommandError::line(error.to_string()))?;
-        if self.is_ahead(&request) {
-            return Err(CommandError::line(
-                "NOMASTERLINK This primary has started with less than you have: wait until it is known who leads",
-            ));
-        }
-        let own = fresh_id(engine);
         let (key, host) = (ReplicaKey(session.id.0), host_of(&session.peer_address));
         if let (Some(start), SyncRequest::Psync(Some(wanted)) | SyncRequest::Rewind(wanted)) =
             (&mut self.empty_start, request)
@@ -52,6 +47,12 @@ impl Replication {
         {
             start.note_other_history(key);
         }
+        if (self.keeps_replicas_ahead || self.must_guard_dataset_of(engine, key)) && self.is_ahead(&request) {
+            return Err(CommandError::line(
+                "NOMASTERLINK This primary has started with less than you have: wait until it is known who leads",
+            ));
+        }
+        let own = fresh_id(engine);
         let answer = self.primary.handle_psync(key, host, request, own, engine.data.now.mono);
         match answer.map_err(|error| CommandError::line(error.to_string()))? {
             PsyncReply::Continue(text) => reply.simple(&text),
@@ -78,10 +79,21 @@ impl Replication {
         Ok(())
     }
 
+    /// A replica that runs Redis or Valkey takes any dataset. So a primary that may have lost its disk serves it no sync while
+    /// sentinels may promote it.
+    fn must_guard_dataset_of(&self, engine: &Engine, replica: ReplicaKey) -> bool {
+        let awaits_failover =
+            |start: &EmptyStart| start.is_waiting(engine.data.now.mono, engine.is_watched_by_sentinel());
+        engine.config.replica_keep_dataset
+            && !self.primary.can_rewind(replica)
+            && self.empty_start.as_ref().is_some_and(awaits_failover)
+    }
+
     /// Whether a replica asks for data after writes that this server has lost in a restart.
     fn is_ahead(&self, request: &SyncRequest) -> bool {
-        let is_sparing = self.keeps_replicas_ahead && self.upstream.is_none();
-        let Some(started_from) = self.offset_at_start.filter(|_| is_sparing) else { return false };
+        let Some(started_from) = self.offset_at_start.filter(|_| self.upstream.is_none()) else {
+            return false;
+        };
         let (SyncRequest::Psync(Some(wanted)) | SyncRequest::Rewind(wanted)) = request else { return false };
         wanted.offset.0 > started_from && !self.primary.history().contains(*wanted)
     }

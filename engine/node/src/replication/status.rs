@@ -253,6 +253,9 @@ impl Replication {
         if let Some(dataset_id) = self.dataset_id {
             fields.add("dataset_id", format_args!("{}", dataset_id.name));
         }
+        if self.upstream.is_none() && self.empty_start.is_some() {
+            fields.add("started_empty", true);
+        }
         fields.add("master_repl_offset", history.offset.0);
         let second = history.secondary.map_or(-1, |earlier| earlier.offset.next_byte() as i64);
         fields.add("second_repl_offset", second);

@@ -36,6 +36,28 @@ fn an_empty_restarted_primary_does_not_wipe_its_replica() {
     assert_in_step(&mut mesh, &[A, B]);
 }
 
+/// A replica that runs Redis would take the empty dataset before the sentinels can promote it.
+#[test]
+fn an_empty_primary_serves_a_former_redis_replica_no_sync_while_a_failover_may_come() {
+    let is_refused = |mesh: &mut Mesh, offset: &str| {
+        mesh.another_client(A);
+        let reply = mesh.try_call(A, &["PSYNC", &"a".repeat(40), offset]);
+        matches!(reply, Some(Value::Error(why)) if why.starts_with("NOMASTERLINK"))
+    };
+    for (has_sentinel, wait) in [(false, 5), (true, 60)] {
+        let mut mesh = Mesh::of(1, &["--repl-diskless-sync-delay", "100"]);
+        assert_eq!(mesh.info(A, "started_empty"), "1");
+        if has_sentinel {
+            mesh.call(A, &["SUBSCRIBE", "__sentinel__:hello"]);
+        }
+        assert!(!is_refused(&mut mesh, "1"), "a new replica has nothing to lose");
+        mesh.run(seconds(wait - 1));
+        assert!(is_refused(&mut mesh, "500"));
+        mesh.run(seconds(2));
+        assert!(!is_refused(&mut mesh, "500"));
+    }
+}
+
 #[test]
 fn whoever_does_not_want_the_guard_says_so() {
     let mut mesh = pair(&["--replica-keep-dataset", "no"]);

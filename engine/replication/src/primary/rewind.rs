@@ -56,6 +56,11 @@ impl Primary {
         self.log(LogLevel::Notice, message);
     }
 
+    /// Whether the replica has announced `capa rewind`, as only Squall does.
+    pub fn can_rewind(&self, key: ReplicaKey) -> bool {
+        self.replicas.get(&key).is_some_and(|replica| replica.capabilities.rewind)
+    }
+
     /// Whether this replica waits for the keys that differ.
     pub fn is_rewinding(&self, key: ReplicaKey) -> bool {
         self.replicas.get(&key).is_some_and(|replica| matches!(replica.phase, Phase::Rewinding { .. }))

@@ -70,11 +70,11 @@ impl Group {
         if !self.is_objectively_down() || self.failover.is_some() {
             return;
         }
+        let is_empty = self.primary_has_lost_its_data(core);
         // A replica that has become a candidate by a sync shows that the primary is back.
-        let can_take_over =
-            |replica: Address| !self.servers[&replica].info.is_linked || self.primary_has_lost_its_data(core);
+        let can_take_over = |replica: Address| is_empty || !self.servers[&replica].info.is_linked;
         // Each moment with an empty primary loses writes. The votes for a leader that found no replica are still its own.
-        let rest = match self.primary_has_lost_its_data(core) {
+        let rest = match is_empty {
             _ if self.awaits_candidate && self.best_replica(core, true).is_some_and(can_take_over) => {
                 Nanos::ZERO
             }
