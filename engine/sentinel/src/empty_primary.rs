@@ -5,10 +5,12 @@
 //! run for `failover-timeout` and a minute, its dataset is the group's. A replica that still has the former one keeps it,
 //! and an operator decides.
 //!
+//! A sentinel's REPLICAOF makes a replica take any dataset. So a replica that may have the last copy of another one gets none.
+//!
 //! The group's dataset id is in sentinel.conf, so that this works after a power cut that restarts the sentinels, too. Of
 //! servers that name no dataset, a sentinel has to see the restart itself.
 
-use squall_base::LogLevel;
+use squall_base::{Address, LogLevel};
 use squall_clock::Nanos;
 
 use crate::core::Core;
@@ -17,11 +19,19 @@ use crate::server::{Role, Server};
 
 /// The time for replicas to start, beside `failover-timeout`.
 const GRACE: Nanos = Nanos::from_secs(60);
+const INTERIM_DATASETS_MAX: usize = 8;
 
 impl Server {
     /// Whether it acts as a primary, and has lost the group's dataset with its disk.
     pub fn has_returned_empty(&self, dataset: &Option<String>) -> bool {
         self.info.has_started_empty && dataset.is_some() && self.info.dataset != *dataset
+    }
+
+    /// Whether both name their datasets, and share neither that nor their history.
+    pub fn has_other_data_than(&self, other: &Server) -> bool {
+        let (own, theirs) = (&self.info, &other.info);
+        own.dataset.as_ref().zip(theirs.dataset.as_ref()).is_some_and(|(own, theirs)| own != theirs)
+            && own.replication_id != theirs.replication_id
     }
 }
 
@@ -71,6 +81,58 @@ impl Group {
         self.primary_may_be_empty()
             && (self.primary_has_other_dataset() || is_unfollowed())
             && self.replicas().any(can_lead)
+    }
+
+    /// Whether a failover may promote the replica without an operator. One that has only the data of an empty primary
+    /// waits until a replica with the group's dataset has had its time to return.
+    pub fn has_promotable_dataset(&self, core: &Core, replica: &Server) -> bool {
+        if self.dataset.is_none() || replica.info.dataset.is_none() || replica.info.dataset == self.dataset {
+            return true;
+        }
+        let primary = self.primary();
+        let since_start = |at| Nanos::from_secs(primary.info.uptime_seconds) + core.now.mono.since(at);
+        let may_return = self.primary_has_other_dataset()
+            && primary.info_at.is_some_and(|at| since_start(at) <= self.failover_timeout() + GRACE);
+        primary.info.dataset.is_some() && !replica.has_other_data_than(primary) && !may_return
+    }
+
+    /// A server has reported. Remembers its dataset if it acts as a primary without the group's.
+    pub fn note_interim_dataset(&mut self, address: &Address) {
+        let server = &self.servers[address];
+        let is_empty_primary = *address == self.primary && self.primary_has_other_dataset();
+        if is_empty_primary || server.has_returned_empty(&self.dataset) {
+            self.give_up_dataset_of(address);
+        }
+        self.interim_datasets.retain(|interim| Some(interim) != self.dataset.as_ref());
+    }
+
+    pub fn give_up_dataset_of(&mut self, address: &Address) {
+        let dataset = self.servers[address].info.dataset.clone();
+        if let Some(dataset) = dataset.filter(|dataset| !self.interim_datasets.contains(dataset)) {
+            self.interim_datasets.insert(0, dataset);
+            self.interim_datasets.truncate(INTERIM_DATASETS_MAX);
+        }
+    }
+
+    /// Whether the replica must not be told to follow `primary`, because it would lose keys that no other server may have.
+    pub fn spares_replica(&mut self, core: &mut Core, replica: &Address, primary: &Address) -> bool {
+        let server = &self.servers[replica];
+        let is_interim = server.info.dataset.as_ref().is_some_and(|own| self.interim_datasets.contains(own));
+        let is_spared = server.info.keeps_dataset
+            && server.has_other_data_than(&self.servers[primary])
+            && !is_interim
+            && !self.settings.is_redis_compatible;
+        if is_spared && !server.is_spared {
+            let message = format!(
+                "{} has keys of another dataset than the primary of {1}, and keeps them. 'SENTINEL FAILOVER {1}' may promote \
+                 it, and REPLICAOF replaces its data.",
+                replica.words(),
+                self.name
+            );
+            core.log(LogLevel::Warning, message);
+        }
+        self.servers.get_mut(replica).expect("it was found above").is_spared = is_spared;
+        is_spared
     }
 
     /// The primary's dataset becomes the group's when no replica can have another one, or when it is too late.

@@ -25,6 +25,8 @@ pub(crate) struct Group {
     pub config_epoch: u64,
     /// The id of the dataset that the primary should have.
     pub dataset: Option<String>,
+    /// The latest datasets that primaries have had in place of that one. Replicas have to give these up, and no others.
+    pub interim_datasets: Vec<String>,
     /// The epoch of this sentinel's last vote, and whom it was for. A restart forgets the name.
     pub vote_epoch: u64,
     pub voted_for: Option<String>,
@@ -57,6 +59,7 @@ impl Group {
             opinions: config.sentinels.iter().map(|(id, _)| (id.clone(), Opinion::new(now))).collect(),
             config_epoch: config.config_epoch,
             dataset: config.dataset,
+            interim_datasets: Vec::new(),
             vote_epoch: config.vote_epoch,
             voted_for: None,
             // The leader that it has voted for may be at work.

@@ -69,6 +69,7 @@ impl Group {
                 }
             }
         }
+        self.note_interim_dataset(address);
         if core.tilt_since.is_some() {
             return;
         }
@@ -121,8 +122,12 @@ impl Group {
         let since = server.misdirected_since.unwrap_or(core.now.mono);
         let is_within_timeout = core.now.mono.since(since) <= timeout;
         self.servers.get_mut(address).expect("it was found above").misdirected_since = Some(since);
-        if !is_within_timeout && self.primary_is_sane(core) && !self.servers[address].is_down() {
-            let primary = self.primary.clone();
+        let primary = self.primary.clone();
+        if !is_within_timeout
+            && self.primary_is_sane(core)
+            && !self.servers[address].is_down()
+            && !self.spares_replica(core, address, &primary)
+        {
             self.order_role(core, address, Some(&primary));
             self.event_of_server(core, LogLevel::Notice, "+fix-slave-config", address, "");
             self.servers.get_mut(address).expect("it was found above").misdirected_since = None;

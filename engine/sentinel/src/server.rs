@@ -55,6 +55,8 @@ pub(crate) struct Server {
     pub reconfiguration: Option<Reconfiguration>,
     /// Since when the replica follows another server than the primary.
     pub misdirected_since: Option<Mono>,
+    /// The log has told that this process keeps another dataset than the primary's.
+    pub is_spared: bool,
     /// Since when the server has answered that it loads its data.
     pub loading_since: Option<Mono>,
 }
@@ -96,6 +98,7 @@ impl Server {
             was_linked: false,
             reconfiguration: None,
             misdirected_since: None,
+            is_spared: false,
             loading_since: None,
         }
     }

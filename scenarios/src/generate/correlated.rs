@@ -79,6 +79,7 @@ pub(super) fn in_cluster(rng: &mut ChaCha8Rng, scenario: &mut Scenario, spec: Cl
 }
 
 /// The primary returns empty. Either replicas and sentinels restart with it, or the first failover has found no replica.
+/// Sometimes it fails again before the replicas with the data are back.
 pub(super) fn with_sentinels(rng: &mut ChaCha8Rng, scenario: &mut Scenario) {
     // Two clients write twice a second: those before the cut are far more, and so are those of two `failover-timeout`s.
     const LOST_WRITES_MAX: u64 = 100;
@@ -89,7 +90,7 @@ pub(super) fn with_sentinels(rng: &mut ChaCha8Rng, scenario: &mut Scenario) {
     let sentinels: Vec<String> = group.machine_names().collect();
     let (at, wiped) =
         (50_000 + below(rng, 1_000), &servers[..1 + below(rng, servers.len() as u64 - 1) as usize]);
-    let faults = match chance(rng, 0.7) {
+    let mut faults = match chance(rng, 0.7) {
         true => power_cut(rng, at, wiped, &[servers.clone(), sentinels].concat()),
         false => {
             let (at, lasting) = (Span::from_millis(at), Some(Span::from_millis(6_000 + below(rng, 6_000))));
@@ -97,7 +98,20 @@ pub(super) fn with_sentinels(rng: &mut ChaCha8Rng, scenario: &mut Scenario) {
             [loss, Fault::Isolate { nodes: sentinels }].map(|fault| FaultStep { at, lasting, fault }).to_vec()
         }
     };
+    let mut end = at + 15_000;
+    if wiped.len() > 1 && chance(rng, 0.7) {
+        let (again, back) = (at + DOWNTIME_MAX_MS + 1_000 + below(rng, 3_000), 12_000 + below(rng, 3_000));
+        let step = |at, lasting, node: &String| FaultStep {
+            at: Span::from_millis(at),
+            lasting: Some(Span::from_millis(lasting)),
+            fault: Fault::Crash { node: node.clone() },
+        };
+        let intact = &servers[wiped.len()..];
+        faults = power_cut(rng, at, wiped, &group.machine_names().collect::<Vec<_>>());
+        faults.extend(intact.iter().map(|node| step(at, back, node)).chain([step(again, back, &servers[0])]));
+        end = again + back + 1_000;
+    }
     scenario.faults.extend(faults.into_iter().map(unspanned));
-    scenario.fault_phase.duration = Span::from_millis(at + 15_000);
+    scenario.fault_phase.duration = Span::from_millis(end);
     scenario.expectations.push(unspanned(at_most("lost-writes", Bound::Count(LOST_WRITES_MAX))));
 }

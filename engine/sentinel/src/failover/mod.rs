@@ -214,6 +214,11 @@ impl Group {
         let (epoch, is_coordinated) = (failover.epoch, failover.kind == FailoverKind::Coordinated);
         self.config_epoch = epoch;
         core.changed();
+        // An operator may have chosen a replica with another dataset.
+        if self.servers[replica].has_other_data_than(self.primary()) {
+            self.dataset.clone_from(&self.servers[replica].info.dataset);
+            self.give_up_dataset_of(&self.primary.clone());
+        }
         self.event_of_server(core, LogLevel::Warning, "+promoted-slave", replica, "");
         core.crash_if_wanted(Crash::AfterPromotion);
         self.event_of_primary(core, LogLevel::Warning, "+failover-state-reconf-slaves", "");
@@ -278,10 +283,13 @@ impl Group {
         if !self.servers[replica].commands.is_open() {
             return;
         }
-        self.order_role(core, replica, Some(promoted));
+        let stage = if self.spares_replica(core, replica, promoted) { Stage::Done } else { Stage::Sent };
         let server = self.servers.get_mut(replica).expect("it was found above");
-        server.reconfiguration = Some(Reconfiguration { stage: Stage::Sent, since: core.now.mono });
-        self.event_of_server(core, LogLevel::Notice, "+slave-reconf-sent", replica, "");
+        server.reconfiguration = Some(Reconfiguration { stage, since: core.now.mono });
+        if stage == Stage::Sent {
+            self.order_role(core, replica, Some(promoted));
+            self.event_of_server(core, LogLevel::Notice, "+slave-reconf-sent", replica, "");
+        }
     }
 
     /// Whether one of its replicas may be promoted, before a failover that an operator orders.

@@ -18,13 +18,14 @@ const SILENT_PERIODS_MAX: u64 = 5;
 const COMPATIBLE_UNLINKED_PERIODS_MAX: u64 = 10;
 
 impl Group {
-    /// The replica to promote. With `needs_fresh_data`, replicas with old data are ignored.
+    /// The replica to promote. With `needs_fresh_data`, replicas with old data or another dataset are ignored.
     pub(super) fn best_replica(&self, core: &Core, needs_fresh_data: bool) -> Option<Address> {
         let needs_former_dataset = self.primary_has_lost_its_data(core);
         let is_candidate = |replica: &&Server| {
             self.is_reachable(core, replica)
                 && !self.is_foreign(replica)
                 && (!needs_fresh_data || self.has_fresh_data(core, replica))
+                && (!needs_fresh_data || self.has_promotable_dataset(core, replica))
                 && (!needs_former_dataset || self.has_former_dataset(replica))
         };
         let candidates = self.replicas().filter(is_candidate);

@@ -101,6 +101,34 @@ fn a_replica_that_had_lost_the_stream_is_not_promoted() {
     assert!(world.log.iter().any(|line| line.contains("is not promoted")), "{}", world.log.join("\n"));
 }
 
+/// The primary and one replica return empty, and the primary fails again. The only copy returns after the sentinels have
+/// stopped waiting for it.
+#[test]
+fn a_replica_with_the_last_copy_is_not_told_to_follow_an_empty_one() {
+    let hold = |world: &mut World, host: &str, dataset: &str| {
+        let server = world.servers.get_mut(host).expect("it exists");
+        server.history = dataset.to_owned();
+        server.extra_info = format!("dataset_id:{}\r\nreplica_keeps_dataset:1\r\n", dataset.repeat(40));
+    };
+    let (mut world, [primary, empty, late]) = (World::new(3, 2), ["10.0.0.1", "10.0.0.2", "10.0.0.3"]);
+    [primary, empty, late].into_iter().for_each(|host| hold(&mut world, host, "a"));
+    world.run_for(15);
+    [primary, empty, late].into_iter().for_each(|host| world.kill_server(host));
+    for host in [primary, empty] {
+        world.restart_server(host);
+        hold(&mut world, host, "b");
+    }
+    world.run_for(8);
+    world.kill_server(primary);
+    world.run_for(60);
+    assert_eq!(world.primaries(), [primary; 3], "the last copy may still return");
+    world.run_while(60, |world| world.primaries() != [empty; 3]);
+    world.restart_server(late);
+    world.run_for(120);
+    assert!(world.servers[late].orders.is_empty(), "{}", world.log.join("\n"));
+    assert!(world.log.iter().any(|line| line.contains("has keys of another dataset")));
+}
+
 #[test]
 fn steps_of_the_wall_clock_delay_no_failover() {
     let mut world = World::new(3, 1);

@@ -36,6 +36,8 @@ pub struct Server {
     subscribers: BTreeSet<u64>,
     /// The replication id. A replica takes it from its primary.
     pub history: String,
+    /// Further lines of INFO.
+    pub extra_info: String,
 }
 
 pub struct Process {
@@ -87,6 +89,7 @@ impl World {
                     orders: Vec::new(),
                     subscribers: BTreeSet::new(),
                     history: "first".to_owned(),
+                    extra_info: String::new(),
                 },
             );
         }
@@ -386,9 +389,10 @@ impl World {
 
     fn info(&self, host: &str) -> String {
         let server = &self.servers[host];
-        let Server { run_id, offset, history, .. } = server;
-        let mut text =
-            format!("run_id:{run_id}\r\nmaster_replid:{history}\r\nmaster_repl_offset:{offset}\r\n");
+        let Server { run_id, offset, history, extra_info, .. } = server;
+        let mut text = format!(
+            "run_id:{run_id}\r\nmaster_replid:{history}\r\nmaster_repl_offset:{offset}\r\n{extra_info}"
+        );
         match &server.primary {
             Some(primary) => {
                 let is_up = self.servers.get(primary).is_some_and(|server| server.is_running);
