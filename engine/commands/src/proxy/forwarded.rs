@@ -38,6 +38,8 @@ pub const SLOT: &[u8] = b"@slot";
 pub const OWNS: &[u8] = b"@owns";
 /// `@waited nanoseconds`: if the next request blocks, so much of its timeout has passed.
 pub const WAITED: &[u8] = b"@waited";
+/// `@parts count`: the next EXEC is one of so many parts of a transaction, which share one budget for their replies.
+pub const PARTS: &[u8] = b"@parts";
 
 /// A request that does nothing.
 pub const SYNC: &[u8] = b"@sync";
@@ -76,6 +78,7 @@ struct NextRequest {
     slot: Option<Slot>,
     owns: Option<i64>,
     waited: Option<Nanos>,
+    parts: usize,
 }
 
 impl Engine {
@@ -232,6 +235,7 @@ impl Engine {
             SLOT => session.link.next.slot = Some(Slot::checked(u64::try_from(number(1)?).ok()?)?),
             OWNS => session.link.next.owns = Some(number(1)?),
             WAITED => session.link.next.waited = Some(Nanos(u64::try_from(number(1)?).ok()?)),
+            PARTS => session.link.next.parts = usize::try_from(number(1)?).ok()?,
             _ => return None,
         }
         Some(())
@@ -271,6 +275,11 @@ impl Session {
     #[inline]
     pub(crate) fn is_trusted(&self) -> bool {
         self.link.next.is_trusted
+    }
+
+    /// Into how many parts the proxy has split the running transaction.
+    pub(crate) fn transaction_parts(&self) -> usize {
+        self.link.next.parts.max(1)
     }
 }
 

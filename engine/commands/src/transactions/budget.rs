@@ -30,13 +30,13 @@ pub(crate) struct TransactionBudget {
 
 impl Default for TransactionBudget {
     fn default() -> TransactionBudget {
-        TransactionBudget::new(Budget::unlimited(), Ceiling::NONE)
+        TransactionBudget::new(usize::MAX, Ceiling::NONE)
     }
 }
 
 impl TransactionBudget {
-    pub(super) fn new(replies: Budget, ceiling: Ceiling) -> TransactionBudget {
-        let unwatched_bytes = replies.bytes_left() / 8;
+    pub(super) fn new(reply_bytes: usize, ceiling: Ceiling) -> TransactionBudget {
+        let (replies, unwatched_bytes) = (Budget::new(reply_bytes, 0), reply_bytes / 8);
         TransactionBudget { ceiling, replies, unwatched_bytes, seen: BTreeSet::new(), is_used_up: false }
     }
 }

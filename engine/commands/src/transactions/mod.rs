@@ -164,8 +164,9 @@ fn exec(context: &mut Context<'_>) -> CommandResult {
     context.session.deny_blocking = true;
     context.reply.array(transaction.queued.len());
     let Context { engine, session, reply, node, .. } = context;
+    let reply_bytes = engine.data.new_budget().bytes_left() / session.transaction_parts();
     engine.transaction_budget =
-        TransactionBudget::new(engine.data.new_budget(), engine.ceiling(transaction.queued_bytes()));
+        TransactionBudget::new(reply_bytes, engine.ceiling(transaction.queued_bytes()));
     run_queued(engine, session, reply.output(), *node, transaction.queued.into_iter());
     Ok(())
 }

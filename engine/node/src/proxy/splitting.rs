@@ -1,7 +1,7 @@
 //! Requests with keys of several slots that become one part for each slot: MGET and the like, XREAD, and with
 //! `proxy-split-transactions` a transaction of plain writes.
 //!
-//! Each part has a budget of its own. So a read that repeats its keys is not split, but runs here on copies.
+//! Each part of a read has a budget of its own. So a read that repeats its keys is not split, but runs here on copies.
 
 use std::collections::BTreeMap;
 
@@ -67,7 +67,7 @@ impl<N: Surroundings> Request<'_, N> {
             commands.push((parts.collect(), finish));
         }
         let parts = slots.groups.iter().map(|(slot, queued)| {
-            self.transaction_part(Route::to(Target::Slot(*slot), Lane::Shared), queued)
+            self.transaction_part(Route::to(Target::Slot(*slot), Lane::Shared), queued, slots.groups.len())
         });
         Some(Gather::of(parts.collect(), Finish::Transactions(commands)))
     }

@@ -3,7 +3,7 @@
 
 use bytes::{Bytes, BytesMut};
 use squall_commands::proxy::Placement;
-use squall_commands::proxy::forwarded::{DO, QUEUE};
+use squall_commands::proxy::forwarded::{DO, PARTS, QUEUE};
 use squall_commands::table::Row;
 use squall_commands::transactions::discard_transaction;
 use squall_commands::{CommandError, Dispatched, Flag};
@@ -93,7 +93,7 @@ impl<N: Surroundings> Request<'_, N> {
         }
         let queued =
             self.session.transaction.take().map(|transaction| transaction.queued).unwrap_or_default();
-        let mut part = self.transaction_part(route, &queued);
+        let mut part = self.transaction_part(route, &queued, 1);
         if let Some(watch) = &self.client.watch {
             let server = watch.link.and_then(|link| self.node.proxy().0.links.get(link)?.server);
             match server {
@@ -155,7 +155,8 @@ impl<N: Surroundings> Request<'_, N> {
         Ok(needs)
     }
 
-    pub fn transaction_part(&mut self, route: Route, queued: &[OwnedArgs]) -> Part {
+    /// One of the `parts` that the client's transaction has become.
+    pub fn transaction_part(&mut self, route: Route, queued: &[OwnedArgs], parts: usize) -> Part {
         let (mut request, mut repeat, mut scripts) = (BytesMut::new(), Repeat::Always, Vec::new());
         put_directives(&mut request, self.engine, self.session, route, queued.iter().map(OwnedArgs::as_args));
         put(&mut request, &[DO, b"MULTI"]);
@@ -166,6 +167,9 @@ impl<N: Surroundings> Request<'_, N> {
             if repeat_of(row, args) == Repeat::IfRefused {
                 repeat = Repeat::IfRefused;
             }
+        }
+        if parts > 1 {
+            put(&mut request, &[PARTS, parts.to_string().as_bytes()]);
         }
         put(&mut request, &[b"EXEC"]);
         Part { scripts, ..Part::of(route.target, route.lane, repeat, request.freeze()) }

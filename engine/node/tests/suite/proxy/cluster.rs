@@ -389,6 +389,17 @@ fn a_transaction_of_plain_writes_is_split_if_that_is_allowed() {
 }
 
 #[test]
+fn the_parts_of_a_split_transaction_share_one_budget() {
+    let mesh = &mut cluster(&["--proxy-split-transactions", "yes", "--request-max-bytes", "1mb"]);
+    let client = &mut Plain::at(mesh, A);
+    let value = "v".repeat(10_000);
+    (0..20).for_each(|key| drop(client.ask(mesh, &format!("SET k{key} {value}"))));
+    let reads: String = (0..20).map(|key| format!("GETEX k{key}; ")).collect();
+    let replies = client.ask(mesh, &format!("MULTI; {}EXEC", reads.repeat(20)));
+    assert!(replies.contains("request-max-bytes") && replies.len() < 2 << 20, "{}", replies.len());
+}
+
+#[test]
 fn a_former_primary_does_not_report_an_expiry_as_a_deletion() {
     let mesh = &mut cluster(&["--notify-keyspace-events", "KA"]);
     let listener = &mut Plain::at(mesh, B);
