@@ -82,6 +82,22 @@ fn slots_move_after_the_pause_of_the_target() {
     assert_eq!(mesh.text(B, &["GET", "b"]), "1");
 }
 
+/// The socket takes the whole copy, and the target is slow to apply it.
+#[test]
+fn the_source_takes_writes_until_the_target_has_applied_the_copy() {
+    let (mut mesh, [_, b]) = cluster();
+    for number in 0..30 {
+        mesh.call(A, &["SETRANGE", &format!("{{b}}{number}"), "100000", "x"]);
+    }
+    mesh.send(A, &["CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", SLOT, SLOT, "NODE", &b]);
+    assert!((0..100).any(|_| mesh.step(usize::MAX) > 50_000), "the copy has begun");
+    mesh.call(B, &["CLIENT", "PAUSE", "3000", "WRITE"]);
+    mesh.run(seconds(2));
+    assert_eq!(mesh.try_call(A, &["SET", "b", "1"]), Some(Value::Simple("OK".into())));
+    mesh.run(seconds(2));
+    assert_eq!(mesh.text(B, &["GET", "b"]), "1");
+}
+
 #[test]
 fn a_successful_migration_has_no_message() {
     let (mut mesh, [_, b]) = cluster();

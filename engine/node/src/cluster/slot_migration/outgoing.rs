@@ -22,10 +22,18 @@ pub(super) struct Outgoing {
     /// Commands for the target that are not in an APPLY yet.
     commands: BytesMut,
     pub copier: Option<Copier>,
-    /// Writes may be paused for the rest once no more than this waits to be sent.
+    /// Writes may be paused for the rest once the target lacks no more than this.
     rest_bytes_max: usize,
+    /// Sockets hold megabytes, which the target may take seconds to apply. A PING behind them tells when it has.
+    awaits_pong: bool,
+    /// The bytes of commands since the last PING, and between the last two.
+    unconfirmed_bytes: usize,
+    last_round_bytes: usize,
     reported: bool,
 }
+
+/// The replies to PING. No message of the protocol begins like one of them.
+const PONGS: [&[u8]; 3] = [b"+PONG", b"-NOPERM", b"-ERR unknown command"];
 
 impl SlotMigrator {
     pub(super) fn connect(&mut self, cx: &mut Context<'_>, link: MigrationLink, to: Address) {
@@ -34,8 +42,17 @@ impl SlotMigrator {
         let rest_bytes_max =
             usize::try_from(cx.engine.config.slot_migration_rest_bytes_max).unwrap_or(usize::MAX);
         self.link_ends.insert(link, LinkEnd::Dialed(peer.id));
-        let outgoing =
-            Outgoing { link, peer, commands: BytesMut::new(), copier: None, rest_bytes_max, reported: false };
+        let outgoing = Outgoing {
+            link,
+            peer,
+            commands: BytesMut::new(),
+            copier: None,
+            rest_bytes_max,
+            awaits_pong: false,
+            unconfirmed_bytes: 0,
+            last_round_bytes: usize::MAX,
+            reported: false,
+        };
         self.outgoing.insert(outgoing.peer.id, outgoing);
     }
 
@@ -64,6 +81,11 @@ impl SlotMigrator {
         };
         match outgoing.peer.next_reply(input) {
             Ok(None) => return false,
+            Ok(Some(reply))
+                if outgoing.awaits_pong && PONGS.iter().any(|pong| reply.bytes.starts_with(pong)) =>
+            {
+                outgoing.awaits_pong = false
+            }
             Ok(Some(reply)) => {
                 let message = MigrationMessage::parse_reply(reply.bytes.trim_ascii_end());
                 cx.cluster.migration_message(outgoing.link, message, cx.now);
@@ -87,7 +109,12 @@ impl SlotMigrator {
             cx.effects.push(Effect::WakeLink(*id));
             let is_done =
                 outgoing.copier.as_ref().is_some_and(|it| it.is_done() && !it.awaits_site(cx.engine));
-            if is_done && outgoing.is_report_due(cx.effects.links.waiting_bytes(*id)) {
+            if !is_done || !outgoing.is_report_due(cx.effects.links.waiting_bytes(*id)) {
+                continue;
+            }
+            if outgoing.is_catching_up() {
+                outgoing.ping(cx.effects);
+            } else {
                 outgoing.reported = true;
                 cx.cluster.migration_copied(outgoing.link, cx.now);
             }
@@ -151,7 +178,17 @@ impl Outgoing {
     }
 
     fn is_report_due(&self, waiting_bytes: usize) -> bool {
-        !self.reported && waiting_bytes <= self.rest_bytes_max
+        !self.reported && !self.awaits_pong && waiting_bytes <= self.rest_bytes_max
+    }
+
+    /// Whether the target may lack too much for a pause, and gains on the writes. If it does not, waiting is of no use.
+    fn is_catching_up(&self) -> bool {
+        self.unconfirmed_bytes > self.rest_bytes_max && self.unconfirmed_bytes <= self.last_round_bytes / 2
+    }
+
+    fn ping(&mut self, effects: &mut Effects) {
+        self.peer.command(effects, [&b"PING"[..]].into_iter());
+        (self.awaits_pong, self.last_round_bytes) = (true, std::mem::take(&mut self.unconfirmed_bytes));
     }
 
     pub fn send_message(&mut self, message: &MigrationMessage, engine: &mut Engine, effects: &mut Effects) {
@@ -169,6 +206,7 @@ impl Outgoing {
         if !self.commands.is_empty() {
             let args: [&[u8]; 4] = [b"CLUSTER", b"SYNCSLOTS", b"APPLY", &self.commands];
             self.peer.command(effects, args.into_iter());
+            self.unconfirmed_bytes += self.commands.len();
             self.commands.clear();
         }
     }
