@@ -91,8 +91,8 @@ pub struct ReplicationInfo {
     pub has_synced: bool,
     /// The files are still being read, so `offset` says nothing.
     pub is_loading: bool,
-    /// The server has `appendonly`, and yet has started without any data.
-    pub has_lost_log: bool,
+    /// The server has `appendonly` or `save`, and yet has started without any data.
+    pub has_lost_files: bool,
 }
 
 /// An epoch as log lines show it.

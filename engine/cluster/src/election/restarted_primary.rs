@@ -2,8 +2,8 @@
 //! none. If it served clients, the replicas would have to drop writes that WAIT had confirmed. So it first
 //! waits for the replicas' offsets, and asks a replica that is ahead to take over.
 //!
-//! That wait is short, since a cache has to come back without its replicas. But a primary that has lost its append-only
-//! file knows that only a replica can have the keys. In a cluster that runs itself it waits as for any last copy.
+//! That wait is short, since a cache has to come back without its replicas. But a primary with persistence that finds
+//! no data knows that only a replica can have the keys. In a cluster that runs itself it waits as for any last copy.
 
 use squall_base::LogLevel;
 use squall_clock::{Mono, Nanos};
@@ -31,7 +31,7 @@ impl Cluster {
 
     fn wait_for_last_copy(&self) -> Option<Nanos> {
         let policy = self.options.management.as_ref()?;
-        (self.replication.has_lost_log && !policy.discards_lost_slots).then_some(policy.replace_after)
+        (self.replication.has_lost_files && !policy.discards_lost_slots).then_some(policy.replace_after)
     }
 
     /// The replica with the highest offset, if it is ahead of this restarted primary.

@@ -125,6 +125,15 @@ fn a_primary_that_has_lost_its_log_waits_for_a_replica_that_is_late() {
 }
 
 #[test]
+fn a_primary_without_a_snapshot_yet_waits_for_a_replica_that_is_late() {
+    let (mut mesh, primary, _) = shard_with_late_replica(|name| name == "nodes.conf");
+    mesh.servers[primary].disk.files.retain(|name, _| name == "nodes.conf");
+    mesh.restart(primary, &["--appendonly", "no", "--save", "3600 1"]);
+    mesh.run(seconds(30));
+    assert_eq!(ask(&mut mesh, primary, "GET a"), "CLUSTERDOWN The cluster is down");
+}
+
+#[test]
 fn a_primary_that_has_lost_its_log_waits_while_its_replica_loads() {
     let (mut mesh, primary, replica) = shard_with_late_replica(|name| name == "nodes.conf");
     mesh.restart(replica, &["--appendonly", "no", "--key-load-delay", "15000000"]);

@@ -73,7 +73,7 @@ impl Subsystems {
             down_since,
             has_synced: *has_synced,
             is_loading: !self.is_up,
-            has_lost_log: engine.config.appendonly
+            has_lost_files: (engine.config.appendonly || !engine.config.save.is_empty())
                 && offset_at_start == Some(0)
                 && engine.data.keyspace.is_empty(),
             replicas_online: self.replication.replicas_online(),
