@@ -56,8 +56,11 @@ pub(super) fn add_plain_clients(seed: u64, scenario: &mut Scenario) {
     let lease = Span::from_millis(*pick(rng, &[100, 1_000, 3_000]));
     let events = Workload { lease, slots: moving, rate: 10.0, ..plain(WorkloadKind::KeyspaceEvents) };
     let items = Workload { keys: 4, slots: moving, ..plain(WorkloadKind::CompareAndSwap) };
+    // Of all subscribers, only those of channels would stay at a drained node.
+    let channels_share = if is_drained(scenario, &nodes[0]) { 1.0 } else { 0.4 };
     let mut zeros = Vec::new();
-    for (name, share, work) in [("u", 0.6, user), ("c", 0.4, channels), ("e", 0.4, events), ("m", 0.3, items)]
+    for (name, share, work) in
+        [("u", 0.6, user), ("c", channels_share, channels), ("e", 0.4, events), ("m", 0.3, items)]
     {
         if !chance(rng, share) || work.own_user && !keeps_users {
             continue;

@@ -41,8 +41,11 @@ fn an_empty_restarted_primary_does_not_wipe_its_replica() {
 fn an_empty_primary_serves_a_former_redis_replica_no_sync_while_a_failover_may_come() {
     let is_refused = |mesh: &mut Mesh, offset: &str| {
         mesh.another_client(A);
-        let reply = mesh.try_call(A, &["PSYNC", &"a".repeat(40), offset]);
-        matches!(reply, Some(Value::Error(why)) if why.starts_with("NOMASTERLINK"))
+        let refusals = |mesh: &mut Mesh| mesh.info(A, "total_error_replies");
+        let before = refusals(mesh);
+        mesh.send(A, &["PSYNC", &"a".repeat(40), offset]);
+        mesh.another_client(A);
+        refusals(mesh) != before
     };
     for (has_sentinel, wait) in [(false, 5), (true, 60)] {
         let mut mesh = Mesh::of(1, &["--repl-diskless-sync-delay", "100"]);

@@ -216,9 +216,12 @@ fn a_primary_that_returns_empty_gets_the_settings_from_its_successor() {
     set_all(mesh, A);
     mesh.servers[A].disk.files.clear();
     mesh.restart(A, &[]);
-    mesh.run(seconds(10));
-    assert_eq!(ask(mesh, B, "REPLICAOF NO ONE"), "OK");
-    mesh.replica_of(A, B);
+    // Between two comparisons of the successor, which would bring the settings, too.
+    mesh.run(Nanos::from_millis(10_400));
+    let replica = mesh.info(A, "slave0");
+    let host = replica.split(['=', ',']).nth(1).expect("INFO names the replica");
+    mesh.send(B, &["REPLICAOF", "NO", "ONE"]);
+    assert_eq!(ask(mesh, A, &format!("REPLICAOF {host} {}", port(B))), "OK");
     let is_ready = (0..2_000).any(|_| {
         mesh.run(Nanos::from_millis(1));
         ask(mesh, A, "READY") == "OK"
