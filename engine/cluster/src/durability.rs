@@ -60,6 +60,8 @@ pub(crate) struct Durability {
     pub version: u64,
     in_flight: Option<SavedState>,
     retry_at: Mono,
+    /// The last write has failed.
+    pub is_failing: bool,
     /// The state on disk, which other nodes may be told.
     pub saved: SavedState,
     deferred: VecDeque<(u64, Deferred)>,
@@ -74,6 +76,7 @@ impl Durability {
             version: 0,
             in_flight: None,
             retry_at: Mono(0),
+            is_failing: false,
             saved,
             deferred: VecDeque::new(),
         }
@@ -128,7 +131,7 @@ impl Durability {
         assert_eq!(generation, self.generation, "one generation is written at a time");
         let written = self.in_flight.take().expect("a save is in flight");
         self.version += u64::from(written.config_epoch != self.saved.config_epoch);
-        self.saved = written;
+        (self.saved, self.is_failing) = (written, false);
         let mut ready = Vec::new();
         while let Some((needed, deferred)) = self.deferred.front() {
             if *needed > generation {
@@ -151,7 +154,7 @@ impl Durability {
     /// The write failed: the deferred actions keep waiting, and the next attempt comes after a delay.
     pub fn save_failed(&mut self, generation: u64, now: Mono) {
         assert_eq!(generation, self.generation, "one generation is written at a time");
-        self.in_flight = None;
+        (self.in_flight, self.is_failing) = (None, true);
         self.urgency = SaveUrgency::Now;
         self.retry_at = now + RETRY_DELAY;
         // What waited for the failed generation waits for the next, which contains the same changes.

@@ -40,7 +40,7 @@ impl Layout<'_> {
                 self.wait(format!("the shard of {} {activity}", self.primary(shard).name));
             }
             for (_, node) in self.members(shard).filter(|(_, node)| node.is_present() && !node.is_in_sync) {
-                self.wait(format!("{} is not in sync with its shard yet", node.name));
+                self.wait(format!("{} is not in sync with its shard yet. READY there says why", node.name));
             }
         }
     }
@@ -107,7 +107,7 @@ impl Layout<'_> {
                 continue;
             }
             let name = &self.primary(shard).name;
-            match self.take_free(&members, self.view.shards[shard].bytes()) {
+            match self.take_free(&members, self.copy_bytes(shard)) {
                 Some(node) => {
                     missing -= 1;
                     self.step(&[shard], Step::Add { node, shard });
@@ -170,7 +170,13 @@ impl Layout<'_> {
     }
 
     fn fits(&self, node: usize, shard: usize) -> bool {
-        self.view.nodes[node].memory_bytes_max.is_none_or(|max| max >= self.view.shards[shard].bytes())
+        self.view.nodes[node].memory_bytes_max.is_none_or(|max| max >= self.copy_bytes(shard))
+    }
+
+    /// The `maxmemory` that a copy of the shard needs. The sizes of slots are old estimates, and those of a full cache may add
+    /// up to more than its primary holds.
+    fn copy_bytes(&self, shard: usize) -> u64 {
+        self.view.shards[shard].bytes().min(self.primary(shard).memory_bytes_max.unwrap_or(u64::MAX))
     }
 
     fn release_draining_nodes(&mut self) {
@@ -285,7 +291,7 @@ impl Layout<'_> {
         for shard in shards.into_iter().take(self.free_count()) {
             let members: Vec<usize> = self.staying_members(shard).collect();
             if self.is_available(shard)
-                && let Some(node) = self.take_free(&members, self.view.shards[shard].bytes())
+                && let Some(node) = self.take_free(&members, self.copy_bytes(shard))
             {
                 self.step(&[shard], Step::Add { node, shard });
             }

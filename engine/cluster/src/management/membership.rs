@@ -24,6 +24,7 @@ use crate::{ClusterId, NodeId};
 
 /// A node whose tombstone was dropped returns like one that was never forgotten.
 const TOMBSTONES_MAX: usize = 256;
+const TICKS_PER_HANDOVER_REQUEST: u64 = 10;
 
 impl Cluster {
     /// The id of the cluster, if this node is managed and belongs to one.
@@ -81,6 +82,23 @@ impl Cluster {
     /// A founder drains only after it has taken the slots, which no other node may do.
     pub(super) fn gives_work_away(&self) -> bool {
         self.management.stored.is_draining && !self.is_founder()
+    }
+
+    /// A primary cannot give slots away unless it can save nodes.conf. Its replica can do that for it.
+    pub(super) fn hand_over_stuck_drain(&mut self) {
+        let is_stuck = self.durability.is_failing && self.gives_work_away() && self.members.me().is_voter();
+        let can_hand_over =
+            self.group.is_none() && self.failover_pause.is_none() && self.replication.replicas_online > 0;
+        if is_stuck
+            && can_hand_over
+            && self.ticks.is_multiple_of(TICKS_PER_HANDOVER_REQUEST)
+            && let Some(successor) = self.start_failover(self.now)
+        {
+            self.log(
+                LogLevel::Notice,
+                format!("This node is draining, and its disk fails: {successor} is to take over"),
+            );
+        }
     }
 
     pub(super) fn poll_membership(&mut self) {

@@ -170,6 +170,7 @@ impl Cluster {
             return self.management.survey = None;
         }
         self.poll_membership();
+        self.hand_over_stuck_drain();
         self.poll_seeds();
         self.poll_duties();
         self.poll_takeover();

@@ -190,15 +190,16 @@ impl Cluster {
         }
     }
 
+    /// Slots that are on their way to the shard need their copies, too.
     fn can_spare_copy(&self, facts: &ServerFacts) -> bool {
-        !self.shard_has_slots() || self.copies(facts) > self.policy().replicas + 1
+        !self.shard_has_slots() && self.recorded_slots().is_empty()
+            || self.copies(facts) > self.policy().replicas + 1
     }
 
-    /// Also slots that are on their way to it.
     fn shard_has_slots(&self) -> bool {
         let me = self.members.me();
         let is_ours = |id: NodeId| Some(id) == me.primary || self.members.same_shard(id, me.id);
-        !self.recorded_slots().is_empty() || self.members.owners().any(|owner| is_ours(owner.id))
+        self.members.owners().any(|owner| is_ours(owner.id))
     }
 
     fn is_dispensable(&self, group: Option<&GroupFacts>) -> bool {
@@ -212,7 +213,7 @@ impl Cluster {
                 me.primary.and_then(|id| self.members.get(id)).is_none_or(|primary| !primary.is_healthy())
             }
         };
-        is_deserted && !self.shard_has_slots()
+        is_deserted && !self.shard_has_slots() && !self.may_get_recorded_slots()
     }
 
     fn claim(&mut self, slots: &SlotSet) -> Checked {

@@ -182,6 +182,16 @@ impl Cluster {
         self.slot_migrations.records.values().flat_map(|record| record.slots.iter()).collect()
     }
 
+    /// Whether a record leaves open that its slots end up at this node's shard. A primary that has died leaves other records
+    /// behind, too.
+    pub(crate) fn may_get_recorded_slots(&self) -> bool {
+        self.slot_migrations.records.values().any(|record| match record.kind {
+            RecordKind::Importing => false,
+            RecordKind::Taking => true,
+            RecordKind::Granted => record.slots.iter().any(|slot| self.members.owner(slot).is_none()),
+        })
+    }
+
     /// The dataset is loaded, and this node has the role that nodes.conf says.
     pub fn dataset_loaded(&mut self, now: squall_clock::Now) {
         self.now = now;

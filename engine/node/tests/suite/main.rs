@@ -7,6 +7,7 @@ mod cluster_identity;
 mod common;
 mod damaged_log;
 mod dataset_guard;
+mod drains;
 mod failover;
 mod groups;
 mod hostile_primary;

@@ -103,6 +103,16 @@ fn the_plan_of_a_full_cache_does_not_change_with_each_eviction() {
 }
 
 #[test]
+fn a_node_with_the_maxmemory_of_a_full_primary_can_hold_its_copy() {
+    let mut model = Model::formed(2, "aabbcc");
+    model.start_node("a");
+    model.view.shards.iter_mut().flat_map(|shard| &mut shard.slots).for_each(|(_, bytes)| *bytes = 1_000);
+    model.view.nodes.iter_mut().for_each(|node| node.memory_bytes_max = Some(75_000));
+    model.lose(0, Presence::Superseded);
+    assert!(plan(&model.view).steps.iter().any(|step| matches!(step, Step::Add { node: 6, .. })));
+}
+
+#[test]
 fn the_last_replica_is_not_drained() {
     let mut model = Model::formed(2, "ab");
     model.view.nodes[1].is_draining = true;

@@ -100,6 +100,10 @@ impl Subsystems {
             state.links.close_all(&mut self.effects);
             self.close_unanswered_clients(engine);
             self.effects.release_committed(u64::MAX);
+            // The offsets of the next group begin anew.
+            for id in engine.clients.ids().collect::<Vec<_>>() {
+                engine.clients.get_mut(id).into_iter().for_each(|it| it.session.reply_wait.committed = 0);
+            }
             (engine.node_status.group, engine.data.write_holds.by_group) = (None, false);
             (engine.group_view, engine.group_records) = Default::default();
             self.set_group_members(engine, Vec::new());

@@ -1,0 +1,78 @@
+//! Drains of a cluster that runs itself, with failing disks, and what they mean for the clients of nodes that stay.
+
+use squall_resp::Value;
+
+use crate::mesh::{A, Mesh, port, seconds};
+
+/// A member of a group may answer only after its next heartbeat.
+fn ask(mesh: &mut Mesh, at: usize, request: &str) -> String {
+    let reply = mesh.try_call(at, &request.split(' ').collect::<Vec<_>>()).or_else(|| {
+        mesh.run(seconds(1));
+        mesh.reply(at)
+    });
+    match reply.unwrap_or_else(|| panic!("no reply to {request}")) {
+        Value::Simple(text) => text,
+        Value::Integer(number) => number.to_string(),
+        other => format!("{other:?}"),
+    }
+}
+
+/// Also returns the nodes of the shard with the key `a`, its primary first.
+fn cluster(nodes: usize, more: &[&str]) -> (Mesh, Vec<usize>) {
+    let (seeds, count) = (format!("10.0.0.1:{}", port(A)), nodes.to_string());
+    let options = ["--cluster-enabled", "yes", "--cluster-seeds", &seeds, "--cluster-expect", &count];
+    let times = ["--appendonly", "yes", "--cluster-node-timeout", "2000"];
+    let mut mesh = Mesh::of(nodes, &[&options[..], &times, more].concat());
+    mesh.run(seconds(15));
+    let primary =
+        (0..nodes).find(|at| ask(&mut mesh, *at, "SET a 1") == "OK").expect("the slot has an owner");
+    mesh.run(seconds(2));
+    let replicas = (0..nodes).filter(|at| *at != primary && ask(&mut mesh, *at, "DBSIZE") == "1");
+    let shard = [primary].into_iter().chain(replicas).collect();
+    (mesh, shard)
+}
+
+/// Its client has last waited for an offset of the former group, which the new group is far from.
+#[test]
+fn a_primary_that_moves_to_another_group_goes_on_answering_its_clients() {
+    let (mut mesh, shard) = cluster(6, &["--cluster-groups", "yes", "--cluster-replicas", "2"]);
+    ask(&mut mesh, shard[0], &format!("SET a {}", "v".repeat(1 << 20)));
+    ask(&mut mesh, shard[0], "DEL a");
+    let other = (1..6).find(|at| !shard.contains(at)).expect("there is another shard");
+    for at in [shard[1], shard[2], other] {
+        assert_eq!(ask(&mut mesh, at, "CLUSTER DRAIN"), "OK");
+    }
+    mesh.run(seconds(30));
+    assert!(ask(&mut mesh, shard[0], "CLUSTER PLAN").contains("settled: 1 shards on 3 nodes"));
+}
+
+/// The replica still has the record of the migration, which its primary would have removed with the keys.
+#[test]
+fn a_replica_is_drained_when_its_primary_has_died_behind_its_last_slots() {
+    let (mut mesh, shard) = cluster(4, &[]);
+    let sets: String = (0..10_000).map(|number| format!("SET {{a}}{number} 1\r\n")).collect();
+    mesh.send_raw(shard[0], sets.as_bytes());
+    mesh.run(seconds(1));
+    mesh.another_client(shard[0]);
+    mesh.servers[shard[0]].logs.clear();
+    shard.iter().for_each(|at| mesh.send(*at, &["CLUSTER", "DRAIN"]));
+    let has_given_slots = (0..20_000).any(|_| {
+        mesh.step(usize::MAX);
+        mesh.has_logged(shard[0], ": success")
+    });
+    assert!(has_given_slots);
+    mesh.servers[shard[0]].disk.files.clear();
+    mesh.restart(shard[0], &[]);
+    mesh.run(seconds(30));
+    assert!(ask(&mut mesh, shard[1], "CLUSTER PLAN").contains("drained: "));
+}
+
+#[test]
+fn a_draining_primary_with_a_full_disk_hands_over_to_its_replica() {
+    let (mut mesh, shard) = cluster(6, &[]);
+    mesh.servers[shard[0]].disk.is_full = true;
+    mesh.send(shard[0], &["CLUSTER", "DRAIN"]);
+    mesh.run(seconds(5));
+    assert!(mesh.has_logged(shard[1], "Failover election won"));
+    assert!((0..6).any(|at| at != shard[0] && ask(&mut mesh, at, "INCR a") == "2"));
+}
