@@ -228,3 +228,16 @@ fn samples_have_the_bits_of_redis_time_series() {
     }
     assert_eq!(restored(&bytes(theirs)), series);
 }
+
+#[test]
+fn a_late_sample_of_another_server_splits_its_chunk() {
+    let (mut series, sample) = (series(SeriesOptions::default()), |time| Sample { time, value: 1.0 });
+    (0..4_000).for_each(|n| series.put(sample(2 * n)));
+    assert_eq!(series.chunks_len(), 1);
+    series.put(sample(1));
+    let lens: Vec<usize> = series.chunks().map(|chunk| chunk.len()).collect();
+    assert_eq!(lens, [251, 250, 500, 1_000, 2_000]);
+    (1..4_000).for_each(|n| series.put(sample(2 * n + 1)));
+    assert!(series.chunks().all(|chunk| chunk.len() <= 257));
+    assert!(series.samples(0, u64::MAX).map(|it| it.time).eq(0..8_000));
+}
