@@ -34,12 +34,13 @@ pub fn run_bytes(ordering_steps: usize) -> usize {
     }
 }
 
-/// Lets batches gather for a run, up to the next tick.
+/// Lets batches gather for a run, up to the second tick. The first may be overdue when a long run ends.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Pace {
     run_bytes: usize,
     /// What has yet to arrive before the next run.
     awaited_bytes: usize,
+    has_ticked: bool,
 }
 
 impl Pace {
@@ -48,7 +49,10 @@ impl Pace {
     }
 
     pub fn tick(&mut self) {
-        (self.run_bytes, self.awaited_bytes) = (self.run_bytes / 8 * 7, 0);
+        self.run_bytes = self.run_bytes / 8 * 7;
+        if std::mem::replace(&mut self.has_ticked, true) {
+            self.awaited_bytes = 0;
+        }
     }
 }
 
@@ -114,7 +118,7 @@ impl Exchange {
         if run_bytes > 0 {
             let mut waiting = self.peers.values().flat_map(|peer| peer.waiting.values().flatten());
             let awaited = waiting.try_fold(run_bytes, |left, batch| left.checked_sub(batch.bytes.len()));
-            self.pace = Pace { run_bytes, awaited_bytes: awaited.unwrap_or(0) };
+            self.pace = Pace { run_bytes, awaited_bytes: awaited.unwrap_or(0), has_ticked: false };
         }
     }
 
@@ -168,4 +172,19 @@ fn take_run(batches: &mut VecDeque<Batch>, ledger: &Ledger, bytes: usize) -> Opt
         });
     }
     Some(Record::Run(run))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Pace;
+
+    #[test]
+    fn batches_gather_for_a_whole_tick_after_a_run() {
+        let mut pace = Pace { run_bytes: 8_000, awaited_bytes: 8_000, has_ticked: false };
+        let awaited = [(); 2].map(|()| {
+            pace.tick();
+            pace.awaited_bytes
+        });
+        assert_eq!(awaited, [8_000, 0]);
+    }
 }
