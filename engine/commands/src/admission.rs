@@ -112,7 +112,7 @@ impl Engine {
         {
             return Err(Admission::Wait(Hold::Backpressure));
         }
-        if self.data.guards_expired_keys() {
+        if self.data.guards_expired_keys() && self.may_write(request) {
             self.check_expired_keys(request, db)?;
         }
         if self.lacks_whole_databases_note() && self.may_write(request) {
@@ -128,7 +128,7 @@ impl Engine {
         const RETRY_DELAY: Nanos = Nanos::from_millis(20);
         let may_begin = |call: &&Call<'_>| match call.row.sending {
             Sending::Within(_) => call.has(Flag::DenyOom),
-            _ => call.row.command.group == Group::Scripting && self.may_write(request),
+            _ => call.row.command.group == Group::Scripting,
         };
         let names = request.calls().iter().filter(may_begin).flat_map(Call::key_names);
         let Some(at) = names.filter_map(|name| self.data.unconfirmed_expiry(db, name)).min() else {
@@ -195,13 +195,10 @@ impl Engine {
             Preconditions::WRITE,
         );
         require(self.data.is_held(Hold::Failover) || self.has_paused_slots(), Preconditions::WRITE);
-        require(
-            self.data
-                .site
-                .as_ref()
-                .is_some_and(|site| !site.serves_all_slots() || self.data.guards_expired_keys()),
-            Preconditions::ANY,
-        );
+        if let Some(site) = &self.data.site {
+            require(!site.serves_all_slots(), Preconditions::ANY);
+            require(self.data.guards_expired_keys(), Preconditions::WRITE);
+        }
         require(self.node_status.primary_link_down, Preconditions::NOT_WHILE_STALE);
         Preconditions(bits)
     }
