@@ -1,5 +1,6 @@
 //! What the checkers have to know of a run with sites. A reconciliation excuses lost writes, split pairs and broken promises,
-//! of those keys only that a node has recorded in its file. Nothing excuses a write that is there too often.
+//! of those keys only that a node has recorded in its file as reconciled. Nothing excuses a late write of a prolonged key, or a
+//! write that is there too often.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -23,20 +24,25 @@ pub(crate) fn review(world: &World, scenario: &Scenario, record: &mut RunRecord)
     }
     let keys = recorded_keys(world, scenario);
     record.reconciled_keys = keys.len() as u64;
+    let keys: BTreeSet<_> =
+        keys.into_iter().filter_map(|(key, is_reconciled)| is_reconciled.then_some(key)).collect();
     if !keys.is_empty() {
         excuse(record, &keys);
     }
 }
 
-fn recorded_keys(world: &World, scenario: &Scenario) -> BTreeSet<String> {
-    let mut keys = BTreeSet::new();
+/// False for a key of which only late writes are recorded.
+fn recorded_keys(world: &World, scenario: &Scenario) -> BTreeMap<String, bool> {
+    let mut keys = BTreeMap::new();
     let machines =
         scenario.sites.iter().flat_map(|site| &site.nodes).filter_map(|name| world.machine_by_name(name));
     for file in machines.filter_map(|machine| world.read_file(machine, LOST_VALUES_FILE)) {
         let mut rest = &file[..];
         while let Ok(Some((Value::Array(words), used))) = squall_resp::decode(rest) {
             let name = words.into_iter().nth(1).and_then(reply_text).unwrap_or_default();
-            keys.extend(name.splitn(5, ':').nth(4).map(str::to_owned));
+            if let [_, _, _, loser, key] = name.splitn(5, ':').collect::<Vec<_>>()[..] {
+                *keys.entry(key.to_owned()).or_default() |= loser != "late";
+            }
             rest = &rest[used..];
         }
     }
