@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 
 use squall_resp::Args;
-use squall_site::{Change, Content, Key, Kind, Merging, Protocol};
+use squall_site::{Name, Change, Content, Key, Kind, Merging, Protocol};
 use squall_store::{End, List, parse_i64};
 
 use super::author::Author;
@@ -80,8 +80,8 @@ impl Author<'_> {
                 self.popped(key, End::Tail, before - len - first);
             }
             "lrem" => {
-                let mut gone: Vec<Box<[u8]>> =
-                    matches.iter().map(|at| ids.get(*at).map(Box::from)).collect::<Option<_>>()?;
+                let mut gone: Vec<Name> =
+                    matches.iter().map(|at| ids.get(*at).map(Name::from)).collect::<Option<_>>()?;
                 gone.sort_unstable();
                 match matches {
                     [only] => drop(ids.remove(*only)),
@@ -139,7 +139,7 @@ impl Author<'_> {
         self.removed(key, &gone);
     }
 
-    fn removed(&mut self, key: Key<'_>, gone: &[Box<[u8]>]) {
+    fn removed(&mut self, key: Key<'_>, gone: &[Name]) {
         gone.iter().for_each(|id| self.note(key, Change::Remove { kind: Kind::List, element: id }));
     }
 

@@ -2,6 +2,8 @@
 
 use std::collections::VecDeque;
 
+use squall_site::Name;
+
 /// A position of seven bytes, and the mark of a writer. Nearly all ids are one segment.
 pub(super) type Segment = [u8; 9];
 
@@ -97,6 +99,9 @@ impl SortedIds {
 
     /// The chunk of an index, and the index within it.
     fn locate(&self, index: usize) -> Option<(usize, usize)> {
+        if index >= self.len {
+            return None;
+        }
         let mut lens = self.chunks.iter().map(Chunk::len).enumerate();
         let (mut start, mut end) = (0, self.len);
         match index < self.len / 2 {
@@ -104,7 +109,7 @@ impl SortedIds {
                 start += len;
                 (index < start).then(|| (chunk, index + len - start))
             }),
-            false => lens.rev().filter(|_| index < self.len).find_map(|(chunk, len)| {
+            false => lens.rev().find_map(|(chunk, len)| {
                 end -= len;
                 (index >= end).then(|| (chunk, index - end))
             }),
@@ -131,21 +136,18 @@ impl SortedIds {
             self.chunks = VecDeque::from([Chunk::Short(Vec::new())]);
         }
         let last = self.chunks.len() - 1;
-        let (number, at) = match index < self.len {
-            true => self.locate(index).expect("it is below the length"),
-            false => (last, self.chunks[last].len()),
-        };
+        let (number, at) = self.locate(index).unwrap_or((last, self.chunks[last].len()));
         self.len += 1;
         if let Some(second) = self.chunks[number].insert(at, id) {
             self.chunks.insert(number + 1, second);
         }
     }
 
-    pub fn remove(&mut self, index: usize) -> Option<Box<[u8]>> {
+    pub fn remove(&mut self, index: usize) -> Option<Name> {
         let (number, at) = self.locate(index)?;
         let id = match &mut self.chunks[number] {
-            Chunk::Short(ids) => remove_and_shrink(ids, at).into(),
-            Chunk::Long(ids) => remove_and_shrink(ids, at),
+            Chunk::Short(ids) => remove_and_shrink(ids, at)[..].into(),
+            Chunk::Long(ids) => remove_and_shrink(ids, at)[..].into(),
         };
         self.len -= 1;
         if self.chunks[number].len() == 0 {

@@ -9,8 +9,8 @@ use crate::store::Store;
 impl<S: Store> Merge<'_, S> {
     /// After a delete whose survivors had values of another kind beside them.
     pub fn begin_deferring(&mut self) {
-        self.versions.deferred = self.versions.survivors.take();
-        if let Some(survivors) = &self.versions.deferred {
+        if let Some(survivors) = &mut self.versions.survivors {
+            survivors.are_deferred = true;
             let place = (survivors.kind, Name::from(&b""[..]));
             self.unordered.entry((self.key.db, self.key.name.into(), place)).or_default();
         }
@@ -18,7 +18,7 @@ impl<S: Store> Merge<'_, S> {
 
     /// Merges a change into the versions alone. False if it has yet to be merged.
     pub fn defer(&mut self, change: Change<'_>) -> bool {
-        let Some(survivors) = &self.versions.deferred else { return false };
+        let Some(survivors) = self.versions.deferred() else { return false };
         let (shown, is_unknown) = (survivors.kind, survivors.are_unknown_to(self.author.knew));
         // A cache may have evicted the key.
         let stays = is_unknown && self.store.head(self.key).is_some();
@@ -44,7 +44,7 @@ impl<S: Store> Merge<'_, S> {
 
     /// Shows the kind of the newest value.
     pub fn end_deferring(&mut self) {
-        self.versions.deferred = None;
+        self.versions.survivors = None;
         if self.versions.has_several_kinds() && self.store.head(self.key).is_some() {
             self.take_out_sparing(|_| true);
             self.put_back();

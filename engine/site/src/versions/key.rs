@@ -36,8 +36,6 @@ pub(super) struct KeyVersions {
     /// Only while there are several kinds, and not always then.
     summary: Option<Box<KindSummary>>,
     pub survivors: Option<Box<Survivors>>,
-    /// Survivors that are shown until the end of the record, also beside a newer value of another kind.
-    pub deferred: Option<Box<Survivors>>,
 }
 
 impl KeyVersions {
@@ -70,6 +68,10 @@ impl KeyVersions {
 
     pub fn beginnings(&self) -> impl Iterator<Item = Version> {
         self.times.iter().filter(|(_, time)| *time == BEGUN).map(|(by, _)| *by)
+    }
+
+    pub fn deferred(&self) -> Option<&Survivors> {
+        self.survivors.as_deref().filter(|survivors| survivors.are_deferred)
     }
 
     fn update_survivors(&mut self, change: Change<'_>) {
@@ -198,7 +200,6 @@ impl KeyVersions {
             edit_bytes: 0,
             summary: None,
             survivors: None,
-            deferred: None,
         })
     }
 }
@@ -370,7 +371,7 @@ impl<S: Store> Merge<'_, S> {
     }
 
     pub fn take_out_sparing(&mut self, is_spared: impl Fn(Kind) -> bool) {
-        (self.versions.summary, self.versions.survivors, self.versions.deferred) = (None, None, None);
+        (self.versions.summary, self.versions.survivors) = (None, None);
         self.versions.elements.retain(|(kind, name), element| {
             if !is_spared(*kind) {
                 element.remove_seen(self.author);

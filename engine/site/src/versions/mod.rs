@@ -33,7 +33,7 @@ use self::edits::Stored;
 use self::element::Element;
 pub use self::element::Value;
 use self::key::{KeyVersions, Merge};
-use self::name::Name;
+pub use self::name::Name;
 use crate::codec::{Put, Reader, piece};
 use crate::effect::{Change, Effect, Kind, Merging, Step};
 use crate::store::{Key, Store};
@@ -396,17 +396,15 @@ impl Versions {
     pub fn put_in_order(&mut self, store: &mut impl Store) {
         while let Some(((db, name, place), is_ununited)) = self.unordered.pop_first() {
             let key = Key { db, name: &name };
-            if let Some(Form::General(versions)) = self.find(key)
-                && versions.deferred.is_some()
-            {
+            let row = self.keys.get_mut(hash(&self.hasher, key), |row| row.key() == key);
+            let Some(Row { form: Form::General(versions), .. }) = row else { continue };
+            if versions.deferred().is_some() {
                 self.ordering_steps += versions.elements.len() * STEPS_PER_REBUILT_ELEMENT;
                 let nobody = Author { version: Version::STABLE, knew: &VersionVector::default() };
                 self.merge_key(key, nobody, store, |merge| merge.end_deferring());
-            }
-            if let Some(row) = self.keys.get_mut(hash(&self.hasher, key), |row| row.key() == key)
-                && let Form::General(versions) = &mut row.form
-                && let Some(element) = Arc::make_mut(versions).elements.get_mut(&place)
-            {
+                // The element itself may have late edits.
+                self.unordered.insert((db, name, place), is_ununited);
+            } else if let Some(element) = Arc::make_mut(versions).elements.get_mut(&place) {
                 let is_shown = store.head(key).is_some_and(|(shown, _)| shown == place.0);
                 let stored = &mut Stored { store, key, kind: place.0, name: &place.1 };
                 if is_ununited && is_shown && element.is_held() {

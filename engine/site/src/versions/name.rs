@@ -6,7 +6,7 @@ use std::ops::Deref;
 const INLINE_BYTES_MAX: usize = 30;
 
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) enum Name {
+pub enum Name {
     Short(u8, [u8; INLINE_BYTES_MAX]),
     Long(Box<[u8]>),
 }

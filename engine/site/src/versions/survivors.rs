@@ -14,11 +14,13 @@ pub(super) struct Survivors {
     /// For each writer, a number that none of their values is below.
     oldest: BTreeMap<Writer, u64>,
     pub put_since: BTreeSet<Name>,
+    /// They are shown until the end of the record, also beside a newer value of another kind.
+    pub are_deferred: bool,
 }
 
 impl Survivors {
     pub fn new(kind: Kind) -> Survivors {
-        Survivors { kind, oldest: BTreeMap::new(), put_since: BTreeSet::new() }
+        Survivors { kind, oldest: BTreeMap::new(), put_since: BTreeSet::new(), are_deferred: false }
     }
 
     pub fn add(&mut self, element: &Element) {
