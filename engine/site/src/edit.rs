@@ -92,6 +92,16 @@ impl Stamp {
     }
 }
 
+impl Edit<'_> {
+    /// The end of a sequence is the same place for every site. Any other index is not.
+    pub fn has_index(&self) -> bool {
+        let path = match (self.operation, &self.path[..]) {
+            (Operation::Insert(_), [path @ .., Segment::FromEnd(0)]) | (_, path) => path,
+        };
+        path.iter().any(|segment| matches!(segment, Segment::FromEnd(_)))
+    }
+}
+
 impl Number {
     /// Whole sums wrap around, so that they commute. An amount that would make a float infinite is left out.
     pub fn plus(self, amount: Number) -> Number {

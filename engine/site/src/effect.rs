@@ -38,6 +38,8 @@ pub enum Merging {
     Sketch,
     /// It has begun a key of a type with edits. It is united with others of its sort, and shares their edits.
     First,
+    /// A number that was written again. It merges like the newest, but counters are added to it even if it has a fraction.
+    Decimal,
 }
 
 /// A change of a value that commutes with others of its sort.
@@ -159,8 +161,12 @@ impl Kind {
 
 impl Merging {
     pub(crate) fn read(from: &mut Reader<'_>) -> Option<Merging> {
-        [Merging::Newest, Merging::Counter, Merging::Bits, Merging::Sketch, Merging::First]
-            .get(from.index()?)
+        Merging::numbered(from.index()?)
+    }
+
+    pub fn numbered(number: usize) -> Option<Merging> {
+        [Merging::Newest, Merging::Counter, Merging::Bits, Merging::Sketch, Merging::First, Merging::Decimal]
+            .get(number)
             .copied()
     }
 }

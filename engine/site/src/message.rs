@@ -21,14 +21,21 @@ pub enum Protocol {
     Second,
     /// Edits that empty a value, effects that begin a key, runs of batches, and connected sites that drop their edits together.
     Third,
+    /// [`crate::Merging::Decimal`].
+    Fourth,
 }
 
 impl Protocol {
-    pub const NEWEST: Protocol = Protocol::Third;
+    pub const NEWEST: Protocol = Protocol::Fourth;
 
     /// A later one counts as the newest that is known here.
     pub(crate) fn read(from: &mut Reader<'_>) -> Option<Protocol> {
-        Some([Protocol::First, Protocol::Second].get(from.index()?).copied().unwrap_or(Protocol::NEWEST))
+        Some(
+            [Protocol::First, Protocol::Second, Protocol::Third]
+                .get(from.index()?)
+                .copied()
+                .unwrap_or(Protocol::NEWEST),
+        )
     }
 }
 

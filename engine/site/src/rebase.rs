@@ -18,7 +18,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 
 use crate::changed_keys::ChangedKeys;
-use crate::edit::{Edit, Operation, Patch, Segment, Stamp};
+use crate::edit::{Edit, Operation, Patch, Stamp};
 use crate::effect::{Change, Effect, Kind, Merging};
 use crate::ledger::Batch;
 use crate::state::State;
@@ -235,7 +235,7 @@ impl Rebaser {
             Change::Delete { .. }
                 if is_later() && out.store.head(key).is_some_and(|it| it.0 == Kind::String) => {}
             Change::Step { kind: Kind::String, on, .. } if self.replaced.contains(&place(on)) => {}
-            Change::Edit { edit, .. } if Edit::read(edit).is_some_and(|edit| has_index(&edit)) => {}
+            Change::Edit { edit, .. } if Edit::read(edit).is_some_and(|edit| edit.has_index()) => {}
             _ => return false,
         }
         true
@@ -377,12 +377,4 @@ impl<S: Store> Rewrite<'_, S> {
             && self.store.get(key, element).is_some_and(is_number)
             && self.state.versions.has_seen_a_value(key, kind, element, &self.claims)
     }
-}
-
-/// The end of a sequence is the same place for every site. Any other index is not.
-fn has_index(edit: &Edit<'_>) -> bool {
-    let path = match (edit.operation, &edit.path[..]) {
-        (Operation::Insert(_), [path @ .., Segment::FromEnd(0)]) | (_, path) => path,
-    };
-    path.iter().any(|segment| matches!(segment, Segment::FromEnd(_)))
 }

@@ -1,7 +1,7 @@
 //! Runs commands and records at a server whose dataset belongs to a site.
 
 use squall_clock::UnixMs;
-use squall_dataset::sites::{RecoveryProgress, Sending, SiteCommand, run_at_site};
+use squall_dataset::sites::{RecoveryProgress, Sending, SiteCommand, repeat_late_writes, run_at_site};
 use squall_dataset::table::DataHandler;
 use squall_resp::{Args, Output};
 use squall_site::{Record, Recovery, SlotRange};
@@ -59,12 +59,10 @@ impl Engine {
         }
         self.data.seal_batch();
         let orphans = self.data.find_orphans(slots, record);
-        let knew = self.data.watch_late_writes(slots, record);
+        let late = self.data.late_batches(slots, record);
         self.apply_site_record(slots, record, &self.config.clone().site_id)?;
         self.data.propagate_record(slots, record);
-        if let Some(increments) = knew.and_then(|knew| self.data.repeat_late_writes(slots, record, knew)) {
-            self.write_site_record(slots, &increments)?;
-        }
+        repeat_late_writes(self, slots, late, |engine, record| engine.write_site_record(slots, record))?;
         if !orphans.is_empty()
             && let Some(adoption) = self.data.adopt(slots, orphans)
         {

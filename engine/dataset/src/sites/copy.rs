@@ -9,6 +9,7 @@ use squall_store::rdb::{LoadOptions, Loader, Loading};
 use squall_store::{Entry, Slot, Stream};
 
 use super::keys::Keys;
+use super::late_writes::LateBatch;
 use super::losses::Reconciled;
 use super::records::{FindLocalCommand, UNREADABLE};
 use super::recovery::{Changes, catch_up};
@@ -27,6 +28,8 @@ pub(super) struct IncomingCopy {
     pub changes: Vec<Bytes>,
     /// In a cluster: the keys of the slots up to this one have replaced those that were here.
     pub installed_until: Option<Slot>,
+    /// Their late writes are repeated once the dataset has replaced this one.
+    pub late: Vec<LateBatch>,
     decoder: Option<Box<Decoder>>,
     received: Option<Box<Received>>,
 }
@@ -227,6 +230,7 @@ impl Dataset {
             }
             received.put_in_order();
         }
+        range.shared.iter().for_each(|own| received.shared.beside.rewrites.inherit(&own.beside.rewrites));
         if range.slots.is_all() {
             received.resume_groups(self, range.shared.as_ref(), range.slots);
             self.dirty += received.data.keyspace.len() as u64;

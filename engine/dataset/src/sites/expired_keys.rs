@@ -3,20 +3,51 @@
 
 use std::collections::BTreeSet;
 
-use squall_site::{Batch, Change, Effect, Key, SlotRange, Version};
+use squall_site::{Batch, Change, Effect, Key, Merging, SlotRange, Version};
 
 use super::author::Author;
+use super::elements::expiry_of;
 use super::eviction::begins_anew;
+use super::rewrites::named_batch;
 use super::site::Shared;
 use crate::Dataset;
+
+/// Marks the next delete as an expiry, for a site that has prolonged the old key. To the site of the new key it has to be an
+/// ordinary delete. It travels as [`Change::WithinSite`], which older releases ignore.
+pub(super) struct Namesake {
+    /// The batch that has begun the new key, and how that key's first value merges.
+    pub batch: Version,
+    pub merging: Merging,
+    /// The expiry time of the old key.
+    pub expired_at_ms: u64,
+}
+
+impl Namesake {
+    const WORD: &str = "namesake";
+
+    fn to_marker(&self) -> String {
+        let Namesake { batch: Version { writer, number, .. }, merging, expired_at_ms } = *self;
+        format!("{} {} {number} {} {expired_at_ms}", Namesake::WORD, writer.0, merging as u8)
+    }
+
+    pub fn read(change: Change<'_>) -> Option<Namesake> {
+        let Change::WithinSite(text) = change else { return None };
+        let words =
+            &mut std::str::from_utf8(text.strip_prefix(Namesake::WORD.as_bytes())?).ok()?.split_whitespace();
+        Some(Namesake {
+            batch: named_batch(words)?,
+            merging: Merging::numbered(words.next()?.parse().ok()?)?,
+            expired_at_ms: words.next()?.parse().ok()?,
+        })
+    }
+}
 
 impl Author<'_> {
     /// Whether this site has written a value of the key that another site has not removed. A second delete of the others
     /// would keep a site that has prolonged the key from bringing it back.
     fn has_written_beside(&self, key: Key<'_>, is_removed: impl Fn(Version) -> bool) -> bool {
-        let (state, home) = (&self.shared.state, &self.shared.home);
-        let is_own = |writer| state.ledger.site_of(writer).is_none_or(|site| site == home);
-        state.versions.values(key).iter().any(|(.., it)| is_own(it.version.writer) && !is_removed(it.version))
+        let values = self.shared.state.versions.values(key);
+        values.iter().any(|(.., it)| self.shared.is_home_of(it.version) && !is_removed(it.version))
     }
 }
 
@@ -28,7 +59,8 @@ impl Dataset {
         if !has_volatile {
             return;
         }
-        for Effect { key, change } in batch.effects() {
+        let mut effects = batch.effects();
+        while let Some(Effect { key, change }) = effects.next() {
             if begins_anew(change)
                 && self.is_in(slots, key)
                 && self.has_expired(key)
@@ -38,7 +70,13 @@ impl Dataset {
                     it.has_written_beside(key, |by| knew.has(by))
                 })
             {
-                self.delete_expired_now(key);
+                let merging = match effects.clone().find(|it| it.change != Change::Begin) {
+                    Some(Effect { key: next, change: Change::Put { merging, .. } }) if next == key => merging,
+                    _ => Merging::Newest,
+                };
+                let replaces =
+                    matches!(change, Change::Set { .. } | Change::Delete { has_expired: false, .. });
+                self.delete_expired_now(key, (!replaces).then_some((batch.version, merging)));
             }
         }
     }
@@ -52,15 +90,18 @@ impl Dataset {
         let mut found: Vec<_> =
             state.versions.keys().filter(is_namesake).map(|key| (key.db, key.name.to_vec())).collect();
         found.sort_unstable();
+        let seen = state.ledger.seen.clone();
         for (db, name) in found {
             let key = Key { db, name: &name };
-            let left: BTreeSet<_> =
-                theirs.state.versions.values(key).iter().map(|(.., it)| it.version).collect();
+            let values = theirs.state.versions.values(key);
+            let left: BTreeSet<_> = values.iter().map(|(.., it)| it.version).collect();
+            let new = values.iter().map(|(.., it)| it).filter(|it| !seen.has(it.version));
+            let first = new.min_by_key(|it| it.version).map(|it| (it.version, it.merging));
             let is_removed = |by| theirs.state.ledger.seen.has(by) && !left.contains(&by);
             if self.select_range_of(key)
                 && self.author().is_some_and(|it| it.has_written_beside(key, is_removed))
             {
-                self.delete_expired_now(key);
+                self.delete_expired_now(key, first);
             }
         }
         self.seal_batch();
@@ -70,7 +111,7 @@ impl Dataset {
     pub(super) fn delete_expired_among<'a>(&mut self, db: usize, names: impl Iterator<Item = &'a [u8]>) {
         for name in names {
             if self.has_expired(Key { db, name }) {
-                self.delete_expired_now(Key { db, name });
+                self.delete_expired_now(Key { db, name }, None);
             }
         }
     }
@@ -80,9 +121,15 @@ impl Dataset {
             && self.keyspace.db(key.db).lookup(key.name).is_some_and(|it| it.is_expired(self.now.unix_ms()))
     }
 
-    /// No concurrent expiry time undoes this delete.
-    fn delete_expired_now(&mut self, key: Key<'_>) {
+    /// `namesake` is the first value of a new key. Without one, no concurrent expiry time undoes this delete.
+    fn delete_expired_now(&mut self, key: Key<'_>, namesake: Option<(Version, Merging)>) {
         self.send_changes();
+        if let Some((mut author, (batch, merging))) = self.author().zip(namesake)
+            && let Some(expired_at_ms) = author.entry(key).and_then(expiry_of)
+        {
+            let marker = Namesake { batch, merging, expired_at_ms }.to_marker();
+            author.note(key, Change::WithinSite(marker.as_bytes()));
+        }
         self.delete_expired(key, Change::DELETE);
         self.site_mut().changed.clear();
     }

@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 
 use squall_resp::Args;
-use squall_site::{Name, Change, Content, Key, Kind, Merging, Protocol};
+use squall_site::{Change, Content, Key, Kind, Merging, Name, Protocol};
 use squall_store::{End, List, parse_i64};
 
 use super::author::Author;

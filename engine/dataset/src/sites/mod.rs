@@ -9,7 +9,7 @@
 //! - `edits`: changes within documents, series and the other types of modules; `numbers`: increments;
 //!   `orphans`: members whose value another site has emptied and created again;
 //! - `eviction`: keys that only this site drops; `expired_keys`: those that must not come back; `prolonged_keys`:
-//!   those that must; `late_writes`: what those lack;
+//!   those that must; `rewrites`: what is remembered of them; `late_writes`: what they lack;
 //! - `copy`: the dataset of another site; `recovery`, `reconciliation`: this site's writes are added to it;
 //!   `losses`: those that may be lost by that;
 //! - `records`: the records of the replication stream; `check`: comparing two sites; `values`: SITES VALUES.
@@ -36,6 +36,7 @@ mod prolonged_keys;
 mod reconciliation;
 mod records;
 mod recovery;
+mod rewrites;
 mod sending;
 pub mod site;
 mod sorted_ids;
@@ -47,6 +48,7 @@ pub use capture::{SiteCommand, run_at_site};
 pub use check::{SlotScan, different_keys};
 pub use edits::{Editor, Edits};
 pub use expiry::EXPIRY_AT_RISK;
+pub use late_writes::repeat_late_writes;
 pub use losses::{LOST_NAMES_BYTES, LOST_VALUES_BYTES_MAX, Losses};
 pub use records::{FindLocalCommand, parse_record, record_name};
 pub use recovery::RecoveryProgress;

@@ -4,12 +4,15 @@
 use std::collections::BTreeMap;
 
 use squall_site::{
-    Batch, Change, Content, Effect, Key, Kind, Merging, SlotRange, Version, VersionVector, Writer,
+    Batch, Change, Content, Effect, Key, Kind, Merging, Protocol, SlotRange, State, Version, VersionVector,
+    Writer,
 };
-use squall_store::List;
+use squall_store::{List, Stream};
 
 use super::author::Author;
-use super::elements::{expiry_of, kind_of};
+use super::elements::{ENTRY, content_of, expiry_of, kind_of, len_of, try_each_name};
+use super::expired_keys::Namesake;
+use super::late_writes::LateBatch;
 use super::recovery::SLICE_LOG_BYTES;
 use super::site::Shared;
 use crate::Dataset;
@@ -21,6 +24,8 @@ pub(super) struct ExpirySearch {
     /// What each writer had seen at its last batch that is read, at least.
     knew: BTreeMap<Writer, VersionVector>,
     phase: Phase,
+    /// The caller takes them after each slice.
+    pub late: Vec<LateBatch>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Default)]
@@ -35,16 +40,28 @@ impl Author<'_> {
     /// A list keeps its ids, since two sites may do this at once.
     fn write_again(&mut self, key: Key<'_>, merging: Merging) {
         let Some(entry) = self.entry(key) else { return };
-        let Some((list, ids)) = entry.collection::<List>().zip(self.shared.beside.lists.ids(key).cloned())
-        else {
-            let is_one_element = matches!(kind_of(entry), Kind::String | Kind::Whole);
-            return self.replace_as(key, if is_one_element { merging } else { Merging::Newest });
-        };
-        self.note(key, Change::DELETE);
-        for (id, item) in ids.iter().zip(list.iter()) {
-            self.put(key, Kind::List, id, &Content::of(item.to_vec()), Merging::Newest);
+        let (kind, ids) = (kind_of(entry), self.shared.beside.lists.ids(key).cloned());
+        let merging = if matches!(kind, Kind::String | Kind::Whole) { merging } else { Merging::Newest };
+        let has_decimals = matches!(kind, Kind::String | Kind::Hash)
+            && merging == Merging::Newest
+            && self.shared.state.ledger.protocol >= Protocol::Fourth;
+        if let Some((list, ids)) = entry.collection::<List>().zip(ids) {
+            self.note(key, Change::DELETE);
+            for (id, item) in ids.iter().zip(list.iter()) {
+                self.put(key, Kind::List, id, &Content::of(item.to_vec()), Merging::Newest);
+            }
+            *self.shared.beside.lists.edit(key) = ids;
+        } else if has_decimals {
+            self.note(key, Change::DELETE);
+            try_each_name(entry, |name| {
+                let content = content_of(entry, name)?;
+                self.put(key, kind, name, &content, content.decimal().map_or(merging, |_| Merging::Decimal));
+                Some(())
+            });
+        } else {
+            self.replace_as(key, merging);
         }
-        *self.shared.beside.lists.edit(key) = ids;
+        // Also without a time: that is the longest one.
         self.note(key, Change::Expire(expiry_of(entry)));
     }
 }
@@ -54,10 +71,21 @@ fn uniting(other: Option<Merging>) -> Merging {
     other.filter(|merging| *merging != Merging::Counter).unwrap_or(Merging::Newest)
 }
 
+impl Shared {
+    /// Whether this site has written the batch, which may still be open.
+    pub(super) fn is_home_of(&self, batch: Version) -> bool {
+        self.state.ledger.site_of(batch.writer).is_none_or(|site| site == self.home)
+    }
+}
+
+fn is_expiry(effect: Effect<'_>) -> bool {
+    effect.change == Change::DELETE_EXPIRED || Namesake::read(effect.change).is_some()
+}
+
 impl Dataset {
     /// Before a batch of another site merges.
     pub fn keep_prolonged_keys(&mut self, slots: SlotRange, batch: &Batch) {
-        if batch.effects().any(|effect| effect.change == Change::DELETE_EXPIRED)
+        if batch.effects().any(is_expiry)
             && let Some(knew) = self.shared_of(slots).map(|it| it.state.ledger.knew_at(batch))
         {
             self.undo_expiries(slots, batch, &knew);
@@ -66,8 +94,14 @@ impl Dataset {
 
     fn undo_expiries(&mut self, slots: SlotRange, batch: &Batch, knew: &VersionVector) {
         let mut effects = batch.effects();
-        while let Some(Effect { key, .. }) = effects.find(|effect| effect.change == Change::DELETE_EXPIRED) {
+        while let Some(Effect { key, change }) = effects.find(|effect| is_expiry(*effect)) {
             if !self.has_prolonged(slots, key, (batch.version, knew)) {
+                continue;
+            }
+            if let Some(namesake) = Namesake::read(change) {
+                if self.has_old_key(slots, key, &namesake, (batch.version, knew)) {
+                    self.write_before(key, (batch.version, knew), uniting(Some(namesake.merging)));
+                }
                 continue;
             }
             let next = effects
@@ -79,16 +113,40 @@ impl Dataset {
                 self.count_absence(key);
             }
             let merging = if let Some(Change::Put { merging, .. }) = next { Some(merging) } else { None };
-            self.write_before(key, batch.version, uniting(merging));
+            self.write_before(key, (batch.version, knew), uniting(merging));
         }
     }
 
-    /// Does the same for a slice of the batches that come with the dataset `theirs`. True after the last one.
+    /// Whether this site's time is that of the old key, and not of a new one: of the namesake, or of its own. A site that
+    /// has begun a key has no stable element of it, and has a value that the others had not seen.
+    fn has_old_key(
+        &self,
+        slots: SlotRange,
+        key: Key<'_>,
+        namesake: &Namesake,
+        delete: (Version, &VersionVector),
+    ) -> bool {
+        let Some(own @ Shared { state, .. }) = self.shared_of(slots) else { return false };
+        let Namesake { batch: begun, expired_at_ms, .. } = *namesake;
+        if state.versions.is_prolonged(key, delete, |by| own.is_home_of(by) && by.unix_ms < expired_at_ms) {
+            return true;
+        }
+        if state.ledger.seen.has(begun) {
+            let is_begun = |delete: Version| (delete.writer, delete.number) == (begun.writer, begun.number);
+            return own.beside.rewrites.of(key).any(|it| own.has_made(it) && is_begun(it.delete));
+        }
+        let is_own_news = |by: Version| !delete.1.has(by) && own.is_home_of(by);
+        self.has_stable_elements(state, key)
+            || !state.versions.values(key).iter().any(|(.., value)| is_own_news(value.version))
+    }
+
+    /// Does the same for a slice of the batches that come with the dataset `theirs`. True after the last one. `merges`:
+    /// this site's batches will merge into that dataset as they are.
     pub(super) fn keep_keys_prolonged_beside(
         &mut self,
         slots: SlotRange,
         (theirs, their_keys): (&Shared, &Dataset),
-        search: &mut ExpirySearch,
+        (search, merges): (&mut ExpirySearch, bool),
     ) -> bool {
         let Some(own) = self.shared_of(slots).filter(|_| search.phase != Phase::Complete) else {
             return true;
@@ -96,16 +154,23 @@ impl Dataset {
         let (ledger, mut bytes) = (&theirs.state.ledger, 0);
         search.read.unite(&own.state.ledger.seen);
         search.read.unite(&ledger.dropped);
+        let seen = own.state.ledger.seen.clone();
+        // The slots of a cluster are installed in several turns, which a failover may interrupt.
+        let may_wait = merges
+            && slots.is_all()
+            && !own.beside.rewrites.all().any(|(_, it)| own.has_made(it) && ledger.stable.has(it.version));
         for batch in ledger.batches_beyond(&search.read.clone()).into_iter().flatten() {
             let (Version { writer, number, .. }, own) = (batch.version, self.shared_of(slots));
             let first = || own.map(|own| own.state.ledger.knew(writer)).unwrap_or_default();
             let knew = search.knew.entry(writer).or_insert_with(first);
             knew.unite(batch.learned());
             knew.raise(writer, number);
-            match search.phase == Phase::LateWrites {
-                // A full sync may break and be repeated, so no increment is added.
-                true => self.take_late_writes(slots, (&batch, knew), None),
-                false => self.undo_expiries(slots, &batch, knew),
+            if search.phase == Phase::Deletes {
+                self.undo_expiries(slots, &batch, knew);
+            } else {
+                let is_exact = seen.of(writer) >= ledger.dropped.of(writer);
+                let late = LateBatch { batch: batch.clone(), knew: knew.clone(), is_exact };
+                search.late.extend(self.postpone_or_keep(slots, late, may_wait));
             }
             search.read.raise(writer, number);
             bytes += batch.bytes.len();
@@ -113,18 +178,29 @@ impl Dataset {
                 return false;
             }
         }
-        match search.phase == Phase::LateWrites {
-            true => self.count_dropped_late_writes(slots, theirs),
-            false => {
-                self.delete_expired_namesakes_beside(slots, theirs);
-                self.undo_dropped_expiries(slots, theirs, their_keys);
-            }
+        let phase = if search.phase == Phase::Deletes {
+            self.delete_expired_namesakes_beside(slots, theirs);
+            self.undo_dropped_expiries(slots, theirs, their_keys);
+            let has_rewrites = self.shared_of(slots).is_some_and(|it| !it.beside.rewrites.is_empty());
+            if has_rewrites { Phase::LateWrites } else { Phase::Complete }
+        } else {
+            self.count_dropped_late_writes(slots, theirs);
+            Phase::Complete
+        };
+        *search = ExpirySearch { phase, late: std::mem::take(&mut search.late), ..ExpirySearch::default() };
+        phase == Phase::Complete
+    }
+
+    /// A full sync may break and be repeated, so late writes wait for its end. Returns the batch if it has any that do.
+    fn postpone_or_keep(&mut self, slots: SlotRange, late: LateBatch, may_wait: bool) -> Option<LateBatch> {
+        let writes = late.writes(self.shared_of(slots)?);
+        if may_wait {
+            return (!writes.is_empty()).then_some(late);
         }
-        let is_complete = search.phase == Phase::LateWrites
-            || self.shared_of(slots).is_none_or(|it| it.beside.rewrites.is_empty());
-        let phase = if is_complete { Phase::Complete } else { Phase::LateWrites };
-        *search = ExpirySearch { phase, ..ExpirySearch::default() };
-        is_complete
+        for (db, name, change) in writes {
+            self.take_late_write(slots, &late, Effect { key: Key { db, name: &name }, change }, false);
+        }
+        None
     }
 
     /// Of batches that have left the log, only the changed keys tell.
@@ -151,7 +227,9 @@ impl Dataset {
             }
             if is_certain {
                 let merging = theirs.state.versions.values(key).first().map(|(.., value)| value.merging);
-                self.write_before(key, by, uniting(merging));
+                let knew =
+                    self.shared_of(slots).map(|own| own.state.ledger.knew(by.writer)).unwrap_or_default();
+                self.write_before(key, (by, &knew), uniting(merging));
             }
         }
     }
@@ -167,26 +245,43 @@ impl Dataset {
     }
 
     /// The write gets the time of the newest value that it repeats, and one before that of the delete. So later values win.
-    fn write_before(&mut self, key: Key<'_>, delete: Version, merging: Merging) {
+    fn write_before(&mut self, key: Key<'_>, delete: (Version, &VersionVector), merging: Merging) {
         self.seal_batch();
         self.select_range_of(key);
         if let Some(mut author) = self.author() {
             let values = author.shared.state.versions.values(key);
             let newest = values.iter().map(|(.., value)| value.version.unix_ms).max();
-            author.now_ms = newest.unwrap_or(Version::LONG_AGO_MS).min(delete.unix_ms.saturating_sub(1));
+            author.now_ms = newest.unwrap_or(Version::LONG_AGO_MS).min(delete.0.unix_ms.saturating_sub(1));
             author.begin_rewrite(key, delete);
             author.write_again(key, merging);
         }
         self.seal_batch();
     }
 
-    /// Whether this site has given the key a time that still runs, and that the author of `delete` had not seen.
+    /// Whether this site has given the key of `delete` a time that still runs, and that the author of `delete` had not seen.
     fn has_prolonged(&self, slots: SlotRange, key: Key<'_>, delete: (Version, &VersionVector)) -> bool {
-        let Some(Shared { state, home, .. }) = self.shared_of(slots) else { return false };
-        let is_own = |by: Version| state.ledger.site_of(by.writer).is_none_or(|site| site == home);
-        state.versions.is_prolonged(key, delete, is_own)
+        let Some(own @ Shared { state, .. }) = self.shared_of(slots) else { return false };
+        state.versions.is_prolonged(key, delete, |by| own.is_home_of(by))
             && key.db < self.keyspace.databases()
             && self.keyspace.db(key.db).contains(key.name)
             && !self.has_expired(key)
+            && (self.has_stable_elements(state, key) || {
+                let mut is_same_key = false;
+                state.versions.for_each_element(key, |_, _, it| is_same_key |= it.is_partly_known(delete.1));
+                is_same_key
+            })
+    }
+
+    /// Whether the key has elements without versions, which every site has seen.
+    fn has_stable_elements(&self, state: &State, key: Key<'_>) -> bool {
+        let Some(entry) = self.keyspace.db(key.db).lookup(key.name) else { return false };
+        let (shown, mut unstable) = (kind_of(entry), 0);
+        state.versions.for_each_element(key, |kind, name, element| {
+            let is_counted = kind == shown && (kind != Kind::Stream || name.first() == Some(&ENTRY));
+            unstable += usize::from(is_counted && !element.values.is_empty());
+        });
+        let list_len = || entry.collection::<List>().map(|list| list.len());
+        let len = entry.collection::<Stream>().map(|stream| stream.len() as usize).or_else(list_len);
+        len.unwrap_or_else(|| len_of(entry)) > unstable
     }
 }

@@ -182,7 +182,7 @@ impl Dataset {
             || self.keep_keys_prolonged_beside(
                 slots,
                 (&received.shared, &received.data),
-                &mut progress.expiries,
+                (&mut progress.expiries, *recovery == Recovery::Merge),
             ) && self.site_mut().losses.are_kept();
         let mut changes = Changes::to(received, &mut progress.reconciled, find);
         changes.bytes_max = SLICE_BYTES.max(progress.run_bytes);
@@ -200,6 +200,7 @@ impl Dataset {
             copy.changes.push(record.to_words().1);
             self.propagate_record(slots, &record);
         }
+        copy.late.append(&mut progress.expiries.late);
         self.site_mut().range_mut(slots).expect("it was there above").copy = copy;
         Ok(is_complete?.then(|| self.next_installing_record(slots)))
     }

@@ -9,9 +9,9 @@ use squall_store::Slot;
 use super::copy::IncomingCopy;
 use super::definitions::Definitions;
 use super::eviction::Evictions;
-use super::late_writes::Rewrites;
 use super::list_ids::ListIds;
 use super::losses::Losses;
+use super::rewrites::Rewrites;
 use crate::Dataset;
 use crate::error::READONLY;
 

@@ -30,6 +30,7 @@ mod settings;
 mod shared_settings;
 mod site_caches;
 mod site_clusters;
+mod site_expiry;
 mod site_files;
 mod site_limits;
 mod site_losses;

@@ -8,7 +8,7 @@ use crate::site_limits::{figure, late_reply, limited, reconcile, repeat};
 use crate::sites::{assert_at_rest, assert_says, heal, say, sites, start, start_as};
 
 /// Feeds the file of a site to the plain server `C`, and returns the end of each name there with the reply to `read`.
-fn lost_values(mesh: &mut Mesh, at: usize, read: impl Fn(&str) -> &'static str) -> Vec<String> {
+pub fn lost_values(mesh: &mut Mesh, at: usize, read: impl Fn(&str) -> &'static str) -> Vec<String> {
     let file = mesh.servers[at].disk.files[LOST_VALUES_FILE].clone();
     mesh.send_raw(C, &file);
     mesh.run(seconds(1));
@@ -139,28 +139,6 @@ fn a_rebase_edits_no_other_item_and_keeps_what_it_replaces() {
 }
 
 #[test]
-fn a_prolonged_key_that_expires_on_the_word_of_a_second_primary_comes_back() {
-    let mesh = &mut sites(2);
-    start_as(mesh, C, "nyc", &[A]);
-    say(mesh, C, &format!("REPLICAOF host {}", port(B)));
-    heal(mesh);
-    say(mesh, A, "SET session v EX 3; SET reused old EX 3");
-    mesh.run(seconds(1));
-    mesh.isolate(C);
-    say(mesh, C, "REPLICAOF NO ONE; EXPIRE session 600; PERSIST reused");
-    start(mesh, B, 2);
-    mesh.run(seconds(5));
-    assert_eq!(say(mesh, A, "DBSIZE"), "0");
-    say(mesh, A, "SET reused new");
-    mesh.isolate(B);
-    say(mesh, A, &format!("CONFIG SET site-peers nyc=host:{}", port(C)));
-    mesh.servers[C].isolated = false;
-    mesh.run(seconds(8));
-    assert_eq!(say(mesh, A, "MGET session reused"), "v new");
-    assert_at_rest(mesh, &[A, C]);
-}
-
-#[test]
 fn sites_can_refuse_writes_in_place_of_losing_them() {
     let mesh = &mut limited(2);
     [A, B].into_iter().for_each(|at| _ = say(mesh, at, "CONFIG SET site-refuse-writes-at-risk yes"));
@@ -283,194 +261,6 @@ fn a_site_that_stays_paused_piles_up_no_writes_and_is_waited_for_15_seconds() {
     assert_at_rest(mesh, &[A, B]);
 }
 
-/// `A` prolongs keys, which expire at `B`. The site `full` overflows its log before they meet again.
-fn prolong_apart(keys: &[&str], before: &str, expired: &str, full: Option<usize>) -> Mesh {
-    let mut whole = limited(2);
-    let mesh = &mut whole;
-    say(mesh, A, before);
-    keys.iter().for_each(|key| _ = say(mesh, A, &format!("EXPIRE {key} 4")));
-    heal(mesh);
-    mesh.isolate(A);
-    keys.iter().for_each(|key| _ = say(mesh, A, &format!("EXPIRE {key} 600")));
-    mesh.run(seconds(4));
-    say(mesh, B, expired);
-    if let Some(at) = full {
-        repeat(mesh, at, 2_000, "'SET', 'filler', string.rep('x', 1000)");
-    }
-    reconcile(mesh);
-    assert_at_rest(mesh, &[A, B]);
-    whole
-}
-
-#[test]
-fn a_prolonged_key_keeps_its_elements_where_another_site_has_begun_it_anew() {
-    for full in [None, Some(A), Some(B)] {
-        let mesh = &mut prolong_apart(
-            &["h", "l", "n", "p", "j"],
-            r#"HSET h a 1 b 1; RPUSH l a; SET n 10; PFADD p a; JSON.SET j $ {"a":1}"#,
-            r#"HSET h b 2; RPUSH l b; INCR n; PFADD p b; JSON.SET j $ {"b":2}"#,
-            full,
-        );
-        let reads = ["HMGET h a b", "LRANGE l 0 -1", "GET n", "PFCOUNT p", "JSON.OBJLEN j"];
-        assert_eq!(reads.map(|read| say(mesh, B, read)), ["1 2", "a b", "11", "2", "2"], "{full:?}");
-        assert_eq!(figure(mesh, B, "site_reconciled_keys"), 0);
-    }
-}
-
-#[test]
-fn a_prolonged_key_that_a_full_site_has_deleted_comes_back() {
-    for full in [None, Some(A), Some(B)] {
-        let frees = "CONFIG SET maxmemory 1; SET other 1; CONFIG SET maxmemory 0";
-        let mesh = &mut prolong_apart(&["session"], "SET session v", frees, full);
-        assert_eq!(
-            [say(mesh, B, "GET session"), mesh.info(B, "site_reconciled_keys")],
-            ["v", "1"],
-            "{full:?}"
-        );
-    }
-}
-
-#[test]
-fn a_prolonged_key_comes_back_although_its_first_site_has_heard_of_the_expiry() {
-    for (first, full) in [(A, C), (C, A)] {
-        let mesh = &mut sites(3);
-        say(mesh, first, "SET session v EX 3");
-        mesh.isolate(B);
-        say(mesh, B, "EXPIRE session 600");
-        mesh.run(seconds(4));
-        say(mesh, full, "CONFIG SET maxmemory 1; SET other 1; CONFIG SET maxmemory 0");
-        mesh.run(seconds(1));
-        mesh.isolate(full);
-        mesh.servers[B].isolated = false;
-        mesh.run(seconds(4));
-        reconcile(mesh);
-        assert_eq!(say(mesh, A, "GET session"), "v", "{first}");
-        assert_at_rest(mesh, &[A, B, C]);
-    }
-}
-
-/// `A` prolongs `k`, `B` finds it expired and begins it anew, and `A` writes it again. The write `late` of `C` is on its way.
-fn rewrite_without(before: &str, late: &str, anew: &str) -> Mesh {
-    let mut whole = limited(3);
-    let mesh = &mut whole;
-    say(mesh, A, &format!("{before}; EXPIRE k 4"));
-    heal(mesh);
-    [A, C].into_iter().for_each(|at| mesh.isolate(at));
-    say(mesh, A, "EXPIRE k 600");
-    say(mesh, C, late);
-    mesh.run(seconds(4));
-    say(mesh, B, anew);
-    mesh.servers[A].isolated = false;
-    mesh.run(seconds(2));
-    whole
-}
-
-/// Heals the partition, and returns the late writes that `A` has kept of one key.
-fn late_writes(mesh: &mut Mesh) -> String {
-    reconcile(mesh);
-    assert_at_rest(mesh, &[A, B, C]);
-    assert_eq!([A, B, C].map(|at| figure(mesh, at, "site_reconciled_keys")), [1; 3]);
-    lost_values(mesh, A, |_| "LRANGE @ 0 -1").concat()
-}
-
-#[test]
-fn late_increments_reach_a_prolonged_key_that_was_written_again() {
-    for (add, read) in
-        [("INCRBY k #", "GET k"), ("HINCRBY k f #", "HGET k f"), ("ZINCRBY k # m", "ZSCORE k m")]
-    {
-        let [before, late, anew, after] = ["1", "10", "100", "1000"].map(|amount| add.replace('#', amount));
-        for (also, first_to_meet) in [("", A), ("", B), ("; EXPIRE k 600", A), ("; EXPIRE k 600", B)] {
-            let mesh = &mut rewrite_without(&before, &format!("{late}; {late}{also}"), &anew);
-            mesh.isolate(A + B - first_to_meet);
-            say(mesh, A, &after);
-            mesh.servers[C].isolated = false;
-            mesh.run(seconds(2));
-            say(mesh, C, &after);
-            reconcile(mesh);
-            let result = [say(mesh, B, read), mesh.info(B, "site_reconciled_keys")];
-            assert_eq!(result, ["2121", "0"], "{add}{also} {first_to_meet}");
-            assert_at_rest(mesh, &[A, B, C]);
-        }
-    }
-}
-
-#[test]
-fn a_late_set_or_delete_replaces_the_old_part_of_a_counter() {
-    for (late, sum) in [("SET k 20 KEEPTTL; INCR k", "121"), ("INCR k; DEL k; FLUSHALL", "100")] {
-        let mesh = &mut rewrite_without("SET k 5", late, "INCRBY k 100");
-        reconcile(mesh);
-        assert_eq!([say(mesh, B, "GET k"), mesh.info(B, "site_reconciled_keys")], [sum, "0"]);
-        assert_at_rest(mesh, &[A, B, C]);
-    }
-}
-
-#[test]
-fn other_late_writes_of_a_prolonged_key_are_counted_and_kept() {
-    for (before, late, anew, kept) in [
-        ("HSET k a 1 b 1", "HSET k a 2 new 1; HDEL k b", "HSET k c 1", "delete b "),
-        ("SADD k a", "DEL k", "SADD k b", "delete  "),
-        ("SADD k a", "FLUSHALL", "SADD k b", "delete  "),
-        ("SET k 1", "INCRBYFLOAT k 0.5", "INCR k", "add  0.5"),
-        ("SET k 1.5", "", "INCRBYFLOAT k 0.25", "add  0.25"),
-        (r#"JSON.SET k $ {"n":[1]}"#, "JSON.NUMINCRBY k $.n[0] 2", "JSON.SET k $ {}", "add .n[-1] 2"),
-    ] {
-        assert_eq!(late_writes(&mut rewrite_without(before, late, anew)), format!("late:k {kept}"));
-    }
-}
-
-#[test]
-fn late_increments_are_kept_after_a_restart() {
-    for command in ["PING", "BGREWRITEAOF"] {
-        let mesh = &mut rewrite_without("SET k 1", "INCRBY k 10", "INCR k");
-        say(mesh, A, command);
-        mesh.run(seconds(1));
-        start(mesh, A, 3);
-        assert_eq!(late_writes(mesh), "late:k add  10");
-    }
-}
-
-#[test]
-fn late_increments_that_come_with_a_full_sync_are_counted() {
-    for is_logged in [false, true] {
-        let mesh = &mut limited(2);
-        say(mesh, A, "SET k 1 EX 20");
-        heal(mesh);
-        mesh.isolate(A);
-        say(mesh, A, "EXPIRE k 600");
-        let overflow = |mesh: &mut Mesh| repeat(mesh, B, 2_000, "'SET', 'filler', string.rep('x', 1000)");
-        overflow(mesh);
-        say(mesh, B, "INCRBY k 10");
-        mesh.run(seconds(20));
-        say(mesh, B, "INCR k");
-        if !is_logged {
-            overflow(mesh);
-        }
-        reconcile(mesh);
-        assert_eq!(figure(mesh, B, "site_reconciled_keys"), 1);
-        let kept = lost_values(mesh, A, |_| "LRANGE @ 0 -1").concat();
-        assert_eq!(kept, if is_logged { "late:k add  10" } else { "" });
-        assert_at_rest(mesh, &[A, B]);
-    }
-}
-
-#[test]
-fn a_key_that_has_expired_does_not_take_a_later_one_of_its_name() {
-    for full in [None, Some(A), Some(B)] {
-        let mesh = &mut limited(2);
-        mesh.isolate(A);
-        let writes = r#"INCR n; HSET h @ 1; RPUSH l @; JSON.SET j $ {"@":1}"#;
-        say(mesh, A, &writes.replace('@', "old"));
-        say(mesh, A, "EXPIRE n 1; EXPIRE h 1; EXPIRE l 1; EXPIRE j 1");
-        mesh.run(seconds(2));
-        say(mesh, B, &writes.replace('@', "new"));
-        full.into_iter().for_each(|at| repeat(mesh, at, 2_000, "'SET', 'filler', string.rep('x', 1000)"));
-        reconcile(mesh);
-        let reads = ["GET n", "HKEYS h", "LRANGE l 0 -1", "JSON.OBJKEYS j", "TTL h"];
-        assert_eq!(reads.map(|read| say(mesh, A, read)), ["1", "new", "new", "new", "-1"], "{full:?}");
-        assert_at_rest(mesh, &[A, B]);
-    }
-}
-
 #[test]
 fn a_site_that_refuses_writes_keeps_a_request_that_passes_the_limit() {
     let edits = "for n = 1, 9000 do redis.call('ZINCRBY', 'z', 0.1, 'm') end";
@@ -521,16 +311,6 @@ fn a_backup_merges_from_the_backlog_a_second_time() {
     }
     assert_eq!([say(mesh, A, "MGET k0 k1"), mesh.info(A, "site_reconciled_keys")], ["new new", "0"]);
     assert_at_rest(mesh, &[A, B]);
-}
-
-#[test]
-fn a_value_that_leaves_the_file_leaves_its_name() {
-    let mesh = &mut rewrite_without("SADD k a", "DEL k", "SADD k b");
-    let old = format!("*3\r\n$5\r\nRPUSH\r\n$3\r\nold\r\n$1048540\r\n{}\r\n", "x".repeat(1_048_540));
-    mesh.servers[A].disk.files.insert(LOST_VALUES_FILE.to_owned(), old.repeat(32).into());
-    reconcile(mesh);
-    let file = &mesh.servers[A].disk.files[LOST_VALUES_FILE];
-    assert!(file.len() < 32 << 20 && file.starts_with(b"*2\r\n$4\r\nECHO\r\n$3\r\nold\r\n*3"));
 }
 
 #[test]
@@ -587,25 +367,4 @@ fn equal_appends_are_counted_by_a_reconciliation() {
         assert_eq!(figure(mesh, A, "site_reconciled_keys"), 2, "{writers:?}");
         assert_at_rest(mesh, &[A, B, C]);
     }
-}
-
-#[test]
-fn a_site_that_refuses_writes_begins_no_key_anew_that_may_be_prolonged() {
-    let mesh = &mut sites(2);
-    say(mesh, B, "CONFIG SET site-refuse-writes-at-risk yes; SET n 5 PX 5");
-    mesh.run(Nanos::from_millis(6));
-    assert_eq!(mesh.try_call(B, &["INCR", "n"]), None);
-    mesh.run(seconds(1));
-    assert_eq!(late_reply(mesh, B), "1");
-    say(mesh, B, "SET k 1.5 EX 2; SET other 1 EX 2");
-    mesh.run(seconds(1));
-    mesh.isolate(A);
-    say(mesh, A, "EXPIRE k 600");
-    mesh.run(seconds(5));
-    for write in ["INCR k", "EVAL redis.call('INCR','n') 1 k", "EVAL redis.call('INCR','k') 0"] {
-        assert_says(mesh, B, write, "MASTERDOWN This key has expired here");
-    }
-    assert_eq!(say(mesh, B, "SET other 2; MGET n k other"), "1 nil 2");
-    heal(mesh);
-    assert_eq!([say(mesh, B, "INCRBYFLOAT k 1"), mesh.info(B, "site_reconciled_keys")], ["2.5", "0"]);
 }

@@ -98,8 +98,13 @@ fn knows_any<'v>(knew: &VersionVector, mut values: impl Iterator<Item = &'v Valu
 }
 
 impl Element {
+    /// The batches of its edits that are not stable, and maybe of earlier ones.
+    pub fn edited_by(&self) -> VersionVector {
+        self.edits.as_ref().map(|edits| edits.seen.clone()).unwrap_or_default()
+    }
+
     /// An edit of this site, which has seen everything here.
-    pub fn note_edit(&mut self, bytes: &[u8], mark: Mark) {
+    pub(super) fn note_edit(&mut self, bytes: &[u8], mark: Mark) {
         let Some(edit) = Edit::read(bytes) else { return };
         if let ([], Operation::Increment { from, .. }) = (&edit.path[..], edit.operation) {
             self.hold(|| Some(Content::of_score(from.to_f64())));
@@ -120,7 +125,7 @@ impl Element {
     }
 
     /// False if the edit is void or hidden. `is_shown`: the store has the element, and has to show the result.
-    pub fn merge_edit<S: Store>(
+    pub(super) fn merge_edit<S: Store>(
         &mut self,
         (bytes, mark, knew): (&[u8], Mark, &VersionVector),
         stored: &mut Stored<'_, S>,
@@ -149,7 +154,12 @@ impl Element {
     }
 
     /// Shows a step. It comes before all edits that its author had not seen.
-    pub fn merge_step<S: Store>(&mut self, step: Step, knew: &VersionVector, stored: &mut Stored<'_, S>) {
+    pub(super) fn merge_step<S: Store>(
+        &mut self,
+        step: Step,
+        knew: &VersionVector,
+        stored: &mut Stored<'_, S>,
+    ) {
         match (step, self.edits.as_mut().map(|edits| (edits.root.sum(), &mut edits.patches))) {
             (_, Some((_, patches))) if !patches.is_empty() => {
                 stored.store.edit_string(stored.key, |string| {
@@ -169,14 +179,14 @@ impl Element {
     }
 
     /// The store has the element no more.
-    pub fn hide(&mut self) {
+    pub(super) fn hide(&mut self) {
         if let Some(edits) = &mut self.edits {
             (edits.root, edits.patches, edits.remains, edits.emptied) = Default::default();
         }
     }
 
     /// Shows the values, and merges their edits into them.
-    pub fn show<S: Store>(&mut self, stored: &mut Stored<'_, S>) {
+    pub(super) fn show<S: Store>(&mut self, stored: &mut Stored<'_, S>) {
         self.hold(|| stored.store.get(stored.key, stored.name));
         let Some(content) = self.shown(stored.store) else { return };
         stored.store.put(stored.key, stored.kind, stored.name, &content);
@@ -194,20 +204,20 @@ impl Element {
     }
 
     /// Forgets the edits whose values are gone.
-    pub fn drop_void_edits(&mut self) {
+    pub(super) fn drop_void_edits(&mut self) {
         if let Some(edits) = &mut self.edits {
             edits.log.retain(|logged| knows_any(&logged.knew, self.values.iter()));
         }
         self.edits.take_if(|edits| edits.log.is_empty());
     }
 
-    pub fn drop_values(&mut self) {
+    pub(super) fn drop_values(&mut self) {
         self.values = Vec::new();
         self.edits.iter_mut().for_each(|edits| (edits.log, edits.orphans) = (Vec::new(), None));
     }
 
     /// Drops the versions of the periods up to `period`. False if none is left.
-    pub fn drop_until(&mut self, period: u64) -> bool {
+    pub(super) fn drop_until(&mut self, period: u64) -> bool {
         if self.period <= period {
             self.drop_values();
         }

@@ -18,26 +18,26 @@ pub struct Value {
 }
 
 #[derive(Clone, Debug, Default)]
-pub(super) struct Element {
+pub struct Element {
     /// When a value came or went last.
-    pub period: u64,
+    pub(super) period: u64,
     /// None if only edits are not stable.
     pub values: Vec<Value>,
-    pub edits: Option<Box<Edits>>,
+    pub(super) edits: Option<Box<Edits>>,
 }
 
 impl Element {
     /// An element with one value, which the store has.
-    pub fn of(version: Version, merging: Merging, period: u64) -> Element {
+    pub(super) fn of(version: Version, merging: Merging, period: u64) -> Element {
         Element { period, values: vec![Value { version, merging, content: None }], edits: None }
     }
 
-    pub fn is_empty(&self) -> bool {
+    pub(super) fn is_empty(&self) -> bool {
         self.values.is_empty() && self.edits.is_none()
     }
 
     /// Whether each value holds its content.
-    pub fn is_held(&self) -> bool {
+    pub(super) fn is_held(&self) -> bool {
         self.values.iter().all(|value| value.content.is_some())
     }
 
@@ -46,14 +46,16 @@ impl Element {
         let main = self.main().map(|main| (main.version, main.merging));
         self.values.iter().filter(move |value| {
             main.is_some_and(|(version, merging)| match merging {
-                Merging::Newest => value.version == version || value.merging == Merging::Counter,
+                Merging::Newest | Merging::Decimal => {
+                    value.version == version || value.merging == Merging::Counter
+                }
                 _ => value.merging == merging,
             })
         })
     }
 
     /// The value that is shown, and on which steps count: the newest that was put, or else the newest counter.
-    pub fn main(&self) -> Option<&Value> {
+    pub(super) fn main(&self) -> Option<&Value> {
         self.values.iter().max_by_key(|value| (value.merging != Merging::Counter, value.version))
     }
 
@@ -63,13 +65,13 @@ impl Element {
     }
 
     /// The same without regard to edits.
-    pub fn carrier_of(&self, step: Step) -> Option<Version> {
+    pub(super) fn carrier_of(&self, step: Step) -> Option<Version> {
         let Some(main) = self.main() else { return Some(Version::STABLE) };
         let is_long = main.content.as_ref().is_some_and(|it| it.bytes.len() > Step::NUMBER_BYTES_MAX);
         let carries_over = match (step, main.merging) {
-            (Step::Add(_), Merging::Newest | Merging::Counter) => true,
+            (Step::Add(_), Merging::Newest) => true,
             (Step::AddDecimal(_), Merging::Newest) => self.shown_values().count() == 1,
-            (Step::AddDecimal(_), Merging::Counter) => true,
+            (Step::Add(_) | Step::AddDecimal(_), Merging::Counter | Merging::Decimal) => true,
             (Step::SetBit(_), Merging::Newest | Merging::Bits) => is_long,
             _ => false,
         };
@@ -85,7 +87,7 @@ impl Element {
     }
 
     /// Takes a step on the value with the version `on`. False if that value is gone.
-    pub fn take_step(&mut self, on: Version, step: Step) -> bool {
+    pub(super) fn take_step(&mut self, on: Version, step: Step) -> bool {
         let Some(value) = self.values.iter_mut().find(|value| value.version == on) else { return false };
         if let Some(content) = &mut value.content {
             content.take_step(step);
@@ -98,17 +100,17 @@ impl Element {
         self.values.is_empty() || self.values.iter().any(|value| knew.has(value.version))
     }
 
-    pub fn is_known_to(&self, author: Author<'_>) -> bool {
+    pub(super) fn is_known_to(&self, author: Author<'_>) -> bool {
         self.values.iter().all(|value| author.knew.has(value.version))
     }
 
-    pub fn remove_seen(&mut self, author: Author<'_>) {
+    pub(super) fn remove_seen(&mut self, author: Author<'_>) {
         self.values.retain(|value| !author.knew.has(value.version));
         self.drop_void_edits();
     }
 
     /// Takes the content that the store has, before the store shows something else.
-    pub fn hold(&mut self, stored: impl FnOnce() -> Option<Content>) {
+    pub(super) fn hold(&mut self, stored: impl FnOnce() -> Option<Content>) {
         if let [Value { content: content @ None, .. }] = &mut self.values[..] {
             *content = stored().map(Box::new);
             self.edits
@@ -120,7 +122,7 @@ impl Element {
 
     /// The author has dropped the versions of the values that it had seen, and has made one value of them. Does the
     /// same, and returns the version that stands for them.
-    pub fn fold_seen(&mut self, author: Author<'_>, store: &impl Store) -> Option<Version> {
+    pub(super) fn fold_seen(&mut self, author: Author<'_>, store: &impl Store) -> Option<Version> {
         let values = self.values.extract_if(.., |value| author.knew.has(value.version)).collect();
         let seen = Element { period: self.period, values, edits: None };
         let &Value { version, merging, .. } = seen.main()?;
@@ -129,7 +131,7 @@ impl Element {
     }
 
     /// What a client sees. `None` if there is no value, or if the store has the only one.
-    pub fn shown(&self, store: &impl Store) -> Option<Content> {
+    pub(super) fn shown(&self, store: &impl Store) -> Option<Content> {
         let main = self.main()?;
         let mut shown = Content::clone(main.content.as_ref()?);
         let mut others: Vec<&Value> = self.shown_values().filter(|it| it.version != main.version).collect();
@@ -137,7 +139,7 @@ impl Element {
         let others = others.iter().filter_map(|value| value.content.as_deref());
         match main.merging {
             Merging::Newest if shown.number().is_none() => {}
-            Merging::Newest | Merging::Counter => {
+            Merging::Newest | Merging::Counter | Merging::Decimal => {
                 for step in others.filter_map(Content::as_step) {
                     shown.take_step(step);
                 }
@@ -161,7 +163,7 @@ impl Element {
         Some(shown)
     }
 
-    pub fn write(&self, out: &mut Vec<u8>) {
+    pub(super) fn write(&self, out: &mut Vec<u8>) {
         out.number(self.period);
         out.list(&self.values, |out, value| {
             value.version.write(out);
@@ -173,7 +175,7 @@ impl Element {
         });
     }
 
-    pub fn read(from: &mut Reader<'_>) -> Option<Element> {
+    pub(super) fn read(from: &mut Reader<'_>) -> Option<Element> {
         let content = |from: &mut Reader<'_>| {
             Some(Box::new(Content { bytes: from.string()?.to_vec(), expires: from.time()? }))
         };

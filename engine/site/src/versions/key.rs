@@ -103,10 +103,7 @@ impl KeyVersions {
     /// Whether it has an expiry time that an author had not seen, that is later than the author's clock, and that `counts`.
     pub fn is_prolonged(&self, author: Author<'_>, counts: impl Fn(Version) -> bool) -> bool {
         let is_later = |time: &Option<u64>| time.is_none_or(|time| time > author.version.unix_ms);
-        let is_same_key =
-            self.elements.is_empty() || self.elements.values().any(|it| it.is_partly_known(author.knew));
-        is_same_key
-            && self.times.iter().any(|(by, time)| !author.knew.has(*by) && is_later(time) && counts(*by))
+        self.times.iter().any(|(by, time)| !author.knew.has(*by) && is_later(time) && counts(*by))
     }
 
     /// The first period whose end drops something.

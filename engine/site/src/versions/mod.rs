@@ -30,8 +30,7 @@ use foldhash::fast::FixedState;
 use squall_base::allocation::{allocation_bytes, arc_bytes, box_bytes, btree_bytes};
 
 use self::edits::Stored;
-use self::element::Element;
-pub use self::element::Value;
+pub use self::element::{Element, Value};
 use self::key::{KeyVersions, Merge};
 pub use self::name::Name;
 use crate::codec::{Put, Reader, piece};
@@ -295,15 +294,21 @@ impl Versions {
         self.find(key).and_then(|form| form.with_element(kind, element, Element::is_held)).unwrap_or(true)
     }
 
-    /// Looks at the values that an element shows. `None` if it has no versions.
-    pub fn with_shown_values<R>(
+    /// Looks at an element. `None` if it has no versions.
+    pub fn with_element<R>(
         &self,
         key: Key<'_>,
         kind: Kind,
-        element: &[u8],
-        look: impl FnOnce(&[&Value]) -> R,
+        name: &[u8],
+        look: impl FnOnce(&Element) -> R,
     ) -> Option<R> {
-        self.find(key)?.with_element(kind, element, |it| look(&it.shown_values().collect::<Vec<_>>()))
+        self.find(key)?.with_element(kind, name, look)
+    }
+
+    /// Looks at all elements of a key that have versions.
+    pub fn for_each_element(&self, key: Key<'_>, mut look: impl FnMut(Kind, &[u8], &Element)) {
+        let versions = self.find(key).cloned().map(Form::into_general).unwrap_or_default();
+        versions.elements.iter().for_each(|((kind, name), element)| look(*kind, name, element));
     }
 
     /// Whether an author has seen any value of an element that the store has.

@@ -29,7 +29,7 @@ impl Element {
 
     /// The orphans once an author has created the key. `None` unless that follows an emptied value: a delete leaves no
     /// versions. Without `knew`, the author is this site.
-    pub fn orphans_after_creation(&mut self, knew: Option<&VersionVector>) -> Option<Orphans> {
+    pub(super) fn orphans_after_creation(&mut self, knew: Option<&VersionVector>) -> Option<Orphans> {
         let earlier = self.edits.as_mut().and_then(|edits| edits.orphans.take());
         if self.is_empty() || knew.is_some_and(|knew| !self.is_partly_known(knew)) {
             return earlier;
@@ -40,7 +40,7 @@ impl Element {
         Some(orphans)
     }
 
-    pub fn keep_orphans(&mut self, orphans: Option<Orphans>) {
+    pub(super) fn keep_orphans(&mut self, orphans: Option<Orphans>) {
         if orphans.is_some() {
             self.edits.get_or_insert_default().orphans = orphans;
         }

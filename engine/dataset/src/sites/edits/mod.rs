@@ -10,7 +10,7 @@ mod vector_set;
 use squall_config::EventClass;
 use squall_site::{Edit, Key, Kind, Operation, Patch, Segment};
 use squall_store::document::Document;
-use squall_store::probabilistic::BloomFilter;
+use squall_store::probabilistic::{BloomFilter, CountMinSketch};
 use squall_store::rdb::{self, VersionSeries};
 use squall_store::time_series::TimeSeries;
 use squall_store::{Array, Collection, DataType, EncodingLimits, Entry, ModuleType, Value, VectorSet};
@@ -252,6 +252,11 @@ pub(super) fn blank_of(entry: &Entry) -> Option<Vec<u8>> {
     Some(dump(entry.collection::<BloomFilter>()?.blank().into_value()))
 }
 
+fn has_items(value: &mut Value) -> bool {
+    BloomFilter::downcast_mut(value).is_some_and(|filter| filter.items() > 0)
+        || CountMinSketch::downcast_mut(value).is_some_and(|sketch| sketch.total() > 0)
+}
+
 /// Adds to the first of concurrent values what only the others have.
 pub(super) fn unite(payloads: &[&[u8]], limits: &EncodingLimits) -> Option<Vec<u8>> {
     let mut values = payloads.iter().filter_map(|payload| rdb::restore(payload, limits).ok());
@@ -261,7 +266,11 @@ pub(super) fn unite(payloads: &[&[u8]], limits: &EncodingLimits) -> Option<Vec<u
         Type::Series => |to: &mut _, from| unite_as(to, from, series::unite),
         Type::VectorSet => |to: &mut _, from| unite_as(to, from, vector_set::unite),
         Type::Array => |to: &mut _, from| unite_as(to, from, array::unite),
-        Type::Bloom | Type::CountMin => return None,
+        // They begin blank, and their items are edits. Only one that was written again has some of its own.
+        Type::Bloom | Type::CountMin => {
+            let mut all = [united].into_iter().chain(values);
+            return all.find_map(|mut value| has_items(&mut value).then(|| dump(value)));
+        }
     };
     values.for_each(|other| add(&mut united, other));
     Some(dump(united))

@@ -1,0 +1,417 @@
+//! Keys that expire at one site while another one prolongs them, and the writes that are on their way meanwhile.
+
+use squall_clock::Nanos;
+use squall_node::LOST_VALUES_FILE;
+
+use crate::mesh::{A, B, C, Mesh, port, seconds};
+use crate::site_limits::{figure, late_reply, limited, reconcile, repeat};
+use crate::site_losses::lost_values;
+use crate::sites::{assert_at_rest, assert_says, heal, say, sites, start, start_as};
+
+#[test]
+fn a_prolonged_key_that_expires_on_the_word_of_a_second_primary_comes_back() {
+    let mesh = &mut sites(2);
+    start_as(mesh, C, "nyc", &[A]);
+    say(mesh, C, &format!("REPLICAOF host {}", port(B)));
+    heal(mesh);
+    say(mesh, A, "SET session v EX 3; SET reused old EX 3");
+    mesh.run(seconds(1));
+    mesh.isolate(C);
+    say(mesh, C, "REPLICAOF NO ONE; EXPIRE session 600; PERSIST reused");
+    start(mesh, B, 2);
+    mesh.run(seconds(5));
+    assert_eq!(say(mesh, A, "DBSIZE"), "0");
+    say(mesh, A, "SET reused new");
+    mesh.isolate(B);
+    say(mesh, A, &format!("CONFIG SET site-peers nyc=host:{}", port(C)));
+    mesh.servers[C].isolated = false;
+    mesh.run(seconds(8));
+    assert_eq!(say(mesh, A, "MGET session reused"), "v new");
+    assert_at_rest(mesh, &[A, C]);
+}
+
+/// `A` prolongs keys, which expire at `B`. The site `full` overflows its log before they meet again.
+fn prolong_apart(keys: &[&str], before: &str, expired: &str, full: Option<usize>) -> Mesh {
+    let mut whole = limited(2);
+    let mesh = &mut whole;
+    say(mesh, A, before);
+    keys.iter().for_each(|key| _ = say(mesh, A, &format!("EXPIRE {key} 4")));
+    heal(mesh);
+    mesh.isolate(A);
+    keys.iter().for_each(|key| _ = say(mesh, A, &format!("EXPIRE {key} 600")));
+    mesh.run(seconds(4));
+    say(mesh, B, expired);
+    if let Some(at) = full {
+        repeat(mesh, at, 2_000, "'SET', 'filler', string.rep('x', 1000)");
+    }
+    reconcile(mesh);
+    assert_at_rest(mesh, &[A, B]);
+    whole
+}
+
+#[test]
+fn a_prolonged_key_keeps_its_elements_where_another_site_has_begun_it_anew() {
+    for full in [None, Some(A), Some(B)] {
+        let mesh = &mut prolong_apart(
+            &["h", "l", "n", "p", "j"],
+            r#"HSET h a 1 b 1; RPUSH l a; SET n 10; PFADD p a; JSON.SET j $ {"a":1}"#,
+            r#"HSET h b 2; RPUSH l b; INCR n; PFADD p b; JSON.SET j $ {"b":2}"#,
+            full,
+        );
+        let reads = ["HMGET h a b", "LRANGE l 0 -1", "GET n", "PFCOUNT p", "JSON.OBJLEN j"];
+        assert_eq!(reads.map(|read| say(mesh, B, read)), ["1 2", "a b", "11", "2", "2"], "{full:?}");
+        assert_eq!(figure(mesh, B, "site_reconciled_keys"), 0);
+    }
+}
+
+#[test]
+fn a_prolonged_key_that_a_full_site_has_deleted_comes_back() {
+    for full in [None, Some(A), Some(B)] {
+        let frees = "CONFIG SET maxmemory 1; SET other 1; CONFIG SET maxmemory 0";
+        let mesh = &mut prolong_apart(&["session"], "SET session v", frees, full);
+        assert_eq!(
+            [say(mesh, B, "GET session"), mesh.info(B, "site_reconciled_keys")],
+            ["v", "1"],
+            "{full:?}"
+        );
+    }
+}
+
+#[test]
+fn a_prolonged_key_comes_back_although_its_first_site_has_heard_of_the_expiry() {
+    for (first, full) in [(A, C), (C, A)] {
+        let mesh = &mut sites(3);
+        say(mesh, first, "SET session v EX 3");
+        mesh.isolate(B);
+        say(mesh, B, "EXPIRE session 600");
+        mesh.run(seconds(4));
+        say(mesh, full, "CONFIG SET maxmemory 1; SET other 1; CONFIG SET maxmemory 0");
+        mesh.run(seconds(1));
+        mesh.isolate(full);
+        mesh.servers[B].isolated = false;
+        mesh.run(seconds(4));
+        reconcile(mesh);
+        assert_eq!(say(mesh, A, "GET session"), "v", "{first}");
+        assert_at_rest(mesh, &[A, B, C]);
+    }
+}
+
+/// `A` prolongs `k`, `B` finds it expired and begins it anew, and `A` writes it again. The write `late` of `C` is on its way.
+fn rewrite_without(before: &str, late: &str, anew: &str) -> Mesh {
+    rewrite_with(before, late, "PING", anew)
+}
+
+/// Heals the partition, and returns the late writes that `A` has kept of one key.
+fn late_writes(mesh: &mut Mesh) -> String {
+    reconcile(mesh);
+    assert_at_rest(mesh, &[A, B, C]);
+    assert_eq!([A, B, C].map(|at| figure(mesh, at, "site_reconciled_keys")), [1; 3]);
+    lost_values(mesh, A, |_| "LRANGE @ 0 -1").concat()
+}
+
+#[test]
+fn late_increments_reach_a_prolonged_key_that_was_written_again() {
+    for (add, read) in
+        [("INCRBY k #", "GET k"), ("HINCRBY k f #", "HGET k f"), ("ZINCRBY k # m", "ZSCORE k m")]
+    {
+        let [before, late, anew, after] = ["1", "10", "100", "1000"].map(|amount| add.replace('#', amount));
+        for (also, first_to_meet) in [("", A), ("", B), ("; EXPIRE k 600", A), ("; EXPIRE k 600", B)] {
+            let mesh = &mut rewrite_without(&before, &format!("{late}; {late}{also}"), &anew);
+            mesh.isolate(A + B - first_to_meet);
+            say(mesh, A, &after);
+            mesh.servers[C].isolated = false;
+            mesh.run(seconds(2));
+            say(mesh, C, &after);
+            reconcile(mesh);
+            let result = [say(mesh, B, read), mesh.info(B, "site_reconciled_keys")];
+            assert_eq!(result, ["2121", "0"], "{add}{also} {first_to_meet}");
+            assert_at_rest(mesh, &[A, B, C]);
+        }
+    }
+}
+
+#[test]
+fn a_late_set_or_delete_replaces_the_old_part_of_a_counter() {
+    for (late, sum) in [("SET k 20 KEEPTTL; INCR k", "121"), ("INCR k; DEL k; FLUSHALL", "100")] {
+        let mesh = &mut rewrite_without("SET k 5", late, "INCRBY k 100");
+        reconcile(mesh);
+        assert_eq!([say(mesh, B, "GET k"), mesh.info(B, "site_reconciled_keys")], [sum, "0"]);
+        assert_at_rest(mesh, &[A, B, C]);
+    }
+}
+
+/// Heals the partition so that `C` meets one site before the other, and returns the reply to `read`. Nothing is lost.
+fn merged(mesh: &mut Mesh, first_to_meet: usize, read: &str) -> String {
+    mesh.isolate(A + B - first_to_meet);
+    mesh.servers[C].isolated = false;
+    mesh.run(seconds(2));
+    reconcile(mesh);
+    assert_at_rest(mesh, &[A, B, C]);
+    assert_eq!(figure(mesh, A, "site_reconciled_keys"), 0, "{read}");
+    say(mesh, B, read)
+}
+
+#[test]
+fn late_deletes_and_edits_reach_a_prolonged_key_that_was_written_again() {
+    let (document, anew) = (r#"JSON.SET k $ {"n":[1,2],"s":1}"#, r#"JSON.SET k $ {"b":1}"#);
+    for (before, late, anew, read, expected) in [
+        ("HSET k a 1 b 1", "HSET k a 2 new 1; HDEL k b", "HSET k c 1", "HMGET k a b c new", "2 nil 1 1"),
+        ("HSET k a 5 b 1", "HDEL k a", "HINCRBY k a 1", "HMGET k a b", "1 1"),
+        ("SET k 1", "INCRBYFLOAT k 0.5", "INCR k", "GET k", "2.5"),
+        ("SET k 1.5", "", "INCRBYFLOAT k 0.25", "GET k", "1.75"),
+        ("HSET k f 1.5", "HINCRBYFLOAT k f 2", "HINCRBYFLOAT k f 0.25", "HGET k f", "3.75"),
+        ("SET k 1.5", "DEL k", "INCRBYFLOAT k 0.25", "GET k", "0.25"),
+        ("SADD k a", "DEL k", "SADD k b", "SMEMBERS k", "b"),
+        ("SADD k a", "FLUSHALL", "SADD k b", "SMEMBERS k", "b"),
+        (
+            "ZADD k 1 a 2 b",
+            "ZPOPMIN k; ZINCRBY k 0.5 b",
+            "ZADD k 3 c",
+            "ZRANGE k 0 -1 WITHSCORES",
+            "b 2.5 c 3",
+        ),
+        ("RPUSH k a b", "LPOP k; LSET k 0 x", "RPUSH k c", "LRANGE k 0 -1", "x c"),
+        ("XADD k 1-1 f a", "DEL k", "XADD k 2-1 f b", "XRANGE k - +", "2-1 f b"),
+        (
+            document,
+            "JSON.NUMINCRBY k $.n[0] 2; JSON.ARRPOP k $.n; JSON.DEL k $.s",
+            anew,
+            "JSON.GET k",
+            r#"{"b":1,"n":[3]}"#,
+        ),
+        ("TS.ADD k 1 1", "TS.ADD k 2 2", "TS.ADD k 3 3", "TS.RANGE k - +", "1 1 2 2 3 3"),
+        ("BF.ADD k a", "BF.ADD k b", "BF.ADD k c", "BF.MEXISTS k a b c", "1 1 1"),
+        (
+            "CMS.INITBYDIM k 99 3; CMS.INCRBY k a 1",
+            "CMS.INCRBY k a 10",
+            "CMS.INITBYDIM k 99 3; CMS.INCRBY k a 100",
+            "CMS.QUERY k a",
+            "111",
+        ),
+        ("VADD k VALUES 2 1 0 a", "VADD k VALUES 2 0 1 b", "VADD k VALUES 2 1 1 c", "VCARD k", "3"),
+        ("ARSET k 0 a x", "ARSET k 1 b", "ARSET k 2 c", "ARSCAN k 0 9", "0 a 1 b 2 c"),
+        ("PFADD k a", "PFADD k b", "PFADD k c", "PFCOUNT k", "3"),
+        ("SETBIT k 900 1", "SETBIT k 1 1", "SETBIT k 2 1", "BITCOUNT k", "3"),
+        ("SETBIT k 9 1", "SETBIT k 1 1", "SETBIT k 2 1", "BITCOUNT k", "3"),
+    ] {
+        for first_to_meet in [A, B] {
+            assert_eq!(
+                merged(&mut rewrite_without(before, late, anew), first_to_meet, read),
+                expected,
+                "{late}"
+            );
+        }
+    }
+}
+
+/// The same where `A` also makes the write `own`, after `late`.
+fn rewrite_with(before: &str, late: &str, own: &str, anew: &str) -> Mesh {
+    let mut whole = limited(3);
+    let mesh = &mut whole;
+    say(mesh, A, &format!("{before}; EXPIRE k 4"));
+    heal(mesh);
+    [A, C].into_iter().for_each(|at| mesh.isolate(at));
+    say(mesh, C, late);
+    mesh.run(Nanos::from_millis(10));
+    say(mesh, A, &format!("{own}; EXPIRE k 600"));
+    mesh.run(seconds(4));
+    say(mesh, B, anew);
+    mesh.servers[A].isolated = false;
+    mesh.run(seconds(2));
+    whole
+}
+
+#[test]
+fn a_key_that_is_changed_as_it_is_prolonged_keeps_the_writes_of_all_sites() {
+    for (add, count) in [
+        ("HSET k # 1", "HLEN k"),
+        ("HINCRBY k f 1", "HGET k f"),
+        ("SADD k #", "SCARD k"),
+        ("ZADD k 1 #", "ZCARD k"),
+        ("RPUSH k #", "LLEN k"),
+        ("XADD k * f #", "XLEN k"),
+        ("INCR k", "GET k"),
+        ("PFADD k #", "PFCOUNT k"),
+        ("SETBIT k 90# 1", "BITCOUNT k"),
+        ("SETBIT k # 1", "BITCOUNT k"),
+        (r#"JSON.MERGE k $ {"m#":1}"#, "JSON.OBJLEN k"),
+        ("TS.ADD k # 1", "EVAL return#redis.call('TS.RANGE','k','-','+') 0"),
+        ("BF.ADD k #", "BF.CARD k"),
+        ("VADD k VALUES 2 1 # e#", "VCARD k"),
+        ("ARSET k # x", "ARCOUNT k"),
+    ] {
+        let [before, late, own, anew] = ["1", "2", "3", "4"].map(|n| add.replace('#', n));
+        for first_to_meet in [A, B] {
+            let mesh = &mut rewrite_with(&before, &late, &own, &anew);
+            assert_eq!(merged(mesh, first_to_meet, count), "4", "{add}");
+        }
+    }
+}
+
+#[test]
+fn late_writes_change_only_the_values_that_their_site_had() {
+    let late = "HSET k a 2 b 2 f 2; HINCRBY k a 10; HDEL k c f; HINCRBY k d 10";
+    for first_to_meet in [A, B] {
+        let mesh = &mut rewrite_with("HSET k a 1 b 1 c 1 d 1 f 1", late, "HSET k b 3 c 3 d 3", "HSET k e 1");
+        assert_eq!(merged(mesh, first_to_meet, "HMGET k a b c d e f"), "12 3 3 3 1 nil");
+    }
+}
+
+#[test]
+fn a_site_that_learns_of_the_new_key_first_does_not_delete_the_prolonged_one() {
+    for has_full_sync in [false, true] {
+        let mesh = &mut limited(3);
+        say(mesh, A, "HSET k a 1; EXPIRE k 4");
+        heal(mesh);
+        [A, C].into_iter().for_each(|at| mesh.isolate(at));
+        say(mesh, A, "HSET k own 1; EXPIRE k 600");
+        say(mesh, C, "HSET k late 1");
+        mesh.run(seconds(4));
+        if has_full_sync {
+            repeat(mesh, B, 2_000, "'SET', 'filler', string.rep('x', 1000)");
+            mesh.run(seconds(1));
+        }
+        say(mesh, B, "HSET k new 1");
+        mesh.servers[C].isolated = false;
+        mesh.run(seconds(4));
+        assert_eq!(say(mesh, C, "HKEYS k"), "new");
+        mesh.isolate(B);
+        mesh.servers[A].isolated = false;
+        mesh.run(seconds(2));
+        assert_eq!(merged(mesh, A, "HMGET k a own late new"), "1 1 1 1", "{has_full_sync}");
+    }
+}
+
+#[test]
+fn two_sites_that_find_a_prolonged_key_expired_lose_none_of_its_items() {
+    for (add, early, late, count) in
+        [("BF.ADD k", "", "BF.ADD k c", "BF.CARD k"), ("PFADD k", "PFADD k c", "", "PFCOUNT k")]
+    {
+        let mesh = &mut sites(3);
+        say(mesh, A, &format!("{add} old; EXPIRE k 4"));
+        heal(mesh);
+        [A, C].into_iter().for_each(|at| mesh.isolate(at));
+        say(mesh, A, &format!("PERSIST k; {add} a"));
+        say(mesh, C, early);
+        mesh.run(seconds(4));
+        say(mesh, B, &format!("{add} b"));
+        mesh.run(seconds(1));
+        say(mesh, C, late);
+        mesh.servers[A].isolated = false;
+        mesh.run(seconds(2));
+        assert_eq!(merged(mesh, B, count), "4", "{add}");
+    }
+}
+
+/// The index of the late edit counts other items than those of the value that was written again.
+fn rewrite_without_an_item() -> Mesh {
+    rewrite_with(
+        r#"JSON.SET k $ {"n":[1]}"#,
+        "JSON.NUMINCRBY k $.n[0] 2",
+        "JSON.ARRAPPEND k $.n 5",
+        "JSON.SET k $ {}",
+    )
+}
+
+#[test]
+fn a_late_edit_that_cannot_be_repeated_is_counted_and_kept() {
+    assert_eq!(late_writes(&mut rewrite_without_an_item()), "late:k add .n[-1] 2");
+}
+
+#[test]
+fn a_key_that_was_made_persistent_does_not_take_the_time_of_the_new_one() {
+    for write in ["HSET k # 1", "SADD k #", "INCR k", "PFADD k #"] {
+        let mesh = &mut sites(2);
+        say(mesh, A, &format!("{}; EXPIRE k 4", write.replace('#', "old")));
+        heal(mesh);
+        mesh.isolate(A);
+        say(mesh, A, "PERSIST k");
+        mesh.run(seconds(4));
+        say(mesh, B, &format!("{}; EXPIRE k 60", write.replace('#', "new")));
+        reconcile(mesh);
+        assert_eq!(say(mesh, B, "TTL k"), "-1", "{write}");
+    }
+}
+
+#[test]
+fn late_increments_are_kept_after_a_restart() {
+    for command in ["PING", "BGREWRITEAOF"] {
+        let mesh = &mut rewrite_without("SET k 1", "INCRBY k 10", "INCR k");
+        say(mesh, A, command);
+        mesh.run(seconds(1));
+        start(mesh, A, 3);
+        assert_eq!(late_writes(mesh), "late:k add  10");
+    }
+}
+
+#[test]
+fn late_increments_that_come_with_a_full_sync_are_added_unless_they_have_left_the_log() {
+    for is_logged in [false, true] {
+        let mesh = &mut limited(2);
+        say(mesh, A, "SET k 1 EX 20");
+        heal(mesh);
+        mesh.isolate(A);
+        say(mesh, A, "EXPIRE k 600");
+        let overflow = |mesh: &mut Mesh| repeat(mesh, B, 2_000, "'SET', 'filler', string.rep('x', 1000)");
+        overflow(mesh);
+        say(mesh, B, "INCRBY k 10");
+        mesh.run(seconds(20));
+        say(mesh, B, "INCR k");
+        if !is_logged {
+            overflow(mesh);
+        }
+        reconcile(mesh);
+        let result = [say(mesh, B, "GET k"), mesh.info(B, "site_reconciled_keys")];
+        assert_eq!(result, if is_logged { ["12", "0"] } else { ["2", "1"] });
+        assert_at_rest(mesh, &[A, B]);
+    }
+}
+
+#[test]
+fn a_key_that_has_expired_does_not_take_a_later_one_of_its_name() {
+    for full in [None, Some(A), Some(B)] {
+        let mesh = &mut limited(2);
+        mesh.isolate(A);
+        let writes = r#"INCR n; HSET h @ 1; RPUSH l @; JSON.SET j $ {"@":1}"#;
+        say(mesh, A, &writes.replace('@', "old"));
+        say(mesh, A, "EXPIRE n 1; EXPIRE h 1; EXPIRE l 1; EXPIRE j 1");
+        mesh.run(seconds(2));
+        say(mesh, B, &writes.replace('@', "new"));
+        full.into_iter().for_each(|at| repeat(mesh, at, 2_000, "'SET', 'filler', string.rep('x', 1000)"));
+        reconcile(mesh);
+        let reads = ["GET n", "HKEYS h", "LRANGE l 0 -1", "JSON.OBJKEYS j", "TTL h"];
+        assert_eq!(reads.map(|read| say(mesh, A, read)), ["1", "new", "new", "new", "-1"], "{full:?}");
+        assert_at_rest(mesh, &[A, B]);
+    }
+}
+
+#[test]
+fn a_value_that_leaves_the_file_leaves_its_name() {
+    let mesh = &mut rewrite_without_an_item();
+    let old = format!("*3\r\n$5\r\nRPUSH\r\n$3\r\nold\r\n$1048540\r\n{}\r\n", "x".repeat(1_048_540));
+    mesh.servers[A].disk.files.insert(LOST_VALUES_FILE.to_owned(), old.repeat(32).into());
+    reconcile(mesh);
+    let file = &mesh.servers[A].disk.files[LOST_VALUES_FILE];
+    assert!(file.len() < 32 << 20 && file.starts_with(b"*2\r\n$4\r\nECHO\r\n$3\r\nold\r\n*3"));
+}
+
+#[test]
+fn a_site_that_refuses_writes_begins_no_key_anew_that_may_be_prolonged() {
+    let mesh = &mut sites(2);
+    say(mesh, B, "CONFIG SET site-refuse-writes-at-risk yes; SET n 5 PX 5");
+    mesh.run(Nanos::from_millis(6));
+    assert_eq!(mesh.try_call(B, &["INCR", "n"]), None);
+    mesh.run(seconds(1));
+    assert_eq!(late_reply(mesh, B), "1");
+    say(mesh, B, "SET k 1.5 EX 2; SET other 1 EX 2");
+    mesh.run(seconds(1));
+    mesh.isolate(A);
+    say(mesh, A, "EXPIRE k 600");
+    mesh.run(seconds(5));
+    for write in ["INCR k", "EVAL redis.call('INCR','n') 1 k", "EVAL redis.call('INCR','k') 0"] {
+        assert_says(mesh, B, write, "MASTERDOWN This key has expired here");
+    }
+    assert_eq!(say(mesh, B, "SET other 2; MGET n k other"), "1 nil 2");
+    heal(mesh);
+    assert_eq!([say(mesh, B, "INCRBYFLOAT k 1"), mesh.info(B, "site_reconciled_keys")], ["2.5", "0"]);
+}
