@@ -252,8 +252,9 @@ fn a_key_that_is_changed_as_it_is_prolonged_keeps_the_writes_of_all_sites() {
 fn late_writes_change_only_the_values_that_their_site_had() {
     let late = "HSET k a 2 b 2 f 2; HINCRBY k a 10; HDEL k c f; HINCRBY k d 10";
     for first_to_meet in [A, B] {
-        let mesh = &mut rewrite_with("HSET k a 1 b 1 c 1 d 1 f 1", late, "HSET k b 3 c 3 d 3", "HSET k e 1");
-        assert_eq!(merged(mesh, first_to_meet, "HMGET k a b c d e f"), "12 3 3 3 1 nil");
+        let mesh =
+            &mut rewrite_with("HSET k a 1 b 1 c 1 d 1 f 1 g 1", late, "HSET k b 3 c 3 d 3", "HSET k e 1");
+        assert_eq!(merged(mesh, first_to_meet, "HMGET k a b c d e f g"), "12 3 3 3 1 nil 1");
     }
 }
 
