@@ -78,6 +78,8 @@ pub enum Part {
     Proxy,
     /// Writes to a site, beside writes to a primary with a replica
     Sites,
+    /// Merging concurrent writes of one key after a partition
+    Merges,
     /// CPU time of scripts, of the commands that they call, and of cjson and cmsgpack
     Scripts,
     /// Queries, indexes and JSON documents. The peer needs the modules for them, as Redis Stack has
@@ -120,6 +122,7 @@ impl Part {
         match self {
             Part::IoThreads | Part::IoThreadsTls | Part::LargeDataset => io_threads::CLIENTS,
             Part::Vectors | Part::Scripts | Part::Search | Part::SeriesAndFilters | Part::Programs => 1,
+            Part::Merges => 1,
             Part::Maxmemory | Part::Soak | Part::Pauses | Part::IndexRestart => 1,
             _ => options.clients,
         }
@@ -128,7 +131,7 @@ impl Part {
     /// The programs that take part.
     pub fn servers<'a>(self, comparison: &'a Comparison<'_>) -> &'a [ServerProgram] {
         match self {
-            Part::Groups | Part::Sites | Part::Programs | Part::Soak | Part::Memcached => {
+            Part::Groups | Part::Sites | Part::Merges | Part::Programs | Part::Soak | Part::Memcached => {
                 &comparison.servers[..1]
             }
             _ => &comparison.servers,
@@ -148,6 +151,7 @@ impl Part {
     pub fn columns(self, comparison: &Comparison<'_>) -> Vec<String> {
         match self {
             Part::Groups => groups::COLUMNS.map(str::to_owned).to_vec(),
+            Part::Merges => sites::MERGE_COLUMNS.map(str::to_owned).to_vec(),
             Part::Sites => sites::COLUMNS.map(str::to_owned).to_vec(),
             Part::Proxy => proxy::COLUMNS.map(str::to_owned).to_vec(),
             Part::Memcached => memcached::COLUMNS.map(str::to_owned).to_vec(),
@@ -181,6 +185,7 @@ impl Part {
             Part::LargeDataset => large_dataset::measure(comparison),
             Part::Programs => programs::measure(comparison),
             Part::Sites => sites::measure(comparison),
+            Part::Merges => sites::measure_merges(comparison),
             Part::SeriesAndFilters => series_and_filters::measure(comparison),
         }
     }

@@ -21,7 +21,6 @@ const MISSED_WRITES: usize = 1_000_000;
 const CATCHING_UP_SECONDS_MAX: f64 = 10.0;
 const PAUSED_KEYS: usize = 5_000_000;
 const PAUSE_MS_MAX: f64 = 50.0;
-const HOT_WRITES: usize = 20_000;
 /// Of the CPU time, for ten times the writes.
 const GROWTH_MAX: f64 = 12.0;
 const PFADDS: usize = 5_000;
@@ -78,7 +77,7 @@ impl Sites {
 }
 
 pub fn measure(comparison: &Comparison<'_>) -> Result<Vec<Table>, Failure> {
-    Ok(vec![costs(comparison)?, merges(comparison)?, pauses(comparison)?])
+    Ok(vec![costs(comparison)?, pauses(comparison)?])
 }
 
 fn costs(comparison: &Comparison<'_>) -> Result<Table, Failure> {
@@ -120,55 +119,88 @@ fn costs(comparison: &Comparison<'_>) -> Result<Table, Failure> {
     Ok(Table { title: "What a site costs".to_owned(), labels: vec!["figure"], rows })
 }
 
-/// Both sites write one key during a partition, in turns. Returns the CPU seconds of the first for its own writes, and for
-/// merging those of the other. `#` in `command` stands for a new number each time.
-fn write_and_merge(
-    comparison: &Comparison<'_>,
-    first: &[&str],
-    command: &[&str],
-    count: usize,
-) -> Result<[f64; 2], Failure> {
+/// What both sites write during a partition. `#` stands for a new number each time, and `@` for one that both sites use once.
+struct Race {
+    name: &'static str,
+    before: &'static str,
+    /// Of each site, in turns.
+    commands: [&'static [&'static str]; 2],
+}
+
+impl Race {
+    const fn of(name: &'static str, before: &'static str, commands: &'static [&'static str]) -> Race {
+        Race { name, before, commands: [commands; 2] }
+    }
+}
+
+const RACES: [Race; 10] = [
+    Race::of("ZINCRBY of a fraction", "ZADD k 0 m", &["ZINCRBY k 0.1 m"]),
+    Race::of("APPEND", "SETRANGE k 99 x", &["APPEND k #"]),
+    Race::of("JSON.ARRAPPEND", "JSON.SET k $ []", &["JSON.ARRAPPEND k $ 1"]),
+    Race::of("JSON.ARRINSERT", "JSON.SET k $ []", &["JSON.ARRINSERT k $ 0 1"]),
+    Race::of("JSON.SET by index", "JSON.SET k $ [0]", &["JSON.ARRAPPEND k $ 1", "JSON.SET k $[-2] #"]),
+    Race::of("TS.ADD", "TS.CREATE k", &["TS.ADD k # 1"]),
+    Race::of("LINSERT", "RPUSH k a b", &["LINSERT k AFTER a #"]),
+    Race::of("HINCRBY of new fields", "HSET k f 0", &["HINCRBY k @ 1"]),
+    Race::of("INCR of new keys", "SET k 0", &["INCR k@"]),
+    Race {
+        name: "SET and DEL in turns, beside SADD",
+        before: "SADD k m",
+        commands: [&["SADD k #"], &["SET k #", "DEL k"]],
+    },
+];
+
+/// Both sites write during a partition, in turns. Returns the CPU seconds of the first for its own writes, and for
+/// merging those of the other.
+fn write_and_merge(comparison: &Comparison<'_>, race: &Race, count: usize) -> Result<[f64; 2], Failure> {
     const TURN: usize = 250;
     let sites = Sites::start(comparison)?;
-    sites.call(0, first).and_then(|()| sites.heal(comparison)).and_then(|()| sites.set_connected(false))?;
+    sites.call(0, &Vec::from_iter(race.before.split(' ')))?;
+    sites.heal(comparison).and_then(|()| sites.set_connected(false))?;
     let mut clients = [Client::connect(sites.ports[0])?, Client::connect(sites.ports[1])?];
     let writing = cpu_time_of(&sites.servers[0], || {
         (0..2 * count / TURN).try_for_each(|turn| {
-            let request = |n: usize| command.iter().map(|word| word.replace('#', &n.to_string())).collect();
-            clients[turn % 2].call_all((turn * TURN..(turn + 1) * TURN).map(request), &comparison.interrupt)
+            let commands = race.commands[turn % 2];
+            let request = |n: usize| {
+                let line = commands[n % commands.len()]
+                    .replace('#', &(turn % 2 * TURN + turn / 2 * TURN + n).to_string());
+                line.replace('@', &n.to_string()).split(' ').map(str::to_owned).collect()
+            };
+            clients[turn % 2]
+                .call_all((turn / 2 * TURN..(turn / 2 + 1) * TURN).map(request), &comparison.interrupt)
         })
     })?;
     Ok([writing, cpu_time_of(&sites.servers[0], || sites.heal(comparison))?].map(|time| time.as_secs_f64()))
 }
 
-fn merges(comparison: &Comparison<'_>) -> Result<Table, Failure> {
-    let row = |name: &str, figure: f64, most: f64| {
-        Row::new(&[name], &[vec![figure], vec![f64::NAN]]).with_goal(Some(Goal::AtMost(most)))
-    };
-    let mut rows = Vec::new();
-    for (first, command) in [
-        (&["ZADD", "k", "0", "m"][..], &["ZINCRBY", "k", "0.1", "m"][..]),
-        (&["SETRANGE", "k", "99", "x"], &["APPEND", "k", "#"]),
-        (&["JSON.SET", "k", "$", "[]"], &["JSON.ARRAPPEND", "k", "$", "1"]),
-        (&["JSON.SET", "k", "$", "[]"], &["JSON.ARRINSERT", "k", "$", "0", "1"]),
-        (&["TS.CREATE", "k"], &["TS.ADD", "k", "#", "1"]),
-        (&["RPUSH", "k", "a", "b"], &["LINSERT", "k", "AFTER", "a", "#"]),
-    ] {
-        let [_, few] = write_and_merge(comparison, first, command, HOT_WRITES)?;
-        let [_, many] = write_and_merge(comparison, first, command, 10 * HOT_WRITES)?;
-        rows.push(row(
-            &format!("merging {} {}s of one key, to {HOT_WRITES}", 10 * HOT_WRITES, command[0]),
-            many / few,
-            GROWTH_MAX,
-        ));
+/// What is compared by [`measure_merges`].
+pub const MERGE_COLUMNS: [&str; 2] = ["case", "base"];
+
+pub fn measure_merges(comparison: &Comparison<'_>) -> Result<Vec<Table>, Failure> {
+    let (rounds, mut rows) = (comparison.options.rounds, Vec::new());
+    let many = comparison.options.requests as usize;
+    for race in &RACES {
+        let times = take_turns(rounds, 2, |side| {
+            Ok(1e3 * write_and_merge(comparison, race, [many, many / 10][side])?[1])
+        })?;
+        eprintln!("{}: done", race.name);
+        rows.push(Row::new(&[race.name], &times).with_goal(Some(Goal::RatioAtMost(GROWTH_MAX))));
     }
-    let [local, merged] = write_and_merge(comparison, &["PFADD", "k"], &["PFADD", "k", "#"], PFADDS)?;
-    rows.push(row("merging a concurrent PFADD, to making one", merged / local, PFADD_RATIO_MAX));
-    Ok(Table {
-        title: "Merging after a partition, ratios of CPU time".to_owned(),
-        labels: vec!["figure"],
-        rows,
-    })
+    let mut times = [Vec::new(), Vec::new()];
+    for _ in 0..rounds {
+        let [local, merged] =
+            write_and_merge(comparison, &Race::of("PFADD", "PFADD k", &["PFADD k #"]), PFADDS)?;
+        times.iter_mut().zip([merged, local]).for_each(|(times, seconds)| times.push(1e3 * seconds));
+    }
+    let pfadd = Row::new(&["PFADD"], &times).with_goal(Some(Goal::RatioAtMost(PFADD_RATIO_MAX)));
+    let table = |title, rows| Table { title, labels: vec!["writes"], rows };
+    Ok(vec![
+        table(format!("Merging {many} writes, and a tenth of them as the base, ms of CPU time"), rows),
+        table(
+            format!("Merging {PFADDS} concurrent writes, and making as many as the base, ms of CPU time"),
+            vec![pfadd],
+        ),
+    ])
 }
 
 fn pauses(comparison: &Comparison<'_>) -> Result<Table, Failure> {
