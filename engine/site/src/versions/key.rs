@@ -36,8 +36,6 @@ pub(super) struct KeyVersions {
     /// Only while there are several kinds, and not always then.
     summary: Option<Box<KindSummary>>,
     pub survivors: Option<Box<Survivors>>,
-    /// Survivors that are shown until the end of the record, also beside a newer value of another kind.
-    pub deferred: Option<Box<Survivors>>,
 }
 
 impl KeyVersions {
@@ -72,6 +70,10 @@ impl KeyVersions {
         self.times.iter().filter(|(_, time)| *time == BEGUN).map(|(by, _)| *by)
     }
 
+    pub fn deferred(&self) -> Option<&Survivors> {
+        self.survivors.as_deref().filter(|survivors| survivors.are_deferred)
+    }
+
     fn update_survivors(&mut self, change: Change<'_>) {
         let (Some(survivors), Some((kind, name))) = (&mut self.survivors, change.element()) else { return };
         if kind != survivors.kind || survivors.put_since.len() > self.elements.len() {
@@ -101,10 +103,7 @@ impl KeyVersions {
     /// Whether it has an expiry time that an author had not seen, that is later than the author's clock, and that `counts`.
     pub fn is_prolonged(&self, author: Author<'_>, counts: impl Fn(Version) -> bool) -> bool {
         let is_later = |time: &Option<u64>| time.is_none_or(|time| time > author.version.unix_ms);
-        let is_same_key =
-            self.elements.is_empty() || self.elements.values().any(|it| it.is_partly_known(author.knew));
-        is_same_key
-            && self.times.iter().any(|(by, time)| !author.knew.has(*by) && is_later(time) && counts(*by))
+        self.times.iter().any(|(by, time)| !author.knew.has(*by) && is_later(time) && counts(*by))
     }
 
     /// The first period whose end drops something.
@@ -198,7 +197,6 @@ impl KeyVersions {
             edit_bytes: 0,
             summary: None,
             survivors: None,
-            deferred: None,
         })
     }
 }
@@ -370,7 +368,7 @@ impl<S: Store> Merge<'_, S> {
     }
 
     pub fn take_out_sparing(&mut self, is_spared: impl Fn(Kind) -> bool) {
-        (self.versions.summary, self.versions.survivors, self.versions.deferred) = (None, None, None);
+        (self.versions.summary, self.versions.survivors) = (None, None);
         self.versions.elements.retain(|(kind, name), element| {
             if !is_spared(*kind) {
                 element.remove_seen(self.author);

@@ -30,10 +30,9 @@ use foldhash::fast::FixedState;
 use squall_base::allocation::{allocation_bytes, arc_bytes, box_bytes, btree_bytes};
 
 use self::edits::Stored;
-use self::element::Element;
-pub use self::element::Value;
+pub use self::element::{Element, Value};
 use self::key::{KeyVersions, Merge};
-use self::name::Name;
+pub use self::name::Name;
 use crate::codec::{Put, Reader, piece};
 use crate::effect::{Change, Effect, Kind, Merging, Step};
 use crate::store::{Key, Store};
@@ -295,15 +294,21 @@ impl Versions {
         self.find(key).and_then(|form| form.with_element(kind, element, Element::is_held)).unwrap_or(true)
     }
 
-    /// Looks at the values that an element shows. `None` if it has no versions.
-    pub fn with_shown_values<R>(
+    /// Looks at an element. `None` if it has no versions.
+    pub fn with_element<R>(
         &self,
         key: Key<'_>,
         kind: Kind,
-        element: &[u8],
-        look: impl FnOnce(&[&Value]) -> R,
+        name: &[u8],
+        look: impl FnOnce(&Element) -> R,
     ) -> Option<R> {
-        self.find(key)?.with_element(kind, element, |it| look(&it.shown_values().collect::<Vec<_>>()))
+        self.find(key)?.with_element(kind, name, look)
+    }
+
+    /// Looks at all elements of a key that have versions.
+    pub fn for_each_element(&self, key: Key<'_>, mut look: impl FnMut(Kind, &[u8], &Element)) {
+        let versions = self.find(key).cloned().map(Form::into_general).unwrap_or_default();
+        versions.elements.iter().for_each(|((kind, name), element)| look(*kind, name, element));
     }
 
     /// Whether an author has seen any value of an element that the store has.
@@ -396,17 +401,15 @@ impl Versions {
     pub fn put_in_order(&mut self, store: &mut impl Store) {
         while let Some(((db, name, place), is_ununited)) = self.unordered.pop_first() {
             let key = Key { db, name: &name };
-            if let Some(Form::General(versions)) = self.find(key)
-                && versions.deferred.is_some()
-            {
+            let row = self.keys.get_mut(hash(&self.hasher, key), |row| row.key() == key);
+            let Some(Row { form: Form::General(versions), .. }) = row else { continue };
+            if versions.deferred().is_some() {
                 self.ordering_steps += versions.elements.len() * STEPS_PER_REBUILT_ELEMENT;
                 let nobody = Author { version: Version::STABLE, knew: &VersionVector::default() };
                 self.merge_key(key, nobody, store, |merge| merge.end_deferring());
-            }
-            if let Some(row) = self.keys.get_mut(hash(&self.hasher, key), |row| row.key() == key)
-                && let Form::General(versions) = &mut row.form
-                && let Some(element) = Arc::make_mut(versions).elements.get_mut(&place)
-            {
+                // The element itself may have late edits.
+                self.unordered.insert((db, name, place), is_ununited);
+            } else if let Some(element) = Arc::make_mut(versions).elements.get_mut(&place) {
                 let is_shown = store.head(key).is_some_and(|(shown, _)| shown == place.0);
                 let stored = &mut Stored { store, key, kind: place.0, name: &place.1 };
                 if is_ununited && is_shown && element.is_held() {
