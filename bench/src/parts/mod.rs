@@ -4,6 +4,7 @@ mod append_log;
 mod backup;
 mod commands;
 mod dataset;
+mod eviction;
 mod groups;
 mod index_restart;
 mod io_threads;
@@ -52,6 +53,8 @@ pub enum Part {
     Memory,
     /// Resident memory in a full cache and after deletions. The peer needs active defragmentation, as builds with jemalloc have
     Maxmemory,
+    /// CPU time of a SET that evicts, on a single server and in a cluster
+    Eviction,
     /// The highest resident memory in a long run at maxmemory, with all types, snapshots and a replica
     Soak,
     /// Saving, loading and replicating a million keys
@@ -123,7 +126,7 @@ impl Part {
             Part::IoThreads | Part::IoThreadsTls | Part::LargeDataset => io_threads::CLIENTS,
             Part::Vectors | Part::Scripts | Part::Search | Part::SeriesAndFilters | Part::Programs => 1,
             Part::Merges => 1,
-            Part::Maxmemory | Part::Soak | Part::Pauses | Part::IndexRestart => 1,
+            Part::Maxmemory | Part::Eviction | Part::Soak | Part::Pauses | Part::IndexRestart => 1,
             _ => options.clients,
         }
     }
@@ -168,6 +171,7 @@ impl Part {
             Part::Proxy => proxy::measure(comparison),
             Part::Memcached => memcached::measure(comparison),
             Part::Maxmemory => maxmemory::measure(comparison),
+            Part::Eviction => eviction::measure(comparison),
             Part::Soak => soak::measure(comparison),
             Part::Dataset => dataset::measure(comparison),
             Part::Pauses => pauses::measure(comparison),

@@ -4,8 +4,9 @@ use std::collections::BTreeSet;
 
 use foldhash::fast::FixedState;
 use hashbrown::HashMap;
-use squall_resp::{Output, RequestParser};
+use squall_resp::{Loan, Output, RequestParser};
 
+use crate::config::{Config, OutputLimit, OutputLimits};
 use crate::pubsub::Message;
 use crate::session::{ClientId, Session, Via};
 
@@ -24,7 +25,7 @@ pub struct Client {
 #[derive(Clone, Copy, Default)]
 struct ClientMemory {
     memory_bytes: u64,
-    /// Bytes waiting in buffers. Zero for connections that belong to replication.
+    /// Bytes in buffers that keys may have to make room for. Zero for connections that belong to replication.
     buffer_bytes: u64,
     /// Connections that are links of a proxy.
     links: usize,
@@ -65,11 +66,34 @@ impl Client {
             + self.session.pending_input_bytes
             + self.session.proxy_bytes) as u64;
         let is_of_replication = self.session.is_replica() || self.session.is_primary_link();
+        let spared = (self.output.lent_bytes() + self.session.spared_input_bytes) as u64;
         ClientMemory {
             memory_bytes: (size_of::<Client>() + self.session.other_bytes) as u64 + buffer_bytes,
-            buffer_bytes: if is_of_replication { 0 } else { buffer_bytes },
+            buffer_bytes: if is_of_replication { 0 } else { buffer_bytes.saturating_sub(spared) },
             links: usize::from(self.session.via == Via::Forwarded),
         }
+    }
+}
+
+impl Session {
+    /// The limit on this client's output. Replication limits that of replicas, and those of a proxy's link apply to the clients
+    /// at its other end.
+    #[inline]
+    pub fn output_limit(&self, limits: &OutputLimits) -> Option<OutputLimit> {
+        let is_shared_link = self.via == Via::Forwarded && !self.is_subscribed;
+        let limit = if self.is_subscribed { limits.pubsub } else { limits.normal };
+        (!self.is_replica() && !is_shared_link).then_some(limit)
+    }
+
+    /// Writes a message, unless the output is beyond its hard limit: one command can send any number. Returns the bytes written.
+    fn write_message(&mut self, output: &mut Output, message: &Message, limits: &OutputLimits) -> u64 {
+        let before = output.len();
+        let limit = self.output_limit(limits).map_or(0, |limit| limit.hard_bytes_max);
+        self.has_lost_messages |= limit > 0 && before as u64 > limit;
+        if !self.has_lost_messages {
+            message.write(output, self.push_protocol());
+        }
+        (output.len() - before) as u64
     }
 }
 
@@ -108,6 +132,7 @@ pub struct Clients {
     pub(crate) is_evicting: bool,
     /// Upper bound of the buffered bytes that are about evicted keys.
     eviction_message_bytes: u64,
+    output_limits: OutputLimits,
 }
 
 /// A message that follows the reply to the client's current request.
@@ -118,6 +143,14 @@ struct PendingMessage {
 }
 
 impl Clients {
+    pub(crate) fn new(config: &Config) -> Clients {
+        Clients { output_limits: config.client_output_buffer_limit, ..Clients::default() }
+    }
+
+    pub(crate) fn set_config(&mut self, config: &Config) {
+        self.output_limits = config.client_output_buffer_limit;
+    }
+
     /// Returns an id for a client or a link. Ids are never reused.
     pub fn next_id(&mut self) -> ClientId {
         self.last_id += 1;
@@ -141,7 +174,7 @@ impl Clients {
 
     /// Puts a client back that [`Clients::take`] took out.
     pub fn put_back(&mut self, mut client: Box<Client>) {
-        self.deliver_pending(&client.session, &mut client.output);
+        self.deliver_pending(&mut client.session, &mut client.output);
         client.counted_memory = client.memory();
         self.total_memory.add(client.counted_memory);
         // Eviction messages are part of all buffered bytes, so their sum cannot be larger.
@@ -190,11 +223,15 @@ impl Clients {
 
     /// The output of a client that is not being served. Marks the client as unflushed.
     pub fn output_of(&mut self, id: ClientId) -> Option<&mut Output> {
+        self.flushed_later(id).map(|client| &mut client.output)
+    }
+
+    fn flushed_later(&mut self, id: ClientId) -> Option<&mut Client> {
         let client = self.by_id.get_mut(&id)?.as_deref_mut()?;
         if self.unflushed.last() != Some(&id) {
             self.unflushed.push(id);
         }
-        Some(&mut client.output)
+        Some(client)
     }
 
     /// Sends a push message, if the client is still connected. After its last reply a client gets nothing more.
@@ -212,14 +249,12 @@ impl Clients {
             {
                 self.messages_behind_replies.push((id, message.clone()));
             }
-            Some(Some(client)) => {
-                let protocol = client.session.push_protocol();
-                let output = self.output_of(id).expect("the client is not being served");
-                let before = output.len();
-                message.write(output, protocol);
-                let written = output.len() - before;
+            Some(Some(_)) => {
+                let limits = self.output_limits;
+                let Client { session, output, .. } = self.flushed_later(id).expect("it is not being served");
+                let written = session.write_message(output, message, &limits);
                 if self.is_evicting {
-                    self.eviction_message_bytes += written as u64;
+                    self.eviction_message_bytes += written;
                     self.update_memory(id);
                 }
             }
@@ -233,19 +268,32 @@ impl Clients {
 
     /// Appends the messages that arrived while the client was being served.
     #[inline]
-    pub(crate) fn deliver_pending(&mut self, session: &Session, output: &mut Output) {
+    pub(crate) fn deliver_pending(&mut self, session: &mut Session, output: &mut Output) {
         if !self.pending_messages.is_empty() {
             self.deliver_pending_messages(session, output);
         }
     }
 
     #[cold]
-    fn deliver_pending_messages(&mut self, session: &Session, output: &mut Output) {
-        for pending in self.pending_messages.extract_if(.., |pending| pending.client == session.id) {
-            let before = output.len();
-            pending.message.write(output, session.push_protocol());
+    fn deliver_pending_messages(&mut self, session: &mut Session, output: &mut Output) {
+        let id = session.id;
+        for pending in self.pending_messages.extract_if(.., |pending| pending.client == id) {
+            let written = session.write_message(output, &pending.message, &self.output_limits);
             if pending.about_eviction {
-                self.eviction_message_bytes += (output.len() - before) as u64;
+                self.eviction_message_bytes += written;
+            }
+        }
+    }
+
+    /// Asks of each loan in the output of a client whether its memory counts somewhere else.
+    pub(crate) fn review_loans(&mut self, mut is_free: impl FnMut(&Session, &Loan) -> bool) {
+        for id in &self.ids {
+            let Some(Some(client)) = self.by_id.get_mut(id) else { continue };
+            if !client.output.is_empty() {
+                client.output.review_loans(|loan| is_free(&client.session, loan));
+                self.total_memory.subtract(client.counted_memory);
+                client.counted_memory = client.memory();
+                self.total_memory.add(client.counted_memory);
             }
         }
     }

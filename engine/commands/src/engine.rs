@@ -46,6 +46,9 @@ pub struct Engine {
     /// What HOTKEYS counts.
     pub hot_keys: Option<Box<HotKeys>>,
     pub clients: Clients,
+    pub(crate) loan_review: crate::memory::LoanReview,
+    /// The request that is being admitted stands for one that is too large to be kept.
+    pub(crate) is_dropping_request: bool,
     pub subscriptions: Subscriptions,
     /// The clients with subscriptions or tracking that are not [`Via::Direct`].
     pub(crate) proxied_listeners: BTreeMap<ClientId, Via>,
@@ -118,13 +121,15 @@ impl Engine {
         Engine {
             data,
             whole_databases: WholeDatabases::of(&config),
+            clients: Clients::new(&config),
             config,
             stats: Stats::new(),
             slot_stats: SlotStats::default(),
             hot_keys: None,
             routed_slot: None,
             slot_migration_notes: BTreeMap::new(),
-            clients: Clients::default(),
+            loan_review: Default::default(),
+            is_dropping_request: false,
             subscriptions: Subscriptions::default(),
             proxied_listeners: BTreeMap::new(),
             routing_version: 0,
@@ -166,6 +171,7 @@ impl Engine {
         let mut config = Config::clone(&self.config);
         let result = change(&mut config);
         self.config = Arc::new(config);
+        self.clients.set_config(&self.config);
         self.data.set_config(Arc::clone(&self.config));
         result
     }

@@ -2,17 +2,18 @@
 //!
 //! The size of the dataset is what the store accounts for, which is the same on every machine. Client buffers
 //! count only beyond a fixed share of the limit: ordinary traffic does not change which keys are evicted, but
-//! large unread replies cannot exceed the limit. Whatever eviction itself adds to does not count (replica
+//! large unread replies cannot exceed the limit. A value that replies share with its key counts once. Whatever eviction itself adds to does not count (replica
 //! buffers, the append-only file, messages about evicted keys), so eviction cannot feed itself.
 //!
-//! As in Redis, the victim is the best of a sample: `maxmemory-samples` keys are drawn from each database,
+//! As in Redis, the victim is the best of a sample: `maxmemory-samples` keys are drawn from all databases,
 //! and the best candidates of earlier samples are kept in a small pool.
 
-use squall_clock::{Mono, Nanos};
+use squall_clock::{Mono, Nanos, Now};
 use squall_dataset::access_clock;
+use squall_store::sampling::below;
 use squall_store::{Cursor, Entry, SegmentWalk, slot_of};
 
-use crate::config::EvictionPolicy;
+use crate::config::{Config, EvictionPolicy};
 use crate::engine::Engine;
 use crate::{Dataset, Role, Writer};
 
@@ -40,17 +41,26 @@ const EMPTY_SERVER_BYTES: u64 = 8;
 /// State kept between evictions.
 #[derive(Default)]
 pub(crate) struct EvictionState {
-    /// Ordered by score, the best candidate last.
-    pool: Vec<Candidate>,
-    /// The policy that the scores in `pool` belong to.
-    policy: Option<EvictionPolicy>,
-    /// The database that the next random victim is taken from.
-    next_db: usize,
-    /// Where the searches for rare victims continue: for volatile keys, and for keys that are not blessed.
-    walk: SegmentWalk,
-    cursor: Cursor,
+    pool: Pool,
+    search: Search,
     /// Since when the dataset has exceeded the limit.
     exceeded_since: Option<Mono>,
+}
+
+/// The best candidates of earlier samples.
+#[derive(Default)]
+struct Pool {
+    /// Ordered by score, the best one last.
+    candidates: Vec<Candidate>,
+    /// The policy that the scores belong to.
+    policy: Option<EvictionPolicy>,
+}
+
+/// Where the searches for rare victims continue: for volatile keys, and for keys that are not blessed.
+#[derive(Default)]
+struct Search {
+    walk: SegmentWalk,
+    cursor: Cursor,
 }
 
 struct Candidate {
@@ -82,8 +92,13 @@ impl Engine {
     }
 
     /// Whether the dataset has to shrink because of client buffers.
-    pub fn buffers_exceed_maxmemory(&self) -> bool {
-        self.config.maxmemory_bytes != 0 && self.excess_buffer_bytes() > 0 && self.is_over_maxmemory()
+    #[inline]
+    pub fn buffers_exceed_maxmemory(&mut self) -> bool {
+        if self.config.maxmemory_bytes == 0 {
+            return false;
+        }
+        self.review_loans_if_due();
+        self.excess_buffer_bytes() > 0 && self.is_over_maxmemory()
     }
 
     /// Whether commands that add data are refused: the dataset is too large, and the policy leaves no key to evict.
@@ -181,58 +196,83 @@ impl Engine {
         }
     }
 
-    /// Takes a random key from each database in turn.
     fn choose_random_victim(&mut self) -> Option<(usize, Vec<u8>)> {
-        let databases = self.data.keyspace.databases();
-        for _ in 0..databases {
-            let db = self.eviction.next_db % databases;
-            self.eviction.next_db = (db + 1) % databases;
-            if let Some(key) = self.sample_candidates(db, 1).pop() {
-                return Some((db, key.1));
-            }
-        }
-        None
+        let mut victim = None;
+        self.eviction.search.sample(&mut self.data, 1, |db, entry| victim = Some((db, entry.key().to_vec())));
+        victim
     }
 
-    /// Adds a sample of each database to the pool and takes the best candidate. Candidates in the pool may
-    /// have been deleted since they were added.
+    /// Adds a sample to the pool and takes the best candidate. Candidates in the pool may have been used or deleted since
+    /// they were added.
     fn choose_best_victim(&mut self) -> Option<(usize, Vec<u8>)> {
-        self.eviction.set_policy(self.config.maxmemory_policy);
-        for db in 0..self.data.keyspace.databases() {
-            for (score, key) in self.sample_candidates(db, self.config.maxmemory_samples as usize) {
-                self.eviction.add_candidate(Candidate { score, db, key });
-            }
-        }
-        while let Some(best) = self.eviction.pool.pop() {
-            let db = best.db.min(self.data.keyspace.databases() - 1);
-            let entry = self.data.keyspace.db(db).lookup(&best.key);
-            if entry.is_some_and(|entry| is_evictable(entry, self.is_volatile_policy())) {
-                return Some((db, best.key));
+        let volatile_only = self.is_volatile_policy();
+        let Engine { data, config, eviction: EvictionState { pool, search, .. }, .. } = self;
+        let now = data.now;
+        let score = |entry: &Entry| score(entry, config, now);
+        pool.set_policy(config.maxmemory_policy);
+        search.sample(data, config.maxmemory_samples as usize, |db, entry| {
+            pool.add(score(entry), db, entry.key());
+        });
+        while let Some(best) = pool.candidates.pop() {
+            let db = best.db.min(data.keyspace.databases() - 1);
+            match data.keyspace.db(db).lookup(&best.key).filter(|entry| is_evictable(entry, volatile_only)) {
+                Some(entry) if score(entry) < best.score => pool.add(score(entry), db, &best.key),
+                Some(_) => return Some((db, best.key)),
+                None => {}
             }
         }
         None
     }
 
-    /// Draws up to `wanted` keys that the policy allows to evict, with their scores.
-    fn sample_candidates(&mut self, db: usize, count_max: usize) -> Vec<(u64, Vec<u8>)> {
-        let volatile_only = self.is_volatile_policy();
-        let whole = self.slot_of_database(db);
-        let Engine { data: Dataset { keyspace, rng, now, hidden_slots, .. }, config, eviction, .. } = self;
-        let database = keyspace.db(db);
-        let count = database.evictable_len(volatile_only);
-        let score = |entry: &Entry| match config.maxmemory_policy {
-            EvictionPolicy::VolatileTtl => entry.expire_at().map_or(0, |at| u64::MAX - at.0),
-            EvictionPolicy::AllKeysLfu | EvictionPolicy::VolatileLfu => {
-                255 - u64::from(access_clock::frequency(entry.access(), config, *now))
-            }
-            _ => access_clock::idle_seconds(entry.access(), *now),
-        };
-        let mut samples: Vec<(u64, Vec<u8>)> = Vec::new();
-        let count_max = count_max.min(count);
-        for _ in 0..count_max * DRAWS_PER_SAMPLE {
-            if samples.len() == count_max {
-                return samples;
-            }
+    fn is_volatile_policy(&self) -> bool {
+        self.config.maxmemory_policy.is_volatile()
+    }
+}
+
+#[inline]
+fn score(entry: &Entry, config: &Config, now: Now) -> u64 {
+    match config.maxmemory_policy {
+        EvictionPolicy::VolatileTtl => entry.expire_at().map_or(0, |at| u64::MAX - at.0),
+        EvictionPolicy::AllKeysLfu | EvictionPolicy::VolatileLfu => {
+            255 - u64::from(access_clock::frequency(entry.access(), config, now))
+        }
+        _ => access_clock::idle_seconds(entry.access(), now),
+    }
+}
+
+#[inline]
+fn is_evictable(entry: &Entry, volatile_only: bool) -> bool {
+    !entry.is_blessed() && (!volatile_only || entry.expire_at().is_some())
+}
+
+impl Search {
+    /// Draws up to `count_max` keys that the policy allows to evict. A database is drawn by its number of such keys.
+    fn sample(&mut self, data: &mut Dataset, count_max: usize, mut take: impl FnMut(usize, &Entry)) {
+        let volatile_only = data.config.maxmemory_policy.is_volatile();
+        let len_of = |data: &Dataset, db| data.keyspace.db(db).evictable_len(volatile_only);
+        let databases = 0..data.keyspace.databases();
+        let total: usize = databases.clone().map(|db| len_of(data, db)).sum();
+        let count = count_max.min(total);
+        if let Some(only) = databases.clone().find(|db| len_of(data, *db) == total) {
+            return self.sample_database(data, only, count, |entry| take(only, entry));
+        }
+        for _ in 0..count {
+            let (index, mut passed) = (below(&mut data.rng, total).expect("there are keys"), 0);
+            let db = databases.clone().find(|db| {
+                passed += len_of(data, *db);
+                index < passed
+            });
+            let db = db.expect("the lengths add up to the total");
+            self.sample_database(data, db, 1, |entry| take(db, entry));
+        }
+    }
+
+    /// The database has at least `count` keys that may be evicted.
+    fn sample_database(&mut self, data: &mut Dataset, db: usize, count: usize, mut take: impl FnMut(&Entry)) {
+        let (volatile_only, whole) = (data.config.maxmemory_policy.is_volatile(), data.slot_of_database(db));
+        let Dataset { keyspace, rng, hidden_slots, .. } = data;
+        let (database, mut taken) = (keyspace.db(db), 0);
+        for _ in 0..count * DRAWS_PER_SAMPLE {
             let mut entry = database.random(rng).expect("a database with keys");
             for _ in 0..if hidden_slots.is_empty() { 0 } else { REDRAWS_MAX } {
                 if !hidden_slots.contains(&whole.unwrap_or_else(|| slot_of(entry.key()))) {
@@ -241,59 +281,64 @@ impl Engine {
                 entry = database.random(rng).expect("a database with keys");
             }
             if is_evictable(entry, volatile_only) {
-                samples.push((score(entry), entry.key().to_vec()));
+                take(entry);
+                taken += 1;
+                if taken == count {
+                    break;
+                }
             }
+        }
+        if taken > 0 || count == 0 {
+            return;
         }
         // Such keys are too rare to be found at random: scan for them.
         if volatile_only {
             // Each round passes a volatile key, which may be blessed.
             for _ in 0..database.volatile_len() {
-                if !samples.is_empty() || count_max == 0 {
+                let found = database.next_volatile(&mut self.walk).filter(|entry| !entry.is_blessed());
+                for entry in found.take(count) {
+                    take(entry);
+                    taken += 1;
+                }
+                if taken > 0 {
                     break;
                 }
-                let found = database.next_volatile(&mut eviction.walk).filter(|entry| !entry.is_blessed());
-                samples.extend(found.take(count_max).map(|entry| (score(entry), entry.key().to_vec())));
             }
-            return samples;
+            return;
         }
         let mut examined = 0;
-        while samples.is_empty() && count_max > 0 && examined < SCANNED_MAX.max(database.len()) {
-            eviction.cursor = database.scan(eviction.cursor, count_max.max(64), |entry| {
+        while taken == 0 && examined < SCANNED_MAX.max(database.len()) {
+            self.cursor = database.scan(self.cursor, count.max(64), |entry| {
                 examined += 1;
-                if is_evictable(entry, volatile_only) && samples.len() < count_max {
-                    samples.push((score(entry), entry.key().to_vec()));
+                if is_evictable(entry, volatile_only) && taken < count {
+                    take(entry);
+                    taken += 1;
                 }
             });
             examined += 1;
         }
-        samples
-    }
-
-    fn is_volatile_policy(&self) -> bool {
-        self.config.maxmemory_policy.is_volatile()
     }
 }
 
-fn is_evictable(entry: &Entry, volatile_only: bool) -> bool {
-    !entry.is_blessed() && (!volatile_only || entry.expire_at().is_some())
-}
-
-impl EvictionState {
+impl Pool {
     /// Clears the pool if the policy has changed, since scores of different policies are not comparable.
     fn set_policy(&mut self, policy: EvictionPolicy) {
         if self.policy.replace(policy) != Some(policy) {
-            self.pool.clear();
+            self.candidates.clear();
         }
     }
 
-    fn add_candidate(&mut self, candidate: Candidate) {
-        if self.pool.iter().any(|known| known.db == candidate.db && known.key == candidate.key) {
+    /// The key is copied only if it gets a place.
+    fn add(&mut self, score: u64, db: usize, key: &[u8]) {
+        let is_full = self.candidates.len() == POOL_LEN_MAX;
+        if is_full && score <= self.candidates[0].score
+            || self.candidates.iter().any(|known| known.db == db && known.key == key)
+        {
             return;
         }
-        let position = self.pool.partition_point(|known| known.score < candidate.score);
-        self.pool.insert(position, candidate);
-        if self.pool.len() > POOL_LEN_MAX {
-            self.pool.remove(0);
-        }
+        let mut buffer = if is_full { self.candidates.remove(0).key } else { Vec::new() };
+        key.clone_into(&mut buffer);
+        let position = self.candidates.partition_point(|known| known.score < score);
+        self.candidates.insert(position, Candidate { score, db, key: buffer });
     }
 }

@@ -1,15 +1,29 @@
 //! Keeps single requests from taking the server far beyond `maxmemory`: by their arguments, or by the many writes of a
 //! transaction or a script. A write that makes much of little asks `Dataset::check_growth` itself.
 
-use squall_dataset::budgets::OVERSHOOT_BYTES_MIN;
+use squall_dataset::budgets::{OVERSHOOT_BYTES_MIN, SMALL_WRITE_BYTES, request_bytes_max};
 use squall_dataset::error::OUT_OF_MEMORY;
+use squall_resp::{Arriving, Output, OwnedArgs};
 
 use crate::request::Call;
+use crate::session::{Peer, Session, Via};
 use crate::table::{Flag, Row};
-use crate::{CommandError, CommandResult, Engine};
+use crate::{CommandError, CommandResult, Dispatched, Engine, NodeControl};
 
 /// How much memory a byte of an argument may become.
 const BYTES_PER_SENT_BYTE: usize = 16;
+
+/// The keys of an incomplete request with more arguments are not looked for.
+const ARRIVING_ARGUMENTS_MAX: usize = 16;
+
+/// What a large request means for the keys while it arrives.
+#[derive(Default)]
+pub struct Arrival {
+    /// No key is evicted for so many of its bytes: they replace a value, or they are too many for eviction to help.
+    pub spared_bytes: usize,
+    /// It will be refused, and need not be kept. This request, whose missing arguments are empty, gets the same error.
+    pub refused: Option<OwnedArgs>,
+}
 
 /// The counted memory beyond which a transaction or a script adds no more data.
 #[derive(Clone, Copy)]
@@ -22,9 +36,12 @@ impl Ceiling {
 impl Engine {
     /// Refuses commands that bring far more data than fits. The keys that they name may be replaced.
     #[inline]
-    pub(crate) fn check_large_arguments(&self, calls: &[Call<'_>], db: usize) -> CommandResult {
+    pub(crate) fn check_large_arguments(&mut self, calls: &[Call<'_>], db: usize) -> CommandResult {
         let adding = || calls.iter().filter(|call| call.has(Flag::DenyOom));
         let sent: usize = adding().map(|call| call.args.span_bytes()).sum();
+        if std::mem::take(&mut self.is_dropping_request) {
+            return Err(CommandError::line(OUT_OF_MEMORY));
+        }
         if sent <= OVERSHOOT_BYTES_MIN {
             return Ok(());
         }
@@ -34,6 +51,53 @@ impl Engine {
             true => Ok(()),
             false => Err(CommandError::line(OUT_OF_MEMORY)),
         }
+    }
+
+    /// Judges an incomplete request by its headers, as [`Engine::check_large_arguments`] will.
+    pub fn judge_arrival(&mut self, session: &Session, request: Arriving<'_>) -> Arrival {
+        let Arriving { args, args_left, announced_bytes } = request;
+        if announced_bytes <= SMALL_WRITE_BYTES || self.config.maxmemory_bytes == 0 {
+            return Arrival::default();
+        }
+        self.set_caller(session);
+        let room = self.room_bytes().max(OVERSHOOT_BYTES_MIN);
+        if args.len() + args_left > ARRIVING_ARGUMENTS_MAX {
+            let expected = announced_bytes + args.span_bytes() / args.len().max(1) * (args_left - 1);
+            return Arrival { spared_bytes: if expected > room { usize::MAX } else { 0 }, refused: None };
+        }
+        let padded: Vec<&[u8]> = args.iter().chain(std::iter::repeat_n(&b""[..], args_left)).collect();
+        let stand_in = OwnedArgs::from_slices(&padded);
+        let write = Call::find(self.table, stand_in.as_args()).filter(|call| {
+            self.command_renames.is_empty()
+                && call.row.command.accepts(padded.len())
+                && call.has(Flag::DenyOom)
+        });
+        let keys = write.iter().flat_map(Call::key_names);
+        let replaced: usize = keys.map(|key| self.data.key_bytes(session.db, key)).sum();
+        if announced_bytes <= room.saturating_add(replaced) {
+            return Arrival { spared_bytes: replaced, refused: None };
+        }
+        // The request of a proxy may run at a server with more room.
+        let is_certain = session.via == Via::Direct
+            && session.peer == Peer::Client
+            && write.is_some_and(|call| {
+                !call.keys().is_empty() && call.keys().iter().all(|key| key.index < args.len())
+            });
+        Arrival { spared_bytes: usize::MAX, refused: is_certain.then_some(stand_in) }
+    }
+
+    /// Answers the request of [`Arrival::refused`]. It passes admission, so that it is redirected or denied as the whole one would be.
+    pub fn refuse_arrival(
+        &mut self,
+        session: &mut Session,
+        output: &mut Output,
+        stand_in: &OwnedArgs,
+        node: &mut dyn NodeControl,
+    ) -> Dispatched {
+        self.is_dropping_request = true;
+        let dispatched = self.dispatch(session, output, stand_in.as_args(), node);
+        self.is_dropping_request = false;
+        dispatched
     }
 
     /// How much may be added to the counted memory.
@@ -48,8 +112,7 @@ impl Engine {
             return Ceiling::NONE;
         }
         let full = self.counted_bytes().max(self.config.maxmemory_bytes as usize);
-        let allowed =
-            (self.config.request_bytes_max as usize).saturating_add(BYTES_PER_SENT_BYTE * sent_bytes);
+        let allowed = request_bytes_max(&self.config).saturating_add(BYTES_PER_SENT_BYTE * sent_bytes);
         Ceiling(Some(full.saturating_add(allowed)))
     }
 

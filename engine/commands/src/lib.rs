@@ -59,6 +59,7 @@ pub use clients::{Client, Clients};
 pub use context::{Context, Handler};
 pub use dispatch::Dispatched;
 pub use engine::Engine;
+pub use growth::Arrival;
 pub use memory::DefragProgress;
 pub use node_control::{FailoverRequest, LogLevel, NodeControl, ProcessInfo, ShutdownOptions};
 pub use pending::{PendingReplies, ReplyTicket};

@@ -125,6 +125,10 @@ pub struct Session {
     pub commands_processed: u64,
     /// Bytes of an incomplete request, or of requests that have to wait. The driver holds them.
     pub pending_input_bytes: usize,
+    /// The part of them for which no key is evicted.
+    pub spared_input_bytes: usize,
+    /// A message has found the output beyond its hard limit, and was dropped. The node closes the client.
+    pub has_lost_messages: bool,
     /// Room for the rest of an incomplete argument, and [`crate::Engine::bytes_held_for`] the client.
     pub other_bytes: usize,
     pub input_bytes: u64,
@@ -228,6 +232,8 @@ impl Session {
             last_command: None,
             commands_processed: 0,
             pending_input_bytes: 0,
+            spared_input_bytes: 0,
+            has_lost_messages: false,
             other_bytes: 0,
             input_bytes: 0,
             reads: 0,

@@ -176,8 +176,8 @@ parameters! {
     client_query_buffer_bytes_max: u64 = 1 << 30, "client-query-buffer-limit", Memory::from(1 << 20);
     /// Most bytes of one argument of a request, and of a string value.
     proto_bulk_bytes_max: u64 = 512 << 20, "proto-max-bulk-len", Memory::from(1 << 20);
-    /// Most bytes that one request may need beyond the data that it reads once.
-    request_bytes_max: u64 = 256 << 20, "request-max-bytes", Memory::from(1 << 20);
+    /// Most bytes that one request may need beyond the data that it reads once; 0 for a quarter of `maxmemory`, within 32 and 256 MB.
+    request_bytes_max: u64 = 0, "request-max-bytes", Memory::any();
     /// Most work that one request may need beyond reading its data once, in milliseconds of counted steps.
     request_work_max_ms: u64 = 1000, "request-max-work", Integer::within(1, 1 << 32);
     /// For each class of clients: hard and soft limit of unsent bytes, and seconds allowed above the soft one.
@@ -242,7 +242,7 @@ parameters! {
     maxmemory_bytes: u64 = 0, "maxmemory", Memory::any();
     /// Which keys are evicted at `maxmemory`. With `noeviction`, writes that need memory are refused.
     maxmemory_policy: EvictionPolicy = EvictionPolicy::NoEviction, "maxmemory-policy", OneOf;
-    /// Keys sampled in each database to choose one for eviction.
+    /// Keys sampled to choose one for eviction.
     maxmemory_samples: u32 = 5, "maxmemory-samples", Integer::from(1);
     /// Move data out of half-empty pages in the background, so that they go back to the system.
     active_defrag: bool = true, "activedefrag", YesNo;

@@ -61,6 +61,12 @@ impl OutputLimits {
     };
 }
 
+impl Default for OutputLimits {
+    fn default() -> OutputLimits {
+        OutputLimits::DEFAULT
+    }
+}
+
 /// Groups of `class hard soft seconds`. Classes that are not named keep their limits.
 pub struct OutputLimitClasses;
 

@@ -6,10 +6,7 @@ use rand_core::Rng;
 use squall_clock::Now;
 use squall_config::{Config, EvictionPolicy};
 use squall_store::Entry;
-use squall_store::access_clock::{self, AccessClock};
-
-/// LFU counter of a new key. It is above zero so that a new key is not the first one evicted.
-pub(crate) const LFU_COUNTER_START: u8 = 5;
+use squall_store::access_clock::{self, AccessClock, LFU_COUNTER_START};
 
 /// Records that the entry was read. Under an LRM policy only changes count as uses.
 #[inline]
@@ -28,7 +25,7 @@ pub fn touch(entry: &Entry, config: &Config, now: Now, rng: &mut impl Rng) {
                 incremented_counter(frequency(entry.access(), config, now), config.lfu_log_factor, rng);
             entry.touch(lfu_access(counter, now));
         }
-        _ => entry.touch(lru_clock(now)),
+        _ => entry.touch(lru_access(now)),
     }
 }
 
@@ -36,26 +33,30 @@ pub fn lru_clock(now: Now) -> u32 {
     now.unix_seconds() as u32
 }
 
-pub fn lfu_access(counter: u8, now: Now) -> u32 {
-    access_clock::lfu_access_word(counter, lfu_minutes(now))
+fn lru_access(now: Now) -> u32 {
+    access_clock::lru_access_word(lru_clock(now))
+}
+
+fn lfu_access(counter: u8, now: Now) -> u32 {
+    access_clock::lfu_access_word(counter, lru_clock(now))
 }
 
 /// The access word of an entry created at `now`.
 pub(crate) fn initial_access(config: &Config, now: Now) -> u32 {
     match config.maxmemory_policy {
         EvictionPolicy::AllKeysLfu | EvictionPolicy::VolatileLfu => lfu_access(LFU_COUNTER_START, now),
-        _ => lru_clock(now),
+        _ => lru_access(now),
     }
 }
 
-/// Seconds since the entry was last used. Only valid under an LRU policy.
+/// Seconds since the entry was last used.
 pub fn idle_seconds(access: u32, now: Now) -> u64 {
     access_clock::idle_seconds(access, lru_clock(now))
 }
 
 /// The entry's logarithmic LFU counter, decayed up to `now`.
 pub fn frequency(access: u32, config: &Config, now: Now) -> u8 {
-    access_clock::lfu_counter(access, lfu_minutes(now), config.lfu_decay_time_minutes)
+    access_clock::lfu_counter(access, lru_clock(now), config.lfu_decay_time_minutes)
 }
 
 /// Which access information a snapshot stores: the information that the eviction policy uses, if it uses any.
@@ -74,14 +75,10 @@ pub fn snapshot_recency(config: &Config, now: Now) -> AccessClock {
 pub fn stored_recency(config: &Config, now: Now) -> AccessClock {
     match config.maxmemory_policy {
         EvictionPolicy::AllKeysLfu | EvictionPolicy::VolatileLfu => {
-            AccessClock::Lfu { clock_minutes: lfu_minutes(now), decay_minutes: config.lfu_decay_time_minutes }
+            AccessClock::Lfu { clock_seconds: lru_clock(now), decay_minutes: config.lfu_decay_time_minutes }
         }
         _ => AccessClock::Lru { clock_seconds: lru_clock(now) },
     }
-}
-
-fn lfu_minutes(now: Now) -> u16 {
-    (now.unix_seconds() / 60) as u16
 }
 
 /// Counts one more use. The higher the counter, the less likely it grows.

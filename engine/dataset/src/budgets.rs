@@ -24,10 +24,20 @@ const FEW_ARGUMENTS: usize = 64;
 /// What a reply may have for each argument, such as a null or a position.
 const REPLY_BYTES_PER_ARGUMENT: usize = 64;
 
+/// `request-max-bytes`. By default it follows `maxmemory`, so that a request fits into the container of a small server.
+pub fn request_bytes_max(config: &Config) -> usize {
+    const DEFAULT_MAX: u64 = 256 << 20;
+    let bytes = match (config.request_bytes_max, config.maxmemory_bytes) {
+        (0, 0) => DEFAULT_MAX,
+        (0, limit) => (limit / 4).clamp(32 << 20, DEFAULT_MAX),
+        (bytes, _) => bytes.clamp(1 << 20, i64::MAX as u64),
+    };
+    bytes as usize
+}
+
 /// The budget of a client's request.
-#[inline]
 pub fn request_budget(config: &Config) -> Budget {
-    Budget::new(config.request_bytes_max as usize, config.request_work_max_ms as usize * STEPS_PER_MS)
+    Budget::new(request_bytes_max(config), config.request_work_max_ms as usize * STEPS_PER_MS)
 }
 
 /// Whether a request has enough arguments to name something more often than is free.
@@ -143,7 +153,7 @@ impl Dataset {
 
     #[inline]
     pub fn new_budget(&self) -> Budget {
-        if self.is_replaying() { Budget::unlimited() } else { request_budget(&self.config) }
+        if self.is_replaying() { Budget::unlimited() } else { self.request_budget.clone() }
     }
 
     /// The memory of a key; zero if there is none.

@@ -137,6 +137,7 @@ impl Dataset {
     pub fn set_config(&mut self, config: Arc<Config>) {
         set_encoding_limits(&config, self.keyspace.limits_mut());
         self.indexes.settings = crate::indexes::text_settings(&config);
+        self.request_budget = crate::budgets::request_budget(&config);
         self.config = config;
     }
 }

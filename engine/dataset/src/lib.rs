@@ -125,6 +125,8 @@ pub struct Dataset {
     /// Volatile keys that exist on this replica only.
     local_volatile_keys: LocalVolatileKeys,
     cas_numbers: items::CasNumbers,
+    /// What the configuration gives each request.
+    request_budget: squall_store::budget::Budget,
     /// The session that the current command runs for.
     pub caller: Caller,
 }
@@ -173,6 +175,7 @@ impl Dataset {
             site: (!config.site_id.is_empty()).then(|| Site::new(config.cluster_enabled)),
             changed_libraries: Vec::new(),
             indexes: Indexes::new(crate::indexes::text_settings(&config)),
+            request_budget: budgets::request_budget(&config),
             config,
             now,
             rng,

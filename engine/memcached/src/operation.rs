@@ -124,8 +124,11 @@ pub struct Item<'a> {
 #[derive(Clone, Debug)]
 pub enum Data<'a> {
     Borrowed(&'a [u8]),
-    /// It is sent without a copy.
-    Shared(Bytes),
+    /// The stored value of a key. It is sent without a copy.
+    Shared {
+        value: Bytes,
+        key: &'a [u8],
+    },
 }
 
 impl Default for Data<'_> {
@@ -139,7 +142,7 @@ impl Data<'_> {
     pub(crate) fn bytes(&self) -> &[u8] {
         match self {
             Data::Borrowed(bytes) => bytes,
-            Data::Shared(bytes) => bytes,
+            Data::Shared { value, .. } => value,
         }
     }
 
@@ -147,7 +150,7 @@ impl Data<'_> {
     pub(crate) fn put(&self, output: &mut Output) {
         match self {
             Data::Borrowed(bytes) => output.extend(bytes),
-            Data::Shared(bytes) => output.push_bytes(bytes.clone()),
+            Data::Shared { value, key } => output.lend(value.clone(), Some(key)),
         }
     }
 }

@@ -15,6 +15,7 @@ use std::num::NonZeroUsize;
 use bytes::{Buf, Bytes};
 
 use crate::OutputBatch;
+use crate::loans::{Loan, Loans};
 
 /// Longer values are sent without a copy.
 pub const OUTPUT_COPY_BYTES_MAX: usize = 16 << 10;
@@ -38,6 +39,7 @@ pub struct Output {
     unsent: usize,
     /// The length from which on bytes are dropped. [`EXCEEDED`] once that has happened.
     limit: Option<NonZeroUsize>,
+    loans: Option<Box<Loans>>,
 }
 
 /// A limit that nothing fits into.
@@ -62,6 +64,19 @@ impl Output {
     /// The bytes in memory: those that wait, and those before them in the same block. A block is freed as a whole.
     pub fn held_bytes(&self) -> usize {
         self.len() + self.front_sent + self.tail_sent
+    }
+
+    /// The part of the held bytes that counts somewhere else: see [`Output::lend`].
+    #[inline]
+    pub fn lent_bytes(&self) -> usize {
+        self.loans.as_ref().map_or(0, |loans| loans.saved_bytes.min(self.held_bytes()))
+    }
+
+    /// Asks of each loan, the last one first, whether its memory counts somewhere else.
+    pub fn review_loans(&mut self, is_free: impl FnMut(&Loan) -> bool) {
+        if let Some(loans) = &mut self.loans {
+            loans.review(is_free);
+        }
     }
 
     /// Until [`Output::end_limit`], takes only so many more bytes, and drops the rest.
@@ -128,8 +143,23 @@ impl Output {
         }
     }
 
+    /// As [`Output::push_bytes`], for the value of `key`, or for a message that other outputs get too.
+    pub fn lend(&mut self, bytes: Bytes, key: Option<&[u8]>) {
+        let (address, len) = (bytes.as_ptr().addr(), bytes.len());
+        self.push_bytes(bytes);
+        if len > OUTPUT_COPY_BYTES_MAX && !self.exceeds_limit() {
+            let loans = self.loans.get_or_insert_default();
+            let end = loans.taken + self.queue_bytes;
+            loans.push(Loan { key: key.map(Box::from), address, len, end, is_free: true });
+        }
+    }
+
     /// Appends all that waits in `other`. Long blocks are not copied.
     pub fn append(&mut self, mut other: Output) {
+        if let Some(loans) = other.loans.take() {
+            let at = self.len() - self.unsent;
+            self.loans.get_or_insert_default().append(*loans, at);
+        }
         other.queue_tail();
         other.queue.into_iter().for_each(|block| self.push_bytes(block));
     }
@@ -184,7 +214,12 @@ impl Output {
         } else {
             batch.extend(&self.tail[self.tail_sent..]);
         }
+        let loans = self.loans.take();
         self.clear();
+        if let Some(mut loans) = loans {
+            loans.taken += count;
+            self.loans = Some(loans);
+        }
         count
     }
 
@@ -192,6 +227,18 @@ impl Output {
     #[inline]
     pub fn set_unsent(&mut self, count: usize) {
         self.unsent = count;
+        if self.loans.is_some() {
+            self.end_sent_loans(0);
+        }
+    }
+
+    /// So many more bytes have left the output.
+    #[cold]
+    fn end_sent_loans(&mut self, count: usize) {
+        self.loans.take_if(|loans| {
+            loans.taken += count;
+            !loans.end_sent(self.unsent)
+        });
     }
 
     #[inline]
@@ -202,6 +249,9 @@ impl Output {
     /// The first `count` bytes were sent.
     pub fn advance(&mut self, mut count: usize) {
         assert!(count <= self.len(), "no more bytes were sent than waited");
+        if !self.queue.is_empty() {
+            self.end_sent_loans(count);
+        }
         while let Some(first) = self.queue.front_mut() {
             let sent = count.min(first.len());
             first.advance(sent);
@@ -224,6 +274,7 @@ impl Output {
     pub fn clear(&mut self) {
         if !self.queue.is_empty() || self.queue.capacity() > 0 {
             self.queue = VecDeque::new();
+            self.loans = None;
         }
         self.queue_bytes = 0;
         self.front_sent = 0;
@@ -237,6 +288,9 @@ impl Output {
     /// Keeps the first `len` waiting bytes: takes back a reply that could not be finished.
     pub fn truncate(&mut self, len: usize) {
         assert!((self.unsent..=self.len()).contains(&len), "only waiting bytes are taken back");
+        if let Some(loans) = &mut self.loans {
+            loans.truncate(len - self.unsent);
+        }
         self.queue_tail();
         while let excess @ 1.. = self.len() - len {
             let last = self.queue.back_mut().expect("the bytes are in blocks");
@@ -260,6 +314,9 @@ impl Output {
             let from = self.tail_sent + in_tail;
             self.insert_in_tail(from, bytes);
             return;
+        }
+        if let Some(loans) = &mut self.loans {
+            loans.shift(at, bytes.len());
         }
         let mut before = at;
         let mut index = 0;

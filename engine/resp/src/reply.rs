@@ -113,6 +113,13 @@ impl<'a> Reply<'a> {
         self.output.extend(b"\r\n");
     }
 
+    /// The same for the stored value of `key`.
+    pub fn bulk_lent(&mut self, value: Bytes, key: &[u8]) {
+        self.header(b'$', value.len() as u64);
+        self.output.lend(value, Some(key));
+        self.output.extend(b"\r\n");
+    }
+
     pub fn bulk_str(&mut self, text: &str) {
         self.bulk(text.as_bytes());
     }

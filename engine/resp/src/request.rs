@@ -36,13 +36,25 @@ pub struct RequestParser {
     /// The unquoted arguments of an inline command.
     text: Vec<u8>,
     inline: bool,
+    /// While a request is dropped: the bytes that are left of its current argument.
+    dropped_bytes_left: Option<usize>,
+}
+
+/// What is known of an incomplete request.
+#[derive(Clone, Copy)]
+pub struct Arriving<'a> {
+    /// The arguments that are complete.
+    pub args: Args<'a>,
+    pub args_left: usize,
+    /// The length of the request so far, with all of the argument that is arriving.
+    pub announced_bytes: usize,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Parsed {
     /// More bytes are needed.
     Incomplete,
-    /// An empty line, or an array without elements.
+    /// An empty line, an array without elements, or a part of a request that is dropped.
     Empty { consumed: usize },
     /// A request. [`RequestParser::args`] returns it until the next call of `parse`.
     Command { consumed: usize },
@@ -84,6 +96,8 @@ impl RequestParser {
                 Parsed::Command { .. } => {}
                 other => return Ok(other),
             }
+        } else if let Some(left) = self.dropped_bytes_left {
+            return self.drop_part(buf, left, limits);
         }
         self.parse_bulks(buf, limits)
     }
@@ -108,6 +122,7 @@ impl RequestParser {
         self.ranges.clear();
         self.args_left = 0;
         self.bulk_bytes = None;
+        self.dropped_bytes_left = None;
         self.position = 0;
         self.scanned = 0;
         if self.inline {
@@ -127,6 +142,39 @@ impl RequestParser {
             Some(len) => (self.position + len as usize + 2).saturating_sub(buf_len),
             None => 0,
         }
+    }
+
+    /// The array that `parse` has found incomplete in `buf`, unless it is being dropped.
+    pub fn arriving<'a>(&'a self, buf: &'a [u8]) -> Option<Arriving<'a>> {
+        (self.args_left > 0 && self.dropped_bytes_left.is_none()).then(|| Arriving {
+            args: Args::from_ranges(buf, &self.ranges),
+            args_left: self.args_left as usize,
+            announced_bytes: self.position + self.bulk_bytes.map_or(0, |len| len as usize + 2),
+        })
+    }
+
+    /// From now on the incomplete request is consumed as it arrives, and never returned.
+    pub fn drop_request(&mut self) {
+        let announced = self.bulk_bytes.take();
+        self.dropped_bytes_left = Some(self.position + announced.map_or(0, |len| len as usize + 2));
+        // The first part may end before a header, and counts as an argument of its own.
+        self.args_left += u32::from(announced.is_none());
+        (self.position, self.scanned) = (0, 0);
+    }
+
+    #[cold]
+    fn drop_part(&mut self, buf: &[u8], mut left: usize, limits: &Limits) -> Result<Parsed, ProtocolError> {
+        if left == 0 {
+            let Some(len) = self.parse_bulk_header(buf, &mut left, limits)? else {
+                return Ok(Parsed::Incomplete);
+            };
+            left += len as usize + 2;
+            self.scanned = 0;
+        }
+        let consumed = left.min(buf.len());
+        self.args_left -= u32::from(consumed == left);
+        self.dropped_bytes_left = (self.args_left > 0).then_some(left - consumed);
+        Ok(if consumed == 0 { Parsed::Incomplete } else { Parsed::Empty { consumed } })
     }
 
     /// Parses `*<count>`. Here `Command` means that arguments follow.

@@ -4,6 +4,7 @@ use squall_clock::UnixMs;
 use squall_dataset::access_clock;
 use squall_dataset::arguments::counts::{integer, unsigned};
 use squall_resp::Args;
+use squall_store::access_clock::AccessInfo;
 use squall_store::rdb::{self, RdbError, RdbErrorKind};
 
 use crate::config::EventClass;
@@ -78,12 +79,12 @@ fn restored_expiry(context: &DataContext<'_>, ttl: i64, options: RestoreOptions)
 /// `IDLETIME` and `FREQ` set the access word to that of the original key.
 fn restore_access_word(context: &mut DataContext<'_>, options: RestoreOptions) {
     let data = &mut *context.data;
-    let access = match (data.is_lfu(), options.frequency, options.idle_seconds) {
-        (true, Some(frequency), _) => access_clock::lfu_access(frequency, data.now),
-        (false, _, Some(idle)) => access_clock::lru_clock(data.now).wrapping_sub(idle as u32),
-        _ => return,
-    };
-    data.restore_access(context.db, context.args.at(1), access);
+    let clock = access_clock::stored_recency(&data.config, data.now);
+    let idle = options.idle_seconds.map(|idle| AccessInfo::IdleSeconds(idle as u64));
+    let given = [options.frequency.map(AccessInfo::Frequency), idle];
+    if let Some(access) = given.into_iter().flatten().find_map(|info| clock.access_word(info)) {
+        data.restore_access(context.db, context.args.at(1), access);
+    }
 }
 
 /// Propagates the expiry as a Unix time, and the other options as given.

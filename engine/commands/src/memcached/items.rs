@@ -45,7 +45,7 @@ impl Found {
 
     #[inline]
     fn shown(self, data: Data<'_>, now: UnixMs) -> Item<'_> {
-        let ItemMetadata { cas, flags, is_stale, is_claimed } = self.metadata;
+        let ItemMetadata { cas, flags, is_stale, is_claimed, .. } = self.metadata;
         let ttl = self.ttl(now);
         Item { data, flags, cas, earlier_ttl: ttl, ttl, is_stale, was_claimed: is_claimed, ..Item::default() }
     }
@@ -53,10 +53,12 @@ impl Found {
 
 #[inline]
 fn data_of<'a>(entry: Option<&'a Entry>, digits: &'a mut itoa::Buffer) -> Data<'a> {
-    match entry.and_then(Entry::string) {
+    match entry.and_then(|entry| Some((entry, entry.string()?))) {
         None => Data::default(),
-        Some(long @ (StringRef::Shared(_) | StringRef::LongBuffer(_))) => Data::Shared(long.to_bytes()),
-        Some(short) => Data::Borrowed(short.as_bytes(digits)),
+        Some((entry, long @ (StringRef::Shared(_) | StringRef::LongBuffer(_)))) => {
+            Data::Shared { value: long.to_bytes(), key: entry.key() }
+        }
+        Some((_, short)) => Data::Borrowed(short.as_bytes(digits)),
     }
 }
 
@@ -64,6 +66,7 @@ impl Items<'_> {
     #[inline]
     pub fn fetch(&mut self, key: &[u8], fetch: &Fetch) {
         let idle_seconds = if fetch.shows_idle_time { self.idle_seconds(key) } else { 0 };
+        let expired_before = self.data.stats.expired_keys;
         let entry = match fetch.is_unnoticed {
             true => self.data.lookup_no_touch(self.db, key),
             false => self.data.lookup_read(self.db, key),
@@ -71,7 +74,9 @@ impl Items<'_> {
         let found = entry.and_then(|entry| Some((entry, Found::of(entry)?)));
         self.counters.count_fetch(fetch.touch.is_some(), found.is_some());
         let Some((entry, found)) = found else {
-            return match fetch.vivify.filter(|_| entry.is_none()) {
+            let vivify = fetch.vivify.filter(|_| entry.is_none());
+            self.counters.get_expired += self.data.stats.expired_keys - expired_before;
+            return match vivify {
                 Some(expiry) => self.vivify(key, fetch.touch.unwrap_or(expiry)),
                 None => self.reply(key, Outcome::Missing),
             };
@@ -199,6 +204,7 @@ impl Items<'_> {
                 if !self.find(key).0 => {}
             _ => return Ok(()),
         }
+        self.counters.store_no_memory += 1;
         Err(CommandError::line(OUT_OF_MEMORY))
     }
 
@@ -327,9 +333,8 @@ impl Items<'_> {
         }
     }
 
-    /// Under an LFU policy the time of the last use is not kept.
     fn idle_seconds(&self, key: &[u8]) -> u64 {
-        let entry = self.data.keyspace.db(self.db).lookup(key).filter(|_| !self.data.is_lfu());
+        let entry = self.data.keyspace.db(self.db).lookup(key);
         entry.map_or(0, |entry| access_clock::idle_seconds(entry.access(), self.data.now))
     }
 

@@ -159,7 +159,11 @@ fn set_flags(context: &mut DataContext<'_>) -> CommandResult {
     let (flags, is_stale, is_claimed) = (bits as u32, bits & STALE != 0, bits & CLAIMED != 0);
     let entry = context.data.lookup_no_notify(db, key);
     if entry.is_some_and(|entry| entry.item_metadata().is_none() && checksum_of(entry) == Some(checksum)) {
-        context.data.set_item_metadata(db, key, ItemMetadata { flags, is_stale, is_claimed, cas: 0 });
+        context.data.set_item_metadata(
+            db,
+            key,
+            ItemMetadata { flags, is_stale, is_claimed, ..ItemMetadata::default() },
+        );
     }
     context.reply.ok();
     Ok(())

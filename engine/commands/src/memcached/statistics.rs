@@ -21,6 +21,10 @@ pub struct Counters {
     pub(super) cas_misses: u64,
     pub(super) cas_badval: u64,
     pub(super) store_too_large: u64,
+    pub(super) store_no_memory: u64,
+    pub(super) get_expired: u64,
+    /// Clients of any port that `timeout` has closed.
+    pub idle_kicks: u64,
     pub(super) total_items: u64,
     pub(super) auth_cmds: u64,
     pub(super) auth_errors: u64,
@@ -63,6 +67,7 @@ pub(super) fn general(engine: &Engine, db: usize) -> Fields {
         ("cmd_touch", counters.touches.iter().sum()),
         ("get_hits", counters.gets[1]),
         ("get_misses", counters.gets[0]),
+        ("get_expired", counters.get_expired),
         ("delete_misses", counters.delete_misses),
         ("delete_hits", counters.delete_hits),
         ("incr_misses", counters.increments[0]),
@@ -75,6 +80,8 @@ pub(super) fn general(engine: &Engine, db: usize) -> Fields {
         ("touch_hits", counters.touches[1]),
         ("touch_misses", counters.touches[0]),
         ("store_too_large", counters.store_too_large),
+        ("store_no_memory", counters.store_no_memory),
+        ("idle_kicks", counters.idle_kicks),
         ("auth_cmds", counters.auth_cmds),
         ("auth_errors", counters.auth_errors),
         ("bytes_read", stats.input_bytes),
@@ -91,9 +98,6 @@ pub(super) fn general(engine: &Engine, db: usize) -> Fields {
     ];
     // Exporters expect these, which count what does not happen here or is not counted.
     let zeros = [
-        "get_expired",
-        "get_flushed",
-        "store_no_memory",
         "listen_disabled_num",
         "time_in_listen_disabled_us",
         "conn_yields",

@@ -1,5 +1,7 @@
 //! PUBLISH, SPUBLISH and PUBSUB.
 
+use std::cell::LazyCell;
+
 use bytes::Bytes;
 
 use super::{Message, SubscriptionKind};
@@ -128,12 +130,14 @@ impl Engine {
             return 0;
         }
         let listeners = self.hearers(SubscriptionKind::Channel, channel, travels_on_bus).collect();
-        let mut receivers = self.send_to(listeners, &[b"message", channel, message]);
+        let shared = LazyCell::new(|| Message::encode_published(channel, message));
+        let mut receivers = self.send_to(listeners, || Message::published(&[b"message"], shared.clone()));
         let patterns: Vec<Bytes> =
             self.subscriptions.matching(channel).map(|(pattern, _)| pattern.clone()).collect();
         for pattern in patterns {
             let listeners = self.hearers(SubscriptionKind::Pattern, &pattern, travels_on_bus).collect();
-            receivers += self.send_to(listeners, &[b"pmessage", &pattern, channel, message]);
+            receivers +=
+                self.send_to(listeners, || Message::published(&[b"pmessage", &pattern], shared.clone()));
         }
         receivers
     }
@@ -145,12 +149,14 @@ impl Engine {
             .hearers(SubscriptionKind::ShardChannel, channel, false)
             .filter(|id| !from_other_primary || !self.proxied_listeners.contains_key(id))
             .collect();
-        self.send_to(listeners, &[b"smessage", channel, message])
+        self.send_to(listeners, || {
+            Message::published(&[b"smessage"], Message::encode_published(channel, message))
+        })
     }
 
-    fn send_to(&mut self, listeners: Vec<ClientId>, parts: &[&[u8]]) -> usize {
+    fn send_to(&mut self, listeners: Vec<ClientId>, message: impl FnOnce() -> Message) -> usize {
         if !listeners.is_empty() {
-            let message = Message::of(parts);
+            let message = message();
             listeners.iter().for_each(|id| self.clients.push_message(*id, &message));
         }
         listeners.len()

@@ -39,7 +39,7 @@ const OWN: [(&str, &str); 43] = [
     ("cluster-discard-lost-slots", "no"),
     ("cluster-manager-paused", "no"),
     ("cluster-drain-persistent", "yes"),
-    ("request-max-bytes", "268435456"),
+    ("request-max-bytes", "0"),
     ("request-max-work", "1000"),
     ("site-id", ""),
     ("site-log-max-size", "1073741824"),

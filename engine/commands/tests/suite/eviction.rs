@@ -310,3 +310,43 @@ fn eviction_does_not_feed_itself() {
     let evicted = world.engine.data.stats.evicted_keys;
     assert!((95..=110).contains(&evicted), "{evicted} for a hundred new ones");
 }
+
+#[test]
+fn a_candidate_that_is_read_again_stays() {
+    let (mut world, client) = full("allkeys-lru", 200);
+    churn(&mut world, client, 0, 10);
+    let oldest: Vec<usize> = (0..100).filter(|&number| is_there(&mut world, client, number)).collect();
+    oldest.iter().for_each(|number| drop(world.ask(client, &format!("GET key:{number}"))));
+    churn(&mut world, client, 0, 15);
+    assert!(oldest.iter().all(|&number| is_there(&mut world, client, number)));
+}
+
+#[test]
+fn a_small_database_loses_no_more_than_its_share() {
+    for policy in ["allkeys-lru", "allkeys-lfu", "allkeys-random"] {
+        let (mut world, other) = full(policy, 0);
+        world.ask(other, "CONFIG SET maxmemory 0");
+        let client = world.connect();
+        world.ask(other, "SELECT 1");
+        (0..20).for_each(|number| drop(world.ask(other, &format!("SET key:{number} v"))));
+        (0..1_000).for_each(|number| drop(world.ask(client, &format!("SET {number} {}", "x".repeat(1_000)))));
+        let bytes = world.engine.data.keyspace.memory_bytes();
+        world.ask(client, &format!("CONFIG SET maxmemory {bytes}"));
+        churn(&mut world, client, 0, 100);
+        let left = world.engine.data.keyspace.db(1).len();
+        assert!(left >= 14, "{policy}: {left} of 20");
+    }
+}
+
+#[test]
+fn a_change_of_policy_converts_what_is_known_of_a_key() {
+    let (mut world, client) = full("allkeys-lru", 0);
+    world.ask(client, "SET k v");
+    world.advance_ms(120_000);
+    world.ask(client, "CONFIG SET maxmemory-policy allkeys-lfu");
+    assert_eq!(world.ask(client, "OBJECT FREQ k"), ":3\r\n", "a new counter, two minutes later");
+    world.ask(client, "GET k");
+    world.advance_ms(180_000);
+    world.ask(client, "CONFIG SET maxmemory-policy allkeys-lru");
+    assert_eq!(world.ask(client, "OBJECT IDLETIME k"), ":180\r\n");
+}

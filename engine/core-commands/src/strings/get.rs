@@ -48,7 +48,7 @@ pub(super) fn getex(context: &mut DataContext<'_>) -> CommandResult {
         GetexOption::At(deadline) => Some(deadline.resolve_positive(now, "getex")?),
         GetexOption::Nothing | GetexOption::Persist => None,
     };
-    reply_string(&mut context.reply, value);
+    reply_string(&mut context.reply, entry, value);
     match (option, expire_at) {
         (_, Some(at)) if context.is_already_expired(at.0 as i64) => {
             context.data.delete(db, key);
@@ -78,8 +78,8 @@ pub(super) fn mget(context: &mut DataContext<'_>) -> CommandResult {
     context.reply.array(keys.len());
     for key in keys {
         let entry = context.data.lookup_read(context.db, key);
-        match entry.and_then(|entry| entry.string()) {
-            Some(value) => reply_string(&mut context.reply, value),
+        match entry.and_then(|entry| Some((entry, entry.string()?))) {
+            Some((entry, value)) => reply_string(&mut context.reply, entry, value),
             None => context.reply.null(),
         }
     }

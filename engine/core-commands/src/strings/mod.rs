@@ -24,18 +24,23 @@ use squall_store::{Entry, StringRef};
 /// Replies with a string value, or null for a missing key.
 fn reply_value(reply: &mut Reply<'_>, entry: Option<&Entry>) -> CommandResult {
     match entry {
-        Some(entry) => reply_string(reply, string_of(entry)?),
+        Some(entry) => reply_string(reply, entry, string_of(entry)?),
         None => reply.null(),
     }
     Ok(())
 }
 
-/// Replies with a string. A large one is not copied.
+/// Replies with the string of an entry. A large one is not copied.
 #[inline]
-pub(crate) fn reply_string(reply: &mut Reply<'_>, value: StringRef<'_>) {
+pub(crate) fn reply_string(reply: &mut Reply<'_>, entry: &Entry, value: StringRef<'_>) {
     match value {
         StringRef::Bytes(bytes) => reply.bulk(bytes),
         StringRef::Int(number) => reply.bulk_integer(number),
-        StringRef::Shared(_) | StringRef::LongBuffer(_) => reply.bulk_bytes(value.to_bytes()),
+        StringRef::Shared(_) | StringRef::LongBuffer(_) => reply_lent(reply, entry, value),
     }
+}
+
+#[inline(never)]
+fn reply_lent(reply: &mut Reply<'_>, entry: &Entry, value: StringRef<'_>) {
+    reply.bulk_lent(value.to_bytes(), entry.key());
 }

@@ -48,6 +48,7 @@ impl Subsystems {
         self.cron.next_round = engine.data.now.mono + period(engine);
         engine.stats.sample_rates(engine.data.now.mono);
         engine.measure_delay(EXPIRE_CYCLE, |engine| engine.active_expire_step(EXPIRE_ENTRIES_PER_ROUND));
+        engine.review_loans();
         engine.measure_delay("eviction-cycle", |engine| engine.evict_step(EVICTED_KEYS_PER_ROUND));
         engine.flush_items_if_due();
         engine.resume_deferred_clients();
@@ -95,6 +96,7 @@ impl Subsystems {
                 // A request may have arrived that the node has not taken.
                 || engine.scripts.is_suspended();
             if idle_max > Nanos::ZERO && idle > idle_max && !spared {
+                engine.stats.memcached.idle_kicks += 1;
                 self.effects.push(Effect::CloseClient(id));
             } else {
                 requests::close_if_over_limit(engine, self, &mut client);

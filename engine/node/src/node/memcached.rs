@@ -11,6 +11,8 @@ use super::turn::Subsystems;
 /// As in Memcached, no request is executed while the client has more replies to read.
 const UNREAD_BYTES_MAX: usize = 256 << 10;
 const UNAUTHENTICATED_UNREAD_BYTES_MAX: usize = 1 << 10;
+/// A shorter value gets the error of a full server, whatever `maxmemory` is.
+const DROPPED_BYTES_MIN: u64 = 1 << 20;
 /// Longest line of a multi-get.
 const KEYS_BYTES_MAX: u64 = 8 << 20;
 /// Memory for a command that is kept for the next one.
@@ -129,8 +131,11 @@ fn connection_of(client: &mut Client) -> &mut Connection {
 #[inline]
 fn limits_of(engine: &Engine, session: &Session, is_local: bool) -> Limits {
     let config = &engine.config;
+    // A value that exceeds `maxmemory` would evict all keys while it arrives.
+    let room = if is_local && config.maxmemory_bytes != 0 { config.maxmemory_bytes } else { u64::MAX };
+    let value_bytes_max = config.memcached_item_bytes_max.min(config.proto_bulk_bytes_max);
     Limits {
-        value_bytes_max: config.memcached_item_bytes_max.min(config.proto_bulk_bytes_max) as usize,
+        value_bytes_max: value_bytes_max.min(room.max(DROPPED_BYTES_MIN)) as usize,
         keys_bytes_max: config.client_query_buffer_bytes_max.min(KEYS_BYTES_MAX) as usize,
         // The keys may belong to different shards.
         keys_per_call: if is_local { KEYS_PER_COMMAND_MAX } else { 1 },

@@ -124,6 +124,7 @@ pub(crate) fn data(
     if !client.session.authenticated && client.output.len() > UNAUTHENTICATED_UNREAD_BYTES_MAX {
         close_for_unread_output(engine, subsystems, &mut client);
     }
+    client.session.spared_input_bytes = 0;
     let mut taken = execute_requests(engine, subsystems, &mut client, input);
     if client.session.via == Via::Proxy {
         subsystems.proxy.end_batch(&mut client);
@@ -149,8 +150,8 @@ pub(crate) fn data(
         evict_clients(engine, subsystems);
     }
     // What the source of a slot migration sends is not admitted command by command, so room is made afterwards.
-    let imports = || subsystems.slot_migrator.incoming.contains_key(&id) && engine.is_over_maxmemory();
-    if engine.buffers_exceed_maxmemory() || imports() {
+    let imports = || subsystems.slot_migrator.incoming.contains_key(&id);
+    if engine.buffers_exceed_maxmemory() || imports() && engine.is_over_maxmemory() {
         engine.evict_step(EVICTED_KEYS_PER_TURN);
         subsystems.flush_writes(engine, None);
     }
@@ -334,13 +335,8 @@ pub(crate) fn output_written(
 /// `client-output-buffer-limit`: closes clients that do not read their replies or messages. Output for replicas is
 /// limited by replication.
 pub(crate) fn close_if_over_limit(engine: &mut Engine, subsystems: &mut Subsystems, client: &mut Client) {
-    // The limits apply to the clients at the other end of a link, which reads whatever it gets.
-    let is_shared_link = client.session.via == Via::Forwarded && !client.session.is_subscribed;
-    if client.session.is_replica() || client.session.close_after_reply || is_shared_link {
-        return;
-    }
-    let limits = engine.config.client_output_buffer_limit;
-    let limit = if client.session.is_subscribed { limits.pubsub } else { limits.normal };
+    let limit = client.session.output_limit(&engine.config.client_output_buffer_limit);
+    let Some(limit) = limit.filter(|_| !client.session.close_after_reply) else { return };
     let OutputLimit {
         hard_bytes_max: hard_bytes,
         soft_bytes_max: soft_bytes,
@@ -353,7 +349,7 @@ pub(crate) fn close_if_over_limit(engine: &mut Engine, subsystems: &mut Subsyste
     session.over_soft_limit_since = over_soft.then(|| since.unwrap_or(now));
     let soft_expired =
         session.over_soft_limit_since.is_some_and(|since| now.since(since).as_secs() >= soft_seconds);
-    if (hard_bytes > 0 && pending > hard_bytes) || soft_expired {
+    if (hard_bytes > 0 && pending > hard_bytes) || soft_expired || session.has_lost_messages {
         close_for_unread_output(engine, subsystems, client);
     }
 }
@@ -443,8 +439,10 @@ fn execute_requests(
                 consumed_total = input.len();
             }
             Ok(Parsed::Incomplete) => {
-                is_incomplete = true;
-                break;
+                is_incomplete = !refuses_arrival(engine, subsystems, client, rest);
+                if is_incomplete {
+                    break;
+                }
             }
             Ok(Parsed::Empty { consumed }) => {
                 consumed_total += consumed;
@@ -502,6 +500,33 @@ fn execute_requests(
     }
     let has_to_wait = !is_incomplete && consumed_total < input.len();
     Taken { consumed: consumed_total, has_to_wait, closes: false }
+}
+
+/// Judges the incomplete request `input`. True if it has been refused and is dropped from now on, or has to wait for that.
+#[cold]
+fn refuses_arrival(
+    engine: &mut Engine,
+    subsystems: &mut Subsystems,
+    client: &mut Client,
+    input: &[u8],
+) -> bool {
+    let Client { session, parser, output, .. } = client;
+    let is_import = subsystems.slot_migrator.incoming.contains_key(&session.id);
+    let Some(request) = parser.arriving(input).filter(|_| !is_import) else { return false };
+    let arrival = engine.judge_arrival(session, request);
+    let Some(stand_in) = arrival.refused else {
+        session.spared_input_bytes = arrival.spared_bytes.min(input.len());
+        return false;
+    };
+    session.is_postponed = false;
+    match engine.refuse_arrival(session, output, &stand_in, subsystems) {
+        Dispatched::Postponed(hold) => {
+            (session.is_postponed, session.spared_input_bytes) = (true, input.len());
+            subsystems.waiters.park(session.id, hold);
+        }
+        Dispatched::Done | Dispatched::Misrouted { .. } => parser.drop_request(),
+    }
+    true
 }
 
 /// Executes or forwards one request. False if it has to be offered again when the client is woken.

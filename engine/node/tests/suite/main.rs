@@ -2,6 +2,7 @@
 
 mod append_log;
 mod backup;
+mod caches;
 mod clients;
 mod cluster_identity;
 mod common;

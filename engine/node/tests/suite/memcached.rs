@@ -371,3 +371,18 @@ fn a_forwarded_request_has_the_rights_of_the_latest_login() {
     let (get, login) = (packet(0, "app:k", ""), packet(0x21, "PLAIN", "\0app\0secret"));
     assert_eq!(statuses(&mut mesh, B, &[get.clone(), login, get]), [1, 0, 0x20]);
 }
+
+#[test]
+fn stats_count_refusals_expired_reads_and_idle_clients() {
+    let mut mesh = Mesh::of(1, &with_port(&["--enable-debug-command", "yes"]));
+    mesh.call(A, &["DEBUG", "SET-ACTIVE-EXPIRE", "0"]);
+    mesh.memcached(A, "set k 0 1 1|x|set other 0 0 1|x|");
+    mesh.run(seconds(2));
+    mesh.call(A, &["CONFIG", "SET", "maxmemory", "1", "timeout", "1"]);
+    mesh.memcached(A, "get k none|set k 0 0 1|x|");
+    mesh.run(seconds(2));
+    let stats = mesh.memcached(A, "stats|");
+    for field in ["|STAT get_expired 1|", "|STAT store_no_memory 1|", "|STAT idle_kicks 1|"] {
+        assert!(stats.contains(field), "{field} in {stats}");
+    }
+}

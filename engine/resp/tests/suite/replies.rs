@@ -250,3 +250,26 @@ fn a_long_value_is_not_copied() {
     let count = output.slices(&mut slices);
     assert!(slices[..count].iter().any(|slice| slice.as_ptr() == value.as_ptr()));
 }
+
+#[test]
+fn a_loan_lasts_as_long_as_its_block() {
+    const LEN: usize = 100_000;
+    let loans = |output: &Output| output.lent_bytes().div_ceil(LEN);
+    let (mut output, mut other) = (Output::new(), Output::new());
+    for output in [&mut output, &mut other] {
+        let mut reply = Reply::new(output, Protocol::Resp2);
+        let deferred = reply.deferred_array();
+        (0..2).for_each(|_| reply.bulk_lent(Bytes::from(vec![b'v'; LEN]), b"k"));
+        reply.set_length(deferred, 2);
+    }
+    output.append(other);
+    assert_eq!(loans(&output), 4);
+    output.truncate(output.len() - LEN);
+    assert_eq!(loans(&output), 3);
+    output.advance("*2\r\n$100000\r\n".len() + LEN - 1);
+    assert_eq!(loans(&output), 3);
+    output.advance(1);
+    assert_eq!(loans(&output), 2);
+    output.review_loans(|_| false);
+    assert_eq!(loans(&output), 0);
+}

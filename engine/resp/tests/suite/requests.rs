@@ -218,3 +218,28 @@ fn lengths_of_one_two_and_three_digits_are_encoded() {
         assert_eq!(bytes, format!("*1\r\n${len}\r\n{word}\r\n"));
     }
 }
+
+/// Wherever it is dropped, and however the rest arrives.
+#[test]
+fn a_dropped_request_ends_where_the_next_one_begins() {
+    let dropped = format!("*3\r\n$3\r\nSET\r\n$120\r\n{0}\r\n$120\r\n{0}\r\n", "x".repeat(120));
+    let (input, limits) = (format!("{dropped}*1\r\n$4\r\nPING\r\n").into_bytes(), Limits::default());
+    for (known, step) in (4..dropped.len()).flat_map(|known| [1, 7, 500].map(|step| (known, step))) {
+        let mut parser = RequestParser::new();
+        assert_eq!(parser.parse(&input[..known], &limits), Ok(Parsed::Incomplete));
+        parser.drop_request();
+        let (mut start, mut end) = (0, known);
+        loop {
+            match parser.parse(&input[start..end], &limits).expect("it is well-formed") {
+                Parsed::Empty { consumed } => start += consumed,
+                Parsed::Incomplete if end < input.len() => end = (end + step).min(input.len()),
+                _ => break,
+            }
+        }
+        assert_eq!(
+            (start, parser.args(&input[start..]).at(0)),
+            (dropped.len(), &b"PING"[..]),
+            "{known} {step}"
+        );
+    }
+}

@@ -9,6 +9,7 @@ mod db_stats;
 mod entry_mut;
 mod expire;
 mod field_expiry;
+mod partition_lens;
 mod partitions;
 mod prefetch;
 mod readers;
@@ -19,12 +20,12 @@ mod snapshot;
 use db_stats::DbStats;
 pub use entry_mut::EntryMut;
 pub use expire::SweepProgress;
+use partition_lens::PartitionLens;
 use partitions::Partitions;
 pub use prefetch::{PREFETCHED_KEYS_MAX, Prefetch};
 pub use readers::StoredDocument;
 pub use scan::{Cursor, SegmentWalk};
 
-use crate::allocation::Buffer;
 use crate::defrag::Defrag;
 use crate::dict::Dict;
 use crate::entry::{Content, DataType, Entry, ItemMetadata, Removed, Value, string_content, with_content};
@@ -42,9 +43,8 @@ pub const EXPECTED_SEGMENT_ENTRIES: u64 = 60;
 pub struct Db {
     locator: KeyLocator,
     partitions: Partitions,
-    /// Number of entries in each partition; a list of its own, so that summing it is fast. Empty until the first key is
-    /// stored.
-    partition_lens: Vec<u32>,
+    /// Empty until the first key is stored.
+    partition_lens: PartitionLens,
     stats: DbStats,
     /// Memory of the partitions and their segments.
     table_bytes: usize,
@@ -81,7 +81,7 @@ impl Db {
         Db {
             locator,
             partitions: Partitions::default(),
-            partition_lens: Vec::new(),
+            partition_lens: PartitionLens::default(),
             stats: DbStats::default(),
             table_bytes: 0,
             new_entry_access: 0,
@@ -231,7 +231,7 @@ impl Db {
     /// The value of [`Db::table_bytes`], computed anew.
     #[doc(hidden)]
     pub fn recounted_table_bytes(&self) -> usize {
-        self.partitions.recounted_bytes() + self.partition_lens.buffer_bytes()
+        self.partitions.recounted_bytes() + self.partition_lens.heap_bytes()
     }
 
     pub(crate) fn defragment(&mut self, defrag: &mut Defrag) {
@@ -290,7 +290,7 @@ impl Db {
     fn insert_new(&mut self, location: KeyLocation, entry: Entry) {
         self.ensure_partitions();
         self.stats.add(&entry);
-        self.partition_lens[location.partition] += 1;
+        self.partition_lens.add(location.partition, 1);
         self.partitions
             .get_or_create(location.partition, &mut self.table_bytes)
             .ensure_segment(&mut self.table_bytes);
@@ -311,7 +311,7 @@ impl Db {
         if self.partition_lens.is_empty() {
             let count = self.locator.partitioning().count();
             self.partitions = Partitions::new(count);
-            self.partition_lens = vec![0; count];
+            self.partition_lens = PartitionLens::new(count);
             self.table_bytes = self.recounted_table_bytes();
         }
     }
@@ -323,7 +323,7 @@ impl Db {
                 segment.swap_remove(at.index, |key| self.locator.locate(key).tag())
             });
         self.stats.remove(&entry);
-        self.partition_lens[at.partition] -= 1;
+        self.partition_lens.add(at.partition, -1);
         let mut number = at.segment;
         while let Some(neighbour) = self.partitions[at.partition].merge_candidate(number) {
             self.before_merge(at.partition, number);

@@ -32,6 +32,8 @@ pub struct SegmentWalk {
 
 /// How many random draws are tried before the entry is found by counting.
 const DRAWS_MAX: usize = 64;
+/// With so few segments, counting is faster than any draw.
+const COUNTED_SEGMENTS_MAX: usize = 4;
 
 impl Db {
     /// Calls `visit` for about `count` entries from `cursor` on, and returns the cursor to continue with. Any
@@ -117,14 +119,8 @@ impl Db {
 
     /// A random entry; all are equally likely.
     pub fn random(&self, rng: &mut impl Rng) -> Option<&Entry> {
-        let mut index = below(rng, self.len())?;
-        for (partition, &len) in self.partition_lens.iter().enumerate() {
-            match index.checked_sub(len as usize) {
-                Some(rest) => index = rest,
-                None => return Some(random_in(&self.partitions[partition], index, rng)),
-            }
-        }
-        unreachable!("the partitions' lengths add up to the database's")
+        let (partition, index) = self.partition_lens.locate(below(rng, self.len())?);
+        Some(random_in(&self.partitions[partition], index, rng))
     }
 
     fn partitions_of(&self, slot: Slot) -> Range<usize> {
@@ -184,8 +180,8 @@ impl Db {
 /// A random entry of `dict`; all are equally likely. `index` is a random index into it. A random hash selects
 /// a segment in proportion to its share of all hashes, and rejecting some draws makes up for its number of
 /// entries.
-fn random_in<'a>(dict: &'a Dict, index: usize, rng: &mut impl Rng) -> &'a Entry {
-    for _ in 0..DRAWS_MAX {
+fn random_in<'a>(dict: &'a Dict, mut index: usize, rng: &mut impl Rng) -> &'a Entry {
+    for _ in 0..if dict.segments_len() > COUNTED_SEGMENTS_MAX { DRAWS_MAX } else { 0 } {
         let segment = dict.segment_of(rng.next_u64()).expect("a partition with entries has segments");
         if segment.len() > SEGMENT_ENTRIES_MAX {
             break;
@@ -196,5 +192,11 @@ fn random_in<'a>(dict: &'a Dict, index: usize, rng: &mut impl Rng) -> &'a Entry 
             return entry;
         }
     }
-    dict.segments().flat_map(Segment::entries).nth(index).expect("the index is below the length")
+    for segment in dict.segments() {
+        match segment.entries().get(index) {
+            Some(entry) => return entry,
+            None => index -= segment.len(),
+        }
+    }
+    unreachable!("the index is below the length")
 }

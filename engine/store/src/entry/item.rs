@@ -4,8 +4,10 @@
 /// The metadata of a Memcached item. An entry loses it with any other change of its value.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
 pub struct ItemMetadata {
-    /// Below 2^63. Zero if the item has no number of its own, because it came here from another key.
+    /// A server's numbers are below 2^63. Zero if the item has no number of its own, because it came here from another key.
     pub cas: u64,
+    /// A client has chosen the number, which may then be any.
+    pub is_cas_chosen: bool,
     /// Opaque to the server. Clients note in them how they have serialised the value.
     pub flags: u32,
     /// The item was invalidated, and is served until a client has stored a new value.
@@ -18,6 +20,7 @@ const STALE: u8 = 1;
 const CLAIMED: u8 = 2;
 /// The item was read at this server. Only entries have this bit.
 pub(super) const FETCHED: u8 = 4;
+const CAS_CHOSEN: u8 = 8;
 
 /// The length in an entry: the state and the CAS number, and then the flags unless they are zero.
 pub(super) const SHORT_BYTES: usize = 9;
@@ -34,12 +37,12 @@ impl ItemMetadata {
     pub fn with_command<R>(self, key: &[u8], send: impl FnOnce(&[&[u8]]) -> R) -> R {
         let (mut cas, mut rest) = (itoa::Buffer::new(), itoa::Buffer::new());
         let rest = rest.format(u64::from(self.state()) << 32 | u64::from(self.flags));
-        send(&[b"SUBSTR", key, cas.format(self.cas).as_bytes(), rest.as_bytes()])
+        send(&[b"SUBSTR", key, cas.format(self.cas as i64).as_bytes(), rest.as_bytes()])
     }
 
     /// From the two numbers of [`ItemMetadata::with_command`].
     pub fn of_command(cas: i64, rest: i64) -> Option<ItemMetadata> {
-        Some(ItemMetadata::of_parts(u8::try_from(rest >> 32).ok()?, u64::try_from(cas).ok()?, rest as u32))
+        Some(ItemMetadata::of_parts(u8::try_from(rest >> 32).ok()?, cas as u64, rest as u32))
     }
 
     #[inline]
@@ -61,16 +64,26 @@ impl ItemMetadata {
         let (state, rest) = bytes.split_first()?;
         let (cas, flags) = rest.split_first_chunk()?;
         let flags = flags.first_chunk().map_or(0, |flags| u32::from_le_bytes(*flags));
-        Some(ItemMetadata::of_parts(*state, u64::from_le_bytes(*cas) & i64::MAX as u64, flags))
+        Some(ItemMetadata::of_parts(*state, u64::from_le_bytes(*cas), flags))
     }
 
     #[inline]
     fn of_parts(state: u8, cas: u64, flags: u32) -> ItemMetadata {
-        ItemMetadata { cas, flags, is_stale: state & STALE != 0, is_claimed: state & CLAIMED != 0 }
+        let is_cas_chosen = state & CAS_CHOSEN != 0;
+        let cas = if is_cas_chosen { cas } else { cas & i64::MAX as u64 };
+        ItemMetadata {
+            cas,
+            is_cas_chosen,
+            flags,
+            is_stale: state & STALE != 0,
+            is_claimed: state & CLAIMED != 0,
+        }
     }
 
     #[inline]
     fn state(self) -> u8 {
-        (u8::from(self.is_stale) * STALE) | (u8::from(self.is_claimed) * CLAIMED)
+        (u8::from(self.is_stale) * STALE)
+            | (u8::from(self.is_claimed) * CLAIMED)
+            | (u8::from(self.is_cas_chosen) * CAS_CHOSEN)
     }
 }

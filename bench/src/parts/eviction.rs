@@ -1,0 +1,63 @@
+//! CPU time of a SET in a full cache, where each new key evicts one: on a single server, and at a node of a cluster.
+
+use std::time::Duration;
+
+use squall_resp::Value;
+use squall_testkit::free_port;
+
+use super::{Comparison, cpu_time_of};
+use crate::Failure;
+use crate::client::Client;
+use crate::figures::{Goal, Row, Table};
+use crate::launch::{Server, ServerProgram, StartOptions};
+
+const MAXMEMORY_MB: usize = 64;
+const VALUE_BYTES: usize = 400;
+/// They fill the cache, whatever a server needs beside a value.
+const KEYS: usize = (MAXMEMORY_MB << 20) / VALUE_BYTES;
+const POLICIES: [&str; 3] = ["allkeys-lru", "allkeys-lfu", "allkeys-random"];
+
+pub fn measure(comparison: &Comparison<'_>) -> Result<Vec<Table>, Failure> {
+    let mut rows = Vec::new();
+    for (setup, is_cluster) in [("single server", false), ("cluster", true)] {
+        for policy in POLICIES {
+            let rounds =
+                comparison.take_turns(|at| play(comparison, &comparison.servers[at], policy, is_cluster))?;
+            eprintln!("{policy}, {setup}: done");
+            rows.push(Row::new(&[setup, policy], &rounds).with_goal(Some(Goal::RatioAtMost(1.0))));
+        }
+    }
+    let title = format!(
+        "Server CPU time per pipelined SET that evicts, µs, with {MAXMEMORY_MB} MB of values of {VALUE_BYTES} bytes"
+    );
+    Ok(vec![Table { title, labels: vec!["set-up", "policy"], rows }])
+}
+
+/// Microseconds for one SET. The only node of a cluster has all slots.
+fn play(
+    comparison: &Comparison<'_>,
+    program: &ServerProgram,
+    policy: &str,
+    is_cluster: bool,
+) -> Result<f64, Failure> {
+    let (limit, bus_port) = (format!("{MAXMEMORY_MB}mb"), free_port().to_string());
+    let mut arguments = vec!["--maxmemory", &limit, "--maxmemory-policy", policy];
+    if is_cluster {
+        arguments.extend(["--cluster-enabled", "yes", "--cluster-port", &bus_port]);
+    }
+    let (core, interrupt) = (comparison.options.server_core, &comparison.interrupt);
+    let options = StartOptions { core, second_core: None, directory: None, arguments: &arguments };
+    let server = Server::start_with(program, &options, interrupt)?;
+    let mut client = Client::connect(server.port())?;
+    if is_cluster {
+        client.call(&["CLUSTER", "ADDSLOTSRANGE", "0", "16383"])?;
+        let is_up = |info| matches!(info, Value::Bulk(text) if text.starts_with(b"cluster_state:ok"));
+        while !is_up(client.call(&["CLUSTER", "INFO"])?) {
+            interrupt.sleep(Duration::from_millis(50))?;
+        }
+    }
+    let set = |n| vec!["SET".to_owned(), format!("key:{n}"), "x".repeat(VALUE_BYTES)];
+    client.call_all((0..KEYS).map(set), interrupt)?;
+    let time = cpu_time_of(&server, || client.call_all((KEYS..2 * KEYS).map(set), interrupt))?;
+    Ok(time.as_secs_f64() * 1e6 / KEYS as f64)
+}
