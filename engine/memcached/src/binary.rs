@@ -166,6 +166,8 @@ impl Header {
                     expiry: expiry(4),
                     cas,
                     invalidates: false,
+                    vivify: None,
+                    chosen_cas: None,
                 })
             }
             Kind::Delete => Action::Delete(Delete { cas, ..Delete::default() }),
@@ -178,6 +180,7 @@ impl Header {
                     vivify,
                     initial: field(8, 8),
                     touch: None,
+                    chosen_cas: None,
                 })
             }
             Kind::Flush => Action::Flush(expiry(0)),

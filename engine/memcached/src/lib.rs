@@ -27,5 +27,5 @@ pub use request::{Addressee, Answer, Call, Command, Problem, Request};
 pub use words::number;
 
 /// The release of Memcached whose protocol this is. Clients decide by it which commands they use.
-pub const VERSION: &str = "1.6.18";
+pub const VERSION: &str = "1.6.45";
 pub const KEY_BYTES_MAX: usize = 250;

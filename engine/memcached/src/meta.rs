@@ -18,7 +18,28 @@ const BAD_KEY: Problem = Problem::Malformed("error decoding key");
 /// With its letter.
 const OPAQUE_BYTES_MAX: usize = 32;
 
-/// The flags of a request. Each command accepts all, and ignores those that mean nothing to it.
+const INVALID_FLAG: Problem = Problem::Malformed("invalid flag");
+
+/// The flags of each command. Memcached ignores those of another command, but then a client would not learn that a request has
+/// done less than it asked for. `L` and `P` are meant for proxies.
+const fn known_flags(command: u8) -> u128 {
+    match command {
+        b'g' => const { bits_of(b"bcCEfhkLlNOPqRsTtuv") },
+        b's' => const { bits_of(b"bcCEFIkLMNOPqsT") },
+        b'd' => const { bits_of(b"bCEIkLOPqTx") },
+        b'a' => const { bits_of(b"bcCDEJkLMNOPqTtv") },
+        _ => const { bits_of(b"bLP") },
+    }
+}
+
+const fn bits_of(letters: &[u8]) -> u128 {
+    match letters {
+        [] => 0,
+        [first, rest @ ..] => 1 << *first | bits_of(rest),
+    }
+}
+
+/// The flags of a request.
 #[derive(Default)]
 struct Flags {
     /// A bit for each letter.
@@ -27,6 +48,7 @@ struct Flags {
     recache: Option<Expiry>,
     touch: Option<Expiry>,
     cas: Option<u64>,
+    chosen_cas: Option<u64>,
     client_flags: u32,
     delta: Option<u64>,
     initial: u64,
@@ -36,7 +58,7 @@ struct Flags {
 
 impl Flags {
     #[inline]
-    fn parse(words: Words<'_>, key: &[u8]) -> Result<Flags, Problem> {
+    fn parse(command: u8, words: Words<'_>, key: &[u8]) -> Result<Flags, Problem> {
         let mut flags = Flags::default();
         for word in words {
             let (letter, token) = (word[0], &word[1..]);
@@ -51,6 +73,7 @@ impl Flags {
                 b'R' => flags.recache = Some(expiry()?),
                 b'T' => flags.touch = Some(expiry()?),
                 b'C' => flags.cas = Some(number_or(BAD_TOKEN)?),
+                b'E' => flags.chosen_cas = Some(number_or(BAD_TOKEN)?),
                 b'F' => flags.client_flags = number_or(BAD_FORMAT)? as u32,
                 b'D' => flags.delta = Some(number_or(Problem::Malformed("invalid numeric delta value"))?),
                 b'J' => flags.initial = number_or(Problem::Malformed("invalid numeric initial value"))?,
@@ -58,8 +81,10 @@ impl Flags {
                 b'M' => return Err(Problem::Malformed("incorrect length for M token")),
                 b'O' => flags.has_long_opaque = word.len() > OPAQUE_BYTES_MAX,
                 b'b' => _ = decode_key(key, &mut [0; KEY_BYTES_MAX]).ok_or(BAD_KEY)?,
-                b'c' | b'f' | b'h' | b'k' | b'l' | b'q' | b's' | b't' | b'u' | b'v' | b'I' | b'L' | b'P' => {}
-                _ => return Err(Problem::Malformed("invalid flag")),
+                _ => {}
+            }
+            if known_flags(command) >> letter & 1 == 0 {
+                return Err(INVALID_FLAG);
             }
         }
         Ok(flags)
@@ -72,7 +97,7 @@ impl Flags {
 
     #[inline]
     fn action(&self, command: u8) -> Result<Action, Problem> {
-        let Flags { vivify, recache, touch, cas, .. } = *self;
+        let Flags { vivify, recache, touch, cas, chosen_cas, .. } = *self;
         let invalidates = self.has(b'I');
         Ok(match command {
             b'g' => Action::Fetch(Fetch {
@@ -81,7 +106,9 @@ impl Flags {
                 recache,
                 claims_stale: true,
                 is_unnoticed: self.has(b'u'),
-                shows_cas: self.has(b'c'),
+                chosen_cas,
+                known_cas: cas,
+                shows_cas: self.has(b'c') || cas.is_some(),
                 shows_idle_time: self.has(b'l'),
             }),
             b's' => {
@@ -104,9 +131,11 @@ impl Flags {
                     expiry: touch.unwrap_or_default(),
                     cas,
                     invalidates,
+                    vivify,
+                    chosen_cas,
                 })
             }
-            b'd' => Action::Delete(Delete { cas, invalidates, touch }),
+            b'd' => Action::Delete(Delete { cas, invalidates, touch, empties: self.has(b'x'), chosen_cas }),
             _ => {
                 let is_decrement = match self.mode {
                     None | Some(b'I' | b'+') => false,
@@ -114,7 +143,15 @@ impl Flags {
                     Some(_) => return Err(Problem::Malformed("invalid mode for ma M token")),
                 };
                 let (delta, cas) = (self.delta.unwrap_or(1), cas.filter(|cas| *cas != 0));
-                Action::Count(Count { is_decrement, delta, cas, vivify, initial: self.initial, touch })
+                Action::Count(Count {
+                    is_decrement,
+                    delta,
+                    cas,
+                    vivify,
+                    initial: self.initial,
+                    touch,
+                    chosen_cas,
+                })
             }
         })
     }
@@ -138,11 +175,11 @@ pub(crate) fn parse(command: u8, mut words: Words<'_>) -> Result<Line<'_>, Probl
         return Err(BAD_FORMAT);
     }
     if command == b'e' {
-        return parse_debug(key, words.next() == Some(b"b"));
+        return parse_debug(key, Flags::parse(command, words, key).map_err(|_| BAD_FORMAT)?.has(b'b'));
     }
     let data_len =
         if command == b's' { Some(words.next().and_then(length).ok_or(BAD_FORMAT)?) } else { None };
-    let flags = Flags::parse(words, key).map_err(|problem| match command {
+    let flags = Flags::parse(command, words, key).map_err(|problem| match command {
         b'd' | b'a' => Problem::Malformed("invalid or duplicate flag"),
         _ => problem,
     });
@@ -158,9 +195,6 @@ pub(crate) fn parse(command: u8, mut words: Words<'_>) -> Result<Line<'_>, Probl
 }
 
 fn parse_debug(key: &[u8], is_base64: bool) -> Result<Line<'_>, Problem> {
-    if is_base64 && decode_key(key, &mut [0; KEY_BYTES_MAX]).is_none() {
-        return Err(BAD_FORMAT);
-    }
     let fetch = Fetch { is_unnoticed: true, shows_cas: true, shows_idle_time: true, ..Fetch::default() };
     let operation = Operation { action: Action::Fetch(fetch), form: Form::Debug { key } };
     Ok(Line::Item {
@@ -182,7 +216,8 @@ pub(crate) fn put_reply(
     let has = |letter| { flags }.any(|word| word[0] == letter);
     let (is_fetch, is_count) = (matches!(action, Action::Fetch(_)), matches!(action, Action::Count(_)));
     let item = if let Outcome::Done(item) = outcome { Some(item) } else { None };
-    let value = item.filter(|_| (is_fetch || is_count) && has(b'v')).map(|item| &item.data);
+    let known_cas = if let Action::Fetch(fetch) = action { fetch.known_cas } else { None };
+    let value = item.filter(|item| has(b'v') && known_cas != Some(item.cas)).map(|item| &item.data);
     let (code, is_expected) = match outcome {
         Outcome::Done(item) => (if value.is_some() { "VA" } else { "HD" }, !is_fetch && !item.is_created),
         Outcome::Missing if is_fetch => ("EN", true),
@@ -215,6 +250,7 @@ pub(crate) fn put_reply(
             (b'c', _) if matches!(action, Action::Store(_)) => {
                 put_number(output, b" c", item.map_or(0, |item| item.cas))
             }
+            (b's', Some(item)) if !is_fetch => put_number(output, b" s", item.stored_len),
             (b'T', _) => is_touched = true,
             (b'N', Some(item)) => is_touched |= item.is_created,
             (b'c' | b't', Some(item)) if is_count => put_flag(word[0], item, is_touched, output),

@@ -41,13 +41,17 @@ pub struct Fetch {
     pub touch: Option<Expiry>,
     /// A missing item is created empty, and the client wins the right to store its value.
     pub vivify: Option<Expiry>,
+    /// The CAS number of an item that is created.
+    pub chosen_cas: Option<u64>,
     /// The client wins that right if the item expires before this time.
     pub recache: Option<Expiry>,
     /// It wins that right if the item is stale.
     pub claims_stale: bool,
     /// The read does not count as a use.
     pub is_unnoticed: bool,
-    /// The reply has the CAS number; the time since the last use.
+    /// The reply leaves out the value if the item has this CAS number.
+    pub known_cas: Option<u64>,
+    /// The reply needs the CAS number; the time since the last use.
     pub shows_cas: bool,
     pub shows_idle_time: bool,
 }
@@ -69,6 +73,10 @@ pub struct Store {
     pub cas: Option<u64>,
     /// With an older CAS number the value is stored nevertheless, as stale.
     pub invalidates: bool,
+    /// A missing item is created by an append or a prepend.
+    pub vivify: Option<Expiry>,
+    /// The item gets this CAS number, and none of the server's.
+    pub chosen_cas: Option<u64>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
@@ -77,6 +85,9 @@ pub struct Delete {
     /// The item stays, as stale.
     pub invalidates: bool,
     pub touch: Option<Expiry>,
+    /// The item stays, without its value.
+    pub empties: bool,
+    pub chosen_cas: Option<u64>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
@@ -87,6 +98,7 @@ pub struct Count {
     /// A missing item is created with the initial value.
     pub vivify: Option<Expiry>,
     pub initial: u64,
+    pub chosen_cas: Option<u64>,
     pub touch: Option<Expiry>,
 }
 
@@ -107,6 +119,8 @@ pub enum Outcome<'a> {
 #[derive(Clone, Default, Debug)]
 pub struct Item<'a> {
     pub data: Data<'a>,
+    /// The length of the value after a store, whose reply has no data.
+    pub stored_len: usize,
     pub flags: u32,
     pub cas: u64,
     /// The seconds that it had left before the action, and that it has now. `None` for ever.

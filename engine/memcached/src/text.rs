@@ -151,6 +151,9 @@ fn parse_classic<'a>(name: &[u8], words: Words<'a>, addressee: &mut Addressee) -
         _ => return Err(Problem::UnknownCommand),
     };
     if !counts.contains(&count) {
+        if let (b"cas", 4, Some(len)) = (name, count, length(arguments[3])) {
+            return Ok(Line::Refused { problem: BAD_FORMAT, skips: len + 2 });
+        }
         return Err(Problem::UnknownCommand);
     }
     let mut form = Form::Status;
@@ -205,6 +208,8 @@ fn parse_store(name: &[u8], arguments: &[&[u8]; ARGUMENTS_MAX + 1]) -> Option<St
         expiry: Expiry(signed(expiry)?),
         cas,
         invalidates: false,
+        vivify: None,
+        chosen_cas: None,
     })
 }
 

@@ -38,9 +38,20 @@ impl Found {
         Some(Found { metadata: entry.item_metadata().unwrap_or_default(), expire_at: entry.expire_at() })
     }
 
+    /// False if its CAS number has to be lent.
+    #[inline]
+    fn has_cas(self) -> bool {
+        self.metadata.cas != 0 || self.metadata.is_cas_chosen
+    }
+
     #[inline]
     fn ttl(self, now: UnixMs) -> Option<u64> {
         self.expire_at.map(|at| at.0.saturating_sub(now.0).div_ceil(1000))
+    }
+
+    /// For a value that was made of the old one: the flags stay, the marks against stampedes do not.
+    fn renewed(self) -> Found {
+        Found { metadata: ItemMetadata { is_stale: false, is_claimed: false, ..self.metadata }, ..self }
     }
 
     #[inline]
@@ -77,13 +88,13 @@ impl Items<'_> {
             let vivify = fetch.vivify.filter(|_| entry.is_none());
             self.counters.get_expired += self.data.stats.expired_keys - expired_before;
             return match vivify {
-                Some(expiry) => self.vivify(key, fetch.touch.unwrap_or(expiry)),
+                Some(expiry) => self.vivify(key, fetch.touch.unwrap_or(expiry), fetch.chosen_cas),
                 None => self.reply(key, Outcome::Missing),
             };
         };
         let was_fetched = entry.fetch_item(!fetch.is_unnoticed);
         let may_change = fetch.touch.is_some() || fetch.recache.is_some() || found.metadata.is_stale;
-        if may_change || fetch.shows_cas && found.metadata.cas == 0 {
+        if may_change || fetch.shows_cas && !found.has_cas() {
             return self.fetch_and_change(
                 key,
                 fetch,
@@ -129,9 +140,9 @@ impl Items<'_> {
         }
     }
 
-    fn vivify(&mut self, key: &[u8], expiry: Expiry) {
+    fn vivify(&mut self, key: &[u8], expiry: Expiry, chosen_cas: Option<u64>) {
         let metadata = ItemMetadata { is_claimed: true, ..ItemMetadata::default() };
-        let stored = self.put(key, b"", Found { metadata, expire_at: self.resolve(expiry) });
+        let stored = self.put(key, b"", Found { metadata, expire_at: self.resolve(expiry) }, chosen_cas);
         self.data.keyspace.db(self.db).lookup(key).map(|entry| entry.fetch_item(true));
         let shown = stored.shown(Data::default(), self.now);
         let item = Item { earlier_ttl: None, is_created: true, was_claimed: false, is_won: true, ..shown };
@@ -150,12 +161,21 @@ impl Items<'_> {
         self.counters.cmd_set += 1;
         let metadata = ItemMetadata {
             flags: store.flags,
-            cas: old.map_or(0, |old| old.metadata.cas),
-            ..ItemMetadata::default()
+            is_stale: false,
+            is_claimed: false,
+            ..old.unwrap_or_default().metadata
         };
         let mut new = Found { metadata, expire_at: self.resolve(store.expiry) };
         let old = match (store.mode, old) {
             (Mode::Add, _) if exists => return self.reply(key, Outcome::NotStored),
+            (Mode::Append | Mode::Prepend, None)
+                if let Some(expiry) = store.vivify
+                    && !exists
+                    && store.cas.is_none() =>
+            {
+                let expire_at = self.resolve(expiry);
+                return self.put_and_reply(key, value, Found { metadata, expire_at }, store);
+            }
             (Mode::Replace | Mode::Append | Mode::Prepend, None) => {
                 return self.reply(key, Outcome::NotStored);
             }
@@ -177,16 +197,19 @@ impl Items<'_> {
             }
             self.counters.cas_hits += 1;
         }
-        let stored = match store.mode {
-            Mode::Set | Mode::Add | Mode::Replace => self.put(key, value, new),
-            Mode::Append | Mode::Prepend => {
-                let Some(joined) = self.joined(key, value, store.mode) else {
-                    return self.reply(key, Outcome::NotStored);
-                };
-                self.put_changed(key, &joined, old)
-            }
-        };
-        self.reply(key, Outcome::Done(&Item { cas: stored.metadata.cas, ..Item::default() }));
+        match store.mode {
+            Mode::Set | Mode::Add | Mode::Replace => self.put_and_reply(key, value, new, store),
+            Mode::Append | Mode::Prepend => match self.joined(key, value, store.mode) {
+                Some(joined) => self.put_and_reply(key, &joined, old.renewed(), store),
+                None => self.reply(key, Outcome::NotStored),
+            },
+        }
+    }
+
+    #[inline]
+    fn put_and_reply(&mut self, key: &[u8], value: &[u8], item: Found, store: &Store) {
+        let cas = self.put(key, value, item, store.chosen_cas).metadata.cas;
+        self.reply(key, Outcome::Done(&Item { cas, stored_len: value.len(), ..Item::default() }));
     }
 
     /// A store has failed. The client must not read the value that it has meant to replace.
@@ -226,11 +249,14 @@ impl Items<'_> {
             return self.reply(key, Outcome::Exists);
         }
         self.counters.delete_hits += 1;
-        let expire_at = delete.touch.map_or(old.expire_at, |expiry| self.resolve(expiry));
-        if delete.invalidates && !self.is_over(expire_at) {
+        let touch = delete.touch.filter(|_| delete.invalidates);
+        let expire_at = touch.map_or(old.expire_at, |expiry| self.resolve(expiry));
+        let metadata = ItemMetadata { is_stale: delete.invalidates, is_claimed: false, ..old.metadata };
+        if delete.empties {
+            self.put(key, b"", Found { metadata, expire_at }, delete.chosen_cas);
+        } else if delete.invalidates && !self.is_over(expire_at) {
             self.set_expire(key, expire_at);
-            let cas = self.data.next_cas(old.metadata.cas);
-            let metadata = ItemMetadata { cas, is_stale: true, is_claimed: false, ..old.metadata };
+            let metadata = self.with_next_cas(metadata, delete.chosen_cas);
             self.data.set_item_metadata(self.db, key, metadata);
         } else {
             self.remove(key);
@@ -265,7 +291,8 @@ impl Items<'_> {
         }
         let mut digits = itoa::Buffer::new();
         let value = digits.format(result).as_bytes();
-        let shown = self.put_changed(key, value, new).shown(Data::Borrowed(value), self.now);
+        let shown =
+            self.put(key, value, new.renewed(), count.chosen_cas).shown(Data::Borrowed(value), self.now);
         let item =
             Item { earlier_ttl: old.and_then(|old| old.ttl(self.now)), is_created: old.is_none(), ..shown };
         self.reply(key, Outcome::Done(&item));
@@ -279,16 +306,20 @@ impl Items<'_> {
     }
 
     fn cas_of(&mut self, key: &[u8], found: Found) -> u64 {
-        match found.metadata.cas {
-            0 => self.data.lend_cas(self.db, key),
-            cas => cas,
-        }
+        if found.has_cas() { found.metadata.cas } else { self.data.lend_cas(self.db, key) }
+    }
+
+    /// Replaces the CAS number. The server's own numbers do not count on from one that a client has chosen.
+    #[inline]
+    fn with_next_cas(&mut self, old: ItemMetadata, chosen: Option<u64>) -> ItemMetadata {
+        let cas = chosen.unwrap_or_else(|| self.data.next_cas(if old.is_cas_chosen { 0 } else { old.cas }));
+        ItemMetadata { cas, is_cas_chosen: chosen.is_some(), ..old }
     }
 
     /// Stores an item. It has the CAS number that it replaces, and is returned with its own.
     #[inline]
-    fn put(&mut self, key: &[u8], value: &[u8], mut item: Found) -> Found {
-        item.metadata.cas = self.data.next_cas(item.metadata.cas);
+    fn put(&mut self, key: &[u8], value: &[u8], mut item: Found, chosen_cas: Option<u64>) -> Found {
+        item.metadata = self.with_next_cas(item.metadata, chosen_cas);
         self.counters.total_items += 1;
         if self.is_over(item.expire_at) {
             self.remove(key);
@@ -297,12 +328,6 @@ impl Items<'_> {
             self.data.notify(EventClass::String, "set", self.db, key);
         }
         item
-    }
-
-    /// Stores a value that was made of the old one, with its flags.
-    fn put_changed(&mut self, key: &[u8], value: &[u8], old: Found) -> Found {
-        let metadata = ItemMetadata { is_stale: false, is_claimed: false, ..old.metadata };
-        self.put(key, value, Found { metadata, ..old })
     }
 
     fn remove(&mut self, key: &[u8]) {

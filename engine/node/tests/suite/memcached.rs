@@ -278,6 +278,7 @@ fn bad_input_gets_memcacheds_error_and_the_connection_stays_in_step_or_ends() {
         (format!("set k 0 0 1025|{long}|mg k|"), format!("{too_large}EN|")),
         (format!("set k 0 0 1024|{most}|append k 0 0 1|x|"), "STORED|NOT_STORED|".to_owned()),
         (format!("get k {long}|mn|"), "CLIENT_ERROR bad command line format|MN|".to_owned()),
+        ("cas k 0 0 2|mn|mn|".to_owned(), "CLIENT_ERROR bad command line format|MN|".to_owned()),
         (format!("mn|{long}{long}|mn|"), "MN|".to_owned()),
         (
             "set n 0 0 2|-1|incr n 1|".to_owned(),
@@ -320,7 +321,7 @@ fn assert_serves_all_keys(mesh: &mut Mesh, at: usize) {
          flush_all|get a b|version|"
     );
     let (a, b) = ("VALUE a 1 1|2|", format!("VALUE b 2 20000|{long}|"));
-    let replies = format!("STORED|ERROR|STORED|{a}{b}{a}END|HD kb|MN|{b}END|OK|END|VERSION 1.6.18|");
+    let replies = format!("STORED|ERROR|STORED|{a}{b}{a}END|HD kb|MN|{b}END|OK|END|VERSION 1.6.45|");
     assert!(mesh.memcached(at, &requests) == replies, "at {at}");
 }
 
@@ -385,4 +386,68 @@ fn stats_count_refusals_expired_reads_and_idle_clients() {
     for field in ["|STAT get_expired 1|", "|STAT store_no_memory 1|", "|STAT idle_kicks 1|"] {
         assert!(stats.contains(field), "{field} in {stats}");
     }
+}
+
+#[test]
+fn meta_commands_have_the_flags_of_later_releases() {
+    let mut mesh = Mesh::of(1, &PORT);
+    for (requests, replies) in [
+        (
+            "ms a 2 MA|xy|ms a 2 MA N60 T5 F3 s|xy|ms a 1 MP N9 s|w|mg a v f t|",
+            "NS|HD s2|HD s3|VA 3 f3 t60|wxy|",
+        ),
+        ("ms a 1 s ME|x|ms none 1 MA N60 C1|x|", "NS|NS|"),
+        ("ms b 1 E7 c|x|ms b 1 C7 E8 c|y|ms b 1 MA E9 c|z|ms b 1 C8|x|", "HD c7|HD c8|HD c9|EX|"),
+        ("mg b C9 v s|mg b C8 v|mg b C9 v T30 t|", "HD s2|VA 2|yz|HD t30|"),
+        ("mg c N30 E5 c|mg c E6 c|md c I E4|mg c c|", "HD c5 W|HD c5 Z|HD|HD c4 X W|"),
+        ("ma n N0 E3 c v|ma n C3 E0 c v|mg n c|", "VA 1 c3|0|VA 1 c0|1|HD c0|"),
+        ("md a x E2|mg a v f t c|md none x|", "HD|VA 0 f3 t60 c2||NF|"),
+        ("md b x I T10|mg b s t|", "HD|HD s0 t10 X W|"),
+        ("ms k 1 Ex|x|", "CLIENT_ERROR bad token in command line format|"),
+    ] {
+        assert_eq!(mesh.memcached(A, requests), replies, "{requests}");
+    }
+}
+
+#[test]
+fn a_flag_that_a_command_does_not_have_is_refused() {
+    let mut mesh = Mesh::of(1, &PORT);
+    for (start, end, known) in [
+        ("mg AAAA", "|", "bcCEfhkLlNOPqRsTtuv"),
+        ("ms AAAA 1", "|1|", "bcCEFIkLMNOPqsT"),
+        ("md AAAA", "|", "bCEIkLOPqTx"),
+        ("ma AAAA", "|", "bcCDEJkLMNOPqTtv"),
+        ("me AAAA", "|", "bLP"),
+    ] {
+        for letter in ('a'..='z').chain('A'..='Z') {
+            let token = match letter {
+                'M' if start.starts_with("ms") => "S",
+                'M' => "I",
+                'A'..='Z' => "1",
+                _ => "",
+            };
+            let reply = mesh.memcached(A, &format!("{start} {letter}{token}{end}"));
+            assert_eq!(
+                reply.starts_with("CLIENT_ERROR"),
+                !known.contains(letter),
+                "{start} {letter}: {reply}"
+            );
+        }
+    }
+}
+
+#[test]
+fn any_chosen_cas_number_is_kept_and_leaves_the_servers_own_alone() {
+    let mut mesh = pair(&with_port(&["--appendonly", "yes"]));
+    mesh.memcached(A, &format!("ms high 1 F5 E{0}|x|ms zero 1 E0|x|ms k 1 E{0}|x|ms k 1|x|", u64::MAX));
+    assert!(cas_of(&mut mesh, A, "k") < 1 << 62);
+    let items = format!("HD f5 c{}|HD c0|", u64::MAX);
+    mesh.run(seconds(2));
+    promote(&mut mesh, B);
+    assert_eq!(mesh.memcached(B, "mg high f c|mg zero c|"), items);
+    mesh.call(A, &["BGREWRITEAOF"]);
+    mesh.run(seconds(2));
+    mesh.restart(A, &[]);
+    mesh.run(seconds(1));
+    assert_eq!(mesh.memcached(A, "mg high f c|mg zero c|"), items);
 }

@@ -36,7 +36,7 @@ const ODD_REQUESTS: &[&str] = &[
     "set a 0 0 1|xyz",
     "set a 0 0 1 noreply|xyz",
     "set a x 0 1 noreply|x",
-    "cas a 0 0 1|x",
+    "cas a 0 0|x",
     "cas a 0 0 1 x|x",
     "delete",
     "delete a 0",
