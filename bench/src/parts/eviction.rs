@@ -15,14 +15,21 @@ const MAXMEMORY_MB: usize = 64;
 const VALUE_BYTES: usize = 400;
 /// They fill the cache, whatever a server needs beside a value.
 const KEYS: usize = (MAXMEMORY_MB << 20) / VALUE_BYTES;
-const POLICIES: [&str; 3] = ["allkeys-lru", "allkeys-lfu", "allkeys-random"];
+/// Squall's policy, and that of the peers.
+const POLICIES: [(&str, &str); 4] = [
+    ("allkeys-lru", "allkeys-lru"),
+    ("allkeys-lfu", "allkeys-lfu"),
+    ("allkeys-random", "allkeys-random"),
+    ("allkeys-adaptive", "allkeys-lru"),
+];
 
 pub fn measure(comparison: &Comparison<'_>) -> Result<Vec<Table>, Failure> {
     let mut rows = Vec::new();
     for (setup, is_cluster) in [("single server", false), ("cluster", true)] {
-        for policy in POLICIES {
-            let rounds =
-                comparison.take_turns(|at| play(comparison, &comparison.servers[at], policy, is_cluster))?;
+        for (policy, of_peers) in POLICIES {
+            let rounds = comparison.take_turns(|at| {
+                play(comparison, &comparison.servers[at], if at == 0 { policy } else { of_peers }, is_cluster)
+            })?;
             eprintln!("{policy}, {setup}: done");
             rows.push(Row::new(&[setup, policy], &rounds).with_goal(Some(Goal::RatioAtMost(1.0))));
         }

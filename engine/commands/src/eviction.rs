@@ -10,6 +10,8 @@
 
 use squall_clock::{Mono, Nanos, Now};
 use squall_dataset::access_clock;
+use squall_dataset::adaptive::DecayClock;
+use squall_store::access_clock::adaptive_weight;
 use squall_store::sampling::below;
 use squall_store::{Cursor, Entry, SegmentWalk, slot_of};
 
@@ -207,8 +209,8 @@ impl Engine {
     fn choose_best_victim(&mut self) -> Option<(usize, Vec<u8>)> {
         let volatile_only = self.is_volatile_policy();
         let Engine { data, config, eviction: EvictionState { pool, search, .. }, .. } = self;
-        let now = data.now;
-        let score = |entry: &Entry| score(entry, config, now);
+        let (now, decay) = (data.now, data.adaptive.clock);
+        let score = |entry: &Entry| score(entry, config, now, decay);
         pool.set_policy(config.maxmemory_policy);
         search.sample(data, config.maxmemory_samples as usize, |db, entry| {
             pool.add(score(entry), db, entry.key());
@@ -217,7 +219,13 @@ impl Engine {
             let db = best.db.min(data.keyspace.databases() - 1);
             match data.keyspace.db(db).lookup(&best.key).filter(|entry| is_evictable(entry, volatile_only)) {
                 Some(entry) if score(entry) < best.score => pool.add(score(entry), db, &best.key),
-                Some(_) => return Some((db, best.key)),
+                Some(entry) => {
+                    if config.maxmemory_policy == EvictionPolicy::AllKeysAdaptive {
+                        let (weight, keys) = (adaptive_weight(entry.access()), || data.keyspace.len());
+                        data.adaptive.note_eviction((db, &best.key), weight, config.maxmemory_bytes, keys);
+                    }
+                    return Some((db, best.key));
+                }
                 None => {}
             }
         }
@@ -230,11 +238,16 @@ impl Engine {
 }
 
 #[inline]
-fn score(entry: &Entry, config: &Config, now: Now) -> u64 {
+fn score(entry: &Entry, config: &Config, now: Now, decay: DecayClock) -> u64 {
     match config.maxmemory_policy {
         EvictionPolicy::VolatileTtl => entry.expire_at().map_or(0, |at| u64::MAX - at.0),
         EvictionPolicy::AllKeysLfu | EvictionPolicy::VolatileLfu => {
             255 - u64::from(access_clock::frequency(entry.access(), config, now))
+        }
+        EvictionPolicy::AllKeysAdaptive => {
+            // Keys that were loaded, or last used under another policy, go first. Among equals the idle time decides.
+            let lightness = adaptive_weight(entry.access()).map_or(u8::MAX, |weight| decay.lightness(weight));
+            u64::from(lightness) << u32::BITS | access_clock::idle_seconds(entry.access(), now)
         }
         _ => access_clock::idle_seconds(entry.access(), now),
     }

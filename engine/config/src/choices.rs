@@ -63,6 +63,7 @@ choices! {
         AllKeysLrm = "allkeys-lrm",
         AllKeysRandom = "allkeys-random",
         NoEviction = "noeviction",
+        AllKeysAdaptive = "allkeys-adaptive",
     }
 
     /// Whether a replica loads a snapshot from its primary directly into memory.

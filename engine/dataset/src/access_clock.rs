@@ -1,5 +1,5 @@
 //! The access word of an entry: the time of its last use under an LRU policy, of its last change under an LRM policy, a
-//! usage counter under an LFU policy. OBJECT and eviction read it, and RDB files store it. `squall_store::access_clock` defines its
+//! usage counter under an LFU policy, a weight under the adaptive one. OBJECT and eviction read it, and RDB files store it. `squall_store::access_clock` defines its
 //! bits.
 
 use rand_core::Rng;
@@ -8,32 +8,50 @@ use squall_config::{Config, EvictionPolicy};
 use squall_store::Entry;
 use squall_store::access_clock::{self, AccessClock, LFU_COUNTER_START};
 
+use crate::adaptive::Adaptive;
+
 /// Records that the entry was read. Under an LRM policy only changes count as uses.
 #[inline]
-pub(crate) fn touch_read(entry: &Entry, config: &Config, now: Now, rng: &mut impl Rng) {
+pub(crate) fn touch_read(entry: &Entry, config: &Config, now: Now, adaptive: &Adaptive, rng: &mut impl Rng) {
     if !matches!(config.maxmemory_policy, EvictionPolicy::AllKeysLrm | EvictionPolicy::VolatileLrm) {
-        touch(entry, config, now, rng);
+        touch(entry, config, now, adaptive, rng);
     }
 }
 
 /// Records a use of the entry at `now`.
 #[inline]
-pub fn touch(entry: &Entry, config: &Config, now: Now, rng: &mut impl Rng) {
-    match config.maxmemory_policy {
-        EvictionPolicy::AllKeysLfu | EvictionPolicy::VolatileLfu => {
-            let counter =
-                incremented_counter(frequency(entry.access(), config, now), config.lfu_log_factor, rng);
-            entry.touch(lfu_access(counter, now));
+pub fn touch(entry: &Entry, config: &Config, now: Now, adaptive: &Adaptive, rng: &mut impl Rng) {
+    entry.touch(match config.maxmemory_policy {
+        EvictionPolicy::AllKeysLfu | EvictionPolicy::VolatileLfu => lfu_access(
+            incremented_counter(frequency(entry.access(), config, now), config.lfu_log_factor, rng),
+            now,
+        ),
+        EvictionPolicy::AllKeysAdaptive => {
+            let (clock, weight) = (adaptive.clock, access_clock::adaptive_weight(entry.access()));
+            adaptive_access(clock.another_use(weight.unwrap_or(clock.first_use())), now)
         }
-        _ => entry.touch(lru_access(now)),
-    }
+        _ => lru_access(now),
+    });
+}
+
+/// Whether the access word depends on earlier uses.
+#[inline]
+pub(crate) fn counts_uses(config: &Config) -> bool {
+    use EvictionPolicy::{AllKeysAdaptive, AllKeysLfu, VolatileLfu};
+    matches!(config.maxmemory_policy, AllKeysLfu | VolatileLfu | AllKeysAdaptive)
+}
+
+#[inline]
+pub(crate) fn adaptive_access(weight: u16, now: Now) -> u32 {
+    access_clock::adaptive_access_word(weight, lru_clock(now))
 }
 
 pub fn lru_clock(now: Now) -> u32 {
     now.unix_seconds() as u32
 }
 
-fn lru_access(now: Now) -> u32 {
+#[inline]
+pub(crate) fn lru_access(now: Now) -> u32 {
     access_clock::lru_access_word(lru_clock(now))
 }
 
@@ -63,6 +81,7 @@ pub fn frequency(access: u32, config: &Config, now: Now) -> u8 {
 pub fn snapshot_recency(config: &Config, now: Now) -> AccessClock {
     match config.maxmemory_policy {
         EvictionPolicy::AllKeysLru
+        | EvictionPolicy::AllKeysAdaptive
         | EvictionPolicy::VolatileLru
         | EvictionPolicy::AllKeysLfu
         | EvictionPolicy::VolatileLfu => stored_recency(config, now),

@@ -44,7 +44,7 @@ impl Dataset {
         let (database, limits) = self.keyspace.db_and_limits(db);
         let Some(mut entry) = database.lookup_mut(key) else { return Ok(None) };
         if !self.caller.no_touch {
-            access_clock::touch(&entry, &self.config, self.now, &mut self.rng);
+            access_clock::touch(&entry, &self.config, self.now, &self.adaptive, &mut self.rng);
         }
         let edited = entry.edit(|collection: &mut T| (change(collection, limits), collection.is_empty()));
         let (result, is_empty) = edited.ok_or(CommandError::WrongType)?;
@@ -137,6 +137,10 @@ impl Dataset {
     pub fn set_config(&mut self, config: Arc<Config>) {
         set_encoding_limits(&config, self.keyspace.limits_mut());
         self.indexes.settings = crate::indexes::text_settings(&config);
+        let limit = |config: &Config| (config.maxmemory_policy, config.maxmemory_bytes);
+        if limit(&config) != limit(&self.config) {
+            self.adaptive.forget_ghosts();
+        }
         self.request_budget = crate::budgets::request_budget(&config);
         self.config = config;
     }

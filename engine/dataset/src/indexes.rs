@@ -109,6 +109,7 @@ impl Dataset {
             + self.indexes.heap_bytes()
             + self.cursors.heap_bytes()
             + self.cas_numbers.heap_bytes()
+            + self.adaptive.heap_bytes()
             + self.site.as_ref().map_or(0, |site| site.memory_bytes(self.config.site_log_bytes_max))
     }
 

@@ -16,6 +16,7 @@
 #![forbid(unsafe_code)]
 
 pub mod access_clock;
+pub mod adaptive;
 pub mod arguments;
 pub mod blocked_clients;
 mod blocking;
@@ -114,6 +115,8 @@ pub struct Dataset {
     /// What finds documents by their contents.
     pub indexes: Indexes,
     pub cursors: Cursors,
+    /// What the policy `allkeys-adaptive` keeps beside the keys.
+    pub adaptive: adaptive::Adaptive,
     /// `DEBUG SET-ACTIVE-EXPIRE`.
     pub active_expire: bool,
     /// What clients have to be told of changes, in order.
@@ -194,6 +197,7 @@ impl Dataset {
             paused_slots: BTreeSet::new(),
 
             cursors: Cursors::default(),
+            adaptive: adaptive::Adaptive::default(),
             active_expire: true,
             notifications: Vec::new(),
             named_subkeys: Vec::new(),

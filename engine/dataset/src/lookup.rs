@@ -34,7 +34,7 @@ impl Dataset {
         };
         self.stats.keyspace_hits += 1;
         if !self.caller.no_touch {
-            access_clock::touch_read(entry, &self.config, self.now, &mut self.rng);
+            access_clock::touch_read(entry, &self.config, self.now, &self.adaptive, &mut self.rng);
         }
         Some(entry)
     }
@@ -78,7 +78,7 @@ impl Dataset {
         }
         let entry = self.keyspace.db_mut(db).lookup_mut(key)?;
         if !self.caller.no_touch {
-            access_clock::touch(&entry, &self.config, self.now, &mut self.rng);
+            access_clock::touch(&entry, &self.config, self.now, &self.adaptive, &mut self.rng);
         }
         Some(entry)
     }

@@ -173,17 +173,26 @@ impl Dataset {
         }
     }
 
-    /// Prepares the access word of the next stored value: storing counts as a use. Under LFU, the new value
-    /// inherits the counter of the old one.
+    /// Prepares the access word of the next stored value: storing counts as a use.
     #[inline]
     pub(crate) fn set_next_access(&mut self, db: usize, key: &[u8]) {
-        let mut access = access_clock::initial_access(&self.config, self.now);
-        if self.is_lfu()
-            && let Some(old) = self.keyspace.db(db).lookup(key)
-        {
-            access_clock::touch(old, &self.config, self.now, &mut self.rng);
-            access = old.access();
-        }
+        let access = match access_clock::counts_uses(&self.config) {
+            true => self.inherited_access(db, key),
+            false => access_clock::lru_access(self.now),
+        };
         self.keyspace.db_mut(db).set_new_entry_access(access);
+    }
+
+    /// The new value inherits the uses of the old one, or of the key's ghost.
+    #[inline(never)]
+    fn inherited_access(&mut self, db: usize, key: &[u8]) -> u32 {
+        match self.keyspace.db(db).lookup(key) {
+            Some(old) => {
+                access_clock::touch(old, &self.config, self.now, &self.adaptive, &mut self.rng);
+                old.access()
+            }
+            None if self.is_lfu() => access_clock::initial_access(&self.config, self.now),
+            None => access_clock::adaptive_access(self.adaptive.admit(db, key), self.now),
+        }
     }
 }

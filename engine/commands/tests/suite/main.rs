@@ -1,6 +1,7 @@
 //! Replies of commands, compared with examples, with a model, and with redis-server.
 
 mod acl;
+mod adaptive_eviction;
 mod bit_operations;
 mod bitmaps;
 mod bless;
