@@ -80,7 +80,7 @@ fn restored_expiry(context: &DataContext<'_>, ttl: i64, options: RestoreOptions)
 fn restore_access_word(context: &mut DataContext<'_>, options: RestoreOptions) {
     let data = &mut *context.data;
     let clock = access_clock::stored_recency(&data.config, data.now);
-    let idle = options.idle_seconds.map(|idle| AccessInfo::IdleSeconds(idle as u64));
+    let idle = options.idle_seconds.map(AccessInfo::IdleSeconds);
     let given = [options.frequency.map(AccessInfo::Frequency), idle];
     if let Some(access) = given.into_iter().flatten().find_map(|info| clock.access_word(info)) {
         data.restore_access(context.db, context.args.at(1), access);
