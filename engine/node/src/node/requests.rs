@@ -342,6 +342,10 @@ pub(crate) fn close_if_over_limit(engine: &mut Engine, subsystems: &mut Subsyste
         soft_bytes_max: soft_bytes,
         soft_seconds_max: soft_seconds,
     } = limit;
+    if hard_bytes == 0 && soft_bytes == 0 && !client.session.has_lost_messages {
+        client.session.over_soft_limit_since = None;
+        return;
+    }
     let pending = (client.output.len() + client.session.proxy_bytes) as u64;
     let session = &mut client.session;
     let (now, since) = (engine.data.now.mono, session.over_soft_limit_since);
