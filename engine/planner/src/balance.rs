@@ -45,8 +45,10 @@ impl Layout<'_> {
     pub fn move_slots(&mut self) {
         let view = self.view;
         let load = |shard: &usize| Load { shard: *shard, weight: view.shards[*shard].weight() };
-        let leaving: Vec<Load> =
+        let mut leaving: Vec<Load> =
             self.leaving.iter().filter(|shard| self.has_slots(**shard)).map(load).collect();
+        // A shard that has begun to leave goes first, which frees its nodes soonest.
+        leaving.sort_by_key(|load| load.weight);
         let mut staying: Vec<Load> = self.staying.iter().map(load).collect();
         staying.sort_by_key(|load| load.weight);
         let (Some(emptiest), Some(fullest)) = (staying.first(), staying.last()) else { return };

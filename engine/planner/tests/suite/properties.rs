@@ -29,17 +29,25 @@ fn random_cluster(seed: u64, slot_bytes: fn(&mut Model) -> u64) -> (Model, usize
     (model, zones)
 }
 
+fn present(model: &Model, nodes: impl IntoIterator<Item = usize>) -> Vec<usize> {
+    nodes.into_iter().filter(|node| model.view.nodes[*node].presence == Presence::Present).collect()
+}
+
+fn has_replica(model: &Model, shard: &Shard) -> bool {
+    present(model, shard.members.iter().copied()).len() > 1
+}
+
 fn change(model: &mut Model, zones: usize) {
-    let (nodes, copies) = (model.view.nodes.len(), model.view.policy.copies);
+    let (nodes, copies) = (present(model, 0..model.view.nodes.len()), model.view.policy.copies);
     match model.below(3) {
-        0 if nodes > copies * 3 => {
+        0 if nodes.len() > copies * 3 => {
             for _ in 0..=model.below(copies * 2) {
-                let node = model.below(nodes);
+                let node = nodes[model.below(nodes.len())];
                 model.view.nodes[node].is_draining = true;
             }
         }
-        1 if nodes > 3 && copies > 1 && model.serving().all(|shard| shard.members.len() > 1) => {
-            let node = model.below(nodes);
+        1 if nodes.len() > 3 && copies > 1 && model.serving().all(|shard| has_replica(model, shard)) => {
+            let node = nodes[model.below(nodes.len())];
             model.lose(node, Presence::Overdue);
         }
         _ => (0..=model.below(copies * 2)).for_each(|_| {
@@ -54,11 +62,15 @@ fn check_end(model: &mut Model, seed: u64) {
     let (view, copies) = (&model.view, model.view.policy.copies);
     let what = format!("seed {seed}: {last:?}\n{}", model.describe());
     assert!(last.is_settled() && plan(view).is_settled(), "{what}");
-    assert!(view.nodes.iter().all(|node| !node.is_draining && node.presence == Presence::Present), "{what}");
+    assert!(view.nodes.iter().all(|node| !node.is_draining), "{what}");
+    // A failed node stays only beside a primary that is alone.
+    let alone = model.serving().filter(|shard| !view.policy.has_groups && !has_replica(model, shard));
+    let nodes = present(model, 0..view.nodes.len()).len();
+    assert_eq!(nodes + alone.map(|shard| shard.members.len() - 1).sum::<usize>(), view.nodes.len(), "{what}");
     assert_eq!(model.serving().map(|shard| shard.slots.len()).sum::<usize>(), SLOTS, "{what}");
     let shards = model.serving().count();
-    if view.nodes.len() >= copies * 3 || view.policy.has_groups {
-        assert_eq!(shards, view.nodes.len() / copies, "{what}");
+    if nodes >= copies * 3 || view.policy.has_groups {
+        assert_eq!((shards, nodes), (nodes / copies, view.nodes.len()), "{what}");
         assert!(model.serving().all(|shard| shard.members.len() >= copies), "{what}");
     }
     assert!(!view.policy.has_groups || model.serving().all(|shard| shard.members.len() == copies), "{what}");

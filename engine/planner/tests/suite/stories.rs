@@ -108,8 +108,20 @@ fn a_node_with_the_maxmemory_of_a_full_primary_can_hold_its_copy() {
     model.start_node("a");
     model.view.shards.iter_mut().flat_map(|shard| &mut shard.slots).for_each(|(_, bytes)| *bytes = 1_000);
     model.view.nodes.iter_mut().for_each(|node| node.memory_bytes_max = Some(75_000));
-    model.lose(0, Presence::Superseded);
+    model.lose(0, Presence::Overdue);
     assert!(plan(&model.view).steps.iter().any(|step| matches!(step, Step::Add { node: 6, .. })));
+}
+
+#[test]
+fn the_emptiest_of_the_leaving_shards_gives_its_slots_first() {
+    let mut model = Model::formed(1, "abc");
+    let half = model.view.shards[1].slots.split_off(40);
+    model.view.shards[2].slots.extend(half);
+    model.view.shards[2].slots.sort_unstable();
+    for shard in [0, 1] {
+        model.view.nodes[model.view.shards[shard].primary].is_draining = true;
+    }
+    assert!(matches!(plan(&model.view).steps[..], [Step::Move { from: 1, .. }]));
 }
 
 #[test]
