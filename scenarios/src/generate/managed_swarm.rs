@@ -304,7 +304,7 @@ fn successor_returns_empty(rng: &mut ChaCha8Rng, at: u64) -> Vec<FaultStep> {
 
 /// Every shard is at its `maxmemory` and evicts when nodes are drained.
 fn full_cache(rng: &mut ChaCha8Rng, draft: &mut ClusterDraft) {
-    let policy = *pick(rng, &["allkeys-lru", "allkeys-lfu", "allkeys-random"]);
+    let policy = *pick(rng, &["allkeys-lru", "allkeys-lfu", "allkeys-random", "allkeys-adaptive"]);
     for (name, value) in [("maxmemory", "400kb"), ("maxmemory-policy", policy)] {
         draft.server.insert(name.to_owned(), Setting::Text(value.to_owned()));
     }
