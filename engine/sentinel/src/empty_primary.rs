@@ -22,9 +22,11 @@ const GRACE: Nanos = Nanos::from_secs(60);
 const INTERIM_DATASETS_MAX: usize = 8;
 
 impl Server {
-    /// Whether it acts as a primary, and has lost the group's dataset with its disk.
+    /// Whether it acts as a primary, and has just lost the group's dataset with its disk. The group's first primary has
+    /// started empty too, long ago.
     pub fn has_returned_empty(&self, dataset: &Option<String>) -> bool {
-        self.info.has_started_empty && dataset.is_some() && self.info.dataset != *dataset
+        let is_new = self.info.has_started_empty && self.info.uptime_seconds <= GRACE.as_secs();
+        is_new && dataset.is_some() && self.info.dataset != *dataset
     }
 
     /// Whether both name their datasets, and share neither that nor their history.
