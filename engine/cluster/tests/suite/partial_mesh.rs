@@ -71,14 +71,14 @@ fn a_published_message_opens_the_links_that_it_needs() {
 
 #[test]
 fn at_most_16_mb_wait_for_a_link_to_open() {
-    let mut world = formed(2, 8);
-    let message = bytes::Bytes::from(vec![b'x'; 4 << 20]);
-    world.run_command(0, |cluster, now| {
+    let mut world = formed(2, 16);
+    let (sender, message) = ((manager(&world) + 1) % 16, bytes::Bytes::from(vec![b'x'; 4 << 20]));
+    world.run_command(sender, |cluster, now| {
         (0..6).for_each(|_| cluster.publish(false, "ch".into(), message.clone(), now))
     });
     world.run_ms(NODE_TIMEOUT_MS);
-    let received: BTreeSet<_> = world.machines[1..].iter().map(|machine| machine.published).collect();
-    assert_eq!(received, [4, 6].into(), "links that were open carry all");
+    let received: BTreeSet<_> = world.machines.iter().map(|machine| machine.published).collect();
+    assert_eq!(received, [0, 4, 6].into(), "the sender, links that had to open, and open ones");
 }
 
 #[test]
