@@ -5,7 +5,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use crate::step::{Plan, Step};
-use crate::view::{Node, Shard, View};
+use crate::view::{Node, Presence, Shard, View};
 
 /// A failed primary is replaced by the vote of a majority of the primaries, unless its shard is a group.
 const SHARDS_FOR_FAILOVER: usize = 3;
@@ -75,10 +75,15 @@ impl<'v> Layout<'v> {
             }
         }
         let mut allowed = ((usable + silent_without_work) / copies).max(1);
-        if !view.policy.has_groups && !view.nodes.iter().any(|node| node.is_draining) {
-            // The loss of a node is no reason to give up failovers.
+        if !view.policy.has_groups {
+            // The loss of a node is no reason to give up failovers, not even during a drain.
+            let overdue = view.nodes.iter().filter(|node| node.presence == Presence::Overdue).count();
+            let wanted = match view.nodes.iter().any(|node| node.is_draining) {
+                true => (usable + silent_without_work + overdue) / copies,
+                false => usize::MAX,
+            };
             let serving = shards.iter().filter(|shard| self.has_slots(**shard)).count();
-            allowed = allowed.max(serving.min(SHARDS_FOR_FAILOVER));
+            allowed = allowed.max(serving.min(wanted).min(SHARDS_FOR_FAILOVER));
         }
         shards.sort_by_cached_key(|shard| {
             Reverse((self.rank(*shard, |node| !node.is_gone()), view.shards[*shard].weight()))

@@ -52,8 +52,12 @@ impl Layout<'_> {
                 self.step(&[number], Step::Unlist { shard: number, address: address.clone() });
             }
             for (place, node) in self.members(number).filter(|(_, node)| node.is_present()) {
+                // The group may have lost a copy since it has let this node go.
+                let is_needed = node.is_draining && node.has_copy && self.lacks_copies(number);
                 let free = &mut self.free[self.zones[place]];
-                if node.is_unlisted {
+                if node.is_unlisted && is_needed {
+                    self.wait(format!("{} keeps its copy until its former group is complete", node.name));
+                } else if node.is_unlisted {
                     self.step(&[number], Step::Leave { node: place });
                 } else if let Some(group) = node.listed_in.filter(|_| free.contains(&place)) {
                     // A group that has lost most of its disks has no primary until these members are back.
@@ -62,6 +66,10 @@ impl Layout<'_> {
                 }
             }
         }
+    }
+
+    fn lacks_copies(&self, shard: usize) -> bool {
+        self.has_slots(shard) && self.staying.contains(&shard) && self.copies(shard) < self.view.policy.copies
     }
 
     fn dissolve_empty_shards(&mut self) {

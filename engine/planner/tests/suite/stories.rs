@@ -125,6 +125,32 @@ fn the_emptiest_of_the_leaving_shards_gives_its_slots_first() {
 }
 
 #[test]
+fn a_node_that_fails_during_a_drain_costs_the_cluster_no_third_shard() {
+    let mut model = Model::formed(2, "aabbccdd");
+    let shards: Vec<_> = model.serving().cloned().collect();
+    shards[0].members.iter().for_each(|node| model.view.nodes[*node].is_draining = true);
+    model.lose(shards[1].primary, Presence::Overdue);
+    assert!(says(&model.settle().warnings, "Add nodes"));
+    assert_eq!(model.serving().count(), 3);
+}
+
+#[test]
+fn a_draining_node_that_its_group_has_let_go_keeps_its_copy_while_the_group_lacks_one() {
+    let mut model = Model::new(1, 3, true, 240);
+    "abc".chars().for_each(|zone| model.start_node(zone));
+    model.settle();
+    model.start_node("d");
+    model.view.shards.pop();
+    model.view.shards[0].members.push(3);
+    let removed = &mut model.view.nodes[3];
+    (removed.is_draining, removed.is_unlisted, removed.has_copy) = (true, true, true);
+    let leaves = |model: &Model| plan(&model.view).steps.contains(&Step::Leave { node: 3 });
+    assert!(leaves(&model));
+    model.lose(2, Presence::Silent);
+    assert!(!leaves(&model));
+}
+
+#[test]
 fn the_last_replica_is_not_drained() {
     let mut model = Model::formed(2, "ab");
     model.view.nodes[1].is_draining = true;
