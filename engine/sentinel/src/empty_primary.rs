@@ -116,13 +116,16 @@ impl Group {
         }
     }
 
+    pub fn has_interim_dataset(&self, server: &Server) -> bool {
+        server.info.dataset.as_ref().is_some_and(|own| self.interim_datasets.contains(own))
+    }
+
     /// Whether the replica must not be told to follow `primary`, because it would lose keys that no other server may have.
     pub fn spares_replica(&mut self, core: &mut Core, replica: &Address, primary: &Address) -> bool {
         let server = &self.servers[replica];
-        let is_interim = server.info.dataset.as_ref().is_some_and(|own| self.interim_datasets.contains(own));
         let is_spared = server.info.keeps_dataset
             && server.has_other_data_than(&self.servers[primary])
-            && !is_interim
+            && !self.has_interim_dataset(server)
             && !self.settings.is_redis_compatible;
         if is_spared && !server.is_spared {
             let message = format!(

@@ -97,7 +97,7 @@ impl Group {
         let server = &self.servers[address];
         let is_overdue = core.now.mono.since(server.reported_at) > timeout && !server.is_down();
         // No newer configuration names an empty server, and each write that it acknowledges is lost.
-        let is_due = is_overdue || server.has_returned_empty(&self.dataset);
+        let is_due = is_overdue || self.has_interim_dataset(server);
         if is_due && self.failover.is_none() && self.primary_is_sane(core) {
             let primary = self.primary.clone();
             self.order_role(core, address, Some(&primary));

@@ -50,7 +50,7 @@ impl Subsystems {
         }
         if engine.may_have_lost_settings(self) {
             return Err(
-                "this primary has started empty, and waits to see whether a former replica replaces it",
+                "this primary has no shared settings, and waits to see whether a former replica replaces it",
             );
         }
         match engine.data.index_restoration() {

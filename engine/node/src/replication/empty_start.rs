@@ -1,5 +1,6 @@
 //! A plain primary that starts without files may be a new server, or may have lost its disk and with it the shared users.
-//! Its configuration names no other server, so it can only wait for a former replica to ask for a sync.
+//! Its configuration names no other server, so it can only wait for a former replica to ask for a sync. One that finds files
+//! waits for its users too: it may have written them since the loss.
 
 use squall_clock::{Mono, Nanos};
 use squall_replication::ReplicaKey;
@@ -11,13 +12,14 @@ const WAIT_FOR_FAILOVER: Nanos = Nanos::from_secs(60);
 
 pub(super) struct EmptyStart {
     at: Mono,
+    pub has_files: bool,
     /// The latest replica with another history, until it has accepted this server's dataset.
     former_replica: Option<ReplicaKey>,
 }
 
 impl EmptyStart {
-    pub fn new(at: Mono) -> EmptyStart {
-        EmptyStart { at, former_replica: None }
+    pub fn new(at: Mono, has_files: bool) -> EmptyStart {
+        EmptyStart { at, has_files, former_replica: None }
     }
 
     pub fn note_other_history(&mut self, replica: ReplicaKey) {

@@ -167,7 +167,7 @@ impl Replication {
     pub fn restore(&mut self, engine: &mut Engine, effects: &mut Effects, loaded: Option<&Loaded>) {
         self.dataset_id = dataset_id::of_start(engine, loaded, self.origin);
         let is_plain = !engine.config.cluster_enabled && engine.config.group_members.is_empty();
-        self.empty_start = (is_plain && loaded.is_none()).then(|| EmptyStart::new(engine.data.now.mono));
+        self.empty_start = is_plain.then(|| EmptyStart::new(engine.data.now.mono, loaded.is_some()));
         self.offset_at_start = match loaded {
             Some(loaded) => loaded.aux.replication.as_ref().map(|aux| aux.offset),
             None => Some(0),

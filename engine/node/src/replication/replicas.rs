@@ -82,8 +82,9 @@ impl Replication {
     /// A replica that runs Redis or Valkey takes any dataset. So a primary that may have lost its disk serves it no sync while
     /// sentinels may promote it.
     fn must_guard_dataset_of(&self, engine: &Engine, replica: ReplicaKey) -> bool {
-        let awaits_failover =
-            |start: &EmptyStart| start.is_waiting(engine.data.now.mono, engine.is_watched_by_sentinel());
+        let awaits_failover = |start: &EmptyStart| {
+            !start.has_files && start.is_waiting(engine.data.now.mono, engine.is_watched_by_sentinel())
+        };
         engine.config.replica_keep_dataset
             && !self.primary.can_rewind(replica)
             && self.empty_start.as_ref().is_some_and(awaits_failover)

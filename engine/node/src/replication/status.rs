@@ -253,7 +253,7 @@ impl Replication {
         if let Some(dataset_id) = self.dataset_id {
             fields.add("dataset_id", format_args!("{}", dataset_id.name));
         }
-        if self.upstream.is_none() && self.empty_start.is_some() {
+        if self.upstream.is_none() && self.empty_start.as_ref().is_some_and(|start| !start.has_files) {
             fields.add("started_empty", true);
         }
         fields.add("master_repl_offset", history.offset.0);

@@ -72,8 +72,20 @@ fn a_primary_that_has_lost_the_shared_users_waits_a_minute_for_a_failover() {
     mesh.restart(A, &[]);
     for _ in 0..59 {
         mesh.run(seconds(1));
-        assert!(ready(&mut mesh, A).starts_with("NOTREADY this primary has started empty"));
+        assert!(ready(&mut mesh, A).starts_with("NOTREADY this primary has no shared settings"));
     }
+    mesh.run(seconds(2));
+    assert_eq!(ready(&mut mesh, A), "OK");
+}
+
+#[test]
+fn a_primary_that_has_lost_the_shared_users_waits_after_another_restart_too() {
+    let mut mesh = Mesh::of(1, &["--proxy-port", "6380", "--appendonly", "yes"]);
+    mesh.call(A, &["SET", "since", "the loss"]);
+    mesh.run(seconds(2));
+    mesh.restart(A, &[]);
+    mesh.run(seconds(4));
+    assert!(ready(&mut mesh, A).starts_with("NOTREADY this primary has no shared settings"));
     mesh.run(seconds(2));
     assert_eq!(ready(&mut mesh, A), "OK");
 }
