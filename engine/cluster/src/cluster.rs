@@ -401,7 +401,9 @@ impl Cluster {
         self.durability.cancel_deferred();
         self.abandon_slot_migrations();
         self.drop_own_slots();
-        let shard = self.members.get(primary).and_then(|node| node.shard);
+        // A member of a group stays in its shard. What it knows of the primary's may be out of date.
+        let shard =
+            self.group.map(|group| group.shard).or(self.members.get(primary).and_then(|node| node.shard));
         let me = self.members.me_mut();
         me.primary = Some(primary);
         me.migrate_to = false;
