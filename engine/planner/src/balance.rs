@@ -44,6 +44,11 @@ struct Limits {
 impl Layout<'_> {
     pub fn move_slots(&mut self) {
         let view = self.view;
+        if self.plan.gives_up_failovers && view.delays_giving_up_failovers {
+            let reason =
+                "too few shards would stay for failovers: slots will move unless a drain is cancelled";
+            return self.wait(reason.to_owned());
+        }
         let load = |shard: &usize| Load { shard: *shard, weight: view.shards[*shard].weight() };
         let mut leaving: Vec<Load> =
             self.leaving.iter().filter(|shard| self.has_slots(**shard)).map(load).collect();

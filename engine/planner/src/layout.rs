@@ -103,6 +103,8 @@ impl<'v> Layout<'v> {
             && copies > 1
             && !view.policy.has_groups
         {
+            let serving = view.shards.iter().filter(|shard| !shard.slots.is_empty()).count();
+            self.plan.gives_up_failovers = serving >= SHARDS_FOR_FAILOVER;
             let needed = SHARDS_FOR_FAILOVER * copies;
             self.warn(format!(
                 "too few nodes for automatic failovers: three shards need {needed}, and there are {usable}"

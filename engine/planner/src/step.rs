@@ -59,6 +59,8 @@ pub struct Plan {
     pub is_outage: bool,
     /// The shards differ by over a fifth, and a move would help.
     pub is_uneven: bool,
+    /// Shards leave, and too few stay for failovers.
+    pub gives_up_failovers: bool,
 }
 
 impl Plan {

@@ -22,8 +22,8 @@ const NODES_PER_TICK: u64 = 200;
 /// The time between the rounds of a settled cluster is a quarter of the node timeout, within these bounds.
 const REST_MIN: Nanos = Nanos::from_millis(500);
 const REST_MAX: Nanos = Nanos::from_secs(2);
-/// For so many node timeouts shards are uneven before slots move.
-const UNEVEN_NODE_TIMEOUTS: u64 = 4;
+/// For so many node timeouts shards are uneven, or too few for failovers, before slots move.
+const PATIENCE_NODE_TIMEOUTS: u64 = 4;
 /// Lines of each kind in a plan.
 const LINES_MAX: usize = 8;
 
@@ -45,6 +45,7 @@ pub(super) struct Survey {
     pub open_slots_at: Option<Mono>,
     uneven_since: Option<Mono>,
     pub is_rebalancing: bool,
+    pub gives_up_failovers_since: Option<Mono>,
     pub table: Sent,
     /// The nodes that have been told that all others know them.
     introduced: BTreeSet<NodeId>,
@@ -215,14 +216,21 @@ impl Cluster {
         if plan.is_outage {
             survey.outage_at = Some(now);
         }
+        survey.gives_up_failovers_since =
+            survey.gives_up_failovers_since.or(Some(now)).filter(|_| plan.gives_up_failovers);
         if census.view.shards.iter().any(|shard| shard.delays_moves) {
             return;
         }
         survey.uneven_since = survey.uneven_since.or(Some(now)).filter(|_| plan.is_uneven);
-        let lasts = |since: Mono| now.since(since).0 / UNEVEN_NODE_TIMEOUTS >= self.options.node_timeout.0;
         survey.is_rebalancing = plan.steps.iter().any(|step| matches!(step, Step::Move { .. }))
-            || survey.uneven_since.is_some_and(lasts)
+            || self.has_lasted(survey.uneven_since)
             || survey.is_rebalancing && !plan.is_settled();
+    }
+
+    pub(super) fn has_lasted(&self, since: Option<Mono>) -> bool {
+        since.is_some_and(|at| {
+            self.now.mono.since(at).0 / PATIENCE_NODE_TIMEOUTS >= self.options.node_timeout.0
+        })
     }
 
     fn order_step(&mut self, step: &Step, census: &Census, survey: &mut Survey) {

@@ -141,6 +141,7 @@ impl Cluster {
                 .map(Slot::number)
                 .collect(),
             is_rebalancing: survey.is_rebalancing,
+            delays_giving_up_failovers: !self.has_lasted(survey.gives_up_failovers_since),
         };
         let ids = members.iter().map(|node| node.id).collect();
         let mut census = Census { view, ids, addresses: members.iter().map(address).collect() };

@@ -5,7 +5,7 @@
 //! - `full_sync`, `snapshot_file`: the dataset on its way to replicas;
 //! - `primary_link`, `stream`: the link to a primary, and the commands that arrive over it; `incoming_dataset`: a
 //!   dataset that is received; `dataset_id`: whether it may replace the old one;
-//! - `empty_start`: whether a primary without files may have lost them;
+//! - `empty_start`: whether a primary that starts may have lost its disk;
 //! - `upstream`: what this server does with all that arrives;
 //! - `rewind`: a replica whose history has parted from its primary's;
 //! - `group`: the roles that a group assigns, and the records of its protocol;

@@ -74,5 +74,5 @@ fn a_draining_primary_with_a_full_disk_hands_over_to_its_replica() {
     mesh.send(shard[0], &["CLUSTER", "DRAIN"]);
     mesh.run(seconds(5));
     assert!(mesh.has_logged(shard[1], "Failover election won"));
-    assert!((0..6).any(|at| at != shard[0] && ask(&mut mesh, at, "INCR a") == "2"));
+    assert_eq!(ask(&mut mesh, shard[1], "INCR a"), "2");
 }

@@ -151,6 +151,16 @@ fn a_draining_node_that_its_group_has_let_go_keeps_its_copy_while_the_group_lack
 }
 
 #[test]
+fn a_drain_that_gives_up_failovers_can_be_cancelled_before_slots_move() {
+    for (zones, waits) in [("aabbcc", true), ("aabbccdd", false)] {
+        let mut model = Model::formed(2, zones);
+        (model.view.delays_giving_up_failovers, model.view.nodes[0].is_draining) = (true, true);
+        assert_eq!(says(&model.settle().waits, "unless a drain is cancelled"), waits);
+        assert_eq!(model.serving().count(), 3);
+    }
+}
+
+#[test]
 fn the_last_replica_is_not_drained() {
     let mut model = Model::formed(2, "ab");
     model.view.nodes[1].is_draining = true;
