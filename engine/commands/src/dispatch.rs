@@ -85,6 +85,7 @@ impl Engine {
     pub fn notify_clients(&mut self, node: &mut dyn NodeControl) {
         // What a suspended script has done so far is not for others yet. What a load pushes may have been popped long ago.
         if self.data.blocked_clients.has_ready_keys() && !self.scripts.is_suspended() && !self.data.loading {
+            self.waker = self.data.caller;
             self.serve_blocked_clients(node);
         }
         if self.data.tracking.has_broadcasts() {

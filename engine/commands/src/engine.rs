@@ -49,6 +49,8 @@ pub struct Engine {
     pub(crate) loan_review: crate::memory::LoanReview,
     /// The request that is being admitted stands for one that is too large to be kept.
     pub(crate) is_dropping_request: bool,
+    /// The client whose command has last woken blocked ones. It is still being served while they are the callers.
+    pub(crate) waker: Caller,
     pub subscriptions: Subscriptions,
     /// The clients with subscriptions or tracking that are not [`Via::Direct`].
     pub(crate) proxied_listeners: BTreeMap<ClientId, Via>,
@@ -130,6 +132,7 @@ impl Engine {
             slot_migration_notes: BTreeMap::new(),
             loan_review: Default::default(),
             is_dropping_request: false,
+            waker: Caller::default(),
             subscriptions: Subscriptions::default(),
             proxied_listeners: BTreeMap::new(),
             routing_version: 0,

@@ -109,7 +109,10 @@ impl Engine {
         match self.clients.get(client) {
             _ if self.proxied_listeners.get(&client) == Some(&Via::Forwarded) => Some(Protocol::Resp3),
             Some(client) => Some(client.session.protocol),
-            None => (self.data.caller.id == Some(client)).then_some(self.data.caller.protocol),
+            None => {
+                let served = [self.data.caller, self.waker].into_iter().find(|it| it.id == Some(client));
+                served.map(|served| served.protocol)
+            }
         }
     }
 }

@@ -167,3 +167,14 @@ fn events_for_expiry_and_eviction() {
         assert!(info.lines().any(|known| known == line), "{line}");
     }
 }
+
+#[test]
+fn a_client_that_wakes_a_blocked_one_gets_its_invalidations() {
+    compare_clients(
+        "0: HELLO 3
+         0: CLIENT TRACKING on BCAST
+         3: BLPOP queue 0
+         0: RPUSH queue job
+         0: PING",
+    );
+}
