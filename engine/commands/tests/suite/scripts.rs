@@ -331,3 +331,14 @@ fn lists_of_every_length_and_depth_are_decoded_whole() {
     let words = ["EVAL", script, "0", "[1,2,3,4,5,6,7,8,9,", ",1]"].map(str::as_bytes);
     assert_eq!(world.send_words(client, &words).1, ":1\r\n");
 }
+
+/// The order of a table shows the hashes. An unchanged Lua 5.1 skips the only byte in which these keys differ.
+#[test]
+fn every_byte_of_a_long_string_is_hashed() {
+    let script = "local t, order = {}, '' \
+                  for n = 1, 9 do t[n .. string.rep('x', 70)] = n end \
+                  for _, n in pairs(t) do order = order .. n end \
+                  return tonumber(order)";
+    let order_in_redis = b":214396587\r\n";
+    assert_eq!(InProcessEngine::start(Protocol::Resp2).ask(&words(&["EVAL", script, "0"])), order_in_redis);
+}
