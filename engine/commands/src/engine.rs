@@ -47,6 +47,7 @@ pub struct Engine {
     pub hot_keys: Option<Box<HotKeys>>,
     pub clients: Clients,
     pub(crate) loan_review: crate::memory::LoanReview,
+    pub(crate) standing_buffers: crate::memory::StandingBuffers,
     /// The request that is being admitted stands for one that is too large to be kept.
     pub(crate) is_dropping_request: bool,
     /// The client whose command has last woken blocked ones. It is still being served while they are the callers.
@@ -131,6 +132,7 @@ impl Engine {
             routed_slot: None,
             slot_migration_notes: BTreeMap::new(),
             loan_review: Default::default(),
+            standing_buffers: Default::default(),
             is_dropping_request: false,
             waker: Caller::default(),
             subscriptions: Subscriptions::default(),

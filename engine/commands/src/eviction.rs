@@ -1,8 +1,8 @@
 //! Eviction of keys when the dataset exceeds `maxmemory`, according to `maxmemory-policy`.
 //!
 //! The size of the dataset is what the store accounts for, which is the same on every machine. Client buffers
-//! count only beyond a fixed share of the limit: ordinary traffic does not change which keys are evicted, but
-//! large unread replies cannot exceed the limit. A value that replies share with its key counts once. Whatever eviction itself adds to does not count (replica
+//! count only beyond a fixed share of the limit, and not in a burst: ordinary traffic does not change which keys are
+//! evicted, but large unread replies cannot exceed the limit. Whatever eviction itself adds to does not count (replica
 //! buffers, the append-only file, messages about evicted keys), so eviction cannot feed itself.
 //!
 //! As in Redis, the victim is the best of a sample: `maxmemory-samples` keys are drawn from all databases,
@@ -33,9 +33,6 @@ const DRAWS_PER_SAMPLE: usize = 8;
 const REDRAWS_MAX: usize = 64;
 /// Entries scanned in order to find a key that is not blessed.
 const SCANNED_MAX: usize = 10_000;
-
-/// Client buffers count beyond `maxmemory` divided by this.
-const BUFFERS_DIVISOR: u64 = 16;
 
 /// A smaller limit is exceeded even without a key. Tests of clients set it to 1 to see the errors.
 const EMPTY_SERVER_BYTES: u64 = 8;
@@ -88,7 +85,7 @@ impl Engine {
     pub fn is_over_maxmemory(&self) -> bool {
         let limit = self.config.maxmemory_bytes;
         let ignores_limit = self.data.role == Role::Replica && self.config.replica_ignore_maxmemory;
-        let dataset_limit = || limit.saturating_sub(self.excess_buffer_bytes());
+        let dataset_limit = || limit.saturating_sub(self.counted_buffer_bytes());
         let used = || (self.counted_bytes() as u64).max(EMPTY_SERVER_BYTES);
         limit != 0 && !ignores_limit && used() > dataset_limit()
     }
@@ -100,7 +97,7 @@ impl Engine {
             return false;
         }
         self.review_loans_if_due();
-        self.excess_buffer_bytes() > 0 && self.is_over_maxmemory()
+        self.counted_buffer_bytes() > 0 && self.is_over_maxmemory()
     }
 
     /// Whether commands that add data are refused: the dataset is too large, and the policy leaves no key to evict.
@@ -110,11 +107,6 @@ impl Engine {
         let may_evict =
             self.config.maxmemory_policy != EvictionPolicy::NoEviction && !self.config.import_mode;
         self.is_over_maxmemory() && !(may_evict && (0..keyspace.databases()).any(has_victims))
-    }
-
-    /// Bytes in client buffers beyond their share of the limit.
-    pub(crate) fn excess_buffer_bytes(&self) -> u64 {
-        self.clients.buffer_bytes().saturating_sub(self.config.maxmemory_bytes / BUFFERS_DIVISOR)
     }
 
     /// Evicts keys before a command that adds data.

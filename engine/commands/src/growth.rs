@@ -47,7 +47,7 @@ impl Engine {
         }
         let room = self.room_bytes();
         let replaced = || adding().flat_map(Call::key_names).map(|key| self.data.key_bytes(db, key)).sum();
-        match sent <= room || sent - room <= replaced() {
+        match sent <= room || sent <= self.data.cached_bytes_max() && sent - room <= replaced() {
             true => Ok(()),
             false => Err(CommandError::line(OUT_OF_MEMORY)),
         }
@@ -61,9 +61,10 @@ impl Engine {
         }
         self.set_caller(session);
         let room = self.room_bytes().max(OVERSHOOT_BYTES_MIN);
+        let expected = announced_bytes + args.span_bytes() / args.len().max(1) * (args_left - 1);
+        let unfit_bytes = if expected > room { usize::MAX } else { 0 };
         if args.len() + args_left > ARRIVING_ARGUMENTS_MAX {
-            let expected = announced_bytes + args.span_bytes() / args.len().max(1) * (args_left - 1);
-            return Arrival { spared_bytes: if expected > room { usize::MAX } else { 0 }, refused: None };
+            return Arrival { spared_bytes: unfit_bytes, refused: None };
         }
         let padded: Vec<&[u8]> = args.iter().chain(std::iter::repeat_n(&b""[..], args_left)).collect();
         let stand_in = OwnedArgs::from_slices(&padded);
@@ -74,8 +75,8 @@ impl Engine {
         });
         let keys = write.iter().flat_map(Call::key_names);
         let replaced: usize = keys.map(|key| self.data.key_bytes(session.db, key)).sum();
-        if announced_bytes <= room.saturating_add(replaced) {
-            return Arrival { spared_bytes: replaced, refused: None };
+        if announced_bytes <= room.saturating_add(replaced).min(self.data.cached_bytes_max()) {
+            return Arrival { spared_bytes: replaced.max(unfit_bytes), refused: None };
         }
         // The request of a proxy may run at a server with more room.
         let is_certain = session.via == Via::Direct
@@ -116,10 +117,11 @@ impl Engine {
         Ceiling(Some(full.saturating_add(allowed)))
     }
 
+    /// `made_bytes`: the size of arguments that admission has not seen, since a script has made them.
     #[inline]
-    pub(crate) fn check_ceiling(&self, ceiling: Ceiling, row: &Row) -> CommandResult {
-        match ceiling.0 {
-            Some(bytes) if row.command.flags.has(Flag::DenyOom) && self.counted_bytes() > bytes => {
+    pub(crate) fn check_ceiling(&self, ceiling: Ceiling, row: &Row, made_bytes: usize) -> CommandResult {
+        match ceiling.0.filter(|_| row.command.flags.has(Flag::DenyOom)) {
+            Some(bytes) if self.counted_bytes() > bytes || made_bytes > self.data.cached_bytes_max() => {
                 Err(CommandError::line(OUT_OF_MEMORY))
             }
             _ => Ok(()),

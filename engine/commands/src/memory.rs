@@ -4,7 +4,8 @@
 
 use std::collections::BTreeSet;
 
-use squall_clock::Nanos;
+use squall_clock::{Mono, Nanos};
+use squall_dataset::budgets::{OVERSHOOT_BYTES_MIN, request_bytes_max};
 use squall_store::{Defrag, Entry};
 
 use crate::engine::Engine;
@@ -16,6 +17,19 @@ const TABLE_BYTES_MIN: u64 = 4 << 20;
 /// Between two reviews of loans, clients send or leave unread so many bytes for each client and loan.
 const BYTES_PER_REVIEWED: u64 = 4 << 10;
 const BYTES_PER_REVIEW_MIN: u64 = 256 << 10;
+
+/// Client buffers count beyond `maxmemory` divided by this.
+const BUFFERS_DIVISOR: u64 = 16;
+/// Buffers that last for less are a burst.
+const BURST_WINDOW: Nanos = Nanos::from_millis(2_000);
+
+/// The least excess of client buffers: in the last window, and so far in this one.
+#[derive(Default)]
+pub(crate) struct StandingBuffers {
+    bytes: u64,
+    next_bytes: u64,
+    window_end: Option<Mono>,
+}
 
 /// When the loans of replies were reviewed last, in bytes of traffic, and how many may pass until the next time.
 #[derive(Default)]
@@ -41,9 +55,38 @@ impl Engine {
         self.data.memory_bytes() + of_clients + self.scripts.heap_bytes() + self.acl.heap_bytes()
     }
 
+    /// Bytes in client buffers beyond their share of the limit.
+    pub(crate) fn excess_buffer_bytes(&self) -> u64 {
+        self.clients.buffer_bytes().saturating_sub(self.config.maxmemory_bytes / BUFFERS_DIVISOR)
+    }
+
+    /// The part of them that keys make room for. A burst within the budget of a request costs no keys: its memory is free
+    /// again in a moment, and the keys would be gone for good.
+    #[inline]
+    pub(crate) fn counted_buffer_bytes(&self) -> u64 {
+        let excess = self.excess_buffer_bytes();
+        // Such a limit would mean nothing beside a burst.
+        if excess == 0 || self.config.maxmemory_bytes <= OVERSHOOT_BYTES_MIN as u64 {
+            return excess;
+        }
+        let beyond_burst = self.clients.buffer_bytes().saturating_sub(request_bytes_max(&self.config) as u64);
+        excess.min(beyond_burst.max(self.standing_buffers.bytes))
+    }
+
+    /// The node calls it in each round.
+    pub fn review_buffers(&mut self) {
+        self.review_loans();
+        let (excess, now) = (self.excess_buffer_bytes(), self.data.now.mono);
+        let StandingBuffers { bytes, next_bytes, window_end } = &mut self.standing_buffers;
+        (*bytes, *next_bytes) = (excess.min(*bytes), excess.min(*next_bytes));
+        if window_end.is_none_or(|end| end <= now) {
+            (*bytes, *next_bytes, *window_end) = (*next_bytes, excess, Some(now + BURST_WINDOW));
+        }
+    }
+
     /// A long value in a reply takes no memory while its key has it. Finds those that only outputs hold any more, and lets one
     /// output count each of them.
-    pub fn review_loans(&mut self) {
+    fn review_loans(&mut self) {
         if self.config.maxmemory_bytes == 0 {
             return;
         }

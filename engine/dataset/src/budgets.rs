@@ -181,13 +181,29 @@ impl Dataset {
 
     /// How much a value may grow, if the policy evicts all that it can. `kept_bytes`: its size, since evicting it is no help.
     pub fn room_bytes(&self, kept_bytes: usize) -> usize {
+        let Some(limit) = self.write_limit_bytes() else { return usize::MAX };
+        let staying = self.memory_bytes().saturating_sub(self.evictable_bytes()).max(kept_bytes);
+        let room = limit.saturating_add((limit / 16).max(OVERSHOOT_BYTES_MIN)).saturating_sub(staying);
+        room.min(self.cached_bytes_max().saturating_sub(kept_bytes))
+    }
+
+    /// A larger write would evict all other keys, and then its own.
+    pub fn cached_bytes_max(&self) -> usize {
+        match self.write_limit_bytes() {
+            Some(limit) if self.config.maxmemory_policy != EvictionPolicy::NoEviction => {
+                // The size class below the limit.
+                let below = (limit - 1).max(OVERSHOOT_BYTES_MIN);
+                below & !((1 << (below.ilog2() - 2)) - 1)
+            }
+            _ => usize::MAX,
+        }
+    }
+
+    /// `maxmemory`, if it applies to the running command.
+    fn write_limit_bytes(&self) -> Option<usize> {
         let limit = self.config.maxmemory_bytes as usize;
         let ignores_limit = self.role == Role::Replica && self.config.replica_ignore_maxmemory;
-        if limit == 0 || ignores_limit || self.is_replaying() {
-            return usize::MAX;
-        }
-        let staying = self.memory_bytes().saturating_sub(self.evictable_bytes()).max(kept_bytes);
-        limit.saturating_add((limit / 16).max(OVERSHOOT_BYTES_MIN)).saturating_sub(staying)
+        (limit != 0 && !ignores_limit && !self.is_replaying()).then_some(limit)
     }
 
     /// An estimate: the keys that may be evicted count as keys of the average size, with their share of the indexes.

@@ -402,7 +402,7 @@ impl Engine {
         {
             return Err(CommandError::line(OUT_OF_MEMORY));
         }
-        self.check_ceiling(script.ceiling, row)?;
+        self.check_ceiling(script.ceiling, row, args.span_bytes())?;
         Ok(row)
     }
 

@@ -48,7 +48,7 @@ impl Engine {
         if self.transaction_budget.is_used_up && row.command.flags.has(Flag::ReadOnly) {
             return Err(OverBudget::Bytes.into());
         }
-        self.check_ceiling(self.transaction_budget.ceiling, row)
+        self.check_ceiling(self.transaction_budget.ceiling, row, 0)
     }
 
     /// Pays for the reply that begins at `start`, or puts an error in its place.

@@ -48,7 +48,7 @@ impl Subsystems {
         self.cron.next_round = engine.data.now.mono + period(engine);
         engine.stats.sample_rates(engine.data.now.mono);
         engine.measure_delay(EXPIRE_CYCLE, |engine| engine.active_expire_step(EXPIRE_ENTRIES_PER_ROUND));
-        engine.review_loans();
+        engine.review_buffers();
         engine.measure_delay("eviction-cycle", |engine| engine.evict_step(EVICTED_KEYS_PER_ROUND));
         engine.flush_items_if_due();
         engine.resume_deferred_clients();

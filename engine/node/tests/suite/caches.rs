@@ -43,6 +43,10 @@ fn evicted(world: &mut World, client: ClientId) -> usize {
     world.info(client, "evicted_keys").parse().expect("a number")
 }
 
+fn outlast_a_burst(world: &mut World) {
+    (0..45).for_each(|_| world.advance(Nanos::from_millis(100)));
+}
+
 fn request<S: AsRef<str>>(words: &[S]) -> BytesMut {
     let mut bytes = BytesMut::new();
     encode_command(&mut bytes, words.iter().map(|word| word.as_ref().as_bytes()));
@@ -82,6 +86,7 @@ fn replies_that_share_stored_values_evict_nothing() {
         leave_unread(&mut world, 6379, request(&["GET", "edited"]).repeat(10)[..].into());
         leave_unread(&mut world, 11211, multi_get.as_str().into());
     }
+    outlast_a_burst(&mut world);
     assert_eq!(evicted(&mut world, client), 0);
 }
 
@@ -93,6 +98,7 @@ fn nor_do_those_that_an_io_thread_has_not_sent_yet() {
         world.node.exchange(reader, Some(0), &mget(), &mut batch, world.now);
         world.node.exchange(reader, Some(batch.total_bytes() - 250_000), &[], &mut batch, world.now);
     }
+    outlast_a_burst(&mut world);
     assert_eq!(evicted(&mut world, client), 0);
 }
 
@@ -122,7 +128,8 @@ fn a_shared_value_counts_once_when_its_key_has_let_go_of_it() {
 fn replaced_values_that_replies_hold_make_room_before_the_next_round() {
     let (mut world, client) = cache();
     let value = "v".repeat(MB);
-    for _ in 0..8 {
+    // More than a burst.
+    for _ in 0..40 {
         world.call(client, &["SET", "hot", &value]);
         leave_unread(&mut world, 6379, request(&["GET", "hot"]));
     }
@@ -136,6 +143,7 @@ fn a_message_counts_once_for_all_subscribers() {
         leave_unread(&mut world, 6379, request(&["PSUBSCRIBE", "n*", "ne*"]));
     }
     assert_eq!(world.call(client, &["PUBLISH", "news", &"m".repeat(MB)]), Value::Integer(40));
+    outlast_a_burst(&mut world);
     assert_eq!(evicted(&mut world, client), 0);
 }
 
@@ -183,6 +191,8 @@ fn a_value_that_cannot_fit_is_refused_at_its_header_and_dropped() {
 #[test]
 fn other_requests_that_cannot_fit_evict_nothing() {
     let (mut world, client) = cache();
+    // No burst hides what they cost.
+    world.call(client, &["CONFIG", "SET", "request-max-bytes", "1mb"]);
     let (value, part) = ("v".repeat(24 * MB), "v".repeat(100_000));
     let pairs = (0..240).flat_map(|number| [number.to_string(), part.clone()]);
     let many: Vec<String> = ["MSET".to_owned()].into_iter().chain(pairs).collect();
@@ -192,6 +202,7 @@ fn other_requests_that_cannot_fit_evict_nothing() {
     world.call(client, &["CONFIG", "SET", "memcached-max-item-size", "100mb"]);
     let start = format!("set k 0 0 {}\r\n{}", value.len(), &value[1..]);
     leave_unread(&mut world, 11211, start.as_str().into());
+    outlast_a_burst(&mut world);
     assert_eq!(evicted(&mut world, client), 0);
 }
 
@@ -201,12 +212,15 @@ fn a_large_value_takes_the_room_of_the_one_that_it_replaces() {
     let set = request(&["SET", "k", &"v".repeat(6 * MB)]);
     world.send(client, &set[..set.len() - 1]);
     let observer = world.connect();
+    outlast_a_burst(&mut world);
     assert!(evicted(&mut world, observer) > 0, "a new value makes room while it arrives");
     assert_eq!(send_in_parts(&mut world, client, b"\n"), "+OK\r\n");
     world.call(client, &["DEL", "k"]);
     assert_eq!(send_in_parts(&mut world, client, &set), "+OK\r\n");
     let before = evicted(&mut world, client);
-    assert_eq!(send_in_parts(&mut world, client, &set), "+OK\r\n");
+    world.send(client, &set[..set.len() - 1]);
+    outlast_a_burst(&mut world);
+    assert_eq!(send_in_parts(&mut world, client, b"\n"), "+OK\r\n");
     assert_eq!(evicted(&mut world, client), before);
 }
 
@@ -223,4 +237,48 @@ fn the_budget_of_a_request_follows_maxmemory() {
     assert!(matches!(world.call(client, &repeated), Value::Array(_)));
     world.call(client, &["CONFIG", "SET", "maxmemory", "128mb", "request-max-bytes", "64mb"]);
     assert!(matches!(world.call(client, &repeated), Value::Array(_)));
+}
+
+#[test]
+fn a_copied_reply_evicts_only_if_it_stays_unread() {
+    let (mut world, client) = cache();
+    let keys = (0..900).map(|number| format!("small:{number}"));
+    let mget = request(&Vec::from_iter(["MGET".to_owned()].into_iter().chain(keys)));
+    for _ in 0..30 {
+        world.send(client, &mget);
+        assert!(world.received(client).len() > 7 * MB);
+        assert_eq!(evicted(&mut world, client), 0);
+    }
+    leave_unread(&mut world, 6379, mget);
+    assert_eq!(evicted(&mut world, client), 0);
+    outlast_a_burst(&mut world);
+    assert!(evicted(&mut world, client) > 0);
+}
+
+#[test]
+fn large_writes_without_effect_evict_nothing() {
+    let (mut world, client) = cache();
+    let value = "v".repeat(10 * MB);
+    let mut ask = |words: &[&str]| send_in_parts(&mut world, client, &request(words));
+    assert_eq!(ask(&["SET", "small:0", &value, "NX"]), "$-1\r\n");
+    assert!(ask(&["RPUSH", "small:0", &value]).starts_with("-WRONGTYPE"));
+    assert_eq!(ask(&["MSET", "a", &value, "b", &value, "c", &value, "d", &value]), OOM);
+    ask(&["ACL", "SETUSER", "default", "-set"]);
+    assert!(ask(&["SET", "k", &value]).starts_with("-NOPERM"));
+    assert_eq!(evicted(&mut world, client), 0);
+}
+
+#[test]
+fn a_value_that_would_evict_itself_is_refused() {
+    let (mut world, client) = cache();
+    // The first takes a size class of 16 MB.
+    for len in [15 * MB, 17 * MB] {
+        let script = format!("return redis.call('SET', 'k', string.rep('v', {len}))");
+        let (value, offset) = ("v".repeat(len), len.to_string());
+        for words in [&["SET", "k", &value][..], &["SETRANGE", "k", &offset, "v"], &["EVAL", &script, "0"]] {
+            let reply = send_in_parts(&mut world, client, &request(words));
+            assert!(reply.starts_with("-OOM"), "{} of {len}: {reply}", words[0]);
+        }
+    }
+    assert_eq!(evicted(&mut world, client), 0);
 }
