@@ -55,6 +55,9 @@ impl Dataset {
     /// A CAS number for the item that replaces one with the number `replaced`, which may be zero.
     #[inline]
     pub fn next_cas(&mut self, replaced: u64) -> u64 {
+        if self.config.memcached_short_cas {
+            return self.next_short_cas(replaced);
+        }
         let floor = self.now.unix_ms().0.saturating_mul(1 << COUNTER_BITS).max(replaced).min(FLOOR_MAX);
         let numbers = &mut self.cas_numbers;
         if numbers.last < floor {
@@ -62,6 +65,13 @@ impl Dataset {
         }
         numbers.last += 1;
         numbers.last
+    }
+
+    /// Too short for the time, so only chance tells histories apart: an item begins anywhere, and takes random steps.
+    fn next_short_cas(&mut self, replaced: u64) -> u64 {
+        let random = self.rng.next_u32();
+        let old = u32::try_from(replaced).ok().filter(|old| *old != 0);
+        old.and_then(|old| old.checked_add(1 + (random >> 16))).unwrap_or(1 + (random >> 1)).into()
     }
 
     /// The CAS number of a string that has none of its own.

@@ -47,6 +47,8 @@ struct Flags {
     vivify: Option<Expiry>,
     recache: Option<Expiry>,
     touch: Option<Expiry>,
+    /// The letters up to `T`: flags take effect in their order.
+    before_touch: u128,
     cas: Option<u64>,
     chosen_cas: Option<u64>,
     client_flags: u32,
@@ -71,7 +73,7 @@ impl Flags {
             match letter {
                 b'N' => flags.vivify = Some(expiry()?),
                 b'R' => flags.recache = Some(expiry()?),
-                b'T' => flags.touch = Some(expiry()?),
+                b'T' => (flags.touch, flags.before_touch) = (Some(expiry()?), flags.given),
                 b'C' => flags.cas = Some(number_or(BAD_TOKEN)?),
                 b'E' => flags.chosen_cas = Some(number_or(BAD_TOKEN)?),
                 b'F' => flags.client_flags = number_or(BAD_FORMAT)? as u32,
@@ -99,11 +101,13 @@ impl Flags {
     fn action(&self, command: u8) -> Result<Action, Problem> {
         let Flags { vivify, recache, touch, cas, chosen_cas, .. } = *self;
         let invalidates = self.has(b'I');
+        let precedes_touch = |letter: u8| self.before_touch >> letter & 1 == 1;
         Ok(match command {
             b'g' => Action::Fetch(Fetch {
                 touch,
-                vivify,
+                vivify: if precedes_touch(b'N') { touch } else { vivify },
                 recache,
+                recaches_before_touch: precedes_touch(b'R'),
                 claims_stale: true,
                 is_unnoticed: self.has(b'u'),
                 chosen_cas,

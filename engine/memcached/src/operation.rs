@@ -45,6 +45,8 @@ pub struct Fetch {
     pub chosen_cas: Option<u64>,
     /// The client wins that right if the item expires before this time.
     pub recache: Option<Expiry>,
+    /// That is judged by the time that the item had before `touch`.
+    pub recaches_before_touch: bool,
     /// It wins that right if the item is stale.
     pub claims_stale: bool,
     /// The read does not count as a use.

@@ -88,7 +88,7 @@ impl Items<'_> {
             let vivify = fetch.vivify.filter(|_| entry.is_none());
             self.counters.get_expired += self.data.stats.expired_keys - expired_before;
             return match vivify {
-                Some(expiry) => self.vivify(key, fetch.touch.unwrap_or(expiry), fetch.chosen_cas),
+                Some(expiry) => self.vivify(key, expiry, fetch.chosen_cas),
                 None => self.reply(key, Outcome::Missing),
             };
         };
@@ -110,7 +110,7 @@ impl Items<'_> {
 
     /// `before` tells how the item was used until now.
     fn fetch_and_change(&mut self, key: &[u8], fetch: &Fetch, mut found: Found, before: Item<'_>) {
-        let earlier_ttl = found.ttl(self.now);
+        let (earlier_ttl, earlier_expiry) = (found.ttl(self.now), found.expire_at);
         if let Some(expiry) = fetch.touch {
             found.expire_at = self.resolve(expiry);
         }
@@ -119,7 +119,8 @@ impl Items<'_> {
             self.set_expire(key, found.expire_at);
         }
         let limit = fetch.recache.and_then(|expiry| self.resolve(expiry));
-        let is_due = found.expire_at.zip(limit).is_some_and(|(at, limit)| at < limit)
+        let expire_at = if fetch.recaches_before_touch { earlier_expiry } else { found.expire_at };
+        let is_due = expire_at.zip(limit).is_some_and(|(at, limit)| at < limit)
             || found.metadata.is_stale && fetch.claims_stale;
         // A plain `mg` is a read, which also runs where nothing may be written.
         let may_write = self.data.role == Role::Primary && self.data.may_change(Writer::CachingRead).is_ok();

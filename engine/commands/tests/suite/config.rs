@@ -9,7 +9,7 @@ use squall_commands::config::{Config, Parameter};
 
 const FACTS: &str = include_str!("facts/config-redis-8.10.txt");
 /// Parameters that only Squall has.
-const OWN: [(&str, &str); 43] = [
+const OWN: [(&str, &str); 44] = [
     ("proxy-max-links", "100000"),
     ("proxy-port", "0"),
     ("proxy-split-transactions", "no"),
@@ -23,6 +23,7 @@ const OWN: [(&str, &str); 43] = [
     ("tls-memcached-port", "0"),
     ("memcached-database", "0"),
     ("memcached-max-item-size", "1048576"),
+    ("memcached-short-cas", "no"),
     ("cluster-accept-bus-secret", "no"),
     ("repl-throttle-writes", "yes"),
     ("aof-history-max-size", "0"),

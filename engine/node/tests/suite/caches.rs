@@ -44,7 +44,7 @@ fn evicted(world: &mut World, client: ClientId) -> usize {
 }
 
 fn outlast_a_burst(world: &mut World) {
-    (0..45).for_each(|_| world.advance(Nanos::from_millis(100)));
+    world.advance(Nanos::from_millis(4_500));
 }
 
 fn request<S: AsRef<str>>(words: &[S]) -> BytesMut {

@@ -451,3 +451,26 @@ fn any_chosen_cas_number_is_kept_and_leaves_the_servers_own_alone() {
     mesh.run(seconds(1));
     assert_eq!(mesh.memcached(A, "mg high f c|mg zero c|"), items);
 }
+
+#[test]
+fn flags_with_times_take_effect_in_their_order() {
+    let mut mesh = Mesh::of(1, &PORT);
+    assert_eq!(mesh.memcached(A, "ms a 1 T100|x|mg a R200 T500 t|"), "HD|HD t500 W|");
+    assert_eq!(mesh.memcached(A, "ms b 1 T100|x|mg b T500 R200 t|"), "HD|HD t500|");
+    assert_eq!(mesh.memcached(A, "mg c T90 N30 t|mg d N30 T90 t|"), "HD t30 W|HD t90 W|");
+}
+
+#[test]
+fn short_cas_numbers_fit_into_32_bits_and_grow() {
+    let mut mesh = Mesh::of(1, &PORT);
+    mesh.memcached(A, "ms k 1|x|");
+    mesh.call(A, &["CONFIG", "SET", "memcached-short-cas", "yes"]);
+    let mut last = 0;
+    for _ in 0..20 {
+        let old = cas_of(&mut mesh, A, "k");
+        assert_eq!(mesh.memcached(A, &format!("ms k 1 C{old}|y|").repeat(2)), "HD|EX|");
+        let new = cas_of(&mut mesh, A, "k");
+        assert!((last + 1..1 << 32).contains(&new), "{new} after {last}");
+        last = new;
+    }
+}
