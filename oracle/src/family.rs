@@ -60,6 +60,11 @@ pub const FAMILIES: &[Family] = &[
     Family { name: search::JSON, about: "queries over JSON documents", groups: &[Group::Module] },
     Family { name: search::AGGREGATE, about: "expressions, groups and reducers", groups: &[Group::Module] },
     Family {
+        name: search::EXPRESSIONS,
+        about: "dates and other functions of APPLY",
+        groups: &[Group::Module],
+    },
+    Family {
         name: "keys",
         about: "keys of any kind, expiry, databases, SORT, SCAN, DUMP",
         groups: &[Group::Generic],

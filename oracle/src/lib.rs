@@ -21,6 +21,7 @@ pub mod comparison;
 pub mod deployment;
 pub mod documents;
 pub mod effects;
+mod expressions;
 pub mod family;
 pub mod final_state;
 pub mod grammar;

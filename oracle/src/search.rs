@@ -4,12 +4,14 @@
 
 use squall_testkit::Request;
 
+use crate::expressions::expression;
 use crate::random::Random;
 
 pub const HASHES: &str = "search";
 pub const JSON: &str = "search-json";
 pub const AGGREGATE: &str = "aggregate";
-pub const FAMILIES: [&str; 3] = [HASHES, JSON, AGGREGATE];
+pub const EXPRESSIONS: &str = "expressions";
+pub const FAMILIES: [&str; 4] = [HASHES, JSON, AGGREGATE, EXPRESSIONS];
 
 /// docs/differences.md: RediSearch 2.10 knows the case of ASCII letters only, so no other is in upper case.
 const WORDS: &[&str] = &[
@@ -42,6 +44,15 @@ fn shuffled(random: &mut Random, options: &[&str]) -> String {
 }
 
 pub fn requests(family: &str, random: &mut Random) -> Vec<Request> {
+    if family == EXPRESSIONS {
+        let applied =
+            (0..30).map(|_| request(&format!("FT.AGGREGATE;i;*;APPLY;{};AS;x", expression(random))));
+        return ["FT.CREATE;i;SKIPINITIALSCAN;SCHEMA;n;NUMERIC", "HSET;d;n;1"]
+            .map(request)
+            .into_iter()
+            .chain(applied)
+            .collect();
+    }
     let is_json = family == JSON || family == AGGREGATE && random.one_in(2);
     let mut lines = vec![create(is_json, random)];
     lines.extend((0..DOCUMENTS).map(|_| write(is_json, random)));

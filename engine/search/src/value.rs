@@ -230,7 +230,7 @@ impl Value {
 pub fn format_number(number: f64) -> String {
     const DIGITS: i32 = 12;
     const WHOLE_MAX: f64 = 9e18;
-    if number.abs() < WHOLE_MAX && number.trunc() == number && number != 0.0 {
+    if number.abs() < WHOLE_MAX && number.trunc() == number {
         return (number as i64).to_string();
     }
     if !number.is_finite() {
@@ -242,9 +242,7 @@ pub fn format_number(number: f64) -> String {
             "-inf".to_owned()
         };
     }
-    if number == 0.0 {
-        return if number.is_sign_negative() { "-0".to_owned() } else { "0".to_owned() };
-    }
+
     let scientific = format!("{number:.*e}", DIGITS as usize - 1);
     let (digits, exponent) = scientific.split_once('e').unwrap_or((&scientific, "0"));
     let exponent: i32 = exponent.parse().unwrap_or(0);

@@ -312,3 +312,26 @@ fn a_path_in_a_schema_needs_no_dot() {
         FT.SEARCH i @kind:{lamp} RETURN 1 kind -> [1 a [kind lamp]]"#,
     );
 }
+
+/// The recordings of the differential tester have the patterns that C knows.
+#[test]
+fn dates_may_have_fractions_and_iso_weeks() {
+    play(
+        r#"FT.CREATE i SCHEMA n NUMERIC
+        HSET d n 1
+        FT.AGGREGATE i * APPLY "parsetime('2024-03-05T10:00:00.123+00:00', '%FT%T%.f%:z')" AS x -> [1 [x 1709632800]]
+        FT.AGGREGATE i * APPLY "parsetime('2024-03-05 10:00:00,5Z', '%F %T,%f%z')" AS x -> [1 [x 1709632800]]
+        FT.AGGREGATE i * APPLY "timefmt(parsetime('2020-W53-7', '%G-W%V-%u'), '%F')" AS x -> [1 [x 2021-01-03]]
+        FT.AGGREGATE i * APPLY "timefmt(0, '%99999999999999999999999Y')" AS x -> [1 [x nil]]"#,
+    );
+}
+
+#[test]
+fn reducers_make_sketches_and_have_names_in_lower_case() {
+    play("FT.CREATE i SCHEMA unitPrice NUMERIC g TAG
+        HSET a unitPrice 1 g x
+        HSET b unitPrice 2 g x
+        HSET c unitPrice 2 g y
+        FT.AGGREGATE i * GROUPBY 0 REDUCE SUM 1 @unitPrice SORTBY 1 @__generated_aliassumunitPrice -> [1 [__generated_aliassumunitprice 5]]
+        FT.AGGREGATE i * GROUPBY 1 @g REDUCE HLL 1 @unitPrice AS h GROUPBY 0 REDUCE HLL_SUM 1 @h AS n -> [1 [n 2]]");
+}

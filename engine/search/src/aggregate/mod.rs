@@ -7,6 +7,7 @@ mod collect;
 mod columns;
 mod expression;
 mod groups;
+mod hyperloglog;
 mod reducers;
 mod rows;
 mod run;

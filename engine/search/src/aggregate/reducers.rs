@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use super::collect::{Collect, CollectedRows};
+use super::hyperloglog;
 use super::rows::Row;
 use super::steps::Pipeline;
 use crate::arguments::{SearchArgs, parse_float};
@@ -13,6 +14,8 @@ use crate::meter::Meter;
 use crate::value::Value;
 
 const SAMPLE_MAX: usize = 1000;
+/// The start of the name of a reducer without AS.
+pub(super) const GENERATED_ALIAS: &[u8] = b"__generated_alias";
 
 #[derive(Debug)]
 pub struct Reducer {
@@ -25,6 +28,8 @@ pub struct Reducer {
 enum Kind {
     Count,
     CountDistinct,
+    Hll,
+    HllSum,
     Sum,
     Min,
     Max,
@@ -84,7 +89,7 @@ impl Reducer {
     ) -> Result<(Reducer, Vec<u8>)> {
         let upper = name.to_ascii_uppercase();
         let plain: Vec<&[u8]> = arguments.iter().map(|arg| arg.strip_prefix(b"@").unwrap_or(arg)).collect();
-        let alias = [b"__generated_alias", name.to_ascii_lowercase().as_slice(), &plain.join(&b',')].concat();
+        let alias = [GENERATED_ALIAS, name, &plain.join(&b',')].concat().to_ascii_lowercase();
         if upper == b"COUNT" {
             return match arguments.is_empty() {
                 true => Ok((Reducer { kind: Kind::Count, column: usize::MAX }, alias)),
@@ -101,6 +106,8 @@ impl Reducer {
         let is_known = [
             &b"COUNT_DISTINCT"[..],
             b"COUNT_DISTINCTISH",
+            b"HLL",
+            b"HLL_SUM",
             b"SUM",
             b"MIN",
             b"MAX",
@@ -119,6 +126,8 @@ impl Reducer {
         let kind = match upper.as_slice() {
             // Counted exactly, too.
             b"COUNT_DISTINCT" | b"COUNT_DISTINCTISH" => Kind::CountDistinct,
+            b"HLL" => Kind::Hll,
+            b"HLL_SUM" => Kind::HllSum,
             b"SUM" => Kind::Sum,
             b"MIN" => Kind::Min,
             b"MAX" => Kind::Max,
@@ -158,12 +167,12 @@ impl Reducer {
     pub fn start(&self) -> State {
         match &self.kind {
             Kind::Count => State::Count(0),
-            Kind::CountDistinct => State::Distinct(BTreeSet::new()),
+            Kind::Hll | Kind::CountDistinct => State::Distinct(BTreeSet::new()),
             Kind::Sum | Kind::Average => State::Sum { count: 0.0, sum: 0.0 },
             Kind::Deviation => State::Moments { count: 0.0, mean: 0.0, squares: 0.0 },
             Kind::Min | Kind::Max => State::Extreme(None),
             Kind::Quantile(_) => State::Numbers(Vec::new()),
-            Kind::ToList => State::List(Vec::new(), BTreeSet::new()),
+            Kind::HllSum | Kind::ToList => State::List(Vec::new(), BTreeSet::new()),
             Kind::FirstValue(_) => State::First(None),
             Kind::RandomSample(_) => State::Sample(BTreeMap::new(), 0),
             Kind::Collect(_) => State::Rows(CollectedRows::default()),
@@ -299,6 +308,12 @@ impl Reducer {
     pub fn finish(&self, state: State, meter: &Meter<'_>) -> Value {
         match state {
             State::Count(count) => Value::Number(count as f64),
+            State::Distinct(seen) if matches!(self.kind, Kind::Hll) => {
+                Value::Text(hyperloglog::sketch(meter.each(5, seen)))
+            }
+            State::List(sketches, _) if matches!(self.kind, Kind::HllSum) => {
+                Value::Number(hyperloglog::count(meter.each(20, &sketches).map(Value::to_bytes)))
+            }
             State::Distinct(seen) => Value::Number(seen.len() as f64),
             State::Sum { sum, .. } if matches!(self.kind, Kind::Sum) => Value::Number(sum),
             State::Sum { count, sum } => Value::Number(sum / count.max(1.0)),

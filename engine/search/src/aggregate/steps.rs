@@ -3,7 +3,7 @@
 use super::Expression;
 use super::collect::prefixed_name;
 use super::expression::MATCHED_TERMS;
-use super::reducers::Reducer;
+use super::reducers::{GENERATED_ALIAS, Reducer};
 use crate::arguments::{SearchArgs, bad};
 use crate::error::{Result, SearchError};
 use crate::fields::{JsonForm, Property};
@@ -77,6 +77,15 @@ pub struct Steps {
     pub(super) sought: Option<SoughtWords>,
     /// The total leaves out what FILTER drops (WITHCOUNT).
     pub is_total_exact: bool,
+}
+
+impl Steps {
+    /// Whether a step takes the values of this field from the index.
+    pub fn read_column(&self, field: usize) -> bool {
+        self.steps
+            .iter()
+            .any(|step| matches!(step, Step::Load { loaded: Loaded::Sorted(own), .. } if *own == field))
+    }
 }
 
 /// Reads steps.
@@ -258,7 +267,11 @@ impl<'i> Pipeline<'i> {
             return Some(self.column(name));
         }
         if !self.has_documents {
-            return None;
+            // Earlier releases kept the case of the field in such a name.
+            return self
+                .columns
+                .iter()
+                .position(|column| name.starts_with(GENERATED_ALIAS) && column.eq_ignore_ascii_case(name));
         }
         match name {
             b"__key" => return Some(self.load(name, Loaded::Key)),

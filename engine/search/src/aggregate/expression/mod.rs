@@ -2,9 +2,12 @@
 //!
 //! `parser.rs` reads them; `text.rs`, `numbers.rs` and `time.rs` have the functions.
 
+mod calendar;
 mod functions;
 mod numbers;
 mod parser;
+mod strftime;
+mod strptime;
 mod text;
 mod time;
 

@@ -44,9 +44,25 @@ pub fn contains(arguments: &[Value]) -> Result<Value> {
     let (text, part) = (arguments[0].to_bytes(), arguments[1].to_bytes());
     let count = match part.is_empty() {
         true => text.len() + 1,
-        false => memchr::memmem::find_iter(&text, &part).count(),
+        false => overlapping_matches(&text, &part),
     };
     Ok(Value::Number(count as f64))
+}
+
+/// In linear time: two matches that overlap tell the period of `part`, and the text only has to go on with it.
+fn overlapping_matches(text: &[u8], part: &[u8]) -> usize {
+    let (finder, mut count, mut from) = (memchr::memmem::Finder::new(part), 0, 0);
+    while let Some(skipped) = finder.find(&text[from..]) {
+        let period = skipped + 1;
+        (count, from) = (count + 1, from + period);
+        while count > 1
+            && period <= part.len() / 2
+            && text[from - 1 + part.len()..].starts_with(&part[part.len() - period..])
+        {
+            (count, from) = (count + 1, from + period);
+        }
+    }
+    count
 }
 
 pub fn starts_with(arguments: &[Value]) -> Result<Value> {
