@@ -87,13 +87,13 @@ parameters! {
     /// Scoring function of queries that have no `SCORER`.
     search_default_scorer: SearchScorer = SearchScorer::Bm25Std, "search-default-scorer", OneOf;
     /// Milliseconds of work that a query without `TIMEOUT` may take; 0 for no limit.
-    search_timeout_ms: u64 = 500, "search-timeout", LONG;
-    /// Whether a query that times out returns partial results (`return`) or an error (`fail`).
-    search_on_timeout: SearchOnTimeout = SearchOnTimeout::Return, "search-on-timeout", OneOf;
+    search_timeout_ms: u64 = 10_000, "search-timeout", LONG;
+    /// Whether a query that cannot be answered in full returns an error (`fail`) or partial results (`return`).
+    search_on_timeout: SearchOnTimeout = SearchOnTimeout::Fail, "search-on-timeout", OneOf;
     /// Fewest bytes in the prefix of a query like `sho*`.
     search_prefix_bytes_min: u32 = 2, "search-min-prefix", LONG.clamped(0, U32_MAX);
-    /// Most terms that a prefix or another pattern expands to.
-    search_expansions_max: u32 = 200, "search-max-prefix-expansions", LONG.clamped(0, U32_MAX);
+    /// Most terms that a prefix or another pattern expands to; 0 for no limit.
+    search_expansions_max: u32 = 0, "search-max-prefix-expansions", LONG.clamped(0, U32_MAX);
     /// Most results that `LIMIT` may ask for in FT.SEARCH and FT.HYBRID.
     search_results_max: u64 = 1_000_000, "search-max-search-results", LONG;
     /// Most milliseconds that an unused cursor of a query is kept.

@@ -5,6 +5,7 @@ use squall_store::Db;
 use squall_store::document::{JsonValue, Number, View, print};
 
 use crate::arguments::parse_float;
+use crate::error::{Result, SearchError};
 use crate::index::{Column, DocumentView, FieldValues, bytes_of, number_of};
 use crate::query::Dialect;
 use crate::schema::{Definition, DocumentKind, FieldKind, Source};
@@ -206,9 +207,9 @@ impl<'v> IndexView<'v> {
         content: &DocumentView<'_>,
         property: &Property,
         form: JsonForm,
-    ) -> Value {
+    ) -> Result<Value> {
         let definition = &self.index.definition;
-        match property.field {
+        let value = match property.field {
             None if definition.is_metadata(&property.source.text) => Value::Missing,
             // One sortable value has no brackets in any dialect.
             Some(field)
@@ -223,6 +224,14 @@ impl<'v> IndexView<'v> {
                 }
             }
             _ => content.value(property, form),
+        };
+        match (&value, content, &property.source.path) {
+            (Value::Missing, DocumentView::Json(document), Some(path))
+                if !path.is_affordable(document.value(), 0) =>
+            {
+                Err(SearchError::new("The path visits or matches too much"))
+            }
+            _ => Ok(value),
         }
     }
 }

@@ -65,6 +65,10 @@ impl ShardedQuery for Aggregation {
         Some(&self.options.common)
     }
 
+    fn reads_field(&self, index: &Index, field: usize) -> bool {
+        self.query.reads_field(index, field) || self.steps.read_column(field)
+    }
+
     fn run_on_shard(&self, Shard { view, .. }: &Shard<'_>) -> Result<ShardRows> {
         let request = &self.options.common.request;
         let mut matches = view.matches(&self.query, request)?;
@@ -77,7 +81,7 @@ impl ShardedQuery for Aggregation {
 
     fn reply(&self, parts: Vec<ShardRows>, to: &mut Replier<'_, '_>) -> CommandResult {
         let mut rows = self.steps.join(parts, self.query.nearest_count(), to.meter)?;
-        fail_if_partial(rows.warnings, to.config)?;
+        fail_if_partial(rows.warnings, to)?;
         rows.sort_column = self.options.sort_column;
         let Some(cursor) = self.options.cursor else {
             reply_rows(to.reply, &mut rows, usize::MAX, to.meter);

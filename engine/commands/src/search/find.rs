@@ -60,8 +60,9 @@ impl Search {
     }
 
     pub fn shown(&self, shard: &Shard<'_>, found: Found) -> Result<Best> {
-        let (total, warnings, score_max) = (found.total, found.warnings, found.score_max);
+        let (total, mut warnings, score_max) = (found.total, found.warnings, found.score_max);
         let documents = shown_documents(&shard.view, &self.query, found, &self.options)?;
+        warnings.has_timed_out |= self.options.shown.explanations && shard.view.meter.has_timed_out();
         Ok(Best { total, documents, warnings, score_max, is_final: shard.is_only })
     }
 }
@@ -97,6 +98,10 @@ impl ShardedQuery for Search {
         Some(&self.options.common)
     }
 
+    fn reads_field(&self, index: &Index, field: usize) -> bool {
+        self.query.reads_field(index, field) || matches!(self.order, Order::Field(own, _) if own == field)
+    }
+
     fn run_on_shard(&self, shard: &Shard<'_>) -> Result<Best> {
         self.shown(shard, self.found(shard)?)
     }
@@ -110,7 +115,7 @@ impl ShardedQuery for Search {
             all.score_max = all.score_max.max(part.score_max);
             all.documents.extend(to.meter.each(2, part.documents));
         }
-        fail_if_partial(all.warnings, to.config)?;
+        fail_if_partial(all.warnings, to)?;
         if !all.is_final {
             if let Some(count) = self.query.nearest_count() {
                 to.meter.sort(&mut all.documents, &|one, other| one.distance.total_cmp(&other.distance));

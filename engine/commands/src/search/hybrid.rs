@@ -362,6 +362,12 @@ impl ShardedQuery for Hybrid {
         Some(&self.options.common)
     }
 
+    fn reads_field(&self, index: &Index, field: usize) -> bool {
+        self.by_text.reads_field(index, field)
+            || self.by_vector.reads_field(index, field)
+            || self.steps.read_column(field)
+    }
+
     fn run_on_shard(&self, shard: &Shard<'_>) -> Result<Self::ShardResult> {
         let (view, request, window) = (&shard.view, &self.options.common.request, &self.clauses.window);
         let by_text = view.best(view.matches(&self.by_text, request)?, &Order::Score, *window);
@@ -392,7 +398,7 @@ impl ShardedQuery for Hybrid {
         let mut warnings = [Warnings::default(); 2];
         for (branch, joined) in warnings.iter_mut().enumerate() {
             parts.iter().for_each(|part| joined.add(part.warnings[branch]));
-            fail_if_partial(*joined, to.config)?;
+            fail_if_partial(*joined, to)?;
         }
         let candidates = parts.into_iter().flat_map(|part| part.all).collect();
         let rated = self.clauses.combine(candidates, to.meter);

@@ -12,6 +12,7 @@ use squall_search::schema::DocumentKind;
 use squall_search::text::Language;
 use squall_search::{Index, JsonForm, Marks, Result, SearchArgs, SearchError, Summary, parse_float};
 
+use super::query::Replier;
 use crate::config::{Choice as _, Config, SearchOnTimeout};
 
 /// What FT.SEARCH, FT.AGGREGATE and FT.HYBRID all take.
@@ -21,6 +22,7 @@ pub(super) struct QueryOptions {
     pub reading: ReadOptions,
     pub request: Request,
     pub timeout_ms: u64,
+    pub accepts_partial: bool,
     /// FORMAT EXPAND.
     expands: bool,
     names_dialect: bool,
@@ -31,7 +33,10 @@ pub(super) struct QueryOptions {
 impl QueryOptions {
     pub fn new(index: &Index, config: &Config) -> QueryOptions {
         let limits = Limits {
-            expansions_max: config.search_expansions_max as usize,
+            expansions_max: match config.search_expansions_max {
+                0 => usize::MAX,
+                limit => limit as usize,
+            },
             prefix_min: config.search_prefix_bytes_min as usize,
         };
         let scorer = Scorer::by_name(config.search_default_scorer.name().as_bytes()).unwrap_or_default();
@@ -43,6 +48,7 @@ impl QueryOptions {
             reading: ReadOptions::default(),
             request,
             timeout_ms: config.search_timeout_ms,
+            accepts_partial: accepts_partial(config),
             expands: false,
             names_dialect: false,
             counts_exactly: false,
@@ -424,10 +430,23 @@ pub(super) fn bounds(config: &Config) -> Bounds {
     }
 }
 
-/// `search-on-timeout` decides whether a query that has timed out shows what it has.
-pub(super) fn fail_if_partial(warnings: Warnings, config: &Config) -> Result<()> {
-    match warnings.has_timed_out && config.search_on_timeout == SearchOnTimeout::Fail {
-        true => Err(SearchError::new("Timeout limit was reached")),
-        false => Ok(()),
+pub(super) fn accepts_partial(config: &Config) -> bool {
+    config.search_on_timeout != SearchOnTimeout::Fail
+}
+
+pub(super) fn timeout_error() -> SearchError {
+    SearchError::new("Timeout limit was reached")
+}
+
+/// `search-on-timeout` decides whether a query that was cut short shows what it has.
+pub(super) fn fail_if_partial(warnings: Warnings, to: &Replier<'_, '_>) -> Result<()> {
+    match warnings {
+        _ if accepts_partial(to.config) => Ok(()),
+        Warnings { has_timed_out: true, .. } => Err(timeout_error()),
+        // The user has set this limit, so a warning is enough where the reply has room for one.
+        Warnings { has_cut_pattern: true, .. } if !to.reply.is_resp3() => Err(SearchError::new(
+            "Max prefix expansions limit was reached. Raise search-max-prefix-expansions, or set search-on-timeout to return",
+        )),
+        _ => Ok(()),
     }
 }

@@ -13,7 +13,7 @@ use squall_search::{Index, IndexView, Meter, SearchError};
 use squall_store::budget::Budget;
 use squall_store::document::path::Path;
 
-use super::options::QueryOptions;
+use super::options::{QueryOptions, accepts_partial};
 use super::{index, shards};
 use crate::config::Config;
 use crate::tasks::coverage::{Coverage, Division, Redirection};
@@ -23,14 +23,14 @@ use crate::{CommandError, CommandResult, Context, Engine};
 /// Each view keeps what was replaced since it began. Further queries wait.
 const VIEWS_MAX: usize = 64;
 /// How soon a query tries again to begin.
-const RETRY: Nanos = Nanos::from_millis(5);
+const RETRY_MS: u64 = 5;
 
 pub(super) trait ShardedQuery: Sized + 'static {
     /// What one shard contributes.
     type ShardResult: Serialize + DeserializeOwned;
     /// What FT._SHARD calls it.
     const NAME: &'static [u8];
-    /// Whether it waits while an index is built again, as after a restart.
+    /// Whether it waits while an index is built.
     const AWAITS_INDEX: bool = true;
 
     /// Reads the arguments behind the name of the index.
@@ -43,6 +43,11 @@ pub(super) trait ShardedQuery: Sized + 'static {
 
     fn timeout_ms(&self) -> u64 {
         self.options().map_or(0, |options| options.timeout_ms)
+    }
+
+    /// Whether the answer may depend on what the index has of this field.
+    fn reads_field(&self, _index: &Index, _field: usize) -> bool {
+        true
     }
 
     fn run_on_shard(&self, shard: &Shard<'_>) -> Result<Self::ShardResult, SearchError>;
@@ -119,7 +124,7 @@ pub(super) fn ask<Q: ShardedQuery>(context: &mut Context<'_>, missing: SearchErr
     tasks::start(context, move |task, reply| {
         let parts = match in_cluster {
             Some((shards, args)) => shards::gather(task, &query, &id, args.as_args(), shards, &config)?,
-            None => vec![own_result(task, &query, &id, None)?.0],
+            None => vec![own_result(task, &query, &id, None, &config)?.0],
         };
         let pause = || task.pause();
         let meter = &Meter::new(0, &pause).with_budget(request_budget(&config));
@@ -139,15 +144,11 @@ pub(super) fn own_result<Q: ShardedQuery>(
     query: &Q,
     id: &IndexId,
     coverage: Option<&Coverage>,
+    config: &Config,
 ) -> Result<(Q::ShardResult, Vec<Redirection>), CommandError> {
     let (reader, may_wait) = (task.id, task.may_wait);
-    let Moment { index, now, progress, division, is_slow, budget } = loop {
-        let (id, coverage) = (id.clone(), coverage.cloned());
-        match task.with_engine(move |engine| engine.begin_view::<Q>(reader, may_wait, &id, coverage))? {
-            Some(moment) => break moment,
-            None => task.sleep(RETRY),
-        }
-    };
+    let Moment { index, now, progress, division, is_slow, budget, .. } =
+        await_view(task, query, id, coverage, config)?;
     let load = |key: &[u8]| {
         let key = key.to_vec();
         task.with_engine(move |engine| engine.data.keyspace.db(INDEXED_DB).document_for(reader, &key))
@@ -171,11 +172,46 @@ pub(super) fn own_result<Q: ShardedQuery>(
     }
 }
 
+/// Waits until the index has all documents, as far as the query reads it.
+fn await_view<Q: ShardedQuery>(
+    task: &Task<'_>,
+    query: &Q,
+    id: &IndexId,
+    coverage: Option<&Coverage>,
+    config: &Config,
+) -> Result<Moment, CommandError> {
+    let (reader, may_wait, mut waited_ms) = (task.id, task.may_wait, 0);
+    loop {
+        let (id, coverage) = (id.clone(), coverage.cloned());
+        if let Some(moment) =
+            task.with_engine(move |engine| engine.begin_view::<Q>(reader, may_wait, &id, coverage))?
+        {
+            let index = &moment.index;
+            let reads_more = |whole| {
+                whole == 0 || (whole..index.fields.len()).any(|field| query.reads_field(index, field))
+            };
+            if !Q::AWAITS_INDEX || accepts_partial(config) || !moment.whole_fields.is_some_and(reads_more) {
+                return Ok(moment);
+            }
+            task.with_engine(move |engine| engine.data.end_reading(reader));
+            if !may_wait || (1..=waited_ms).contains(&query.timeout_ms()) {
+                let percent = (100.0 * moment.progress) as u32;
+                return Err(CommandError::line(format!(
+                    "The index is still being built ({percent}%). Try again later, or set search-on-timeout to return"
+                )));
+            }
+            waited_ms += RETRY_MS;
+        }
+        task.sleep(Nanos::from_millis(RETRY_MS));
+    }
+}
+
 /// An index at the moment when a query begins.
 struct Moment {
     index: Arc<Index>,
     now: UnixMs,
     progress: f64,
+    whole_fields: Option<usize>,
     division: Division,
     /// A search counts as a slow read.
     is_slow: bool,
@@ -213,6 +249,7 @@ impl Engine {
             index,
             now: self.data.now.unix_ms(),
             progress,
+            whole_fields: held.whole_fields(),
             division,
             is_slow,
             budget: request_budget(&self.config),

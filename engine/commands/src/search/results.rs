@@ -240,12 +240,12 @@ impl Results<'_> {
             Some(sources) => {
                 let value = |field: &ShownField| match field {
                     ShownField::Document(property) => view.named_value(number, content, property, form),
-                    ShownField::Distance(name) => distance(name),
-                    ShownField::Key => Value::text(self.index.documents.key(number)),
+                    ShownField::Distance(name) => Ok(distance(name)),
+                    ShownField::Key => Ok(Value::text(self.index.documents.key(number))),
                 };
                 view.meter.budget.add_bytes(FREE_DOCUMENT_BYTES);
                 let paid = |(name, field): &(Vec<u8>, ShownField)| {
-                    let value = value(field);
+                    let value = value(field)?;
                     view.meter.spend(5 + value.size() / 64);
                     if value != Value::Missing {
                         view.meter.budget.spend_bytes(name.len() + value.size())?;
@@ -263,7 +263,7 @@ impl Results<'_> {
                 {
                     let value = match definition.fields[field].is_sortable && form == JsonForm::First {
                         true => view.sort_key(field, number),
-                        false => view.named_value(number, content, &definition.property(name), form),
+                        false => view.named_value(number, content, &definition.property(name), form)?,
                     };
                     first.push((name.clone(), value));
                 }

@@ -12,10 +12,11 @@ use serde::{Deserialize, Serialize};
 use squall_resp::Args;
 use squall_search::SearchError;
 
+use super::options::accepts_partial;
 use super::query::{IndexId, ShardedQuery, own_result};
 use super::{ARITY, index};
 use crate::cluster::NodeAddress;
-use crate::config::Config;
+use crate::config::{Config, SearchOnTimeout};
 use crate::tasks::coverage::Coverage;
 use crate::tasks::scatter::{self, Owners, encode};
 use crate::tasks::{self, Task};
@@ -43,9 +44,11 @@ pub(super) fn gather<Q: ShardedQuery>(
     let call = |node: &NodeAddress, coverage| {
         let request =
             Request { index: index.clone(), default_dialect: config.search_default_dialect, coverage };
+        // Nodes of earlier releases ignore what follows the request.
+        let request = (request, accepts_partial(config));
         task.call(node, [b"FT._SHARD", FORMAT, &encode(&request), Q::NAME].into_iter().chain(args.iter()));
     };
-    scatter::gather(task, owners, call, |coverage| own_result(task, query, index, Some(coverage)))
+    scatter::gather(task, owners, call, |coverage| own_result(task, query, index, Some(coverage), config))
 }
 
 /// FT._SHARD.
@@ -59,7 +62,7 @@ pub(super) fn answer(context: &mut Context<'_>) -> CommandResult {
 
     ARITY.check(context.args, 4..)?;
     let unreadable = || CommandError::line("ERR The query comes from a node of another version");
-    let request = postcard::from_bytes(context.arg(2)).ok().filter(|_| context.arg(1) == FORMAT);
+    let request = postcard::take_from_bytes(context.arg(2)).ok().filter(|_| context.arg(1) == FORMAT);
     let answer = match context.arg(3) {
         Aggregation::NAME => answer_with::<Aggregation>,
         Hybrid::NAME => answer_with::<Hybrid>,
@@ -73,7 +76,10 @@ pub(super) fn answer(context: &mut Context<'_>) -> CommandResult {
     answer(context, request.ok_or_else(unreadable)?)
 }
 
-fn answer_with<Q: ShardedQuery>(context: &mut Context<'_>, request: Request) -> CommandResult {
+fn answer_with<Q: ShardedQuery>(
+    context: &mut Context<'_>,
+    (request, rest): (Request, &[u8]),
+) -> CommandResult {
     let name = &request.index.name;
     let index =
         index(context, name, SearchError::about("", name, ": no such index. Send its FT.CREATE again"))?;
@@ -89,10 +95,19 @@ fn answer_with<Q: ShardedQuery>(context: &mut Context<'_>, request: Request) -> 
     if config.search_default_dialect != request.default_dialect {
         Arc::make_mut(&mut config).search_default_dialect = request.default_dialect;
     }
+    // The node that was asked decides about partial results.
+    if let Ok(accepts) = postcard::from_bytes::<bool>(rest)
+        && accepts != accepts_partial(&config)
+    {
+        Arc::make_mut(&mut config).search_on_timeout =
+            if accepts { SearchOnTimeout::Return } else { SearchOnTimeout::Fail };
+    }
     let query = Q::read(&index, &context.args.skip(4).iter().collect::<Vec<_>>(), &config)?;
     drop(index);
     tasks::start(context, move |task, reply| {
-        reply.bulk_bytes(encode(&own_result(task, &query, &request.index, Some(&request.coverage))?).into());
+        reply.bulk_bytes(
+            encode(&own_result(task, &query, &request.index, Some(&request.coverage), &config)?).into(),
+        );
         Ok(())
     })
 }

@@ -7,7 +7,7 @@ use squall_resp::Reply;
 use squall_search::index::FieldValues;
 use squall_search::{Index, NearWords, SearchArgs, SearchError, add_near_words};
 
-use super::options::QueryOptions;
+use super::options::{QueryOptions, timeout_error};
 use super::query::{Replier, Shard, ShardedQuery, ask};
 use super::{ARITY, all_arguments, check_named_index, index, unknown_index};
 use crate::config::Config;
@@ -30,6 +30,10 @@ impl ShardedQuery for TagValues {
 
     fn read(_: &Index, words: &[&[u8]], _: &Config) -> Result<TagValues, SearchError> {
         Ok(TagValues { field: words.concat() })
+    }
+
+    fn reads_field(&self, index: &Index, field: usize) -> bool {
+        index.definition.fields[field].name == self.field
     }
 
     fn run_on_shard(&self, Shard { view, .. }: &Shard<'_>) -> Result<Self::ShardResult, SearchError> {
@@ -172,7 +176,11 @@ impl ShardedQuery for SpellCheck {
 
     fn run_on_shard(&self, Shard { view, .. }: &Shard<'_>) -> Result<Self::ShardResult, SearchError> {
         let near = self.words.iter().map(|(word, fields)| view.near_words(word, *fields, self.distance));
-        Ok((view.index.documents.len(), near.collect::<Result<_, _>>()?))
+        let near = near.collect::<Result<_, _>>()?;
+        match view.meter.has_timed_out() && !self.options.accepts_partial {
+            true => Err(timeout_error()),
+            false => Ok((view.index.documents.len(), near)),
+        }
     }
 
     fn reply(&self, parts: Vec<Self::ShardResult>, to: &mut Replier<'_, '_>) -> CommandResult {

@@ -143,16 +143,19 @@ fn parameters_and_defaults_equal_those_of_redis() {
             ours.push((name, parameter.show(&config)));
         }
     }
-    // Squall defragments by default, and sooner.
-    let sooner = [
+    // Squall gives no partial search results by default. It defragments by default, and sooner.
+    let changed = [
+        ("search-timeout", "10000"),
+        ("search-on-timeout", "fail"),
+        ("search-max-prefix-expansions", "0"),
         ("activedefrag", "yes"),
         ("active-defrag-ignore-bytes", "8388608"),
         ("active-defrag-threshold-lower", "8"),
         ("active-defrag-threshold-upper", "30"),
         ("active-defrag-cycle-max", "50"),
     ];
-    facts.retain(|(name, _)| sooner.iter().all(|(other, _)| other != name));
-    facts.extend(sooner);
+    facts.retain(|(name, _)| changed.iter().all(|(other, _)| other != name));
+    facts.extend(changed);
     facts.extend(OWN);
     facts.extend(VALKEYS);
     facts.sort_unstable();

@@ -42,6 +42,7 @@ mod search_restart;
 mod search_shards;
 mod search_slices;
 mod search_temporary;
+mod search_whole;
 mod sessions;
 mod set_members;
 mod sorted_sets;

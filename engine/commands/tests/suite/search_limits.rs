@@ -74,6 +74,7 @@ fn a_path_that_costs_too_much_is_refused() {
     for request in [
         format!("JSON.GET;nested;${lists}"),
         format!("JSON.DEL;nested;${lists}"),
+        format!("JSON.MGET;nested;${lists}"),
         format!("JSON.MSET;wide;$[0];1;nested;${lists};2"),
         "JSON.GET;wide;$[?($[?(@<0)])]".to_owned(),
         format!(r#"JSON.SET;wide;$[*];"{long}""#),
@@ -87,10 +88,14 @@ fn a_path_that_costs_too_much_is_refused() {
     }
     assert_eq!(world.engine.data.dirty, changes);
     assert_eq!(ask(&mut world, client, "JSON.GET;nested;$..[?(@==1)]"), "$3\r\n[1]\r\n");
-    assert_eq!(ask(&mut world, client, &format!("JSON.MGET;nested;${lists}")), "*1\r\n$-1\r\n");
+
     assert!(ask(&mut world, client, &format!("JSON.GET;wide;INDENT;{long};$")).starts_with("-ERR INDENT"));
     ask(&mut world, client, &format!("FT.CREATE;j;ON;JSON;PREFIX;1;nested;SCHEMA;${lists};AS;n;NUMERIC"));
     assert!(world.ask(client, "FT.INFO j").contains("+The path visits or matches too much"));
+    world.ask(client, "FT.CREATE k ON JSON PREFIX 1 nested SCHEMA $.n NUMERIC");
+    for query in ["FT.SEARCH;k;*;RETURN", "FT.AGGREGATE;k;*;LOAD"] {
+        assert!(ask(&mut world, client, &format!("{query};1;${lists}")).starts_with("-The path visits"));
+    }
 }
 
 #[test]

@@ -337,3 +337,21 @@ fn a_part_of_the_series_is_never_the_answer() {
     shards.down = Some(2);
     assert_eq!(shards.ask(0, query), "-CLUSTERDOWN Node node:2: refused\r\n");
 }
+
+#[test]
+fn the_node_that_is_asked_decides_about_partial_results() {
+    let (mut shards, far) = (Shards::new(1), first_owner(slot_of(b"a")));
+    let (asked, client) = ((far + 1) % NODES, shards.nodes[far].connect());
+    for number in 0..10_000 {
+        shards.nodes[far].ask(client, &format!("HSET {{a}}{number} t w{number}"));
+    }
+    shards.ask(far, "CONFIG SET search-on-timeout return");
+    shards.ask(asked, CREATE);
+    let query = "FT.AGGREGATE i * GROUPBY 1 @t TIMEOUT 1";
+    assert!(shards.ask(asked, query).contains("The index is still being built"));
+    while shards.nodes[far].engine.data.has_index_work() {
+        shards.nodes[far].engine.data.index_slice();
+    }
+    assert_eq!(shards.ask(asked, query), "-Timeout limit was reached\r\n");
+    assert!(shards.ask(far, query).starts_with('*'));
+}

@@ -108,6 +108,7 @@ fn a_query_waits_for_an_index_that_is_built_again() {
 fn a_query_that_expands_to_every_word_many_times_ends_at_its_timeout() {
     let (mut world, reader, _) = world();
     let query = format!("FT.SEARCH i -({}) TIMEOUT 2 DIALECT 2", ["%%%olden%%%"; 500].join("|"));
+    world.ask(reader, "CONFIG SET search-on-timeout return");
     assert_eq!(ask_long(&mut world, reader, &query), "*1\r\n:0\r\n");
     world.ask(reader, "CONFIG SET search-on-timeout fail");
     assert_eq!(ask_long(&mut world, reader, &query), "-Timeout limit was reached\r\n");
@@ -116,6 +117,7 @@ fn a_query_that_expands_to_every_word_many_times_ends_at_its_timeout() {
 #[test]
 fn the_timeout_does_not_cut_a_cursor_short() {
     let (mut world, reader, _) = world();
+    world.ask(reader, "CONFIG SET search-on-timeout return");
     let steps: String = (0..20).map(|number| format!(" APPLY upper(@t) AS u{number}")).collect();
     let mut rows = |options: &str| {
         let query = format!("FT.AGGREGATE i old LOAD 1 @t{steps} TIMEOUT 1{options}");

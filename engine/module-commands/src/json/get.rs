@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 use squall_dataset::{CommandError, CommandResult, DataContext};
 use squall_resp::{Args, Output, Reply};
-use squall_store::budget::{Budget, OverBudget, STEPS_PER_MS};
+use squall_store::budget::{Budget, OverBudget};
 use squall_store::document::path::Path;
 use squall_store::document::{JsonValue, Layout, print_in_parts, print_string};
 
@@ -243,13 +243,9 @@ pub(super) fn mget(context: &mut DataContext<'_>) -> CommandResult {
                 budget.spend_bytes(len.saturating_sub(own.bytes_left() - budget.bytes_left()))?;
             }
             Err(error @ CommandError::OverBudget(_)) => return Err(error),
-            Err(error) => {
-                if error == TOO_COSTLY {
-                    // It has worked up to the limit of a path.
-                    budget.spend_steps(80 * STEPS_PER_MS)?;
-                }
-                context.reply.null();
-            }
+            // Null would say that the document has no such value.
+            Err(error) if error == TOO_COSTLY => return Err(error),
+            Err(_) => context.reply.null(),
         }
     }
     Ok(())

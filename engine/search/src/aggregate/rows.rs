@@ -56,12 +56,12 @@ impl Row {
         &mut self,
         column: usize,
         budget: &Budget,
-        change: impl FnOnce(&mut Value),
+        change: impl FnOnce(&mut Value) -> Result<()>,
     ) -> Result<()> {
         let added = (column + 1).saturating_sub(self.values.len()) * size_of::<Value>();
         let value = self.value_mut(column);
         budget.add_bytes(value.size());
-        change(value);
+        change(value)?;
         Ok(budget.spend_bytes(added + value.size())?)
     }
 
@@ -116,7 +116,7 @@ impl Loader<'_> {
     }
 
     #[inline]
-    fn load_value(&self, loaded: &Loaded, into: &mut Value) {
+    fn load_value(&self, loaded: &Loaded, into: &mut Value) -> Result<()> {
         let (index, Match { document, score, .. }) = (self.view.index, self.found);
         self.view.meter.spend(1);
         // Most rows are dropped or grouped, and the next one uses their memory.
@@ -125,7 +125,8 @@ impl Loader<'_> {
             && let Some(text) = index.fields[*field].sorted.as_ref().and_then(|texts| texts.get(document))
         {
             room.clear();
-            return room.extend_from_slice(text);
+            room.extend_from_slice(text);
+            return Ok(());
         }
         *into = match loaded {
             Loaded::Key => Value::text(index.documents.key(document)),
@@ -137,18 +138,19 @@ impl Loader<'_> {
                 self.view.sort_key(*field, document)
             }
             Loaded::Sorted(field) => {
-                self.named(&index.definition.property(&index.definition.fields[*field].name))
+                self.named(&index.definition.property(&index.definition.fields[*field].name))?
             }
-            Loaded::Field(property) => self.named(property),
+            Loaded::Field(property) => self.named(property)?,
             Loaded::Terms => self.matched_terms(),
         };
+        Ok(())
     }
 
-    fn named(&self, property: &Property) -> Value {
+    fn named(&self, property: &Property) -> Result<Value> {
         let value = |content| self.view.named_value(self.found.document, &content, property, self.form);
-        let value: Value = self.document().map(value).unwrap_or_default();
+        let value: Value = self.document().map(value).transpose()?.unwrap_or_default();
         self.view.meter.spend(value.size() / 64);
-        value
+        Ok(value)
     }
 
     /// The document's words that the query looks for, each once. Null if there are none.

@@ -288,7 +288,10 @@ fn compute(step: &Step, row: &mut Row, meter: &Meter<'_>) -> Result<bool> {
     meter.spend(ROW_STEPS);
     let value = expression.evaluate(&|place| row.value(columns[place]).clone(), meter)?;
     let Step::Apply { into, .. } = step else { return Ok(value.is_true()) };
-    row.change(*into, &meter.budget, |old| *old = value)?;
+    row.change(*into, &meter.budget, |old| {
+        *old = value;
+        Ok(())
+    })?;
     Ok(true)
 }
 

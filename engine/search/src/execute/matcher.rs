@@ -1,5 +1,7 @@
 //! Goes through the documents that fit, in the order of their numbers.
 
+use std::collections::BTreeSet;
+
 use super::every::Every;
 use super::proximity::distance;
 use super::score::Scoring;
@@ -10,6 +12,8 @@ use crate::postings::{BLOCK, Cursor, END};
 
 /// The work of finding the places of words in one document.
 pub const PLACES_STEPS: usize = 60;
+/// A list with more terms has them in order, for a binary search.
+pub const SCANNED_TERMS_MAX: usize = 64;
 
 /// A part of a query, at the next document that fits it.
 pub enum Matcher<'i> {
@@ -236,6 +240,13 @@ impl<'i> Matcher<'i> {
         }
         match self {
             Matcher::Word(word, _) => terms.extend(word.terms()),
+            Matcher::List(list) if list.terms.len() > SCANNED_TERMS_MAX => {
+                let words = list.index.placed_words(document).into_iter();
+                let found: BTreeSet<usize> = words
+                    .filter_map(|word| list.terms.binary_search_by_key(&word.term, |(term, _)| *term).ok())
+                    .collect();
+                terms.extend(found.into_iter().map(|place| list.terms[place]));
+            }
             Matcher::List(list) => terms.extend(&list.terms),
             Matcher::Every(every) => every.parts.iter().for_each(|part| part.terms(document, terms)),
             Matcher::Any { parts, .. } => parts.iter().for_each(|part| part.terms(document, terms)),

@@ -4,7 +4,7 @@ use std::cell::Cell;
 
 use super::document_set::DocumentSet;
 use super::every::{Every, Test};
-use super::matcher::{List, Matcher, PLACES_STEPS};
+use super::matcher::{List, Matcher, PLACES_STEPS, SCANNED_TERMS_MAX};
 use super::matches::{Distances, Request};
 use super::score::Scoring;
 use super::word::{Wanted, WordMatcher};
@@ -28,7 +28,7 @@ pub struct Limits {
 
 impl Default for Limits {
     fn default() -> Limits {
-        Limits { expansions_max: 200, prefix_min: 2 }
+        Limits { expansions_max: usize::MAX, prefix_min: 2 }
     }
 }
 
@@ -189,7 +189,7 @@ impl<'i> Planner<'i, '_> {
             _ => self.fitting(pattern, dictionary.iter(), text_of),
         };
         let mut found: Vec<(u32, f32)> = Vec::new();
-        for term in &terms {
+        for term in self.meter.each(10, &terms).take_while(|_| !self.meter.has_timed_out()) {
             let (postings, start) = (&dictionary.term(*term).postings, found.len());
             self.append_frequencies(postings, fields, &mut found);
             self.rate(self.scoring.rarity(postings.len()), &mut found[start..]);
@@ -269,7 +269,10 @@ impl<'i> Planner<'i, '_> {
     }
 
     /// Each document once, with the sum of its values as its score.
-    fn summed(&self, found: Vec<(u32, f32)>, terms: Vec<u32>, fields: u128) -> List<'i> {
+    fn summed(&self, found: Vec<(u32, f32)>, mut terms: Vec<u32>, fields: u128) -> List<'i> {
+        if terms.len() > SCANNED_TERMS_MAX {
+            self.meter.sort(&mut terms, &Ord::cmp);
+        }
         let all = self.meter.each(1, &found).map(|(document, _)| *document);
         let set = DocumentSet::of(self.index.documents.end(), all);
         let (documents, place_of) = set.in_order(self.meter);
@@ -320,7 +323,8 @@ impl<'i> Planner<'i, '_> {
                 scores.push(all.score(*document, &self.scoring) as f32);
             }
         }
-        let terms = terms.into_iter().map(|term| (term, fields)).collect();
+        let mut terms: Vec<_> = terms.into_iter().map(|term| (term, fields)).collect();
+        terms.sort_unstable();
         Matcher::List(List { index: self.index, documents, scores, at: 0, terms })
     }
 

@@ -163,11 +163,12 @@ impl Indexes {
         // An alias may be gone when the command is read again.
         let name = definition.name.clone();
         definition.alter(&[&[command[0], &name], &command[2..]].concat())?;
-        held.index_mut().set_definition(definition);
+
         let skips = command.get(2).is_some_and(|word| word.eq_ignore_ascii_case(b"SKIPINITIALSCAN"));
         if !skips {
-            held.walk = Some(Walk::new(held.is_restoring()));
+            held.walk = Some(Walk::for_new_fields(held));
         }
+        held.index_mut().set_definition(definition);
         Ok(())
     }
 

@@ -29,11 +29,19 @@ pub(super) struct Walk {
     has_visited_all: bool,
     /// The index was complete before a restart, or on the primary.
     restores: bool,
+    /// So many fields had all documents when FT.ALTER added others.
+    whole_fields: usize,
 }
 
 impl Walk {
     pub fn new(restores: bool) -> Walk {
         Walk { restores, ..Walk::default() }
+    }
+
+    /// For fields that are about to be added to an index.
+    pub fn for_new_fields(held: &HeldIndex) -> Walk {
+        let whole_fields = held.whole_fields().unwrap_or(held.index.fields.len());
+        Walk { whole_fields, ..Walk::new(held.is_restoring()) }
     }
 
     fn visit(&mut self, snapshot: &Snapshot<'_>, definition: &Definition) {
@@ -118,6 +126,11 @@ impl HeldIndex {
     /// Whether the index lacks documents that queries have found before.
     pub fn is_restoring(&self) -> bool {
         self.walk.as_ref().is_some_and(|walk| walk.restores)
+    }
+
+    /// How many of the first fields have all documents. `None` if the index is complete.
+    pub fn whole_fields(&self) -> Option<usize> {
+        self.walk.as_ref().map(|walk| walk.whole_fields)
     }
 
     /// Which part of the keys a new index has visited.

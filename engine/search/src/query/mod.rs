@@ -16,6 +16,7 @@ use std::collections::BTreeMap;
 use crate::error::{Result, SearchError};
 use crate::geo::Place;
 use crate::index::Index;
+use crate::schema::{Field, FieldKind};
 use crate::shapes::{Relation, Shape};
 use crate::text::{DISTANCE_STEPS, Sound, distance_within, fits_wildcard};
 
@@ -49,6 +50,13 @@ impl Query {
     /// What distances of vectors are called in the results.
     pub fn distance_names(&self) -> Vec<&[u8]> {
         self.vector_searches().into_iter().filter_map(|search| search.distance_name.as_deref()).collect()
+    }
+
+    /// Whether what it finds depends on this field of the schema.
+    pub fn reads_field(&self, index: &Index, field: usize) -> bool {
+        let field = &index.definition.fields[field];
+        self.vector_searches().iter().any(|search| search.field == field.name)
+            || self.root.reads(field, matches!(field.kind, FieldKind::Text(_)))
     }
 
     /// Its KNN and its ranges of vectors.
@@ -241,6 +249,20 @@ impl Tree {
             _ => {}
         }
         self.parts_mut().iter_mut().try_for_each(|part| part.resolve_words(index, fields, phonetic))
+    }
+
+    /// `has_words`: the trees around this one let words be in the field.
+    fn reads(&self, wanted: &Field, has_words: bool) -> bool {
+        let has_words = has_words && (self.fields.is_empty() || self.fields.contains(&wanted.name));
+        match &self.node {
+            Node::Word(_) | Node::EmptyText | Node::Pattern(_) | Node::Phrase(_) => has_words,
+            Node::Tags { field, .. }
+            | Node::Numbers { field, .. }
+            | Node::Near { field, .. }
+            | Node::Shape { field, .. }
+            | Node::Missing(field) => *field == wanted.name,
+            _ => self.parts().iter().any(|part| part.reads(wanted, has_words)),
+        }
     }
 
     /// Whether it gives documents different scores.

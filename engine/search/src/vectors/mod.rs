@@ -281,14 +281,15 @@ impl Vectors {
         if count == 0 {
             return Vec::new();
         }
-        let Some(graph) = &self.graph else {
+        let compare_all = || {
             let rows = MeteredRows(&self.rows, meter);
             let nodes = (0..self.len() as u32)
                 .filter(|node| accepts.is_none_or(|accepts| accepts(self.owners[*node])));
-            return smallest(nodes.map(|node| rows.candidate(vector, node)), count);
+            smallest(nodes.map(|node| rows.candidate(vector, node)), count)
         };
+        let Some(graph) = &self.graph else { return compare_all() };
         let query = Query { vector, count, kept, exhaustive: false };
-        match accepts {
+        let found = match accepts {
             None => graph.search(&MeteredRows(&self.rows, meter), &query),
             Some(accepts) => {
                 let query = Query { kept: kept.max(count.saturating_mul(FILTERED_KEPT_FACTOR)), ..query };
@@ -296,7 +297,9 @@ impl Vectors {
                 let accepts = |node: u32| accepts(self.owners[node]);
                 graph.search_accepted(&MeteredRows(&self.rows, meter), &query, visits_max, accepts)
             }
-        }
+        };
+        // The search may give up among refused vectors, and links need not lead to every node.
+        if found.len() < count { compare_all() } else { found }
     }
 }
 
