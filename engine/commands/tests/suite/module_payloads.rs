@@ -278,3 +278,31 @@ fn a_bloom_filter_with_a_layer_for_each_item_can_be_loaded() {
     assert_eq!(server.ask("BF.ADD old a"), ":1");
     server.reload("old");
 }
+
+#[test]
+fn documents_of_redisjson_1_are_read() {
+    let list = [
+        Int(64),
+        Int(5),
+        Int(1),
+        Int(4),
+        Double(2.0),
+        Int(8),
+        Int(u64::MAX),
+        Int(16),
+        Text(b"0"),
+        Int(32),
+        Int(0),
+    ];
+    let nodes =
+        [&[Int(32), Int(2), Int(128), Text(b"a")], &list[..], &[Int(128), Text(b"b"), Int(2), Text(b"x")]]
+            .concat();
+    let mut server = Server::start();
+    assert_eq!(server.restore("j", &payload("ReJSON-RL", 0, &nodes)), "+OK");
+    server.reload("j");
+    assert!(server.ask("JSON.GET j").ends_with(r#" {"a":[null,2.0,-1,false,{}],"b":"x"}"#));
+    let without_key = [Int(32), Int(1), Int(1)];
+    for damaged in [&nodes[..9], &without_key, &[Int(4), Double(f64::NAN)], &[Int(64); 2000]] {
+        assert!(server.restore("j", &payload("ReJSON-RL", 0, damaged)).starts_with("-ERR Bad data"));
+    }
+}

@@ -32,7 +32,7 @@ module_types! {
     BloomFilter: Row::of("MBbloom--", 4..=4, super::probabilistic::bloom::rdb::begin),
     CountMinSketch: Row::of("CMSk-TYPE", 0..=0, super::probabilistic::count_min::begin),
     CuckooFilter: Row::of("MBbloomCF", 4..=4, super::probabilistic::cuckoo::rdb::begin),
-    Json: Row::of("ReJSON-RL", 3..=4, super::document::rdb::begin).written_as(3),
+    Json: Row::of("ReJSON-RL", 0..=4, super::document::rdb::begin).written_as(3),
     Suggestions: Row::of("trietype0", 1..=2, super::suggestions::rdb::begin).written_as(1),
     TDigest: Row::of("TDIS-TYPE", 0..=0, super::probabilistic::t_digest::rdb::begin),
     TimeSeries: Row::of("TSDB-TYPE", 7..=9, super::time_series::rdb::begin).written_as(8),

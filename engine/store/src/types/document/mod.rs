@@ -13,6 +13,7 @@ mod branch;
 mod builder;
 mod cbor;
 mod error;
+mod node_stream;
 mod packed;
 mod parse;
 pub mod path;

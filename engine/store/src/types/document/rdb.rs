@@ -1,5 +1,5 @@
 //! Documents in RDB files: the module `ReJSON-RL`, whose data is the text as one string. That is version 3, which is written. In
-//! version 4, of Redis 8.8, the string is CBOR.
+//! version 4, of Redis 8.8, the string is CBOR. `node_stream.rs` reads version 0.
 //!
 //! The length of a string precedes it. So the pieces of a large document come in two rounds: the first measures the text
 //! of each part and writes nothing, the second writes it. Parts keep their measure for the next file.
@@ -9,6 +9,7 @@ use bytes::{Bytes, BytesMut};
 use super::Document;
 use super::branch::{Branch, Node, Part};
 use super::cbor::CborReader;
+use super::node_stream::NodeReader;
 use super::parse::Parser;
 use super::print::{print_children, print_compact, print_string};
 use super::value::Children;
@@ -21,7 +22,7 @@ use crate::rdb::{
     put_module_string, put_module_string_start,
 };
 
-const MALFORMED: RdbErrorKind = RdbErrorKind::Malformed("JSON document");
+pub(super) const MALFORMED: RdbErrorKind = RdbErrorKind::Malformed("JSON document");
 
 /// How many tokens are read at a time.
 const PIECE_TOKENS: usize = 4096;
@@ -141,6 +142,13 @@ pub(crate) fn begin(
     reader: &mut Reader<'_>,
     _limits: &EncodingLimits,
 ) -> Result<ValueRead, ReadError> {
+    match version {
+        0 => return Ok(ValueRead::Partial(Box::<NodeReader>::default())),
+        1 | 2 => {
+            return Err(RdbErrorKind::ModuleVersion { module: "ReJSON-RL", version: version as u16 }.into());
+        }
+        _ => {}
+    }
     if version < 4
         && let Some(text) = reader.long_module_string(MALFORMED)?
     {
@@ -155,18 +163,21 @@ pub(crate) fn begin(
             is_read: false,
         })));
     }
-    if std::str::from_utf8(&text).is_err() {
-        return Err(MALFORMED.into());
-    }
-    let parser = Parser::new(text.len(), super::DEPTH_MAX);
-    Ok(ValueRead::Partial(Box::new(DocumentReader { text, parser, is_read: false })))
+    Ok(ValueRead::Partial(Box::new(DocumentReader::new(text)?)))
 }
 
 /// Reads a document from the rest of its text.
-struct DocumentReader {
+pub(super) struct DocumentReader {
     text: Bytes,
     parser: Parser,
     is_read: bool,
+}
+
+impl DocumentReader {
+    pub fn new(text: Bytes) -> Result<DocumentReader, ReadError> {
+        std::str::from_utf8(&text).map_err(|_| MALFORMED)?;
+        Ok(DocumentReader { parser: Parser::new(text.len(), super::DEPTH_MAX), text, is_read: false })
+    }
 }
 
 impl ElementReader for DocumentReader {
