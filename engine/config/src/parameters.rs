@@ -109,7 +109,7 @@ parameters! {
     /// Bytes of the shortest word that gets a phonetic code.
     search_phonetic_len_min: u64 = 3, "search-min-phonetic-term-len", POSITIVE;
     /// Gap, in term positions, between the values of a multi-value `TEXT` field.
-    search_multi_text_slop: u32 = 100, "search-multi-text-slop", Integer::within(1, U32_MAX), Immutable;
+    search_multi_text_slop: u32 = 100, "search-multi-text-slop", Integer::within(0, U32_MAX), Immutable;
     /// Divisor of the score before the scorer `BM25STD.TANH` applies tanh.
     search_bm25std_tanh_factor: u32 = 4, "search-bm25std-tanh-factor", Integer::within(1, 10_000);
     /// Accepted for compatibility; no feature depends on it.

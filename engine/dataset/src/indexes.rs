@@ -18,7 +18,7 @@ pub(crate) fn text_settings(config: &squall_config::Config) -> TextSettings {
     TextSettings {
         stem_bytes_min: config.search_stem_len_min as usize,
         phonetic_bytes_min: config.search_phonetic_len_min as usize,
-        value_gap: config.search_multi_text_slop,
+        value_gap: config.search_multi_text_slop.max(1),
     }
 }
 

@@ -47,7 +47,12 @@ impl<'a> SearchArgs<'a> {
     }
 
     pub fn integer(&mut self, of: &str) -> Result<i64> {
-        squall_store::parse_i64(self.text(of)?).ok_or_else(|| bad(of, WRONG_KIND))
+        let text = self.text(of)?;
+        // Clients that have only floats send `10.0`.
+        let whole = || parse_float(text).filter(|number| number.fract() == 0.0 && number.abs() < 1e15);
+        squall_store::parse_i64(text)
+            .or_else(|| whole().map(|number| number as i64))
+            .ok_or_else(|| bad(of, WRONG_KIND))
     }
 
     /// A number that is not negative.

@@ -11,6 +11,10 @@ pub struct SearchError(pub Vec<u8>);
 pub type Result<T> = std::result::Result<T, SearchError>;
 
 impl SearchError {
+    pub fn timeout() -> SearchError {
+        SearchError::new("Timeout limit was reached")
+    }
+
     pub fn new(text: impl Into<String>) -> SearchError {
         SearchError(text.into().into_bytes())
     }

@@ -9,7 +9,9 @@ use crate::query::{Expander, Node, Pattern, Query, Tree};
 use crate::text::{Language, Sound, TextSettings, Token, tokens};
 
 /// Found words that are so near to each other are shown together.
-const JOINED_WORDS: usize = 10;
+const JOINED_WORDS: usize = 8;
+/// As in RediSearch, the context of a fragment is measured in bytes, so many for a word.
+const WORD_BYTES: usize = 6;
 
 /// The work of finding a word in a text, and of looking for its stem.
 const WORD_STEPS: usize = 50;
@@ -64,6 +66,7 @@ impl SoughtWords {
                 self.words.insert(word.text.clone());
                 self.words.extend(word.parts.iter().cloned());
             }
+            Node::EmptyText => drop(self.words.insert(Vec::new())),
             Node::Phrase(words) => self.words.extend(words.iter().cloned()),
             Node::Pattern(pattern) => self.patterns.push(pattern.clone()),
             Node::And(parts) | Node::Or(parts) => parts.iter().for_each(|part| self.add(part, index)),
@@ -82,6 +85,12 @@ impl SoughtWords {
                 && Sound::of(word).is_some_and(|sound| self.sounds.contains(&sound)))
     }
 
+    /// An empty text is one empty word, for a query that asks for it.
+    fn tokens<'t>(&self, text: &'t [u8], language: Language) -> impl Iterator<Item = Token<'t>> {
+        let is_sought = text.is_empty() && self.words.contains(text);
+        tokens(text, language).chain(is_sought.then(|| Token { word: text.into(), place: 0..0 }))
+    }
+
     /// The text with marks around the words.
     pub fn highlight(
         &self,
@@ -91,7 +100,8 @@ impl SoughtWords {
         meter: &Meter<'_>,
     ) -> Result<Vec<u8>> {
         let (mut marked, mut copied) = (Vec::with_capacity(text.len()), 0);
-        for token in meter.each(WORD_STEPS, tokens(text, language)).filter(|token| self.has(&token.word)) {
+        for token in meter.each(WORD_STEPS, self.tokens(text, language)).filter(|token| self.has(&token.word))
+        {
             meter.budget.check_bytes(marked.len())?;
             marked.extend(&text[copied..token.place.start]);
             marked.extend(&marks.0);
@@ -106,36 +116,54 @@ impl SoughtWords {
     /// The parts of a text that have the words, or its beginning if it has none.
     pub fn summarize(
         &self,
+        index: &Index,
         text: &[u8],
         language: Language,
         summary: &Summary,
         marks: Option<&Marks>,
         meter: &Meter<'_>,
     ) -> Result<Vec<u8>> {
-        let words: Vec<Token<'_>> = meter.each(5, tokens(text, language)).collect();
+        let words: Vec<Token<'_>> = meter.each(5, self.tokens(text, language)).collect();
         let found: Vec<usize> =
             meter.each(WORD_STEPS, 0..words.len()).filter(|place| self.has(&words[*place].word)).collect();
+        // The words that end before this byte.
+        let before =
+            |limit: usize| &words[..words.partition_point(|word| word.place.end < limit.min(text.len()))];
         if found.is_empty() {
-            let len = summary.len.saturating_mul(summary.fragments_max).min(words.len());
-            return Ok(text[..words[..len].last().map_or(0, |last| last.place.end)].to_vec());
+            let len = summary.len.saturating_mul(summary.fragments_max).saturating_add(1);
+            let cut = words.get(before(len.saturating_mul(WORD_BYTES)).len().max(1));
+            return Ok(text[..cut.map_or(text.len(), |word| word.place.start)].trim_ascii_end().to_vec());
         }
+        // Stop words take no place.
+        let distance = |from: usize, to: usize| {
+            words[from..to].iter().filter(|word| !index.is_stop_word(&word.word)).count()
+        };
         // Those with most words, in the order of the text.
-        let mut fragments: Vec<&[usize]> = found.chunk_by(|one, other| other - one <= JOINED_WORDS).collect();
+        let mut fragments: Vec<&[usize]> =
+            found.chunk_by(|one, other| distance(*one, *other) <= JOINED_WORDS).collect();
         fragments.sort_by_key(|places| std::cmp::Reverse(places.len()));
         fragments.truncate(summary.fragments_max);
         fragments.sort();
         let mut shown = Vec::new();
-        for places in fragments {
+        for (number, places) in fragments.iter().enumerate() {
             let (first, last) = (places[0], places[places.len() - 1]);
-            let around = summary.len.saturating_sub(last - first + 1).div_ceil(2);
-            // As in RediSearch, the words around do not reach to the end, and a blank follows a found word.
-            let from = first.saturating_sub(around);
-            let to = last.saturating_add(around).min(words.len().saturating_sub(2)).max(last);
-            let end = match words.get(last + 1) {
-                Some(next) if to == last => next.place.start,
-                _ => words[to].place.end,
-            };
-            let fragment = &text[words[from].place.start..end];
+            let around =
+                (summary.len.saturating_sub((distance(first, last) + 1).saturating_sub(places.len())) / 2)
+                    .saturating_mul(WORD_BYTES);
+            // The context ends before the found words of other fragments.
+            let lowest =
+                fragments[..number].last().map_or(0, |other| words[other[other.len() - 1]].place.end);
+            let highest = fragments.get(number + 1).map_or(text.len(), |other| words[other[0]].place.start);
+            // A word at its edge may be cut, and is left out. Without any context, a blank follows the found word.
+            let from = words[first].place.start.saturating_sub(around).max(lowest);
+            let start = words[words[..first].partition_point(|word| word.place.start <= from)].place.start;
+            let found_end = words[last].place.end;
+            let end = before((found_end + 1).saturating_add(around).min(highest))
+                .last()
+                .map(|word| word.place.end)
+                .filter(|end| *end > found_end);
+            let blank = usize::from(text.get(found_end).is_some_and(u8::is_ascii));
+            let fragment = &text[start..end.unwrap_or(found_end + blank)];
             match marks {
                 Some(marks) => shown.extend(self.highlight(fragment, language, marks, meter)?),
                 None => shown.extend(fragment),

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use crate::error::Result;
 use crate::meter::Meter;
 use crate::query::{Node, Tree};
-use crate::text::{DISTANCE_STEPS, distance_within};
+use crate::text::{DISTANCE_STEPS, distance_within, lowercase};
 use crate::view::IndexView;
 
 /// Words, each with the number of documents that have it.
@@ -57,7 +57,7 @@ pub fn add_near_words(
     meter: &Meter<'_>,
 ) -> Result<()> {
     for other in meter.each(DISTANCE_STEPS + word.len(), listed) {
-        if distance_within(other, word, distance_max).is_some() && !near.contains_key(other) {
+        if distance_within(&lowercase(other), word, distance_max).is_some() && !near.contains_key(other) {
             meter.budget.spend_bytes(near_word_bytes(other))?;
             near.insert(other.clone(), 0);
         }

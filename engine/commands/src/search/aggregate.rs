@@ -71,7 +71,7 @@ impl ShardedQuery for Aggregation {
 
     fn run_on_shard(&self, Shard { view, .. }: &Shard<'_>) -> Result<ShardRows> {
         let request = &self.options.common.request;
-        let mut matches = view.matches(&self.query, request)?;
+        let mut matches = view.matches_in_time(&self.query, request)?;
         if request.needs_scores && request.scorer == Scorer::Bm25StdNorm {
             let best = view.matches(&self.query, request)?.map(|found| found.score).fold(0.0, f64::max);
             matches.score_divisor = Some(best).filter(|best| *best > 0.0);
@@ -110,7 +110,10 @@ fn read(
     while let Some(arg) = args.next_arg() {
         // The query has the place before the first step.
         let place = args.position();
-        if pipeline.read(arg, &mut args)? || options.common.read(arg, &mut args)? {
+        if pipeline.read(arg, &mut args)?
+            || options.common.read(arg, &mut args)?
+            || options.common.read_scope(arg, &mut args)?
+        {
             continue;
         }
         match arg.to_ascii_uppercase().as_slice() {
@@ -134,8 +137,11 @@ fn read(
             }
         }
     }
-    if options.cursor.is_some() {
-        // The timeout is for each read, and all rows are made for the first one.
+    // The timeout is for each read, but all rows are made for the first one. So it applies only on request, where that read needs
+    // all rows anyway. A cursor is never cut short.
+    let may_fail =
+        options.common.names_timeout && !options.common.accepts_partial && pipeline.needs_all_rows();
+    if options.cursor.is_some() && !may_fail {
         options.common.timeout_ms = 0;
     }
     options.sort_column = shows_sort_keys.then(|| pipeline.sort_column().unwrap_or(usize::MAX));

@@ -21,8 +21,15 @@ fn explained(context: &mut Context<'_>) -> Result<String, CommandError> {
     ARITY.check(context.args, 3..)?;
     let arguments = all_arguments(context);
     let index = index(context, arguments[1], no_such_index(arguments[1]))?;
-    let options = SearchOptions::parse(&index, &arguments[2..], &context.engine.config)?;
-    Ok(options.query(&index)?.explain(&index, options.common.request.language))
+    let (rest, config) = (&arguments[2..], &context.engine.config);
+    let (query, options) = match SearchOptions::parse(&index, rest, config) {
+        Ok(options) => (options.query(&index)?, options.common),
+        Err(error) => {
+            let aggregation = Aggregation::read(&index, rest, config).map_err(|_| error)?;
+            (aggregation.query, aggregation.options.common)
+        }
+    };
+    Ok(query.explain(&index, options.request.language))
 }
 
 pub(super) fn explain(context: &mut Context<'_>) -> CommandResult {

@@ -48,10 +48,10 @@ impl Search {
                 let (query, request, order) =
                     (self.query.clone(), options.common.request.clone(), self.order.clone());
                 thread.run(move |view| {
-                    view.matches(&query, &request).map(|all| view.best(all, &order, count))
+                    view.matches_in_time(&query, &request).map(|all| view.best(all, &order, count))
                 })?
             }
-            _ => view.best(view.matches(&self.query, &options.common.request)?, &self.order, count),
+            _ => view.best(view.matches_in_time(&self.query, &options.common.request)?, &self.order, count),
         };
         if shard.is_only {
             found.hits.drain(..options.offset.min(found.hits.len()));
@@ -61,8 +61,10 @@ impl Search {
 
     pub fn shown(&self, shard: &Shard<'_>, found: Found) -> Result<Best> {
         let (total, mut warnings, score_max) = (found.total, found.warnings, found.score_max);
+        let hits = found.hits.len();
         let documents = shown_documents(&shard.view, &self.query, found, &self.options)?;
-        warnings.has_timed_out |= self.options.shown.explanations && shard.view.meter.has_timed_out();
+        warnings.has_timed_out |=
+            documents.len() < hits || self.options.shown.explanations && shard.view.meter.has_timed_out();
         Ok(Best { total, documents, warnings, score_max, is_final: shard.is_only })
     }
 }

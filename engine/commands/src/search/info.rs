@@ -5,13 +5,16 @@ use squall_resp::Reply;
 use squall_search::index::{Failures, FieldValues};
 use squall_search::query::DIALECT_MAX;
 use squall_search::schema::{Algorithm, DocumentKind, Field, FieldKind};
-use squall_search::{Index, SearchError};
+use squall_search::{Index, STEPS_PER_MS, SearchError};
 
 use super::query::{Replier, Shard, ShardedQuery, ask};
 use super::results::reply_name;
 use super::{ARITY, unknown_index};
 use crate::config::Config;
 use crate::{CommandResult, Context, Dataset};
+
+/// More text fields imply the option MAXTEXTFIELDS.
+const NARROW_TEXT_FIELDS: usize = 32;
 
 /// A map whose length is known when it is written.
 struct Map<'r, 'a> {
@@ -173,8 +176,14 @@ fn describe(info: &mut Map<'_, '_>, index: &Index) {
     let definition = &index.definition;
     info.text("index_name", &definition.name);
     let reply = info.name("index_options");
-    reply.array(definition.options.len());
-    definition.options.iter().for_each(|option| reply.simple(option));
+    let is_wide = definition.text_fields().count() > NARROW_TEXT_FIELDS
+        && !definition.options.contains(&"MAXTEXTFIELDS");
+    reply.array(definition.options.len() + usize::from(is_wide));
+    definition
+        .options
+        .iter()
+        .chain(is_wide.then_some(&"MAXTEXTFIELDS"))
+        .for_each(|option| reply.simple(option));
     info.map("index_definition", |about| {
         let kind = if definition.kind == DocumentKind::Hash { "HASH" } else { "JSON" };
         about.text("key_type", kind.as_bytes());
@@ -320,5 +329,5 @@ fn measure(info: &mut Map<'_, '_>, index: &Index, counts: &Counts) {
     info.number("offsets_per_term_avg", per_record(0));
     info.number("offset_bits_per_record_avg", per_record(0));
     info.count("hash_indexing_failures", counts.failures);
-    info.number("total_indexing_time", 0.0);
+    info.number("total_indexing_time", index.indexing_steps as f64 / STEPS_PER_MS as f64);
 }

@@ -22,6 +22,7 @@ pub(super) struct QueryOptions {
     pub reading: ReadOptions,
     pub request: Request,
     pub timeout_ms: u64,
+    pub names_timeout: bool,
     pub accepts_partial: bool,
     /// FORMAT EXPAND.
     expands: bool,
@@ -48,6 +49,7 @@ impl QueryOptions {
             reading: ReadOptions::default(),
             request,
             timeout_ms: config.search_timeout_ms,
+            names_timeout: false,
             accepts_partial: accepts_partial(config),
             expands: false,
             names_dialect: false,
@@ -84,7 +86,7 @@ impl QueryOptions {
                 self.request.tanh_factor = factor.ok_or_else(error)? as f64;
             }
             b"SLOP" => self.request.slop = usize::try_from(args.integer("SLOP")?).ok(),
-            b"TIMEOUT" => self.timeout_ms = timeout_ms(args)?,
+            b"TIMEOUT" => (self.timeout_ms, self.names_timeout) = (timeout_ms(args)?, true),
             b"FORMAT" => {
                 let format =
                     args.next_arg().ok_or_else(|| SearchError::new("Need an argument for FORMAT"))?;
@@ -93,6 +95,30 @@ impl QueryOptions {
                     return Err(SearchError::about("FORMAT ", format, " is not supported"));
                 }
             }
+            _ => return Ok(false),
+        }
+        Ok(true)
+    }
+
+    /// Reads an option of FT.SEARCH and FT.AGGREGATE about what is searched, and where.
+    pub fn read_scope(&mut self, arg: &[u8], args: &mut SearchArgs<'_>) -> Result<bool> {
+        match arg.to_ascii_uppercase().as_slice() {
+            b"INKEYS" => self.request.in_keys = Some(owned(args.list("INKEYS")?)),
+            b"INFIELDS" => {
+                self.request.in_fields =
+                    Some(owned(args.list("INFIELDS")?)).filter(|fields| !fields.is_empty())
+            }
+            b"EXPANDER" => {
+                self.reading.expander = match args.text("EXPANDER")?.to_ascii_uppercase().as_slice() {
+                    b"DEFAULT" => Expander::All,
+                    b"SBSTEM" => Expander::Stems,
+                    b"SYNONYM" => Expander::Synonyms,
+                    b"PHONETIC" => Expander::Sounds,
+                    // As in RediSearch, any other name turns expansion off.
+                    _ => Expander::None,
+                };
+            }
+            b"PAYLOAD" => self.request.payload = args.text("PAYLOAD")?.to_vec(),
             _ => return Ok(false),
         }
         Ok(true)
@@ -149,15 +175,15 @@ pub(super) struct Shown {
     pub explanations: bool,
     pub payloads: bool,
     pub sort_keys: bool,
-    /// HIGHLIGHT: the fields, or none for all, and what stands before and behind a word.
-    pub highlight: Option<(Vec<Vec<u8>>, Marks)>,
-    /// SUMMARIZE.
-    pub summary: Option<(Vec<Vec<u8>>, Summary)>,
+    /// Each HIGHLIGHT: the fields, or none for all, and what stands before and behind a word.
+    pub highlight: Vec<(Vec<Vec<u8>>, Marks)>,
+    /// Each SUMMARIZE.
+    pub summary: Vec<(Vec<Vec<u8>>, Summary)>,
 }
 
 impl Shown {
     pub fn marks_words(&self) -> bool {
-        self.highlight.is_some() || self.summary.is_some()
+        !self.highlight.is_empty() || !self.summary.is_empty()
     }
 }
 
@@ -180,6 +206,7 @@ impl SearchOptions {
             if !options.read_flag(arg)
                 && !options.read(arg, &mut args, config)?
                 && !options.common.read(arg, &mut args)?
+                && !options.common.read_scope(arg, &mut args)?
                 && !options.narrow(arg, &mut args)?
             {
                 let after = format!("` at position {place} for <main>");
@@ -228,23 +255,11 @@ impl SearchOptions {
                 }
             }
             b"HIGHLIGHT" => {
-                self.shown.highlight = Some(highlight(args).ok_or_else(|| bad_arguments("HIGHLIGHT"))?)
+                self.shown.highlight.push(highlight(args).ok_or_else(|| bad_arguments("HIGHLIGHT"))?)
             }
-            b"SUMMARIZE" => {
-                self.shown.summary = Some(summary(args).ok_or_else(|| bad_arguments("SUMMARIZE"))?)
-            }
+            b"SUMMARIZE" => self.shown.summary.push(summary(args).ok_or_else(|| bad_arguments("SUMMARIZE"))?),
             b"LIMIT" => (self.offset, self.count) = limit(args, config.search_results_max as usize)?,
-            b"EXPANDER" => {
-                let name = args.text("EXPANDER")?;
-                self.common.reading.expander = match name.to_ascii_uppercase().as_slice() {
-                    b"DEFAULT" => Expander::All,
-                    b"SBSTEM" => Expander::Stems,
-                    b"SYNONYM" => Expander::Synonyms,
-                    b"PHONETIC" => Expander::Sounds,
-                    _ => return Err(SearchError::about("No such expander ", name, "")),
-                };
-            }
-            b"PAYLOAD" => self.common.request.payload = args.text("PAYLOAD")?.to_vec(),
+            b"ADDSCORES" => return Err(SearchError::new("ADDSCORES is not supported on FT.SEARCH")),
             _ => return Ok(false),
         }
         Ok(true)
@@ -253,11 +268,6 @@ impl SearchOptions {
     /// Options that say which documents count.
     fn narrow(&mut self, arg: &[u8], args: &mut SearchArgs<'_>) -> Result<bool> {
         match arg.to_ascii_uppercase().as_slice() {
-            b"INKEYS" => self.common.request.in_keys = Some(owned(args.list("INKEYS")?)),
-            b"INFIELDS" => {
-                self.common.request.in_fields =
-                    Some(owned(args.list("INFIELDS")?)).filter(|fields| !fields.is_empty())
-            }
             b"FILTER" => {
                 let [Some(field), Some(from), Some(to)] = [args.next_arg(), args.next_arg(), args.next_arg()]
                 else {
@@ -434,15 +444,11 @@ pub(super) fn accepts_partial(config: &Config) -> bool {
     config.search_on_timeout != SearchOnTimeout::Fail
 }
 
-pub(super) fn timeout_error() -> SearchError {
-    SearchError::new("Timeout limit was reached")
-}
-
 /// `search-on-timeout` decides whether a query that was cut short shows what it has.
 pub(super) fn fail_if_partial(warnings: Warnings, to: &Replier<'_, '_>) -> Result<()> {
     match warnings {
         _ if accepts_partial(to.config) => Ok(()),
-        Warnings { has_timed_out: true, .. } => Err(timeout_error()),
+        Warnings { has_timed_out: true, .. } => Err(SearchError::timeout()),
         // The user has set this limit, so a warning is enough where the reply has room for one.
         Warnings { has_cut_pattern: true, .. } if !to.reply.is_resp3() => Err(SearchError::new(
             "Max prefix expansions limit was reached. Raise search-max-prefix-expansions, or set search-on-timeout to return",

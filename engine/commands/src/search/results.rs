@@ -67,7 +67,9 @@ pub(super) fn shown_documents(
         false => Vec::new(),
     };
     let mut explanations = explanations.into_iter();
-    let documents = hits.into_iter().map(|hit| {
+    // What was found before a timeout is shown. Otherwise loading counts for the timeout, too.
+    let is_in_time = |_: &_| found.warnings.has_timed_out || !view.meter.has_timed_out();
+    let documents = hits.into_iter().take_while(is_in_time).map(|hit| {
         let number = hit.found.document;
         let stored = (!shown.no_content || shown.payloads).then(|| view.stored_to_show(number)).flatten();
         let content = stored.as_ref().map(|stored| view.read(stored));
@@ -295,18 +297,16 @@ impl Results<'_> {
             let field = definition.field(name).map(|field| &definition.fields[field].kind);
             matches!(field, Some(FieldKind::Text(_)))
         };
-        let names = |wanted: &[Vec<u8>], name: &Vec<u8>| match wanted {
-            [] => is_text(name),
-            _ => wanted.contains(name),
-        };
         let shown = &self.options.shown;
         for (name, value) in &mut fields {
             let Value::Text(value) = value else { continue };
-            let marks =
-                shown.highlight.as_ref().filter(|(wanted, _)| names(wanted, name)).map(|(_, marks)| marks);
-            let summary = shown.summary.as_ref().filter(|(wanted, _)| names(wanted, name));
+            meter.spend(shown.highlight.len() + shown.summary.len());
+            let (marks, summary) = (
+                clause_for(&shown.highlight, name, is_text(name)),
+                clause_for(&shown.summary, name, is_text(name)),
+            );
             let marked = match (summary, marks) {
-                (Some((_, summary)), _) => sought.summarize(value, language, summary, marks, meter)?,
+                (Some(summary), _) => sought.summarize(self.index, value, language, summary, marks, meter)?,
                 (None, Some(marks)) => sought.highlight(value, language, marks, meter)?,
                 (None, None) => continue,
             };
@@ -315,6 +315,12 @@ impl Results<'_> {
         }
         Ok(fields)
     }
+}
+
+/// The last clause that names a field, or else the last one for all texts.
+fn clause_for<'c, T>(clauses: &'c [(Vec<Vec<u8>>, T)], name: &Vec<u8>, is_text: bool) -> Option<&'c T> {
+    let for_all = || clauses.iter().rfind(|(fields, _)| is_text && fields.is_empty());
+    clauses.iter().rfind(|(fields, _)| fields.contains(name)).or_else(for_all).map(|(_, clause)| clause)
 }
 
 /// The start of a reply in RESP3: as many documents follow.

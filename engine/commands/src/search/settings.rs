@@ -8,6 +8,14 @@ use crate::{CommandError, CommandResult, Context};
 /// The limit of results that stands for none.
 const UNLIMITED: &str = "2147483648";
 
+/// Options of RediSearch 2 that have no parameter and no effect here, with its defaults.
+const FIXED: [(&str, Option<&str>); 4] = [
+    ("FORK_GC_CLEAN_NUMERIC_EMPTY_NODES", Some("true")),
+    ("GC_POLICY", Some("fork")),
+    ("UPGRADE_INDEX", None),
+    ("_FORK_GC_CLEAN_NUMERIC_EMPTY_NODES", Some("true")),
+];
+
 /// `FT.CONFIG GET option` and `FT.CONFIG HELP option`, where `*` stands for all, and `FT.CONFIG SET option value`.
 pub(super) fn config(context: &mut Context<'_>) -> CommandResult {
     ARITY.check(context.args, 3..=4)?;
@@ -18,6 +26,9 @@ pub(super) fn config(context: &mut Context<'_>) -> CommandResult {
             Ok(())
         }
         b"SET" => {
+            if known.is_empty() && FIXED.iter().any(|(name, _)| is_named(context.arg(2), name)) {
+                return Err(CommandError::line("Not modifiable at runtime"));
+            }
             let [(_, parameter)] = known[..] else { return Err(CommandError::line("Invalid option")) };
             if parameter.properties.has(Property::Immutable) {
                 return Err(CommandError::line("Not modifiable at runtime"));
@@ -28,32 +39,48 @@ pub(super) fn config(context: &mut Context<'_>) -> CommandResult {
     }
 }
 
+fn is_named(option: &[u8], name: &str) -> bool {
+    option == b"*" || option.eq_ignore_ascii_case(name.as_bytes())
+}
+
 fn options_named(option: &[u8]) -> Vec<(&'static str, &'static Parameter)> {
-    let known = SEARCH_NAMES
-        .iter()
-        .filter(|(name, _)| option == b"*" || option.eq_ignore_ascii_case(name.as_bytes()));
+    let known = SEARCH_NAMES.iter().filter(|(name, _)| is_named(option, name));
     known.filter_map(|(name, parameter)| Some((*name, Parameter::by_name(parameter.as_bytes())?))).collect()
 }
 
 /// Sets an option that exists.
 fn set(context: &mut Context<'_>) -> CommandResult {
-    let (_, parameter) = options_named(context.arg(2))[0];
+    let (name, parameter) = options_named(context.arg(2))[0];
     let value = context.args.get(3).ok_or(CommandError::line("Expected an argument, but none provided"))?;
     let set = context.engine.configure(|config| parameter.set_old_value(config, value));
-    set.map_err(|_| CommandError::line("Could not convert argument to expected type"))?;
+    set.map_err(|_| {
+        CommandError::line(match (name, squall_store::parse_i64(value)) {
+            ("ON_TIMEOUT", _) => "Invalid ON_TIMEOUT value",
+            ("MINSTEMLEN", Some(0..2)) => "Minimum stem length cannot be lower than 2",
+            ("DEFAULT_DIALECT", Some(5..)) => "Default dialect version cannot be higher than 4",
+            (_, Some(_)) => "Value is outside acceptable bounds",
+            (_, None) => "Could not convert argument to expected type",
+        })
+    })?;
     context.reply.ok();
     Ok(())
 }
 
 fn reply_options(context: &mut Context<'_>, options: &[(&str, &Parameter)], has_help: bool) {
     let (reply, config) = (&mut context.reply, &context.engine.config);
+    let fixed = FIXED.iter().filter(|(name, _)| is_named(context.args.at(2), name));
+    let options: Vec<_> = options
+        .iter()
+        .map(|(name, parameter)| (*name, description(name, parameter), shown(parameter, config)))
+        .chain(fixed.map(|(name, value)| (*name, "Has no effect".to_owned(), value.map(str::to_owned))))
+        .collect();
     let is_resp3 = reply.is_resp3();
     if is_resp3 {
         reply.map(options.len())
     } else {
         reply.array(options.len())
     }
-    for (name, parameter) in options {
+    for (name, description, value) in options {
         if !is_resp3 {
             reply.array(if has_help { 5 } else { 2 });
         }
@@ -63,10 +90,10 @@ fn reply_options(context: &mut Context<'_>, options: &[(&str, &Parameter)], has_
                 reply.map(2);
             }
             reply.simple("Description");
-            reply.simple(&description(name, parameter));
+            reply.simple(&description);
             reply.simple("Value");
         }
-        match shown(parameter, config) {
+        match value {
             Some(value) => reply.bulk_str(&value),
             None => reply.null(),
         }

@@ -5,9 +5,10 @@ use std::ops::Bound;
 
 use squall_resp::Reply;
 use squall_search::index::FieldValues;
+use squall_search::text::lowercase;
 use squall_search::{Index, NearWords, SearchArgs, SearchError, add_near_words};
 
-use super::options::{QueryOptions, timeout_error};
+use super::options::QueryOptions;
 use super::query::{Replier, Shard, ShardedQuery, ask};
 use super::{ARITY, all_arguments, check_named_index, index, unknown_index};
 use crate::config::Config;
@@ -147,7 +148,7 @@ impl ShardedQuery for SpellCheck {
                 }
                 b"TERMS" => {
                     let [Some(kind), Some(name)] = [options.next_arg(), options.next_arg()] else {
-                        return Err(SearchError::new("TERM arg is missing"));
+                        return Err(SearchError::new("TERM arg is given but no TERM params comes after"));
                     };
                     let is_included = match kind.to_ascii_uppercase().as_slice() {
                         b"INCLUDE" => true,
@@ -162,6 +163,8 @@ impl ShardedQuery for SpellCheck {
                 }
                 b"FULLSCOREINFO" => shows_counts = true,
                 b"DIALECT" | b"PARAMS" => drop(common.read(option, &mut options)?),
+                // The documented syntax has terms behind a dictionary. They have no effect in RediSearch either.
+                _ if !dictionaries.is_empty() => {}
                 _ => return Err(SearchError::about("Unknown argument `", option, "`")),
             }
         }
@@ -178,7 +181,7 @@ impl ShardedQuery for SpellCheck {
         let near = self.words.iter().map(|(word, fields)| view.near_words(word, *fields, self.distance));
         let near = near.collect::<Result<_, _>>()?;
         match view.meter.has_timed_out() && !self.options.accepts_partial {
-            true => Err(timeout_error()),
+            true => Err(SearchError::timeout()),
             false => Ok((view.index.documents.len(), near)),
         }
     }
@@ -205,10 +208,14 @@ impl ShardedQuery for SpellCheck {
                     true => wrong.iter_mut().try_for_each(|(word, near)| {
                         add_near_words(near, word, self.distance, &listed, to.meter)
                     })?,
-                    false => wrong.retain(|(word, _)| {
-                        to.meter.spend(5);
-                        listed.binary_search(word).is_err()
-                    }),
+                    false => {
+                        let excluded: BTreeSet<_> =
+                            to.meter.each(10, &listed).map(|word| lowercase(word)).collect();
+                        wrong.retain(|(word, _)| {
+                            to.meter.spend(5);
+                            !excluded.contains(*word)
+                        });
+                    }
                 }
                 after = listed.pop();
                 if after.is_none() {

@@ -68,6 +68,7 @@ fn streams_reply_as_in_redis_8_10() {
 fn searches_reply_as_in_redis_stack_7_4() {
     answers_as(include_str!("facts/search-redis-stack-7.4.txt"));
     answers_as(include_str!("facts/search-words-redis-stack-7.4.txt"));
+    answers_as(include_str!("facts/search-options-redis-stack-7.4.txt"));
     answers_as(include_str!("facts/aggregations-redis-stack-7.4.txt"));
 }
 

@@ -335,3 +335,14 @@ fn reducers_make_sketches_and_have_names_in_lower_case() {
         FT.AGGREGATE i * GROUPBY 0 REDUCE SUM 1 @unitPrice SORTBY 1 @__generated_aliassumunitPrice -> [1 [__generated_aliassumunitprice 5]]
         FT.AGGREGATE i * GROUPBY 1 @g REDUCE HLL 1 @unitPrice AS h GROUPBY 0 REDUCE HLL_SUM 1 @h AS n -> [1 [n 2]]");
 }
+
+#[test]
+fn no_part_of_a_wrong_operator_is_skipped() {
+    play(
+        "FT.CREATE i SCHEMA n NUMERIC
+        HSET a n 2
+        FT.SEARCH i '@n >= 2' NOCONTENT DIALECT 2 -> [1 a]
+        FT.SEARCH i @n<>1 DIALECT 2 ~> error: Syntax error
+        FT.SEARCH i '@n> =2' DIALECT 2 ~> error: Syntax error",
+    );
+}

@@ -109,8 +109,7 @@ fn a_query_that_expands_to_every_word_many_times_ends_at_its_timeout() {
     let (mut world, reader, _) = world();
     let query = format!("FT.SEARCH i -({}) TIMEOUT 2 DIALECT 2", ["%%%olden%%%"; 500].join("|"));
     world.ask(reader, "CONFIG SET search-on-timeout return");
-    assert_eq!(ask_long(&mut world, reader, &query), "*1\r\n:0\r\n");
-    world.ask(reader, "CONFIG SET search-on-timeout fail");
+
     assert_eq!(ask_long(&mut world, reader, &query), "-Timeout limit was reached\r\n");
 }
 

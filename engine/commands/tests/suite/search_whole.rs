@@ -85,16 +85,27 @@ fn a_query_waits_for_the_new_fields_that_it_reads() {
 }
 
 #[test]
-fn knn_finds_accepted_vectors_behind_many_refused_ones() {
+fn vectors_are_found_that_no_link_leads_to() {
     let (mut world, client) = world(
         "FT.CREATE i SCHEMA n NUMERIC v VECTOR HNSW 8 TYPE UINT8 DIM 2 DISTANCE_METRIC L2 EF_CONSTRUCTION 20",
         0,
     );
     for n in 0..4096 {
-        world.ask(client, &format!(r#"HSET d{n} n {n} v "\x{:02x}\x{:02x}""#, 48 + n / 64, 48 + n % 64));
+        world.ask(client, &format!("HSET d{n} v 00"));
     }
+    play_in(&mut world, "FT.SEARCH i '@v:[VECTOR_RANGE 1 $q]' LIMIT 0 0 PARAMS 2 q 00 DIALECT 2 -> [4096]");
+}
+
+#[test]
+fn the_timeout_covers_loading_and_a_first_read_that_needs_all_rows() {
     play_in(
-        &mut world,
-        "FT.SEARCH i '@n>4090=>[KNN 1 @v $q HYBRID_POLICY BATCHES]' NOCONTENT PARAMS 2 q 00 DIALECT 2 -> [1 d4091]",
+        &mut world("FT.CREATE i SCHEMA g TAG", 3000).0,
+        "FT.SEARCH i * LIMIT 0 3000 TIMEOUT 1 -> error: Timeout limit was reached
+        FT.AGGREGATE i * GROUPBY 1 @g WITHCURSOR TIMEOUT 1 -> error: Timeout limit was reached
+        FT.AGGREGATE i * LOAD 1 @g WITHCURSOR COUNT 5000 TIMEOUT 1 ~> [g tag2999]] 0]
+        CONFIG SET search-on-timeout return
+        FT.AGGREGATE i * GROUPBY 1 @g WITHCURSOR TIMEOUT 1 ~> [[3000 [g
+        HELLO 3
+        FT.SEARCH i * LIMIT 0 3000 TIMEOUT 1 ~> warning: [Timeout limit was reached]",
     );
 }

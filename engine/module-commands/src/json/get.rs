@@ -201,8 +201,11 @@ impl<'a> GetOptions<'a> {
                 // Nothing is escaped that need not be.
                 () if args.take("NOESCAPE") => {}
                 () if args.take("FORMAT") => {
-                    options.format =
-                        Format::parse(&context.reply, args.value().map_err(missing)?, b"STRING")?;
+                    let name = args.value().map_err(missing)?;
+                    // As in RedisJSON, RESP2 refuses a format only before the paths.
+                    if context.reply.is_resp3() || options.paths.is_empty() {
+                        options.format = Format::parse(&context.reply, name, b"STRING")?;
+                    }
                 }
                 () => options.paths.push(args.value()?),
             }

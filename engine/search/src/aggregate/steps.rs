@@ -160,6 +160,11 @@ impl<'i> Pipeline<'i> {
         }
     }
 
+    /// Whether the first row of the result depends on all documents.
+    pub fn needs_all_rows(&self) -> bool {
+        self.steps.iter().any(|step| matches!(step, Step::Group { .. } | Step::Sort { .. }))
+    }
+
     pub fn needs_scores(&self) -> bool {
         self.steps.iter().any(|step| matches!(step, Step::Load { loaded: Loaded::Score, .. }))
     }

@@ -7,7 +7,7 @@ use super::explanation::{Explainer, Explanation};
 use super::matcher::{Matcher, PLACES_STEPS};
 use super::plan::{Limits, Planner, query_vector};
 use super::score::{Scorer, Scoring, hamming};
-use crate::error::Result;
+use crate::error::{Result, SearchError};
 use crate::index::Weights;
 use crate::meter::Meter;
 use crate::postings::{BLOCK, END};
@@ -87,6 +87,13 @@ impl Distances {
         let mut by_document = found.to_vec();
         meter.sort(&mut by_document, &|one, other| one.document.cmp(&other.document));
         self.0.push((name.to_vec(), by_document));
+    }
+
+    /// Keeps only these ordered documents, for all names but the first `skipped`.
+    pub(super) fn restrict(&mut self, skipped: usize, documents: &[u32]) {
+        for (_, found) in &mut self.0[skipped..] {
+            found.retain(|one| documents.binary_search(&one.document).is_ok());
+        }
     }
 
     pub fn names(&self) -> impl Iterator<Item = &[u8]> {
@@ -175,6 +182,8 @@ impl<'v> IndexView<'v> {
         let neighbours = self.nearest(nearest, accepted.as_ref())?;
         if let Some(name) = &nearest.distance_name {
             matches.distances.add(name, &neighbours, self.meter);
+            // Replies have it before the distances of ranges.
+            matches.distances.0.rotate_right(1);
         }
         let unrated = |Neighbour { document, distance }| Match { document, score: 0.0, distance };
         let mut found: Vec<Match> = neighbours.into_iter().map(unrated).collect();
@@ -186,6 +195,15 @@ impl<'v> IndexView<'v> {
         matches.nearest = Some(found.into_iter());
         matches.warnings.has_timed_out |= self.meter.has_timed_out();
         Ok(matches)
+    }
+
+    /// Fails if the time is up before the patterns are expanded. That is no partial result, since no document was looked at.
+    pub fn matches_in_time(&self, query: &Query, request: &Request) -> Result<Matches<'v>> {
+        let matches = self.matches(query, request)?;
+        match self.meter.has_timed_out() && query.nearest.is_none() && query.root.has_patterns() {
+            true => Err(SearchError::timeout()),
+            false => Ok(matches),
+        }
     }
 
     /// Says of each document how its score comes about.

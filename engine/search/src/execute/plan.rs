@@ -1,6 +1,7 @@
 //! From a query's tree to a matcher: which lists to go through, the shortest first, and what is cheaper to look up.
 
 use std::cell::Cell;
+use std::collections::BTreeSet;
 
 use super::document_set::DocumentSet;
 use super::every::{Every, Test};
@@ -75,6 +76,9 @@ impl<'i> Planner<'i, '_> {
                 return Ok(if any.len() == 1 { any.remove(0) } else { Matcher::any(any, self.meter) });
             }
             Node::EmptyText => self.empty_texts(fields),
+            Node::Pattern(pattern @ Pattern::Fuzzy(..)) if pattern.fits(b"") => {
+                Matcher::any(vec![self.pattern(pattern, fields), self.empty_texts(fields)], self.meter)
+            }
             Node::Pattern(pattern) => self.pattern(pattern, fields),
             Node::Phrase(words) => self.phrase(words, fields),
             Node::Tags { field, any_of, .. } => self.tags(field, any_of),
@@ -96,7 +100,7 @@ impl<'i> Planner<'i, '_> {
             },
             Node::And(parts) => return self.every(parts, tree, fields),
             Node::Or(parts) => Matcher::any(
-                parts.iter().map(|part| self.plan(part, fields)).collect::<Result<_>>()?,
+                parts.iter().map(|part| self.alternative(part, fields)).collect::<Result<_>>()?,
                 self.meter,
             ),
             Node::Not(part) => Matcher::not(self.index, self.meter, self.plan(part, fields)?),
@@ -106,6 +110,34 @@ impl<'i> Planner<'i, '_> {
             return Ok(matcher);
         }
         Ok(self.joined(vec![matcher], Vec::new(), weight, None))
+    }
+
+    /// A range of vectors gives its distance only to the documents that fit the whole alternative.
+    fn alternative(&mut self, tree: &Tree, fields: u128) -> Result<Matcher<'i>> {
+        let known = self.distances.names().count();
+        let mut matcher = self.plan(tree, fields)?;
+        if self.distances.names().count() == known || tree.parts().is_empty() {
+            return Ok(matcher);
+        }
+        let (mut documents, mut scores, mut terms, mut own) =
+            (Vec::new(), Vec::new(), BTreeSet::new(), Vec::new());
+        while matcher.document() != END {
+            let document = matcher.document();
+            self.meter.spend(5);
+            documents.push(document);
+            scores.push(matcher.score(document, &self.scoring) as f32);
+            matcher.terms(document, &mut own);
+            terms.extend(own.drain(..));
+            matcher.seek(document + 1);
+        }
+        self.distances.restrict(known, &documents);
+        Ok(Matcher::List(List {
+            index: self.index,
+            documents,
+            scores,
+            at: 0,
+            terms: terms.into_iter().collect(),
+        }))
     }
 
     fn word(&self, text: &[u8], is_expanded: bool, fields: u128, weight: f64) -> Matcher<'i> {
@@ -132,7 +164,11 @@ impl<'i> Planner<'i, '_> {
         let wanted = all.filter(
             |(field, _)| matches!(&field.kind, FieldKind::Text(text) if fields & 1 << text.number != 0),
         );
-        Matcher::any(wanted.map(|(_, values)| self.documents_on(&values.empty)).collect(), self.meter)
+        // For scores the empty text is a word.
+        let documents = self.meter.each(1, wanted.flat_map(|(_, values)| values.empty.iter()));
+        let mut found: Vec<_> = documents.map(|(document, _)| (document, 1.0)).collect();
+        self.rate(self.scoring.rarity(found.len()), &mut found);
+        Matcher::List(self.summed(found, Vec::new(), fields))
     }
 
     fn every(&mut self, parts: &[Tree], tree: &Tree, fields: u128) -> Result<Matcher<'i>> {

@@ -135,6 +135,9 @@ fn of_hash<'e>(value: Cow<'e, [u8]>, field: &Field) -> Result<Values<'e>, String
 }
 
 fn shape_of(text: Cow<'_, [u8]>) -> Result<Values<'_>, String> {
+    if text.is_empty() {
+        return Ok(Values::Null);
+    }
     let shape = Shape::parse_valid(&text).map_err(|error| format!("Error indexing geoshape: {error}"))?;
     Ok(Values::Shape(Box::new(shape), text))
 }

@@ -62,6 +62,8 @@ pub struct Index {
     postings_bytes: isize,
     /// The entries of those lists.
     pub word_records: usize,
+    /// The work of adding and changing documents so far.
+    pub indexing_steps: u64,
 }
 
 /// What finds the documents of one field.
@@ -178,6 +180,7 @@ impl Index {
             failures: Failures::default(),
             postings_bytes: 0,
             word_records: 0,
+            indexing_steps: 0,
         }
     }
 
@@ -262,7 +265,9 @@ impl Index {
             Ok(content) => {
                 let number = self.documents.number_or_added(key);
                 self.set(number, &content);
-                self.adding_steps(&content.values)
+                let steps = self.adding_steps(&content.values);
+                self.indexing_steps += steps as u64;
+                steps
             }
             Err(error) => {
                 self.failures.add(&error.text, key);

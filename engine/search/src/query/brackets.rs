@@ -44,16 +44,20 @@ impl Parser<'_> {
             .is_some_and(|field| matches!(&field.kind, FieldKind::Tag(options) if options.is_case_sensitive));
         let folded = |text: Vec<u8>| if is_case_sensitive { text } else { lowercase(&text) };
         self.expect(b'{')?;
-        let (mut any_of, mut escapes_blanks) = (Vec::new(), false);
+        let (mut any_of, mut word_lists, mut escapes_blanks) = (Vec::new(), Vec::new(), false);
         loop {
             escapes_blanks |= self.kind() == Kind::Word && self.peek().text.contains(&b' ');
+            let start = self.at;
             let tag = self.tag(&folded)?;
+            if matches!(tag, Pattern::Exact(_)) && self.at > start + 1 {
+                word_lists.push(any_of.len());
+            }
             if tag == Pattern::Exact(Vec::new()) && known.is_some_and(|field| !field.indexes_empty) {
                 return Err(super::empty_not_indexed());
             }
             any_of.push(tag);
             if self.take(b'}') {
-                return Ok(Tree::new(Node::Tags { field, any_of, escapes_blanks }));
+                return Ok(Tree::new(Node::Tags { field, any_of, escapes_blanks, word_lists }));
             }
             self.expect(b'|')?;
         }
@@ -68,15 +72,15 @@ impl Parser<'_> {
         while self.begins_text() {
             // `{a-1}` is no list of two words, and quotes enclose a whole tag.
             let has_sign = self.kind() == Kind::Number && matches!(self.peek().text[0], b'-' | b'+');
-            if !words.is_empty() && (self.kind() == Kind::Quoted || has_sign && self.is_attached(self.peek()))
-            {
+            let is_quoted = self.kind() == Kind::Quoted && !self.peek().text.is_empty();
+            if !words.is_empty() && (is_quoted || has_sign && self.is_attached(self.peek())) {
                 return Err(self.syntax_error());
             }
             let token = self.next();
             let written =
                 if token.kind == Kind::Parameter { self.parameter(&token.text)? } else { token.text };
             words.push(unescape_punctuation(&written));
-            if token.kind == Kind::Quoted {
+            if is_quoted {
                 break;
             }
         }

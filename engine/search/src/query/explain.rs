@@ -72,15 +72,24 @@ impl Printer<'_> {
                     printer.line(&format!("{fields}{}", String::from_utf8_lossy(word)));
                 }
             }),
-            Node::Tags { field, any_of, escapes_blanks } => {
+            Node::Tags { field, any_of, escapes_blanks, word_lists } => {
                 let blank = if *escapes_blanks { "\\ " } else { " " };
                 self.group(&format!("TAG:@{} {{", String::from_utf8_lossy(field)), end, |printer| {
-                    any_of.iter().for_each(|pattern| printer.line(&pattern.described().replace(' ', blank)));
+                    for (place, tag) in any_of.iter().map(Pattern::described).enumerate() {
+                        match word_lists.binary_search(&place) {
+                            Ok(_) => printer.group("INTERSECT {", "", |printer| {
+                                tag.split(' ').for_each(|word| {
+                                    printer.line(if word.is_empty() { "\"\"" } else { word })
+                                })
+                            }),
+                            Err(_) => printer.line(&tag.replace(' ', blank)),
+                        }
+                    }
                 });
             }
             Node::Numbers { field, range } => self.line(&(range.described(field) + end)),
             Node::Near { field, place, radius, unit } => self.line(&format!(
-                "GEO {}:{{{:.6},{:.6} --> {radius:.6} {}}}",
+                "GEO {}:{{{:.6},{:.6} --> {radius:.6} {}}}{end}",
                 String::from_utf8_lossy(field),
                 place.longitude,
                 place.latitude,
@@ -93,10 +102,12 @@ impl Printer<'_> {
                     Relation::Disjoint => 3,
                     Relation::Intersects => 4,
                 };
-                self.line(&format!("GEOSHAPE{{{number} {}}}", String::from_utf8_lossy(text)));
+                self.line(&format!("GEOSHAPE{{{number} {}}}{end}", String::from_utf8_lossy(text)));
             }
             Node::VectorRange(range) => self.line(&format!("VECTOR {{{}}}", range.described())),
-            Node::Missing(field) => self.line(&format!("ISMISSING{{{}}}", String::from_utf8_lossy(field))),
+            Node::Missing(field) => {
+                self.line(&format!("ISMISSING{{{}}}{end}", String::from_utf8_lossy(field)))
+            }
             Node::And(all) => {
                 self.group(&format!("{fields}INTERSECT {{"), end, |printer| parts(printer, all))
             }

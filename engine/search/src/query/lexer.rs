@@ -70,10 +70,16 @@ fn token_at(text: &[u8], at: usize, dialect: Dialect, after_field: bool) -> Opti
     if rest.starts_with(b"=>") {
         return token(Kind::Arrow, 0, 2);
     }
-    if dialect >= 2 && after_field {
+    if dialect >= 2 && after_field && rest[0] != b' ' {
         let operators: [&[u8]; 6] = [b"==", b"!=", b"<=", b">=", b"<", b">"];
-        if let Some(operator) = operators.into_iter().find(|operator| rest.starts_with(operator)) {
-            return token(Kind::Comparison, 0, operator.len());
+        // All of `<>` or `> =` is one wrong operator, and no part of it is skipped.
+        let signs = rest[..rest.iter().take_while(|byte| b"=!<> ".contains(byte)).count()].trim_ascii_end();
+        if !signs.is_empty() {
+            return token(
+                if operators.contains(&signs) { Kind::Comparison } else { Kind::Symbol(b'=') },
+                0,
+                signs.len(),
+            );
         }
     }
     if let Some(len) = number_len(text, at) {

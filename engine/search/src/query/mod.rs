@@ -95,6 +95,8 @@ pub enum Node {
         any_of: Vec<Pattern>,
         /// The query has blanks behind backslashes, and FT.EXPLAIN prints them so.
         escapes_blanks: bool,
+        /// The tags that are written as several words, by their places.
+        word_lists: Vec<usize>,
     },
     Numbers {
         field: Vec<u8>,
@@ -242,7 +244,10 @@ impl Tree {
                     .text_fields()
                     .filter(|(_, text)| fields & 1 << text.number != 0)
                     .peekable();
-                if searched.peek().is_some() && !searched.any(|(field, _)| field.indexes_empty) {
+                if fields != u128::MAX
+                    && searched.peek().is_some()
+                    && !searched.any(|(field, _)| field.indexes_empty)
+                {
                     return Err(empty_not_indexed());
                 }
             }
@@ -262,6 +267,14 @@ impl Tree {
             | Node::Shape { field, .. }
             | Node::Missing(field) => *field == wanted.name,
             _ => self.parts().iter().any(|part| part.reads(wanted, has_words)),
+        }
+    }
+
+    pub(crate) fn has_patterns(&self) -> bool {
+        match &self.node {
+            Node::Pattern(_) => true,
+            Node::Tags { any_of, .. } => any_of.iter().any(|tag| !matches!(tag, Pattern::Exact(_))),
+            _ => self.parts().iter().any(Tree::has_patterns),
         }
     }
 

@@ -121,6 +121,8 @@ impl Definition {
             b"SKIPINITIALSCAN" => self.skips_initial_scan = true,
             // It allows an index to lag behind the writes. None does.
             b"ASYNC" => {}
+            // Of RediSearch 1, for a structure that no later version has.
+            b"NOSCOREIDX" => {}
             b"INDEXALL" => {
                 let is_enabled = args.take("ENABLE");
                 if !is_enabled && !args.take("DISABLE") {

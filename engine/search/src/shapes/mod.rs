@@ -41,11 +41,15 @@ impl Shape {
         if reader.take(b"POINT") {
             reader.expect(b"(")?;
             rings.push(vec![reader.point()?]);
+            // A height is ignored.
+            if !reader.is_at_end_of_list() {
+                reader.number()?;
+            }
         } else if reader.take(b"POLYGON") {
             reader.expect(b"(")?;
             loop {
                 rings.push(reader.ring()?);
-                if !reader.take(b",") {
+                if !reader.take(b",") && reader.is_at_end_of_list() {
                     break;
                 }
             }
@@ -120,6 +124,12 @@ impl Reader<'_> {
         is_there
     }
 
+    /// Commas between points and rings may be missing.
+    fn is_at_end_of_list(&mut self) -> bool {
+        self.skip_blanks();
+        matches!(self.text.get(self.at), None | Some(b')'))
+    }
+
     fn expect(&mut self, wanted: &[u8]) -> Result<(), String> {
         if self.take(wanted) { Ok(()) } else { Err(self.syntax_error(&String::from_utf8_lossy(wanted))) }
     }
@@ -148,7 +158,7 @@ impl Reader<'_> {
     fn ring(&mut self) -> Result<Vec<Point>, String> {
         self.expect(b"(")?;
         let mut points = vec![self.point()?];
-        while self.take(b",") {
+        while self.take(b",") || !self.is_at_end_of_list() {
             points.push(self.point()?);
         }
         self.expect(b")")?;

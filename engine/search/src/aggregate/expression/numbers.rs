@@ -37,7 +37,12 @@ pub fn sqrt(arguments: &[Value]) -> Result<Value> {
 }
 
 pub fn to_number(arguments: &[Value]) -> Result<Value> {
-    match arguments[0].number() {
+    let number = match &arguments[0] {
+        Value::Text(text) if text.is_empty() => Some(0.0),
+        Value::Text(text) => crate::arguments::parse_float(text.trim_ascii_start()),
+        other => other.number(),
+    };
+    match number {
         Some(number) => Ok(Value::Number(number)),
         None => Err(SearchError::about("to_number: cannot convert string '", &arguments[0].to_bytes(), "'")),
     }
@@ -58,7 +63,7 @@ pub fn geodistance(arguments: &[Value]) -> Result<Value> {
                 longitude
                     .number()
                     .zip(latitude.number())
-                    .and_then(|(longitude, latitude)| Place::checked(longitude, latitude))
+                    .and_then(|(longitude, latitude)| Place::on_earth(longitude, latitude))
             }
             _ => None,
         };

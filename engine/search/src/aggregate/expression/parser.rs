@@ -171,7 +171,9 @@ impl Parser<'_> {
         self.at += usize::from(matches!(self.text[self.at], b'-' | b'+'));
         self.word();
         // The sign of an exponent.
-        if self.text[..self.at].ends_with(b"e") && matches!(self.text.get(self.at), Some(b'-' | b'+')) {
+        if matches!(self.text[self.at - 1], b'e' | b'E')
+            && matches!(self.text.get(self.at), Some(b'-' | b'+'))
+        {
             self.at += 1;
             self.word();
         }
@@ -191,7 +193,12 @@ impl Parser<'_> {
                     return Err(self.syntax_error());
                 }
                 Some(byte) if *byte == quote => break,
-                Some(b'\\') => {
+                Some(b'\\')
+                    if self
+                        .text
+                        .get(self.at + 1)
+                        .is_some_and(|next| next.is_ascii_punctuation() || next.is_ascii_whitespace()) =>
+                {
                     text.extend(self.text.get(self.at + 1));
                     self.at += 2;
                 }
