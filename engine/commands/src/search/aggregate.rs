@@ -48,7 +48,12 @@ impl ShardedQuery for Aggregation {
         let mut options = read(index, &mut Pipeline::preview(index, bounds(config)), steps, config)?;
         let query = options.common.parse_query(index, text)?;
         let distances = query.distance_names().into_iter().map(<[u8]>::to_vec).collect();
-        let mut pipeline = Pipeline::new(index, distances, bounds(config));
+        let mut bounds = bounds(config);
+        if options.cursor.is_some() {
+            // The limit is one of a reply, and a cursor gives all rows.
+            bounds.rows_max = usize::MAX;
+        }
+        let mut pipeline = Pipeline::new(index, distances, bounds);
         if options.adds_scores {
             pipeline.add_scores();
         }
@@ -81,7 +86,7 @@ impl ShardedQuery for Aggregation {
 
     fn reply(&self, parts: Vec<ShardRows>, to: &mut Replier<'_, '_>) -> CommandResult {
         let mut rows = self.steps.join(parts, self.query.nearest_count(), to.meter)?;
-        fail_if_partial(rows.warnings, to)?;
+        fail_if_partial(rows.warnings, to.config)?;
         rows.sort_column = self.options.sort_column;
         let Some(cursor) = self.options.cursor else {
             reply_rows(to.reply, &mut rows, usize::MAX, to.meter);
@@ -137,12 +142,13 @@ fn read(
             }
         }
     }
-    // The timeout is for each read, but all rows are made for the first one. So it applies only on request, where that read needs
-    // all rows anyway. A cursor is never cut short.
-    let may_fail =
-        options.common.names_timeout && !options.common.accepts_partial && pipeline.needs_all_rows();
-    if options.cursor.is_some() && !may_fail {
-        options.common.timeout_ms = 0;
+    if let Some(cursor) = options.cursor {
+        // TIMEOUT is for each read, but the rows of all reads are made at once. A cursor is never cut short.
+        let common = &mut options.common;
+        let reads =
+            if pipeline.needs_all_rows() { 1 } else { index.documents.len().div_ceil(cursor.count.max(1)) };
+        let may_fail = common.names_timeout && !common.accepts_partial;
+        common.timeout_ms = if may_fail { common.timeout_ms.saturating_mul(reads as u64) } else { 0 };
     }
     options.sort_column = shows_sort_keys.then(|| pipeline.sort_column().unwrap_or(usize::MAX));
     Ok(options)

@@ -10,6 +10,7 @@ use squall_store::allocation::Buffer;
 
 use super::aggregate::reply_rows;
 use super::{ARITY, check_permission};
+use crate::config::EvictionPolicy;
 use crate::{CommandError, CommandResult, Context, Dataset};
 
 /// Replies with the first rows, and keeps the others.
@@ -54,9 +55,20 @@ pub(super) fn measured(mut rows: Rows, meter: &Meter<'_>) -> (Rows, usize) {
     (rows, bytes + names)
 }
 
+/// Cursors may take the free memory. A cache has none, so keys are evicted for them, but only up to a small share.
+fn cursor_room_bytes(data: &Dataset) -> usize {
+    const EVICTED_SHARE: usize = 16;
+    let (room, limit) = (data.room_bytes(0), data.config.maxmemory_bytes as usize);
+    if room == usize::MAX || data.config.maxmemory_policy == EvictionPolicy::NoEviction {
+        return room;
+    }
+    let share = (limit / EVICTED_SHARE).saturating_sub(data.cursors.heap_bytes());
+    room.min(limit.saturating_sub(data.memory_bytes()).max(share))
+}
+
 fn check_cursor_room(data: &mut Dataset, index: &[u8], count: usize, bytes: usize) -> Result<()> {
     data.cursors.drop_expired(data.now.mono);
-    if bytes > data.room_bytes(0) {
+    if bytes > cursor_room_bytes(data) {
         return Err(SearchError::new(OUT_OF_MEMORY));
     }
     match data.cursors.counts(index).1 + count > data.config.search_cursors_max as usize {

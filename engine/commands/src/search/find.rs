@@ -117,7 +117,7 @@ impl ShardedQuery for Search {
             all.score_max = all.score_max.max(part.score_max);
             all.documents.extend(to.meter.each(2, part.documents));
         }
-        fail_if_partial(all.warnings, to)?;
+        fail_if_partial(all.warnings, to.config)?;
         if !all.is_final {
             if let Some(count) = self.query.nearest_count() {
                 to.meter.sort(&mut all.documents, &|one, other| one.distance.total_cmp(&other.distance));

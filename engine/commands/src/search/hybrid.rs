@@ -398,7 +398,7 @@ impl ShardedQuery for Hybrid {
         let mut warnings = [Warnings::default(); 2];
         for (branch, joined) in warnings.iter_mut().enumerate() {
             parts.iter().for_each(|part| joined.add(part.warnings[branch]));
-            fail_if_partial(*joined, to)?;
+            fail_if_partial(*joined, to.config)?;
         }
         let candidates = parts.into_iter().flat_map(|part| part.all).collect();
         let rated = self.clauses.combine(candidates, to.meter);

@@ -12,7 +12,6 @@ use squall_search::schema::DocumentKind;
 use squall_search::text::Language;
 use squall_search::{Index, JsonForm, Marks, Result, SearchArgs, SearchError, Summary, parse_float};
 
-use super::query::Replier;
 use crate::config::{Choice as _, Config, SearchOnTimeout};
 
 /// What FT.SEARCH, FT.AGGREGATE and FT.HYBRID all take.
@@ -445,12 +444,11 @@ pub(super) fn accepts_partial(config: &Config) -> bool {
 }
 
 /// `search-on-timeout` decides whether a query that was cut short shows what it has.
-pub(super) fn fail_if_partial(warnings: Warnings, to: &Replier<'_, '_>) -> Result<()> {
+pub(super) fn fail_if_partial(warnings: Warnings, config: &Config) -> Result<()> {
     match warnings {
-        _ if accepts_partial(to.config) => Ok(()),
+        _ if accepts_partial(config) => Ok(()),
         Warnings { has_timed_out: true, .. } => Err(SearchError::timeout()),
-        // The user has set this limit, so a warning is enough where the reply has room for one.
-        Warnings { has_cut_pattern: true, .. } if !to.reply.is_resp3() => Err(SearchError::new(
+        Warnings { has_cut_pattern: true, .. } => Err(SearchError::new(
             "Max prefix expansions limit was reached. Raise search-max-prefix-expansions, or set search-on-timeout to return",
         )),
         _ => Ok(()),

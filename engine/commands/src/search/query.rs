@@ -15,6 +15,7 @@ use squall_store::document::path::Path;
 
 use super::options::{QueryOptions, accepts_partial};
 use super::{index, shards};
+use crate::cluster::{Routing, SlotOwner};
 use crate::config::Config;
 use crate::tasks::coverage::{Coverage, Division, Redirection};
 use crate::tasks::{self, Task};
@@ -30,7 +31,7 @@ pub(super) trait ShardedQuery: Sized + 'static {
     type ShardResult: Serialize + DeserializeOwned;
     /// What FT._SHARD calls it.
     const NAME: &'static [u8];
-    /// Whether it waits while an index is built.
+    /// Whether it needs all documents, and so waits while an index is built.
     const AWAITS_INDEX: bool = true;
 
     /// Reads the arguments behind the name of the index.
@@ -118,6 +119,12 @@ pub(super) fn ask<Q: ShardedQuery>(context: &mut Context<'_>, missing: SearchErr
         context.engine.data.indexes.note_dialect(&index.definition.name, options.dialect);
     }
     let (id, shards) = (IndexId::of(&index), crate::tasks::scatter::owners(context)?);
+    if Q::AWAITS_INDEX
+        && !accepts_partial(&config)
+        && context.engine.routing.as_deref().is_some_and(lacks_slots)
+    {
+        return Err(CommandError::line("CLUSTERDOWN Hash slot not served"));
+    }
     let in_cluster = shards.map(|shards| (shards, OwnedArgs::from_args(args)));
     // A change would copy the index while this clone exists.
     drop(index);
@@ -130,6 +137,12 @@ pub(super) fn ask<Q: ShardedQuery>(context: &mut Context<'_>, missing: SearchErr
         let meter = &Meter::new(0, &pause).with_budget(request_budget(&config));
         query.reply(parts, &mut Replier { task, meter, config: &config, reply })
     })
+}
+
+fn lacks_slots(routing: &Routing) -> bool {
+    routing
+        .ranges_within(0, squall_store::SLOT_COUNT as u16 - 1)
+        .any(|(.., owner)| owner == SlotOwner::Unassigned)
 }
 
 /// Pays for the regular expressions in the JSON paths among the arguments, which are compiled without a pause.

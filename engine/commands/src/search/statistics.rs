@@ -47,6 +47,8 @@ pub(crate) fn describe_indexes(data: &Dataset, text: &mut String) {
         [("used_memory_indexes", bytes), ("used_memory_indexes_human", bytes / 1_048_576.0)],
     );
     add_part(text, "cursors", [("global_idle", data.cursors.len()), ("global_total", data.cursors.len())]);
+    // There is no garbage to collect, but monitoring expects the lines.
+    add_part(text, "gc", [("bytes_collected", 0), ("total_cycles", 0), ("total_ms_run", 0)]);
     let dialects = (1..=DIALECT_MAX)
         .map(|dialect| (format!("dialect_{dialect}"), u8::from(data.indexes.has_dialect(dialect))));
     add_part(text, "dialect_statistics", dialects);

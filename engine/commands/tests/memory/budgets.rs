@@ -197,7 +197,10 @@ fn queries() {
             ("FT.AGGREGATE;i;*;LOAD;1500;@t|AS|c#*500", BYTES),
             ("FT.SEARCH;i;*;RETURN;1500;t|AS|c#*500", BYTES),
             ("FT.SEARCH;i;red;HIGHLIGHT;TAGS;<x:1024>;<y:1024>", BYTES),
-            ("FT.SEARCH;i;red;SUMMARIZE;FRAGS;1000;LEN;10000", BYTES),
+            (
+                "FT.SEARCH;i;red;SUMMARIZE;FRAGS;1000;LEN;10000;SEPARATOR;<x:1024>;HIGHLIGHT;TAGS;<x:1024>;y",
+                BYTES,
+            ),
             ("FT.SEARCH;i;*;RETURN;1;$[?(<@=~\"a\"&&:1000>@==1)]", WORK),
         ],
     );

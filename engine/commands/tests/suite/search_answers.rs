@@ -158,6 +158,7 @@ fn each_form_of_the_grammar_is_taken() {
         HSET c t oaken
         CONFIG SET search-max-prefix-expansions 1
         HELLO 3
+        CONFIG SET search-on-timeout return
         FT.SEARCH i oa* NOCONTENT ~> warning: [Max prefix expansions limit was reached]"#,
     );
 }

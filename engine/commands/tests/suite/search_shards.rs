@@ -355,3 +355,18 @@ fn the_node_that_is_asked_decides_about_partial_results() {
     assert_eq!(shards.ask(asked, query), "-Timeout limit was reached\r\n");
     assert!(shards.ask(far, query).starts_with('*'));
 }
+
+#[test]
+fn a_slot_without_an_owner_fails_a_query() {
+    let mut shards = Shards::new(1);
+    shards.ask(0, CREATE);
+    shards.nodes[0]
+        .engine
+        .routing
+        .as_mut()
+        .expect("it is a cluster")
+        .set_owner(Slot::at(9000), SlotOwner::Unassigned);
+    assert_eq!(shards.ask(0, "FT.SEARCH i *"), "-CLUSTERDOWN Hash slot not served\r\n");
+    shards.ask(0, "CONFIG SET search-on-timeout return");
+    assert_eq!(shards.ask(0, "FT.SEARCH i *"), "*1\r\n:0\r\n");
+}

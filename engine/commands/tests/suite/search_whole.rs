@@ -55,9 +55,10 @@ fn a_pattern_stands_for_all_of_its_terms() {
         FT.SEARCH i wor* ~> error: Max prefix expansions
         FT.AGGREGATE i wor* WITHCURSOR ~> error: Max prefix expansions
         HELLO 3
+        FT.SEARCH i wor* ~> error: Max prefix expansions
+        CONFIG SET search-on-timeout return
         FT.SEARCH i wor* ~> warning: [Max prefix expansions
         HELLO 2
-        CONFIG SET search-on-timeout return
         FT.SEARCH i wor* LIMIT 0 0 -> [20]",
     );
 }
@@ -102,10 +103,28 @@ fn the_timeout_covers_loading_and_a_first_read_that_needs_all_rows() {
         &mut world("FT.CREATE i SCHEMA g TAG", 3000).0,
         "FT.SEARCH i * LIMIT 0 3000 TIMEOUT 1 -> error: Timeout limit was reached
         FT.AGGREGATE i * GROUPBY 1 @g WITHCURSOR TIMEOUT 1 -> error: Timeout limit was reached
-        FT.AGGREGATE i * LOAD 1 @g WITHCURSOR COUNT 5000 TIMEOUT 1 ~> [g tag2999]] 0]
+        FT.AGGREGATE i * LOAD 1 @g WITHCURSOR COUNT 5000 TIMEOUT 1 -> error: Timeout limit was reached
+        FT.AGGREGATE i * LOAD 1 @g WITHCURSOR COUNT 100 TIMEOUT 1 ~> [[3000 [g
         CONFIG SET search-on-timeout return
         FT.AGGREGATE i * GROUPBY 1 @g WITHCURSOR TIMEOUT 1 ~> [[3000 [g
         HELLO 3
         FT.SEARCH i * LIMIT 0 3000 TIMEOUT 1 ~> warning: [Timeout limit was reached]",
+    );
+}
+
+#[test]
+fn a_cursor_has_all_rows_and_takes_little_from_a_cache() {
+    let (mut world, _) = world("FT.CREATE i SCHEMA n NUMERIC", 10_000);
+    let limit = world.engine.counted_bytes() + 100_000;
+    play_in(
+        &mut world,
+        &format!(
+            "FT.CONFIG SET MAXAGGREGATERESULTS 50
+        FT.AGGREGATE i '@n:[0 99]' LOAD 1 @n WITHCURSOR ~> [n 99]] 0]
+        CONFIG SET maxmemory-policy allkeys-lru maxmemory {limit}
+        FT.AGGREGATE i * LOAD 1 @n WITHCURSOR COUNT 1 ~> error: OOM
+        FT.AGGREGATE i '@n:[0 99]' LOAD 1 @n WITHCURSOR COUNT 1
+        DBSIZE -> 10000"
+        ),
     );
 }

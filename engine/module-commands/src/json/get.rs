@@ -229,6 +229,7 @@ pub(super) fn mget(context: &mut DataContext<'_>) -> CommandResult {
     Path::charge_text(context.arg(path_at), budget)?;
     let query = Query::of(context.arg(path_at)).ok();
     context.charge_repeated_keys(keys, 4)?;
+    let start = context.reply.output().len();
     context.reply.array(keys.len());
     for key in keys.iter() {
         let document = read(context.data, context.db, key).ok().flatten();
@@ -247,7 +248,10 @@ pub(super) fn mget(context: &mut DataContext<'_>) -> CommandResult {
             }
             Err(error @ CommandError::OverBudget(_)) => return Err(error),
             // Null would say that the document has no such value.
-            Err(error) if error == TOO_COSTLY => return Err(error),
+            Err(error) if error == TOO_COSTLY => {
+                context.reply.output().truncate(start);
+                return Err(error);
+            }
             Err(_) => context.reply.null(),
         }
     }

@@ -53,7 +53,7 @@ fn dialects_bind_differently() {
         ),
         ("running", 2, "UNION { running +run(expanded) run(expanded) }"),
         ("a1 the* %b1%", 2, "INTERSECT { UNION { a1 +a1(expanded) } PREFIX{the*} FUZZY{b1} }"),
-        ("@g:{a b|\"c-d\"|e*}", 2, "TAG:@g { a b c-d PREFIX{e*} }"),
+        ("@g:{a b|\"c-d\"|e*}", 2, "TAG:@g { INTERSECT { a b } c-d PREFIX{e*} }"),
         (
             "@n:[(1 5] @n>3",
             2,
