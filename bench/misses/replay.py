@@ -5,6 +5,7 @@ A client reads each key, and sets it on a miss. Each trace gets servers of its o
 """
 
 import argparse
+import shutil
 import signal
 import subprocess
 import sys
@@ -107,6 +108,9 @@ def main() -> None:
     parser.add_argument("--memcached", default="memcached", help="default: %(default)s")
     parser.add_argument("--into", type=Path, metavar="FILE", help="also replace the part `misses` of these results")
     options = parser.parse_args()
+    for program in options.squall, options.redis, options.memcached:
+        if not shutil.which(program):
+            sys.exit(f"{program}: no such program")
     # Leaves through the stack that ends the servers.
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(2))
     text = measure(options.squall, options.redis, options.memcached)

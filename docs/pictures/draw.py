@@ -173,6 +173,10 @@ SERVERS = {
     "redis-8.2": ("Redis 8.2", "apart"),
     "valkey-server": ("Valkey 9.1", "acknowledged"),
     "redis-stack-7.4": ("Redis Stack 7.4", "apart"),
+    "squall adaptive": ("Squall, allkeys-adaptive", "primary"),
+    "redis lru": ("Redis 8.10, allkeys-lru", "apart"),
+    "redis lfu": ("Redis 8.10, allkeys-lfu", "syncing"),
+    "memcached": ("Memcached 1.6.18", "acknowledged"),
 }
 
 
@@ -244,7 +248,13 @@ def pictures(squall: Path) -> dict[str, str]:
     ]
     queries = ["one word", "two words", "a prefix", "a phrase", "a tag and a range of prices, by price"]
     search = [Panel("200,000 documents", {query: f"{query}, µs" for query in queries})]
+    traces = {
+        "Steady popularity": ["Zipf 0.7", "Zipf 0.9", "Zipf 1.1", "mixed sizes", "mixed TTLs"],
+        "Changing keys": ["scans", "one-hit wonders", "popularity shifts", "newest is hottest"],
+    }
+    misses = [Panel(title, {name: name for name in names}) for title, names in traces.items()]
     charts = {
+        "misses.svg": ("Misses of a cache of 16 MB, %", "misses", misses),
         "cpu.svg": ("Server CPU time per request, µs", "commands", cpu),
         "memory.svg": ("Resident memory, MB", "memory", memory),
         "snapshot.svg": ("A snapshot of a million keys under 50,000 writes a second", "snapshot", snapshot),
