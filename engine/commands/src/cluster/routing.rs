@@ -208,6 +208,19 @@ struct RoutedKeys {
     missing: usize,
 }
 
+const TRY_AGAIN: &str = "TRYAGAIN Multiple keys request during rehashing of slot";
+
+impl Admission {
+    /// Whether routing has stopped a request because keys of a moving slot may be at the other node.
+    pub(crate) fn is_for_missing_keys(&self) -> bool {
+        match self {
+            Admission::Redirect(redirect) => matches!(redirect.kind, RedirectKind::Ask),
+            Admission::Refuse(error) => error.text().starts_with(TRY_AGAIN.as_bytes()),
+            _ => false,
+        }
+    }
+}
+
 impl Engine {
     /// Checks that this node serves the keys of a request in the database `db`, and returns their slot. `asking`: the
     /// client has sent ASKING.
@@ -244,7 +257,6 @@ impl Engine {
         let redirect = |kind, to| Err(Admission::Redirect(Redirect { kind, slot, to }));
         // Every node of a shard serves its shard channels.
         let may_be_here = session.read_only && reads || row.command.flags.has(Flag::PubSub);
-        const TRY_AGAIN: &str = "TRYAGAIN Multiple keys request during rehashing of slot";
         match owner {
             SlotOwner::ThisNode if keys.missing == 0 => Ok(Some(slot)),
             SlotOwner::ThisNode => match routing.migrating_to(slot) {

@@ -419,10 +419,21 @@ impl Engine {
             return Ok(());
         }
         let routed = self.route(&Request::single(row, args), session, script.db, script.asking);
-        let slot = routed.map_err(|stop| match stop {
-            Admission::Refuse(error) => CommandError::line(non_local_key_error(&error.text())),
-            _ => CommandError::line(non_local_key_error(b"")),
-        })?;
+        // In a slot that moves key by key, admission has found the declared keys here. One that is missing now was deleted
+        // by this script or its transaction.
+        let are_declared = || {
+            let declared = Call::find(self.table, script.command.as_args());
+            let is_declared = |key: &[u8]| declared.iter().flat_map(Call::key_names).any(|it| it == key);
+            script.db == session.db && Call::new(row, args).key_names().all(is_declared)
+        };
+        let slot = match routed {
+            Ok(slot) => slot,
+            Err(stop) if stop.is_for_missing_keys() && are_declared() => script.slot,
+            Err(Admission::Refuse(error)) => {
+                return Err(CommandError::line(non_local_key_error(&error.text())));
+            }
+            Err(_) => return Err(CommandError::line(non_local_key_error(b""))),
+        };
         if slot.is_some_and(|slot| self.is_held(Hold::Slot(slot))) {
             return Err(CommandError::line(non_local_key_error(b"")));
         }

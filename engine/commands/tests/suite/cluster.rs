@@ -208,6 +208,24 @@ fn scripts_only_access_keys_of_this_node() {
 }
 
 #[test]
+fn a_script_keeps_its_declared_keys_while_their_slot_moves() {
+    let (mut world, client) = serving(Config::default(), |_| true);
+    world.ask(client, "MSET {k}a 1 {k}b 2");
+    let routing = world.engine.routing.as_mut().expect("a cluster");
+    let other = routing.add_endpoint(|_| "10.0.0.2:7002".to_owned());
+    routing.migrating.push((slot_of(b"k"), other));
+    let mut after_delete = |call: &str| {
+        world.ask(
+            client,
+            &format!("EVAL \"redis.call('del', KEYS[1]) return redis.call({call})\" 2 {{k}}a {{k}}b"),
+        )
+    };
+    assert_eq!(after_delete("'incr', KEYS[1]"), ":1\r\n");
+    assert_eq!(after_delete("'copy', KEYS[2], KEYS[1]"), ":1\r\n");
+    assert!(after_delete("'get', '{k}undeclared'").contains("non local key"));
+}
+
+#[test]
 fn redirections_match_address_family_and_tls() {
     let config = Config { tls_port: 6380, ..Config::default() };
     let (mut world, _) = serving(config, |_| false);
