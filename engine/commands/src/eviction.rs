@@ -13,6 +13,7 @@ use squall_dataset::access_clock;
 use squall_dataset::adaptive::DecayClock;
 use squall_store::access_clock::adaptive_weight;
 use squall_store::sampling::below;
+use squall_store::short_bytes::bytes_equal;
 use squall_store::{Cursor, Entry, SegmentWalk, slot_of};
 
 use crate::config::{Config, EvictionPolicy};
@@ -276,20 +277,20 @@ impl Search {
     fn sample_database(&mut self, data: &mut Dataset, db: usize, count: usize, mut take: impl FnMut(&Entry)) {
         let (volatile_only, whole) = (data.config.maxmemory_policy.is_volatile(), data.slot_of_database(db));
         let Dataset { keyspace, rng, hidden_slots, .. } = data;
-        let (database, mut taken) = (keyspace.db(db), 0);
-        for _ in 0..count * DRAWS_PER_SAMPLE {
-            let mut entry = database.random(rng).expect("a database with keys");
-            for _ in 0..if hidden_slots.is_empty() { 0 } else { REDRAWS_MAX } {
-                if !hidden_slots.contains(&whole.unwrap_or_else(|| slot_of(entry.key()))) {
-                    break;
+        let (database, mut taken, mut draws_left) = (keyspace.db(db), 0, count * DRAWS_PER_SAMPLE);
+        while taken < count && draws_left > 0 {
+            assert!(!database.is_empty(), "a database with keys");
+            for mut entry in database.random_batch(rng, draws_left.min(count - taken)) {
+                draws_left -= 1;
+                for _ in 0..if hidden_slots.is_empty() { 0 } else { REDRAWS_MAX } {
+                    if !hidden_slots.contains(&whole.unwrap_or_else(|| slot_of(entry.key()))) {
+                        break;
+                    }
+                    entry = database.random(rng).expect("a database with keys");
                 }
-                entry = database.random(rng).expect("a database with keys");
-            }
-            if is_evictable(entry, volatile_only) {
-                take(entry);
-                taken += 1;
-                if taken == count {
-                    break;
+                if is_evictable(entry, volatile_only) {
+                    take(entry);
+                    taken += 1;
                 }
             }
         }
@@ -337,7 +338,7 @@ impl Pool {
     fn add(&mut self, score: u64, db: usize, key: &[u8]) {
         let is_full = self.candidates.len() == POOL_LEN_MAX;
         if is_full && score <= self.candidates[0].score
-            || self.candidates.iter().any(|known| known.db == db && known.key == key)
+            || self.candidates.iter().any(|known| known.db == db && bytes_equal(&known.key, key))
         {
             return;
         }

@@ -1,4 +1,4 @@
-//! One database: keys with their entries. This file reads, writes and removes; `scan.rs` iterates,
+//! One database: keys with their entries. This file reads, writes and removes; `scan.rs` iterates, `random.rs` draws,
 //! `expire.rs` finds expired entries, `entry_mut.rs` changes an entry in place, `prefetch.rs` loads entries
 //! into the processor's cache, `readers.rs` keeps old documents for long queries.
 //!
@@ -12,6 +12,7 @@ mod field_expiry;
 mod partition_lens;
 mod partitions;
 mod prefetch;
+mod random;
 mod readers;
 mod scan;
 mod series_index;

@@ -1,4 +1,4 @@
-//! Iteration over a database: SCAN, all entries of a database or a slot, and random entries.
+//! Iteration over a database: SCAN, and all entries of a database or a slot.
 //!
 //! A cursor is a position in the order of hashes (see `hash_position.rs`). A call returns the entries from
 //! that position on, in order. So a key that exists during the whole scan is returned exactly once: its
@@ -6,14 +6,11 @@
 
 use std::ops::Range;
 
-use rand_core::Rng;
-
 use super::Db;
 use crate::Slot;
-use crate::dict::{Dict, NEVER, SEGMENT_ENTRIES_MAX, Segment};
+use crate::dict::{Dict, NEVER, Segment};
 use crate::entry::Entry;
 use crate::hash_position::{POSITION_END, Partitioning, position_of_cursor};
-use crate::sampling::below;
 
 /// Where a scan continues. Zero starts a scan, and is returned when it is complete. Always below 2^46.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
@@ -29,11 +26,6 @@ pub struct SegmentWalk {
     partition: usize,
     segment: usize,
 }
-
-/// How many random draws are tried before the entry is found by counting.
-const DRAWS_MAX: usize = 64;
-/// With so few segments, counting is faster than any draw.
-const COUNTED_SEGMENTS_MAX: usize = 4;
 
 impl Db {
     /// Calls `visit` for about `count` entries from `cursor` on, and returns the cursor to continue with. Any
@@ -117,12 +109,6 @@ impl Db {
         partitions.flat_map(Dict::segments).flat_map(Segment::entries)
     }
 
-    /// A random entry; all are equally likely.
-    pub fn random(&self, rng: &mut impl Rng) -> Option<&Entry> {
-        let (partition, index) = self.partition_lens.locate(below(rng, self.len())?);
-        Some(random_in(&self.partitions[partition], index, rng))
-    }
-
     fn partitions_of(&self, slot: Slot) -> Range<usize> {
         match self.locator.partitioning() {
             Partitioning::BySlot => slot.index()..slot.index() + 1,
@@ -175,28 +161,4 @@ impl Db {
         entries.sort_unstable_by(|(a, x), (b, y)| (a, x.key()).cmp(&(b, y.key())));
         entries.into_iter()
     }
-}
-
-/// A random entry of `dict`; all are equally likely. `index` is a random index into it. A random hash selects
-/// a segment in proportion to its share of all hashes, and rejecting some draws makes up for its number of
-/// entries.
-fn random_in<'a>(dict: &'a Dict, mut index: usize, rng: &mut impl Rng) -> &'a Entry {
-    for _ in 0..if dict.segments_len() > COUNTED_SEGMENTS_MAX { DRAWS_MAX } else { 0 } {
-        let segment = dict.segment_of(rng.next_u64()).expect("a partition with entries has segments");
-        if segment.len() > SEGMENT_ENTRIES_MAX {
-            break;
-        }
-        // A segment of depth d is selected by 2^-d of the draws, so with one bit less it is rejected half as often.
-        let draw = below(rng, SEGMENT_ENTRIES_MAX << (dict.depth() - segment.depth()));
-        if let Some(entry) = draw.and_then(|draw| segment.entries().get(draw)) {
-            return entry;
-        }
-    }
-    for segment in dict.segments() {
-        match segment.entries().get(index) {
-            Some(entry) => return entry,
-            None => index -= segment.len(),
-        }
-    }
-    unreachable!("the index is below the length")
 }

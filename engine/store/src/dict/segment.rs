@@ -16,6 +16,7 @@ use super::captured::Captured;
 use crate::allocation::Buffer;
 use crate::defrag::Defrag;
 use crate::entry::Entry;
+use crate::hnsw::prefetch;
 use crate::short_bytes::bytes_equal;
 
 /// A segment with this many entries is split before the next one is added.
@@ -171,6 +172,13 @@ impl Segment {
         // The place of the next entry.
         let end = self.entries.last().map_or(0, Entry::address);
         lanes.fold(self.start ^ end as u64, |seen, &tag| seen ^ u64::from(tag))
+    }
+
+    /// Begins to load its length and depth.
+    #[inline]
+    pub fn prefetch_size(&self) {
+        prefetch(&self.entries);
+        prefetch(&self.depth);
     }
 
     /// Reads from each entry, so that an iteration does not wait for one after the other.

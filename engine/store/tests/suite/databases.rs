@@ -261,6 +261,20 @@ fn random_entries_are_equally_likely() {
 }
 
 #[test]
+fn batches_draw_each_entry_of_unequal_segments_equally_often() {
+    // All keys are in one slot, whose segments have two depths.
+    let (mut db, mut rng, mut counts) = (database(true, 5), ChaCha8Rng::seed_from_u64(9), [0; 640]);
+    for n in 0..counts.len() {
+        db.set_string(format!("{{slot}}{n}").as_bytes(), n.to_string().as_bytes(), None);
+    }
+    for entry in (0..100 * counts.len()).flat_map(|_| db.random_batch(&mut rng, 5)) {
+        let Some(StringRef::Int(n)) = entry.string() else { panic!() };
+        counts[n as usize] += 1;
+    }
+    assert!(counts.iter().all(|count| (400..600).contains(count)), "{counts:?}");
+}
+
+#[test]
 fn removing_all_keys_frees_the_tables() {
     let mut db = database(false, 3);
     for n in 0..100_000 {
