@@ -54,7 +54,9 @@ impl<S: Store> Merge<'_, S> {
 
     fn remove_seen_except(&mut self, spared: &[Kind]) {
         let elements = &mut self.versions.elements;
-        for kind in (0..).map_while(Kind::numbered).filter(|kind| !spared.contains(kind)) {
+        let Some((first, last)) = elements.keys().next().zip(elements.keys().next_back()) else { return };
+        let kinds = (first.0 as usize..=last.0 as usize).map_while(Kind::numbered);
+        for kind in kinds.filter(|kind| !spared.contains(kind)) {
             let mut emptied = Vec::new();
             let from_first = elements.range_mut((kind, Name::from(&b""[..]))..);
             for (place, element) in from_first.take_while(|(place, _)| place.0 == kind) {
