@@ -62,6 +62,15 @@ impl Sites {
         })
     }
 
+    /// A link closes a moment after its address has changed. Writes of that moment would merge outside the measurement.
+    fn partition(&self, comparison: &Comparison<'_>) -> Result<(), Failure> {
+        self.set_connected(false)?;
+        self.ports[..2].iter().try_for_each(|port| {
+            let mut client = Client::connect(*port)?;
+            await_true(comparison, || Ok(client.info("sites", "site_peer0")?.contains("state=away")))
+        })
+    }
+
     /// Ends a partition, and waits until both have the same writes and no versions.
     fn heal(&self, comparison: &Comparison<'_>) -> Result<(), Failure> {
         self.set_connected(true)?;
@@ -97,7 +106,7 @@ fn costs(comparison: &Comparison<'_>) -> Result<Table, Failure> {
         let name = format!("CPU time of a SET in a pipeline of {pipeline}, µs");
         rows.push(Row::new(&[&name], &rounds).with_goal(Some(Goal::RatioAtMost(CPU_RATIO_MAX))));
     }
-    sites.set_connected(false)?;
+    sites.partition(comparison)?;
     Client::connect(ports[1])?.call(&["REPLICAOF", "127.0.0.1", &ports[2].to_string()])?;
     [&sites.servers[0], &plain[0]]
         .into_iter()
@@ -156,7 +165,7 @@ fn write_and_merge(comparison: &Comparison<'_>, race: &Race, count: usize) -> Re
     const TURN: usize = 250;
     let sites = Sites::start(comparison)?;
     sites.call(0, &Vec::from_iter(race.before.split(' ')))?;
-    sites.heal(comparison).and_then(|()| sites.set_connected(false))?;
+    sites.heal(comparison).and_then(|()| sites.partition(comparison))?;
     let mut clients = [Client::connect(sites.ports[0])?, Client::connect(sites.ports[1])?];
     let writing = cpu_time_of(&sites.servers[0], || {
         (0..2 * count / TURN).try_for_each(|turn| {
@@ -216,7 +225,7 @@ fn pauses(comparison: &Comparison<'_>) -> Result<Table, Failure> {
     };
     let set_limit =
         |size| (0..2).try_for_each(|at| sites.call(at, &["CONFIG", "SET", "site-log-max-size", size]));
-    set_limit("2gb").and_then(|()| sites.set_connected(false))?;
+    set_limit("2gb").and_then(|()| sites.partition(comparison))?;
     step("writes during a partition", &|| {
         fill_strings(one, PAUSED_KEYS, interrupt)?;
         fill_small(other, DataType::List, PAUSED_KEYS / 5, interrupt)
@@ -227,7 +236,7 @@ fn pauses(comparison: &Comparison<'_>) -> Result<Table, Failure> {
     })?;
     step("merge", &|| sites.heal(comparison))?;
     step("SITES CHECK", &|| sites.call(0, &["SITES", "CHECK"]))?;
-    set_limit("32mb").and_then(|()| sites.set_connected(false))?;
+    set_limit("32mb").and_then(|()| sites.partition(comparison))?;
     step("writes beyond the limit", &|| {
         fill_strings(other, PAUSED_KEYS / 2, interrupt)
             .and_then(|()| fill_integers(one, PAUSED_KEYS / 3, interrupt))
