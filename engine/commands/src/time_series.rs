@@ -92,7 +92,7 @@ fn find(context: &mut Context<'_>, name: &str) -> CommandResult {
     let restriction = (!context.engine.may_read_all_keys(context.session, context.args)).then(|| {
         Restriction { user: context.session.user.clone(), sent: OwnedArgs::from_args(context.args) }
     });
-    let Some(owners) = scatter::owners(context)? else {
+    let Some(owners) = scatter::owners(context, false)? else {
         let mut found = lookup.find(&mut context.engine.data, db, &context.engine.budget, |_| true)?;
         if let Some(restriction) = restriction {
             found = restriction.apply(context.engine, command.as_args(), db, found)?;

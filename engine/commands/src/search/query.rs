@@ -15,7 +15,6 @@ use squall_store::document::path::Path;
 
 use super::options::{QueryOptions, accepts_partial};
 use super::{index, shards};
-use crate::cluster::{Routing, SlotOwner};
 use crate::config::Config;
 use crate::tasks::coverage::{Coverage, Division, Redirection};
 use crate::tasks::{self, Task};
@@ -118,13 +117,8 @@ pub(super) fn ask<Q: ShardedQuery>(context: &mut Context<'_>, missing: SearchErr
         options.check_format(&index, context.reply.protocol())?;
         context.engine.data.indexes.note_dialect(&index.definition.name, options.dialect);
     }
-    let (id, shards) = (IndexId::of(&index), crate::tasks::scatter::owners(context)?);
-    if Q::AWAITS_INDEX
-        && !accepts_partial(&config)
-        && context.engine.routing.as_deref().is_some_and(lacks_slots)
-    {
-        return Err(CommandError::line("CLUSTERDOWN Hash slot not served"));
-    }
+    let id = IndexId::of(&index);
+    let shards = tasks::scatter::owners(context, !Q::AWAITS_INDEX || accepts_partial(&config))?;
     let in_cluster = shards.map(|shards| (shards, OwnedArgs::from_args(args)));
     // A change would copy the index while this clone exists.
     drop(index);
@@ -137,12 +131,6 @@ pub(super) fn ask<Q: ShardedQuery>(context: &mut Context<'_>, missing: SearchErr
         let meter = &Meter::new(0, &pause).with_budget(request_budget(&config));
         query.reply(parts, &mut Replier { task, meter, config: &config, reply })
     })
-}
-
-fn lacks_slots(routing: &Routing) -> bool {
-    routing
-        .ranges_within(0, squall_store::SLOT_COUNT as u16 - 1)
-        .any(|(.., owner)| owner == SlotOwner::Unassigned)
 }
 
 /// Pays for the regular expressions in the JSON paths among the arguments, which are compiled without a pause.

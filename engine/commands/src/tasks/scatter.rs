@@ -5,10 +5,11 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use squall_clock::Nanos;
 use squall_resp::Value;
+use squall_store::SLOT_COUNT;
 
 use super::Task;
 use super::coverage::{Coverage, Redirection};
-use crate::cluster::NodeAddress;
+use crate::cluster::{NodeAddress, SlotOwner};
 use crate::{CommandError, Context};
 
 /// Two nodes may name each other as the owner of a slot for a moment. The waits between the rounds add up to a second.
@@ -20,11 +21,15 @@ pub(crate) const IN_TRANSACTION: &str =
 /// The nodes to ask, with their slots. `None` stands for this node.
 pub(crate) type Owners = Vec<(Option<NodeAddress>, Coverage)>;
 
-/// `None` outside of a cluster.
-pub(crate) fn owners(context: &Context<'_>) -> Result<Option<Owners>, CommandError> {
+/// `None` outside of a cluster. A slot without an owner is an error, unless the caller `accepts_partial` results.
+pub(crate) fn owners(context: &Context<'_>, accepts_partial: bool) -> Result<Option<Owners>, CommandError> {
     let Some(routing) = &context.engine.routing else { return Ok(None) };
     if !routing.cluster_is_up && !context.engine.config.cluster_allow_reads_when_down {
         return Err(CommandError::line("CLUSTERDOWN The cluster is down"));
+    }
+    let mut ranges = routing.ranges_within(0, SLOT_COUNT as u16 - 1);
+    if !accepts_partial && ranges.any(|(.., owner)| owner == SlotOwner::Unassigned) {
+        return Err(CommandError::line("CLUSTERDOWN Hash slot not served"));
     }
     Ok(Some(Coverage::of_owners(routing)))
 }

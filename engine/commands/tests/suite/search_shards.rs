@@ -366,7 +366,9 @@ fn a_slot_without_an_owner_fails_a_query() {
         .as_mut()
         .expect("it is a cluster")
         .set_owner(Slot::at(9000), SlotOwner::Unassigned);
-    assert_eq!(shards.ask(0, "FT.SEARCH i *"), "-CLUSTERDOWN Hash slot not served\r\n");
+    for query in ["FT.SEARCH i *", "TS.MRANGE - + FILTER a=b", "TS.QUERYINDEX a=b"] {
+        assert_eq!(shards.ask(0, query), "-CLUSTERDOWN Hash slot not served\r\n");
+    }
     shards.ask(0, "CONFIG SET search-on-timeout return");
     assert_eq!(shards.ask(0, "FT.SEARCH i *"), "*1\r\n:0\r\n");
 }
