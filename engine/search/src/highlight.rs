@@ -147,14 +147,13 @@ impl SoughtWords {
         let mut shown = Vec::new();
         for (number, places) in fragments.iter().enumerate() {
             let (first, last) = (places[0], places[places.len() - 1]);
-            let around =
-                (summary.len.saturating_sub((distance(first, last) + 1).saturating_sub(places.len())) / 2)
-                    .saturating_mul(WORD_BYTES);
+            let room = summary.len.saturating_sub((distance(first, last) + 1).saturating_sub(places.len()));
+            let around = (room / 2).saturating_mul(WORD_BYTES);
             // The context ends before the found words of other fragments.
             let lowest =
                 fragments[..number].last().map_or(0, |other| words[other[other.len() - 1]].place.end);
             let highest = fragments.get(number + 1).map_or(text.len(), |other| words[other[0]].place.start);
-            // A word at its edge may be cut, and is left out. Without any context, a blank follows the found word.
+            // A word at its edge may be cut, and is left out. Room that holds no word gets a blank.
             let from = words[first].place.start.saturating_sub(around).max(lowest);
             let start = words[words[..first].partition_point(|word| word.place.start <= from)].place.start;
             let found_end = words[last].place.end;
@@ -162,7 +161,7 @@ impl SoughtWords {
                 .last()
                 .map(|word| word.place.end)
                 .filter(|end| *end > found_end);
-            let blank = usize::from(text.get(found_end).is_some_and(u8::is_ascii));
+            let blank = usize::from(room > 0 && text.get(found_end).is_some_and(u8::is_ascii));
             let fragment = &text[start..end.unwrap_or(found_end + blank)];
             match marks {
                 Some(marks) => shown.extend(self.highlight(fragment, language, marks, meter)?),

@@ -366,6 +366,9 @@ fn returned(args: &[&[u8]]) -> Result<Vec<(Vec<u8>, Vec<u8>)>> {
     Ok(fields)
 }
 
+/// The limit of results that stands for none.
+pub(super) const UNLIMITED_RESULTS: usize = 1 << 31;
+
 pub(super) fn limit(args: &mut SearchArgs<'_>, results_max: usize) -> Result<(usize, usize)> {
     if args.len() < 2 {
         return Err(SearchError::new("LIMIT requires two arguments"));
@@ -374,6 +377,8 @@ pub(super) fn limit(args: &mut SearchArgs<'_>, results_max: usize) -> Result<(us
     let (Ok(offset), Ok(count)) = (offset, count) else {
         return Err(SearchError::new("LIMIT needs two numeric arguments"));
     };
+    // Clients ask for everything with the largest number of their language.
+    let count = if results_max >= UNLIMITED_RESULTS { count.min(results_max) } else { count };
     if count > results_max {
         return Err(SearchError::new(format!("LIMIT exceeds maximum of {results_max}")));
     }

@@ -1,12 +1,10 @@
 //! FT.CONFIG, the older way to the parameters that CONFIG calls `search-*`.
 
 use super::ARITY;
+use super::options::UNLIMITED_RESULTS;
 use crate::config::{Config, Parameter, Property, modules::SEARCH_NAMES};
 use crate::shared::changes::change_parameters;
 use crate::{CommandError, CommandResult, Context};
-
-/// The limit of results that stands for none.
-const UNLIMITED: &str = "2147483648";
 
 /// Options of RediSearch 2 that have no parameter and no effect here, with its defaults.
 const FIXED: [(&str, Option<&str>); 4] = [
@@ -123,7 +121,9 @@ fn shown(parameter: &Parameter, config: &Config) -> Option<String> {
         "" => return None,
         "yes" => "true".to_owned(),
         "no" => "false".to_owned(),
-        UNLIMITED if parameter.name.ends_with("-results") => "unlimited".to_owned(),
+        _ if parameter.name.ends_with("-results") && value.parse() == Ok(UNLIMITED_RESULTS) => {
+            "unlimited".to_owned()
+        }
         _ => value,
     })
 }

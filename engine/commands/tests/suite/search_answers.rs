@@ -347,3 +347,20 @@ fn no_part_of_a_wrong_operator_is_skipped() {
         FT.SEARCH i '@n> =2' DIALECT 2 ~> error: Syntax error",
     );
 }
+
+#[test]
+fn stems_empty_parameters_huge_limits_and_full_fragments() {
+    play(
+        r#"FT.CREATE i SCHEMA t TEXT g TAG
+        HSET a t "ponies and dogs" g x
+        HSET b t "dog one two dog three" g ""
+        FT.SEARCH i '\+poni' NOCONTENT VERBATIM -> [1 a]
+        FT.SEARCH i '\+dog' NOCONTENT -> [1 a]
+        FT.SEARCH i @g:{$p|x} NOCONTENT PARAMS 2 p "" DIALECT 2 -> [1 a]
+        FT.SEARCH i '@g:{""}' DIALECT 2 ~> INDEXEMPTY
+        FT.AGGREGATE i * LOAD 1 @__key SORTBY 1 @__key LIMIT 1 9223372036854775807 -> [2 [__key b]]
+        FT.SEARCH i * LIMIT 0 9223372036854775807 ~> LIMIT exceeds maximum
+        FT.SEARCH i dog VERBATIM RETURN 1 t SUMMARIZE LEN 2 -> [1 b [t dog one two dog... ]]
+        FT.SEARCH i dog VERBATIM RETURN 1 t SUMMARIZE LEN 3 -> [1 b [t dog one two dog ... ]]"#,
+    );
+}

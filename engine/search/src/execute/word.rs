@@ -69,7 +69,12 @@ impl<'i> WordMatcher<'i> {
         let (dictionary, forms, rarities) = (&index.dictionary, Vec::new(), [0.0; 3]);
         let mut matcher = WordMatcher { index, meter, forms, merged: None, document: END, rarities, len: 0 };
         let exact = dictionary.find(wanted.text);
-        let stem = wanted.is_expanded.then(|| index.stem(wanted.text, wanted.language));
+        // `\+stem` stands for the inflected forms, also with VERBATIM.
+        let named_stem = wanted.text.strip_prefix(b"+").filter(|stem| dictionary.find_stem(stem).is_some());
+        let stem = match named_stem {
+            Some(stem) => Some(stem.to_vec()),
+            None => wanted.is_expanded.then(|| index.stem(wanted.text, wanted.language)),
+        };
         if let Some(term) = exact {
             let is_inflected = stem.as_ref().is_some_and(|stem| stem != wanted.text);
             matcher.rarities[0] = scoring.rarity(dictionary.term(term).postings.len());
@@ -83,12 +88,12 @@ impl<'i> WordMatcher<'i> {
             let all_fields = index.definition.text_fields().fold(0, |all, (_, text)| all | 1 << text.number);
             let fields = if stemmed == all_fields { wanted.fields } else { wanted.fields & stemmed };
             for &term in group.terms.iter().filter(|term| Some(**term) != exact) {
-                if *dictionary.term(term).text == *group.text {
+                if *dictionary.term(term).text != *group.text {
+                    matcher.add(term, INFLECTED, fields);
+                } else if named_stem.is_none() {
                     matcher.rarities[2] = scoring.rarity(dictionary.term(term).postings.len());
                     // The stem is found in fields without stems, too.
                     matcher.add(term, STEM, wanted.fields);
-                } else {
-                    matcher.add(term, INFLECTED, fields);
                 }
             }
             if let Some(foreign) = foreign {
