@@ -72,9 +72,14 @@ pub trait Surroundings {
         reached: SocketAddrV4,
         connection: Option<ConnectionId>,
     ) -> Option<Box<dyn Tap>>;
+
+    /// The guest has accepted a connection.
+    fn accepted(&self, _from: SocketAddrV4) -> Option<Box<dyn Tap>> {
+        None
+    }
 }
 
-/// Reads along on a connection that a guest has opened.
+/// Reads along on a connection of a guest.
 pub trait Tap {
     fn sent(&self, bytes: &[u8]);
     fn received(&self, bytes: &[u8]);

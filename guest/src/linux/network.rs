@@ -130,14 +130,14 @@ impl Network {
     }
 
     /// Gives the listener's first connection to a fresh socket, and returns the peer's address.
-    pub(super) fn accept(&mut self, listener: u64, accepted: u64) -> SocketAddrV4 {
+    pub(super) fn accept(&mut self, listener: u64, accepted: u64, around: &dyn Surroundings) -> SocketAddrV4 {
         let listener = self.get(listener).expect("it has been found");
         let State::Listening { queue, .. } = &mut listener.state else { unreachable!("it listens") };
         let (stream, options) = (queue.pop_front().expect("it has a connection"), listener.options.clone());
         let peer = parse_address(&stream.peer());
         let socket = self.get(accepted).expect("it has just been made");
         (socket.peer, socket.options) = (Some(peer), options);
-        socket.open(stream, None);
+        socket.open(stream, around.accepted(peer));
         peer
     }
 

@@ -4,6 +4,7 @@
 mod program;
 pub(crate) mod project;
 mod server;
+mod wiretap;
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;

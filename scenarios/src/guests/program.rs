@@ -11,9 +11,9 @@ use squall_net::{Address, Endpoint as ListenAt, Host, Listener};
 use squall_sim::{ConnectionId, MachineId, MachineStatus, Process, SimHost, Testbed, World};
 
 use super::Guests;
+use super::wiretap::{Peer, Wiretap};
 use crate::format::programs::ProgramSpec;
 use crate::nodes::roles::RoleDirectory;
-use crate::programs::command_log::{ConnectionLog, ProgramCommands};
 use crate::programs::endpoint::{Endpoint, Purpose};
 use crate::programs::sentinel::Sentinel;
 use crate::programs::{Services, environment};
@@ -39,14 +39,10 @@ struct State {
     services: Services,
     endpoint: Option<Endpoint>,
     roles: RoleDirectory,
-    commands: ProgramCommands,
+    wiretap: Wiretap,
     output: RefCell<VecDeque<(Mono, String)>>,
     lines: Cell<usize>,
     has_dialed_localhost: Cell<bool>,
-    /// When it first sent something to another machine.
-    first_sent: Cell<Option<Mono>>,
-    /// Its open connections to other machines, and when it last dialed or closed one.
-    connections: Cell<(usize, Mono)>,
     begun: Cell<Option<Mono>>,
     end: RefCell<Option<(Mono, ProgramEnd)>>,
 }
@@ -75,12 +71,10 @@ impl Guests {
                 services: services.clone(),
                 endpoint: endpoint.clone(),
                 roles: roles.clone(),
-                commands: Rc::default(),
+                wiretap: Wiretap::new(world),
                 output: RefCell::default(),
                 lines: Cell::new(0),
                 has_dialed_localhost: Cell::new(false),
-                first_sent: Cell::new(None),
-                connections: Cell::new((0, Mono(0))),
                 begun: Cell::new(None),
                 end: RefCell::default(),
             }))) as Rc<dyn Guest>
@@ -129,6 +123,7 @@ impl SimulatedProgram {
             files: Vec::new(),
             stuck_after: spec.stuck_after.0,
         };
+        self.0.wiretap.started();
         let who = format!("the program `{}`", spec.run);
         self.set_end(ProgramEnd::of(guests.run(&host, &who, &command, Rc::new(self.clone())).await));
     }
@@ -137,8 +132,17 @@ impl SimulatedProgram {
         self.0.end.borrow_mut().get_or_insert((self.world().now(), end));
     }
 
-    fn count_connections(&self, change: isize) {
-        self.0.connections.update(|(open, _)| (open.saturating_add_signed(change), self.world().now()));
+    fn peer_at(&self, address: SocketAddrV4) -> Option<Peer> {
+        let machine = self.world().machine_name(self.0.guests.machine_at(address)?);
+        Some(Peer { machine, port: address.port() })
+    }
+
+    fn destination(&self, to: SocketAddrV4) -> Option<SocketAddrV4> {
+        let Some((endpoint, purpose)) = self.purpose_of(to) else {
+            return (to.ip().is_loopback() || self.0.guests.machine_at(to).is_some()).then_some(to);
+        };
+        let node = self.world().machine_by_name(&endpoint.target(purpose))?;
+        Some(SocketAddrV4::new(self.world().address(node), to.port()))
     }
 
     fn purpose_of(&self, address: SocketAddrV4) -> Option<(&Endpoint, Purpose)> {
@@ -161,7 +165,7 @@ impl Guest for SimulatedProgram {
     }
 
     fn has_sent(&self) -> bool {
-        self.0.first_sent.get().is_some()
+        self.0.wiretap.has_sent()
     }
 
     fn has_ended(&self) -> bool {
@@ -194,14 +198,10 @@ impl Guest for SimulatedProgram {
             end,
             ended,
             lasted: ended.since(self.0.begun.get().unwrap_or(ended)),
-            commands: self.0.commands.take(),
             output: self.0.output.take().into(),
             lines_omitted: self.0.lines.get().saturating_sub(LINES_KEPT),
-            first_sent: self.0.first_sent.get(),
-            offline_since: Some(self.0.connections.get())
-                .filter(|(open, _)| *open == 0)
-                .map(|(_, since)| since),
             hint: self.0.has_dialed_localhost.get().then_some(hint),
+            ..self.0.wiretap.result()
         }
     }
 }
@@ -233,12 +233,9 @@ impl Surroundings for SimulatedProgram {
     }
 
     fn route(&self, to: SocketAddrV4) -> Option<SocketAddrV4> {
-        self.count_connections(0);
-        let Some((endpoint, purpose)) = self.purpose_of(to) else {
-            return (to.ip().is_loopback() || self.0.guests.machine_at(to).is_some()).then_some(to);
-        };
-        let node = self.world().machine_by_name(&endpoint.target(purpose))?;
-        Some(SocketAddrV4::new(self.world().address(node), to.port()))
+        let reached = self.destination(to)?;
+        self.peer_at(reached).iter().for_each(|peer| self.0.wiretap.dialed(peer));
+        Some(reached)
     }
 
     fn connected(
@@ -249,37 +246,14 @@ impl Surroundings for SimulatedProgram {
     ) -> Option<Box<dyn Tap>> {
         let is_default = dialed.ip().is_loopback() && dialed.port() == SERVER_PORT;
         self.0.has_dialed_localhost.update(|before| before || is_default && id.is_none());
-        let (id, node) = (id?, self.world().machine_name(self.0.guests.machine_at(reached)?));
-        if let Some((endpoint, purpose)) = self.purpose_of(dialed) {
-            endpoint.connected(id, purpose, node.clone());
+        let peer = self.peer_at(reached)?;
+        if let (Some(id), Some((endpoint, purpose))) = (id, self.purpose_of(dialed)) {
+            endpoint.connected(id, purpose, peer.machine.clone());
         }
-        let log = (reached.port() == SERVER_PORT).then(|| ConnectionLog::new(&self.0.commands, id.0, node));
-        self.count_connections(1);
-        Some(Box::new(Connection { program: self.clone(), log }))
-    }
-}
-
-/// A connection to another machine. Those to servers have a log.
-struct Connection {
-    program: SimulatedProgram,
-    log: Option<ConnectionLog>,
-}
-
-impl Tap for Connection {
-    fn sent(&self, bytes: &[u8]) {
-        let now = self.program.world().now();
-        self.program.0.first_sent.update(|first| first.or(Some(now)));
-        self.log.iter().for_each(|log| log.sent(now, bytes));
+        self.0.wiretap.connected(peer, id)
     }
 
-    fn received(&self, bytes: &[u8]) {
-        self.log.iter().for_each(|log| log.answered(self.program.world().now(), bytes));
-    }
-}
-
-impl Drop for Connection {
-    fn drop(&mut self) {
-        self.log.iter().for_each(|log| log.closed(self.program.world().now()));
-        self.program.count_connections(-1);
+    fn accepted(&self, from: SocketAddrV4) -> Option<Box<dyn Tap>> {
+        (!from.ip().is_loopback()).then(|| self.0.wiretap.accepted())
     }
 }

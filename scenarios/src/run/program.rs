@@ -35,7 +35,7 @@ pub(crate) trait Guest {
 }
 
 /// What became of the program.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct ProgramRun {
     pub machine: String,
     /// The zone that `--exec-in` names.
@@ -59,8 +59,9 @@ pub struct ProgramRun {
     pub hint: Option<&'static str>,
 }
 
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub enum ProgramEnd {
+    #[default]
     Passed,
     /// Why it counts as failed: its exit status, or that it had to be stopped.
     Failed(String),

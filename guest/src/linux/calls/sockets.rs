@@ -240,7 +240,7 @@ impl Caller<'_> {
         }
         let (accepted, accepted_inode) = self.open_socket(libc::SOCK_STREAM as u64 | flags, State::Fresh)?;
         take_token(&file);
-        let peer = self.kernel.network.accept(inode, accepted_inode);
+        let peer = self.kernel.network.accept(inode, accepted_inode, &*self.kernel.surroundings);
         self.write_address(address, len_at, peer)?;
         Ok(Reply::Value(accepted as i64))
     }
