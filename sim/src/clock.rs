@@ -22,8 +22,17 @@ pub(crate) struct WallClock {
     /// Difference to the world's time at `since`, in microseconds.
     offset_us: i64,
     /// Microseconds gained per second of the world's time.
-    drift_ppm: i64,
+    pub(crate) drift_ppm: i64,
     since: Mono,
+}
+
+/// What faults have done to a machine's wall clock.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct ClockChanges {
+    /// How often it has jumped.
+    pub jumps: u32,
+    /// The microseconds that it now gains in a second.
+    pub drift_ppm: i64,
 }
 
 impl WallClock {

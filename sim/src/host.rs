@@ -4,6 +4,7 @@ use std::cell::Cell;
 use std::future::Future;
 use std::io;
 use std::rc::Rc;
+use std::task::Waker;
 
 use madsim::runtime::Handle;
 use rand_core::Rng;
@@ -11,6 +12,7 @@ use send_wrapper::SendWrapper;
 use squall_clock::{Mono, Now};
 use squall_net::{Address, DetachedStream, Endpoint, Host};
 
+use crate::clock::ClockChanges;
 use crate::connection::Side;
 use crate::disk::SimDisk;
 use crate::machine::MachineId;
@@ -48,6 +50,14 @@ impl SimHost {
     /// The name of the machine.
     pub fn name(&self) -> String {
         self.world.machine_name(self.machine)
+    }
+
+    /// The changes of the wall clock so far. The next one wakes `waker`, in place of any earlier waker.
+    pub fn watch_clock(&self, waker: &Waker) -> ClockChanges {
+        let mut state = self.world.state();
+        let machine = state.machine(self.machine);
+        machine.clock_watcher = Some(waker.clone());
+        ClockChanges { jumps: machine.clock_jumps, drift_ppm: machine.clock.drift_ppm }
     }
 
     /// Like [`Host::connect`], which panics if a machine calls another one hundreds of times in a second.

@@ -61,6 +61,7 @@ mod clock;
 mod cluster_bus;
 mod cluster_client;
 mod connection;
+mod datagram;
 mod disk;
 mod event_queue;
 pub mod experiment;
@@ -92,9 +93,11 @@ pub use squall_net as net;
 
 pub use any_client::AnyClient;
 pub use client::{CallError, Client, with_timeout};
+pub use clock::ClockChanges;
 pub use cluster_bus::{BusFault, BusMessage, Vote};
 pub use cluster_client::{ClusterClient, slot_of};
 pub use connection::{ConnectionId, TcpKeepalive};
+pub use datagram::Datagram;
 pub use disk::{DiskFault, DiskOp, SimDisk, SimFile, TornTail};
 pub use fault::{
     Fault, FaultInjector, FaultPlan, FaultStep, InjectedFault, RandomPlanOptions, RoleResolver, UndoFault,

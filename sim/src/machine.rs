@@ -18,9 +18,11 @@ use madsim::runtime::Handle;
 use madsim::task::NodeId;
 use rand_chacha::ChaCha8Rng;
 use send_wrapper::SendWrapper;
+use squall_clock::Mono;
 
 use crate::clock::WallClock;
 use crate::connection::{Connection, ConnectionId, EndState, Side};
+use crate::datagram::DatagramQueue;
 use crate::disk::{DiskFault, DiskState};
 use crate::handshake::ListeningSocket;
 use crate::host::SimHost;
@@ -56,9 +58,12 @@ pub(crate) struct Machine {
     pub(crate) status: MachineStatus,
     /// Counts starts, so that events of an ended process do not reach its successor.
     pub(crate) start_count: u32,
-    power_losses: u32,
+    power_losses: Vec<Mono>,
     disk_replacements: u32,
     pub(crate) clock: WallClock,
+    pub(crate) clock_jumps: u32,
+    pub(crate) clock_watcher: Option<Waker>,
+    pub(crate) datagrams: DatagramQueue,
     pub(crate) disk: Rc<RefCell<DiskState>>,
     pub(crate) rng: ChaCha8Rng,
     pub(crate) listening: BTreeMap<u16, ListeningSocket>,
@@ -113,9 +118,12 @@ impl World {
             ip: Ipv4Addr::new(10, 0, high, low),
             status: MachineStatus::Stopped,
             start_count: 0,
-            power_losses: 0,
+            power_losses: Vec::new(),
             disk_replacements: 0,
             clock: WallClock::default(),
+            clock_jumps: 0,
+            clock_watcher: None,
+            datagrams: DatagramQueue::default(),
             disk: Rc::new(RefCell::new(DiskState::empty(state.seed, u64::from(id.0)))),
             rng: seeded_rng(state.seed, "entropy", u64::from(id.0)),
             listening: BTreeMap::new(),
@@ -164,12 +172,18 @@ impl World {
         if self.end_process(id, MachineStatus::Off, "power loss") {
             let mut state = self.state();
             state.forget_sockets(id);
-            state.machine(id).power_losses += 1;
+            let now = state.now;
+            state.machine(id).power_losses.push(now);
             let disk = Rc::clone(&state.machine(id).disk);
             for loss in disk.borrow_mut().lose_power() {
                 state.annotate(id, format_args!("lost {loss}"));
             }
         }
+    }
+
+    /// The times at which the machine has lost power.
+    pub fn power_losses(&self, id: MachineId) -> Vec<Mono> {
+        self.state().machine(id).power_losses.clone()
     }
 
     /// Pauses the process; its kernel keeps running.
@@ -250,6 +264,8 @@ impl World {
         let mut state = self.state();
         let now = state.now;
         state.machine(id).clock.jump(now, by_us);
+        state.machine(id).clock_jumps += 1;
+        state.machine(id).clock_watcher.iter().for_each(Waker::wake_by_ref);
         state.annotate(id, format_args!("clock jumps {by_us}us"));
     }
 
@@ -258,6 +274,7 @@ impl World {
         let mut state = self.state();
         let now = state.now;
         state.machine(id).clock.set_drift(now, drift_ppm);
+        state.machine(id).clock_watcher.iter().for_each(Waker::wake_by_ref);
         state.annotate(id, format_args!("clock drifts {drift_ppm}ppm"));
     }
 
@@ -273,7 +290,7 @@ impl World {
 
     /// What the machine's kernel is called until the next loss of power, like `/proc/sys/kernel/random/boot_id`.
     pub fn boot_id(&self, id: MachineId) -> String {
-        format!("boot-{}", self.state().machine(id).power_losses + 1)
+        format!("boot-{}", self.state().machine(id).power_losses.len() + 1)
     }
 
     /// The name of the machine.
@@ -401,6 +418,7 @@ impl WorldState {
 
     /// Closes the sockets of an ended process, as the kernel does.
     fn close_sockets(&mut self, id: MachineId) {
+        self.machine(id).datagrams.close();
         self.machine(id).listening.clear();
         for (connection, side) in self.sockets_of(id) {
             self.close(connection, side);
@@ -408,6 +426,7 @@ impl WorldState {
     }
 
     fn forget_sockets(&mut self, id: MachineId) {
+        self.machine(id).datagrams.close();
         self.machine(id).listening.clear();
         for (connection, side) in self.sockets_of(id) {
             self.forget(connection, side);
