@@ -22,9 +22,9 @@ use std::path::PathBuf;
 use squall_sim::{ConnectionId, Nanos};
 
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
-pub use linux::{Tracer, Watchdog};
+pub use linux::{Tracer, Watchdog, cpu_time};
 #[cfg(not(all(target_os = "linux", target_arch = "x86_64")))]
-pub use unsupported::{Tracer, Watchdog};
+pub use unsupported::{Tracer, Watchdog, cpu_time};
 
 /// What all guests of a run have in common.
 #[derive(Clone, Debug, Default)]
@@ -49,6 +49,15 @@ pub struct Command {
     pub files: Vec<(String, Vec<u8>)>,
     /// A thread that uses this much CPU time without a system call is stuck.
     pub stuck_after: Nanos,
+}
+
+/// Where any process of the same user can read the files of a machine, while its world stands still.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct MachineFiles {
+    /// The machine's `/`. A symbolic link to an absolute path leads out of it.
+    pub root: PathBuf,
+    /// The folder in which its program has started, below `root`.
+    pub folder: PathBuf,
 }
 
 /// The world around a guest.

@@ -3,14 +3,18 @@
 use std::process::ExitStatus;
 use std::rc::Rc;
 
-use squall_sim::SimHost;
+use squall_sim::{MachineId, SimHost, World};
 
-use crate::{Command, Halt, HaltKind, Inputs, Surroundings, TracerOptions};
+use crate::{Command, Halt, HaltKind, Inputs, MachineFiles, Surroundings, TracerOptions};
 
 #[derive(Clone)]
 pub struct Tracer;
 
 pub struct Watchdog;
+
+pub fn cpu_time() -> std::time::Duration {
+    std::time::Duration::ZERO
+}
 
 impl Watchdog {
     pub fn start() -> Watchdog {
@@ -28,6 +32,10 @@ impl Tracer {
 
     pub async fn run(&self, _: &SimHost, _: &Command, _: Rc<dyn Surroundings>) -> Result<ExitStatus, Halt> {
         unreachable!("no tracer exists")
+    }
+
+    pub fn files(&self, _: &World, _: MachineId) -> Option<MachineFiles> {
+        None
     }
 
     pub fn inputs(&self) -> Inputs {

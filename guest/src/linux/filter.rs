@@ -21,7 +21,7 @@ const UNTOUCHED: &[Sysno] = &[
     lgetxattr, fgetxattr, setxattr, lsetxattr, fsetxattr, listxattr, llistxattr, flistxattr, removexattr,
     lremovexattr, fremovexattr, pwrite64, pwritev, copy_file_range,
     // Processes; ptrace reports those that matter
-    clone, clone3, fork, vfork, execve, execveat, exit_group, set_tid_address, set_robust_list, get_robust_list, prctl,
+    clone, clone3, fork, vfork, execve, execveat, set_tid_address, set_robust_list, get_robust_list, prctl,
     arch_prctl, getpid, getppid, gettid, getpgid, getpgrp, setpgid, getsid, setsid, getrlimit, setrlimit, prlimit64,
     getpriority, setpriority, ioprio_get, ioprio_set, sched_getparam, sched_getscheduler, sched_getattr,
     sched_get_priority_min, sched_get_priority_max, uname, clock_getres,

@@ -253,7 +253,10 @@ impl Kernel {
                 Event::Call => self.begin_call(thread),
                 Event::Signal(libc::SIGSEGV) if emulate_instruction(thread.tracee.tid, self.clock) => {}
                 Event::Signal(libc::SIGSTOP) => return Err(Halt::not_modelled("SIGSTOP")),
-                Event::Signal(signal) => thread.tracee.signal = signal,
+                Event::Signal(signal) => {
+                    self.processes.entry(thread.process).and_modify(Process::count_real_cpu_time);
+                    thread.tracee.signal = signal;
+                }
                 Event::Created { tid, is_vfork } => return self.add_child(thread, tid, is_vfork),
                 Event::Exec => self.replace_program(thread)?,
                 Event::Ended(_) => return Ok(()),

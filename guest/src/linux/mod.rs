@@ -28,10 +28,11 @@ use std::sync::{Mutex, PoisonError};
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use rustix::thread::{CpuSet, sched_getaffinity, sched_getcpu, sched_setaffinity};
-use squall_sim::{MachineId, SimHost};
+use squall_sim::{MachineId, SimHost, World};
 
-use crate::{Command, Halt, HaltKind, Inputs, Surroundings, TracerOptions};
+use crate::{Command, Halt, HaltKind, Inputs, MachineFiles, Surroundings, TracerOptions};
 use kernel::Kernel;
+pub use processes::cpu_time;
 use sandbox::Sandbox;
 pub use watchdog::Watchdog;
 
@@ -107,6 +108,14 @@ impl Tracer {
             running.expect("a crashed task is not polled").1.poll(context)
         })
         .await
+    }
+
+    /// The files of a machine as they are now, also after a crash. Reading them changes nothing in the run. `None` if no
+    /// guest has run with its disk.
+    pub fn files(&self, world: &World, id: MachineId) -> Option<MachineFiles> {
+        let machines = self.machines.borrow();
+        let machine = machines.get(&id).filter(|machine| machine.disk == world.disk_replacements(id))?;
+        Some(machine.sandbox.locate_files())
     }
 
     pub fn inputs(&self) -> Inputs {

@@ -71,6 +71,11 @@ pub(super) enum State {
     Datagram,
     /// A timerfd, with its number.
     Timer(i32),
+    /// A signalfd: its signals, and those for which it is readable.
+    Signals {
+        mask: u64,
+        shown: u64,
+    },
 }
 
 pub(super) struct Link {

@@ -2,6 +2,8 @@
 
 use std::os::fd::OwnedFd;
 use std::rc::Rc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
 
 use rustix::io::Errno;
 use rustix::process::{Pid, PidfdFlags, PidfdGetfdFlags, pidfd_getfd, pidfd_open};
@@ -18,11 +20,21 @@ const THREADS_MAX: usize = 2_000;
 /// The process with which a machine starts, and ends.
 const FIRST: Number = 1;
 
+static REAL_CPU_TIME: AtomicU64 = AtomicU64::new(0);
+
+/// The real CPU time of the guests of all runs that have ended.
+pub fn cpu_time() -> Duration {
+    Duration::from_nanos(REAL_CPU_TIME.load(Ordering::Relaxed))
+}
+
 pub(super) struct Process {
     pub(super) leader: Tid,
     handle: Option<OwnedFd>,
     /// The thread that waits in `vfork` for this process.
     parent_in_vfork: Option<Number>,
+    /// The descriptor and the inode of each signalfd.
+    pub(super) signal_files: Vec<(u64, u64)>,
+    real_cpu_time: u64,
 }
 
 pub(super) struct Thread {
@@ -59,6 +71,13 @@ impl Thread {
 }
 
 impl Process {
+    /// To be called whenever it may be about to end.
+    pub(super) fn count_real_cpu_time(&mut self) {
+        let more = sys::cpu_time_of(self.leader).saturating_sub(self.real_cpu_time);
+        self.real_cpu_time += more;
+        REAL_CPU_TIME.fetch_add(more, Ordering::Relaxed);
+    }
+
     /// A duplicate of one of its descriptors.
     pub(super) fn borrow(&self, descriptor: u64) -> Result<OwnedFd, Errno> {
         pidfd_getfd(self.handle.as_ref().ok_or(Errno::MFILE)?, descriptor as i32, PidfdGetfdFlags::empty())
@@ -80,6 +99,8 @@ impl Kernel {
         let tracee = Tracee::attach(&Rc::clone(&parent.tracee.tracing), tid, leader);
         parent.is_in_vfork = is_vfork;
         self.add_thread(tracee, is_thread.then_some(parent.process), is_vfork.then_some(parent.number));
+        let inherited = self.processes[&parent.process].signal_files.clone();
+        self.processes.entry(self.last_number).and_modify(|child| child.signal_files = inherited);
         match self.threads.len() < THREADS_MAX {
             true => Ok(()),
             false => Err(Halt::not_modelled(format_args!("more than {THREADS_MAX} threads on one machine"))),
@@ -91,7 +112,16 @@ impl Kernel {
         let number = self.last_number;
         if process.is_none() {
             let handle = Pid::from_raw(tracee.tid).and_then(|pid| pidfd_open(pid, PidfdFlags::empty()).ok());
-            self.processes.insert(number, Process { leader: tracee.tid, handle, parent_in_vfork });
+            self.processes.insert(
+                number,
+                Process {
+                    leader: tracee.tid,
+                    handle,
+                    parent_in_vfork,
+                    signal_files: Vec::new(),
+                    real_cpu_time: 0,
+                },
+            );
         }
         let thread = Thread {
             number,
@@ -163,6 +193,7 @@ impl Kernel {
 
     /// Waits for all threads of a process that is ending. Only then does its parent learn of it.
     pub(super) fn end_process(&mut self, process: Number) {
+        self.processes.entry(process).and_modify(Process::count_real_cpu_time);
         let statuses: Vec<_> =
             self.take_threads(process).iter_mut().rev().map(|thread| thread.tracee.reap()).collect();
         if process == FIRST {

@@ -21,7 +21,7 @@ use syscalls::Sysno;
 use super::calls::FileTable;
 use super::tracee::Tracee;
 use super::{Tracing, filter, sys};
-use crate::{Command, Halt, HaltKind};
+use crate::{Command, Halt, HaltKind, MachineFiles};
 
 /// The machine's own files: the layers, the folder of a server, and the stand-ins for files of `/proc` and `/etc`.
 pub(super) const PRIVATE: &str = "/dev/shm/.squall";
@@ -77,6 +77,8 @@ impl Sandbox {
         let files = RefCell::new(FileTable::beginning_now());
         let (output, writer) = rustix::pipe::pipe().map_err(|error| forbidden("a pipe", &error.into()))?;
         let _ = fcntl_setfl(&output, OFlags::NONBLOCK);
+        // A process that has changed its user may open `/dev/stdout`.
+        let _ = rustix::fs::fchmod(&writer, Mode::from_raw_mode(0o666));
         let init = Puppet::fork(tracing)?;
         let root = PathBuf::from(format!("/proc/{}/root", init.tracee.tid));
         let sandbox = Sandbox { init: RefCell::new(init), root, output, files };
@@ -93,6 +95,11 @@ impl Sandbox {
     /// Where the tracer finds an absolute path of the machine.
     pub(super) fn path(&self, path: impl AsRef<Path>) -> PathBuf {
         self.root.join(path.as_ref().strip_prefix("/").unwrap_or(path.as_ref()))
+    }
+
+    pub(super) fn locate_files(&self) -> MachineFiles {
+        let folder = fs::read_link(self.root.with_file_name("cwd")).unwrap_or_default();
+        MachineFiles { root: self.root.clone(), folder: self.path(folder) }
     }
 
     fn mount_files(&self, init: &mut Puppet) -> io::Result<()> {

@@ -137,6 +137,18 @@ pub(super) fn signal_of_timer(process: Tid, tid: Option<Tid>, signal: i32, timer
     }
 }
 
+/// The CPU time of a process in nanoseconds; zero once it has been reaped.
+pub(super) fn cpu_time_of(process: Tid) -> u64 {
+    let (mut clock, mut time) = (0, [0_u64; 2]);
+    // SAFETY: the calls write one integer and one `timespec`. The simulator has replaced libc's `clock_gettime`.
+    unsafe {
+        if libc::clock_getcpuclockid(process, &mut clock) == 0 {
+            libc::syscall(libc::SYS_clock_gettime, clock, time.as_mut_ptr());
+        }
+    }
+    time[0] * 1_000_000_000 + time[1]
+}
+
 /// Gives this thread a copy of the table of file descriptors.
 pub(super) fn unshare_descriptors() -> io::Result<()> {
     // SAFETY: descriptors that exist stay valid in both tables. No descriptor that this thread opens later leaves it.

@@ -133,6 +133,8 @@ impl Caller<'_> {
             },
             State::Datagram if is_read => self.receive_datagram(file, inode, buffer).map(Some),
             State::Datagram => self.send_datagram(inode, buffer).map(Some),
+            State::Signals { mask, .. } if is_read => self.read_signals(mask, buffer).map(Some),
+            State::Signals { .. } => Err(Errno::INVAL.into()),
             State::Timer(id) => match (self.segments(buffer)?.first(), is_read) {
                 (Some(&(address, 8..)), true) => {
                     let count = self.take_expirations(id, file);

@@ -5,6 +5,7 @@ mod descriptors;
 mod files;
 mod futex;
 mod polling;
+mod signal_files;
 mod signals;
 mod sockets;
 mod system;
@@ -19,7 +20,7 @@ use squall_sim::Nanos;
 use syscalls::Sysno;
 
 use super::kernel::{Kernel, NEVER, Wait};
-use super::processes::Thread;
+use super::processes::{Process, Thread};
 use crate::Halt;
 use descriptors::Buffer;
 pub(super) use files::FileTable;
@@ -143,8 +144,10 @@ impl Caller<'_> {
             pause => self.await_signal(0),
             rt_sigsuspend => self.await_signal(a),
             rt_sigtimedwait => self.take_signal(),
+            signalfd => self.signal_file(0),
+            signalfd4 => self.signal_file(d),
             wait4 | waitid => self.await_child(),
-            exit => self.exit_thread(),
+            exit | exit_group => self.exit_thread(),
 
             open => self.open(0, b),
             openat => self.open(1, c),
@@ -166,6 +169,10 @@ impl Caller<'_> {
             splice | tee | vmsplice => Err(Errno::INVAL.into()),
             other => Err(Halt::not_modelled(format_args!("the system call `{other}`")).into()),
         }
+    }
+
+    fn process(&mut self) -> &mut Process {
+        self.kernel.processes.get_mut(&self.thread.process).expect("a thread has a process")
     }
 
     fn borrow(&self, descriptor: u64) -> Result<OwnedFd, Errno> {

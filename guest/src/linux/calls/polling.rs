@@ -26,6 +26,7 @@ pub(super) fn events_of(file: &OwnedFd, events: PollFlags) -> PollFlags {
 
 impl Caller<'_> {
     pub(super) fn epoll(&mut self, mask_at: u64) -> Outcome {
+        self.show_signals();
         let timeout = from_millis(self.call.arguments[3]);
         if timeout == 0 {
             return Ok(Reply::Pass);
@@ -43,6 +44,7 @@ impl Caller<'_> {
     }
 
     pub(super) fn poll(&mut self) -> Outcome {
+        self.show_signals();
         let [list, count, timeout, mask_at, ..] = self.call.arguments;
         let count = u64::from(count as u32);
         if count > DESCRIPTORS_MAX {
@@ -78,6 +80,7 @@ impl Caller<'_> {
     }
 
     pub(super) fn select(&mut self) -> Outcome {
+        self.show_signals();
         let [count, reading, writing, exceptional, _, mask_pair] = self.call.arguments;
         let count = u64::try_from(count as i32).map_err(|_| Errno::INVAL)?.min(DESCRIPTORS_MAX) as usize;
         let (mut files, mut is_ready) = (Vec::new(), false);

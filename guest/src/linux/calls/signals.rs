@@ -17,14 +17,14 @@ const HARMLESS: u64 = bit(libc::SIGCHLD) | bit(libc::SIGURG) | bit(libc::SIGWINC
 const RUSAGE_BYTES: usize = size_of::<libc::rusage>();
 
 #[derive(Default)]
-struct Signals {
-    pending: u64,
+pub(super) struct Signals {
+    pub(super) pending: u64,
     blocked: u64,
     ignored: u64,
 }
 
 impl Caller<'_> {
-    fn signals(&mut self) -> Signals {
+    pub(super) fn signals(&mut self) -> Signals {
         if !self.thread.may_have_signal {
             return Signals::default();
         }
@@ -95,6 +95,10 @@ impl Caller<'_> {
 
     /// The kernel reports the end of a process's first thread only after the others, so that one ends last.
     pub(super) fn exit_thread(&mut self) -> Outcome {
+        self.process().count_real_cpu_time();
+        if self.call.number == Sysno::exit_group {
+            return Ok(Reply::Pass);
+        }
         let has_others = self.kernel.threads.values().any(|other| other.process == self.thread.process);
         if has_others && self.thread.tracee.tid == self.thread.tracee.leader {
             return Ok(Reply::Block(Wait { files: Vec::new(), until: NEVER }));
