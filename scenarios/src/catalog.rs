@@ -2,11 +2,10 @@
 
 use std::path::Path;
 
-use squall_sim::Fault;
-
 use crate::format::file::Scenario;
 use crate::format::programs::{Additions, shell_word};
 use crate::format::scenario_error::{ScenarioError, closest_name};
+use crate::generate::own_setup::invent_faults;
 use crate::generate::{
     cluster_group_swarm, cluster_swarm, group_swarm, managed_swarm, proxy_swarm, sentinel_swarm, site_swarm,
     swarm,
@@ -346,9 +345,21 @@ impl LoadedScenario {
         self.scenario.variant_names().into_iter().map(|name| self.variant(name)).collect()
     }
 
-    fn with(&self, additions: &Additions) -> Result<LoadedScenario, ScenarioError> {
+    /// Writes down the date that the user's certificates need, so that a page has it. A recorded run keeps its date.
+    fn with_date(mut self) -> LoadedScenario {
+        if let Some(date) = self.scenario.date_for_certificates().filter(|_| self.recording.is_none()) {
+            self.text = format!("date = \"{date}\"\n{}", self.text);
+            self.scenario.date = Some(date);
+        }
+        self
+    }
+
+    fn with(&self, additions: &Additions, seed: u64) -> Result<LoadedScenario, ScenarioError> {
         let mut changed = self.scenario.clone();
         changed.add(additions);
+        if additions.invents_faults {
+            invent_faults(&mut changed, seed);
+        }
         let text = changed.to_toml();
         let read = Scenario::read(&self.name, &text).map_err(|error| ScenarioError { line: 0, ..error })?;
         let scenario = Scenario { options: additions.options(), ..read };
@@ -379,7 +390,7 @@ impl Source {
             let message = "its zones differ from seed to seed, so --exec-in cannot name one".to_owned();
             return Err(ScenarioError { file: self.name().to_owned(), line: 0, message, suggestion: None });
         }
-        self.scenario_for(1).with(&additions)?;
+        self.scenario_for(1).with(&additions, 1)?;
         Ok(Source::Extended(Box::new(self), additions))
     }
 
@@ -415,6 +426,14 @@ impl Source {
         asked.or_else(|| self.recording()?.seed).or_else(|| self.file()?.scenario.seed).unwrap_or(1)
     }
 
+    /// Whether it is a file of the user's in which nothing happens.
+    pub fn lacks_faults(&self) -> bool {
+        let own = self.file().filter(|found| BUILTIN_SCENARIOS.iter().all(|entry| entry.name != found.name));
+        own.is_some_and(|LoadedScenario { scenario, .. }| {
+            scenario.faults.is_empty() && scenario.random_faults.is_none() && scenario.operator.is_empty()
+        })
+    }
+
     /// Whether the scenario has a cluster.
     pub fn is_clustered(&self) -> bool {
         match self {
@@ -427,17 +446,15 @@ impl Source {
     /// The scenario for this seed.
     pub fn scenario_for(&self, seed: u64) -> LoadedScenario {
         match self {
-            Source::File(found) => (**found).clone(),
+            Source::File(found) => (**found).clone().with_date(),
             Source::Extended(source, additions) => {
                 let mut found = source.scenario_for(seed);
                 if source.file().is_none() && !additions.binaries.is_empty() {
-                    // A real server has real files, which no fault damages.
-                    let is_of_disk =
-                        |fault: &Fault| matches!(fault, Fault::Disk { .. } | Fault::FlipBit { .. });
-                    found.scenario.faults.retain(|step| !is_of_disk(&step.get_ref().fault));
+                    let real = Scenario { binaries: additions.binaries.clone(), ..found.scenario.clone() };
+                    found.scenario.faults.retain(|step| real.misapplied(&step.get_ref().fault).is_none());
                     found.scenario.server.remove("aof-load-corrupt-tail-max-size");
                 }
-                found.with(additions).expect("the additions have been checked")
+                found.with(additions, seed).expect("the additions have been checked").with_date()
             }
             Source::Generated(generated) => {
                 let scenario = (generated.draw)(seed);

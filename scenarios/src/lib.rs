@@ -3,6 +3,7 @@
 //! - [`format`]: scenario files; [`catalog`], [`generate`]: built-in scenarios, and scenarios generated from a seed;
 //! - [`run`]: runs a scenario in a simulated world; [`real`]: with real server processes; [`nodes`]: what both observe;
 //! - [`programs`]: what the user's programs find around them; `guests`: real programs in a simulated world;
+//! - `tls`: TLS between those programs and simulated servers;
 //! - [`measures`], [`report`]: what a run means, and how it is reported;
 //! - [`hunt`], [`shrink`], [`study`]: search for failures, reduce them, and run parameter studies.
 #![forbid(unsafe_code)]
@@ -21,6 +22,7 @@ pub mod report;
 pub mod run;
 pub mod shrink;
 pub mod study;
+mod tls;
 
 pub use format::file::Scenario;
 pub use format::scenario_error::ScenarioError;

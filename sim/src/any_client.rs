@@ -25,7 +25,7 @@ impl<H: TestbedHost> AnyClient<H> {
     /// The client that a workload asks for. `nodes` are the addresses that it knows at first.
     pub fn for_workload(host: &H, nodes: &[String], workload: &Workload) -> AnyClient<H> {
         if workload.proxy {
-            let client = Client::new(host, workload.addresses_of(host, nodes), workload.timeout.0);
+            let client = Client::logged_in(host, workload.addresses_of(host, nodes), workload.timeout.0);
             return AnyClient::NodeList(client.with_database(workload.database));
         }
         let is_clustered = workload.cluster == Some(true);
@@ -43,7 +43,7 @@ impl<H: TestbedHost> AnyClient<H> {
         let nodes = nodes.iter().map(|name| host.world().address_of(name)).collect();
         match is_clustered {
             true => AnyClient::Cluster(ClusterClient::new(host, nodes, timeout).with_database(database)),
-            false => AnyClient::NodeList(Client::new(host, nodes, timeout).with_database(database)),
+            false => AnyClient::NodeList(Client::logged_in(host, nodes, timeout).with_database(database)),
         }
     }
 

@@ -25,6 +25,8 @@ pub struct Client<H: Host = SimHost> {
     database: u32,
     /// The user for each connection. Its name is also its password.
     user: Option<String>,
+    /// The testbed's user, which comes before that.
+    login: Option<String>,
     stream: Option<H::Stream>,
     /// Counts the connections so far.
     connections_opened: u64,
@@ -53,6 +55,7 @@ impl<H: Host> Client<H> {
             timeout,
             database: 0,
             user: None,
+            login: None,
             stream: None,
             connections_opened: 0,
             input,
@@ -185,6 +188,9 @@ impl<H: Host> Client<H> {
         let stream = self.host.connect(&self.nodes[self.current], None).await;
         self.stream = Some(stream.map_err(|error| error.to_string())?);
         self.connections_opened += 1;
+        if let Some(user) = self.login.clone() {
+            self.prepare(&[b"AUTH", user.as_bytes(), user.as_bytes()]).await?;
+        }
         if let Some(user) = self.user.clone() {
             self.prepare(&[b"READY"]).await?;
             self.prepare(&[b"AUTH", user.as_bytes(), user.as_bytes()]).await?;
@@ -239,6 +245,11 @@ impl<H: Host> Client<H> {
 }
 
 impl<H: TestbedHost> Client<H> {
+    /// Like [`Client::new`], but each connection logs in as [`Testbed::login`].
+    pub fn logged_in(host: &H, nodes: Vec<Address>, timeout: Nanos) -> Client<H> {
+        Client { login: host.world().login(), ..Client::new(host, nodes, timeout) }
+    }
+
     /// The name of the current node.
     pub fn current_node(&self) -> String {
         let host = &self.nodes[self.current].host;

@@ -159,7 +159,7 @@ impl<H: TestbedHost> ClusterClient<H> {
 
     fn client_for(&mut self, node: NodeNumber) -> &mut Client<H> {
         self.nodes.client_or_create(node, |address| {
-            Client::new(&self.host, vec![address.clone()], self.timeout).with_database(self.database)
+            Client::logged_in(&self.host, vec![address.clone()], self.timeout).with_database(self.database)
         })
     }
 

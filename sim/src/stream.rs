@@ -88,7 +88,8 @@ impl AsyncRead for SimStream {
         context: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        self.world.state().read(self.id, self.side, buffer, context)
+        let mut state = self.world.state();
+        if state.is_frozen(self.id) { Poll::Pending } else { state.read(self.id, self.side, buffer, context) }
     }
 }
 

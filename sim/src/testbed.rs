@@ -19,7 +19,7 @@ use crate::link::LinkChange;
 use crate::machine::{MachineId, Program};
 use crate::world::World;
 
-/// The port of every server.
+/// The default port of a server.
 const SERVER_PORT: u16 = 6379;
 
 /// A handle to a testbed; a clone is a handle to the same one.
@@ -82,6 +82,11 @@ pub trait Testbed: Clone + 'static {
     /// The address of the server on the machine with this name, as its peers know it.
     fn address_of(&self, name: &str) -> Address {
         Address { host: name.to_owned(), port: SERVER_PORT }
+    }
+
+    /// The ACL user of the testbed's clients, if the servers ask for one. Its name is also its password.
+    fn login(&self) -> Option<String> {
+        None
     }
 
     /// The IP address of the machine with this name.
@@ -217,6 +222,15 @@ macro_rules! own {
 
 impl Testbed for World {
     type Host = SimHost;
+
+    fn address_of(&self, name: &str) -> Address {
+        let port = self.state().access.ports.get(name).copied();
+        Address { host: name.to_owned(), port: port.unwrap_or(SERVER_PORT) }
+    }
+
+    fn login(&self) -> Option<String> {
+        self.state().access.login.clone()
+    }
 
     fn sleep_until(&self, deadline: Mono) -> impl Future<Output = ()> + 'static {
         World::sleep_until(self, deadline)

@@ -3,6 +3,9 @@
 //!
 //! [`run`] creates a world on a new thread, so thread-local state cannot carry over from one run to the next.
 
+mod frozen;
+mod setup;
+
 use std::cell::{RefCell, RefMut};
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -18,7 +21,7 @@ use squall_clock::{Mono, Nanos};
 
 use crate::clock::{Sleep, round_up};
 use crate::cluster_bus::BusState;
-use crate::connection::Connections;
+use crate::connection::{ConnectionId, Connections};
 use crate::event_queue::{Event, EventQueue};
 use crate::link::LinkSettings;
 use crate::machine::{Machine, MachineId};
@@ -84,6 +87,9 @@ pub(crate) struct WorldState {
     /// For each pair of machines: a second, and the number of connection attempts in it.
     pub(crate) connects: BTreeMap<(MachineId, Option<MachineId>), (u64, u32)>,
     pub(crate) bus: BusState,
+    pub(crate) access: setup::ServerAccess,
+    /// In a frozen world: the first connection that still works.
+    frozen_before: Option<ConnectionId>,
     progress: Option<Arc<AtomicU64>>,
     watcher: Option<Watcher>,
 }
@@ -182,6 +188,8 @@ impl World {
             timers_due: (0, 0),
             connects: BTreeMap::new(),
             bus: BusState::default(),
+            access: setup::ServerAccess::default(),
+            frozen_before: None,
             progress: options.progress,
             watcher: None,
         })))
@@ -202,6 +210,7 @@ impl World {
         while let Some(event) = self.next_event_time(now) {
             match event {
                 Event::Wake(waker) => waker.wake(),
+                Event::Call(_) if self.state().frozen_before.is_some() => {}
                 Event::Call(act) => act(self),
                 Event::Segment(id, side) => self.state().segment_arrives(id, side),
                 Event::Retransmit(id, side) => self.state().retransmit(id, side),

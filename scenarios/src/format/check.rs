@@ -11,9 +11,9 @@ use squall_sim::is_role;
 use squall_sim::{PROXY_PORT, WorkloadKind};
 use toml::Spanned;
 
-use crate::format::file::{Compatible, NodeSpec, Order, Scenario, Setting, Zone};
+use crate::format::file::{Compatible, NodeSpec, Order, Scenario, Zone};
 use crate::format::names::Intervals;
-use crate::format::programs::PROGRAM;
+use crate::format::programs::{ENDPOINT_NAMES, PROGRAM};
 use crate::format::scenario_error::{ScenarioError, closest_name, line_number};
 use crate::measures::{MEASURES, current_name, measure_by_name};
 use crate::nodes::roles::{GROUP, Role};
@@ -93,9 +93,9 @@ impl Scenario {
             text.push_str("cluster-enabled yes\n");
         }
         if let Some(primary) = &node.replica_of {
-            text.push_str(&format!("replicaof {primary} 6379\n"));
+            text.push_str(&format!("replicaof {primary} {}\n", self.port_of(primary)));
         }
-        text
+        text + &self.access_config(node)
     }
 
     /// What follows for a cluster that runs itself from `[cluster]` and `[[zone]]`. The file's own lines come later.
@@ -105,7 +105,8 @@ impl Scenario {
         };
         let zone =
             self.zones.iter().map(|zone| zone.get_ref()).find(|zone| zone.machines.contains(&node.name));
-        let seeds: Vec<String> = (1..=spec.primaries).map(|number| format!("a{number}:6379")).collect();
+        let seeds: Vec<String> =
+            (1..=spec.primaries).map(|number| self.peer_address(&format!("a{number}"))).collect();
         format!(
             "cluster-seeds {}\ncluster-expect {}\ncluster-replicas {}\ncluster-groups {}\navailability-zone '{}'\n",
             seeds.join(" "),
@@ -155,6 +156,21 @@ impl Checker<'_> {
                 return Err(self.field_error(spec.span(), message));
             }
         }
+        let endpoints = self.scenario.endpoint.iter().flat_map(|_| ENDPOINT_NAMES.map(str::to_owned));
+        for (alias, machine) in &self.scenario.hosts {
+            let known: Vec<String> =
+                self.scenario.machine_names().into_iter().chain(endpoints.clone()).collect();
+            self.check_name(self.find_text(alias), machine, &known, "machine")?;
+            let is_name =
+                alias.chars().all(|letter| letter.is_ascii_alphanumeric() || "-_.".contains(letter));
+            if !is_name || alias.is_empty() || alias == "localhost" || known.contains(alias) {
+                return Err(self.error_at(
+                    self.find_text("hosts"),
+                    format!("`{alias}` is not a free host name"),
+                    None,
+                ));
+            }
+        }
         if self.scenario.endpoint.is_some()
             && (self.scenario.cluster.is_some() || !self.scenario.sites.is_empty())
         {
@@ -178,8 +194,8 @@ impl Checker<'_> {
 
     fn check_nodes(&self) -> Result<(), ScenarioError> {
         let names = self.scenario.machine_names();
-        if self.scenario.nodes.is_empty() {
-            return Err(self.error_at(0..0, "a scenario needs at least one [[node]]".to_owned(), None));
+        if let Some((word, message)) = self.scenario.lack_of_nodes() {
+            return Err(self.error_at(self.find_text(word), message, None));
         }
         let mut seen = BTreeSet::new();
         if let Some(twice) = names.iter().find(|name| !seen.insert(*name)) {
@@ -197,15 +213,6 @@ impl Checker<'_> {
                 return Err(self.field_error(node.span(), message));
             }
             self.check_config(node.span(), spec)?;
-            let password = spec.config.get("requirepass").or(self.scenario.server.get("requirepass"));
-            let password = password.filter(|_| !self.scenario.recovery.without.contains(&spec.name));
-            if password.is_some_and(
-                |password| !matches!(password, Setting::Text(text) if ["", "\"\""].contains(&&**text)),
-            ) {
-                let message = "the testbed's own clients have no password, so requirepass locks them out. Give a program \
-                               an ACL user instead: user = \"app on >secret ~* &* +@all\"";
-                return Err(self.error_at(self.find_text("requirepass"), message.to_owned(), None));
-            }
         }
         self.scenario.links.check().map_err(|message| self.field_error(self.find_text("links"), message))
     }
@@ -311,6 +318,10 @@ impl Checker<'_> {
     }
 
     fn check_times(&self) -> Result<(), ScenarioError> {
+        if self.scenario.date.is_some() && self.scenario.date_micros().is_none() {
+            let message = "date is written as \"2027-03-14\" or \"2027-03-14T01:59:30\", from 1971 to 2200";
+            return Err(self.field_error(0..self.text.len(), message.to_owned()));
+        }
         let lasting = self.scenario.fault_phase.duration.0;
         if lasting.0 == 0 || lasting.as_secs() > FAULT_SECONDS_MAX {
             let message =

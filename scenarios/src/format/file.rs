@@ -8,9 +8,7 @@ use std::collections::BTreeMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, Serialize};
 use squall_clock::Nanos;
-use squall_sim::{
-    Fault, FaultPlan, FaultStep, LinkChange, LinkSettings, RandomPlanOptions, Size, Span, Workload,
-};
+use squall_sim::{Fault, FaultStep, LinkChange, LinkSettings, Size, Span, Workload};
 use toml::Spanned;
 
 use crate::format::programs::{EndpointSpec, PROGRAM, ProgramSpec};
@@ -37,6 +35,9 @@ pub struct Scenario {
     pub about: String,
     /// The seed of a run without `--seed`. Default: 1.
     pub seed: Option<u64>,
+    /// When the run begins, in UTC: `"2027-03-14"` or `"2027-03-14T01:59:30"`. Default: 1 January 2026, or the time at
+    /// which the newest certificate of your project became valid.
+    pub date: Option<String>,
     /// Whose timing and behaviour the servers and sentinels have. Default: `squall`.
     pub compatible: Option<Compatible>,
     /// Makes the nodes a group, which elects its primary and loses no acknowledged write; in a cluster, each shard.
@@ -82,6 +83,10 @@ pub struct Scenario {
     #[serde(default, rename = "program", skip_serializing_if = "Vec::is_empty")]
     #[schemars(with = "Vec<ProgramSpec>")]
     pub programs: Vec<Spanned<ProgramSpec>>,
+    /// Further host names for programs, each with its machine: `"cache.example.com" = "a"`. The machine may also be
+    /// `primary.endpoint` or `replicas.endpoint`.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub hosts: BTreeMap<String, String>,
     /// Gives programs an address that follows the primary, as a managed service has, in `REDIS_URL`, and one for the
     /// replicas in `REDIS_READER_URL`.
     pub endpoint: Option<EndpointSpec>,
@@ -397,7 +402,7 @@ impl Scenario {
             if spec.groups && spec.formed != ClusterFormation::ByItself && number < members.len() {
                 let of_shard = members.iter().skip(number % usize::from(spec.primaries));
                 let of_shard =
-                    of_shard.step_by(usize::from(spec.primaries)).map(|name| format!("{name}:6379"));
+                    of_shard.step_by(usize::from(spec.primaries)).map(|name| self.peer_address(name));
                 let list = of_shard.collect::<Vec<_>>().join(" ");
                 config.insert("group-members".to_owned(), Setting::Text(list));
             }
@@ -428,14 +433,6 @@ impl Scenario {
         self.fault_phase.duration = Span(Nanos(last) + Nanos::from_secs(5));
     }
 
-    /// All faults of a run, including the random ones of this seed.
-    pub fn fault_plan(&self, seed: u64) -> FaultPlan {
-        let mut steps: Vec<FaultStep> = self.faults.iter().map(|step| step.get_ref().clone()).collect();
-        steps.extend(self.random_plan(seed).steps);
-        steps.iter_mut().for_each(|step| step.fault.expand(|name| self.zone(name).map(<[String]>::to_vec)));
-        FaultPlan { steps }
-    }
-
     /// Whether a zone or a fault names the user's program.
     pub(crate) fn names_program(&self) -> bool {
         let in_zone = self.zones.iter().flat_map(|zone| &zone.get_ref().machines).any(|name| name == PROGRAM);
@@ -443,7 +440,8 @@ impl Scenario {
             let (left, right) = step.get_ref().fault.sides();
             left.contains(&PROGRAM) || right.contains(&PROGRAM)
         };
-        in_zone || self.faults.iter().any(is_hit)
+        let is_drawn = self.random_faults.iter().flat_map(|random| &random.nodes).any(|name| name == PROGRAM);
+        in_zone || is_drawn || self.faults.iter().any(is_hit)
     }
 
     /// Whether the scenario expects something of this measure.
@@ -455,13 +453,6 @@ impl Scenario {
     pub fn zone(&self, name: &str) -> Option<&[String]> {
         let zone = self.zones.iter().map(Spanned::get_ref).find(|zone| zone.name == name);
         zone.map(|zone| zone.machines.as_slice())
-    }
-
-    /// The random faults of this seed.
-    pub fn random_plan(&self, seed: u64) -> FaultPlan {
-        let Some(RandomFaults { steps, nodes }) = &self.random_faults else { return FaultPlan::default() };
-        let within = self.fault_phase.duration;
-        FaultPlan::random(seed, &RandomPlanOptions { nodes: nodes.clone(), within, steps: *steps })
     }
 }
 

@@ -1,7 +1,10 @@
 //! Scenario files: their format, how they are read, checked and written, and their variants.
 
+pub(crate) mod access;
 pub(crate) mod check;
 pub(crate) mod compatible;
+pub(crate) mod date;
+pub(crate) mod fault_targets;
 pub mod file;
 pub mod format_reference;
 pub(crate) mod names;

@@ -57,7 +57,7 @@ impl Scenario {
     pub(crate) fn form_group(&mut self) {
         self.nodes.sort_by_key(|node| node.get_ref().replica_of.is_some());
         let members: Vec<String> =
-            self.nodes.iter().map(|node| format!("{}:6379", node.get_ref().name)).collect();
+            self.nodes.iter().map(|node| self.peer_address(&node.get_ref().name)).collect();
         self.server.insert("group-members".to_owned(), Setting::Text(members.join(" ")));
         self.nodes.iter_mut().for_each(|node| node.get_mut().replica_of = None);
         let sentinels = std::mem::take(&mut self.sentinels);
@@ -97,7 +97,13 @@ impl Scenario {
             .flat_map(|(number, step)| {
                 let mut first = step.get_ref().clone();
                 first.fault.expand(|name| names.matches(name, true));
-                let one_each = names.one_each(first.fault.machine(), |name| first.fault.of_machine(name));
+                let machines = first.fault.machine().and_then(|name| {
+                    names
+                        .in_place_of_one(name)
+                        .or_else(|| self.zone(name).filter(|zone| !zone.is_empty()).map(<[String]>::to_vec))
+                });
+                let one_each =
+                    machines.and_then(|all| all.iter().map(|name| first.fault.of_machine(name)).collect());
                 in_turn(
                     first.at,
                     every(&intervals.fault, number),
@@ -112,7 +118,9 @@ impl Scenario {
             .flat_map(|(number, step)| {
                 let mut first = step.get_ref().clone();
                 let node = first.order.node_mut().cloned();
-                let one_each = names.one_each(node.as_deref(), |name| first.order.of_node(name));
+                let machines = node.and_then(|name| names.in_place_of_one(&name));
+                let one_each =
+                    machines.and_then(|all| all.iter().map(|name| first.order.of_node(name)).collect());
                 in_turn(
                     first.at,
                     every(&intervals.operator, number),
@@ -190,13 +198,10 @@ impl Names {
         (!found.is_empty()).then_some(found)
     }
 
-    /// One copy for each machine, if `name` is a short form. Here `*` stands for every node.
-    fn one_each<T>(&self, name: Option<&str>, copy: impl Fn(&str) -> Option<T>) -> Option<Vec<T>> {
-        let machines = match name? {
-            "*" => self.nodes.clone(),
-            name => self.matches(name, false)?,
-        };
-        machines.iter().map(|name| copy(name)).collect()
+    /// The machines of a short form where one machine stands. Nodes come first, so `*` is every node if there is any.
+    fn in_place_of_one(&self, name: &str) -> Option<Vec<String>> {
+        let pattern = if name == "*" { "**" } else { name };
+        self.matches(pattern, false).or_else(|| self.matches(pattern, true))
     }
 }
 

@@ -8,6 +8,8 @@ use squall_sim::Span;
 
 /// The name of a program that has no other. Zones and faults may use it even if the file has no `[[program]]`.
 pub const PROGRAM: &str = "program";
+/// The host names of `[endpoint]`: for the primary, and for the replicas.
+pub(crate) const ENDPOINT_NAMES: [&str; 2] = ["primary.endpoint", "replicas.endpoint"];
 /// The `binary` that stands for Squall's own code.
 pub const OWN_SERVER: &str = "squall";
 
@@ -28,12 +30,37 @@ pub struct ProgramSpec {
     /// Additional environment variables.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub env: BTreeMap<String, String>,
-    /// It is a service, such as a worker: the run does not wait for it, and stops it at the end.
+    /// It is a service, such as a worker: the run stops it at the end, and fails if it ends by itself.
     #[serde(default)]
     pub background: bool,
+    /// A service that ends is started again after a second, as by a supervisor. It fails only if it keeps ending after
+    /// the faults.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub restart: bool,
+    /// It starts when these programs are ready. Without `ready`, a service is ready at once, and another program, such as
+    /// a migration, when it has ended well.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub after: Vec<String>,
+    /// When it counts as ready. The faults wait for that. It fails if this takes longer than `within` of `[recovery]`,
+    /// at the start or after the faults.
+    pub ready: Option<Readiness>,
+    /// If `squall` runs as root, the program runs as this user. PostgreSQL needs that.
+    pub user: Option<String>,
     /// In the simulator, a thread that computes this long without a system call ends the run as stuck.
     #[serde(default = "stuck_after")]
     pub stuck_after: Span,
+}
+
+/// When a program is ready, such as `{ port = 8000 }`. All given conditions have to hold.
+#[derive(Clone, PartialEq, Debug, Default, JsonSchema, Deserialize, Serialize)]
+#[serde(deny_unknown_fields, expecting = "a table with port, output or run")]
+pub struct Readiness {
+    /// It listens at this TCP port.
+    pub port: Option<u16>,
+    /// It has printed a line that contains this text.
+    pub output: Option<String>,
+    /// This command has succeeded on its machine. It is tried twice a second.
+    pub run: Option<String>,
 }
 
 /// One address that follows the primary, and one for its replicas.
@@ -46,12 +73,13 @@ pub struct EndpointSpec {
     pub closes_connections: bool,
 }
 
-/// What `--exec`, `--exec-in` and `--server` add to a scenario.
+/// What `--exec`, `--exec-in`, `--server` and `--random-faults` add to a scenario.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct Additions {
     /// Each command, with its zone.
     pub programs: Vec<(Option<String>, String)>,
     pub binaries: Vec<String>,
+    pub invents_faults: bool,
 }
 
 fn default_name() -> String {
@@ -76,6 +104,10 @@ impl ProgramSpec {
             zone,
             env: BTreeMap::new(),
             background: false,
+            restart: false,
+            after: Vec::new(),
+            ready: None,
+            user: None,
             stuck_after: stuck_after(),
         }
     }
@@ -92,6 +124,7 @@ impl Additions {
         let servers = self.binaries.iter().map(|binary| format!(" --server {}", shell_word(binary)));
         servers
             .chain(self.programs.iter().map(|(zone, command)| exec_option(zone.as_deref(), command)))
+            .chain(self.invents_faults.then(|| " --random-faults".to_owned()))
             .collect()
     }
 }
@@ -111,5 +144,5 @@ fn quoted(text: &str) -> String {
 /// The text in quotes, if a shell would need them.
 pub(crate) fn shell_word(text: &str) -> String {
     let is_plain = text.chars().all(|letter| letter.is_alphanumeric() || "-_./#+".contains(letter));
-    if is_plain { text.to_owned() } else { quoted(text) }
+    if is_plain && !text.is_empty() { text.to_owned() } else { quoted(text) }
 }

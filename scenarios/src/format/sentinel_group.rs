@@ -27,6 +27,8 @@ pub struct SentinelGroup {
     pub monitor: Option<String>,
     /// How many have to agree that the primary is down. Default: a majority.
     pub quorum: Option<u32>,
+    /// Their port in the simulator. Default: 6379.
+    pub port: Option<u16>,
     /// A real server for them, in place of those of `binaries`.
     pub binary: Option<String>,
     /// Settings as in sentinel.conf. Default: `down-after-milliseconds = 5000`, `failover-timeout = 60000`.
@@ -42,6 +44,7 @@ impl Default for SentinelGroup {
             watch: None,
             monitor: None,
             quorum: None,
+            port: None,
             binary: None,
             config: BTreeMap::new(),
         }
@@ -67,8 +70,9 @@ impl SentinelGroup {
         let defaults = defaults.map(|(name, value)| (name.to_owned(), Setting::Number(value)));
         let settings = BTreeMap::from(defaults).into_iter().chain(self.config.clone());
         for (name, setting) in settings.collect::<BTreeMap<String, Setting>>() {
-            for line in setting.config_lines(&format!("{name} {group}")) {
-                let _ = writeln!(text, "sentinel {line}");
+            let directive = if name == "requirepass" { name } else { format!("sentinel {name} {group}") };
+            for line in setting.config_lines(&directive) {
+                let _ = writeln!(text, "{line}");
             }
         }
         text

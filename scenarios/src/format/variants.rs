@@ -7,6 +7,8 @@ use crate::format::scenario_error::{ScenarioError, closest_name, line_number};
 
 /// The name of the file without any change, unless an empty variant gives it one.
 const BASE: &str = "base";
+/// What an entry of each section is called if the file does not say.
+const DEFAULT_NAMES: [(&str, &str); 3] = [("program", "program"), ("sentinel", "s"), ("clients", "c")];
 /// Values that have several forms, whose fields do not mix.
 const REPLACED_WHOLE: &[&str] = &["latency"];
 
@@ -114,7 +116,10 @@ pub(crate) fn chosen_entry(entries: &[Value], list: &str, step: &str) -> Result<
         Ok(number) if (1..=entries.len()).contains(&number) => Ok(Some(number - 1)),
         Ok(number) => Err(format!("there is no {list} {number}; the file has {}", entries.len())),
         Err(_) => {
-            Ok(entries.iter().position(|entry| entry.get("name").and_then(Value::as_str) == Some(step)))
+            let default = DEFAULT_NAMES.iter().find(|(section, _)| *section == list).map(|(_, name)| *name);
+            let named =
+                |name| entries.iter().position(|entry| entry.get("name").and_then(Value::as_str) == name);
+            Ok(named(Some(step)).or_else(|| named(None).filter(|_| default == Some(step))))
         }
     }
 }

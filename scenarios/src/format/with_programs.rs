@@ -3,7 +3,7 @@
 use toml::Spanned;
 
 use crate::format::file::{Scenario, Zone};
-use crate::format::programs::{Additions, OWN_SERVER, PROGRAM, ProgramSpec};
+use crate::format::programs::{Additions, OWN_SERVER, PROGRAM, ProgramSpec, Readiness};
 
 const PROGRAMS_MAX: u32 = 100;
 
@@ -55,17 +55,72 @@ impl Scenario {
                 format!("count is {}; a program has 1 to {PROGRAMS_MAX} copies", spec.count)
             }
             _ if !spec.env.keys().all(is_variable) => "env has a name that no variable can have".to_owned(),
+            _ if spec.restart && !spec.background => {
+                "restart is for a service, with background = true".to_owned()
+            }
+            _ if spec.ready == Some(Readiness::default()) => {
+                "ready needs a port, an output or a run".to_owned()
+            }
             _ if spec.stuck_after.0.as_secs() == 0 => "stuck_after is at least a second".to_owned(),
             ProgramSpec { zone: Some(zone), .. } if self.zone(zone).is_none() => {
                 let known: Vec<&str> = self.zones.iter().map(|zone| zone.get_ref().name.as_str()).collect();
                 let known = if known.is_empty() { "no [[zone]]".to_owned() } else { known.join(", ") };
                 format!("zone `{zone}` does not exist; the scenario has {known}")
             }
-            _ => return None,
+            _ => return self.start_order_fault(spec),
         })
     }
 
-    /// `--exec` replaces the command of the program that is called `program`, if there is one.
+    fn start_order_fault(&self, spec: &ProgramSpec) -> Option<String> {
+        let (mut earlier, mut next): (Vec<&String>, usize) = (spec.after.iter().collect(), 0);
+        while let Some(&name) = earlier.get(next) {
+            next += 1;
+            if *name == spec.name {
+                return Some(format!("after makes `{name}` wait for itself"));
+            }
+            let Some(other) = self.programs.iter().map(Spanned::get_ref).find(|other| other.name == *name)
+            else {
+                // Nodes are ready before any program starts.
+                if spec.after.contains(name) && !self.nodes.iter().any(|node| node.get_ref().name == *name) {
+                    return Some(format!("after names `{name}`, which is no [[program]]"));
+                }
+                continue;
+            };
+            let unseen: Vec<&String> = other.after.iter().filter(|name| !earlier.contains(name)).collect();
+            earlier.extend(unseen);
+        }
+        None
+    }
+
+    /// Whether the machine runs a job that others wait for, such as a migration. It ends before the faults.
+    pub(crate) fn is_setup(&self, machine: &str) -> bool {
+        let is_awaited = |name| self.programs.iter().any(|other| other.get_ref().after.contains(name));
+        self.program_machines().any(|(name, spec)| {
+            name == machine && !spec.background && spec.ready.is_none() && is_awaited(&spec.name)
+        })
+    }
+
+    /// In a scenario without nodes: a word of the file that needs one, and the message.
+    pub(crate) fn lack_of_nodes(&self) -> Option<(&'static str, String)> {
+        if !self.nodes.is_empty() {
+            return None;
+        }
+        if self.programs.is_empty() {
+            return Some(("", "a scenario needs at least one [[node]] or [[program]]".to_owned()));
+        }
+        let parts = [
+            ("sentinel", !self.sentinels.is_empty()),
+            ("clients", !self.clients.is_empty()),
+            ("endpoint", self.endpoint.is_some()),
+            ("binaries", !self.binaries.is_empty()),
+            ("recovery", self.expects("recovery")),
+        ];
+        let (word, _) = parts.into_iter().find(|(_, is_used)| *is_used)?;
+        Some((word, format!("`{word}` needs at least one [[node]]")))
+    }
+
+    /// `--exec` replaces the command of the program that is called `program`, if there is one. Otherwise its program
+    /// starts after the services that have `ready` or `after`.
     pub(crate) fn add(&mut self, additions: &Additions) {
         for (zone, command) in &additions.programs {
             let same = self.programs.iter_mut().map(Spanned::get_mut).find(|spec| spec.name == PROGRAM);
@@ -77,7 +132,16 @@ impl Scenario {
                 None => PROGRAM.to_owned(),
                 Some(zone) => format!("{PROGRAM}{}-{zone}", self.programs.len() + 1),
             };
-            self.programs.push(Spanned::new(0..0, ProgramSpec::new(&name, command, zone.clone())));
+            let services = self
+                .programs
+                .iter()
+                .map(Spanned::get_ref)
+                .filter(|spec| spec.background && (spec.ready.is_some() || !spec.after.is_empty()));
+            let after = services.map(|spec| spec.name.clone()).collect();
+            self.programs.push(Spanned::new(
+                0..0,
+                ProgramSpec { after, ..ProgramSpec::new(&name, command, zone.clone()) },
+            ));
         }
         if !additions.binaries.is_empty() {
             self.binaries.clone_from(&additions.binaries);

@@ -9,6 +9,7 @@ mod correlated;
 pub mod group_swarm;
 mod lasting;
 pub mod managed_swarm;
+pub(crate) mod own_setup;
 pub mod proxy_swarm;
 pub mod sentinel_swarm;
 pub mod site_swarm;

@@ -4,6 +4,7 @@
 mod program;
 pub(crate) mod project;
 mod server;
+mod supervision;
 mod wiretap;
 
 use std::cell::RefCell;
@@ -15,13 +16,14 @@ use std::rc::Rc;
 use std::task::{Poll, Waker};
 
 use squall_clock::Nanos;
-use squall_guest::{Command, Halt, HaltKind, Surroundings, Tracer, TracerOptions, Watchdog};
+use squall_guest::{Command, Halt, HaltKind, MachineFiles, Surroundings, Tracer, TracerOptions, Watchdog};
 use squall_net::Host;
-use squall_sim::{Fault, MachineId, SimHost, World, is_role};
+use squall_sim::{MachineId, SimHost, World};
 
 use crate::format::file::Scenario;
 use crate::nodes::binary::ServerProgram;
 use crate::run::run_record::GuestRecord;
+use crate::tls::TlsPorts;
 
 /// Programs seed their random numbers with the time and their process ID. Sentinels that start in the same microsecond
 /// would split every vote.
@@ -46,6 +48,7 @@ struct Shared {
     inherited: BTreeMap<String, String>,
     binaries: BTreeMap<String, ServerProgram>,
     tracer: Tracer,
+    tls: TlsPorts,
     record: RefCell<GuestRecord>,
     /// Waits for a halt.
     waker: RefCell<Option<Waker>>,
@@ -64,15 +67,10 @@ impl GuestSetup {
         if !servers.is_empty() && !scenario.sites.is_empty() {
             return Err(cannot_run("only Squall's own server has [[site]]".to_owned()));
         }
-        for step in scenario.fault_plan(seed).steps {
-            if let Fault::Disk { node, .. } | Fault::FlipBit { node, .. } = &step.fault
-                && (servers.contains_key(node)
-                    || is_role(node) && !servers.is_empty()
-                    || scenario.program_machines().any(|(machine, _)| machine == *node))
-            {
-                let fault = &step.fault;
-                return Err(cannot_run(format!("the files of a real program take no disk faults ({fault})")));
-            }
+        if let Some(reason) =
+            scenario.fault_plan(seed).steps.iter().find_map(|step| scenario.misapplied(&step.fault))
+        {
+            return Err(cannot_run(reason));
         }
         let folder =
             std::env::current_dir().map_err(|error| cannot_run(format!("the current folder: {error}")))?;
@@ -106,6 +104,7 @@ impl Guests {
             binaries,
             tracer,
             record,
+            tls: TlsPorts::default(),
             waker: RefCell::default(),
         })))
     }
@@ -117,6 +116,14 @@ impl Guests {
             if self.0.record.borrow().halt.is_some() { Poll::Ready(()) } else { Poll::Pending }
         })
         .await;
+    }
+
+    pub(crate) fn tls(&self) -> TlsPorts {
+        self.0.tls.clone()
+    }
+
+    pub(crate) fn files(&self, id: MachineId) -> Option<MachineFiles> {
+        self.0.tracer.files(&self.0.world, id)
     }
 
     pub(crate) fn record(&self) -> GuestRecord {

@@ -11,20 +11,22 @@ use squall_net::{Address, Endpoint as ListenAt, Host, Listener};
 use squall_sim::{ConnectionId, MachineId, MachineStatus, Process, SimHost, Testbed, World};
 
 use super::Guests;
+use super::supervision::Supervision;
 use super::wiretap::{Peer, Wiretap};
-use crate::format::programs::ProgramSpec;
+use crate::format::access::DEFAULT_PORT;
+use crate::format::programs::{ENDPOINT_NAMES, ProgramSpec};
 use crate::nodes::roles::RoleDirectory;
 use crate::programs::endpoint::{Endpoint, Purpose};
 use crate::programs::sentinel::Sentinel;
-use crate::programs::{Services, environment};
+use crate::programs::{Services, environment, url};
+use crate::run::processes::restart_after_exit;
 use crate::run::program::{Guest, OUTPUT_MARK, ProgramEnd, ProgramRun};
 
 /// The names and addresses of `[endpoint]`. No machine has such an address.
 const ENDPOINTS: [(Purpose, &str, Ipv4Addr); 2] = [
-    (Purpose::Writes, "primary.endpoint", Ipv4Addr::new(10, 255, 255, 1)),
-    (Purpose::Reads, "replicas.endpoint", Ipv4Addr::new(10, 255, 255, 2)),
+    (Purpose::Writes, ENDPOINT_NAMES[0], Ipv4Addr::new(10, 255, 255, 1)),
+    (Purpose::Reads, ENDPOINT_NAMES[1], Ipv4Addr::new(10, 255, 255, 2)),
 ];
-const SERVER_PORT: u16 = 6379;
 const SENTINEL_MACHINE: &str = "sentinel.endpoint";
 /// A report keeps the last lines of a program, and a page the first.
 const LINES_KEPT: usize = 5_000;
@@ -40,6 +42,7 @@ struct State {
     endpoint: Option<Endpoint>,
     roles: RoleDirectory,
     wiretap: Wiretap,
+    supervision: Supervision,
     output: RefCell<VecDeque<(Mono, String)>>,
     lines: Cell<usize>,
     has_dialed_localhost: Cell<bool>,
@@ -56,12 +59,15 @@ impl Guests {
     ) -> Vec<Rc<dyn Guest>> {
         let (world, scenario) = (&self.0.world, &self.0.scenario);
         let endpoint = scenario.endpoint.map(|spec| Endpoint::new(spec, &scenario.first_primary().name));
-        let addresses = ENDPOINTS.map(|(_, name, _)| Address { host: name.to_owned(), port: SERVER_PORT });
+        let address = |name: &str| Address {
+            host: name.to_owned(),
+            port: scenario.port_of(&scenario.first_primary().name),
+        };
         let services = Services {
             sentinel: sentinel
                 .filter(|_| !scenario.programs.is_empty())
                 .map(|sentinel| serve(world, sentinel)),
-            endpoint: endpoint.as_ref().map(|_| addresses),
+            endpoint: endpoint.as_ref().map(|_| ENDPOINT_NAMES.map(address)),
         };
         let program = |(name, spec): (String, &ProgramSpec)| {
             Rc::new(SimulatedProgram(Rc::new(State {
@@ -72,6 +78,7 @@ impl Guests {
                 endpoint: endpoint.clone(),
                 roles: roles.clone(),
                 wiretap: Wiretap::new(world),
+                supervision: Supervision::default(),
                 output: RefCell::default(),
                 lines: Cell::new(0),
                 has_dialed_localhost: Cell::new(false),
@@ -88,7 +95,7 @@ fn serve(world: &World, sentinel: Sentinel<World>) -> Address {
     let program = move |host: SimHost| {
         let sentinel = sentinel.clone();
         Box::pin(async move {
-            let here = ListenAt::Tcp(Address { host: "*".to_owned(), port: SERVER_PORT });
+            let here = ListenAt::Tcp(Address { host: "*".to_owned(), port: DEFAULT_PORT });
             let mut listener = host.listen(&here, 511).await.expect("the machine is its own");
             while let Ok(stream) = listener.accept().await {
                 host.spawn(sentinel.clone().converse(host.clone(), stream));
@@ -115,9 +122,10 @@ impl SimulatedProgram {
         }
         let State { guests, spec, services, .. } = &*self.0;
         let mut variables = guests.0.inherited.clone();
+        variables.extend(self.tls_url().map(|url| ("REDIS_TLS_URL".to_owned(), url)));
         variables.extend(environment(self.world(), &guests.0.scenario, services, (&self.name(), spec)));
         let command = Command {
-            arguments: ["/bin/sh", "-c", &spec.run].map(str::to_owned).to_vec(),
+            arguments: self.0.supervision.start(spec),
             environment: variables.into_iter().collect(),
             has_own_folder: false,
             files: Vec::new(),
@@ -125,7 +133,50 @@ impl SimulatedProgram {
         };
         self.0.wiretap.started();
         let who = format!("the program `{}`", spec.run);
-        self.set_end(ProgramEnd::of(guests.run(&host, &who, &command, Rc::new(self.clone())).await));
+        let status = guests.run(&host, &who, &command, Rc::new(self.clone())).await;
+        if spec.restart {
+            self.0.supervision.last_exit.set(Some(self.world().now()));
+            restart_after_exit(&host);
+        } else {
+            self.set_end(ProgramEnd::of(status, spec.background));
+        }
+    }
+
+    fn tls_url(&self) -> Option<String> {
+        let scenario = &self.0.guests.0.scenario;
+        let primary = &scenario.nodes.first().map(|_| scenario.first_primary())?.name;
+        let host = if self.0.endpoint.is_some() { ENDPOINT_NAMES[0] } else { primary };
+        Some(url(scenario, &Address { host: host.to_owned(), port: scenario.tls_port(primary)? }, true))
+    }
+
+    fn unmet_readiness(&self) -> Option<String> {
+        self.0.supervision.unmet(&self.0.spec, self.world(), self.0.machine)
+    }
+
+    /// Why it is not in working order, unless a fault holds it down.
+    fn ailment(&self) -> Option<String> {
+        if !self.0.supervision.is_stable(self.world().now()) {
+            return Some("keeps ending, and being restarted".to_owned());
+        }
+        let is_running = self.world().status(self.0.machine) == MachineStatus::Running;
+        self.unmet_readiness().filter(|_| is_running).map(|unmet| format!("is not ready ({unmet})"))
+    }
+
+    fn hint(&self) -> Option<&'static str> {
+        let is_about_dates = |line: &str| {
+            ["not yet valid", "NotYetValid", "NotValidYet", "certificate has expired"]
+                .iter()
+                .any(|text| line.contains(text))
+        };
+        if self.0.has_dialed_localhost.get() {
+            Some("it tried localhost:6379, where nothing listens; REDIS_URL names the server")
+        } else if self.0.output.borrow().iter().any(|(_, line)| is_about_dates(line)) {
+            Some(
+                "a certificate is not valid at the simulated date, by default 2026-01-01; `date` sets another",
+            )
+        } else {
+            self.0.supervision.last_exit.get().map(|_| "it ended by itself, and was restarted")
+        }
     }
 
     fn set_end(&self, end: ProgramEnd) {
@@ -164,8 +215,28 @@ impl Guest for SimulatedProgram {
         self.0.spec.background
     }
 
+    fn has_started(&self) -> bool {
+        self.0.begun.get().is_some()
+    }
+
+    fn is_ready(&self) -> bool {
+        match &*self.0.end.borrow() {
+            Some((_, end)) => *end == ProgramEnd::Passed,
+            None => {
+                self.has_started()
+                    && (self.is_background() || self.0.spec.ready.is_some())
+                    && self.unmet_readiness().is_none()
+            }
+        }
+    }
+
+    fn is_recovering(&self) -> bool {
+        self.is_background() && !self.has_ended() && self.ailment().is_some()
+    }
+
+    /// A service with `ready` has shown in that way that it is at work.
     fn has_sent(&self) -> bool {
-        self.0.wiretap.has_sent()
+        self.0.wiretap.has_sent() || self.is_background() && self.0.spec.ready.is_some()
     }
 
     fn has_ended(&self) -> bool {
@@ -174,7 +245,7 @@ impl Guest for SimulatedProgram {
 
     fn stop(&self) {
         self.set_end(match self.world().status(self.0.machine) {
-            _ if self.is_background() => ProgramEnd::Passed,
+            _ if self.is_background() => self.ailment().map_or(ProgramEnd::Passed, ProgramEnd::Failed),
             MachineStatus::Off | MachineStatus::Stopped => {
                 ProgramEnd::Failed("was killed for good, and never finished".to_owned())
             }
@@ -189,7 +260,7 @@ impl Guest for SimulatedProgram {
 
     fn result(&self) -> ProgramRun {
         let (ended, end) = self.0.end.borrow().clone().expect("it has been stopped");
-        let hint = "it tried localhost:6379, where nothing listens; REDIS_URL names the server";
+        let hint = self.hint();
         ProgramRun {
             machine: self.name(),
             zone: self.0.spec.zone.clone(),
@@ -200,7 +271,7 @@ impl Guest for SimulatedProgram {
             lasted: ended.since(self.0.begun.get().unwrap_or(ended)),
             output: self.0.output.take().into(),
             lines_omitted: self.0.lines.get().saturating_sub(LINES_KEPT),
-            hint: self.0.has_dialed_localhost.get().then_some(hint),
+            hint,
             ..self.0.wiretap.result()
         }
     }
@@ -208,6 +279,7 @@ impl Guest for SimulatedProgram {
 
 impl Surroundings for SimulatedProgram {
     fn output(&self, line: &str) {
+        let Some(line) = self.0.supervision.read(&self.0.spec, line) else { return };
         let mut output = self.0.output.borrow_mut();
         if self.0.lines.replace(self.0.lines.get() + 1) < LINES_KEPT {
             self.world().annotate(&self.name(), format_args!("{OUTPUT_MARK}{line}"));
@@ -220,12 +292,13 @@ impl Surroundings for SimulatedProgram {
 
     fn hosts(&self) -> Vec<(String, Ipv4Addr)> {
         let endpoints = ENDPOINTS.iter().filter(|_| self.0.endpoint.is_some());
-        self.0
-            .guests
-            .hosts()
-            .into_iter()
-            .chain(endpoints.map(|(_, name, ip)| ((*name).to_owned(), *ip)))
-            .collect()
+        let (mut hosts, scenario) = (self.0.guests.hosts(), &self.0.guests.0.scenario);
+        hosts.extend(endpoints.map(|(_, name, ip)| ((*name).to_owned(), *ip)));
+        for (alias, machine) in &scenario.hosts {
+            let found = hosts.iter().find(|(name, _)| name == machine);
+            hosts.extend(found.map(|(_, ip)| (alias.clone(), *ip)));
+        }
+        hosts
     }
 
     fn forbids_other_names(&self) -> bool {
@@ -244,13 +317,14 @@ impl Surroundings for SimulatedProgram {
         reached: SocketAddrV4,
         id: Option<ConnectionId>,
     ) -> Option<Box<dyn Tap>> {
-        let is_default = dialed.ip().is_loopback() && dialed.port() == SERVER_PORT;
+        let is_default = dialed.ip().is_loopback() && dialed.port() == DEFAULT_PORT;
         self.0.has_dialed_localhost.update(|before| before || is_default && id.is_none());
         let peer = self.peer_at(reached)?;
         if let (Some(id), Some((endpoint, purpose))) = (id, self.purpose_of(dialed)) {
             endpoint.connected(id, purpose, peer.machine.clone());
         }
-        self.0.wiretap.connected(peer, id)
+        let tap = self.0.wiretap.connected(peer, id)?;
+        Some(self.0.guests.0.tls.decrypting(tap, id?, (self.0.guests.machine_at(reached)?, reached.port())))
     }
 
     fn accepted(&self, from: SocketAddrV4) -> Option<Box<dyn Tap>> {

@@ -76,7 +76,9 @@ impl Guests {
         Some(Rc::new(move |host: SimHost| {
             let (world, primary) = (host.world(), guests.0.scenario.watched_primary(&group));
             let address = Address { host: world.ip_of(&primary), port: world.address_of(&primary).port };
-            let text = group.file_text(world.address_of(&host.name()).port, &address) + "protected-mode no\n";
+            let text = group.file_text(world.address_of(&host.name()).port, &address)
+                + "protected-mode no\n"
+                + &guests.0.scenario.sentinel_access_config(&group);
             let disk = Some(world.disk_replacements(host.machine()));
             let file = (written_to.replace(disk) != disk).then_some(("sentinel.conf", text.into_bytes()));
             let command =

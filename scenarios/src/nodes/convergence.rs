@@ -34,7 +34,7 @@ pub(crate) fn disagreement(scenario: &Scenario, states: &[(String, NodeState)]) 
     match scenario.cluster {
         None if !scenario.sites.is_empty() => disagreement_of_sites(scenario, &states),
         None if scenario.has_independent_primaries() => disagreement_of_replica_sets(scenario, &states),
-        None if agree_on_primary(&states) => None,
+        None if scenario.nodes.is_empty() || agree_on_primary(&states) => None,
         None => Some("not all follow one primary".to_owned()),
         Some(_) if scenario.fault_phase.permanent && !scenario.recovery.without.is_empty() => {
             let states: Vec<_> = states.iter().map(|state| without_departed(state, &states)).collect();

@@ -5,17 +5,17 @@ use std::cell::RefCell;
 use std::rc::Rc;
 
 use squall_driver::{Node, RunningServer};
-use squall_sim::SimHost;
 use squall_sim::checkers::{DatasetSample, MemorySample};
 
 use crate::nodes::node_state::{ManagedState, NodeInspector, NodeState};
 use crate::nodes::site_state::SiteState;
 use crate::nodes::view_reader::ViewReader;
+use crate::tls::ServerHost;
 
 /// Inspects a simulated node in memory.
 #[derive(Clone)]
 pub(crate) struct DirectInspector {
-    running: RunningServer<SimHost>,
+    running: RunningServer<ServerHost>,
     clustered: bool,
     views: Rc<RefCell<ViewReader>>,
     stuck_log: Option<StuckLog>,
@@ -29,7 +29,7 @@ struct StuckLog {
 }
 
 impl DirectInspector {
-    pub(crate) fn new(running: RunningServer<SimHost>, clustered: bool) -> DirectInspector {
+    pub(crate) fn new(running: RunningServer<ServerHost>, clustered: bool) -> DirectInspector {
         DirectInspector { running, clustered, views: Rc::default(), stuck_log: None }
     }
 

@@ -63,7 +63,7 @@ impl<H: TestbedHost> NodeClient<H> {
     pub(crate) fn local(host: &H, address: Address, clustered: bool, timeout: Nanos) -> NodeClient<H> {
         NodeClient {
             node: host.name(),
-            client: Client::new(host, vec![address], timeout),
+            client: Client::logged_in(host, vec![address], timeout),
             clustered,
             in_site: false,
             last_view: None,
@@ -136,6 +136,8 @@ impl<H: Host> NodeInspector for NodeClient<H> {
         for (name, value) in info_fields(&text) {
             let number = || value.parse().unwrap_or(0);
             match name {
+                // Redis subtracts an estimate, and the result can wrap around.
+                "used_memory_dataset" if i64::try_from(number()).is_err() => return None,
                 "used_memory_dataset" => sample.dataset = number(),
                 "maxmemory" => sample.dataset_max = number(),
                 "mem_total_replication_buffers" => sample.stream = number(),
@@ -193,7 +195,7 @@ pub async fn query_states(nodes: &mut [NodeClient<impl Host>]) -> Vec<(String, N
 }
 
 pub(crate) fn client<H: TestbedHost>(host: &H, node: &str, timeout: Nanos) -> Client<H> {
-    Client::new(host, vec![host.world().address_of(node)], timeout)
+    Client::logged_in(host, vec![host.world().address_of(node)], timeout)
 }
 
 /// Asks a node repeatedly until its view satisfies the condition.
@@ -232,7 +234,7 @@ pub(crate) async fn send_to_until_accepted<W: AsRef<str>>(
     commands: &[&[W]],
     deadline: Mono,
 ) -> bool {
-    let mut client = Client::new(host, vec![address], TIMEOUT);
+    let mut client = Client::logged_in(host, vec![address], TIMEOUT);
     let words = |command: &&[W]| translate_addresses(host.world(), command.iter().map(AsRef::as_ref));
     let commands: Vec<Vec<String>> = commands.iter().map(words).collect();
     let requests: Vec<Vec<&[u8]>> =

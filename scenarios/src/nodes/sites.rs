@@ -13,14 +13,12 @@ use crate::format::site_spec::SiteSpec;
 use crate::nodes::node_client::NodeClient;
 use crate::nodes::node_state::{NodeState, reply_text};
 
-fn addresses(site: &SiteSpec) -> Vec<String> {
-    site.nodes.iter().map(|node| format!("{node}:6379")).collect()
-}
-
 impl Scenario {
     /// Adds the nodes of each `[[site]]`, and their lines of redis.conf.
     pub(crate) fn form_sites(&mut self) {
         for site in &self.sites {
+            let addresses =
+                |site: &SiteSpec| site.nodes.iter().map(|node| self.peer_address(node)).collect::<Vec<_>>();
             let others = self.sites.iter().filter(|other| other.name != site.name);
             let peers: Vec<String> =
                 others.map(|other| format!("{}={}", other.name, addresses(other).join(","))).collect();

@@ -29,6 +29,41 @@ pub(crate) fn environment(
     services: &Services,
     (machine, spec): (&str, &ProgramSpec),
 ) -> BTreeMap<String, String> {
+    let own = [
+        ("SQUALL_FAULTS_SECONDS", scenario.fault_phase.duration.0.as_secs().to_string()),
+        ("SQUALL_MACHINE", machine.to_owned()),
+    ];
+    let own = own
+        .into_iter()
+        .chain(spec.zone.clone().map(|zone| ("SQUALL_ZONE", zone)))
+        .map(|(name, value)| (name.to_owned(), value));
+    own.chain(addresses_of_servers(world, scenario, services)).chain(spec.env.clone()).collect()
+}
+
+/// The URL of the default user, with its password.
+pub(crate) fn url(scenario: &Scenario, address: &Address, is_tls: bool) -> String {
+    let escape = |byte: u8| {
+        if byte.is_ascii_alphanumeric() || b"-._".contains(&byte) {
+            char::from(byte).to_string()
+        } else {
+            format!("%{byte:02X}")
+        }
+    };
+    let password = scenario.password(scenario.first_primary());
+    let login =
+        password.map(|password| format!("default:{}@", password.bytes().map(escape).collect::<String>()));
+    format!("{}://{}{address}", if is_tls { "rediss" } else { "redis" }, login.unwrap_or_default())
+}
+
+fn addresses_of_servers(
+    world: &impl Testbed,
+    scenario: &Scenario,
+    services: &Services,
+) -> Vec<(String, String)> {
+    if scenario.nodes.is_empty() {
+        return Vec::new();
+    }
+    let url = |address| url(scenario, address, scenario.prefers_tls(&scenario.first_primary().name));
     let list =
         |addresses: Vec<Address>| addresses.iter().map(Address::to_string).collect::<Vec<_>>().join(",");
     let nodes = scenario.nodes.iter().map(|node| &node.get_ref().name);
@@ -36,17 +71,14 @@ pub(crate) fn environment(
     let first = world.address_of(&scenario.first_primary().name);
     let primary = services.endpoint.as_ref().map_or(&first, |[primary, _]| primary);
     let mut variables = vec![
-        ("REDIS_URL", format!("redis://{primary}")),
+        ("REDIS_URL", url(primary)),
         ("REDIS_HOST", primary.host.clone()),
         ("REDIS_PORT", primary.port.to_string()),
         ("REDIS_NODES", all.clone()),
-        ("SQUALL_FAULTS_SECONDS", scenario.fault_phase.duration.0.as_secs().to_string()),
-        ("SQUALL_MACHINE", machine.to_owned()),
     ];
-    variables.extend(
-        services.endpoint.as_ref().map(|[_, readers]| ("REDIS_READER_URL", format!("redis://{readers}"))),
-    );
-    variables.extend(spec.zone.clone().map(|zone| ("SQUALL_ZONE", zone)));
+    variables.extend(services.endpoint.as_ref().map(|[_, readers]| ("REDIS_READER_URL", url(readers))));
+    variables
+        .extend(scenario.password(scenario.first_primary()).map(|password| ("REDIS_PASSWORD", password)));
     variables.extend(scenario.cluster.map(|_| ("REDIS_CLUSTER_NODES", all)));
     let groups = scenario.sentinels.iter().map(toml::Spanned::get_ref);
     let sentinels =
@@ -62,5 +94,5 @@ pub(crate) fn environment(
         (format!("SQUALL_NODE_{name}"), world.address_of(node).to_string())
     });
     let variables = variables.into_iter().map(|(name, value)| (name.to_owned(), value));
-    variables.chain(of_nodes).chain(spec.env.clone()).collect()
+    variables.chain(of_nodes).collect()
 }

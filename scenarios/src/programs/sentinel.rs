@@ -51,20 +51,22 @@ struct Session {
 }
 
 impl<W: Testbed> Sentinel<W> {
-    /// `None` for a scenario with sentinels or a cluster.
+    /// `None` for a scenario with sentinels, with a cluster, or without nodes.
     pub(crate) fn of(
         world: &W,
         scenario: &Scenario,
         orders: &Rc<RefCell<Vec<CompletedOrder>>>,
         roles: &RoleDirectory,
     ) -> Option<Self> {
-        (scenario.cluster.is_none() && scenario.sentinels.is_empty()).then(|| Sentinel {
-            world: world.clone(),
-            nodes: Rc::new(scenario.nodes.iter().map(|node| node.get_ref().name.clone()).collect()),
-            first_primary: scenario.first_primary().name.clone(),
-            orders: Rc::clone(orders),
-            roles: scenario.has_group().then(|| roles.clone()),
-        })
+        (!scenario.nodes.is_empty() && scenario.cluster.is_none() && scenario.sentinels.is_empty()).then(
+            || Sentinel {
+                world: world.clone(),
+                nodes: Rc::new(scenario.nodes.iter().map(|node| node.get_ref().name.clone()).collect()),
+                first_primary: scenario.first_primary().name.clone(),
+                orders: Rc::clone(orders),
+                roles: scenario.has_group().then(|| roles.clone()),
+            },
+        )
     }
 
     pub(crate) async fn converse(self, host: impl Host, mut stream: impl AsyncRead + AsyncWrite + Unpin) {

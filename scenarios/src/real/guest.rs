@@ -80,7 +80,7 @@ pub(super) struct RealGuest {
     environment: BTreeMap<String, String>,
     patience: Nanos,
     child: RefCell<Option<Child>>,
-    begun: Cell<Mono>,
+    begun: Cell<Option<Mono>>,
     end: RefCell<Option<(Mono, ProgramEnd)>>,
     commands: ProgramCommands,
 }
@@ -102,7 +102,7 @@ impl RealGuest {
             services: services.clone(),
             patience: scenario.recovery.within.0,
             child: RefCell::default(),
-            begun: Cell::new(world.now()),
+            begun: Cell::new(None),
             end: RefCell::default(),
             commands,
             world: world.clone(),
@@ -125,7 +125,7 @@ impl RealGuest {
 
 impl Guest for RealGuest {
     fn start(&self) {
-        self.begun.set(self.world.now());
+        self.begun.set(Some(self.world.now()));
         self.services.endpoint.iter().for_each(|(endpoint, roles)| endpoint.follow(&self.world, roles));
         if self.program.serves {
             eprintln!(
@@ -151,6 +151,17 @@ impl Guest for RealGuest {
         self.program.spec.background
     }
 
+    fn has_started(&self) -> bool {
+        self.begun.get().is_some()
+    }
+
+    fn is_ready(&self) -> bool {
+        match self.has_ended() {
+            true => matches!(*self.end.borrow(), Some((_, ProgramEnd::Passed))),
+            false => self.has_started() && self.is_background(),
+        }
+    }
+
     fn has_sent(&self) -> bool {
         !self.commands.borrow().is_empty()
     }
@@ -159,7 +170,7 @@ impl Guest for RealGuest {
         if let Some(child) = &mut *self.child.borrow_mut()
             && let Ok(Some(status)) = child.try_wait()
         {
-            self.set_end(ProgramEnd::of(status));
+            self.set_end(ProgramEnd::of(status, self.is_background()));
         }
         self.end.borrow().is_some()
     }
@@ -193,7 +204,7 @@ impl Guest for RealGuest {
             hint: None,
             end,
             ended: at,
-            lasted: at.since(self.begun.get()),
+            lasted: at.since(self.begun.get().unwrap_or(at)),
             commands: self.commands.borrow().clone(),
         }
     }

@@ -109,6 +109,7 @@ pub fn play_real(name: &str, scenario: &Scenario, options: RealOptions<'_>) -> R
             processes: &processes,
             root: directory.path(),
             links: &scenario.links,
+            login: scenario.login(),
             servers: server_names(scenario),
             progress: options.progress,
         };
@@ -210,15 +211,16 @@ fn server(scenario: &Scenario, spec: &NodeSpec, samples: &Samples) -> Program<Re
 
 /// The program of a sentinel's machine: the server program in its other role. A restart finds the file that it wrote.
 fn sentinel(scenario: &Scenario, group: &SentinelGroup) -> Program<RealMachine> {
-    let compatible = scenario.compatible.unwrap_or_default();
+    let more = scenario.compatible.unwrap_or_default().sentinel_config(group.group())
+        + &scenario.sentinel_access_config(group);
     let (primary, group) = (scenario.watched_primary(group), group.clone());
     Rc::new(move |host: RealMachine| {
-        let (primary, group) = (primary.clone(), group.clone());
+        let (primary, group, more) = (primary.clone(), group.clone(), more.clone());
         Box::pin(async move {
             let (world, id) = (host.world().clone(), host.machine());
             let (address, directory) = (world.server_address(id), world.directory(id));
-            let text = server::sentinel_text(&group, &address, &world.address_of(&primary), &directory)
-                + &compatible.sentinel_config(group.group());
+            let text =
+                server::sentinel_text(&group, &address, &world.address_of(&primary), &directory) + &more;
             if let Err(error) = process::write_sentinel_file(&directory, &text) {
                 return world.record_failure(format!("{}: {error}", directory.display()));
             }

@@ -7,6 +7,7 @@ use std::path::Path;
 
 use squall_net::Address;
 
+use crate::format::access::DEFAULT_PORT;
 use crate::format::file::{NodeSpec, Scenario};
 use crate::format::sentinel_group::SentinelGroup;
 use crate::run::bootstrap::BUS_PORT_OFFSET;
@@ -45,7 +46,7 @@ pub(super) fn config_text(
     say("cluster-announce-ip", ip);
     say("cluster-announce-port", port);
     say("cluster-announce-bus-port", &(port + bus_offset));
-    if *bus_offset != BUS_PORT_OFFSET {
+    if *bus_offset != BUS_PORT_OFFSET || scenario.port_of(&spec.name) != DEFAULT_PORT {
         say("cluster-port", &(behind + bus_offset));
     }
     if let Some(Address { host, port }) = primary {

@@ -29,6 +29,24 @@ pub(super) fn unsupported_faults(scenario: &Scenario, seed: u64) -> Vec<Unsuppor
         reason: "all servers are the one of --server",
         instead: "`squall run`, which can mix them",
     }));
+    let mut programs = scenario.programs.iter().map(toml::Spanned::get_ref);
+    let needs_machines = programs.any(|spec| spec.ready.is_some() || spec.restart || spec.user.is_some());
+    let simulated = [
+        (scenario.nodes.is_empty(), "a scenario without nodes", "only connections to nodes pass the proxies"),
+        (
+            needs_machines || !scenario.hosts.is_empty(),
+            "ready, restart, user and [hosts]",
+            "programs have no machines of their own",
+        ),
+        (
+            scenario.nodes.iter().any(|node| scenario.prefers_tls(&node.get_ref().name)),
+            "TLS",
+            "tls-port is not led through the proxies",
+        ),
+    ];
+    for (_, asked, reason) in simulated.into_iter().filter(|(is_used, ..)| *is_used) {
+        found.push(UnsupportedFault { asked: asked.to_owned(), reason, instead: "`squall run`" });
+    }
     let mut works = scenario.clients.iter().map(|group| group.get_ref().work.kind);
     found.extend(works.find(|kind| *kind == WorkloadKind::CompareAndSwap).map(|_| UnsupportedFault {
         asked: "compare-and-swap".to_owned(),

@@ -38,6 +38,7 @@ use crate::programs::command_log::ConnectionLog;
 pub struct RealWorld(Rc<Shared>);
 
 struct Shared {
+    login: Option<&'static str>,
     host: RealHost,
     seed: u64,
     addresses: Addresses,
@@ -90,6 +91,7 @@ pub struct RealWorldOptions<'a> {
     pub processes: &'a Processes,
     pub root: &'a Path,
     pub links: &'a LinkSettings,
+    pub login: Option<&'static str>,
     pub servers: Vec<String>,
     pub progress: Option<Arc<AtomicU64>>,
 }
@@ -97,7 +99,8 @@ pub struct RealWorldOptions<'a> {
 impl RealWorld {
     /// Fails if the computer has only one loopback address.
     pub fn new(host: &RealHost, options: RealWorldOptions<'_>) -> io::Result<RealWorld> {
-        let RealWorldOptions { seed, server, processes, root, links, servers, progress, addresses } = options;
+        let RealWorldOptions { seed, server, processes, root, links, servers, progress, addresses, login } =
+            options;
         let first_ip =
             addresses.first.map_or(Ipv4Addr::new(127, 1 + draw(host) as u8 % 254, 0, 1), |first| first.0);
         network::check_loopback(first_ip)?;
@@ -113,6 +116,7 @@ impl RealWorld {
             failure: None,
         };
         Ok(RealWorld(Rc::new(Shared {
+            login,
             host: host.clone(),
             addresses,
             first_ip,
@@ -374,6 +378,10 @@ impl State {
 
 impl Testbed for RealWorld {
     type Host = RealMachine;
+
+    fn login(&self) -> Option<String> {
+        self.0.login.map(str::to_owned)
+    }
 
     fn seed(&self) -> u64 {
         self.0.seed

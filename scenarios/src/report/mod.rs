@@ -301,7 +301,7 @@ fn missed_faults(scenario: &Scenario, seed: u64, record: &RunRecord) -> Vec<Stri
     let orders = scenario.operator.iter().map(|step| (step.get_ref().at.0, step.get_ref().at.0));
     let Some((begin, end)) = faults.chain(orders).min() else { return Vec::new() };
     let missed = |program: &ProgramRun| program.missed_fault(record.begin + begin, record.begin + end);
-    record.programs.iter().filter_map(missed).collect()
+    record.programs.iter().filter(|program| !scenario.is_setup(&program.machine)).filter_map(missed).collect()
 }
 
 /// Violations of what must hold in every run.

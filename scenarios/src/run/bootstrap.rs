@@ -6,6 +6,7 @@ use squall_sim::checkers::ClusterView;
 use squall_sim::random::seeded_rng;
 use squall_sim::{Testbed, TestbedHost, World};
 
+use crate::format::access::ACL_FILE;
 use crate::format::file::{ClusterFormation, ClusterSpec, NodeSpec, Scenario};
 use crate::nodes::node_client::{await_view, send_until_accepted};
 use crate::nodes::roles::{RoleDirectory, slots_of_shard};
@@ -37,7 +38,7 @@ pub(crate) fn install_files(world: &World, scenario: &Scenario, node: &NodeSpec,
     }
 }
 
-/// The files that a node finds at its first start: its part of a cluster, and its first dataset.
+/// The files that a node finds at its first start: its part of a cluster, its users and its first dataset.
 pub(crate) fn first_files(
     world: &impl Testbed,
     scenario: &Scenario,
@@ -49,7 +50,8 @@ pub(crate) fn first_files(
     let nodes_conf = nodes_conf.map(|text| ("nodes.conf", text.into_bytes()));
     let is_founder = scenario.server.contains_key("group-members");
     let snapshot = (node.keys > 0).then(|| ("dump.rdb", snapshot_with(node.keys, is_founder)));
-    nodes_conf.into_iter().chain(snapshot).collect()
+    let users = scenario.acl_file(node).map(|content| (ACL_FILE, content));
+    nodes_conf.into_iter().chain(snapshot).chain(users).collect()
 }
 
 /// An RDB file with `keys` strings in database 0, in a version that every server reads:
@@ -205,7 +207,7 @@ async fn meet_all(host: &impl TestbedHost, names: &[String], deadline: Mono) -> 
     for name in &names[1..] {
         let (port, bus_port) = (host.world().address_of(name).port, host.world().bus_port_of(name));
         let mut order = words(&["CLUSTER", "MEET", &host.world().ip_of(name), &port.to_string()]);
-        order.extend((bus_port - port != BUS_PORT_OFFSET).then(|| bus_port.to_string()));
+        order.extend((bus_port.wrapping_sub(port) != BUS_PORT_OFFSET).then(|| bus_port.to_string()));
         if !send_until_accepted(host, &names[0], &[&order], deadline).await {
             return false;
         }

@@ -1,6 +1,8 @@
 //! Runs a scenario in any testbed: starts its machines, plays its orders, and records what happens.
 
 pub mod bootstrap;
+pub mod breakpoint;
+pub mod inspection;
 pub mod operator;
 pub mod play;
 pub(crate) mod processes;
@@ -12,5 +14,6 @@ pub mod runner;
 pub mod seeds;
 pub(crate) mod sentinel_process;
 mod site_review;
+mod start_order;
 pub(crate) mod trace_clock;
 pub mod worker_pool;

@@ -3,6 +3,8 @@
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
+use squall_driver::tls_settings;
+use squall_guest::{Halt, HaltKind};
 use squall_sim::{Run, RunFailure, TraceSink, World, WorldOptions, run};
 
 use crate::format::file::Scenario;
@@ -13,10 +15,12 @@ use crate::nodes::sampler::Samples;
 use crate::report::html_report::page_data;
 use crate::report::inputs::fingerprints;
 use crate::report::{Detail, Report};
+use crate::run::breakpoint::Breakpoint;
 use crate::run::replay::{KeptTrace, ReplayCheck};
 use crate::run::run_record::{GuestRecord, RunRecord};
 use crate::run::runner::Runner;
 use crate::run::trace_clock::with_scenario_clock;
+use crate::tls::check_settings;
 
 #[derive(Default)]
 pub struct RunOptions {
@@ -29,6 +33,8 @@ pub struct RunOptions {
     /// Only with [`Detail::Full`], the run writes a trace.
     pub detail: Detail,
     pub replay_check: ReplayCheck,
+    /// Ends the run early, and opens its machines to the user. The record is then empty.
+    pub breakpoint: Option<Breakpoint>,
 }
 
 impl RunOptions {
@@ -66,7 +72,7 @@ pub fn play(name: &str, scenario: &Scenario, mut options: RunOptions) -> Result<
 
 /// Runs `scenario` in a simulated world, without judging it. The trace has the world's clock.
 pub fn record(scenario: &Scenario, options: RunOptions) -> Result<Run<RunRecord>, RunFailure> {
-    let RunOptions { seed, trace, html_report, progress, detail, .. } = options;
+    let RunOptions { seed, trace, html_report, progress, detail, breakpoint, .. } = options;
     let untraced = trace.is_none() && detail != Detail::Full;
     let world =
         WorldOptions { links: scenario.links.clone(), trace, untraced, timeline: html_report, progress };
@@ -74,7 +80,9 @@ pub fn record(scenario: &Scenario, options: RunOptions) -> Result<Run<RunRecord>
     let times_recovery = detail != Detail::Verdict || scenario.expects("recovery");
     let times_lag = detail != Detail::Verdict || LAG_MEASURES.iter().any(|name| scenario.expects(name));
     let times_lag = times_lag && scenario.real_servers().is_empty();
-    let setup = scenario.has_guests().then(|| GuestSetup::find(scenario, seed, html_report));
+    let refusal = refusal(scenario).map(|text| Err(Halt { kind: HaltKind::CannotRun, text }));
+    let setup =
+        refusal.or_else(|| scenario.has_guests().then(|| GuestSetup::find(scenario, seed, html_report)));
     run(seed, world, async move |world: World| {
         let guests = match setup.map(|setup| Guests::new(&world, &script, setup?)).transpose() {
             Ok(guests) => guests,
@@ -87,10 +95,29 @@ pub fn record(scenario: &Scenario, options: RunOptions) -> Result<Run<RunRecord>
         };
         let mut samples = Samples::new(&script.observe);
         samples.offsets = times_lag.then(OffsetLog::default);
-        let mut runner = Runner::with_guests(world.clone(), &script, &samples, guests);
+        let mut runner = Runner::with_guests(world.clone(), &script, &samples, guests.clone());
         runner.times_recovery = times_recovery;
+        if let Some(breakpoint) = breakpoint {
+            breakpoint.interrupt(runner.run(), &world, &script, guests.as_ref()).await;
+            return RunRecord::default();
+        }
         let mut record = runner.run().await;
         super::site_review::review(&world, &script, &mut record);
         record
+    })
+}
+
+/// Why the nodes cannot run in the simulator as they are configured.
+fn refusal(scenario: &Scenario) -> Option<String> {
+    let real = scenario.real_servers();
+    let nodes = scenario.nodes.iter().map(toml::Spanned::get_ref);
+    let mut with_tls = nodes.filter(|node| {
+        scenario.tls_port(&node.name).is_some() && !real.iter().any(|(name, _)| *name == node.name)
+    });
+    scenario.lockout().or_else(|| {
+        with_tls.find_map(|node| {
+            let error = check_settings(tls_settings(&scenario.parsed_config(node))).err()?;
+            Some(format!("TLS of `{}` cannot be set up: {error}", node.name))
+        })
     })
 }

@@ -6,9 +6,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use squall_clock::Nanos;
-use squall_driver::{
-    CONFIG_READER, LogLevel, LogLine, Probes, ProcessInfo, RunningServer, ServerOptions, start,
-};
+use squall_driver::{LogLevel, LogLine, Probes, ProcessInfo, RunningServer, ServerOptions, start};
 use squall_net::Host;
 use squall_sim::{History, MachineId, MachineStatus, Process, Program, SimHost, Testbed, WorkloadClient};
 
@@ -16,6 +14,7 @@ use crate::format::file::{NodeSpec, Scenario, Setting};
 use crate::nodes::direct_inspector::DirectInspector;
 use crate::nodes::roles::Registration;
 use crate::nodes::sampler::{Samples, sample_periodically};
+use crate::tls::{ServerHost, TlsPorts};
 
 /// Counts the running clients, and tells them to stop.
 #[derive(Clone, Default)]
@@ -36,7 +35,7 @@ impl ReachedProbes {
 
 /// A server process. Its probes are saved when it ends for any reason.
 struct ServerProcess {
-    running: RunningServer<SimHost>,
+    running: RunningServer<ServerHost>,
     probes: ReachedProbes,
     _registration: Registration,
 }
@@ -158,13 +157,14 @@ pub(crate) fn server_program(
     spec: &NodeSpec,
     samples: &Samples,
     reached: &ReachedProbes,
+    tls: TlsPorts,
 ) -> Program {
-    let text = scenario.config_text(spec);
-    let config = CONFIG_READER.text(&spec.name, text.as_bytes()).expect("the scenario has been checked");
+    let config = scenario.parsed_config(spec);
     let (samples, reached, has_cluster_sites) =
         (samples.clone(), reached.clone(), scenario.has_cluster_sites());
     Rc::new(move |host: SimHost| {
         let (config, samples, reached) = (config.clone(), samples.clone(), reached.clone());
+        let with_tls = ServerHost::new(&host, &tls);
         Box::pin(async move {
             let (world, name) = (host.world().clone(), host.name());
             let log = move |line: LogLine<'_>| match line.level {
@@ -176,7 +176,7 @@ pub(crate) fn server_program(
             };
             let boot_id = host.world().boot_id(host.machine());
             let environment = ProcessInfo { process_id: 1, boot_id, ..ProcessInfo::default() };
-            let running = start(host.clone(), ServerOptions { config, environment, log: Box::new(log) });
+            let running = start(with_tls, ServerOptions { config, environment, log: Box::new(log) });
             let offsets = samples.offsets.as_ref().map(|offsets| offsets.observer(&host));
             let parts = samples.shards.observer(host.name());
             running.observe(move |server, now| {

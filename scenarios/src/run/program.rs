@@ -27,6 +27,16 @@ pub(crate) trait Guest {
     /// Whether it has sent its first command.
     fn has_sent(&self) -> bool;
     fn has_ended(&self) -> bool;
+
+    fn has_started(&self) -> bool;
+
+    /// Whether the programs that come after it may start.
+    fn is_ready(&self) -> bool;
+
+    /// Whether it is a service that is not ready again after a fault, or has just been restarted.
+    fn is_recovering(&self) -> bool {
+        false
+    }
     /// Ends the program if it still runs.
     fn stop(&self);
     /// How long it may run after the faults have ended; `None` for as long as it likes.
@@ -84,8 +94,11 @@ pub struct ProgramCommand {
 }
 
 impl ProgramEnd {
-    pub(crate) fn of(status: ExitStatus) -> ProgramEnd {
+    pub(crate) fn of(status: ExitStatus, is_service: bool) -> ProgramEnd {
         match (status.code(), status.signal()) {
+            (Some(0), _) if is_service => {
+                ProgramEnd::Failed("is a service, but ended by itself with status 0".to_owned())
+            }
             (Some(0), _) => ProgramEnd::Passed,
             (Some(code), _) => ProgramEnd::Failed(format!("ended with status {code}")),
             (None, signal) => ProgramEnd::Failed(format!("was ended by signal {}", signal.unwrap_or(0))),
@@ -197,7 +210,7 @@ impl ProgramRun {
 impl fmt::Display for ProgramRun {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let end = match &self.end {
-            ProgramEnd::Passed if self.is_background => "ran in the background, and ended",
+            ProgramEnd::Passed if self.is_background => "ran in the background, and was stopped",
             ProgramEnd::Passed => "ended well",
             ProgramEnd::Failed(reason) => reason,
         };

@@ -130,11 +130,13 @@ impl<'a, H: TestbedHost> SlotMove<'a, H> {
             if keys.is_empty() {
                 return true;
             }
+            let login = self.mover.host.world().login();
             let mut request: Vec<&[u8]> =
                 vec![b"MIGRATE", ip.as_bytes(), port.as_bytes(), b"", b"0", MIGRATE_TIMEOUT_MS.as_bytes()];
             if again {
                 request.push(b"REPLACE");
             }
+            request.extend(login.iter().flat_map(|user| [b"AUTH2", user.as_bytes(), user.as_bytes()]));
             request.push(b"KEYS");
             for key in &keys {
                 let Value::Bulk(key) = key else { return false };

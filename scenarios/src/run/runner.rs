@@ -1,7 +1,7 @@
 //! Runs a scenario in any testbed, in phases: the nodes get in sync; clients work during faults and orders; all
 //! faults end and the nodes must agree again; the clients stop; the final state is read.
 
-use std::cell::{Cell, RefCell};
+use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::pin::pin;
@@ -36,6 +36,7 @@ use crate::run::processes::{ClientPool, NodeStarter, ReachedProbes, server_progr
 use crate::run::program::Guest;
 use crate::run::run_record::RunRecord;
 use crate::run::sentinel_process::{sentinel_disagreement, sentinel_program};
+use crate::run::start_order::start_in_order;
 use crate::run::trace_clock::BEGINNING;
 
 /// The nodes must be in sync within this time after their start.
@@ -73,7 +74,7 @@ pub struct Runner<W: Testbed> {
     pub(crate) times_recovery: bool,
     /// Programs of the user's beside the clients.
     pub(crate) guests: Vec<Rc<dyn Guest>>,
-    have_guests_started: Cell<bool>,
+
     /// The real programs and servers of a simulated world.
     traced: Option<Guests>,
     /// Why the nodes did not agree at the last check.
@@ -93,22 +94,25 @@ impl Runner<World> {
         samples: &Samples,
         traced: Option<Guests>,
     ) -> Runner<World> {
+        set_access(&world, scenario);
         let reached = ReachedProbes::default();
+        let tls = |traced: &Option<Guests>| traced.as_ref().map(Guests::tls).unwrap_or_default();
         let theirs = (world.clone(), scenario.clone(), samples.clone(), reached.clone(), traced.clone());
         let program = move |spec: &NodeSpec| {
             let (world, scenario, samples, reached, traced) = &theirs;
             traced.as_ref().and_then(|traced| traced.node_program(spec, samples)).unwrap_or_else(|| {
                 install_files(world, scenario, spec, &samples.roles);
-                server_program(scenario, spec, samples, reached)
+                server_program(scenario, spec, samples, reached, tls(traced))
             })
         };
         let runner = Runner::prepare(world, scenario, samples, &reached, program);
         runner.start_sentinels(|group, name| {
             let real = traced.as_ref().and_then(|traced| traced.sentinel_program(group, name));
-            real.unwrap_or_else(|| sentinel_program(scenario, group, name))
+            real.unwrap_or_else(|| sentinel_program(scenario, group, name, tls(&traced)))
         });
         let sentinel = || Sentinel::of(&runner.world, scenario, &runner.orders, &samples.roles);
         let guests = traced.iter().flat_map(|traced| traced.programs(&samples.roles, sentinel())).collect();
+        scenario.date_micros().into_iter().for_each(|date| runner.world.set_date(date));
         Runner { guests, traced, ..runner }
     }
 }
@@ -158,7 +162,7 @@ impl<W: Testbed> Runner<W> {
             orders: Rc::default(),
             times_recovery: true,
             guests: Vec::new(),
-            have_guests_started: Cell::new(false),
+
             traced: None,
             disagreement: Rc::default(),
             world,
@@ -216,7 +220,7 @@ impl<W: Testbed> Runner<W> {
             record.initial_members = first.into_values().map(|view| view.myself.clone()).collect();
         }
         record.injected_faults.sort_by_key(|fault| fault.from);
-        for guest in self.guests.iter().filter(|_| self.have_guests_started.get()) {
+        for guest in self.guests.iter().filter(|guest| guest.has_started()) {
             guest.stop();
             record.programs.push(guest.result());
         }
@@ -255,7 +259,7 @@ impl<W: Testbed> Runner<W> {
             let reason = self.disagreement.borrow_mut().take().unwrap_or_default();
             return Err(format!("the nodes were not in sync after {} s: {reason}", SYNC_TIMEOUT.as_secs()));
         }
-        self.start_guests().await;
+        self.start_guests().await.inspect_err(|_| record.stopped = self.world.now())?;
         record.begin = self.world.now();
         let views = self.samples.roles.views();
         // Nodes that are not expected to agree at the start belong to no cluster, or to another one.
@@ -312,12 +316,11 @@ impl<W: Testbed> Runner<W> {
 
     /// Starts the user's programs, and waits for the first command of each. A program may take long to start, and would
     /// miss the faults.
-    async fn start_guests(&self) {
-        self.have_guests_started.set(true);
-        self.guests.iter().for_each(|guest| guest.start());
+    async fn start_guests(&self) -> Result<(), String> {
+        start_in_order(&self.world, &self.scenario, &self.guests).await?;
         let deadline = if self.scenario.fault_phase.from_start { Mono(0) } else { self.deadline_of_guests() };
         // A service may never speak to a node.
-        let has_foreground = self.foreground().next().is_some();
+        let has_foreground = self.foreground().any(|guest| !guest.has_ended());
         let awaited = || self.guests.iter().filter(|guest| !(has_foreground && guest.is_background()));
         while awaited().any(|guest| !guest.has_sent() && !guest.has_ended()) && self.world.now() < deadline {
             self.world.sleep(FIRST_COMMAND_POLL_INTERVAL).await;
@@ -328,6 +331,7 @@ impl<W: Testbed> Runner<W> {
             let drawn = seeded_rng(self.world.seed(), "jitter of the faults", 0).next_u64();
             self.world.sleep(Nanos(drawn % most.0.max(1))).await;
         }
+        Ok(())
     }
 
     fn foreground(&self) -> impl Iterator<Item = &Rc<dyn Guest>> {
@@ -393,7 +397,8 @@ impl<W: Testbed> Runner<W> {
 
     async fn await_guests(&self) {
         let deadline = self.deadline_of_guests();
-        while !self.have_guests_ended() && self.world.now() < deadline {
+        let is_busy = || !self.have_guests_ended() || self.guests.iter().any(|guest| guest.is_recovering());
+        while is_busy() && self.world.now() < deadline {
             self.world.sleep(POLL_INTERVAL).await;
         }
     }
@@ -556,6 +561,18 @@ fn clients_of_observer<H: TestbedHost>(host: &H, scenario: &Scenario) -> Vec<Nod
     let (mut nodes, wanted) = (NodeClient::for_all(host, scenario, READ_TIMEOUT), nodes_to_agree(scenario));
     nodes.retain(|node| wanted.contains(&node.node));
     nodes
+}
+
+/// Tells the testbed's clients how to reach the servers.
+fn set_access(world: &World, scenario: &Scenario) {
+    world.set_login(scenario.login());
+    for node in scenario.nodes.iter().map(toml::Spanned::get_ref) {
+        world.set_server_port(&node.name, scenario.port_of(&node.name));
+    }
+    for group in scenario.sentinels.iter().map(toml::Spanned::get_ref) {
+        let Some(port) = group.port else { continue };
+        group.machine_names().for_each(|name| world.set_server_port(&name, port));
+    }
 }
 
 /// Applies the scenario's link settings between zones.

@@ -15,6 +15,7 @@ use crate::format::file::Scenario;
 use crate::format::sentinel_group::SentinelGroup;
 use crate::nodes::node_client::client;
 use crate::nodes::node_state::NodeState;
+use crate::tls::{ServerHost, TlsPorts};
 
 const FILE: &str = "sentinel.conf";
 /// How long a sentinel may take to say what it knows.
@@ -32,19 +33,25 @@ impl Scenario {
 }
 
 /// The program of a sentinel's machine. It reads the file that it has written before, if there is one.
-pub(crate) fn sentinel_program(scenario: &Scenario, group: &SentinelGroup, name: &str) -> Program {
+pub(crate) fn sentinel_program(
+    scenario: &Scenario,
+    group: &SentinelGroup,
+    name: &str,
+    tls: TlsPorts,
+) -> Program {
     let primary = scenario.watched_primary(group);
-    let compatible = scenario.compatible.unwrap_or_default().sentinel_config(group.group());
+    let more = scenario.compatible.unwrap_or_default().sentinel_config(group.group())
+        + &scenario.sentinel_access_config(group);
     let (group, name) = (group.clone(), name.to_owned());
     Rc::new(move |host: SimHost| {
         let world = host.world();
         let address = Address { host: world.ip_of(&primary), port: world.address_of(&primary).port };
-        let first = group.file_text(world.address_of(&name).port, &address) + &compatible;
-        Box::pin(run(host, first)) as Process
+        let first = group.file_text(world.address_of(&name).port, &address) + &more;
+        Box::pin(run(host, first, tls.clone())) as Process
     })
 }
 
-async fn run(host: SimHost, first: String) {
+async fn run(host: SimHost, first: String, tls: TlsPorts) {
     let (world, name) = (host.world().clone(), host.name());
     let text = match read_sentinel_file(&host, FILE).await {
         Ok(text) => text.unwrap_or_else(|| first.into_bytes()),
@@ -66,7 +73,8 @@ async fn run(host: SimHost, first: String) {
         run_script: no_scripts(),
         log: Box::new(log),
     };
-    let running = start_sentinel(host.clone(), options).expect("the file has no users");
+    let running =
+        start_sentinel(ServerHost::new(&host, &tls), options).expect("the only user is the testbed's");
     running.exited().await;
 }
 

@@ -288,13 +288,6 @@ fn a_connect_timeout_works_on_a_cut_path_from_the_start() {
 }
 
 #[test]
-fn a_password_that_locks_out_the_testbed_is_refused() {
-    let folder = project("[server]\nrequirepass = \"secret\"");
-    let run = squall(&folder, &["run", "scenario.toml"]);
-    assert!(run.status.code() == Some(2) && text(&run).contains("ACL user"), "{}", text(&run));
-}
-
-#[test]
 fn a_program_that_cannot_be_simulated_gets_a_verdict_and_an_exit_status_of_its_own() {
     if !has("python3 -V") {
         return;

@@ -30,6 +30,7 @@ fn probe(settings: LinkSettings, work: impl AsyncFnOnce(Probe)) {
     let directory = tempfile::tempdir().expect("a directory");
     let played = RealHost::run(directory.path(), async |host| {
         let options = RealWorldOptions {
+            login: None,
             seed: 1,
             server: &ServerProgram { path: "/nowhere".into(), name: "echo".to_owned(), is_squall: false },
             addresses: Default::default(),

@@ -292,6 +292,10 @@ impl DiskState {
         self.durable_names.insert(normalise(path), node);
     }
 
+    pub(crate) fn paths(&self) -> Vec<String> {
+        self.name_table.keys().cloned().collect()
+    }
+
     pub(crate) fn read_file(&self, path: &str) -> Option<Vec<u8>> {
         let Entry::File(inode) = self.name_table.get(&normalise(path))? else { return None };
         Some(inode.borrow().data.clone())

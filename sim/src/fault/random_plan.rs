@@ -22,9 +22,21 @@ pub struct RandomPlanOptions {
 impl FaultPlan {
     /// Generates a plan. It uses a generator of its own, so it does not affect a world with the same seed.
     pub fn random(seed: u64, options: &RandomPlanOptions) -> FaultPlan {
+        FaultPlan::random_where(seed, options, |_| true)
+    }
+
+    /// The same, but a fault that is not `wanted` is drawn again. If hardly any is, the plan has fewer steps.
+    pub fn random_where(
+        seed: u64,
+        options: &RandomPlanOptions,
+        wanted: impl Fn(&Fault) -> bool,
+    ) -> FaultPlan {
+        const DRAWS_MAX: usize = 1_000;
         assert!(!options.nodes.is_empty(), "a plan needs machines to befall");
         let mut rng = seeded_rng(seed, "plan", 0);
-        let mut steps: Vec<_> = (0..options.steps).map(|_| random_step(&mut rng, options)).collect();
+        let draw =
+            |_| (0..DRAWS_MAX).map(|_| random_step(&mut rng, options)).find(|step| wanted(&step.fault));
+        let mut steps: Vec<_> = (0..options.steps).filter_map(draw).collect();
         steps.sort_by_key(|step| step.at);
         FaultPlan { steps }
     }

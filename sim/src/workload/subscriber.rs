@@ -51,7 +51,7 @@ impl<H: TestbedHost> Subscriber<H> {
             host: host.clone(),
             name: host.name(),
             history: history.clone(),
-            client: Client::new(host, nodes, work.timeout.0),
+            client: Client::logged_in(host, nodes, work.timeout.0),
             work: work.clone(),
             channels: received.into_iter().map(|number| keys.name(number)).collect(),
             subscribed_at: Mono(0),

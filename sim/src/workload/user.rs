@@ -26,7 +26,7 @@ pub(super) async fn share(host: impl TestbedHost, nodes: Vec<Address>, is_shared
     let password = format!(">{name}");
     let create =
         ["ACL", "SETUSER", &name, "on", &password, "allkeys", "allchannels", "+@all"].map(str::as_bytes);
-    let mut client = Client::new(&host, nodes, TIMEOUT);
+    let mut client = Client::logged_in(&host, nodes, TIMEOUT);
     loop {
         let mut have_it = matches!(client.call(&create).await, Ok(Value::Simple(_)));
         for _ in 0..count {

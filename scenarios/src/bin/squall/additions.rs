@@ -22,6 +22,9 @@ pub struct GuestArguments {
     /// Squall's own server.
     #[arg(long, value_name = "BINARY")]
     server: Vec<String>,
+    /// Add faults that the seed draws for the nodes, sentinels and services. A hunt does so if the file has no faults.
+    #[arg(long)]
+    pub random_faults: bool,
 }
 
 pub fn zone_and_command(text: &str) -> Result<(String, String), String> {
@@ -33,7 +36,9 @@ impl GuestArguments {
     pub fn add_to(&self, source: Source) -> Result<Source, String> {
         let in_zones = self.exec_in.iter().cloned().map(|(zone, command)| (Some(zone), command));
         let programs = self.exec.clone().map(|command| (None, command)).into_iter().chain(in_zones).collect();
-        source.with(Additions { programs, binaries: self.server.clone() }).map_err(|error| error.to_string())
+        source
+            .with(Additions { programs, binaries: self.server.clone(), invents_faults: self.random_faults })
+            .map_err(|error| error.to_string())
     }
 }
 

@@ -22,7 +22,8 @@ use crate::{EXIT_FAILED, EXIT_INVALID, exit_with_error, print_text};
 
 #[derive(Args)]
 pub struct HuntArguments {
-    /// `swarm`, `cluster-swarm`, the name of a scenario, or the path of a file.
+    /// `swarm`, `cluster-swarm`, the name of a scenario, or the path of a file. For a file without faults, each seed
+    /// draws some.
     scenario: String,
     /// Stop after this time. Default: one minute, or the end of --seeds.
     #[arg(long = "for", value_name = "TIME")]
@@ -56,8 +57,12 @@ pub struct HuntArguments {
 const LAST_SEED: u64 = (1 << 48) - 1;
 const DEFAULT_DURATION: Duration = Duration::from_secs(60);
 
-pub fn run(arguments: HuntArguments) -> ExitCode {
+pub fn run(mut arguments: HuntArguments) -> ExitCode {
     let source = crate::find_one(&arguments.scenario).map_err(|error| error.to_string());
+    if source.as_ref().is_ok_and(Source::lacks_faults) {
+        eprintln!("{}: it has no faults, so each seed draws some", arguments.scenario);
+        arguments.guests.random_faults = true;
+    }
     let source = match source.and_then(|source| arguments.guests.add_to(source)) {
         Ok(source) => source,
         Err(error) => return exit_with_error(EXIT_INVALID, &error),
@@ -198,7 +203,7 @@ impl HuntTimer {
         let (wall, cpu) = (self.begun.elapsed().as_secs_f64(), (cpu_seconds() - self.cpu).max(0.001));
         let mut text = format!(
             "{name}: {} seeds, {} failed\n\n  simulated  {}, {} operations, {} events\n  speed      {:.0} simulated \
-             seconds and {:.1} seeds per CPU second ({wall:.0} s of time, {cpu:.0} s of CPU)\n  memory     {} MB, {} MB \
+             seconds and {:.2} seeds per CPU second ({wall:.0} s of time, {cpu:.0} s of CPU)\n  memory     {} MB, {} MB \
              at most\n",
             summary.seeds,
             summary.failed(),
@@ -257,10 +262,10 @@ fn hours(summary: &HuntSummary) -> String {
     format!("{:.1} hours", summary.simulated.0 as f64 / 3.6e12)
 }
 
-/// CPU time of this process so far, all threads together. That of guests is not included.
+/// CPU time of this process so far, with all threads and guests.
 fn cpu_seconds() -> f64 {
     let time = rustix::time::clock_gettime(rustix::time::ClockId::ProcessCPUTime);
-    time.tv_sec as f64 + time.tv_nsec as f64 / 1e9
+    time.tv_sec as f64 + time.tv_nsec as f64 / 1e9 + squall_guest::cpu_time().as_secs_f64()
 }
 
 /// Memory of this process in megabytes, from /proc; 0 if unavailable.

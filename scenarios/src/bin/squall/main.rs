@@ -4,6 +4,7 @@
 mod additions;
 mod catalogue;
 mod hunt;
+mod inspect;
 mod progress;
 mod questions;
 mod real;
@@ -23,6 +24,7 @@ use squall_scenarios::{MEASURES, Report, ScenarioError};
 use squall_sim::WorkloadKind;
 
 use hunt::HuntArguments;
+use inspect::InspectArguments;
 use questions::StarterArguments;
 use real::{RealArguments, ServeArguments};
 use run::RunArguments;
@@ -47,6 +49,7 @@ const EXAMPLES: &str = "Examples:
   squall run page.html                          # replays a page, or a folder of --artefacts
   squall run mine.toml --exec 'python worker.py' --seeds 1..200   # your program, unmodified
   squall run primary-partition --server redis-server              # Redis itself
+  squall inspect page.html --at 12.5s -- redis-cli -s a.sock GET count
   squall list
   squall run primary-partition --seed 7
   squall run primary-partition --seed 7 --report report.html
@@ -104,6 +107,8 @@ enum Command {
     Hunt(HuntArguments),
     /// Reduce a failing scenario to a small one that fails in the same way.
     Shrink(ShrinkArguments),
+    /// Stop a replay at any moment, and look at its servers with redis-cli and at its machines' files.
+    Inspect(InspectArguments),
     /// Run a parameter study of replication; writes tables, figures and a page.
     Study(StudyArguments),
     /// Run scenarios and report the results.
@@ -194,6 +199,7 @@ fn main() -> ExitCode {
         Command::Starter(arguments) => questions::run(arguments),
         Command::Hunt(arguments) => hunt::run(arguments),
         Command::Shrink(arguments) => shrink::run(arguments),
+        Command::Inspect(arguments) => inspect::run(arguments),
         Command::Study(arguments) => study::run(arguments),
         Command::Run(arguments) => run::run(arguments),
         Command::Real(arguments) => real::run(arguments),

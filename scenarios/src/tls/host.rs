@@ -1,0 +1,161 @@
+//! The host of a simulated server: that of its machine, with TLS.
+
+use std::cell::RefCell;
+use std::io;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use rustls::pki_types::UnixTime;
+use rustls::time_provider::TimeProvider;
+use rustls::{ServerConfig, ServerConnection};
+use send_wrapper::SendWrapper;
+use squall_clock::{Mono, Now};
+use squall_net::{Address, DetachedStream, Endpoint, Host, Listener, TlsSettings};
+use squall_sim::{SimDisk, SimHost, SimListener};
+
+use super::TlsPorts;
+use super::config::server_config;
+use super::stream::ServerStream;
+
+#[derive(Clone)]
+pub(crate) struct ServerHost {
+    host: SimHost,
+    ports: TlsPorts,
+    config: Rc<RefCell<Option<ServerConfig>>>,
+}
+
+pub(crate) struct ServerListener {
+    listener: SimListener,
+    /// The port has TLS as long as this exists.
+    tls: Option<Rc<ServerHost>>,
+}
+
+#[derive(Debug)]
+struct HandshakeTime(UnixTime);
+
+impl TimeProvider for HandshakeTime {
+    fn current_time(&self) -> Option<UnixTime> {
+        Some(self.0)
+    }
+}
+
+impl ServerHost {
+    pub(crate) fn new(host: &SimHost, ports: &TlsPorts) -> ServerHost {
+        ServerHost { host: host.clone(), ports: ports.clone(), config: Rc::default() }
+    }
+
+    /// A session that judges certificates by the machine's clock.
+    pub(super) fn session(&self) -> Option<ServerConnection> {
+        let mut config = self.config.borrow().clone()?;
+        let now = UnixTime::since_unix_epoch(Duration::from_micros(self.now().unix_us));
+        config.time_provider = Arc::new(HandshakeTime(now));
+        ServerConnection::new(Arc::new(config)).ok()
+    }
+}
+
+impl Host for ServerHost {
+    type Listener = ServerListener;
+    type Stream = ServerStream;
+    type Disk = SimDisk;
+
+    fn listen(
+        &self,
+        endpoint: &Endpoint,
+        backlog: u32,
+    ) -> impl Future<Output = io::Result<ServerListener>> + 'static {
+        let (plain, tls_port) = match endpoint {
+            Endpoint::Tls(address) | Endpoint::MutualTls(address) => {
+                (Endpoint::Tcp(address.clone()), Some(address.port))
+            }
+            other => (other.clone(), None),
+        };
+        let server = Rc::new(self.clone());
+        async move {
+            let listener = server.host.listen(&plain, backlog).await?;
+            if let Some(port) = tls_port {
+                server
+                    .ports
+                    .0
+                    .borrow_mut()
+                    .listeners
+                    .insert((server.host.machine(), port), Rc::downgrade(&server));
+            }
+            Ok(ServerListener { listener, tls: tls_port.map(|_| server) })
+        }
+    }
+
+    fn connect(
+        &self,
+        address: &Address,
+        _source: Option<&str>,
+    ) -> impl Future<Output = io::Result<ServerStream>> + 'static {
+        let (host, address) = (self.host.clone(), address.clone());
+        async move { Ok(ServerStream::new(host.connect(&address, None).await?, None)) }
+    }
+
+    fn connect_tls(
+        &self,
+        address: &Address,
+        source: Option<&str>,
+    ) -> impl Future<Output = io::Result<ServerStream>> + 'static {
+        self.connect(address, source)
+    }
+
+    fn configure_tls(&self, settings: TlsSettings) -> impl Future<Output = io::Result<()>> + 'static {
+        let loaded = server_config(&settings).map_err(|error| io::Error::other(error.to_string()));
+        std::future::ready(loaded.map(|config| *self.config.borrow_mut() = Some(config)))
+    }
+
+    fn start_worker<F: Future<Output = ()> + 'static>(
+        &self,
+        _name: &str,
+        body: impl FnOnce(ServerHost) -> F + Send + 'static,
+    ) -> io::Result<()> {
+        self.spawn(body(self.clone()));
+        Ok(())
+    }
+
+    fn adopt(&self, stream: DetachedStream) -> io::Result<ServerStream> {
+        Ok(stream.into_content::<SendWrapper<ServerStream>>()?.take())
+    }
+
+    fn now(&self) -> Now {
+        self.host.now()
+    }
+
+    fn sleep_until(&self, deadline: Mono) -> impl Future<Output = ()> + 'static {
+        self.host.sleep_until(deadline)
+    }
+
+    fn resolve(&self, name: &str) -> impl Future<Output = io::Result<Vec<String>>> + 'static {
+        self.host.resolve(name)
+    }
+
+    fn spawn(&self, task: impl Future<Output = ()> + 'static) {
+        self.host.spawn(task);
+    }
+
+    fn entropy(&self, buffer: &mut [u8]) {
+        self.host.entropy(buffer);
+    }
+
+    fn disk(&self) -> &SimDisk {
+        self.host.disk()
+    }
+}
+
+impl Listener for ServerListener {
+    type Stream = ServerStream;
+
+    async fn accept(&mut self) -> io::Result<ServerStream> {
+        let stream = self.listener.accept().await?;
+        let session =
+            self.tls.as_ref().and_then(|server| server.ports.0.borrow_mut().arriving.remove(&stream.id()));
+        Ok(ServerStream::new(stream, session))
+    }
+
+    fn endpoint(&self) -> &Endpoint {
+        self.listener.endpoint()
+    }
+}

@@ -1,0 +1,162 @@
+//! A connection of a simulated server, in clear or with TLS.
+
+use std::io::{self, IoSlice, Write};
+use std::pin::Pin;
+use std::task::{Context, Poll, Waker, ready};
+
+use rustls::ServerConnection;
+use send_wrapper::SendWrapper;
+use squall_clock::Nanos;
+use squall_net::{CertifiedNames, DetachedStream, Stream};
+use squall_sim::SimStream;
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+
+use super::config::certified_names;
+use super::{Replies, decrypt};
+
+const RECORD_BYTES: usize = 16 << 10;
+
+pub(crate) struct ServerStream {
+    socket: SimStream,
+    tls: Option<Box<Encryption>>,
+}
+
+struct Encryption {
+    session: ServerConnection,
+    /// Plain text that the server has not read.
+    input: Vec<u8>,
+    has_input_ended: bool,
+    /// Records that the socket has not taken, and the length of all records so far.
+    output: Vec<u8>,
+    encrypted: usize,
+    replies: Replies,
+}
+
+impl ServerStream {
+    pub(super) fn new(socket: SimStream, tls: Option<(ServerConnection, Replies)>) -> ServerStream {
+        let (input, output) = (Vec::new(), Vec::new());
+        let tls = tls.map(|(session, replies)| {
+            Box::new(Encryption { session, input, has_input_ended: false, output, encrypted: 0, replies })
+        });
+        ServerStream { socket, tls }
+    }
+}
+
+impl Encryption {
+    fn flush(&mut self, socket: &mut SimStream, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        while self.session.wants_write() {
+            self.encrypted += self.session.write_tls(&mut self.output)?;
+        }
+        while !self.output.is_empty() {
+            let written = ready!(Pin::new(&mut *socket).poll_write(context, &self.output))?;
+            self.output.drain(..written);
+        }
+        Poll::Ready(Ok(()))
+    }
+
+    fn fill(&mut self, socket: &mut SimStream, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        // The handshake goes on within reads, and a broken socket fails those too.
+        let _ = self.flush(socket, context);
+        while self.input.is_empty() && !self.has_input_ended {
+            let mut space = [0; RECORD_BYTES];
+            let mut arrived = ReadBuf::new(&mut space);
+            ready!(Pin::new(&mut *socket).poll_read(context, &mut arrived))?;
+            let is_closed = decrypt(&mut self.session, arrived.filled(), &mut self.input);
+            let _ = self.flush(socket, context);
+            self.has_input_ended = is_closed? || arrived.filled().is_empty();
+        }
+        Poll::Ready(Ok(()))
+    }
+}
+
+impl AsyncRead for ServerStream {
+    fn poll_read(
+        self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        buffer: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        let ServerStream { socket, tls } = self.get_mut();
+        let Some(tls) = tls else { return Pin::new(socket).poll_read(context, buffer) };
+        ready!(tls.fill(socket, context))?;
+        let len = tls.input.len().min(buffer.remaining());
+        buffer.put_slice(tls.input.drain(..len).as_slice());
+        Poll::Ready(Ok(()))
+    }
+}
+
+impl AsyncWrite for ServerStream {
+    fn poll_write(self: Pin<&mut Self>, context: &mut Context<'_>, data: &[u8]) -> Poll<io::Result<usize>> {
+        let ServerStream { socket, tls } = self.get_mut();
+        let Some(tls) = tls else { return Pin::new(socket).poll_write(context, data) };
+        // A server may speak first, to turn a client away.
+        if tls.session.is_handshaking()
+            && tls.fill(socket, context)?.is_pending()
+            && tls.session.is_handshaking()
+        {
+            return Poll::Pending;
+        }
+        ready!(tls.flush(socket, context))?;
+        let len = tls.session.writer().write(&data[..data.len().min(RECORD_BYTES)])?;
+        let _ = tls.flush(socket, context)?;
+        tls.replies.borrow_mut().extend((len > 0).then(|| (tls.encrypted, data[..len].to_vec())));
+        Poll::Ready(Ok(len))
+    }
+
+    fn poll_write_vectored(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        slices: &[IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
+        match slices.iter().find(|slice| self.tls.is_some() && !slice.is_empty()) {
+            Some(first) => self.poll_write(context, first),
+            None => Pin::new(&mut self.socket).poll_write_vectored(context, slices),
+        }
+    }
+
+    fn is_write_vectored(&self) -> bool {
+        true
+    }
+
+    fn poll_flush(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        let ServerStream { socket, tls } = self.get_mut();
+        tls.as_mut().map_or(Poll::Ready(Ok(())), |tls| tls.flush(socket, context))
+    }
+
+    fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        self.tls.iter_mut().for_each(|tls| tls.session.send_close_notify());
+        ready!(self.as_mut().poll_flush(context))?;
+        Pin::new(&mut self.socket).poll_shutdown(context)
+    }
+}
+
+impl Stream for ServerStream {
+    fn peer(&self) -> String {
+        self.socket.peer()
+    }
+
+    fn local(&self) -> String {
+        self.socket.local()
+    }
+
+    fn detach(self) -> io::Result<DetachedStream> {
+        Ok(DetachedStream::new(SendWrapper::new(self)))
+    }
+
+    fn certified_names(&self) -> Option<CertifiedNames> {
+        certified_names(self.tls.as_ref()?.session.peer_certificates()?.first()?)
+    }
+
+    fn set_keepalive(&self, idle: Option<Nanos>) -> io::Result<()> {
+        self.socket.set_keepalive(idle)
+    }
+}
+
+impl Drop for ServerStream {
+    /// After a crash the socket is closed already, so the client sees a truncated stream.
+    fn drop(&mut self) {
+        if let Some(tls) = &mut self.tls {
+            tls.session.send_close_notify();
+            let _ = tls.flush(&mut self.socket, &mut Context::from_waker(Waker::noop()));
+        }
+    }
+}
