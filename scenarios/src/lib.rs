@@ -1,6 +1,7 @@
 //! Scenarios for Squall's servers. This crate is internal; its interface is the `squall` command.
 //!
 //! - [`format`]: scenario files; [`catalog`], [`generate`]: built-in scenarios, and scenarios generated from a seed;
+//! - [`import`]: a scenario from a compose file or a Procfile;
 //! - [`run`]: runs a scenario in a simulated world; [`real`]: with real server processes; [`nodes`]: what both observe;
 //! - [`programs`]: what the user's programs find around them; `guests`: real programs in a simulated world;
 //! - `tls`: TLS between those programs and simulated servers;
@@ -13,6 +14,7 @@ pub mod format;
 pub mod generate;
 mod guests;
 pub mod hunt;
+pub mod import;
 pub mod measures;
 pub mod nodes;
 pub mod planted;

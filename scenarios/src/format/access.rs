@@ -16,7 +16,7 @@ pub(crate) const DEFAULT_PORT: u16 = 6379;
 /// A node's copy of the user's `aclfile`.
 pub(crate) const ACL_FILE: &str = "users.acl";
 const LOGIN: &str = "squall-testbed";
-const NEEDED_COMMANDS: [&str; 4] = ["info", "debug", "multi", "exec"];
+pub(crate) const NEEDED_COMMANDS: [&str; 4] = ["info", "debug", "multi", "exec"];
 pub(crate) const TLS_PATHS: [&str; 6] = [
     "tls-cert-file",
     "tls-key-file",

@@ -143,6 +143,6 @@ fn quoted(text: &str) -> String {
 
 /// The text in quotes, if a shell would need them.
 pub(crate) fn shell_word(text: &str) -> String {
-    let is_plain = text.chars().all(|letter| letter.is_alphanumeric() || "-_./#+".contains(letter));
-    if is_plain && !text.is_empty() { text.to_owned() } else { quoted(text) }
+    let is_plain = text.chars().all(|letter| letter.is_alphanumeric() || "-_./#+:".contains(letter));
+    if is_plain && !text.is_empty() && !text.starts_with('#') { text.to_owned() } else { quoted(text) }
 }

@@ -40,8 +40,8 @@ pub(crate) fn environment(
     own.chain(addresses_of_servers(world, scenario, services)).chain(spec.env.clone()).collect()
 }
 
-/// The URL of the default user, with its password.
-pub(crate) fn url(scenario: &Scenario, address: &Address, is_tls: bool) -> String {
+/// The part of a URL before its host.
+pub(crate) fn url_login(password: &str) -> String {
     let escape = |byte: u8| {
         if byte.is_ascii_alphanumeric() || b"-._".contains(&byte) {
             char::from(byte).to_string()
@@ -49,9 +49,12 @@ pub(crate) fn url(scenario: &Scenario, address: &Address, is_tls: bool) -> Strin
             format!("%{byte:02X}")
         }
     };
-    let password = scenario.password(scenario.first_primary());
-    let login =
-        password.map(|password| format!("default:{}@", password.bytes().map(escape).collect::<String>()));
+    format!("default:{}@", password.bytes().map(escape).collect::<String>())
+}
+
+/// The URL of the default user, with its password.
+pub(crate) fn url(scenario: &Scenario, address: &Address, is_tls: bool) -> String {
+    let login = scenario.password(scenario.first_primary()).as_deref().map(url_login);
     format!("{}://{}{address}", if is_tls { "rediss" } else { "redis" }, login.unwrap_or_default())
 }
 

@@ -25,16 +25,16 @@ fn command(program: &str, folder: impl AsRef<Path>) -> Command {
     command
 }
 
-fn squall(folder: impl AsRef<Path>, arguments: &[&str]) -> Output {
+pub(crate) fn squall(folder: impl AsRef<Path>, arguments: &[&str]) -> Output {
     command(env!("CARGO_BIN_EXE_squall"), folder).args(arguments).output().expect("squall can be run")
 }
 
-fn text(output: &Output) -> String {
+pub(crate) fn text(output: &Output) -> String {
     String::from_utf8_lossy(&[&output.stderr[..], &output.stdout].concat()).into_owned()
 }
 
 /// Whether this computer can run guests, and the shell command succeeds.
-fn has(needed: &str) -> bool {
+pub(crate) fn has(needed: &str) -> bool {
     let trial = squall(GUESTS, &["run", "one-node.toml", "--exec", "true", "--no-replay-check"]);
     let found =
         command("sh", GUESTS).args(["-c", needed]).output().is_ok_and(|output| output.status.success());
@@ -45,13 +45,13 @@ fn has(needed: &str) -> bool {
     found && is_allowed
 }
 
-fn report(folder: impl AsRef<Path>, arguments: &[&str]) -> Value {
+pub(crate) fn report(folder: impl AsRef<Path>, arguments: &[&str]) -> Value {
     let output = squall(folder, &[&["run", "--json"], arguments].concat());
     serde_json::from_slice(&output.stdout).unwrap_or_else(|_| panic!("{}", text(&output)))
 }
 
 #[track_caller]
-fn assert_passes_twice_alike(folder: impl AsRef<Path>, arguments: &[&str]) -> Value {
+pub(crate) fn assert_passes_twice_alike(folder: impl AsRef<Path>, arguments: &[&str]) -> Value {
     let report = report(folder, arguments);
     let brief = format!("{} {} {:#}", report["failures"], report["replayed"], report["programs"]);
     assert!(report["passed"] == true && report["replayed"]["same"] == true, "{brief}");

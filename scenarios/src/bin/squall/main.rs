@@ -43,6 +43,8 @@ struct Arguments {
 }
 
 const EXAMPLES: &str = "Examples:
+  squall new stack.toml --from compose.yaml     # your own stack, and then:
+  squall hunt stack.toml --out findings
   squall new mine.toml                          # asks, and writes a file with variants
   squall run mine.toml --seeds 1..10 --report variants.html
   squall run mine.toml#wait --report page.html  # one variant
@@ -69,7 +71,7 @@ a program 4 is stuck, 5 used what is not modelled, 6 reached for the real networ
 
 #[derive(Subcommand)]
 enum Command {
-    /// Ask about your servers and clients, and write a scenario file.
+    /// Write a scenario file for your compose file or Procfile, or from a few questions.
     #[command(name = "new")]
     Starter(StarterArguments),
     /// List the built-in scenarios.

@@ -1,11 +1,12 @@
-//! `squall new`: asks what the options leave open, and writes a scenario file.
+//! `squall new`: writes a scenario file for a compose file or a Procfile, or asks what the options leave open.
 
 use std::io::Write;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use clap::{Args, ValueEnum, value_parser};
 use squall_scenarios::format::starter::{Answers, Servers, Setup, Trouble, Work};
+use squall_scenarios::import::{Imported, STACK_FILES, import, is_stack_file};
 use squall_scenarios::report::artefacts::prepare_output;
 
 use crate::{EXIT_INVALID, exit_with_error, print_text};
@@ -13,9 +14,13 @@ use crate::{EXIT_INVALID, exit_with_error, print_text};
 #[derive(Args)]
 #[command(after_help = EXAMPLES)]
 pub struct StarterArguments {
-    /// The file to write. It must not exist.
+    /// The file to write. It must not exist. A compose file or Procfile in this place stands for --from.
     #[arg(default_value = "scenario.toml")]
     file: PathBuf,
+    /// Read the stack from this compose file or Procfile. Further compose files override the first. Default: the one in
+    /// the current folder, unless one of the options below is given.
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["setup", "servers", "replicas", "places", "workload", "fault"])]
+    from: Vec<PathBuf>,
     /// What replaces a primary that fails.
     #[arg(long)]
     setup: Option<Setup>,
@@ -40,6 +45,8 @@ pub struct StarterArguments {
 }
 
 const EXAMPLES: &str = "Examples:
+  squall new stack.toml --from compose.yaml
+  squall new --from Procfile
   squall new jobs.toml
   squall new locks.toml --setup cluster --workload fenced-locks --yes";
 
@@ -54,21 +61,59 @@ pub fn run(arguments: StarterArguments) -> ExitCode {
 
 impl StarterArguments {
     fn write_file(&self) -> Result<(), String> {
-        let is_toml = self.file.extension().is_some_and(|extension| extension == "toml");
-        let path = if is_toml { self.file.clone() } else { self.file.with_added_extension("toml") };
+        let file = if is_stack_file(&self.file) { Path::new("scenario") } else { &self.file };
+        let is_toml = file.extension().is_some_and(|extension| extension == "toml");
+        let path = if is_toml { file.to_owned() } else { file.with_added_extension("toml") };
         let name = path.display();
         if path.exists() {
             return Err(format!("{name} exists already; name another file"));
         }
         prepare_output(&path)?;
+        let write = |text: String| {
+            let written =
+                std::fs::File::create_new(&path).and_then(|mut file| file.write_all(text.as_bytes()));
+            written.map_err(|error| format!("{name}: {error}"))
+        };
+        let stack = self.stack_files();
+        if let Some(first) = stack.first() {
+            let Imported { text, notes } = import(&stack)?;
+            write(text)?;
+            let notes: String = notes.iter().flat_map(|note| ["  - ", note, "\n"]).collect();
+            print_text(&format!("Wrote {name} from {}. What differs:\n{notes}", first.display()));
+            print_text(&format!(
+                "Next:\n  squall run {name}     # does it start?\n  squall hunt {name}    # draws faults\n"
+            ));
+            return Ok(());
+        }
         let answers = self.answers()?;
-        let written = std::fs::File::create_new(&path)
-            .and_then(|mut file| file.write_all(answers.to_file().as_bytes()));
-        written.map_err(|error| format!("{name}: {error}"))?;
+        write(answers.to_file())?;
         let seeds = if answers.setup == Setup::Group { "" } else { " --seeds 1..10" };
         let page = path.with_extension("html");
         print_text(&format!("Wrote {name}. Next:\n  squall run {name}{seeds} --report {}\n", page.display()));
         Ok(())
+    }
+
+    fn stack_files(&self) -> Vec<PathBuf> {
+        let mut files: Vec<PathBuf> =
+            [&self.file].into_iter().filter(|file| is_stack_file(file)).chain(&self.from).cloned().collect();
+        if files.is_empty()
+            && matches!(
+                self,
+                StarterArguments {
+                    setup: None,
+                    servers: None,
+                    replicas: None,
+                    places: None,
+                    workload: None,
+                    fault: None,
+                    yes: false,
+                    ..
+                }
+            )
+        {
+            files.extend(STACK_FILES.map(PathBuf::from).into_iter().find(|file| file.is_file()));
+        }
+        files
     }
 
     fn answers(&self) -> Result<Answers, String> {

@@ -1,0 +1,273 @@
+//! Writes a scenario for the stack in a compose file or a Procfile. No image is used: Redis becomes simulated nodes, and
+//! every other service a program of this computer. What cannot be carried over is named.
+
+#![allow(clippy::disallowed_methods, reason = "the user's files and variables are read outside of any world")]
+
+mod compose;
+mod dockerfile;
+mod postgres;
+mod procfile;
+mod programs;
+mod redis;
+mod variables;
+
+use std::collections::BTreeMap;
+use std::path::{Component, Path, PathBuf};
+
+use toml::Spanned;
+
+use crate::format::file::Scenario;
+use crate::format::programs::ProgramSpec;
+use crate::nodes::binary::find_on_path;
+
+/// What `squall new` looks for, in this order.
+pub const STACK_FILES: [&str; 5] =
+    ["compose.yaml", "compose.yml", "docker-compose.yaml", "docker-compose.yml", "Procfile"];
+
+pub struct Imported {
+    /// The scenario file. The notes are comments in it.
+    pub text: String,
+    pub notes: Vec<String>,
+}
+
+/// A service of either kind of file.
+#[derive(Clone, Default)]
+struct Service {
+    name: String,
+    /// Without registry, owner and tag.
+    image: String,
+    /// Bitnami's images are configured by variables.
+    is_bitnami: bool,
+    /// It runs the user's code, and has no ready-made image.
+    is_own: bool,
+    /// The entry point and the command.
+    words: Vec<String>,
+    env: BTreeMap<String, String>,
+    /// Paths in the container, and where they are on this computer.
+    mounts: Vec<(PathBuf, PathBuf)>,
+    working_dir: PathBuf,
+    aliases: Vec<String>,
+    after: Vec<String>,
+    count: u32,
+    /// The first one that it publishes.
+    port: Option<u16>,
+    probe: Option<String>,
+    restarts: bool,
+    /// Another service waits for its end.
+    is_job: bool,
+}
+
+#[derive(Default)]
+struct Stack {
+    scenario: Scenario,
+    notes: Vec<String>,
+}
+
+fn is_procfile(path: &Path) -> bool {
+    path.file_name().is_some_and(|name| name.to_string_lossy().to_lowercase().contains("procfile"))
+}
+
+pub fn is_stack_file(path: &Path) -> bool {
+    let has = |wanted: &str| path.extension().is_some_and(|extension| extension == wanted);
+    has("yaml") || has("yml") || is_procfile(path) && !has("toml")
+}
+
+/// Reads one Procfile, or compose files of which each overrides those before it.
+pub fn import(files: &[PathBuf]) -> Result<Imported, String> {
+    let mut stack = Stack::default();
+    let services = match files {
+        [file] if is_procfile(file) => procfile::read(file, &mut stack)?,
+        _ => compose::read(files, &mut stack)?,
+    };
+    for service in redis::add_servers(&mut stack, &services) {
+        if postgres::is_server(service) {
+            postgres::add(&mut stack, service)
+        } else {
+            programs::add(&mut stack, service)
+        }
+    }
+    stack.name_hosts(&services);
+    stack.order_programs();
+    stack.add_load(&services);
+    let Stack { mut scenario, notes } = stack;
+    let source = files.iter().map(|file| file.to_string_lossy()).collect::<Vec<_>>().join(", ");
+    scenario.title = format!("The stack of {source}");
+    let lines = |start: &str| notes.iter().flat_map(|note| [start, note]).collect::<String>();
+    Scenario::read(&source, &scenario.to_toml())
+        .map_err(|error| format!("{source}: {}{}", error.message, lines("\n  ")))?;
+    let head = "# It has no faults, so `squall hunt` draws some. `squall help format` explains every field.";
+    Ok(Imported { text: format!("{head}{}\n\n{}", lines("\n# - "), scenario.to_short_toml()), notes })
+}
+
+fn read_text(path: &Path) -> Result<String, String> {
+    let text = std::fs::read_to_string(path).map_err(|error| format!("{}: {error}", path.display()))?;
+    Ok(text.trim_start_matches('\u{feff}').replace("\r\n", "\n"))
+}
+
+/// `path` below `folder`, without needless dots.
+fn joined(folder: &Path, path: impl AsRef<Path>) -> PathBuf {
+    let mut whole = PathBuf::new();
+    for part in folder.join(path).components() {
+        match part {
+            Component::CurDir => {}
+            Component::ParentDir if whole.file_name().is_some() => _ = whole.pop(),
+            part => whole.push(part),
+        }
+    }
+    if whole.as_os_str().is_empty() { ".".into() } else { whole }
+}
+
+fn base_name(word: &str) -> &str {
+    word.rsplit('/').next().unwrap_or(word)
+}
+
+fn in_shell(script: &str) -> Vec<String> {
+    ["sh", "-c", script].map(str::to_owned).to_vec()
+}
+
+impl Service {
+    /// Where a path of the container is on this computer. The innermost mount counts, and of equal ones the last.
+    fn local(&self, path: &str) -> Option<PathBuf> {
+        let path = joined(&Path::new("/").join(&self.working_dir), path);
+        let found = self.mounts.iter().filter_map(|(inside, outside)| {
+            Some((inside.components().count(), joined(outside, path.strip_prefix(inside).ok()?)))
+        });
+        found.max_by_key(|(depth, local)| (local.exists(), *depth)).map(|(_, local)| local)
+    }
+
+    /// The script of `sh -c`.
+    fn script(&self) -> Option<&str> {
+        let [shell, option, script] = &self.words[..] else { return None };
+        (base_name(shell).ends_with("sh") && option.starts_with('-') && option.contains('c'))
+            .then_some(script)
+    }
+
+    /// The arguments of the last call of one of these programs, also within a script.
+    fn arguments_of(&self, programs: &[&str]) -> Option<Vec<String>> {
+        let script = self
+            .script()
+            .map(|script| variables::expand(script, &self.env, &mut Vec::new()).replace("\\\n", " "));
+        let words = script.map_or(Some(self.words.clone()), |script| shlex::split(&script))?;
+        let ends_command = |word: &str| word.ends_with([';', '&', '|']);
+        let begins_line = |word: &str| {
+            self.script().is_some_and(|script| script.lines().any(|line| line.trim_start().starts_with(word)))
+        };
+        let is_called = |at: usize| {
+            at == 0
+                || ends_command(&words[at - 1])
+                || words[at - 1] == "exec"
+                || words[at - 1].ends_with("entrypoint.sh")
+                || begins_line(&words[at])
+        };
+        let at = (0..words.len()).rfind(|at| programs.contains(&base_name(&words[*at])) && is_called(*at))?;
+        Some(
+            words[at + 1..]
+                .iter()
+                .take_while(|word| !["&", "&&", ";", "||"].contains(&word.as_str()))
+                .cloned()
+                .collect(),
+        )
+    }
+
+    /// Whether the image's own program runs, at most with other options.
+    fn runs_image(&self) -> bool {
+        self.words.first().is_none_or(|word| {
+            word.starts_with('-') || word.ends_with(".conf") || word.starts_with("/opt/bitnami/")
+        })
+    }
+}
+
+impl Stack {
+    fn note(&mut self, subject: &str, text: impl AsRef<str>) {
+        let note = format!("{subject}: {}", text.as_ref()).replace(char::is_control, " ");
+        if !self.notes.contains(&note) {
+            self.notes.push(note);
+        }
+    }
+
+    fn add_program(&mut self, spec: ProgramSpec) {
+        self.scenario.programs.push(Spanned::new(0..0, spec));
+    }
+
+    fn program(&self, name: &str) -> Option<&ProgramSpec> {
+        self.scenario.programs.iter().map(Spanned::get_ref).find(|spec| spec.name == name)
+    }
+
+    /// Gives each service its other host names, and notes the URLs that lead to none.
+    fn name_hosts(&mut self, services: &[Service]) {
+        let machines = self.scenario.machine_names();
+        for service in services {
+            let machine = self
+                .scenario
+                .hosts
+                .get(&service.name)
+                .or(machines.iter().find(|name| **name == service.name));
+            let Some(machine) = machine.cloned() else { continue };
+            let aliases =
+                service.aliases.iter().filter(|alias| !machines.contains(alias) && *alias != "localhost");
+            self.scenario.hosts.extend(aliases.map(|alias| (alias.clone(), machine.clone())));
+        }
+        for spec in self.scenario.programs.clone().into_iter().map(Spanned::into_inner) {
+            for (name, url) in
+                spec.env.iter().filter_map(|(name, value)| Some((name, variables::Url::parse(value)?)))
+            {
+                let is_known = url.host == "0.0.0.0"
+                    || machines.iter().chain(self.scenario.hosts.keys()).any(|host| host == url.host);
+                if !is_known {
+                    self.note(
+                        &spec.name,
+                        format!("{name} names `{}`, which is no machine of the scenario", url.host),
+                    );
+                }
+            }
+        }
+    }
+
+    /// Keeps only programs in `after`. Services wait for the jobs that nobody names, where that makes no circle.
+    fn order_programs(&mut self) {
+        let all: Vec<ProgramSpec> =
+            self.scenario.programs.iter().map(|spec| spec.get_ref().clone()).collect();
+        for spec in &mut self.scenario.programs {
+            spec.get_mut().after.retain(|name| all.iter().any(|other| other.name == *name));
+        }
+        for job in all.iter().filter(|job| !job.background && !programs::is_test(&job.name)) {
+            for number in (0..all.len()).filter(|_| !all.iter().any(|other| other.after.contains(&job.name)))
+            {
+                let mut changed = self.scenario.programs[number].get_ref().clone();
+                changed.after.push(job.name.clone());
+                if changed.user.is_none() && self.scenario.program_fault(&changed).is_none() {
+                    *self.scenario.programs[number].get_mut() = changed;
+                }
+            }
+        }
+    }
+
+    /// A stack without requests shows little.
+    fn add_load(&mut self, services: &[Service]) {
+        if services
+            .iter()
+            .any(|service| programs::is_test(&service.name) && self.program(&service.name).is_some())
+        {
+            return;
+        }
+        let mut own = services.iter().filter(|service| {
+            service.is_own && self.program(&service.name).is_some_and(|spec| spec.user.is_none())
+        });
+        let web = own
+            .find_map(|service| Some((&service.name, service.port?)))
+            .filter(|_| find_on_path("curl").is_some());
+        let Some((name, port)) = web.filter(|_| self.program("load").is_none()) else {
+            return self.note("load", "nothing sends requests from outside; `--exec COMMAND` adds a client");
+        };
+        let run = format!("while sleep 0.5; do curl -sS -m 5 -o /dev/null http://{name}:{port}/; done");
+        self.add_program(ProgramSpec {
+            background: true,
+            after: vec![name.clone()],
+            ..ProgramSpec::new("load", &run, None)
+        });
+        self.note(
+            "load",
+            format!("added; it asks {name} for `/` twice a second. Give it requests that do real work"),
+        );
+    }
+}

@@ -1,0 +1,106 @@
+//! Environment variables: `.env` files, `${NAME:-default}`, and the URLs in their values.
+
+use std::collections::BTreeMap;
+
+pub(super) type Variables = BTreeMap<String, String>;
+
+const NESTING_MAX: u32 = 20;
+/// Each line of a `.env` file could double a value.
+const VALUE_BYTES_MAX: usize = 128 << 10;
+
+/// Replaces variables as Compose does. Those without a value or a default are empty, and are added to `unset`.
+pub(super) fn expand(text: &str, known: &Variables, unset: &mut Vec<String>) -> String {
+    let name_len = |text: &str| {
+        text.find(|letter: char| !letter.is_ascii_alphanumeric() && letter != '_').unwrap_or(text.len())
+    };
+    let (mut done, mut rest) = (String::new(), text);
+    while let Some((before, after)) = rest.split_once('$').filter(|_| done.len() < VALUE_BYTES_MAX) {
+        done.push_str(before);
+        let reference;
+        (reference, rest) = braced(after).unwrap_or_else(|| after.split_at(name_len(after)));
+        if !reference.starts_with(|letter: char| letter.is_ascii_alphabetic() || letter == '_') {
+            done.push('$');
+            rest = after.strip_prefix('$').unwrap_or(after);
+            continue;
+        }
+        let (name, rule) = reference.split_at(name_len(reference));
+        let value = known.get(name).filter(|value| !(value.is_empty() && rule.starts_with(':')));
+        match (rule.strip_prefix(':').unwrap_or(rule).split_at_checked(1), value) {
+            (Some(("-", other)), None) | (Some(("+", other)), Some(_)) => {
+                done += &expand(other, known, unset)
+            }
+            (Some(("+", _)), None) => {}
+            (_, Some(value)) => done += value,
+            (_, None) => unset.push(name.to_owned()),
+        }
+    }
+    done + rest
+}
+
+/// What lies within the braces at the start, and what follows them.
+fn braced(text: &str) -> Option<(&str, &str)> {
+    let (inner, mut depth) = (text.strip_prefix('{')?, 0);
+    for (at, letter) in inner.char_indices() {
+        match letter {
+            '{' if depth == NESTING_MAX => break,
+            '{' => depth += 1,
+            '}' if depth == 0 => return Some((&inner[..at], &inner[at + 1..])),
+            '}' => depth -= 1,
+            _ => {}
+        }
+    }
+    None
+}
+
+/// The assignments of a `.env` file. They may refer to earlier ones, and to `outer`.
+pub(super) fn parse_env_file(text: &str, outer: &Variables) -> Variables {
+    let (mut own, mut known, mut lines) = (Variables::new(), outer.clone(), text.lines().map(str::trim));
+    while let Some(line) = lines.next() {
+        let Some((name, value)) =
+            line.trim_start_matches("export ").split_once(['=', ':']).filter(|_| !line.starts_with('#'))
+        else {
+            continue;
+        };
+        let quote = value.trim_start().chars().next().filter(|first| matches!(first, '"' | '\''));
+        let value = match quote {
+            Some(quote) => quoted(&value.trim_start()[1..], quote, &mut lines),
+            None => value.split(" #").next().unwrap_or_default().trim().to_owned(),
+        };
+        let value = if quote == Some('\'') { value } else { expand(&value, &known, &mut Vec::new()) };
+        known.insert(name.trim().to_owned(), value.clone());
+        own.insert(name.trim().to_owned(), value);
+    }
+    own
+}
+
+/// The text up to the closing quote, which may stand in a later line.
+fn quoted<'a>(first: &'a str, quote: char, later: impl Iterator<Item = &'a str>) -> String {
+    let mut letters = [first].into_iter().chain(later).flat_map(|line| line.chars().chain(['\n']));
+    let mut text = String::new();
+    while let Some(letter) = letters.next().filter(|letter| *letter != quote) {
+        match (letter == '\\' && quote == '"').then(|| letters.next()).flatten() {
+            Some('n') => text.push('\n'),
+            Some('$') => text.push_str("$$"),
+            Some(escaped @ ('"' | '\\')) => text.push(escaped),
+            other => text.extend([letter].into_iter().chain(other)),
+        }
+    }
+    text
+}
+
+/// `scheme://user:password@host:port/path?query`
+pub(super) struct Url<'a> {
+    pub(super) scheme: &'a str,
+    pub(super) host: &'a str,
+    /// Without its first slash.
+    pub(super) path: &'a str,
+}
+
+impl Url<'_> {
+    pub(super) fn parse(text: &str) -> Option<Url<'_>> {
+        let (scheme, rest) = text.split('?').next()?.split_once("://")?;
+        let (authority, path) = rest.split_once('/').unwrap_or((rest, ""));
+        let host = authority.rsplit('@').next()?.split(':').next().filter(|host| !host.is_empty())?;
+        Some(Url { scheme, host, path })
+    }
+}

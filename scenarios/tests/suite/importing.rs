@@ -1,0 +1,127 @@
+//! `squall new` with a compose file or a Procfile.
+
+#![allow(clippy::disallowed_methods, reason = "the files of a project are real")]
+
+use std::process::Command;
+
+use serde_json::{Value, json};
+
+/// The scenario that is written in a folder with these files, and what is printed.
+fn import(files: &[(&str, &str)]) -> (Value, String) {
+    let folder = tempfile::tempdir().expect("a folder");
+    for (name, text) in files {
+        let path = folder.path().join(name);
+        std::fs::create_dir_all(path.parent().expect("it has one")).expect("a folder");
+        std::fs::write(path, text).expect("a file");
+    }
+    let output =
+        Command::new(env!("CARGO_BIN_EXE_squall")).arg("new").current_dir(&folder).output().expect("it runs");
+    let written = std::fs::read_to_string(folder.path().join("scenario.toml")).unwrap_or_default();
+    (
+        toml::from_str(&written).expect("TOML"),
+        String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned(),
+    )
+}
+
+#[test]
+fn programs_keep_their_commands_variables_and_order_and_the_rest_is_named() {
+    let compose = r#"
+x-base: &base { build: ./api, env_file: app.env }
+x-app: &app { <<: *base, restart: always }
+services:
+  api:
+    <<: *app
+    container_name: shop-api
+    environment: ["A=${UNSET_A:-${GREETING}}", "B=$$HOME", "C=1", "MAIL=smtp://mail:25"]
+    depends_on: { schema: { condition: service_completed_successfully }, mail: {} }
+    healthcheck: { test: [CMD, test, -e, /srv/up] }
+    cap_add: [SYS_NICE]
+  worker:
+    extends: api
+    container_name: !reset null
+    command: sh -c 'sleep $$C'
+    deploy: { replicas: 2 }
+  schema: { <<: *base, command: ["true"] }
+  mail: { image: mailhog/mailhog }
+  debug: { image: busybox, profiles: [tools] }
+"#;
+    let (scenario, said) = import(&[
+        ("compose.yaml", compose),
+        ("compose.override.yaml", "services: { api: { environment: { C: 2 } } }"),
+        (".env", "GREETING=hello # a comment"),
+        ("app.env", "export D=\"two\nlines\"\nE='$kept'"),
+        (
+            "api/Dockerfile",
+            "FROM x AS base\nWORKDIR /srv\nCOPY . .\nFROM base\nENTRYPOINT [\"sh\"]\nCMD \\\n [\"/srv/main.sh\"]",
+        ),
+    ]);
+    let env = json!({ "A": "hello", "B": "$HOME", "C": "2", "D": "two\nlines", "E": "$kept", "MAIL": "smtp://mail:25" });
+    let api = json!({
+        "name": "api", "run": "cd api || exit; sh ./main.sh", "env": env, "background": true, "restart": true,
+        "after": ["schema"], "ready": { "run": "cd api || exit; test -e ./up" },
+    });
+    assert_eq!(scenario["program"][0], api, "{said}");
+    assert_eq!(scenario["program"][2]["background"], Value::Null);
+    assert_eq!(scenario["hosts"], json!({ "shop-api": "api", "worker": "worker1" }));
+    for note in ["api: not carried over: cap_add", "mail: left out", "debug: left out", "MAIL names `mail`"] {
+        assert!(said.contains(note), "{said}");
+    }
+}
+
+#[test]
+fn servers_become_nodes_and_sentinels() {
+    let compose = r#"
+services:
+  main:
+    image: redis:7-alpine
+    hostname: cache
+    command: redis-server /etc/redis.conf --requirepass "a b"
+    volumes: [./my.conf:/etc/redis.conf:ro]
+  copy:
+    image: bitnami/redis
+    environment: { REDIS_MASTER_HOST: cache }
+  watch:
+    image: redis
+    command: >
+      sh -c 'echo "sentinel monitor shop cache 6379 1" > /s.conf &&
+      echo "sentinel down-after-milliseconds shop 900" >> /s.conf && redis-sentinel /s.conf'
+"#;
+    let (scenario, said) =
+        import(&[("docker-compose.yml", compose), ("my.conf", "# it's mine\nbind 127.0.0.1\nmaxmemory 9mb")]);
+    let nodes = json!([
+        { "name": "main", "config": { "maxmemory": "9mb", "requirepass": "\"a b\"" } },
+        { "name": "copy", "replica_of": "main", "config": { "appendonly": "yes" } },
+    ]);
+    assert_eq!(scenario["node"], nodes, "{said}");
+    let config = json!({ "down-after-milliseconds": 900, "failover-timeout": 180_000 });
+    let sentinel = json!({ "name": "watch-", "count": 1, "watch": "main", "monitor": "shop", "quorum": 1, "port": 26379, "config": config });
+    assert_eq!(scenario["sentinel"][0], sentinel);
+    assert!(said.contains("main: not carried over: bind"), "{said}");
+}
+
+#[test]
+fn a_procfile_gets_its_add_ons() {
+    let env = "BROKER=rediss://:x@cloud.example:1234/2\nDATABASE_URL=postgres://me@localhost/app";
+    let (scenario, said) =
+        import(&[("Procfile", "# comment\nweb: sleep $PORT\r\nrelease: true\n"), (".env", env)]);
+    let env = json!({ "BROKER": "redis://redis:6379/2", "DATABASE_URL": "postgres://postgres@postgres:5432/postgres", "PORT": "5000" });
+    let web = json!({
+        "name": "web", "run": "sleep $PORT", "env": env, "background": true, "after": ["postgres", "release"],
+        "ready": { "port": 5000 },
+    });
+    assert_eq!([&scenario["program"][0], &scenario["node"]], [&web, &json!([{ "name": "redis" }])], "{said}");
+}
+
+#[test]
+fn broken_files_are_refused_with_the_cause() {
+    for (name, text, cause) in [
+        ("compose.yaml", "services:\n  a: [", "line 3"),
+        ("compose.yaml", "- 1", "no `services`"),
+        ("compose.yaml", "services: { a: { extends: a } }", "circle"),
+        ("compose.yaml", "services: { a: { image: nginx } }", "a: left out"),
+        ("Procfile", "web: x\nno colon", "Procfile:2"),
+    ] {
+        let (scenario, said) = import(&[(name, text)]);
+        assert!(scenario == json!({}) && said.contains(cause), "{said}");
+    }
+}
