@@ -8,7 +8,7 @@
 //! - Each machine has its own namespaces: the same process IDs in each run, no real network, and writes that are thrown
 //!   away.
 //!
-//! Start with `linux/kernel.rs` (the scheduler) and `linux/calls` (what each call does).
+//! Start with `linux/kernel.rs` (the scheduler) and `linux/calls/table.rs` (what each call does).
 #![deny(unsafe_code)]
 
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
@@ -22,7 +22,7 @@ use std::path::PathBuf;
 use squall_sim::{ConnectionId, Nanos};
 
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
-pub use linux::{Tracer, Watchdog, cpu_time};
+pub use linux::{Tracer, Watchdog, cpu_time, modelled_calls, refused_calls};
 #[cfg(not(all(target_os = "linux", target_arch = "x86_64")))]
 pub use unsupported::{Tracer, Watchdog, cpu_time};
 
@@ -74,6 +74,11 @@ pub trait Surroundings {
     /// Where a connection to this address leads; `None` if it would leave the world.
     fn route(&self, to: SocketAddrV4) -> Option<SocketAddrV4>;
 
+    /// The same for a UDP datagram to another machine.
+    fn route_datagram(&self, to: SocketAddrV4) -> Option<SocketAddrV4> {
+        self.route(to)
+    }
+
     /// The guest has dialed `dialed` and reached `reached`, or failed to.
     fn connected(
         &self,
@@ -91,6 +96,7 @@ pub trait Surroundings {
 /// Reads along on a connection of a guest.
 pub trait Tap {
     fn sent(&self, bytes: &[u8]);
+    /// No bytes mean the end: the peer has closed the connection, or it has failed.
     fn received(&self, bytes: &[u8]);
 }
 
@@ -116,8 +122,10 @@ pub enum HaltKind {
 /// What the guests of a run have read.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Inputs {
-    /// The paths that they have tried to open, if [`TracerOptions::notes_inputs`] is set.
+    /// The paths that they have tried to read or found missing, if [`TracerOptions::notes_inputs`] is set.
     pub files: Vec<PathBuf>,
     /// Files in `/proc` and `/sys` whose real content they have seen.
     pub uncontrolled: Vec<PathBuf>,
+    /// The processor has no CPUID faulting, so they could find RDRAND.
+    pub saw_processor: bool,
 }

@@ -1,7 +1,7 @@
 //! The files that a guest gets from the tracer: its host names, and those of `/proc` and `/sys` that would change from
 //! run to run.
 
-use squall_sim::net::Host;
+use rand_core::Rng;
 
 use super::kernel::{BOOT, Kernel};
 use super::processes::Thread;
@@ -15,13 +15,16 @@ const SECOND: u64 = 1_000_000_000;
 const STABLE_LINES: [&str; 12] =
     ["Name", "Umask", "Tgid", "Pid", "PPid", "Uid", "Gid", "Groups", "Threads", "SigBlk", "SigIgn", "SigCgt"];
 
+const IO_COUNTERS: [&str; 7] =
+    ["rchar", "wchar", "syscr", "syscw", "read_bytes", "write_bytes", "cancelled_write_bytes"];
+
 pub(super) enum Content {
     Real,
     Missing,
     Text(String),
 }
 
-pub(super) fn content(path: &str, kernel: &Kernel, thread: &Thread) -> Content {
+pub(super) fn content(path: &str, kernel: &Kernel, thread: &mut Thread) -> Content {
     let text = match path {
         "/etc/hosts" => {
             kernel.surroundings.hosts().iter().map(|(name, ip)| format!("{ip} {name}\n")).collect()
@@ -47,7 +50,7 @@ pub(super) fn content(path: &str, kernel: &Kernel, thread: &Thread) -> Content {
         }
         "/proc/sys/kernel/random/uuid" => {
             let mut bytes = [0; 16];
-            kernel.host.entropy(&mut bytes);
+            thread.entropy.own.fill_bytes(&mut bytes);
             uuid(u128::from_le_bytes(bytes))
         }
         "/proc/sys/kernel/random/boot_id" => {
@@ -79,14 +82,14 @@ pub(super) fn content(path: &str, kernel: &Kernel, thread: &Thread) -> Content {
 }
 
 /// A file of a process or thread.
-fn process_file(folder: &str, name: &str, kernel: &Kernel, thread: &Thread) -> Content {
+fn process_file(folder: &str, name: &str, kernel: &Kernel, thread: &mut Thread) -> Content {
     let first = folder.split('/').next().unwrap_or_default();
     let is_own = matches!(first, "self" | "thread-self");
     if !is_own && first.parse::<u32>().is_err() {
         return Content::Real;
     }
     let real = || {
-        let threads = kernel.threads.values().chain([thread]);
+        let threads = kernel.threads.values().chain([&*thread]);
         let own = threads.map(|other| &other.tracee).find(|other| other.tid == thread.tracee.leader)?;
         let folder =
             if is_own { folder.replacen(first, &own.own_id().to_string(), 1) } else { folder.to_owned() };
@@ -99,7 +102,9 @@ fn process_file(folder: &str, name: &str, kernel: &Kernel, thread: &Thread) -> C
         "statm" => Some(format!("{} {RESIDENT_PAGES} 0 0 0 0 0\n", 4 * RESIDENT_PAGES)),
         "mounts" => return content("/proc/mounts", kernel, thread),
         "mountinfo" => Some("1 1 8:1 / / rw - ext4 /dev/sda1 rw\n".to_owned()),
-        "smaps" | "smaps_rollup" | "io" | "sched" | "schedstat" | "cgroup" | "numa_maps" => None,
+        "io" => Some(IO_COUNTERS.map(|name| format!("{name}: 0\n")).concat()),
+        "smaps" | "smaps_rollup" => Some(one_mapping()),
+        "sched" | "schedstat" | "cgroup" | "numa_maps" => None,
         _ => return Content::Real,
     };
     text.map_or(Content::Missing, Content::Text)
@@ -124,7 +129,19 @@ fn stable_status(text: &str) -> String {
     let sizes =
         ["VmPeak", "VmSize", "VmHWM", "VmRSS"].map(|name| format!("{name}:\t{} kB\n", RESIDENT_PAGES * 4));
     let lines: String = text.split_inclusive('\n').filter(is_stable).collect();
-    format!("{lines}State:\t{state}\n{}", sizes.concat())
+    format!(
+        "{lines}State:\t{state}\n{}voluntary_ctxt_switches:\t0\nnonvoluntary_ctxt_switches:\t0\n",
+        sizes.concat()
+    )
+}
+
+/// All resident memory, in the format of `smaps`.
+fn one_mapping() -> String {
+    let all =
+        ["Size", "Rss", "Pss", "Private_Clean"].map(|name| format!("{name}: {} kB\n", RESIDENT_PAGES * 4));
+    let none =
+        ["Private_Dirty", "Shared_Clean", "Shared_Dirty", "Swap"].map(|name| format!("{name}: 0 kB\n"));
+    format!("00000000-{:08x} rw-p 00000000 00:00 0\n{}{}", RESIDENT_PAGES << 12, all.concat(), none.concat())
 }
 
 fn uuid(number: u128) -> String {

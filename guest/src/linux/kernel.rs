@@ -11,7 +11,7 @@ use std::task::{Context, Poll};
 
 use rustix::event::{PollFd, PollFlags, Timespec};
 use squall_sim::net::Host;
-use squall_sim::{Mono, Nanos, SimHost};
+use squall_sim::{ClockChanges, Mono, Nanos, SimHost};
 use syscalls::Sysno;
 
 use super::calls::{Call, Caller, Reply, Timers};
@@ -53,6 +53,7 @@ pub(super) struct Kernel {
     pub(super) clock: u64,
     /// From that clock to the wall clock.
     pub(super) wall_offset: u64,
+    clock_changes: ClockChanges,
     /// How far the clock may advance before the world does.
     limit: u64,
     /// The trapped calls since all threads last waited.
@@ -97,6 +98,7 @@ impl Kernel {
             exit: None,
             clock: 0,
             wall_offset: 0,
+            clock_changes: ClockChanges::default(),
             limit: 0,
             busy_calls: 0,
             stuck_after: command.stuck_after,
@@ -123,11 +125,35 @@ impl Kernel {
         result
     }
 
-    fn run_threads(&mut self, context: &mut Context<'_>) -> Poll<Result<ExitStatus, Halt>> {
+    pub(super) fn wall_clock(&self) -> u64 {
+        self.clock.wrapping_add(self.wall_offset)
+    }
+
+    /// The time at which the wall clock reaches `time`, unless a fault changes it before.
+    pub(super) fn when_wall_clock_shows(&self, time: u64) -> u64 {
+        let rate = self.clock_changes.drift_ppm.saturating_add(1_000_000).max(1) as u128;
+        let left = (u128::from(time.saturating_sub(self.wall_clock())) * 1_000_000).div_ceil(rate);
+        if time == NEVER { NEVER } else { self.clock.saturating_add(left.try_into().unwrap_or(NEVER)) }
+    }
+
+    /// Catches up with the world's time, and with the faults of the wall clock.
+    fn set_clocks(&mut self, context: &Context<'_>) {
         let now = self.host.now();
         let world = BOOT + now.mono.0;
         (self.clock, self.limit) = (self.clock.max(world), world + AHEAD_MAX);
         self.wall_offset = now.unix_us.saturating_mul(1_000).wrapping_sub(world);
+        let before = std::mem::replace(&mut self.clock_changes, self.host.watch_clock(context.waker()));
+        if before != self.clock_changes {
+            self.threads.values_mut().for_each(|thread| thread.wait = None);
+        }
+        if before.jumps != self.clock_changes.jumps {
+            self.report_jump_to_timers();
+        }
+    }
+
+    fn run_threads(&mut self, context: &mut Context<'_>) -> Poll<Result<ExitStatus, Halt>> {
+        self.set_clocks(context);
+        self.sandbox.disk.borrow_mut().advance(self.clock);
         loop {
             self.fire_timers();
             while self.exchange(context) {}
@@ -145,7 +171,7 @@ impl Kernel {
             let mut next = Some(self.clock);
             if ready.is_empty() {
                 let deadlines = self.threads.values().filter_map(|thread| Some(thread.wait.as_ref()?.until));
-                (next, self.busy_calls) = (deadlines.chain(self.timers.next()).min(), 0);
+                (next, self.busy_calls) = (deadlines.chain(self.next_timer()).min(), 0);
             }
             self.wake_at(next.filter(|next| *next != NEVER), context);
             return Poll::Pending;
@@ -177,7 +203,7 @@ impl Kernel {
     /// Moves bytes between the guest's descriptors and the world, and wakes the threads whose descriptors are ready.
     /// Returns whether it has taken bytes, after which more may be ready.
     fn exchange(&mut self, context: &mut Context<'_>) -> bool {
-        self.network.receive(&*self.surroundings, context);
+        self.network.receive(&self.host, &*self.surroundings, context);
         let waits =
             self.threads.values().filter_map(|thread| thread.wait.as_ref()).flat_map(|wait| &wait.files);
         let mut files = vec![PollFd::new(&self.sandbox.output, PollFlags::IN)];
@@ -249,12 +275,17 @@ impl Kernel {
             if thread.tracee.tracing.watchdog.take_alarm() {
                 return Err(self.stuck(thread));
             }
+            let time = CALL_TIME << (self.busy_calls / CALLS_PER_DOUBLING).min(10);
+            let process = self.processes.get_mut(&thread.process).expect("a thread has a process");
+            (thread.cpu_time, process.cpu_time) = (thread.cpu_time + time, process.cpu_time + time);
             match event {
                 Event::Call => self.begin_call(thread),
-                Event::Signal(libc::SIGSEGV) if emulate_instruction(thread.tracee.tid, self.clock) => {}
+                Event::Signal(libc::SIGSEGV) if emulate_instruction(thread.tracee.tid, self.clock) => {
+                    thread.tracee.restore_fault_action(process.fault_action);
+                }
                 Event::Signal(libc::SIGSTOP) => return Err(Halt::not_modelled("SIGSTOP")),
                 Event::Signal(signal) => {
-                    self.processes.entry(thread.process).and_modify(Process::count_real_cpu_time);
+                    process.before_signal(signal);
                     thread.tracee.signal = signal;
                 }
                 Event::Created { tid, is_vfork } => return self.add_child(thread, tid, is_vfork),
@@ -262,9 +293,7 @@ impl Kernel {
                 Event::Ended(_) => return Ok(()),
                 Event::Step => {}
             }
-            let time = CALL_TIME << (self.busy_calls / CALLS_PER_DOUBLING).min(10);
             (self.clock, self.busy_calls) = (self.clock + time, self.busy_calls + 1);
-            thread.cpu_time += time;
             let may_switch = thread.call.is_some() && !self.threads.is_empty();
             if self.clock > self.limit || may_switch && self.draw(SWITCH_EVERY) == 0 {
                 return Ok(());

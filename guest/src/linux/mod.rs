@@ -3,12 +3,15 @@
 #![allow(clippy::disallowed_methods, reason = "guests are real processes with real files")]
 
 mod calls;
+mod disk;
 mod dns;
+mod file_table;
 mod filter;
 mod fixed_files;
 mod kernel;
 mod network;
 mod output;
+mod paths;
 mod processes;
 mod sandbox;
 #[allow(unsafe_code)]
@@ -18,7 +21,7 @@ mod vdso;
 mod watchdog;
 mod x86_64;
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::poll_fn;
 use std::path::PathBuf;
@@ -28,13 +31,18 @@ use std::sync::{Mutex, PoisonError};
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use rustix::thread::{CpuSet, sched_getaffinity, sched_getcpu, sched_setaffinity};
+use squall_sim::random::seeded_rng;
 use squall_sim::{MachineId, SimHost, World};
 
 use crate::{Command, Halt, HaltKind, Inputs, MachineFiles, Surroundings, TracerOptions};
-use kernel::Kernel;
+pub use calls::{modelled_calls, refused_calls};
+use kernel::{BOOT, Kernel};
 pub use processes::cpu_time;
 use sandbox::Sandbox;
 pub use watchdog::Watchdog;
+
+/// After a power loss, the trace and the page name this many losses.
+const LOSSES_NAMED: usize = 10;
 
 /// Runs the guests of one world. It belongs to that world's thread. Its processes end with it, or with the thread.
 #[derive(Clone)]
@@ -51,6 +59,7 @@ struct Tracing {
     watchdog: Watchdog,
     inputs: RefCell<BTreeSet<PathBuf>>,
     uncontrolled: RefCell<BTreeSet<PathBuf>>,
+    shows_processor: Cell<bool>,
     _core: Core,
 }
 
@@ -60,6 +69,35 @@ struct Machine {
     running: Option<(u32, Kernel)>,
     sandbox: Rc<Sandbox>,
     disk: u32,
+    /// How often it had lost power when its files were last brought up to date.
+    power_losses: usize,
+    /// What they have lost since its last start.
+    losses: Vec<String>,
+}
+
+impl Machine {
+    /// No task of a machine runs when it loses power, so this is done before its files are next used.
+    fn apply_power_loss(&mut self, world: &World, id: MachineId) {
+        let times = world.power_losses(id);
+        if let Some(at) = times.get(self.power_losses) {
+            let number = (id.index() as u64) << 32 | self.power_losses as u64;
+            let mut rng = seeded_rng(world.seed(), "files of a guest", number);
+            self.losses.extend(self.sandbox.lose_power(BOOT + at.0, &mut rng));
+            self.power_losses = times.len();
+        }
+    }
+
+    fn restart(mut self, host: &SimHost) -> Rc<Sandbox> {
+        // The task of the last start may not have been dropped yet.
+        self.running = None;
+        self.apply_power_loss(host.world(), host.machine());
+        let others = self.losses.split_off(self.losses.len().min(LOSSES_NAMED)).len();
+        self.losses.extend((others > 0).then(|| format!("{others} more changes of files")));
+        for loss in self.losses {
+            host.world().annotate(&host.name(), format_args!("lost {}", loss.replace(char::is_control, " ")));
+        }
+        self.sandbox
+    }
 }
 
 /// Kills the processes of a start when its task ends for any reason.
@@ -79,6 +117,7 @@ impl Tracer {
             watchdog,
             inputs: RefCell::default(),
             uncontrolled: RefCell::default(),
+            shows_processor: Cell::new(false),
             _core: Core::take(),
         };
         Ok(Tracer { tracing: Rc::new(tracing), machines: Rc::default() })
@@ -93,14 +132,16 @@ impl Tracer {
     ) -> Result<ExitStatus, Halt> {
         let (world, id) = (host.world(), host.machine());
         let (start, disk) = (world.start_count(id), world.disk_replacements(id));
-        // The task of the last start may not have been dropped yet.
         let earlier = self.machines.borrow_mut().remove(&id);
-        let sandbox = match earlier.filter(|machine| machine.disk == disk).map(|machine| machine.sandbox) {
-            Some(sandbox) => sandbox,
+        let sandbox = match earlier.filter(|machine| machine.disk == disk) {
+            Some(machine) => machine.restart(host),
             None => Rc::new(Sandbox::create(&self.tracing, &host.name(), world.address(id))?),
         };
         let kernel = Kernel::start(host.clone(), Rc::clone(&sandbox), command, surroundings)?;
-        self.machines.borrow_mut().insert(id, Machine { running: Some((start, kernel)), sandbox, disk });
+        let (running, power_losses) = (Some((start, kernel)), world.power_losses(id).len());
+        self.machines
+            .borrow_mut()
+            .insert(id, Machine { running, sandbox, disk, power_losses, losses: Vec::new() });
         let _guard = KillOnDrop(self, id, start);
         poll_fn(|context| {
             let mut machines = self.machines.borrow_mut();
@@ -113,14 +154,19 @@ impl Tracer {
     /// The files of a machine as they are now, also after a crash. Reading them changes nothing in the run. `None` if no
     /// guest has run with its disk.
     pub fn files(&self, world: &World, id: MachineId) -> Option<MachineFiles> {
-        let machines = self.machines.borrow();
-        let machine = machines.get(&id).filter(|machine| machine.disk == world.disk_replacements(id))?;
+        let mut machines = self.machines.borrow_mut();
+        let machine = machines.get_mut(&id).filter(|machine| machine.disk == world.disk_replacements(id))?;
+        machine.apply_power_loss(world, id);
         Some(machine.sandbox.locate_files())
     }
 
     pub fn inputs(&self) -> Inputs {
         let list = |paths: &RefCell<BTreeSet<PathBuf>>| paths.borrow().iter().cloned().collect();
-        Inputs { files: list(&self.tracing.inputs), uncontrolled: list(&self.tracing.uncontrolled) }
+        Inputs {
+            files: list(&self.tracing.inputs),
+            uncontrolled: list(&self.tracing.uncontrolled),
+            saw_processor: self.tracing.shows_processor.get(),
+        }
     }
 }
 

@@ -5,9 +5,11 @@ use std::rc::Rc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use rand_chacha::ChaCha8Rng;
+use rand_core::Rng;
 use rustix::io::Errno;
 use rustix::process::{Pid, PidfdFlags, PidfdGetfdFlags, pidfd_getfd, pidfd_open};
-use squall_sim::net::Host;
+use squall_sim::random::seeded_rng;
 
 use super::calls::Call;
 use super::kernel::{Kernel, Number, Wait};
@@ -34,7 +36,26 @@ pub(super) struct Process {
     parent_in_vfork: Option<Number>,
     /// The descriptor and the inode of each signalfd.
     pub(super) signal_files: Vec<(u64, u64)>,
+    /// The `struct sigaction` of SIGSEGV.
+    pub(super) fault_action: [u64; 4],
+    pub(super) cpu_time: u64,
     real_cpu_time: u64,
+}
+
+/// The random bytes of a thread follow from the seed and from its ancestors. They stay the same when it makes other
+/// calls, or when threads run in another order.
+pub(super) struct Entropy {
+    pub(super) own: ChaCha8Rng,
+    children: ChaCha8Rng,
+}
+
+impl Entropy {
+    fn new(seed: u64, number: u64) -> Box<Entropy> {
+        Box::new(Entropy {
+            own: seeded_rng(seed, "thread", number),
+            children: seeded_rng(seed, "children", number),
+        })
+    }
 }
 
 pub(super) struct Thread {
@@ -56,6 +77,7 @@ pub(super) struct Thread {
     pub(super) exits_alone: bool,
     /// Its calls of `sched_yield` since it last blocked in another call.
     pub(super) yields: u32,
+    pub(super) entropy: Box<Entropy>,
     pub(super) cpu_time: u64,
 }
 
@@ -78,6 +100,13 @@ impl Process {
         REAL_CPU_TIME.fetch_add(more, Ordering::Relaxed);
     }
 
+    pub(super) fn before_signal(&mut self, signal: i32) {
+        self.count_real_cpu_time();
+        if signal == libc::SIGSEGV && self.fault_action[1] as i32 & libc::SA_RESETHAND != 0 {
+            self.fault_action = [0; 4];
+        }
+    }
+
     /// A duplicate of one of its descriptors.
     pub(super) fn borrow(&self, descriptor: u64) -> Result<OwnedFd, Errno> {
         pidfd_getfd(self.handle.as_ref().ok_or(Errno::MFILE)?, descriptor as i32, PidfdGetfdFlags::empty())
@@ -86,8 +115,13 @@ impl Process {
 
 impl Kernel {
     pub(super) fn add_first_process(&mut self, mut tracee: Tracee) -> Result<(), Halt> {
-        let prepared = self.prepare_program(&mut tracee);
-        self.add_thread(tracee, None, None);
+        let (world, machine) = (self.host.world(), self.host.machine());
+        let mut entropy = Entropy::new(
+            world.seed(),
+            (machine.index() as u64) << 32 | u64::from(world.start_count(machine)),
+        );
+        let prepared = Kernel::prepare_program(&mut tracee, &mut entropy);
+        self.add_thread(tracee, entropy, None, None);
         self.processes[&FIRST].borrow(0).map_err(|error| forbidden("pidfd_getfd", &error.into()))?;
         prepared
     }
@@ -98,16 +132,31 @@ impl Kernel {
         let leader = if is_thread { parent.tracee.leader } else { tid };
         let tracee = Tracee::attach(&Rc::clone(&parent.tracee.tracing), tid, leader);
         parent.is_in_vfork = is_vfork;
-        self.add_thread(tracee, is_thread.then_some(parent.process), is_vfork.then_some(parent.number));
-        let inherited = self.processes[&parent.process].signal_files.clone();
-        self.processes.entry(self.last_number).and_modify(|child| child.signal_files = inherited);
+        let entropy = Entropy::new(parent.entropy.children.next_u64(), 0);
+        self.add_thread(
+            tracee,
+            entropy,
+            is_thread.then_some(parent.process),
+            is_vfork.then_some(parent.number),
+        );
+        let Process { signal_files, fault_action, .. } = &self.processes[&parent.process];
+        let inherited = (signal_files.clone(), *fault_action);
+        self.processes
+            .entry(self.last_number)
+            .and_modify(|child| (child.signal_files, child.fault_action) = inherited);
         match self.threads.len() < THREADS_MAX {
             true => Ok(()),
             false => Err(Halt::not_modelled(format_args!("more than {THREADS_MAX} threads on one machine"))),
         }
     }
 
-    fn add_thread(&mut self, tracee: Tracee, process: Option<Number>, parent_in_vfork: Option<Number>) {
+    fn add_thread(
+        &mut self,
+        tracee: Tracee,
+        entropy: Box<Entropy>,
+        process: Option<Number>,
+        parent_in_vfork: Option<Number>,
+    ) {
         self.last_number += 1;
         let number = self.last_number;
         if process.is_none() {
@@ -119,6 +168,8 @@ impl Kernel {
                     handle,
                     parent_in_vfork,
                     signal_files: Vec::new(),
+                    fault_action: [0; 4],
+                    cpu_time: 0,
                     real_cpu_time: 0,
                 },
             );
@@ -135,6 +186,7 @@ impl Kernel {
             has_killed: false,
             exits_alone: false,
             yields: 0,
+            entropy,
             cpu_time: 0,
         };
         self.threads.insert(number, thread);
@@ -151,10 +203,15 @@ impl Kernel {
         self.timers.forget_process(thread.process, false);
         self.release_parent(thread.process);
         thread.tracee.finish_exec();
-        self.prepare_program(&mut thread.tracee)
+        self.notice_exit(thread.process);
+        let process = self.processes.get_mut(&thread.process);
+        if let Some(process) = process.filter(|process| process.fault_action[0] as usize != libc::SIG_IGN) {
+            process.fault_action = [0; 4];
+        }
+        Kernel::prepare_program(&mut thread.tracee, &mut thread.entropy)
     }
 
-    fn prepare_program(&self, tracee: &mut Tracee) -> Result<(), Halt> {
+    fn prepare_program(tracee: &mut Tracee, entropy: &mut Entropy) -> Result<(), Halt> {
         if tracee.tracing.options.notes_inputs {
             tracee
                 .tracing
@@ -163,7 +220,7 @@ impl Kernel {
                 .extend(std::fs::read_link(format!("/proc/{}/exe", tracee.tid)));
         }
         let mut random = [0; 16];
-        self.host.entropy(&mut random);
+        entropy.own.fill_bytes(&mut random);
         match tracee.prepare_program(random) {
             Err(Errno::NOEXEC) => Err(Halt::not_modelled("a 32-bit program")),
             result => result.map_err(|error| forbidden("a replacement of the vDSO", &error.into())),
@@ -184,11 +241,7 @@ impl Kernel {
     /// A thread has ended, and its process goes on.
     pub(super) fn end_thread(&mut self, number: Number) {
         let process = self.threads.remove(&number).expect("it has just run").process;
-        for other in self.threads.values_mut().filter(|other| other.process == process) {
-            if other.call.as_mut().is_some_and(|call| call.notices_exit(&other.tracee)) {
-                other.wait = None;
-            }
-        }
+        self.notice_exit(process);
     }
 
     /// Waits for all threads of a process that is ending. Only then does its parent learn of it.
@@ -202,6 +255,7 @@ impl Kernel {
         self.release_parent(process);
         self.processes.remove(&process);
         self.timers.forget_process(process, true);
+        self.notice_exit(process);
         self.announce_signal();
     }
 

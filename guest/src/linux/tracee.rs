@@ -14,6 +14,8 @@ use super::x86_64::{ARCH_SET_CPUID, Registers, SYSCALL_BYTES, SYSCALL_CODE};
 
 /// The result with which the kernel restarts a call after a signal's handler, if that has `SA_RESTART`.
 pub(super) const RESTART_AFTER_SIGNAL: i64 = -512;
+/// The same for any handler.
+pub(super) const RESTART_ALWAYS: i64 = -513;
 const CALL_STOP: i32 = libc::SIGTRAP | 0x80;
 const PAGE_BYTES: u64 = 4096;
 
@@ -187,7 +189,7 @@ impl Tracee {
 
     /// Ends the thread's call with this result.
     pub(super) fn answer(&mut self, result: i64) {
-        if result == RESTART_AFTER_SIGNAL && self.is_at_entry {
+        if matches!(result, RESTART_AFTER_SIGNAL | RESTART_ALWAYS) && self.is_at_entry {
             // The kernel restarts no call that it has skipped.
             self.execute(Sysno::getpid, &[]);
         }
@@ -225,10 +227,38 @@ impl Tracee {
         let access = (libc::PROT_READ | libc::PROT_WRITE | libc::PROT_EXEC) as u64;
         let flags = (libc::MAP_PRIVATE | libc::MAP_ANONYMOUS | libc::MAP_FIXED) as u64;
         self.try_execute(Sysno::mmap, &[vdso::IMAGE_AT, vdso::MAPPED_BYTES, access, flags, u64::MAX])?;
-        self.execute(Sysno::arch_prctl, &[ARCH_SET_CPUID, 0]);
+        if self.execute(Sysno::arch_prctl, &[ARCH_SET_CPUID, 0]) != 0 {
+            self.tracing.shows_processor.set(true);
+        }
         sys::swap_code(self.tid, self.call_at, code);
         self.answer(0);
         self.write(vdso::IMAGE_AT, &vdso::image())
+    }
+
+    /// For a thread whose instruction has been emulated. If it had SIGSEGV blocked or ignored, the trap has unblocked
+    /// that and reset its `action`, a `struct sigaction`.
+    pub(super) fn restore_fault_action(&mut self, action: [u64; 4]) {
+        let (bit, handler) = (1 << (libc::SIGSEGV - 1), action[0] as usize);
+        if handler == libc::SIG_DFL || self.signal_sets()("SigCgt:") & bit != 0 {
+            return;
+        }
+        (self.registers, self.call_at) = (Registers::of(self.tid), vdso::SYSCALL_AT);
+        if self.write_words(vdso::SCRATCH_AT, &action).is_ok() {
+            self.execute(Sysno::rt_sigaction, &[libc::SIGSEGV as u64, vdso::SCRATCH_AT, 0, 8]);
+            self.registers.store(self.tid);
+        }
+        if handler != libc::SIG_IGN {
+            sys::swap_signal_mask(self.tid, sys::swap_signal_mask(self.tid, u64::MAX) | bit);
+        }
+    }
+
+    /// Looks up sets of signals by their names in `/proc`.
+    pub(super) fn signal_sets(&self) -> impl Fn(&str) -> u64 + use<> {
+        let status = self.proc_file("status");
+        move |name| {
+            let digits = status.lines().find_map(|line| line.strip_prefix(name));
+            digits.and_then(|digits| u64::from_str_radix(digits.trim(), 16).ok()).unwrap_or(0)
+        }
     }
 
     pub(super) fn read(&self, address: u64, len: usize) -> Result<Vec<u8>, Errno> {

@@ -2,12 +2,15 @@
 //! that reads without a trap, and room for the arguments of calls that the tracer makes.
 
 use super::sys::CLOCK_CODE;
+use super::x86_64::SYSCALL_CODE;
 
 pub(super) const IMAGE_AT: u64 = 0x6f00_0000_0000;
 /// Three words in nanoseconds: the monotonic time, the time up to which the guest may advance it, and the distance to
 /// the wall clock.
 pub(super) const CLOCK_AT: u64 = IMAGE_AT + 0x1000;
 pub(super) const SCRATCH_AT: u64 = CLOCK_AT + 0x100;
+/// An instruction that makes a system call.
+pub(super) const SYSCALL_AT: u64 = IMAGE_AT + 0x600;
 pub(super) const MAPPED_BYTES: u64 = 0x2000;
 
 const NAMES: [&str; 3] = ["__vdso_clock_gettime", "__vdso_gettimeofday", "__vdso_time"];
@@ -46,7 +49,9 @@ pub(super) fn image() -> Vec<u8> {
         put(SYMBOLS + 24 * (number + 1), &[kind, CODE + number * FUNCTION_BYTES, FUNCTION_BYTES]);
         strings.extend(name.bytes().chain([0]));
     }
-    for (at, bytes) in [(STRINGS, &strings[..]), (CODE, &CLOCK_CODE)] {
+    for (at, bytes) in
+        [(STRINGS, &strings[..]), (CODE, &CLOCK_CODE), (SYSCALL_AT - IMAGE_AT, &SYSCALL_CODE.to_le_bytes())]
+    {
         image.resize(at as usize, 0);
         image.extend(bytes);
     }

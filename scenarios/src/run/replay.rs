@@ -109,5 +109,11 @@ fn describe(one: &str, other: &str, record: &RunRecord) -> String {
     } else {
         format!("; real values were read from {}", read.join(", "))
     };
-    format!("{when} {what}{last}{read}")
+    let processor = match record.guests.inputs.saw_processor {
+        true => {
+            "; this processor has no CPUID faulting, so programs can find RDRAND and take real entropy from it"
+        }
+        false => "",
+    };
+    format!("{when} {what}{last}{read}{processor}")
 }

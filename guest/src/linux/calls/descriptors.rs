@@ -9,15 +9,18 @@ use rustix::net::sockopt::{Timeout, socket_timeout};
 use squall_sim::Nanos;
 use syscalls::Sysno;
 
+use super::fifos::is_at_end;
 use super::polling::events_of;
 use super::{Caller, Outcome, Reply, Waited};
 use crate::linux::kernel::NEVER;
 use crate::linux::network::State;
+use crate::linux::paths::Inode;
 use crate::linux::tracee::RESTART_AFTER_SIGNAL;
+use crate::linux::vdso::SCRATCH_AT;
 
 /// A descriptor that is writable takes this much without blocking.
 const ATOMIC_BYTES: u64 = libc::PIPE_BUF as u64;
-const LOCK_RETRY: u64 = Nanos::from_millis(1).0;
+const RETRY_AFTER: u64 = Nanos::from_millis(1).0;
 const WOULD_BLOCK: i64 = -(libc::EAGAIN as i64);
 
 /// Where a call has its data.
@@ -31,7 +34,12 @@ pub(super) enum Buffer {
     Vector(u64, u64),
     /// A `struct msghdr`.
     Message(u64),
-    File,
+    /// At most so many bytes of another file.
+    File(u64),
+}
+
+fn total_length(segments: &[(u64, u64)]) -> u64 {
+    segments.iter().fold(0, |total, (_, len)| total.saturating_add(*len))
 }
 
 impl Caller<'_> {
@@ -42,18 +50,17 @@ impl Caller<'_> {
         let kind = FileType::from_raw_mode(stat.st_mode);
         let is_socket = kind == FileType::Socket;
         if kind == FileType::RegularFile && !is_read {
-            self.kernel.sandbox.files.borrow_mut().note_write(&stat, self.wall_clock());
-            return Ok(Reply::Pass);
+            return self.write_file(&Inode { file, stat }, buffer, None);
         }
         let is_random = major(stat.st_rdev) == 1 && matches!(minor(stat.st_rdev), 8 | 9);
         if kind == FileType::CharacterDevice && is_random && is_read {
-            let (address, len) =
-                self.segments(buffer)?.into_iter().find(|(_, len)| *len > 0).unwrap_or_default();
-            return self.fill_random(address, len);
+            return self.fill_random(&self.segments(buffer)?);
         }
         let mode = fcntl_getfl(&file)?;
         let may_block = !mode.contains(OFlags::NONBLOCK) && flags & libc::MSG_DONTWAIT == 0;
-        if is_socket && let Some(reply) = self.transfer_on_socket(&file, stat.st_ino, is_read, buffer)? {
+        if is_socket
+            && let Some(reply) = self.transfer_on_socket(&file, stat.st_ino, is_read, buffer, flags)?
+        {
             return match reply {
                 Reply::Value(WOULD_BLOCK) if may_block => self.await_descriptor(file, direction),
                 reply => Ok(reply),
@@ -65,10 +72,13 @@ impl Caller<'_> {
         }
         let is_ready = !events_of(&file, direction).is_empty();
         if is_read && flags & (libc::MSG_WAITALL | libc::MSG_PEEK) != libc::MSG_WAITALL {
+            let is_ready = is_ready
+                || matches!(buffer, Buffer::Plain(_, 0))
+                || kind == FileType::Fifo && is_at_end(&file)?;
             return if is_ready { Ok(Reply::Pass) } else { self.await_descriptor(file, direction) };
         }
         let segments = self.segments(buffer)?;
-        let total = segments.iter().fold(0, |total: u64, (_, len)| total.saturating_add(*len));
+        let total = total_length(&segments);
         if is_ready && !is_read && self.call.done == 0 && (1..=ATOMIC_BYTES).contains(&total) {
             return Ok(Reply::Pass);
         }
@@ -114,13 +124,15 @@ impl Caller<'_> {
         inode: u64,
         is_read: bool,
         buffer: Buffer,
+        flags: i32,
     ) -> Result<Option<Reply>, super::Failure> {
         let Some(socket) = self.kernel.network.get(inode) else {
             let address = if is_read { (0, 0) } else { self.peer_address(buffer)? };
             return self.check_unix_address(address).map(|()| None);
         };
         match socket.state {
-            State::Open(_) => Ok(None),
+            State::Open(_) if is_read => Ok(None),
+            State::Open(_) => Ok(self.drop_peer_address(buffer).map(|()| None)?),
             State::Connecting { .. } => Ok(Some(Reply::Value(WOULD_BLOCK))),
             State::Fresh | State::Listening { .. } => {
                 Err(if is_read { Errno::NOTCONN } else { Errno::PIPE }.into())
@@ -131,13 +143,13 @@ impl Caller<'_> {
                 Some(error) => Err(error.into()),
                 None => Ok(is_read.then_some(Reply::Value(0))),
             },
-            State::Datagram if is_read => self.receive_datagram(file, inode, buffer).map(Some),
-            State::Datagram => self.send_datagram(inode, buffer).map(Some),
+            State::Datagram(_) if is_read => self.receive_datagram(file, inode, buffer, flags).map(Some),
+            State::Datagram(_) => self.send_datagram(file, inode, buffer).map(Some),
             State::Signals { mask, .. } if is_read => self.read_signals(mask, buffer).map(Some),
             State::Signals { .. } => Err(Errno::INVAL.into()),
             State::Timer(id) => match (self.segments(buffer)?.first(), is_read) {
                 (Some(&(address, 8..)), true) => {
-                    let count = self.take_expirations(id, file);
+                    let count = self.take_expirations(id, file)?;
                     self.thread.tracee.write_words(if count == 0 { 0 } else { address }, &[count])?;
                     Ok(Some(Reply::Value(if count == 0 { WOULD_BLOCK } else { 8 })))
                 }
@@ -155,6 +167,13 @@ impl Caller<'_> {
         self.wait_or_fail(vec![(file, direction)], timeout, error)
     }
 
+    pub(super) fn length(&self, buffer: Buffer) -> Result<u64, Errno> {
+        match buffer {
+            Buffer::File(len) => Ok(len),
+            _ => Ok(total_length(&self.segments(buffer)?)),
+        }
+    }
+
     /// The addresses and lengths of the data.
     pub(super) fn segments(&self, buffer: Buffer) -> Result<Vec<(u64, u64)>, Errno> {
         match buffer {
@@ -169,7 +188,7 @@ impl Caller<'_> {
                 let [_, _, list, count] = self.thread.tracee.read_words(header)?;
                 self.segments(Buffer::Vector(list, count))
             }
-            Buffer::File => Ok(Vec::new()),
+            Buffer::File(_) => Ok(Vec::new()),
         }
     }
 
@@ -182,7 +201,21 @@ impl Caller<'_> {
         }
     }
 
-    /// `flock`, and `fcntl`. No descriptor tells when a lock is free, so the thread tries again and again.
+    /// TCP ignores that address, but a Unix socket would refuse it.
+    fn drop_peer_address(&mut self, buffer: Buffer) -> Result<(), Errno> {
+        match buffer {
+            _ if self.peer_address(buffer)?.0 == 0 => {}
+            Buffer::Message(header) => {
+                let mut words = self.thread.tracee.read_words::<7>(header)?;
+                (words[0], self.call.arguments[1]) = (0, SCRATCH_AT);
+                self.thread.tracee.write_words(SCRATCH_AT, &words)?;
+            }
+            _ => self.call.arguments[4] = 0,
+        }
+        Ok(())
+    }
+
+    /// `flock`, and `fcntl`.
     pub(super) fn lock(&mut self) -> Outcome {
         let trying = match (self.call.number, self.call.arguments[1] as i32) {
             (Sysno::flock, operation) if operation & libc::LOCK_NB == 0 => operation | libc::LOCK_NB,
@@ -191,11 +224,16 @@ impl Caller<'_> {
             _ => return Ok(Reply::Pass),
         };
         let result = self.execute_with(&[(1, trying as u64)]);
+        self.retry_if_blocked(result)
+    }
+
+    /// Where no descriptor tells when a call can go on, the thread tries again and again.
+    pub(super) fn retry_if_blocked(&mut self, result: i64) -> Outcome {
         if result != WOULD_BLOCK {
             return Ok(Reply::Value(result));
         }
         self.call.deadline = None;
-        match self.wait(Vec::new(), LOCK_RETRY, None) {
+        match self.wait(Vec::new(), RETRY_AFTER, None) {
             Waited::Blocked(reply) => Ok(reply),
             Waited::Interrupted | Waited::TimedOut => Ok(Reply::Value(RESTART_AFTER_SIGNAL)),
         }

@@ -1,14 +1,19 @@
 //! Futexes. The tracer keeps their queues itself, since the kernel's would let two threads run at once.
 
+use libc::{FUTEX_OWNER_DIED, FUTEX_TID_MASK, FUTEX_WAITERS};
 use rustix::io::Errno;
 use syscalls::Sysno;
 
 use super::time::NANOSECOND;
-use super::{Call, Caller, OK, Outcome, Reply};
+use super::{Caller, OK, Outcome, Reply, Waited};
 use crate::Halt;
-use crate::linux::tracee::Tracee;
+use crate::linux::kernel::{Kernel, Number};
+use crate::linux::tracee::RESTART_ALWAYS;
+use crate::linux::vdso::SCRATCH_AT;
 
 const PAGE_BYTES: u64 = 4096;
+/// Linux follows a list of robust futexes this far.
+const ROBUST_MAX: usize = 2048;
 
 pub(super) struct FutexWait {
     address: u64,
@@ -19,13 +24,19 @@ pub(super) struct FutexWait {
     is_woken: bool,
 }
 
-impl Call {
-    /// Whether the end of another thread of its process lets this call go on. The kernel has cleared the word that
-    /// `pthread_join` waits on.
-    pub(in crate::linux) fn notices_exit(&mut self, tracee: &Tracee) -> bool {
-        let Some(wait) = &mut self.futex else { return self.number == Sysno::exit };
-        wait.is_woken |= tracee.read_u32(wait.address) != Ok(wait.value);
-        wait.is_woken
+impl Kernel {
+    /// A thread of `process` has ended. The kernel has changed the words of its robust futexes and the one that
+    /// `pthread_join` waits on, but has found no waiters in its own queues.
+    pub(in crate::linux) fn notice_exit(&mut self, process: Number) {
+        for thread in self.threads.values_mut() {
+            let Some(call) = &mut thread.call else { continue };
+            let wait = call.futex.as_mut().filter(|wait| wait.is_shared || thread.process == process);
+            if let Some(wait) = wait.filter(|wait| thread.tracee.read_u32(wait.address) != Ok(wait.value)) {
+                (wait.is_woken, thread.wait) = (true, None);
+            } else if call.number == Sysno::exit {
+                thread.wait = None;
+            }
+        }
     }
 }
 
@@ -34,10 +45,12 @@ impl Caller<'_> {
         let [address, operation, count, timeout, _, last] = self.call.arguments;
         let (operation, count) = (operation as i32, count as u32);
         let is_shared = operation & libc::FUTEX_PRIVATE_FLAG == 0;
+        let is_wall_clock = operation & libc::FUTEX_CLOCK_REALTIME != 0;
         match operation & libc::FUTEX_CMD_MASK {
+            _ if !address.is_multiple_of(4) => Err(Errno::INVAL.into()),
+            libc::FUTEX_WAIT_BITSET | libc::FUTEX_WAKE_BITSET if last as u32 == 0 => Err(Errno::INVAL.into()),
             libc::FUTEX_WAIT => self.await_wake(u32::MAX, is_shared, self.read_time(timeout, NANOSECOND)?),
             libc::FUTEX_WAIT_BITSET => {
-                let is_wall_clock = operation & libc::FUTEX_CLOCK_REALTIME != 0;
                 let timeout = self.time_until(self.read_time(timeout, NANOSECOND)?, is_wall_clock);
                 self.await_wake(last as u32, is_shared, timeout)
             }
@@ -50,10 +63,71 @@ impl Caller<'_> {
             libc::FUTEX_REQUEUE | libc::FUTEX_CMP_REQUEUE => {
                 self.wake(u32::MAX, is_shared, count.saturating_add(timeout as u32))
             }
-            // The C library asks with this one whether locks can inherit priorities.
-            libc::FUTEX_UNLOCK_PI => Err(Errno::NOSYS.into()),
+            command @ (libc::FUTEX_LOCK_PI | libc::FUTEX_LOCK_PI2) => {
+                let is_wall_clock = is_wall_clock || command == libc::FUTEX_LOCK_PI;
+                let timeout = self.time_until(self.read_time(timeout, NANOSECOND)?, is_wall_clock);
+                self.lock_futex(is_shared, Some(timeout))
+            }
+            libc::FUTEX_TRYLOCK_PI => self.lock_futex(is_shared, None),
+            libc::FUTEX_UNLOCK_PI => self.unlock_futex(is_shared),
             other => Err(Halt::not_modelled(format_args!("the futex operation {other}")).into()),
         }
+    }
+
+    /// A lock with priority inheritance, whose word holds its owner's ID. Threads have no priorities here.
+    fn lock_futex(&mut self, is_shared: bool, timeout: Option<u64>) -> Outcome {
+        let (address, tracee) = (self.call.arguments[0], &self.thread.tracee);
+        let (word, own_id) = (tracee.read_u32(address)?, tracee.own_id());
+        match word & FUTEX_TID_MASK {
+            0 => {
+                return Ok(tracee
+                    .write(address, &(word | own_id).to_ne_bytes())
+                    .map(|()| Reply::Value(0))?);
+            }
+            owner if owner == own_id => return Err(Errno::DEADLK.into()),
+            _ => {}
+        }
+        let (timeout, value, since) = (timeout.ok_or(Errno::AGAIN)?, word | FUTEX_WAITERS, self.kernel.clock);
+        tracee.write(address, &value.to_ne_bytes())?;
+        self.call.futex =
+            Some(FutexWait { address, value, bits: u32::MAX, is_shared, since, is_woken: false });
+        match self.wait(Vec::new(), timeout, None) {
+            Waited::Blocked(reply) => Ok(reply),
+            Waited::Interrupted => Ok(Reply::Value(RESTART_ALWAYS)),
+            Waited::TimedOut => Err(Errno::TIMEDOUT.into()),
+        }
+    }
+
+    /// All waiters try again.
+    fn unlock_futex(&mut self, is_shared: bool) -> Outcome {
+        let (address, tracee) = (self.call.arguments[0], &self.thread.tracee);
+        if tracee.read_u32(address)? & FUTEX_TID_MASK != tracee.own_id() {
+            return Err(Errno::PERM.into());
+        }
+        tracee.write(address, &[0; 4])?;
+        self.wake(u32::MAX, is_shared, u32::MAX).map(|_| Reply::Yield(0))
+    }
+
+    /// Does what the kernel does when a thread ends, for one whose end the tracer delays.
+    pub(super) fn release_futexes(&mut self) -> Result<(), Errno> {
+        let tracee = &mut self.thread.tracee;
+        if tracee.execute(Sysno::prctl, &[libc::PR_GET_TID_ADDRESS as u64, SCRATCH_AT]) == 0 {
+            tracee.write(tracee.read_words::<1>(SCRATCH_AT)?[0], &[0; 4])?;
+        }
+        tracee.try_execute(Sysno::get_robust_list, &[0, SCRATCH_AT, SCRATCH_AT + 8])?;
+        let ([head], own_id) = (tracee.read_words(SCRATCH_AT)?, tracee.own_id());
+        let [_, offset] = tracee.read_words(head)?;
+        // The lowest bit of a link marks a lock with priority inheritance.
+        let next =
+            |entry: &u64| tracee.read_words(*entry).ok().map(|[link]| link & !1).filter(|link| *link != head);
+        for entry in std::iter::successors(next(&head), next).take(ROBUST_MAX) {
+            let address = entry.wrapping_add(offset);
+            let word = tracee.read_u32(address)?;
+            if word & FUTEX_TID_MASK == own_id {
+                tracee.write(address, &(word & FUTEX_WAITERS | FUTEX_OWNER_DIED).to_ne_bytes())?;
+            }
+        }
+        Ok(())
     }
 
     fn await_wake(&mut self, bits: u32, is_shared: bool, timeout: u64) -> Outcome {

@@ -1,17 +1,24 @@
 //! What each trapped system call does. The kernel executes a call only when that cannot block. Until then the thread is
 //! held, and its call is looked at again whenever it is woken.
 
+mod datagrams;
 mod descriptors;
+mod fifos;
 mod files;
 mod futex;
+mod metadata;
 mod polling;
+mod semaphores;
 mod signal_files;
 mod signals;
 mod sockets;
+mod storage;
 mod system;
+mod table;
 mod time;
 mod timers;
 
+use std::cell::RefMut;
 use std::os::fd::OwnedFd;
 
 use rustix::event::PollFlags;
@@ -19,12 +26,17 @@ use rustix::io::Errno;
 use squall_sim::Nanos;
 use syscalls::Sysno;
 
+use super::disk::Disk;
+use super::file_table::FileTable;
 use super::kernel::{Kernel, NEVER, Wait};
 use super::processes::{Process, Thread};
-use crate::Halt;
-use descriptors::Buffer;
-pub(super) use files::FileTable;
+use crate::{Halt, HaltKind};
+use fifos::FifoWait;
 use futex::FutexWait;
+pub(super) use polling::events_of;
+pub(super) use semaphores::SemaphoreTimes;
+use semaphores::SemaphoreWait;
+pub use table::{modelled_calls, refused_calls};
 pub(super) use timers::Timers;
 
 /// Linux's timer slack.
@@ -39,6 +51,8 @@ pub(super) struct Call {
     /// The bytes that it has moved so far.
     done: u64,
     futex: Option<FutexWait>,
+    fifo: Option<FifoWait>,
+    semaphores: Option<SemaphoreWait>,
 }
 
 pub(super) enum Reply {
@@ -74,7 +88,7 @@ enum Waited {
 
 impl Call {
     pub(super) fn new(number: Sysno, arguments: [u64; 6]) -> Call {
-        Call { number, arguments, deadline: None, done: 0, futex: None }
+        Call { number, arguments, deadline: None, done: 0, futex: None, fifo: None, semaphores: None }
     }
 }
 
@@ -90,6 +104,10 @@ impl From<Halt> for Failure {
     }
 }
 
+fn outside(what: impl std::fmt::Display) -> Failure {
+    Halt::new(HaltKind::RealNetwork, format!("reached for the real network: it {what}")).into()
+}
+
 impl Caller<'_> {
     pub(super) fn handle(mut self) -> Result<Reply, Halt> {
         match self.dispatch() {
@@ -99,76 +117,36 @@ impl Caller<'_> {
         }
     }
 
-    #[rustfmt::skip]
     fn dispatch(&mut self) -> Outcome {
-        use Sysno::*;
-        let [a, b, c, d, e, f] = self.call.arguments;
-        let (input, output) = (PollFlags::IN, PollFlags::OUT);
-        match self.call.number {
-            read => self.transfer(input, Buffer::Plain(b, c), 0),
-            write => self.transfer(output, Buffer::Plain(b, c), 0),
-            readv => self.transfer(input, Buffer::Vector(b, c), 0),
-            writev => self.transfer(output, Buffer::Vector(b, c), 0),
-            recvfrom => self.transfer(input, Buffer::Addressed(b, c, e, f), d),
-            sendto => self.transfer(output, Buffer::Addressed(b, c, e, f), d),
-            recvmsg => self.transfer(input, Buffer::Message(b), c),
-            sendmsg => self.transfer(output, Buffer::Message(b), c),
-            sendfile => self.transfer(output, Buffer::File, 0),
-            flock | fcntl => self.lock(),
-            epoll_wait => self.epoll(0),
-            epoll_pwait => self.epoll(e),
-            poll | ppoll => self.poll(),
-            select | pselect6 => self.select(),
-            futex => self.futex(),
-
-            socket => self.socket(),
-            connect => self.connect(),
-            bind => self.bind(),
-            listen => self.listen(),
-            accept => self.accept(0),
-            accept4 => self.accept(d),
-            getsockname | getpeername => self.socket_name(),
-            setsockopt => self.set_option(),
-            getsockopt => self.get_option(),
-
-            clock_gettime | gettimeofday | time => self.tell_time(),
-            nanosleep => self.sleep(libc::CLOCK_MONOTONIC as u64, 0, a, b),
-            clock_nanosleep => self.sleep(a, b, c, d),
-            sched_yield => self.yield_core(),
-            alarm | setitimer | getitimer => self.interval_timer(),
-            timer_create | timer_settime | timer_gettime | timer_getoverrun | timer_delete => self.posix_timer(),
-            timerfd_create | timerfd_settime | timerfd_gettime => self.timer_file(),
-
-            kill | tkill | rt_sigqueueinfo | pidfd_send_signal => self.send_signal(b),
-            tgkill | rt_tgsigqueueinfo => self.send_signal(c),
-            pause => self.await_signal(0),
-            rt_sigsuspend => self.await_signal(a),
-            rt_sigtimedwait => self.take_signal(),
-            signalfd => self.signal_file(0),
-            signalfd4 => self.signal_file(d),
-            wait4 | waitid => self.await_child(),
-            exit | exit_group => self.exit_thread(),
-
-            open => self.open(0, b),
-            openat => self.open(1, c),
-            stat | lstat | fstat => self.stat(b),
-            newfstatat => self.stat(c),
-            statx => self.statx(e),
-            statfs | fstatfs => self.statfs(b),
-            getrandom => self.fill_random(a, b),
-            getrusage | times | sysinfo | sched_getaffinity | getcpu => self.describe_system(),
-
-            creat | shutdown => Ok(Reply::Pass),
-            // There is one core, no real disk to sync, and the seed schedules.
-            sched_setaffinity | sched_setscheduler | sched_setparam | sched_setattr | sync => OK,
-            // Programs do without these, as on an older kernel.
-            rseq | io_uring_setup | io_setup | epoll_pwait2 | openat2 | fchmodat2 | preadv2 | pwritev2 | sendmmsg
-            | recvmmsg | futex_waitv | userfaultfd | perf_event_open | get_mempolicy | set_mempolicy | mbind
-            | move_pages | name_to_handle_at | landlock_create_ruleset | keyctl | add_key | request_key | kcmp | mseal
-            | map_shadow_stack | cachestat | statmount | listmount => Err(Errno::NOSYS.into()),
-            splice | tee | vmsplice => Err(Errno::INVAL.into()),
-            other => Err(Halt::not_modelled(format_args!("the system call `{other}`")).into()),
+        let Call { number, arguments, .. } = *self.call;
+        match (table::handler(number), table::refusal(number)) {
+            (Some(handler), _) => {
+                // A handler may change the arguments for this one look at the call.
+                let outcome = match handler(self, arguments) {
+                    Ok(Reply::Pass) if self.call.arguments != arguments => {
+                        Ok(Reply::Value(self.execute_with(&[])))
+                    }
+                    outcome => outcome,
+                };
+                self.call.arguments = arguments;
+                outcome
+            }
+            (_, Some(error)) => Err(error.into()),
+            _ => Err(Halt::not_modelled(format_args!("the system call `{number}`")).into()),
         }
+    }
+
+    fn disk(&self) -> RefMut<'_, Disk> {
+        self.kernel.sandbox.disk.borrow_mut()
+    }
+
+    fn files(&self) -> RefMut<'_, FileTable> {
+        self.kernel.sandbox.files.borrow_mut()
+    }
+
+    /// The word at an address that may be null.
+    fn read_optional(&self, address: u64) -> Result<Option<u64>, Errno> {
+        (address != 0).then(|| self.thread.tracee.read_words(address).map(|[word]| word)).transpose()
     }
 
     fn process(&mut self) -> &mut Process {
@@ -179,7 +157,12 @@ impl Caller<'_> {
         self.kernel.processes[&self.thread.process].borrow(descriptor)
     }
 
-    /// Lets the kernel execute the call now, with these arguments changed.
+    /// Lets the kernel execute the call now.
+    fn execute(&mut self) -> Result<u64, Errno> {
+        self.thread.tracee.try_execute(self.call.number, &self.call.arguments)
+    }
+
+    /// The same with these arguments changed, and with the raw result.
     fn execute_with(&mut self, changes: &[(usize, u64)]) -> i64 {
         let mut arguments = self.call.arguments;
         changes.iter().for_each(|(position, value)| arguments[*position] = *value);

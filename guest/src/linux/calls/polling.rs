@@ -1,7 +1,7 @@
 //! `epoll_wait`, `poll` and `select`. The tracer polls duplicates of the descriptors, and the kernel executes the call
 //! once one is ready.
 
-use std::os::fd::OwnedFd;
+use std::os::fd::{AsFd, OwnedFd};
 
 use rustix::event::{PollFd, PollFlags};
 use rustix::io::Errno;
@@ -18,7 +18,7 @@ fn from_millis(timeout: u64) -> u64 {
     u64::try_from(timeout as i32).map_or(NEVER, |millis| millis * 1_000_000)
 }
 
-pub(super) fn events_of(file: &OwnedFd, events: PollFlags) -> PollFlags {
+pub(in crate::linux) fn events_of(file: &impl AsFd, events: PollFlags) -> PollFlags {
     let mut files = [PollFd::new(file, events)];
     poll_now(&mut files);
     files[0].revents()
@@ -28,10 +28,10 @@ impl Caller<'_> {
     pub(super) fn epoll(&mut self, mask_at: u64) -> Outcome {
         self.show_signals();
         let timeout = from_millis(self.call.arguments[3]);
-        if timeout == 0 {
+        if timeout == 0 || self.call.arguments[2] as i32 <= 0 {
             return Ok(Reply::Pass);
         }
-        let (file, mask) = (self.borrow(self.call.arguments[0])?, self.read_mask(mask_at)?);
+        let (file, mask) = (self.borrow(self.call.arguments[0])?, self.read_optional(mask_at)?);
         if !events_of(&file, PollFlags::IN).is_empty() {
             return Ok(Reply::Pass);
         }
@@ -66,7 +66,7 @@ impl Caller<'_> {
             return self.finish_polling(
                 (!is_ready).then_some(files),
                 (2, NANOSECOND),
-                self.read_mask(mask_at)?,
+                self.read_optional(mask_at)?,
             );
         }
         if is_ready {
@@ -101,7 +101,7 @@ impl Caller<'_> {
         let (unit, mask) = match self.call.number {
             Sysno::select => (MICROSECOND, None),
             // The last argument points to the mask's address and its length.
-            _ => (NANOSECOND, self.read_mask(self.read_mask(mask_pair)?.unwrap_or(0))?),
+            _ => (NANOSECOND, self.read_optional(self.read_optional(mask_pair)?.unwrap_or(0))?),
         };
         self.finish_polling((!is_ready).then_some(files), (4, unit), mask)
     }

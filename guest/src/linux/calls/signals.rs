@@ -28,11 +28,7 @@ impl Caller<'_> {
         if !self.thread.may_have_signal {
             return Signals::default();
         }
-        let status = self.thread.tracee.proc_file("status");
-        let set = |name: &str| {
-            let digits = status.lines().find_map(|line| line.strip_prefix(name));
-            digits.and_then(|digits| u64::from_str_radix(digits.trim(), 16).ok()).unwrap_or(0)
-        };
+        let set = self.thread.tracee.signal_sets();
         let pending = set("SigPnd:") | set("ShdPnd:");
         self.thread.may_have_signal = pending != 0;
         Signals { pending, blocked: set("SigBlk:"), ignored: set("SigIgn:") | HARMLESS & !set("SigCgt:") }
@@ -44,8 +40,12 @@ impl Caller<'_> {
         pending & !mask.unwrap_or(blocked) & !ignored != 0
     }
 
-    pub(super) fn read_mask(&self, address: u64) -> Result<Option<u64>, Errno> {
-        (address != 0).then(|| self.thread.tracee.read_words(address).map(|[mask]| mask)).transpose()
+    /// The filter traps `rt_sigaction` only for SIGSEGV, whose action a trapped instruction can reset.
+    pub(super) fn set_fault_action(&mut self, action_at: u64) -> Outcome {
+        if action_at != 0 && self.call.arguments[3] == 8 {
+            self.process().fault_action = self.thread.tracee.read_words(action_at)?;
+        }
+        Ok(Reply::Pass)
     }
 
     pub(super) fn send_signal(&mut self, signal: u64) -> Outcome {
@@ -60,7 +60,7 @@ impl Caller<'_> {
     }
 
     pub(super) fn await_signal(&mut self, mask_at: u64) -> Outcome {
-        match self.wait(Vec::new(), NEVER, self.read_mask(mask_at)?) {
+        match self.wait(Vec::new(), NEVER, self.read_optional(mask_at)?) {
             Waited::Blocked(reply) => Ok(reply),
             Waited::Interrupted | Waited::TimedOut => Ok(Reply::Pass),
         }
@@ -68,7 +68,7 @@ impl Caller<'_> {
 
     pub(super) fn take_signal(&mut self) -> Outcome {
         let [wanted, _, timeout, ..] = self.call.arguments;
-        if self.signals().pending & self.read_mask(wanted)?.ok_or(Errno::FAULT)? != 0 {
+        if self.signals().pending & self.read_optional(wanted)?.ok_or(Errno::FAULT)? != 0 {
             return Ok(Reply::Pass);
         }
         // This call is never restarted.
@@ -101,6 +101,10 @@ impl Caller<'_> {
         }
         let has_others = self.kernel.threads.values().any(|other| other.process == self.thread.process);
         if has_others && self.thread.tracee.tid == self.thread.tracee.leader {
+            if self.call.deadline.replace(NEVER).is_none() {
+                let _ = self.release_futexes();
+                self.kernel.notice_exit(self.thread.process);
+            }
             return Ok(Reply::Block(Wait { files: Vec::new(), until: NEVER }));
         }
         self.thread.exits_alone = has_others;

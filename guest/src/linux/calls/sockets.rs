@@ -1,25 +1,22 @@
-//! The calls that make and describe sockets. Machines have IPv4 only. UDP reaches nothing but the name server.
+//! The calls that make and describe sockets. Machines have IPv4 only.
 
 use std::net::{Ipv4Addr, SocketAddrV4};
 use std::os::fd::OwnedFd;
-use std::os::unix::fs::MetadataExt;
 
 use rustix::event::PollFlags;
-use rustix::fs::{FileType, OFlags, fcntl_getfl, fstat};
+use rustix::fs::{FileType, OFlags, fcntl_getfl, fcntl_setfl, fstat};
 use rustix::io::Errno;
-use rustix::net::sockopt::set_socket_send_buffer_size;
+use rustix::net::sockopt::{set_socket_send_buffer_size, socket_acceptconn};
 use syscalls::Sysno;
 
-use super::descriptors::Buffer;
+use super::files::CWD;
 use super::polling::events_of;
-use super::{Caller, Failure, OK, Outcome, Reply};
-use crate::linux::dns;
-use crate::linux::network::{BUFFER_BYTES, Socket, SocketOption, State, take_token};
+use super::{Caller, Failure, OK, Outcome, Reply, outside};
+use crate::linux::network::{BUFFER_BYTES, Inbox, Socket, SocketOption, State, take_token};
+use crate::linux::paths::path_of;
 use crate::linux::vdso::SCRATCH_AT;
-use crate::{Halt, HaltKind};
 
 const ADDRESS_BYTES: usize = size_of::<libc::sockaddr_in>();
-const DATAGRAM_BYTES_MAX: u64 = 65_507;
 const TCP_INFO_BYTES: usize = 104;
 const TCP_ESTABLISHED: i32 = 1;
 const TCP_CLOSE: i32 = 7;
@@ -27,19 +24,21 @@ const TYPE_MASK: i32 = 0xf;
 /// The C library and loggers try these services by themselves, and do without them.
 const OPTIONAL_SERVICES: [&str; 6] = ["/nscd/", "/dev/log", "/systemd/", "/sss/", "/winbindd/", "/dbus/"];
 
-fn outside(what: impl std::fmt::Display) -> Failure {
-    Halt::new(HaltKind::RealNetwork, format!("reached for the real network: it {what}")).into()
-}
-
 impl Caller<'_> {
-    /// Gives the guest one end of a pair of Unix sockets. Returns its descriptor there, and its inode.
-    pub(super) fn open_socket(&mut self, kind: u64, state: State) -> Result<(u64, u64), Errno> {
+    /// Gives the guest one end of a pair of Unix sockets. Returns its descriptor there, and the other end.
+    pub(super) fn open_pair(&mut self, kind: u64) -> Result<(u64, OwnedFd), Errno> {
         self.thread.tracee.try_execute(Sysno::socketpair, &[libc::AF_UNIX as u64, kind, 0, SCRATCH_AT])?;
         let [both] = self.thread.tracee.read_words(SCRATCH_AT)?;
         let (descriptor, other) = (both & 0xffff_ffff, both >> 32);
-        let (theirs, ours) = (self.borrow(descriptor), self.borrow(other));
+        let ours = self.borrow(other);
         self.thread.tracee.execute(Sysno::close, &[other]);
-        let (theirs, ours) = (theirs?, ours?);
+        Ok((descriptor, ours?))
+    }
+
+    /// The same for a socket of the machine's network. Returns its descriptor and its inode.
+    pub(super) fn open_socket(&mut self, kind: u64, state: State) -> Result<(u64, u64), Errno> {
+        let (descriptor, ours) = self.open_pair(kind)?;
+        let theirs = self.borrow(descriptor)?;
         // The default depends on the computer. Linux doubles the value.
         [&theirs, &ours]
             .into_iter()
@@ -61,7 +60,7 @@ impl Caller<'_> {
         self.kernel.network.get(inode).expect("it has been found")
     }
 
-    fn own_ip(&self) -> Ipv4Addr {
+    pub(super) fn own_ip(&self) -> Ipv4Addr {
         self.kernel.host.world().address(self.kernel.host.machine())
     }
 
@@ -75,6 +74,20 @@ impl Caller<'_> {
         }
     }
 
+    pub(super) fn read_destination(&self, address: (u64, u64)) -> Result<SocketAddrV4, Errno> {
+        let to = self.read_address(address)?;
+        Ok(if to.ip().is_unspecified() { SocketAddrV4::new(Ipv4Addr::LOCALHOST, to.port()) } else { to })
+    }
+
+    /// The address from which a socket sends to this one.
+    pub(super) fn source_for(&mut self, inode: u64, to: SocketAddrV4) -> Result<SocketAddrV4, Errno> {
+        let mut source = self.kernel.network.ensure_port(inode)?;
+        if source.ip().is_unspecified() {
+            source.set_ip(if to.ip().is_loopback() { Ipv4Addr::LOCALHOST } else { self.own_ip() });
+        }
+        Ok(source)
+    }
+
     /// Writes as much of a value as fits, and its length. `len_at` holds the room.
     fn write_sized(&self, address: u64, len_at: u64, bytes: &[u8]) -> Outcome {
         if address != 0 {
@@ -85,7 +98,7 @@ impl Caller<'_> {
         OK
     }
 
-    fn write_address(&self, address: u64, len_at: u64, value: SocketAddrV4) -> Outcome {
+    pub(super) fn write_address(&self, address: u64, len_at: u64, value: SocketAddrV4) -> Outcome {
         let family = (libc::AF_INET as u16).to_ne_bytes();
         let bytes = [&family[..], &value.port().to_be_bytes(), &value.ip().octets(), &[0; 8]].concat();
         self.write_sized(address, len_at, &bytes)
@@ -97,7 +110,7 @@ impl Caller<'_> {
             (libc::AF_UNIX, ..) | (libc::AF_NETLINK, _, libc::NETLINK_ROUTE) => return Ok(Reply::Pass),
             (libc::AF_INET, libc::SOCK_STREAM, 0 | libc::IPPROTO_TCP) => (libc::SOCK_STREAM, State::Fresh),
             (libc::AF_INET, libc::SOCK_DGRAM, 0 | libc::IPPROTO_UDP) => {
-                (libc::SOCK_SEQPACKET, State::Datagram)
+                (libc::SOCK_SEQPACKET, State::Datagram(Inbox::default()))
             }
             (libc::AF_INET, ..) => return Err(Errno::PROTONOSUPPORT.into()),
             _ => return Err(Errno::AFNOSUPPORT.into()),
@@ -108,24 +121,18 @@ impl Caller<'_> {
     pub(super) fn connect(&mut self) -> Outcome {
         let address = (self.call.arguments[1], self.call.arguments[2]);
         let Some((file, inode)) = self.find_socket()? else {
-            return self.check_unix_address(address).map(|()| Reply::Pass);
+            return self.connect_locally(address);
         };
-        let (mut dialed, own_ip, has_waited) =
-            (self.read_address(address)?, self.own_ip(), self.call.deadline.is_some());
-        if dialed.ip().is_unspecified() {
-            dialed.set_ip(Ipv4Addr::LOCALHOST);
+        if self.socket_at(inode).is_datagram() {
+            return self.connect_datagrams(inode, address);
         }
-        let (may_block, port) =
-            (!fcntl_getfl(&file)?.contains(OFlags::NONBLOCK), self.kernel.network.next_port());
+        let (dialed, may_block) =
+            (self.read_destination(address)?, !fcntl_getfl(&file)?.contains(OFlags::NONBLOCK));
+        let local = self.source_for(inode, dialed)?;
         let socket = self.socket_at(inode);
-        if matches!(socket.state, State::Fresh | State::Datagram) {
-            let ip = if dialed.ip().is_loopback() { Ipv4Addr::LOCALHOST } else { own_ip };
-            let port = if socket.local.port() == 0 { port } else { socket.local.port() };
-            (socket.local, socket.peer) = (SocketAddrV4::new(ip, port), Some(dialed));
-        }
         match socket.state {
-            State::Datagram => OK,
             State::Fresh => {
+                (socket.local, socket.peer) = (local, Some(dialed));
                 let route = self.kernel.surroundings.route(dialed);
                 let to = route.ok_or_else(|| outside(format_args!("connected to {dialed}")))?;
                 let host = self.kernel.host.clone();
@@ -143,9 +150,26 @@ impl Caller<'_> {
                 self.renew_socket(&file, inode)?;
                 Err(error.into())
             }
-            _ if has_waited => OK,
+            _ if socket.is_dialing => {
+                socket.is_dialing = false;
+                OK
+            }
             _ => Err(Errno::ISCONN.into()),
         }
+    }
+
+    /// A Unix socket waits while the listener's backlog is full.
+    fn connect_locally(&mut self, address: (u64, u64)) -> Outcome {
+        self.check_unix_address(address)?;
+        let file = self.borrow(self.call.arguments[0])?;
+        let mode = fcntl_getfl(&file)?;
+        if mode.contains(OFlags::NONBLOCK) {
+            return Ok(Reply::Pass);
+        }
+        fcntl_setfl(&file, mode | OFlags::NONBLOCK)?;
+        let result = self.execute_with(&[]);
+        fcntl_setfl(&file, mode)?;
+        self.retry_if_blocked(result)
     }
 
     /// Linux lets a socket connect again after a failure. That takes another pair under the same descriptor.
@@ -173,18 +197,13 @@ impl Caller<'_> {
         (!path.is_empty()).then(|| path.to_vec())
     }
 
-    fn identity_of(&self, path: &[u8]) -> Option<(u64, u64)> {
-        let file = std::fs::metadata(self.kernel.sandbox.path(self.absolute(path)?)).ok()?;
-        Some((file.dev(), file.ino()))
-    }
-
     /// A Unix socket that no guest has made leads to a real server.
     pub(super) fn check_unix_address(&self, address: (u64, u64)) -> Result<(), Failure> {
         let Some(path) = self.unix_path(address).filter(|_| address.0 != 0) else { return Ok(()) };
         let text = String::from_utf8_lossy(&path);
-        match self.identity_of(&path) {
-            Some(identity) if self.kernel.sandbox.files.borrow().own_sockets.contains(&identity) => Ok(()),
-            Some(_) if !OPTIONAL_SERVICES.iter().any(|service| text.contains(service)) => {
+        match self.find_path(CWD, &path, true) {
+            Ok(inode) if inode.kind() != FileType::Socket || self.files().is_own_socket(&inode) => Ok(()),
+            Ok(_) if !OPTIONAL_SERVICES.iter().any(|service| text.contains(service)) => {
                 Err(outside(format_args!("connected to the socket {}", text.escape_debug())))
             }
             _ => Err(Errno::NOENT.into()),
@@ -194,45 +213,57 @@ impl Caller<'_> {
     pub(super) fn bind(&mut self) -> Outcome {
         let address = (self.call.arguments[1], self.call.arguments[2]);
         let Some((_, inode)) = self.find_socket()? else {
-            let result = self.execute_with(&[]);
-            let made =
-                self.unix_path(address).filter(|_| result == 0).and_then(|path| self.identity_of(&path));
-            self.kernel.sandbox.files.borrow_mut().own_sockets.extend(made);
-            return Ok(Reply::Value(result));
+            self.execute()?;
+            if let Some(made) =
+                self.unix_path(address).and_then(|path| self.find_path(CWD, &path, false).ok())
+            {
+                self.files().change(&made, self.timestamp()).is_own_socket = true;
+                self.note_creation(&path_of(&made.file));
+            }
+            return OK;
         };
-        let mut local = self.read_address(address)?;
+        let local = self.read_address(address)?;
         if !local.ip().is_unspecified() && !local.ip().is_loopback() && *local.ip() != self.own_ip() {
             return Err(Errno::ADDRNOTAVAIL.into());
         }
-        if local.port() == 0 {
-            local.set_port(self.kernel.network.next_port());
-        }
-        if self.kernel.network.listens_at(local.port()) && matches!(self.socket_at(inode).state, State::Fresh)
-        {
-            return Err(match self.socket_at(inode).option((libc::SOL_SOCKET, libc::SO_REUSEPORT)) {
-                0 => Errno::ADDRINUSE.into(),
-                _ => Halt::not_modelled("one port for several listeners (SO_REUSEPORT)").into(),
-            });
-        }
-        self.socket_at(inode).local = local;
+        self.kernel.network.bind(inode, local)?;
         OK
     }
 
     pub(super) fn listen(&mut self) -> Outcome {
         let Some((_, inode)) = self.find_socket()? else { return Ok(Reply::Pass) };
-        let (host, backlog) = (self.kernel.host.clone(), self.call.arguments[1] as u32);
-        self.socket_at(inode).listen(&host, backlog)?;
+        self.kernel.network.listen(inode, &self.kernel.host, self.call.arguments[1] as u32)?;
         OK
+    }
+
+    pub(super) fn shut_down(&mut self) -> Outcome {
+        let Some((_, inode)) = self.find_socket()? else { return Ok(Reply::Pass) };
+        match self.socket_at(inode) {
+            Socket { state: State::Fresh, .. } | Socket { has_failed: true, .. } => {
+                Err(Errno::NOTCONN.into())
+            }
+            _ => Ok(Reply::Pass),
+        }
     }
 
     pub(super) fn accept(&mut self, flags: u64) -> Outcome {
         let [descriptor, address, len_at, ..] = self.call.arguments;
         let file = self.borrow(descriptor)?;
+        if flags as i32 & !(libc::SOCK_NONBLOCK | libc::SOCK_CLOEXEC) != 0 {
+            return Err(Errno::INVAL.into());
+        }
+        let found = self.find_socket()?;
+        match found.as_ref().map(|(_, inode)| &self.socket_at(*inode).state) {
+            Some(State::Listening { .. }) => {}
+            Some(State::Datagram(_)) => return Err(Errno::OPNOTSUPP.into()),
+            None if socket_acceptconn(&file)? => {}
+            _ => return Ok(Reply::Pass),
+        }
         let is_readable = !events_of(&file, PollFlags::IN).is_empty();
         if !is_readable && !fcntl_getfl(&file)?.contains(OFlags::NONBLOCK) {
             return self.await_descriptor(file, PollFlags::IN);
         }
-        let Some((_, inode)) = self.find_socket()? else { return Ok(Reply::Pass) };
+        let Some((_, inode)) = found else { return Ok(Reply::Pass) };
         match &self.socket_at(inode).state {
             State::Listening { queue, .. } if !queue.is_empty() => {}
             State::Listening { .. } if !is_readable => return Err(Errno::AGAIN.into()),
@@ -248,8 +279,7 @@ impl Caller<'_> {
     pub(super) fn socket_name(&mut self) -> Outcome {
         let Some((_, inode)) = self.find_socket()? else { return Ok(Reply::Pass) };
         let (is_own, socket) = (self.call.number == Sysno::getsockname, self.socket_at(inode));
-        let is_reset = matches!(socket.state, State::Closed) && socket.error.is_some();
-        let is_connected = socket.has_connected && !is_reset || matches!(socket.state, State::Datagram);
+        let is_connected = socket.has_connected && !socket.has_failed || socket.is_datagram();
         let name = if is_own { Some(socket.local) } else { socket.peer.filter(|_| is_connected) };
         self.write_address(self.call.arguments[1], self.call.arguments[2], name.ok_or(Errno::NOTCONN)?)
     }
@@ -265,16 +295,18 @@ impl Caller<'_> {
         let Some((inode, option)) = self.find_option()? else { return Ok(Reply::Pass) };
         let [.., address, len, _] = self.call.arguments;
         let value = self.thread.tracee.read(address, (len as u32).min(64) as usize)?;
-        self.socket_at(inode).set_option(option, value);
+        self.socket_at(inode).set_option(option, value)?;
         OK
     }
 
     pub(super) fn get_option(&mut self) -> Outcome {
         let Some((inode, option)) = self.find_option()? else { return Ok(Reply::Pass) };
-        let socket = self.socket_at(inode);
-        let is_datagram = matches!(socket.state, State::Datagram);
+        let (file, socket) = (self.borrow(self.call.arguments[0])?, self.socket_at(inode));
+        let is_datagram = socket.is_datagram();
         let number = match option {
-            (libc::SOL_SOCKET, libc::SO_ERROR) => socket.error.take().map_or(0, Errno::raw_os_error),
+            (libc::SOL_SOCKET, libc::SO_ERROR) => {
+                socket.take_error(&file).err().map_or(0, Errno::raw_os_error)
+            }
             (libc::SOL_SOCKET, libc::SO_DOMAIN) => libc::AF_INET,
             (libc::SOL_SOCKET, libc::SO_TYPE) if is_datagram => libc::SOCK_DGRAM,
             (libc::SOL_SOCKET, libc::SO_TYPE) => libc::SOCK_STREAM,
@@ -300,53 +332,5 @@ impl Caller<'_> {
         }
         value.truncate(self.thread.tracee.read_u32(len_at)? as usize);
         self.write_sized(address, len_at, &value)
-    }
-
-    pub(super) fn send_datagram(&mut self, inode: u64, buffer: Buffer) -> Outcome {
-        let to = match self.peer_address(buffer)? {
-            (0, _) => self.socket_at(inode).peer.ok_or(Errno::DESTADDRREQ)?,
-            address => self.read_address(address)?,
-        };
-        let mut bytes = Vec::new();
-        for (address, len) in self.segments(buffer)? {
-            if len > DATAGRAM_BYTES_MAX - bytes.len() as u64 {
-                return Err(Errno::MSGSIZE.into());
-            }
-            bytes.extend(self.thread.tracee.read(address, len as usize)?);
-        }
-        if to.port() == dns::PORT {
-            let hosts = self.kernel.surroundings.hosts();
-            let reply = dns::answer(&bytes, &hosts, self.kernel.surroundings.forbids_other_names()).map_err(
-                |name| {
-                    outside(format_args!(
-                        "looked up `{}`, which is no machine of the scenario",
-                        name.escape_debug()
-                    ))
-                },
-            )?;
-            let socket = self.socket_at(inode);
-            socket.deliver(&reply);
-            socket.peer = Some(to);
-        } else if self.kernel.surroundings.route(to).is_none() {
-            return Err(outside(format_args!("sent a datagram to {to}")));
-        }
-        Ok(Reply::Value(bytes.len() as i64))
-    }
-
-    pub(super) fn receive_datagram(&mut self, file: &OwnedFd, inode: u64, buffer: Buffer) -> Outcome {
-        let Some(from) = self.socket_at(inode).peer.filter(|_| !events_of(file, PollFlags::IN).is_empty())
-        else {
-            return Ok(Reply::Value(-i64::from(libc::EAGAIN)));
-        };
-        let (address, len_at) = match buffer {
-            Buffer::Message(header) => (self.peer_address(buffer)?.0, header + 8),
-            _ => self.peer_address(buffer)?,
-        };
-        // The kernel writes the length of the pair's empty name over the room.
-        let room = if address == 0 { 0 } else { self.thread.tracee.read_u32(len_at)? };
-        let result = self.execute_with(&[]);
-        self.thread.tracee.write(if address == 0 { 0 } else { len_at }, &room.to_ne_bytes())?;
-        self.write_address(address, len_at, from)?;
-        Ok(Reply::Value(result))
     }
 }

@@ -1,7 +1,7 @@
 //! Entropy, and what calls tell about the machine: one idle core and constant memory.
 
+use rand_core::Rng;
 use rustix::io::Errno;
-use squall_sim::net::Host;
 use syscalls::Sysno;
 
 use super::time::{MICROSECOND, SECOND, split};
@@ -13,18 +13,36 @@ const RANDOM_BYTES_MAX: u64 = 1 << 20;
 const TICK: u64 = SECOND / 100;
 
 impl Caller<'_> {
-    pub(super) fn fill_random(&mut self, address: u64, len: u64) -> Outcome {
-        let mut bytes = vec![0; len.min(RANDOM_BYTES_MAX) as usize];
-        self.kernel.host.entropy(&mut bytes);
-        self.thread.tracee.write(address, &bytes)?;
-        Ok(Reply::Value(bytes.len() as i64))
+    pub(super) fn get_random(&mut self) -> Outcome {
+        let [address, len, flags, ..] = self.call.arguments;
+        match flags as u32 & !libc::GRND_NONBLOCK {
+            0 | libc::GRND_RANDOM | libc::GRND_INSECURE => self.fill_random(&[(address, len)]),
+            _ => Err(Errno::INVAL.into()),
+        }
+    }
+
+    pub(super) fn fill_random(&mut self, segments: &[(u64, u64)]) -> Outcome {
+        let mut filled = 0;
+        for &(address, len) in segments {
+            let mut bytes = vec![0; len.min(RANDOM_BYTES_MAX - filled) as usize];
+            self.thread.entropy.own.fill_bytes(&mut bytes);
+            self.thread.tracee.write(address, &bytes)?;
+            filled += bytes.len() as u64;
+        }
+        Ok(Reply::Value(filled as i64))
     }
 
     pub(super) fn describe_system(&mut self) -> Outcome {
         let ([a, b, c, ..], tracee) = (self.call.arguments, &self.thread.tracee);
-        let (now, cpu_time) = (self.kernel.clock, self.thread.cpu_time);
+        let (now, cpu_time) = (self.kernel.clock, self.cpu_time(libc::CLOCK_PROCESS_CPUTIME_ID)?);
         match self.call.number {
             Sysno::getrusage => {
+                let cpu_time = match a as i32 {
+                    libc::RUSAGE_SELF => cpu_time,
+                    libc::RUSAGE_THREAD => self.thread.cpu_time,
+                    libc::RUSAGE_CHILDREN => 0,
+                    _ => return Err(Errno::INVAL.into()),
+                };
                 let mut usage = [0; size_of::<libc::rusage>() / 8];
                 usage[..2].copy_from_slice(&split(cpu_time, MICROSECOND));
                 tracee.write_words(b, &usage)?;

@@ -7,7 +7,7 @@ use std::os::fd::OwnedFd;
 use rustix::io::Errno;
 use syscalls::Sysno;
 
-use super::time::{MICROSECOND, NANOSECOND, SECOND, is_cpu_clock, is_wall_clock, split};
+use super::time::{MICROSECOND, NANOSECOND, SECOND, check_clock, is_cpu_clock, is_wall_clock, split};
 use super::{Caller, OK, Outcome, Reply, TIMEOUT_MIN};
 use crate::linux::kernel::{Kernel, NEVER, Number};
 use crate::linux::network::{State, take_token};
@@ -30,7 +30,12 @@ enum Key {
 
 struct Timer {
     clock: u64,
+    /// `due` is a time of the wall clock, not of the monotonic one.
+    follows_wall_clock: bool,
     due: u64,
+    /// `TFD_TIMER_CANCEL_ON_SET`, and whether the wall clock has jumped since the last read.
+    reports_jumps: bool,
+    has_seen_jump: bool,
     interval: u64,
     action: Action,
 }
@@ -43,15 +48,19 @@ enum Action {
 
 impl Timer {
     fn new(clock: u64, action: Action) -> Timer {
-        Timer { clock, due: NEVER, interval: 0, action }
+        Timer {
+            clock,
+            follows_wall_clock: false,
+            reports_jumps: false,
+            has_seen_jump: false,
+            due: NEVER,
+            interval: 0,
+            action,
+        }
     }
 }
 
 impl Timers {
-    pub(in crate::linux) fn next(&self) -> Option<u64> {
-        self.all.values().map(|timer| timer.due).min()
-    }
-
     /// An alarm survives `exec`.
     pub(in crate::linux) fn forget_process(&mut self, process: Number, with_alarm: bool) {
         self.all.retain(|key, _| match key {
@@ -69,9 +78,29 @@ impl Timers {
 }
 
 impl Kernel {
+    pub(in crate::linux) fn next_timer(&self) -> Option<u64> {
+        let due = |timer: &Timer| {
+            if timer.follows_wall_clock { self.when_wall_clock_shows(timer.due) } else { timer.due }
+        };
+        self.timers.all.values().map(due).min()
+    }
+
+    pub(in crate::linux) fn report_jump_to_timers(&mut self) {
+        for timer in self.timers.all.values_mut().filter(|timer| timer.reports_jumps) {
+            timer.has_seen_jump = true;
+            if let Action::Count { inode, expirations: expirations @ 0 } = &mut timer.action
+                && let Some(file) = self.network.get(*inode)
+            {
+                *expirations = 1;
+                file.deliver(b"t");
+            }
+        }
+    }
+
     pub(in crate::linux) fn fire_timers(&mut self) {
-        let (now, mut has_signalled) = (self.clock, false);
+        let (wall_clock, mut has_signalled) = (self.wall_clock(), false);
         self.timers.all.retain(|key, timer| {
+            let now = if timer.follows_wall_clock { wall_clock } else { self.clock };
             if timer.due > now {
                 return true;
             }
@@ -109,8 +138,9 @@ impl Caller<'_> {
 
     /// Writes the interval and the time left.
     fn write_timer(&mut self, key: Key, address: u64, unit: u64) -> Outcome {
-        let Timer { due, interval, .. } = *self.timer(key)?;
-        let left = if due == NEVER { 0 } else { due.saturating_sub(self.kernel.clock).max(unit) };
+        let Timer { due, interval, follows_wall_clock, .. } = *self.timer(key)?;
+        let now = if follows_wall_clock { self.kernel.wall_clock() } else { self.kernel.clock };
+        let left = if due == NEVER { 0 } else { due.saturating_sub(now).max(unit) };
         self.thread.tracee.write_words(address, [split(interval, unit), split(left, unit)].as_flattened())?;
         OK
     }
@@ -122,14 +152,15 @@ impl Caller<'_> {
             _ => (self.read_time(new, unit)?, self.read_time(new + 16, unit)?),
         };
         self.write_timer(key, old, unit)?;
-        let clock = self.timer(key)?.clock;
-        let delay = match first {
-            _ if first == 0 || is_cpu_clock(clock) => NEVER,
-            _ if flags as i32 & libc::TIMER_ABSTIME != 0 => self.time_until(first, is_wall_clock(clock)),
-            _ => first,
-        };
-        let due = self.kernel.clock.saturating_add(delay);
+        let (now, is_absolute) = (self.kernel.clock, flags as i32 & libc::TIMER_ABSTIME != 0);
         let timer = self.timer(key)?;
+        let due = match first {
+            _ if first == 0 || is_cpu_clock(timer.clock) => NEVER,
+            _ if is_absolute => first,
+            _ => now.saturating_add(first),
+        };
+        timer.follows_wall_clock = is_absolute && is_wall_clock(timer.clock);
+        timer.reports_jumps = timer.follows_wall_clock && flags as i32 & libc::TFD_TIMER_CANCEL_ON_SET != 0;
         (timer.due, timer.interval) = (due, if interval == 0 { 0 } else { interval.max(TIMEOUT_MIN) });
         OK
     }
@@ -142,12 +173,16 @@ impl Caller<'_> {
             self.kernel.timers.all.entry(key).or_insert(Timer::new(libc::CLOCK_MONOTONIC as u64, action));
         match self.call.number {
             Sysno::alarm => {
-                let left =
-                    if timer.due == NEVER { 0 } else { timer.due.saturating_sub(now).div_ceil(SECOND) };
+                let left = if timer.due == NEVER {
+                    0
+                } else {
+                    (timer.due.saturating_sub(now).saturating_add(SECOND / 2) / SECOND).max(1)
+                };
                 let seconds = u64::from(a as u32);
                 (timer.due, timer.interval) = (if seconds == 0 { NEVER } else { now + seconds * SECOND }, 0);
                 Ok(Reply::Value(left as i64))
             }
+            _ if a as u32 > libc::ITIMER_PROF as u32 => Err(Errno::INVAL.into()),
             number if a as i32 != libc::ITIMER_REAL => {
                 self.thread.tracee.write_words(if number == Sysno::getitimer { b } else { c }, &[0; 4])?;
                 OK
@@ -162,6 +197,7 @@ impl Caller<'_> {
         let key = Key::Posix(process, a as i32);
         match self.call.number {
             Sysno::timer_create => {
+                check_clock(a)?;
                 let timer = Timer::new(a, self.read_action(b)?);
                 let id = self.kernel.timers.add(|id| Key::Posix(process, id), timer);
                 self.thread.tracee.write(c, &id.to_ne_bytes())?;
@@ -172,7 +208,7 @@ impl Caller<'_> {
             Sysno::timer_delete => {
                 self.kernel.timers.all.remove(&key).map_or(Err(Errno::INVAL.into()), |_| OK)
             }
-            _ => OK,
+            _ => Ok(self.timer(key).map(|_| Reply::Value(0))?),
         }
     }
 
@@ -202,6 +238,10 @@ impl Caller<'_> {
     pub(super) fn timer_file(&mut self) -> Outcome {
         let [a, b, c, d, ..] = self.call.arguments;
         if self.call.number == Sysno::timerfd_create {
+            if is_cpu_clock(a) || b as i32 & !(libc::TFD_CLOEXEC | libc::TFD_NONBLOCK) != 0 {
+                return Err(Errno::INVAL.into());
+            }
+            check_clock(a)?;
             let state = State::Timer(self.kernel.timers.last_id + 1);
             let (descriptor, inode) = self.open_socket(libc::SOCK_STREAM as u64 | b, state)?;
             self.kernel.timers.add(Key::File, Timer::new(a, Action::Count { inode, expirations: 0 }));
@@ -212,16 +252,19 @@ impl Caller<'_> {
         if self.call.number == Sysno::timerfd_gettime {
             return self.write_timer(Key::File(id), b, NANOSECOND);
         }
-        self.take_expirations(id, &file);
+        let _ = self.take_expirations(id, &file);
         self.set_timer(Key::File(id), b, [c, d], NANOSECOND)
     }
 
     /// How often a timerfd has expired since the last time.
-    pub(super) fn take_expirations(&mut self, id: i32, file: &OwnedFd) -> u64 {
+    pub(super) fn take_expirations(&mut self, id: i32, file: &OwnedFd) -> Result<u64, Errno> {
         take_token(file);
-        match self.timer(Key::File(id)) {
-            Ok(Timer { action: Action::Count { expirations, .. }, .. }) => std::mem::take(expirations),
-            _ => 0,
-        }
+        let Ok(Timer { action: Action::Count { expirations, .. }, has_seen_jump, .. }) =
+            self.timer(Key::File(id))
+        else {
+            return Ok(0);
+        };
+        let count = std::mem::take(expirations);
+        if std::mem::take(has_seen_jump) { Err(Errno::CANCELED) } else { Ok(count) }
     }
 }

@@ -5,7 +5,10 @@
 //! on top, which takes the writes. This keeps one run from changing the next. It is no protection against a hostile
 //! program.
 
+mod layers;
+
 use std::cell::RefCell;
+use std::collections::BTreeMap;
 use std::fs;
 use std::io;
 use std::net::Ipv4Addr;
@@ -14,11 +17,15 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
-use rustix::fs::{CWD, FileType, Mode, OFlags, fcntl_setfl, mknodat};
+use rand_chacha::ChaCha8Rng;
+use rustix::fs::{Mode, OFlags, fcntl_setfl};
 use rustix::process::{Resource, getegid, geteuid, getrlimit};
 use syscalls::Sysno;
 
-use super::calls::FileTable;
+use super::calls::SemaphoreTimes;
+use super::disk::{Disk, is_volatile};
+use super::file_table::FileTable;
+use super::paths::Root;
 use super::tracee::Tracee;
 use super::{Tracing, filter, sys};
 use crate::{Command, Halt, HaltKind, MachineFiles};
@@ -42,9 +49,13 @@ pub(super) struct Sandbox {
     init: RefCell<Puppet>,
     /// The machine's root folder, for the tracer.
     root: PathBuf,
+    pub(super) tree: Root,
     /// Reads the standard output and error of its processes.
     pub(super) output: OwnedFd,
     pub(super) files: RefCell<FileTable>,
+    pub(super) disk: RefCell<Disk>,
+    /// By the ID of the set.
+    pub(super) semaphores: RefCell<BTreeMap<u32, SemaphoreTimes>>,
 }
 
 /// A stopped process that makes the calls that it is given.
@@ -79,9 +90,12 @@ impl Sandbox {
         let _ = fcntl_setfl(&output, OFlags::NONBLOCK);
         // A process that has changed its user may open `/dev/stdout`.
         let _ = rustix::fs::fchmod(&writer, Mode::from_raw_mode(0o666));
-        let init = Puppet::fork(tracing)?;
+        let mut init = Puppet::fork(tracing)?;
         let root = PathBuf::from(format!("/proc/{}/root", init.tracee.tid));
-        let sandbox = Sandbox { init: RefCell::new(init), root, output, files };
+        let tree = rustix::fs::open(&root, OFlags::PATH, Mode::empty()).inspect_err(|_| init.kill());
+        let tree = Root(tree.map_err(|error| forbidden("access to /proc", &error.into()))?);
+        let (disk, semaphores) = Default::default();
+        let sandbox = Sandbox { init: RefCell::new(init), root, tree, output, files, disk, semaphores };
         {
             let init = &mut *sandbox.init.borrow_mut();
             init.take_descriptors(&writer).map_err(|error| forbidden("close_range", &error))?;
@@ -102,52 +116,33 @@ impl Sandbox {
         MachineFiles { root: self.root.clone(), folder: self.path(folder) }
     }
 
+    /// Takes what was only in memory at the time `at`, and describes what files have lost.
+    pub(super) fn lose_power(&self, at: u64, rng: &mut ChaCha8Rng) -> Vec<String> {
+        let mut disk = self.disk.borrow_mut();
+        disk.advance(at);
+        let losses = disk.lose_power(&self.tree, &mut self.files.borrow_mut(), rng);
+        for entry in fs::read_dir(self.path("/dev/shm")).into_iter().flatten().flatten() {
+            if is_volatile(&Path::new("/dev/shm").join(entry.file_name())) {
+                let _ = fs::remove_file(entry.path()).or_else(|_| fs::remove_dir_all(entry.path()));
+            }
+        }
+        let _ = self.init.borrow_mut().call(Sysno::unshare, &[Number(libc::CLONE_NEWIPC as u64)]);
+        self.semaphores.take();
+        losses
+    }
+
     fn mount_files(&self, init: &mut Puppet) -> io::Result<()> {
         // This comes first, so that no mount below reaches the real system.
         init.mount("none", Path::new("/"), "", libc::MS_REC | libc::MS_PRIVATE, "")?;
         init.make_read_only("/")?;
         init.mount("proc", Path::new("/proc"), "proc", 0, "")?;
         // Start scripts of servers like to tune the kernel, which is the real one.
-        init.mount("/proc/sys", Path::new("/proc/sys"), "", libc::MS_BIND, "")?;
+        init.bind(Path::new("/proc/sys"), Path::new("/proc/sys"))?;
         init.make_read_only("/proc/sys")?;
         init.mount("tmpfs", Path::new("/dev/shm"), "tmpfs", 0, MEMORY_FOR_FILES)?;
         fs::create_dir_all(self.path(format!("{PRIVATE}/data")))?;
-        let options = init.tracee.tracing.options.clone();
-        let mut folders = vec![PathBuf::from("/tmp"), PathBuf::from("/var/tmp"), options.project.clone()];
-        folders.extend(std::env::home_dir());
-        folders = folders.iter().filter_map(|folder| folder.canonicalize().ok()).collect();
-        folders.sort();
-        folders.dedup();
-        // Layers cannot be stacked, so all are made first, and then put into place from the outermost on.
-        let mut layers = Vec::new();
-        for (number, folder) in folders.iter().enumerate().filter(|(_, folder)| folder.parent().is_some()) {
-            let layer = format!("{PRIVATE}/layer{number}");
-            let hidden = if *folder == options.project { &options.hidden[..] } else { &[] };
-            // The folder stays read-only if its file system allows no layer.
-            if self.add_layer(init, folder, &layer, hidden).is_ok() {
-                layers.push((format!("{layer}/merged"), folder));
-            }
-        }
-        layers.into_iter().try_for_each(|(merged, folder)| init.mount(&merged, folder, "", libc::MS_BIND, ""))
-    }
-
-    fn add_layer(&self, init: &mut Puppet, folder: &Path, layer: &str, hidden: &[PathBuf]) -> io::Result<()> {
-        for part in ["upper", "work", "merged"] {
-            fs::create_dir_all(self.path(layer).join(part))?;
-        }
-        let upper = self.path(layer).join("upper");
-        fs::set_permissions(&upper, fs::metadata(folder)?.permissions())?;
-        for name in hidden {
-            // A whiteout.
-            let _ = mknodat(CWD, upper.join(name), FileType::CharacterDevice, Mode::empty(), 0);
-        }
-        // The options could not spell every path.
-        init.call(Sysno::chdir, &[Bytes(folder.as_os_str().as_bytes())])?;
-        let options = format!("lowerdir=.,upperdir={layer}/upper,workdir={layer}/work");
-        let merged = PathBuf::from(format!("{layer}/merged"));
-        // Only root may have the first, with which folders from before the run can be renamed.
-        let as_root = init.mount("overlay", &merged, "overlay", 0, &format!("{options},redirect_dir=on"));
-        as_root.or_else(|_| init.mount("overlay", &merged, "overlay", 0, &format!("{options},userxattr")))
+        rustix::fs::chmod(self.path(PRIVATE), Mode::from_raw_mode(0o755))?;
+        layers::mount(self, init)
     }
 
     /// Starts a process, which then stands at its program's first instruction.
@@ -248,6 +243,11 @@ impl Puppet {
         let [source, kind, options] = [source, kind, options].map(|text| Bytes(text.as_bytes()));
         self.call(Sysno::mount, &[source, Bytes(at.as_os_str().as_bytes()), kind, Number(flags), options])
             .map(drop)
+    }
+
+    fn bind(&mut self, source: &Path, at: &Path) -> io::Result<()> {
+        let [source, at] = [source, at].map(|path| Bytes(path.as_os_str().as_bytes()));
+        self.call(Sysno::mount, &[source, at, Number(0), Number(libc::MS_BIND | libc::MS_REC)]).map(drop)
     }
 
     /// Also the mounts below.

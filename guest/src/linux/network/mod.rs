@@ -1,33 +1,35 @@
 //! The sockets of a machine. The guest holds one end of a pair of Unix sockets, so reads, writes and epoll are the
 //! kernel's. The tracer holds the other end, and copies between that and a simulated connection.
 
+mod inbox;
+mod ports;
+
 use std::collections::{BTreeMap, VecDeque};
 use std::future::Future;
 use std::io;
 use std::net::{Ipv4Addr, SocketAddrV4};
 use std::os::fd::OwnedFd;
-use std::pin::{Pin, pin};
-use std::task::{Context, Poll, Waker};
+use std::pin::Pin;
+use std::task::{Context, Poll};
 
 use libc::{IPPROTO_TCP, SOL_SOCKET};
 use rustix::buffer::spare_capacity;
 use rustix::event::{PollFd, PollFlags};
 use rustix::io::Errno;
 use rustix::net::{RecvFlags, SendFlags, Shutdown, recv, send, shutdown};
-use squall_sim::net::{Address, Endpoint, Host, Listener, Stream};
-use squall_sim::{Nanos, SimHost, SimListener, SimStream, TcpKeepalive, with_timeout};
+use squall_sim::net::{Address, Stream};
+use squall_sim::{Nanos, SimHost, SimStream, TcpKeepalive, with_timeout};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 use crate::{Surroundings, Tap};
+pub(super) use inbox::Inbox;
+use ports::Port;
 
 /// The buffer of each direction of a pair.
 pub(super) const BUFFER_BYTES: usize = 128 << 10;
 /// A Unix socket with more than a quarter of its buffer unread is not writable, like a TCP socket that connects.
 const FILLER_BYTES: usize = BUFFER_BYTES / 4 + 1;
 const CHUNK_BYTES: usize = 32 << 10;
-const BACKLOG_MAX: u32 = 4_096;
-/// Ports for `bind` to port 0. They lie below those of the simulator's connections.
-const PORTS: std::ops::Range<u16> = 20_000..32_768;
 const AT_ONCE: SendFlags = SendFlags::DONTWAIT.union(SendFlags::NOSIGNAL);
 
 /// A level and a name.
@@ -39,7 +41,9 @@ pub(super) struct Network {
     sockets: BTreeMap<u64, Socket>,
     /// Those whose other end the tracer still holds, in the order of their creation.
     live: Vec<u64>,
-    ports_given: usize,
+    ports: BTreeMap<u16, Port>,
+    last_port: u16,
+    has_used_udp: bool,
     buffer: Vec<u8>,
 }
 
@@ -47,8 +51,13 @@ pub(super) struct Socket {
     ours: Option<OwnedFd>,
     pub(super) state: State,
     pub(super) local: SocketAddrV4,
+    /// What it has asked of `bind`.
+    pub(super) bound: SocketAddrV4,
     pub(super) peer: Option<SocketAddrV4>,
     pub(super) has_connected: bool,
+    pub(super) has_failed: bool,
+    /// No call of `connect` has reported the result of the attempt yet.
+    pub(super) is_dialing: bool,
     pub(super) options: BTreeMap<SocketOption, Vec<u8>>,
     /// The next call reports it.
     pub(super) error: Option<Errno>,
@@ -58,7 +67,6 @@ pub(super) enum State {
     Fresh,
     /// The guest's end holds a byte for each connection in the queue.
     Listening {
-        listener: SimListener,
         queue: VecDeque<SimStream>,
         backlog: usize,
     },
@@ -68,7 +76,7 @@ pub(super) enum State {
     },
     Open(Box<Link>),
     Closed,
-    Datagram,
+    Datagram(Inbox),
     /// A timerfd, with its number.
     Timer(i32),
     /// A signalfd: its signals, and those for which it is readable.
@@ -100,38 +108,21 @@ impl Network {
             ours,
             state,
             local,
+            bound: local,
             peer: None,
             has_connected: false,
+            has_failed: false,
+            is_dialing: false,
             options: BTreeMap::new(),
             error: None,
         };
+        self.has_used_udp |= socket.is_datagram();
         self.sockets.insert(inode, socket);
         self.live.push(inode);
     }
 
     pub(super) fn get(&mut self, inode: u64) -> Option<&mut Socket> {
         self.sockets.get_mut(&inode)
-    }
-
-    pub(super) fn next_port(&mut self) -> u16 {
-        self.ports_given += 1;
-        PORTS.start + (self.ports_given % PORTS.len()) as u16
-    }
-
-    /// Whether the guest holds a listening socket with this port. It may have closed one since the last exchange.
-    pub(super) fn listens_at(&mut self, port: u16) -> bool {
-        let is_it =
-            |socket: &&Socket| matches!(socket.state, State::Listening { .. }) && socket.local.port() == port;
-        let Some(&inode) = self.live.iter().find(|inode| self.sockets.get(inode).filter(is_it).is_some())
-        else {
-            return false;
-        };
-        let is_open = self.sockets[&inode].deliver(b"");
-        if !is_open {
-            self.sockets.remove(&inode);
-            self.live.retain(|other| *other != inode);
-        }
-        is_open
     }
 
     /// Gives the listener's first connection to a fresh socket, and returns the peer's address.
@@ -147,7 +138,20 @@ impl Network {
     }
 
     /// Passes on what the world has for the guest.
-    pub(super) fn receive(&mut self, surroundings: &dyn Surroundings, context: &mut Context<'_>) {
+    pub(super) fn receive(
+        &mut self,
+        host: &SimHost,
+        surroundings: &dyn Surroundings,
+        context: &mut Context<'_>,
+    ) {
+        self.receive_connections(host, context);
+        while self.has_used_udp
+            && let Poll::Ready(datagram) = host.poll_datagram(context)
+        {
+            if let Some(refusal) = self.deliver_datagram(host, datagram) {
+                host.send_datagram(refusal);
+            }
+        }
         self.buffer.resize(CHUNK_BYTES, 0);
         self.live.retain(|inode| {
             let socket = self.sockets.get_mut(inode).expect("live sockets are known");
@@ -189,7 +193,7 @@ impl Network {
             let is_live = socket.ours.is_some();
             has_changed |= !is_live;
             // Once it is forgotten, a socket that the guest still holds behaves as any Unix socket without a peer.
-            if !is_live && socket.error.is_none() && !matches!(socket.state, State::Closed) {
+            if !is_live && !matches!(socket.state, State::Closed) {
                 self.sockets.remove(inode);
             }
             is_live
@@ -216,9 +220,34 @@ impl Socket {
         }
     }
 
-    pub(super) fn set_option(&mut self, option: SocketOption, value: Vec<u8>) {
-        self.options.insert(option, value);
+    /// Checks the options that the model follows as Linux does. It only remembers the others.
+    pub(super) fn set_option(&mut self, option: SocketOption, value: Vec<u8>) -> Result<(), Errno> {
+        use libc::{
+            SO_ACCEPTCONN, SO_DOMAIN, SO_ERROR, SO_KEEPALIVE, SO_PROTOCOL, SO_REUSEADDR, SO_REUSEPORT,
+            SO_TYPE,
+        };
+        let number = value.first_chunk().map(|bytes| i32::from_ne_bytes(*bytes));
+        let within =
+            |least, most| number.filter(|number| (least..=most).contains(number)).ok_or(Errno::INVAL);
+        let checked = match option {
+            (IPPROTO_TCP, _) if self.is_datagram() => return Err(Errno::NOPROTOOPT),
+            (SOL_SOCKET, SO_TYPE | SO_ERROR | SO_DOMAIN | SO_PROTOCOL | SO_ACCEPTCONN) => {
+                return Err(Errno::NOPROTOOPT);
+            }
+            (SOL_SOCKET, SO_KEEPALIVE | SO_REUSEADDR | SO_REUSEPORT) | (IPPROTO_TCP, libc::TCP_NODELAY) => {
+                Some(i32::from(number.ok_or(Errno::INVAL)? != 0))
+            }
+            (SOL_SOCKET, libc::SO_SNDBUF | libc::SO_RCVBUF) => {
+                Some(number.ok_or(Errno::INVAL)?.saturating_mul(2))
+            }
+            (IPPROTO_TCP, libc::TCP_KEEPIDLE | libc::TCP_KEEPINTVL) => Some(within(1, 32_767)?),
+            (IPPROTO_TCP, libc::TCP_KEEPCNT) => Some(within(1, 127)?),
+            (IPPROTO_TCP, libc::TCP_USER_TIMEOUT) => Some(within(0, i32::MAX)?),
+            _ => None,
+        };
+        self.options.insert(option, checked.map_or(value, |number| number.to_ne_bytes().to_vec()));
         self.apply_options();
+        Ok(())
     }
 
     fn user_timeout(&self) -> Option<Nanos> {
@@ -239,24 +268,6 @@ impl Socket {
         link.stream.set_tcp_timeouts(is_on.then_some(keepalive), self.user_timeout());
     }
 
-    pub(super) fn listen(&mut self, host: &SimHost, backlog: u32) -> Result<(), Errno> {
-        match self.state {
-            State::Fresh => {}
-            State::Listening { .. } => return Ok(()),
-            _ => return Err(Errno::INVAL),
-        }
-        let backlog = backlog.min(BACKLOG_MAX) + 1;
-        let endpoint = Endpoint::Tcp(to_address(self.local));
-        let listening = pin!(host.listen(&endpoint, backlog)).poll(&mut Context::from_waker(Waker::noop()));
-        let Poll::Ready(Ok(listener)) = listening else { return Err(Errno::ADDRINUSE) };
-        if let Endpoint::Tcp(address) = listener.endpoint() {
-            self.local.set_port(address.port);
-        }
-        // The rest of the backlog waits in the simulator: each byte takes much of a pair's buffer.
-        self.state = State::Listening { listener, queue: VecDeque::new(), backlog: backlog.min(64) as usize };
-        Ok(())
-    }
-
     /// Begins to connect. `theirs` is the guest's end.
     pub(super) fn dial(&mut self, host: &SimHost, to: SocketAddrV4, theirs: &OwnedFd) {
         let _ = send(theirs, &[0; FILLER_BYTES], AT_ONCE);
@@ -266,6 +277,7 @@ impl Socket {
             let Some(timeout) = timeout else { return connecting.await };
             with_timeout(&host, timeout, connecting).await.unwrap_or(Err(io::ErrorKind::TimedOut.into()))
         };
+        self.is_dialing = true;
         self.state = State::Connecting { to, attempt: Box::pin(attempt) };
     }
 
@@ -278,6 +290,12 @@ impl Socket {
     }
 
     fn fail(&mut self, error: &io::Error) {
+        if let State::Open(link) = &self.state
+            && !link.has_received_fin
+        {
+            link.tap.iter().for_each(|tap| tap.received(&[]));
+        }
+        self.has_failed = true;
         self.error = Some(match error.kind() {
             io::ErrorKind::ConnectionRefused => Errno::CONNREFUSED,
             io::ErrorKind::TimedOut => Errno::TIMEDOUT,
@@ -297,15 +315,6 @@ impl Socket {
         let Some(ours) = &self.ours else { return Ok(()) };
         match &mut self.state {
             State::Open(link) => link.flush(context).and_then(|()| link.receive(ours, buffer, context)),
-            State::Listening { listener, queue, backlog } => {
-                while queue.len() < *backlog
-                    && let Poll::Ready(Ok(stream)) = pin!(listener.accept()).poll(context)
-                {
-                    queue.push_back(stream);
-                    let _ = send(ours, b"c", AT_ONCE);
-                }
-                Ok(())
-            }
             State::Connecting { to, attempt } => {
                 let Poll::Ready(result) = attempt.as_mut().poll(context) else { return Ok(()) };
                 let tap =
