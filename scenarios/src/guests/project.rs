@@ -42,7 +42,7 @@ pub(crate) fn inherited_variables() -> BTreeMap<String, String> {
 }
 
 /// The names of what `squall` has written into a folder. Guests do not see them, or one run would change the next.
-pub(super) fn results_in(folder: &Path) -> Vec<PathBuf> {
+pub(crate) fn results_in(folder: &Path) -> Vec<PathBuf> {
     let entries = std::fs::read_dir(folder).into_iter().flatten().flatten();
     let mut names: Vec<PathBuf> =
         entries.filter(|entry| is_result(&entry.path())).map(|entry| entry.file_name().into()).collect();

@@ -3,20 +3,29 @@
 
 #![allow(clippy::disallowed_methods, reason = "the files are read after the world has ended")]
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::Read;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use serde_json::Value;
 use xxhash_rust::xxh3::{Xxh3, xxh3_64};
 
-use crate::guests::project::inherited_variables;
+use crate::guests::project::{inherited_variables, results_in};
 
 const NAMED_MAX: usize = 5;
 const FILE_BYTES_MAX: u64 = 1 << 30;
+/// The hash of a file that does not exist.
+const MISSING: u64 = 0;
 
 /// A hash of the kernel's release, the processor, each variable and each of these files, by its name.
 pub(crate) fn fingerprints<'a>(files: impl Iterator<Item = &'a Path>) -> BTreeMap<String, String> {
+    // Interpreters try many names. A missing folder stands for all below it.
+    let outermost =
+        |path: &'a Path| path.ancestors().take_while(|path| !path.exists()).last().unwrap_or(path);
+    hashes(files.map(outermost).collect::<BTreeSet<_>>().into_iter())
+}
+
+fn hashes<'a>(files: impl Iterator<Item = &'a Path>) -> BTreeMap<String, String> {
     let text = |path| std::fs::read_to_string(path).unwrap_or_default();
     let processor =
         text("/proc/cpuinfo").lines().find(|line| line.starts_with("model name")).map(str::to_owned);
@@ -35,7 +44,18 @@ pub(crate) fn fingerprints<'a>(files: impl Iterator<Item = &'a Path>) -> BTreeMa
     texts.chain(files).map(|(name, hash)| (name, format!("{hash:016x}"))).collect()
 }
 
+/// Of a file's content, or of the names that guests see in a folder.
 fn hash_of(path: &Path) -> Option<u64> {
+    if !path.exists() {
+        return Some(MISSING);
+    }
+    if let Ok(entries) = std::fs::read_dir(path) {
+        let is_project = std::env::current_dir().is_ok_and(|project| project == path);
+        let hidden = if is_project { results_in(path) } else { Vec::new() };
+        let names = entries.flatten().map(|entry| PathBuf::from(entry.file_name()));
+        let names = names.filter(|name| !hidden.contains(name));
+        return Some(names.fold(!MISSING, |all, name| all ^ xxh3_64(name.as_os_str().as_encoded_bytes())));
+    }
     let mut file = std::fs::File::open(Some(path).filter(|path| path.is_file())?).ok()?.take(FILE_BYTES_MAX);
     let (mut hash, mut buffer) = (Xxh3::new(), vec![0; 1 << 16]);
     while let len @ 1.. = file.read(&mut buffer).ok()? {
@@ -47,12 +67,12 @@ fn hash_of(path: &Path) -> Option<u64> {
 /// Names what is no longer as it was recorded; `None` if nothing has changed.
 pub(crate) fn changes(recorded: &Value) -> Option<String> {
     let recorded = recorded.as_object()?;
-    let now = fingerprints(recorded.keys().filter(|name| name.starts_with('/')).map(Path::new));
+    let now = hashes(recorded.keys().filter(|name| name.starts_with('/')).map(Path::new));
     let changed = recorded.iter().filter(|(name, hash)| now.get(*name).map(String::as_str) != hash.as_str());
     let mut names: Vec<String> = changed.map(|(name, _)| name.replace(char::is_control, " ")).collect();
     names.extend(now.into_keys().filter(|name| !recorded.contains_key(name)));
-    // The system and the variables come before the files.
-    names.sort_by_key(|name| name.starts_with('/'));
+    // The system and the variables come before the files, and those before the folders.
+    names.sort_by_key(|name| (name.starts_with('/'), Path::new(name).is_dir()));
     let others = names.split_off(names.len().min(NAMED_MAX)).len();
     names.extend((others > 0).then(|| format!("{others} more files")));
     (!names.is_empty()).then(|| names.join(", "))
