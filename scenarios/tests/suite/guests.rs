@@ -15,7 +15,7 @@ const BUGS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../examples/bugs");
 const NODE_PACKAGES: &str = concat!(env!("CARGO_TARGET_TMPDIR"), "/node/node_modules");
 const REDIS_PY: &str = "python3 -c 'import redis'";
 const IOREDIS: &str = "node -e 'require(\"ioredis\")'";
-const PING: &str = "python3 -S -c \"import os, socket; s = socket.create_connection((os.environ['REDIS_HOST'], 6379)); \
+pub(crate) const PING: &str = "python3 -S -c \"import os, socket; s = socket.create_connection((os.environ['REDIS_HOST'], 6379)); \
                     s.send(b'PING\\r\\n'); s.recv(9)\"";
 
 fn command(program: &str, folder: impl AsRef<Path>) -> Command {
@@ -59,7 +59,7 @@ pub(crate) fn assert_passes_twice_alike(folder: impl AsRef<Path>, arguments: &[&
 }
 
 /// A folder with `scenario.toml`: one node, and these further lines.
-fn project(more: &str) -> tempfile::TempDir {
+pub(crate) fn project(more: &str) -> tempfile::TempDir {
     let folder = tempfile::tempdir().expect("a folder");
     std::fs::write(folder.path().join("scenario.toml"), format!("[[node]]\nname = \"a\"\n{more}"))
         .expect("a file");
@@ -298,7 +298,7 @@ fn a_program_that_cannot_be_simulated_gets_a_verdict_and_an_exit_status_of_its_o
     let unix = format!("socket.socket(socket.AF_UNIX).connect('{}')", socket.display());
     for (code, status, message) in [
         ("while True: pass", 4, "has computed for 1 s without a system call"),
-        ("os.mkfifo('fifo'); open('fifo')", 4, "the call `openat`"),
+        ("e = os.eventfd(1); os.eventfd_write(e, 2**64 - 2)", 4, "the call `write`"),
         ("while True: os.write(1, b'x' * 9999)", 5, "MB of output"),
         ("os.chroot('/')", 5, "the system call `chroot`"),
         // This name and this address are reserved for documentation, and a guest has no real interface.

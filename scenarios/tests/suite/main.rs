@@ -20,6 +20,7 @@ mod hunting;
 mod importing;
 mod inspectors;
 mod lasting_faults;
+mod linux;
 mod node_states;
 mod old_words;
 mod operators;
