@@ -5,10 +5,12 @@
 //! - [`run`]: runs a scenario in a simulated world; [`real`]: with real server processes; [`nodes`]: what both observe;
 //! - [`programs`]: what the user's programs find around them; `guests`: real programs in a simulated world;
 //! - `tls`: TLS between those programs and simulated servers;
+//! - [`traffic`]: what those programs send and receive; `anomalies`: what the checkers find in it;
 //! - [`measures`], [`report`]: what a run means, and how it is reported;
 //! - [`hunt`], [`shrink`], [`study`]: search for failures, reduce them, and run parameter studies.
 #![forbid(unsafe_code)]
 
+mod anomalies;
 pub mod catalog;
 pub mod format;
 pub mod generate;
@@ -25,6 +27,7 @@ pub mod run;
 pub mod shrink;
 pub mod study;
 mod tls;
+pub mod traffic;
 
 pub use format::file::Scenario;
 pub use format::scenario_error::ScenarioError;

@@ -110,7 +110,7 @@ pub use machine::{MachineId, MachineStatus, Process, Program};
 pub use network_paths::NetworkPaths;
 pub use old_names::*;
 pub use quantity::{Rate, Size, Span};
-pub use stream::{SimListener, SimStream};
+pub use stream::{AcceptorTap, SimListener, SimStream};
 pub use testbed::{Testbed, TestbedHost};
 pub use timeline::{Annotation, Message, StatusChange, Timeline};
 pub use trace::{TraceSink, TraceSummary};

@@ -3,10 +3,11 @@
 use std::future::{Future, poll_fn};
 use std::io;
 use std::pin::Pin;
+use std::rc::Rc;
 use std::task::{Context, Poll};
 
 use send_wrapper::SendWrapper;
-use squall_clock::Nanos;
+use squall_clock::{Mono, Nanos};
 use squall_net::{DetachedStream, Endpoint, Listener, Stream};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
@@ -21,6 +22,7 @@ pub struct SimStream {
     side: Side,
     peer: String,
     local: String,
+    is_encrypted: bool,
 }
 
 /// A listening socket. Dropping it resets the connections in its backlog.
@@ -32,13 +34,51 @@ pub struct SimListener {
     pub(crate) serial: u64,
 }
 
+/// Reads along at the accepting end of a connection. It sees replies that never arrive, too.
+pub trait AcceptorTap {
+    /// The process has read these bytes.
+    fn read(&self, at: Mono, bytes: &[u8]);
+    /// The process has written these bytes, or has tried to on a broken connection.
+    fn wrote(&self, at: Mono, bytes: &[u8]);
+    /// The process has closed its end, or has ended.
+    fn closed(&self, at: Mono);
+}
+
+impl World {
+    /// Shows `tap` what happens at the accepting end from now on. The run stays the same.
+    pub fn tap_acceptor(&self, id: ConnectionId, tap: Rc<dyn AcceptorTap>) {
+        self.state().taps.insert(id.0, tap);
+    }
+}
+
 impl SimStream {
+    /// Its owner encrypts the data, and tells the tap the plain text itself.
+    pub fn set_encrypted(&mut self) {
+        self.is_encrypted = true;
+    }
+
+    /// Calls `tell` with the tap of this end and the time, if there is a tap.
+    pub fn tell_tap(&self, tell: impl FnOnce(&dyn AcceptorTap, Mono)) {
+        let tap = self.world.state().taps.get(&self.id.0).filter(|_| self.side == Side::Acceptor).cloned();
+        if let Some(tap) = tap {
+            tell(&*tap, self.world.now());
+        }
+    }
+
+    fn write_some(&self, data: &[u8], context: &mut Context<'_>) -> Poll<io::Result<usize>> {
+        let written = std::task::ready!(self.world.state().write(self.id, self.side, data, context));
+        if !self.is_encrypted {
+            self.tell_tap(|tap, now| tap.wrote(now, written.as_ref().map_or(data, |len| &data[..*len])));
+        }
+        Poll::Ready(written)
+    }
+
     pub(crate) fn new(world: World, id: ConnectionId, side: Side) -> SimStream {
         let addresses = world.state().connections.get(id).map(|connection| {
             (connection.end(side.other()).address.to_string(), connection.end(side).address.to_string())
         });
         let (peer, local) = addresses.unwrap_or_default();
-        SimStream { world, id, side, peer, local }
+        SimStream { world, id, side, peer, local, is_encrypted: false }
     }
 
     /// The number of the connection.
@@ -88,14 +128,21 @@ impl AsyncRead for SimStream {
         context: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        let mut state = self.world.state();
-        if state.is_frozen(self.id) { Poll::Pending } else { state.read(self.id, self.side, buffer, context) }
+        if self.world.state().is_frozen(self.id) {
+            return Poll::Pending;
+        }
+        let before = buffer.filled().len();
+        let result = self.world.state().read(self.id, self.side, buffer, context);
+        if buffer.filled().len() > before && !self.is_encrypted {
+            self.tell_tap(|tap, now| tap.read(now, &buffer.filled()[before..]));
+        }
+        result
     }
 }
 
 impl AsyncWrite for SimStream {
     fn poll_write(self: Pin<&mut Self>, context: &mut Context<'_>, data: &[u8]) -> Poll<io::Result<usize>> {
-        self.world.state().write(self.id, self.side, data, context)
+        self.write_some(data, context)
     }
 
     fn poll_write_vectored(
@@ -103,10 +150,9 @@ impl AsyncWrite for SimStream {
         context: &mut Context<'_>,
         slices: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        let mut state = self.world.state();
         let mut written = 0;
         for slice in slices.iter().filter(|slice| !slice.is_empty()) {
-            match state.write(self.id, self.side, slice, context) {
+            match self.write_some(slice, context) {
                 Poll::Ready(Ok(count)) => {
                     written += count;
                     if count < slice.len() {
@@ -136,7 +182,12 @@ impl AsyncWrite for SimStream {
 
 impl Drop for SimStream {
     fn drop(&mut self) {
-        self.world.state().close(self.id, self.side);
+        self.tell_tap(|tap, now| tap.closed(now));
+        let mut state = self.world.state();
+        if self.side == Side::Acceptor {
+            state.taps.remove(&self.id.0);
+        }
+        state.close(self.id, self.side);
     }
 }
 

@@ -79,6 +79,8 @@ pub(crate) struct WorldState {
     pub(crate) paths: NetworkPaths,
     pub(crate) machines: Vec<Machine>,
     pub(crate) connections: Connections,
+    /// By the number of the connection.
+    pub(crate) taps: BTreeMap<u64, Rc<dyn crate::stream::AcceptorTap>>,
     pub(crate) listener_serial: u64,
     pub(crate) link_changes: u64,
     pub(crate) events: u64,
@@ -182,6 +184,7 @@ impl World {
             paths: NetworkPaths::new(seed, options.links),
             machines: Vec::new(),
             connections: Connections::default(),
+            taps: BTreeMap::new(),
             listener_serial: 0,
             link_changes: 0,
             events: 0,

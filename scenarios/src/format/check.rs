@@ -425,7 +425,9 @@ impl Checker<'_> {
                 return Err(self.field_error(expectation.span(), message));
             }
             let place = self.locate_key(expectation.span(), "measure");
-            measure.check_subject(self.scenario).map_err(|message| self.error_at(place, message, None))?;
+            measure
+                .check_subject(self.scenario, expected.program.as_deref())
+                .map_err(|message| self.error_at(place, message, None))?;
         }
         Ok(())
     }

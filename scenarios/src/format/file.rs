@@ -330,6 +330,8 @@ impl Default for RecoveryPhase {
 pub struct Expectation {
     /// The name of the measure.
     pub measure: String,
+    /// Bounds the measure for this program alone: the name of a `[[program]]` or of one copy, or `*` for all programs.
+    pub program: Option<String>,
     /// The lowest value, in the measure's unit.
     pub at_least: Option<Bound>,
     /// The highest value, in the measure's unit.

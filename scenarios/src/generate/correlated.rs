@@ -60,7 +60,7 @@ pub(super) fn lost_window_limit(span: &str) -> Expectation {
 }
 
 fn at_most(measure: &str, bound: Bound) -> Expectation {
-    Expectation { measure: measure.to_owned(), at_least: None, at_most: Some(bound) }
+    Expectation { measure: measure.to_owned(), program: None, at_least: None, at_most: Some(bound) }
 }
 
 /// A cluster that is run by hand. Plain replicas need the votes of most primaries, so those keep their disks.

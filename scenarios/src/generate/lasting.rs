@@ -235,6 +235,7 @@ fn expect_at_least(scenario: &mut Scenario, measure: &str, count: u64) {
     let at_least = Some(Bound::Count(count));
     scenario.expectations.push(unspanned(Expectation {
         measure: measure.to_owned(),
+        program: None,
         at_least,
         at_most: None,
     }));

@@ -16,11 +16,13 @@ use super::wiretap::{Peer, Wiretap};
 use crate::format::access::DEFAULT_PORT;
 use crate::format::programs::{ENDPOINT_NAMES, ProgramSpec};
 use crate::nodes::roles::RoleDirectory;
+use crate::nodes::sampler::Samples;
 use crate::programs::endpoint::{Endpoint, Purpose};
 use crate::programs::sentinel::Sentinel;
 use crate::programs::{Services, environment, url};
 use crate::run::processes::restart_after_exit;
 use crate::run::program::{Guest, OUTPUT_MARK, ProgramEnd, ProgramRun};
+use crate::traffic::SharedTraffic;
 
 /// The names and addresses of `[endpoint]`. No machine has such an address.
 const ENDPOINTS: [(Purpose, &str, Ipv4Addr); 2] = [
@@ -54,7 +56,7 @@ impl Guests {
     /// The scenario's programs, whose machines exist. They can ask `sentinel` for the primary.
     pub(crate) fn programs(
         &self,
-        roles: &RoleDirectory,
+        samples: &Samples,
         sentinel: Option<Sentinel<World>>,
     ) -> Vec<Rc<dyn Guest>> {
         let (world, scenario) = (&self.0.world, &self.0.scenario);
@@ -76,8 +78,8 @@ impl Guests {
                 spec: spec.clone(),
                 services: services.clone(),
                 endpoint: endpoint.clone(),
-                roles: roles.clone(),
-                wiretap: Wiretap::new(world),
+                roles: samples.roles.clone(),
+                wiretap: Wiretap::new(world, &samples.datasets),
                 supervision: Supervision::default(),
                 output: RefCell::default(),
                 lines: Cell::new(0),
@@ -237,6 +239,10 @@ impl Guest for SimulatedProgram {
     /// A service with `ready` has shown in that way that it is at work.
     fn has_sent(&self) -> bool {
         self.0.wiretap.has_sent() || self.is_background() && self.0.spec.ready.is_some()
+    }
+
+    fn traffic(&self) -> SharedTraffic {
+        self.0.wiretap.traffic()
     }
 
     fn has_ended(&self) -> bool {

@@ -7,8 +7,10 @@ use squall_clock::Mono;
 use squall_guest::Tap;
 use squall_sim::{ConnectionId, World};
 
-use crate::programs::command_log::{ConnectionLog, ProgramCommands};
+use crate::nodes::dataset_log::DatasetLog;
 use crate::run::program::ProgramRun;
+use crate::traffic::SharedTraffic;
+use crate::traffic::connection_log::ConnectionLog;
 
 /// The other end of a connection that a program opens.
 pub(super) struct Peer {
@@ -21,37 +23,55 @@ pub(super) struct Wiretap(Rc<State>);
 
 struct State {
     world: World,
-    commands: ProgramCommands,
+    traffic: SharedTraffic,
+    datasets: DatasetLog,
     first_sent: Cell<Option<Mono>>,
     /// The open connections, and when the program last dialed or closed one.
     connections: Cell<(usize, Mono)>,
 }
 
 impl Wiretap {
-    pub(super) fn new(world: &World) -> Wiretap {
-        let (commands, first_sent, connections) = (Rc::default(), Cell::new(None), Cell::new((0, Mono(0))));
-        Wiretap(Rc::new(State { world: world.clone(), commands, first_sent, connections }))
+    pub(super) fn new(world: &World, datasets: &DatasetLog) -> Wiretap {
+        let (traffic, first_sent, connections) = (Rc::default(), Cell::new(None), Cell::new((0, Mono(0))));
+        Wiretap(Rc::new(State {
+            world: world.clone(),
+            datasets: datasets.clone(),
+            traffic,
+            first_sent,
+            connections,
+        }))
     }
 
     /// The program's process starts, for the first time or after a fault.
     pub(super) fn started(&self) {
+        self.0.traffic.borrow_mut().starts.push(self.0.world.now());
         self.count_connections(0);
     }
 
     /// The program begins to connect.
-    pub(super) fn dialed(&self, _peer: &Peer) {
+    pub(super) fn dialed(&self, peer: &Peer) {
+        self.0.traffic.borrow_mut().dialed(self.0.world.now(), &peer.machine, peer.port);
         self.count_connections(0);
     }
 
     /// An attempt to connect has ended. It has failed if there is no connection.
     pub(super) fn connected(&self, peer: Peer, id: Option<ConnectionId>) -> Option<Box<dyn Tap>> {
+        let State { world, traffic, .. } = &*self.0;
+        traffic.borrow_mut().dial_ended(world.now(), &peer.machine, peer.port, id.is_some());
         let id = id?;
-        Some(self.tap((peer.port == 6379).then(|| ConnectionLog::new(&self.0.commands, id.0, peer.machine))))
+        let log = Rc::new(ConnectionLog::new(traffic, world.now(), &peer.machine, peer.port));
+        world.tap_acceptor(id, log.clone());
+        Some(self.tap(Some(log)))
     }
 
     /// The program has accepted a connection from another machine.
     pub(super) fn accepted(&self) -> Box<dyn Tap> {
+        self.0.traffic.borrow_mut().accepted += 1;
         self.tap(None)
+    }
+
+    pub(super) fn traffic(&self) -> SharedTraffic {
+        Rc::clone(&self.0.traffic)
     }
 
     pub(super) fn has_sent(&self) -> bool {
@@ -62,14 +82,14 @@ impl Wiretap {
     pub(super) fn result(&self) -> ProgramRun {
         let (open, since) = self.0.connections.get();
         ProgramRun {
-            commands: self.0.commands.take(),
+            traffic: self.0.traffic.take().into(),
             first_sent: self.0.first_sent.get(),
             offline_since: (open == 0).then_some(since),
             ..ProgramRun::default()
         }
     }
 
-    fn tap(&self, log: Option<ConnectionLog>) -> Box<dyn Tap> {
+    fn tap(&self, log: Option<Rc<ConnectionLog>>) -> Box<dyn Tap> {
         self.count_connections(1);
         Box::new(Connection { wiretap: self.clone(), log })
     }
@@ -81,14 +101,18 @@ impl Wiretap {
 
 struct Connection {
     wiretap: Wiretap,
-    log: Option<ConnectionLog>,
+    log: Option<Rc<ConnectionLog>>,
 }
 
 impl Tap for Connection {
     fn sent(&self, bytes: &[u8]) {
         let now = self.wiretap.0.world.now();
         self.wiretap.0.first_sent.update(|first| first.or(Some(now)));
-        self.log.iter().for_each(|log| log.sent(now, bytes));
+        let Some(log) = &self.log else { return };
+        log.sent(now, bytes);
+        if let Some(node) = log.take_retried_script() {
+            self.wiretap.0.datasets.expect_retry(&node, now);
+        }
     }
 
     fn received(&self, bytes: &[u8]) {

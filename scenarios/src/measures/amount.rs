@@ -28,6 +28,32 @@ pub enum Unit {
 const MILLISECONDS_BELOW: Nanos = Nanos::from_millis(10);
 
 impl Amount {
+    /// The value for two groups of clients: counts add up, and of times the longer one counts.
+    pub(crate) fn together(self, other: Amount) -> Amount {
+        match (self, other) {
+            (Amount::Count(one), Amount::Count(other)) => Amount::Count(one + other),
+            (Amount::Time(one), Amount::Time(other)) => Amount::Time(one.max(other)),
+            (Amount::Never, known) | (known, Amount::Never) => known,
+            _ => Amount::Unknown,
+        }
+    }
+
+    /// With words in the plural: `2 writes lost`, `1 write lost`.
+    pub(crate) fn of(self, what: &str) -> String {
+        match self {
+            Amount::Count(1) => format!("1 {}", format!("{what} ").replacen("s ", " ", 1).trim_end()),
+            Amount::Count(count) => format!("{count} {what}"),
+            _ => format!("an unknown number of {what}"),
+        }
+    }
+
+    pub(crate) fn to_json(self) -> serde_json::Value {
+        match self {
+            Amount::Time(_) => self.as_f64().into(),
+            _ => self.number().into(),
+        }
+    }
+
     /// As a number, if there is one: a count, bytes or nanoseconds.
     pub fn number(self) -> Option<u64> {
         match self {

@@ -218,7 +218,10 @@ fn positions(samples: &[StateSample]) -> Vec<OffsetSample> {
 
 /// The longest time from the start of an operation until its client was served. After operations that were not served,
 /// it counts from the first of them. A client that pauses, or holds a lock, misses nothing.
-fn longest_outage<'a>(history: impl Iterator<Item = &'a Operation>, stopped: Mono) -> Option<Outage> {
+pub(crate) fn longest_outage<'a>(
+    history: impl Iterator<Item = &'a Operation>,
+    stopped: Mono,
+) -> Option<Outage> {
     let mut waiting: BTreeMap<&str, Mono> = BTreeMap::new();
     let mut outages = Vec::new();
     for operation in history {

@@ -4,6 +4,7 @@
 pub(crate) mod amount;
 pub(crate) mod checked_run;
 pub mod cluster_checks;
+mod definition;
 pub(crate) mod failover;
 pub mod lag;
 pub(crate) mod latency;
@@ -17,129 +18,30 @@ use squall_clock::Nanos;
 use squall_sim::checkers::Linearizability;
 use squall_sim::{Action, BROKEN_PROMISE, OpId, Operation, Outcome};
 
-use self::amount::{Amount, Unit};
-use self::checked_run::{CheckedRun, Outage};
+use self::amount::Amount;
+use self::checked_run::Outage;
+use self::definition::{measure, of_programs};
 use self::failover::failover;
 use self::latency::Latencies;
 use self::subject::Subject;
 use crate::format::file::Scenario;
 
+pub use definition::Measure;
 pub use values::Measures;
-
-/// A measure: its name in `[[expect]]`, its description, and the function that computes it.
-#[derive(Clone, Copy)]
-pub struct Measure {
-    pub name: &'static str,
-    /// The name in older scenario files and in the JSON that programs read.
-    pub old_name: Option<&'static str>,
-    pub meaning: &'static str,
-    pub unit: Unit,
-    pub(crate) subject: Subject,
-    /// What the measure counts, if each of them is harm to an application: "writes lost". Reports lead with these.
-    pub(crate) harm: Option<&'static str>,
-    /// The measure that counts all operations which could have suffered that harm.
-    pub(crate) total: Option<&'static str>,
-    /// The value is unknown unless the nodes could be read at the end.
-    needs_final_state: bool,
-    /// How the value is counted, for the message of an expectation that is not met.
-    pub(crate) rule: Option<&'static str>,
-    /// For invariants, which are zero in every correct run: the message for a violation.
-    pub(crate) must_be_zero: Option<&'static str>,
-    compute: fn(&CheckedRun<'_>) -> Amount,
-    /// The operations that prove the value, the most important first.
-    proof: fn(&CheckedRun<'_>) -> Vec<OpId>,
-}
-
-const fn measure(
-    name: &'static str,
-    meaning: &'static str,
-    compute: fn(&CheckedRun<'_>) -> Amount,
-) -> Measure {
-    Measure {
-        name,
-        old_name: None,
-        meaning,
-        unit: Unit::Count,
-        rule: None,
-        subject: Subject::Anything,
-        harm: None,
-        total: None,
-        needs_final_state: false,
-        must_be_zero: None,
-        compute,
-        proof: |_| Vec::new(),
-    }
-}
-
-impl Measure {
-    const fn formerly(self, old_name: &'static str) -> Measure {
-        Measure { old_name: Some(old_name), ..self }
-    }
-
-    const fn must_be_zero(self, violation: &'static str) -> Measure {
-        Measure { must_be_zero: Some(violation), ..self }
-    }
-
-    const fn of(self, subject: Subject) -> Measure {
-        Measure { subject, ..self }
-    }
-
-    const fn harm(self, what: &'static str) -> Measure {
-        Measure { harm: Some(what), ..self }
-    }
-
-    const fn out_of(self, total: &'static str) -> Measure {
-        Measure { total: Some(total), ..self }
-    }
-
-    const fn at_the_end(self) -> Measure {
-        Measure { needs_final_state: true, ..self }
-    }
-
-    /// Fails if nothing in the scenario can change the measure, and names the measures that fit it.
-    pub(crate) fn check_subject(&self, scenario: &Scenario) -> Result<(), String> {
-        if self.subject.is_in(scenario) {
-            return Ok(());
-        }
-        let fitting = harms_in(scenario)
-            .map(|measure| format!("`{}` ({})", measure.name, measure.harm.unwrap_or_default()));
-        let advice = match fitting.collect::<Vec<_>>().join(", ") {
-            names if names.is_empty() => names,
-            names => format!(". For these clients there is {names}"),
-        };
-        Err(format!(
-            "nothing in this scenario can change `{}`: it needs {}{advice}",
-            self.name,
-            self.subject.requirement()
-        ))
-    }
-
-    const fn in_time(self) -> Measure {
-        Measure { unit: Unit::Time, ..self }
-    }
-
-    const fn in_bytes(self) -> Measure {
-        Measure { unit: Unit::Bytes, ..self }
-    }
-
-    const fn counted(self, rule: &'static str) -> Measure {
-        Measure { rule: Some(rule), ..self }
-    }
-
-    const fn with_proof(self, proof: fn(&CheckedRun<'_>) -> Vec<OpId>) -> Measure {
-        Measure { proof, ..self }
-    }
-}
 
 /// The measures that need the exact times of replication offsets.
 pub(crate) const LAG_MEASURES: [&str; 4] = ["lag-p50", "lag-p99", "peak-lag", "peak-lag-bytes"];
+
+/// It fails a run unless the scenario bounds it.
+pub(crate) const SILENT_CONSUMERS: &str = "silent-consumers";
 
 /// Each needs a calibration in `tests/suite/calibration`.
 pub const MEASURES: &[Measure] = &[
     measure("acknowledged-writes", "writes that a node acknowledged", |run| {
         run.operations(|operation| operation.is_write() && operation.is_acknowledged())
     })
-    .of(Subject::CLIENTS),
+    .of(Subject::CLIENTS)
+    .and_of_programs(),
     measure("refused-operations", "operations that no node served", |run| run.operations(is_refused))
         .with_proof(|run| run.ids(is_refused))
         .counted("a lock that another client holds is an answer")
@@ -156,6 +58,7 @@ pub const MEASURES: &[Measure] = &[
     })
     .with_proof(|run| run.lost().operations.clone())
     .of(Subject::KEPT_WRITES)
+    .and_of_programs()
     .at_the_end()
     .harm("writes lost")
     .out_of("acknowledged-writes"),
@@ -169,6 +72,7 @@ pub const MEASURES: &[Measure] = &[
         run.lost().operations.first().into_iter().chain(run.lost().operations.last()).copied().collect()
     })
     .of(Subject::KEPT_WRITES)
+    .and_of_programs()
     .at_the_end(),
     measure(
         "resurrected-writes",
@@ -186,7 +90,8 @@ pub const MEASURES: &[Measure] = &[
     .formerly("risen-writes")
     .must_be_zero("writes are present although they were refused, or more often than sent"),
     measure("reads", "reads of registers that were answered", |run| count(run.reads().reads))
-        .of(Subject::REGISTER_READS),
+        .of(Subject::REGISTER_READS)
+        .and_of_programs(),
     measure(
         "stale-reads",
         "reads whose value an acknowledged write had overwritten before the read began",
@@ -194,6 +99,7 @@ pub const MEASURES: &[Measure] = &[
     )
     .with_proof(|run| run.reads().stale.iter().map(|(id, _)| *id).collect())
     .of(Subject::REGISTER_READS)
+    .and_of_programs()
     .harm("stale reads")
     .out_of("reads"),
     measure("stalest-read", "the age of the stalest read: the time since its value was overwritten", |run| {
@@ -205,7 +111,8 @@ pub const MEASURES: &[Measure] = &[
         stale.sort_by_key(|(_, age)| std::cmp::Reverse(*age));
         stale.into_iter().map(|(id, _)| id).collect()
     })
-    .of(Subject::REGISTER_READS),
+    .of(Subject::REGISTER_READS)
+    .and_of_programs(),
     measure(
         "withdrawn-reads",
         "reads of counters that showed increments which were taken back later",
@@ -241,11 +148,13 @@ pub const MEASURES: &[Measure] = &[
     measure("acknowledged-jobs", "elements that queues and streams accepted", |run| {
         run.operations(|operation| is_job(operation) && operation.is_acknowledged())
     })
-    .of(Subject::QUEUES),
+    .of(Subject::QUEUES)
+    .and_of_programs(),
     measure("deliveries", "elements of queues and streams that were delivered to a client", |run| {
         count(run.deliveries().delivered)
     })
-    .of(Subject::QUEUES),
+    .of(Subject::QUEUES)
+    .and_of_programs(),
     measure(
         "missing-deliveries",
         "acknowledged elements that were neither delivered nor are still queued",
@@ -253,6 +162,7 @@ pub const MEASURES: &[Measure] = &[
     )
     .with_proof(|run| run.deliveries().missing.clone())
     .of(Subject::QUEUES)
+    .and_of_programs()
     .at_the_end()
     .harm("jobs lost")
     .out_of("acknowledged-jobs"),
@@ -261,6 +171,7 @@ pub const MEASURES: &[Measure] = &[
     })
     .with_proof(|run| run.deliveries().repeated.clone())
     .of(Subject::POPS)
+    .and_of_programs()
     .harm("jobs popped twice"),
     measure(
         "repeated-claims",
@@ -268,6 +179,7 @@ pub const MEASURES: &[Measure] = &[
         |run| count(run.deliveries().claimed_again),
     )
     .of(Subject::CLAIMS)
+    .and_of_programs()
     .harm("jobs claimed twice"),
     measure("received-messages", "messages that subscribers received", |run| count(run.pubsub().received))
         .formerly("heard-messages")
@@ -317,7 +229,8 @@ pub const MEASURES: &[Measure] = &[
     measure("acquired-locks", "times that a client acquired a lock", |run| {
         count(run.record.lock_holds.len() as u64)
     })
-    .of(Subject::LOCKS),
+    .of(Subject::LOCKS)
+    .and_of_programs(),
     measure(
         "mutual-exclusion-violations",
         "times that a client acquired a lock while another client held it",
@@ -325,13 +238,15 @@ pub const MEASURES: &[Measure] = &[
     )
     .formerly("shared-locks")
     .of(Subject::LOCKS)
+    .and_of_programs()
     .harm("locks held twice"),
     measure("longest-lock-overlap", "the longest time that two clients held one lock", |run| {
         Amount::Time(run.lock_overlaps().iter().map(|shared| shared.length).max().unwrap_or_default())
     })
     .in_time()
     .formerly("longest-shared-lock")
-    .of(Subject::LOCKS),
+    .of(Subject::LOCKS)
+    .and_of_programs(),
     measure("fenced-writes", "writes of a lock's holder that the resource refused for their token", |run| {
         count(run.fencing().fenced.len() as u64)
     })
@@ -376,7 +291,8 @@ pub const MEASURES: &[Measure] = &[
     .in_time()
     .counted("from the first request that was not served")
     .with_proof(|run| run.outage().iter().flat_map(|one| one.operations(&run.record.history)).collect())
-    .of(Subject::CLIENTS),
+    .of(Subject::CLIENTS)
+    .and_of_programs(),
     measure(
         "longest-write-outage",
         "the same for writes alone: a read that is served does not end it",
@@ -385,7 +301,24 @@ pub const MEASURES: &[Measure] = &[
     .in_time()
     .counted("from the first write that was not served")
     .with_proof(|run| run.write_outage().iter().flat_map(|one| one.operations(&run.record.history)).collect())
-    .of(Subject::CLIENTS),
+    .of(Subject::CLIENTS)
+    .and_of_programs(),
+    of_programs("doubled-writes", "writes of programs that a retry applied a second time")
+        .harm("writes doubled"),
+    of_programs(
+        "possibly-doubled-writes",
+        "the same where the traffic leaves a doubt, as with a stream of equal INCRs",
+    ),
+    of_programs(
+        SILENT_CONSUMERS,
+        "programs that stopped listening to their queues, or to their channels, after a fault",
+    )
+    .harm("consumers silent"),
+    of_programs("failed-connections", "attempts of programs to connect that were refused or given up"),
+    of_programs(
+        "unjudged-traffic",
+        "connections, commands, queues and locks of programs that could not be judged",
+    ),
     measure(
         "failover",
         "the time from the fault that hit a primary to the first write that its successor acknowledged",
@@ -585,13 +518,13 @@ pub const MEASURES: &[Measure] = &[
 
 /// The measures of the harm that the scenario's clients can suffer.
 fn harms_in(scenario: &Scenario) -> impl Iterator<Item = &'static Measure> {
-    MEASURES.iter().filter(|measure| measure.harm.is_some() && measure.subject.is_in(scenario))
+    MEASURES.iter().filter(|measure| measure.harm.is_some() && measure.is_in(scenario))
 }
 
 /// The measures that answer most questions about a failover of this scenario.
 pub(crate) fn key_measures(scenario: &Scenario) -> impl Iterator<Item = &'static Measure> {
     let times = ["failover", "longest-outage", "recovery"].into_iter().filter_map(measure_by_name);
-    harms_in(scenario).chain(times.filter(|measure| measure.subject.is_in(scenario)))
+    harms_in(scenario).chain(times.filter(|measure| measure.is_in(scenario)))
 }
 
 /// The current name of a measure that may be given by its old one.

@@ -13,6 +13,8 @@ pub(crate) enum Subject {
     Anything,
     Cluster,
     Sites,
+    /// Only the traffic of programs.
+    Programs,
     /// Clients with `own_user`.
     Users,
     /// Clients with one of these workloads.
@@ -43,10 +45,12 @@ impl Subject {
     pub(crate) const TOKENS: Subject = Subject::Work(|kind| kind == FencedLocks);
     pub(crate) const LIMITS: Subject = Subject::Work(|kind| kind == RateLimits);
 
+    /// Whether the nodes or the simulated clients have it.
     pub(crate) fn is_in(self, scenario: &Scenario) -> bool {
         let mut works = scenario.clients.iter().map(|group| &group.get_ref().work);
         match self {
             Subject::Anything => true,
+            Subject::Programs => false,
             Subject::Sites => !scenario.sites.is_empty(),
             Subject::Cluster => scenario.cluster.is_some(),
             Subject::Users => works.any(|work| work.own_user),
@@ -68,6 +72,7 @@ impl Subject {
         match self {
             Subject::Anything => "nothing".to_owned(),
             Subject::Cluster => "a [cluster]".to_owned(),
+            Subject::Programs => "a [[program]]".to_owned(),
             Subject::Sites => "a [[site]]".to_owned(),
             Subject::Users => "clients with `own_user`".to_owned(),
             Subject::Work(fits) => clients(fits),

@@ -6,8 +6,10 @@ use squall_clock::{Mono, Nanos};
 use squall_sim::checkers::{Divergence, ImpossibleOffset, StaleReads};
 use squall_sim::{Action, Answer, OpId, Outcome};
 
-use super::{MEASURES, Measure};
-use crate::format::file::Scenario;
+use super::definition::machines_called;
+use super::{MEASURES, Measure, SILENT_CONSUMERS, measure_by_name};
+use crate::anomalies::{self, Anomaly, Findings};
+use crate::format::file::{Bound, Expectation, Scenario};
 use crate::measures::amount::Amount;
 use crate::measures::checked_run::{CheckedRun, Outage};
 use crate::measures::cluster_checks::ClusterChecks;
@@ -17,6 +19,7 @@ use crate::run::run_record::RunRecord;
 /// The values of all measures, and details for the summary.
 #[derive(Clone, Debug)]
 pub struct Measures {
+    /// Of the nodes and the simulated clients.
     amounts: BTreeMap<&'static str, Amount>,
     proofs: BTreeMap<&'static str, Vec<OpId>>,
     /// The measures whose subject the scenario has.
@@ -30,6 +33,7 @@ pub struct Measures {
     pub(crate) divergences: Vec<Divergence>,
     pub(crate) impossible_offsets: Vec<ImpossibleOffset>,
     pub(crate) cluster: ClusterChecks,
+    pub(crate) findings: Findings,
     pub(crate) begin: Mono,
 }
 
@@ -39,7 +43,8 @@ impl Measures {
         let run = CheckedRun::new(record);
         let is_wanted = |measure: &&Measure| {
             let is_known = !measure.needs_final_state || record.final_data.is_some();
-            is_known && (measure.must_be_zero.is_some() || is_wanted(measure.name))
+            let is_of_programs = measure.covers_programs && !record.programs.is_empty();
+            is_known && (measure.must_be_zero.is_some() || is_of_programs || is_wanted(measure.name))
         };
         let applicable = MEASURES.iter().filter(|measure| measure.subject.is_in(scenario));
         let wanted = || MEASURES.iter().filter(is_wanted);
@@ -49,6 +54,7 @@ impl Measures {
         Measures {
             amounts,
             proofs,
+            findings: anomalies::find(scenario, record),
             applicable: applicable.map(|measure| measure.name).collect(),
             lost_between: run
                 .results
@@ -73,11 +79,70 @@ impl Measures {
 
     /// The value of a measure; `Unknown` if it was not computed.
     pub fn get(&self, name: &str) -> Amount {
+        self.without_programs(name).together(self.of_programs(name, |_| true).unwrap_or(Amount::Never))
+    }
+
+    /// `None` if the measure is not about programs, or there are none.
+    fn of_programs(&self, name: &str, is_chosen: impl Fn(&str) -> bool) -> Option<Amount> {
+        self.findings.programs.first()?;
+        let measure = measure_by_name(name).filter(|measure| measure.covers_programs)?;
+        Some(match self.without_programs(name) {
+            Amount::Unknown => Amount::Unknown,
+            _ => self.findings.amount(name, is_chosen).unwrap_or(measure.unit.amount(0)),
+        })
+    }
+
+    /// The value that an expectation bounds, and its proof. A bound above zero that was chosen for simulated clients
+    /// says nothing about a program beside them.
+    pub(crate) fn bounded_by(&self, scenario: &Scenario, expectation: &Expectation) -> (Amount, Vec<OpId>) {
+        let name = &expectation.measure;
+        if let Some(program) = &expectation.program {
+            let machines = machines_called(scenario, program);
+            let is_chosen = |machine: &str| machines.iter().any(|it| it == machine);
+            return (
+                self.of_programs(name, is_chosen).unwrap_or(Amount::Unknown),
+                self.findings.proof(name, is_chosen),
+            );
+        }
+        match self.applies_without_programs(name) && !matches!(expectation.at_most, Some(Bound::Count(0))) {
+            true => (self.without_programs(name), self.proof(name).to_vec()),
+            false => (self.get(name), self.proof_with_programs(name)),
+        }
+    }
+
+    /// The silent consumers that no expectation allows for.
+    pub(crate) fn unexpected_silence(&self, scenario: &Scenario) -> Vec<&Anomaly> {
+        let bounds = || {
+            scenario
+                .expectations
+                .iter()
+                .map(toml::Spanned::get_ref)
+                .filter(|it| it.measure == SILENT_CONSUMERS)
+        };
+        let is_bounded = |machine| {
+            bounds().any(|it| {
+                it.program.as_ref().is_none_or(|name| machines_called(scenario, name).contains(machine))
+            })
+        };
+        let silent = self.findings.anomalies.iter().filter(|anomaly| anomaly.measure == SILENT_CONSUMERS);
+        silent.filter(|anomaly| !is_bounded(&self.findings.programs[anomaly.program].machine)).collect()
+    }
+
+    pub(crate) fn proof_with_programs(&self, name: &str) -> Vec<OpId> {
+        [self.proof(name), &self.findings.proof(name, |_| true)].concat()
+    }
+
+    pub(crate) fn without_programs(&self, name: &str) -> Amount {
         self.amounts.get(name).copied().unwrap_or(Amount::Unknown)
     }
 
     /// Whether anything in the scenario can change the measure.
     pub fn applies(&self, name: &str) -> bool {
+        let is_known = |amount| amount != Amount::Unknown;
+        self.applies_without_programs(name) || self.of_programs(name, |_| true).is_some_and(is_known)
+    }
+
+    pub(crate) fn applies_without_programs(&self, name: &str) -> bool {
         self.applicable.contains(&name)
     }
 
@@ -86,11 +151,7 @@ impl Measures {
         let applicable = MEASURES.iter().filter(|measure| self.applies(measure.name));
         let told = applicable.filter_map(|measure| match (self.get(measure.name), measure.harm?) {
             (Amount::Count(0), _) => None,
-            (Amount::Count(1), what) => {
-                Some(format!("1 {}", format!("{what} ").replacen("s ", " ", 1).trim_end()))
-            }
-            (Amount::Count(count), what) => Some(format!("{count} {what}")),
-            (_, what) => Some(format!("an unknown number of {what}")),
+            (amount, what) => Some(amount.of(what)),
         });
         told.collect()
     }

@@ -2,6 +2,7 @@
 
 pub mod binary;
 pub mod convergence;
+pub(crate) mod dataset_log;
 pub(crate) mod direct_inspector;
 pub(crate) mod final_state;
 pub mod node_client;

@@ -10,6 +10,7 @@ use squall_sim::checkers::{DatasetSample, MemorySample};
 use squall_sim::{Testbed, TestbedHost};
 
 use crate::format::file::Observe;
+use crate::nodes::dataset_log::DatasetLog;
 use crate::nodes::node_state::{NodeInspector, NodeState};
 use crate::nodes::offset_log::OffsetLog;
 use crate::nodes::roles::RoleDirectory;
@@ -40,6 +41,7 @@ pub struct Samples {
     /// Set if simulated nodes are to be observed after every turn.
     pub(crate) offsets: Option<OffsetLog>,
     pub(crate) shards: ShardLog,
+    pub(crate) datasets: DatasetLog,
 }
 
 impl Samples {
@@ -53,6 +55,7 @@ impl Samples {
             roles: RoleDirectory::default(),
             offsets: None,
             shards: ShardLog::default(),
+            datasets: DatasetLog::default(),
         }
     }
 

@@ -1,7 +1,6 @@
 //! What the user's programs find around them, in the simulator and beside real processes: environment variables, an
-//! address that follows the primary, and a Sentinel to ask. Their commands are logged.
+//! address that follows the primary, and a Sentinel to ask.
 
-pub mod command_log;
 pub(crate) mod endpoint;
 pub(crate) mod sentinel;
 

@@ -9,12 +9,12 @@ use std::net::SocketAddr;
 
 use squall_sim::MachineId;
 
-use crate::programs::command_log::ProgramCommands;
+use crate::traffic::SharedTraffic;
 
 /// The machines on which the user's programs run.
 #[derive(Default)]
 pub(super) struct GuestMachines {
-    commands: BTreeMap<MachineId, ProgramCommands>,
+    commands: BTreeMap<MachineId, SharedTraffic>,
     /// By the ID of each program's first process, which leads its group.
     started: BTreeMap<u32, MachineId>,
     has_warned: bool,
@@ -22,7 +22,7 @@ pub(super) struct GuestMachines {
 
 impl GuestMachines {
     /// Keeps the commands of this machine from now on.
-    pub(super) fn add(&mut self, machine: MachineId) -> ProgramCommands {
+    pub(super) fn add(&mut self, machine: MachineId) -> SharedTraffic {
         self.commands.entry(machine).or_default().clone()
     }
 
@@ -30,7 +30,7 @@ impl GuestMachines {
         self.started.insert(process, machine);
     }
 
-    pub(super) fn commands_of(&self, machine: MachineId) -> Option<ProgramCommands> {
+    pub(super) fn commands_of(&self, machine: MachineId) -> Option<SharedTraffic> {
         self.commands.get(&machine).cloned()
     }
 

@@ -16,9 +16,9 @@ use super::services::RealServices;
 use super::world::RealWorld;
 use crate::format::file::Scenario;
 use crate::format::programs::{PROGRAM, ProgramSpec};
-use crate::programs::command_log::ProgramCommands;
 use crate::programs::environment;
 use crate::run::program::{Guest, ProgramEnd, ProgramRun};
+use crate::traffic::SharedTraffic;
 
 /// What works beside the scenario's clients.
 #[derive(Clone, Debug)]
@@ -82,7 +82,7 @@ pub(super) struct RealGuest {
     child: RefCell<Option<Child>>,
     begun: Cell<Option<Mono>>,
     end: RefCell<Option<(Mono, ProgramEnd)>>,
-    commands: ProgramCommands,
+    traffic: SharedTraffic,
 }
 
 impl RealGuest {
@@ -94,7 +94,7 @@ impl RealGuest {
     ) -> RealGuest {
         let machine =
             world.machine_by_name(&program.machine).unwrap_or_else(|| world.add_machine(&program.machine));
-        let commands = world.guests().add(machine);
+        let traffic = world.guests().add(machine);
         RealGuest {
             machine,
             environment: environment(world, scenario, &services.addresses, (&program.machine, &program.spec)),
@@ -104,7 +104,7 @@ impl RealGuest {
             child: RefCell::default(),
             begun: Cell::new(None),
             end: RefCell::default(),
-            commands,
+            traffic,
             world: world.clone(),
         }
     }
@@ -163,7 +163,11 @@ impl Guest for RealGuest {
     }
 
     fn has_sent(&self) -> bool {
-        !self.commands.borrow().is_empty()
+        self.traffic.borrow().first_sent().is_some()
+    }
+
+    fn traffic(&self) -> SharedTraffic {
+        self.traffic.clone()
     }
 
     fn has_ended(&self) -> bool {
@@ -199,13 +203,13 @@ impl Guest for RealGuest {
             is_background: self.is_background(),
             output: Vec::new(),
             lines_omitted: 0,
-            first_sent: self.commands.borrow().first().map(|command| command.sent),
+            first_sent: self.traffic.borrow().first_sent(),
             offline_since: None,
             hint: None,
             end,
             ended: at,
             lasted: at.since(self.begun.get().unwrap_or(at)),
-            commands: self.commands.borrow().clone(),
+            traffic: self.traffic.borrow().clone().into(),
         }
     }
 }

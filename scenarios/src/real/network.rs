@@ -171,7 +171,7 @@ fn relay(
     }
     let (near, far) = (Rc::new(near), Rc::new(far));
     let id = world.next_connection();
-    let log = world.connection_log(id, from, to);
+    let log = world.connection_log(from, to);
     let there = Pipe::new(id, (from, &near), (to, &far), log.clone().map(Tap::Requests));
     let back = Pipe::new(id, (to, &far), (from, &near), log.map(Tap::Replies));
     let connection = Connection {

@@ -20,7 +20,7 @@ use tokio::net::TcpStream;
 use tokio::sync::Notify;
 
 use super::world::RealWorld;
-use crate::programs::command_log::ConnectionLog;
+use crate::traffic::connection_log::ConnectionLog;
 
 /// The delay of the first retransmission; each further delay is twice the one before.
 const RETRANSMIT_FIRST: Nanos = Nanos::from_millis(200);

@@ -31,7 +31,7 @@ use super::process::{Processes, log_tail};
 use super::server::ServerAddress;
 use crate::format::programs::PROGRAM;
 use crate::nodes::binary::ServerProgram;
-use crate::programs::command_log::ConnectionLog;
+use crate::traffic::connection_log::ConnectionLog;
 
 /// A handle to the testbed; a clone is a handle to the same one.
 #[derive(Clone)]
@@ -209,14 +209,9 @@ impl RealWorld {
     }
 
     /// The log of a connection, if the user's program has opened it.
-    pub(super) fn connection_log(
-        &self,
-        id: ConnectionId,
-        from: MachineId,
-        to: MachineId,
-    ) -> Option<Rc<ConnectionLog>> {
+    pub(super) fn connection_log(&self, from: MachineId, to: MachineId) -> Option<Rc<ConnectionLog>> {
         let commands = self.guests().commands_of(from)?;
-        Some(Rc::new(ConnectionLog::new(&commands, id.0, self.machine_name(to))))
+        Some(Rc::new(ConnectionLog::new(&commands, self.now(), &self.machine_name(to), 0)))
     }
 
     pub(super) fn next_connection(&self) -> ConnectionId {

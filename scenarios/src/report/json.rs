@@ -7,18 +7,12 @@ use squall_guest::HaltKind;
 use super::{Failure, Report, WallTime};
 use crate::measures::amount::Amount;
 use crate::report::recording::VERSION;
-use crate::run::program::ProgramRun;
 use crate::run::replay::Replayed;
 
 impl Report {
     pub fn to_json(&self, wall: Option<WallTime>) -> Value {
-        let number = |amount: Amount| match amount {
-            Amount::Count(count) | Amount::Bytes(count) => json!(count),
-            Amount::Time(time) => json!(time.0 as f64 / 1e9),
-            Amount::Never | Amount::Unknown => Value::Null,
-        };
         let measures: serde_json::Map<_, _> =
-            self.measures.all().map(|(name, amount)| (name.to_owned(), number(amount))).collect();
+            self.measures.all().map(|(name, amount)| (name.to_owned(), amount.to_json())).collect();
         let lag: serde_json::Map<_, _> = self
             .measures
             .lag
@@ -57,11 +51,13 @@ impl Report {
             report["measures"]["lost-window"] = Value::Null;
         }
         if let Some(bound) = self.measures.lag.peak_at_most {
-            report["lag"]["peak_at_most"] = number(Amount::Time(bound));
+            report["lag"]["peak_at_most"] = Amount::Time(bound).to_json();
         }
-        if let Some(first) = self.programs.first() {
-            report["program"] = first.to_json();
-            report["programs"] = self.programs.iter().map(ProgramRun::to_json).collect();
+        let programs = self.programs_json();
+        if let Some(first) = programs.first() {
+            report["program"] = first.clone();
+            report["programs"] = programs.into();
+            report["anomalies"] = self.anomalies_json();
         }
         let seconds = self.simulated.0 as f64 / 1e9;
         if let Some(server) = &self.server {

@@ -5,6 +5,7 @@ pub mod artefacts;
 pub(crate) mod html_report;
 pub(crate) mod inputs;
 mod json;
+mod programs;
 pub mod recording;
 pub mod seed_figures;
 mod story;
@@ -123,6 +124,9 @@ impl Report {
         let reasons = record.guests.crashes.iter().chain(&record.abort_reason).chain(&missed_faults);
         let mut failures: Vec<Failure> = reasons.cloned().map(Failure::without_proof).collect();
         failures.extend(record.programs.iter().filter_map(ProgramRun::failure).map(Failure::without_proof));
+        let silent = measures.unexpected_silence(scenario).into_iter();
+        failures
+            .extend(silent.map(|anomaly| Failure::new(anomaly.title.clone(), anomaly.operations.clone())));
         failures.extend(invariant_violations(&measures));
         let has_probes = record.guests.servers.is_empty();
         if has_probes {
@@ -348,21 +352,22 @@ fn unreached_probes(scenario: &Scenario, probes: Probes) -> Vec<Failure> {
 
 fn unmet_expectations(scenario: &Scenario, measures: &Measures, unjudged: &[&str]) -> Vec<Failure> {
     let mut unmet = Vec::new();
-    for Expectation { measure, at_least, at_most } in scenario.expectations.iter().map(toml::Spanned::get_ref)
-    {
+    for expectation in scenario.expectations.iter().map(toml::Spanned::get_ref) {
+        let Expectation { measure, program, at_least, at_most } = expectation;
         if unjudged.contains(&measure.as_str()) {
             continue;
         }
         let known = measure_by_name(measure).expect("the scenario has been checked");
         let bound = |bound: &Bound| bound.number_in(known.unit).expect("the scenario has been checked");
-        let amount = measures.get(measure);
+        let (amount, proof) = measures.bounded_by(scenario, expectation);
+        let whose = program.as_ref().map(|name| format!(" of {name}")).unwrap_or_default();
         let least = at_least.as_ref().map(bound).filter(|least| amount.number().is_none_or(|is| is < *least));
         let most = at_most.as_ref().map(bound).filter(|most| amount.number().is_none_or(|is| is > *most));
         let rule = known.rule.map(|rule| format!(" ({rule})")).unwrap_or_default();
         for (limit, bound) in [("least", least), ("most", most)] {
             let Some(bound) = bound.map(|bound| known.unit.amount(bound)) else { continue };
-            let text = format!("{measure} is {amount}; at {limit} {bound} expected{rule}");
-            unmet.push(Failure::new(text, measures.proof(measure).to_vec()));
+            let text = format!("{measure}{whose} is {amount}; at {limit} {bound} expected{rule}");
+            unmet.push(Failure::new(text, proof.clone()));
         }
     }
     unmet

@@ -162,7 +162,7 @@ impl Story<'_> {
             ("missed-messages", "A subscriber missed a message"),
         ];
         let sentences = kinds.into_iter().filter_map(|(measure, what)| {
-            let count = self.measures.get(measure).number().filter(|count| *count > 0)?;
+            let count = self.measures.without_programs(measure).number().filter(|count| *count > 0)?;
             let often = if count == 1 { "once".to_owned() } else { format!("{count} times") };
             let first = self.proof(measure).map(|operation| operation.invoked).min();
             let first = first.map(|first| format!(", first at {}", self.at(first))).unwrap_or_default();

@@ -64,6 +64,7 @@ impl fmt::Display for Report {
         if let Some(table) = &self.lag {
             write!(f, "{table}")?;
         }
+        self.write_anomalies(f)?;
         if !self.failures.is_empty() {
             writeln!(f)?;
         }
@@ -100,7 +101,7 @@ impl Report {
     fn resync_row(&self) -> Option<(&'static str, String)> {
         let names =
             ["full-resyncs", "partial-resyncs", "refused-partial-resyncs", "interrupted-full-resyncs"];
-        let [full, partial, refused, interrupted] = names.map(|name| self.measures.get(name));
+        let [full, partial, refused, interrupted] = names.map(|name| self.measures.without_programs(name));
         let is_any = [full, partial, refused, interrupted].iter().any(|count| *count != Amount::Count(0));
         let text = format!("{full} full, {partial} partial, {refused} refused, {interrupted} interrupted");
         is_any.then_some(("resyncs", text))
@@ -110,7 +111,7 @@ impl Report {
     fn lag_rows(&self) -> Vec<(&'static str, String)> {
         let names = ["lag-p50", "lag-p99", "peak-lag", "peak-lag-bytes", "site-lag"];
         let ([median, p99, peak, bytes, of_sites], every) =
-            (names.map(|name| self.measures.get(name)), self.sampled_every);
+            (names.map(|name| self.measures.without_programs(name)), self.sampled_every);
         let of_replicas = match self.measures.lag.peak_at_most.map(Amount::Time) {
             _ if self.measures.lag.over_time.is_empty() => None,
             Some(bound) => {
@@ -130,12 +131,12 @@ impl Report {
 
     /// What became of the work of each kind of clients.
     fn workload_rows(&self) -> Vec<(&'static str, String)> {
-        let get = |name| self.measures.get(name);
-        let any = |name: &str| self.measures.get(name).number().is_some_and(|number| number > 0);
+        let get = |name| self.measures.without_programs(name);
+        let any = |name: &str| self.measures.without_programs(name).number().is_some_and(|number| number > 0);
         let mut rows = Vec::new();
 
         let mut writes = match get("lost-writes") {
-            _ if !self.measures.applies("lost-writes") => {
+            _ if !self.measures.applies_without_programs("lost-writes") => {
                 format!("{} acknowledged", get("acknowledged-writes"))
             }
             Amount::Unknown => format!(
@@ -159,7 +160,7 @@ impl Report {
             rows.push(("reads", reads));
         }
         for (label, counts) in COUNTED {
-            let counts = counts.iter().filter(|(name, _)| self.measures.applies(name));
+            let counts = counts.iter().filter(|(name, _)| self.measures.applies_without_programs(name));
             let parts: Vec<String> = counts.map(|(name, what)| format!("{} {what}", get(name))).collect();
             rows.extend((!parts.is_empty()).then(|| (*label, parts.join(", "))));
         }
@@ -167,15 +168,12 @@ impl Report {
     }
 
     fn rows(&self) -> Vec<(&'static str, String)> {
-        let get = |name| self.measures.get(name);
+        let get = |name| self.measures.without_programs(name);
         let mut rows = Vec::new();
         let is_own = self.compatible == Some(Compatible::Squall) && self.guest_servers.is_none();
         let hint = if is_own { "; compatible = \"redis\" gives Redis's" } else { "" };
         rows.extend(self.servers().map(|servers| ("servers", format!("{servers}{hint}"))));
-        for program in &self.programs {
-            rows.push(("program", program.to_string()));
-            rows.extend(program.hint.map(|hint| ("note", hint.to_owned())));
-        }
+        rows.extend(self.program_rows());
         if self.operations > 0 || self.programs.is_empty() {
             rows.extend(self.workload_rows());
         }

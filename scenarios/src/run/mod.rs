@@ -2,6 +2,7 @@
 
 pub mod bootstrap;
 pub mod breakpoint;
+pub mod cause;
 pub mod inspection;
 pub mod operator;
 pub mod play;

@@ -162,13 +162,17 @@ pub(crate) fn server_program(
     let config = scenario.parsed_config(spec);
     let (samples, reached, has_cluster_sites) =
         (samples.clone(), reached.clone(), scenario.has_cluster_sites());
+    let has_programs = !scenario.programs.is_empty();
     Rc::new(move |host: SimHost| {
         let (config, samples, reached) = (config.clone(), samples.clone(), reached.clone());
         let with_tls = ServerHost::new(&host, &tls);
         Box::pin(async move {
             let (world, name) = (host.world().clone(), host.name());
+            let has_logged = Rc::new(Cell::new(false));
+            let logs = Rc::clone(&has_logged);
             let log = move |line: LogLine<'_>| match line.level {
                 LogLevel::Notice | LogLevel::Warning => {
+                    logs.set(true);
                     world
                         .annotate(&name, format_args!("log {} {:?} {}", line.role, line.level, line.message));
                 }
@@ -179,7 +183,13 @@ pub(crate) fn server_program(
             let running = start(with_tls, ServerOptions { config, environment, log: Box::new(log) });
             let offsets = samples.offsets.as_ref().map(|offsets| offsets.observer(&host));
             let parts = samples.shards.observer(host.name());
+            let dataset = has_programs.then(|| samples.datasets.observer(&host, &running));
+            let (observer, world) =
+                (dataset.as_ref().map(Rc::downgrade).unwrap_or_default(), host.world().clone());
             running.observe(move |server, now| {
+                if let Some(observer) = observer.upgrade() {
+                    observer.observe(server, world.now(), has_logged.take());
+                }
                 offsets.iter().for_each(|observe| observe(server, now));
                 parts(server, now);
             });

@@ -1,23 +1,26 @@
 //! A program of the user's that works beside a scenario's clients: how it ended, and the commands that it sent.
 
-use std::collections::BTreeMap;
 use std::fmt;
 use std::os::unix::process::ExitStatusExt;
 use std::process::ExitStatus;
+use std::rc::Rc;
+use std::sync::Arc;
 
 use serde_json::{Value, json};
 use squall_clock::{Mono, Nanos};
+use squall_sim::Testbed;
 
+use crate::format::file::Scenario;
 use crate::format::programs::{PROGRAM, exec_option};
 use crate::measures::amount::{Amount, Seconds};
 use crate::measures::statistics::quantile;
-
-/// Client libraries try these when they connect, and do without them. Their refusal is no error of the program.
-const OPTIONAL_COMMANDS: [&str; 3] = ["CLIENT MAINT_NOTIFICATIONS", "CLIENT SETINFO", "CLIENT CAPA"];
+use crate::run::cause::cause;
+use crate::traffic::consumers::{consumers, patience};
+use crate::traffic::{Command, SharedTraffic, Traffic};
 
 /// Begins a line of a program's output in the trace.
 pub(crate) const OUTPUT_MARK: &str = "out ";
-const LAST_LINE_SHOWN_MAX: usize = 200;
+const CONSUMERS_POLL_INTERVAL: Nanos = Nanos::from_secs(2);
 
 /// A program that the runner starts before the faults, and awaits after them.
 pub(crate) trait Guest {
@@ -26,6 +29,7 @@ pub(crate) trait Guest {
     fn is_background(&self) -> bool;
     /// Whether it has sent its first command.
     fn has_sent(&self) -> bool;
+    fn traffic(&self) -> SharedTraffic;
     fn has_ended(&self) -> bool;
 
     fn has_started(&self) -> bool;
@@ -44,8 +48,23 @@ pub(crate) trait Guest {
     fn result(&self) -> ProgramRun;
 }
 
+/// Lets the run go on while a service has stopped listening to a queue or channel. It may only be backing off.
+pub(crate) async fn await_consumers(world: &impl Testbed, scenario: &Scenario, guests: &[Rc<dyn Guest>]) {
+    let since = world.now();
+    let is_awaited = |guest: &Rc<dyn Guest>| {
+        guest.is_background()
+            && !guest.has_ended()
+            && consumers(&guest.traffic().borrow(), scenario, world.now())
+                .iter()
+                .any(|it| it.listened_until < since)
+    };
+    while world.now() <= since + patience(scenario) && guests.iter().any(is_awaited) {
+        world.sleep(CONSUMERS_POLL_INTERVAL.max(Nanos(world.now().since(since).0 / 4))).await;
+    }
+}
+
 /// What became of the program.
-#[derive(Clone, PartialEq, Eq, Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct ProgramRun {
     pub machine: String,
     /// The zone that `--exec-in` names.
@@ -56,7 +75,7 @@ pub struct ProgramRun {
     pub end: ProgramEnd,
     pub lasted: Nanos,
     pub ended: Mono,
-    pub commands: Vec<ProgramCommand>,
+    pub traffic: Arc<Traffic>,
     /// In the simulator: the last lines that it has printed.
     pub output: Vec<(Mono, String)>,
     /// How many lines came before those.
@@ -75,22 +94,6 @@ pub enum ProgramEnd {
     Passed,
     /// Why it counts as failed: its exit status, or that it had to be stopped.
     Failed(String),
-}
-
-/// A command that the program sent to a node.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct ProgramCommand {
-    pub connection: u64,
-    pub node: String,
-    /// The name of the command, and its first argument.
-    pub text: String,
-    pub sent: Mono,
-    /// When the program got the reply.
-    pub answered: Option<Mono>,
-    /// In the simulator: when its connection ended without a reply.
-    pub abandoned: Option<Mono>,
-    /// The reply, if it was an error.
-    pub error: Option<String>,
 }
 
 impl ProgramEnd {
@@ -114,14 +117,9 @@ impl ProgramRun {
     /// The text of the failure, if the program failed.
     pub(crate) fn failure(&self) -> Option<String> {
         let ProgramEnd::Failed(reason) = &self.end else { return None };
-        // Stack frames are indented. Node.js and npm add lines of their own.
-        let is_noise =
-            |line: &str| ["Node.js v", "npm ", "}", " ", "\t"].iter().any(|start| line.starts_with(start));
-        let last = self.output.iter().map(|(_, line)| line).rfind(|line| !line.is_empty() && !is_noise(line));
-        let last =
-            last.map(|line| format!(": {}", line.chars().take(LAST_LINE_SHOWN_MAX).collect::<String>()));
+        let cause = cause(&self.output, self.ended).map(|cause| format!(": {cause}"));
         let command = self.command.as_deref().unwrap_or_default();
-        Some(format!("the program `{command}` {}{reason}{}", self.place(), last.unwrap_or_default()))
+        Some(format!("the program `{command}` {}{reason}{}", self.place(), cause.unwrap_or_default()))
     }
 
     /// Why the run says nothing about the program, if it does not. The first fault or order lasts from `begin` to `end`.
@@ -161,25 +159,6 @@ impl ProgramRun {
         Some(exec_option(self.zone.as_deref(), self.command.as_ref().filter(|_| !self.is_declared())?))
     }
 
-    /// A number for each connection, such that connections with equal numbers were never open together.
-    pub fn lanes(&self) -> BTreeMap<u64, usize> {
-        let mut spans: BTreeMap<u64, (Mono, Mono)> = BTreeMap::new();
-        for command in &self.commands {
-            let end = command.answered.or(command.abandoned).unwrap_or(command.sent);
-            let span = spans.entry(command.connection).or_insert((command.sent, end));
-            span.1 = span.1.max(end);
-        }
-        let (mut busy_until, mut lanes): (Vec<Mono>, _) = (Vec::new(), BTreeMap::new());
-        for (connection, (from, until)) in spans {
-            let free = busy_until.iter().position(|busy| *busy < from);
-            let lane = free.unwrap_or(busy_until.len());
-            busy_until.resize(busy_until.len().max(lane + 1), until);
-            busy_until[lane] = until;
-            lanes.insert(connection, lane);
-        }
-        lanes
-    }
-
     pub(crate) fn to_json(&self) -> Value {
         json!({
             "command": self.command,
@@ -189,21 +168,30 @@ impl ProgramRun {
             "output": self.output.iter().map(|(_, line)| line).collect::<Vec<_>>(),
             "passed": self.end == ProgramEnd::Passed,
             "seconds": self.lasted.0 as f64 / 1e9,
-            "commands": self.commands.len(),
+            "commands": self.traffic.commands.len(),
             "errors": self.errors(),
             "unanswered": self.unanswered(),
         })
     }
 
     fn errors(&self) -> usize {
-        let is_optional = |command: &ProgramCommand| {
-            OPTIONAL_COMMANDS.iter().any(|text| command.text.eq_ignore_ascii_case(text))
-        };
-        self.commands.iter().filter(|command| command.error.is_some() && !is_optional(command)).count()
+        self.traffic
+            .commands
+            .iter()
+            .filter(|command| command.error().is_some() && !command.is_routine_error())
+            .count()
     }
 
     fn unanswered(&self) -> usize {
-        self.commands.iter().filter(|command| command.answered.is_none()).count()
+        // What was under way when the program ended has not been missed.
+        let is_missed = |command: &&Command| match self.traffic.abandoned(command) {
+            Some(at) if at < self.ended => true,
+            _ => {
+                command.answered.is_none()
+                    && command.due().is_some_and(|due| self.ended.since(due).as_secs() > 0)
+            }
+        };
+        self.traffic.commands.iter().filter(is_missed).count()
     }
 }
 
@@ -214,14 +202,16 @@ impl fmt::Display for ProgramRun {
             ProgramEnd::Passed => "ended well",
             ProgramEnd::Failed(reason) => reason,
         };
-        let (count, errors, silent) = (self.commands.len(), self.errors(), self.unanswered());
-        write!(
-            f,
-            "{}{end} after {}; {count} commands, {errors} errors, {silent} unanswered",
-            self.place(),
-            Seconds(self.lasted)
-        )?;
-        let answered = self.commands.iter().filter_map(|command| Some(command.answered?.since(command.sent)));
+        let (count, errors, silent) = (self.traffic.commands.len(), self.errors(), self.unanswered());
+        write!(f, "{}{end} after {}", self.place(), Seconds(self.lasted))?;
+        if self.traffic.accepted > 0 {
+            write!(f, "; {} connections accepted", self.traffic.accepted)?;
+        }
+        if count > 0 || self.first_sent.is_none() {
+            write!(f, "; {count} commands, {errors} errors, {silent} unanswered")?;
+        }
+        let prompt = self.traffic.commands.iter().filter(|command| command.blocks_for.is_none());
+        let answered = prompt.filter_map(|command| Some(command.answered?.since(command.sent)));
         let mut latencies: Vec<Nanos> = answered.collect();
         latencies.sort_unstable();
         match (quantile(&latencies, 0.5), quantile(&latencies, 0.99)) {

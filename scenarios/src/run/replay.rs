@@ -99,9 +99,9 @@ fn describe(one: &str, other: &str, record: &RunRecord) -> String {
         true => format!("{} before the beginning", Seconds(record.begin.since(at))),
         false => format!("at {}", Seconds(at.since(record.begin))),
     };
-    let commands = record.programs.iter().flat_map(|program| &program.commands);
+    let commands = record.programs.iter().flat_map(|program| &program.traffic.commands);
     let last = commands.filter(|command| command.sent <= at).max_by_key(|command| command.sent);
-    let last = last.map(|command| format!("; the last command was {}", command.text)).unwrap_or_default();
+    let last = last.map(|command| format!("; the last command was {command}")).unwrap_or_default();
     let read: Vec<_> =
         record.guests.inputs.uncontrolled.iter().take(5).map(|path| path.to_string_lossy()).collect();
     let read = if read.is_empty() {

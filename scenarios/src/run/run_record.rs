@@ -1,6 +1,6 @@
 //! The record of a run, which the checkers evaluate.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use squall_clock::{Mono, Nanos};
 use squall_driver::Probes;
@@ -10,6 +10,7 @@ use squall_sim::checkers::{
 };
 use squall_sim::{Action, Fault, FinalData, InjectedFault, OpId, Operation, Vote};
 
+use crate::nodes::dataset_log::Versions;
 use crate::nodes::offset_log::Track;
 use crate::nodes::sampler::StateSample;
 use crate::nodes::shard_log::Part;
@@ -42,6 +43,8 @@ pub struct RunRecord {
     pub(crate) parts: Vec<Part>,
     /// The exact times of all replication offsets, if the nodes could be observed.
     pub(crate) offsets: Option<Vec<Track>>,
+    /// With programs: the datasets that each simulated node has held.
+    pub(crate) datasets: BTreeMap<String, Versions>,
     /// Digests of the nodes' data during the run.
     pub(crate) digests: Vec<DatasetSample>,
     /// Memory usage of the nodes during the run.

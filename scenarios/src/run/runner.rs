@@ -33,7 +33,7 @@ use crate::programs::sentinel::Sentinel;
 use crate::run::bootstrap::{form_by_commands, install_files};
 use crate::run::operator::{CompletedOrder, Operator, run_on_machine, run_orders};
 use crate::run::processes::{ClientPool, NodeStarter, ReachedProbes, server_program, start_clients};
-use crate::run::program::Guest;
+use crate::run::program::{Guest, await_consumers};
 use crate::run::run_record::RunRecord;
 use crate::run::sentinel_process::{sentinel_disagreement, sentinel_program};
 use crate::run::start_order::start_in_order;
@@ -111,7 +111,7 @@ impl Runner<World> {
             real.unwrap_or_else(|| sentinel_program(scenario, group, name, tls(&traced)))
         });
         let sentinel = || Sentinel::of(&runner.world, scenario, &runner.orders, &samples.roles);
-        let guests = traced.iter().flat_map(|traced| traced.programs(&samples.roles, sentinel())).collect();
+        let guests = traced.iter().flat_map(|traced| traced.programs(samples, sentinel())).collect();
         scenario.date_micros().into_iter().for_each(|date| runner.world.set_date(date));
         Runner { guests, traced, ..runner }
     }
@@ -202,6 +202,7 @@ impl<W: Testbed> Runner<W> {
             samples: self.samples.take_states(),
             parts: self.samples.shards.take(),
             offsets: self.samples.offsets.as_ref().map(OffsetLog::take),
+            datasets: self.samples.datasets.take(),
             digests: self.samples.digests(),
             memory: self.samples.memory(),
             injected_faults: [self.faults.injected(), self.permanent_faults.injected()].concat(),
@@ -275,6 +276,7 @@ impl<W: Testbed> Runner<W> {
             return Err(self.explain_failed_recovery().await);
         }
         self.await_guests().await;
+        await_consumers(&self.world, &self.scenario, &self.guests).await;
         let drain_time = self.scenario.clients.iter().find_map(|group| group.get_ref().work.drain_time());
         if drain_time.is_some() {
             self.world.sleep(LINKS_RECOVER_WITHIN + LISTENING).await;
@@ -353,7 +355,9 @@ impl<W: Testbed> Runner<W> {
         let begin = self.world.now();
         self.world.annotate("*", format_args!("{BEGINNING}"));
         start_clients(&self.world, scenario, &self.history, &self.clients);
-        let steps = scenario.fault_plan(self.world.seed()).steps.into_iter();
+        let plan = scenario.fault_plan(self.world.seed());
+        self.samples.datasets.expect_faults(begin, &plan);
+        let steps = plan.steps.into_iter();
         let (permanent, passing) =
             steps.partition(|step| scenario.fault_phase.permanent && step.lasting.is_none());
         for (injector, steps) in [(&self.faults, passing), (&self.permanent_faults, permanent)] {

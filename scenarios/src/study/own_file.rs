@@ -159,7 +159,7 @@ fn outcomes(measures: &[String], scenarios: &[Scenario]) -> Result<Vec<StudyOutc
             format!("there is no measure called `{name}`{close}")
         })?;
         if !scenarios.iter().any(|scenario| measure.subject.is_in(scenario)) {
-            measure.check_subject(&scenarios[0])?;
+            measure.check_subject(&scenarios[0], None)?;
         }
         let unit = match measure.unit {
             Unit::Count => "",

@@ -33,9 +33,10 @@ struct Encryption {
 }
 
 impl ServerStream {
-    pub(super) fn new(socket: SimStream, tls: Option<(ServerConnection, Replies)>) -> ServerStream {
+    pub(super) fn new(mut socket: SimStream, tls: Option<(ServerConnection, Replies)>) -> ServerStream {
         let (input, output) = (Vec::new(), Vec::new());
         let tls = tls.map(|(session, replies)| {
+            socket.set_encrypted();
             Box::new(Encryption { session, input, has_input_ended: false, output, encrypted: 0, replies })
         });
         ServerStream { socket, tls }
@@ -79,6 +80,7 @@ impl AsyncRead for ServerStream {
         let Some(tls) = tls else { return Pin::new(socket).poll_read(context, buffer) };
         ready!(tls.fill(socket, context))?;
         let len = tls.input.len().min(buffer.remaining());
+        socket.tell_tap(|tap, now| tap.read(now, &tls.input[..len]));
         buffer.put_slice(tls.input.drain(..len).as_slice());
         Poll::Ready(Ok(()))
     }
@@ -97,6 +99,7 @@ impl AsyncWrite for ServerStream {
         }
         ready!(tls.flush(socket, context))?;
         let len = tls.session.writer().write(&data[..data.len().min(RECORD_BYTES)])?;
+        socket.tell_tap(|tap, now| tap.wrote(now, &data[..len]));
         let _ = tls.flush(socket, context)?;
         tls.replies.borrow_mut().extend((len > 0).then(|| (tls.encrypted, data[..len].to_vec())));
         Poll::Ready(Ok(len))

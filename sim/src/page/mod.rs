@@ -1,5 +1,5 @@
 //! The HTML report of a run: its data as JSON, embedded in one self-contained file that works offline. `page.css` and
-//! `page.js` define its appearance and behaviour.
+//! `page.js` define its appearance and behaviour, and `programs.js` the part about the user's programs.
 //!
 //! All times are microseconds since a beginning that the caller chooses. Large tables (operations, messages) are stored
 //! by column.
@@ -17,7 +17,7 @@ pub use operations::OperationTable;
 
 const PAGE: &str = include_str!("page.html");
 const STYLE: &str = include_str!("page.css");
-const SCRIPT: &str = include_str!("page.js");
+const SCRIPT: &str = concat!(include_str!("programs.js"), include_str!("page.js"));
 const DATA_BEGINS: &str = "<script type=\"application/json\" id=\"data\">";
 
 /// An interval in which a node was in one state.

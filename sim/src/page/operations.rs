@@ -72,6 +72,25 @@ impl<'a> OperationTable<'a> {
         self.push(machine, [client, node, argument, name, words], sent, answered, kind);
     }
 
+    /// Adds such a command with its reply. `texts` and `times` are those of both.
+    pub fn add_answered_command(
+        &mut self,
+        machine: &str,
+        client: &str,
+        node: &str,
+        texts: [&str; 2],
+        times: [Mono; 2],
+    ) {
+        let (name, argument) = texts[0].split_once(' ').unwrap_or((texts[0], ""));
+        self.push(
+            machine,
+            [client, node, argument, name, texts[1]],
+            times[0],
+            Some(times[1]),
+            Kind::Acknowledged,
+        );
+    }
+
     /// Adds such a command whose connection was closed before its reply came. `times` are those of both.
     pub fn add_abandoned_command(
         &mut self,

@@ -1,4 +1,3 @@
-"use strict";
 (() => {
   const run = JSON.parse(document.getElementById("data").textContent);
   const ops = run.operations, words = ops.words, total = ops.from.length;
@@ -14,7 +13,7 @@
 
   const KINDS = [
     ["acknowledged", "acknowledged"], ["stale", "stale read"], ["refused", "refused"],
-    ["unknown", "outcome unknown"], ["lost", "lost"], ["resurrected", "resurrected"], ["violating", "violation"],
+    ["unknown", "outcome unknown"], ["lost", "lost"], ["resurrected", "resurrected"], ["violating", "violation"], ["doubled", "twice"],
   ];
   const kind = new Uint8Array(total);
   for (let i = 0; i < total; i++) kind[i] = [0, 2, 3, 3][ops.outcome[i]];
@@ -22,6 +21,7 @@
   for (const id of ops.lost) kind[id - 1] = 4;
   for (const id of ops.resurrected) if (id <= total) kind[id - 1] = 5;
   for (const id of ops.violating ?? []) kind[id - 1] = 6;
+  for (const id of ops.doubled ?? []) kind[id - 1] = 7;
   const stuck = new Set(ops.stuck);
   const counts = KINDS.map((_, n) => kind.reduce((sum, one) => sum + (one === n), 0));
   const end = (i) => ops.from[i] + (ops.took[i] < 0 ? Math.max(0, run.stopped - ops.from[i]) : ops.took[i]);
@@ -49,8 +49,10 @@
   // ---- Visible period and filter ----
 
   const view = { from: 0, to: 1 };
-  const begin = Math.min(0, ...run.faults.map((fault) => fault.from), ops.from[0] ?? 0);
-  const finish = Math.max(run.stopped, ops.from[total - 1] ?? 0, 1000);
+  const byStart = [...ops.from.keys()].sort((one, other) => ops.from[one] - ops.from[other]), rank = new Uint32Array(total);
+  byStart.forEach((i, n) => { rank[i] = n; });
+  const begin = Math.min(0, ...run.faults.map((fault) => fault.from), ops.from[byStart[0]] ?? 0);
+  const finish = Math.max(run.stopped, ops.from[byStart[total - 1]] ?? 0, 1000);
   const margin = (finish - begin) * 0.015;
   const least = begin - margin, most = finish + margin;
   const shown = new Set(KINDS.keys());
@@ -412,7 +414,7 @@
       drawOverview(); drawPicture(); drawThroughput(); drawLatency(); drawLag(); listOperations();
     });
   };
-  const refilter = () => { passing = []; for (let i = 0; i < total; i++) if (passes(i)) passing.push(i); draw(); };
+  const refilter = () => { passing = byStart.filter(passes); draw(); };
   const look = (from, to) => {
     const span = Math.max(200, Math.min(most - least, to - from));
     from = Math.max(least, Math.min(most - span, from));
@@ -440,7 +442,8 @@
     3: "The client got no reply. The command may have been executed at any later time, or never.",
     4: "The write was acknowledged, but is missing at the end of the run.",
     5: "The write is present at the end of the run although it was refused, or it is present more often than it was sent.",
-    6: "The request was granted although the limit was reached, or with a token that another holder had, too.",
+    6: "The request was granted although the limit was reached, although another client held the lock, or with a token that another holder had, too.",
+    7: "The write was applied twice, or the job was delivered twice.",
   };
   const idle = () => {
     chosen = null;
@@ -598,7 +601,7 @@
     if (!passing.length) return;
     const now = chosen && chosen.op !== undefined ? chosen.op : null;
     if (now === null) return choose(visible()[0] ?? passing[0], true);
-    const next = step > 0 ? passing.find((i) => i > now) : passing.findLast((i) => i < now);
+    const next = step > 0 ? passing.find((i) => rank[i] > rank[now]) : passing.findLast((i) => rank[i] < rank[now]);
     if (next !== undefined) choose(next, true);
   };
   document.addEventListener("keydown", (event) => {
@@ -624,8 +627,8 @@
       const reply = make("td", words[ops.answer[i]]);
       if (kind[i]) reply.style.color = `var(--${KINDS[kind[i]][0]})`;
       if (kind[i] === 1 || kind[i] > 3) reply.textContent += ` (${KINDS[kind[i]][1]})`;
-      row.append(make("td", i + 1), make("td", seconds(ops.from[i]), "time"), make("td", words[ops.client[i]]),
-        make("td", `${words[ops.action[i]]} ${words[ops.key[i]]}`), make("td", words[ops.node[i]]), reply);
+      row.append(make("td", i + 1, "who"), make("td", seconds(ops.from[i]), "time"), make("td", words[ops.client[i]], "who"),
+        make("td", `${words[ops.action[i]]} ${words[ops.key[i]]}`), make("td", words[ops.node[i]], "who"), reply);
       rows.push(row);
     }
     body.replaceChildren(...rows);
@@ -663,7 +666,7 @@
   const file = location.pathname.split("/").pop();
   const replay = run.scenario && !run.server ? "squall run " + (/^\w[\w.+-]*\.html$/.test(file) ? file : "THIS-PAGE.html") : run.replay;
   const fillHead = () => {
-    el("name").textContent = run.name; el("seed").textContent = run.server ?? "seed " + run.seed; el("title").textContent = run.title;
+    el("name").textContent = run.name; el("seed").textContent = run.server ?? "seed " + run.seed; el("title").textContent = run.title || run.name;
     el("about").textContent = run.about.trim(); el("replay").textContent = replay; el("trace").textContent = run.trace;
     const harms = (run.harms ?? []).join(", ");
     for (const [id, what] of [["story", run.story], ["harms", harms], ["scenario", run.scenario]]) { el(id).textContent = what ?? ""; el(id).hidden = !what; }
@@ -689,7 +692,7 @@
       "acknowledged-writes", "acquired-locks", "admitted-requests", "lost-window", "stalest-read", "longest-outage", "failover", "recovery", "peak-lag", "full-resyncs"];
     for (const name of KEY) {
       const measure = run.measures.find((measure) => measure.name === name);
-      if (!measure) continue;
+      if (!measure || run.programs?.length && !measure.is_of_clients) continue;
       const box = make("div", undefined, measure.is_bad ? "figure bad" : "figure"); box.title = measure.meaning;
       box.append(make("b", measure.amount), make("span", measure.harm ?? name.replaceAll("-", " "))); el("figures").append(box);
     }
@@ -736,6 +739,10 @@
 
   throughput.hidden = latency.hidden = !total;
   lag.hidden = !Object.keys(run.lag).length;
+  showPrograms(run, make, (us, id) => {
+    if (id) choose(id - 1, true); else centre(us, 4e6);
+    el("diagram").scrollIntoView();
+  });
   arrange(); colours(); fillHead(); fillFilters(); listEvents(); idle();
   look(least, most); refilter();
   const asked = /^#op=(\d+)$/.exec(location.hash);

@@ -90,6 +90,8 @@ pub(crate) fn to_page(report: &Report, scenario: &str) -> Option<String> {
     data["inconclusive"] = json!(report.halt.is_some());
     data["story"] = json!(report.story);
     data["harms"] = json!(report.measures.harms());
+    data["programs"] = report.programs_of_page();
+    data["anomalies"] = report.anomalies_json();
     data["passed"] = json!(report.passed());
     data["replay"] = json!(report.replay_command());
     data["trace"] = json!(format!("{:016x}", report.trace_hash));
@@ -105,6 +107,7 @@ pub(crate) fn to_page(report: &Report, scenario: &str) -> Option<String> {
             let amount = report.measures.get(measure.name);
             json!({
                 "name": measure.name, "amount": amount.to_string(), "meaning": measure.meaning,
+                "is_of_clients": report.operations > 0 && report.measures.applies_without_programs(measure.name),
                 "harm": measure.harm, "is_bad": measure.harm.is_some() && amount != Amount::Count(0),
             })
         })
@@ -117,21 +120,29 @@ fn operations(view: TimelineView<'_>, record: &RunRecord, report: &Report) -> Va
     let mut table = OperationTable::new(view, record.stopped);
     record.history.iter().for_each(|operation| table.add(operation));
     for program in &record.programs {
-        let lanes = program.lanes();
-        for command in &program.commands {
-            let lane = lane_name(program, lanes.get(&command.connection).copied().unwrap_or_default());
-            if let Some(at) = command.abandoned {
-                table.add_abandoned_command(
-                    &program.machine,
+        let (traffic, lanes) = (&program.traffic, program.traffic.lanes());
+        for command in &traffic.commands {
+            let (lane, node) = (
+                lane_name(program, lanes[command.connection]),
+                &traffic.connections[command.connection].peer,
+            );
+            let (machine, text) = (&program.machine, command.to_string());
+            match command.answered {
+                Some(at) if command.error().is_some() && !command.is_routine_error() => {
+                    table.add_command(machine, &lane, node, &text, command.sent, Some((at, command.error())));
+                }
+                Some(at) => table.add_answered_command(
+                    machine,
                     &lane,
-                    &command.node,
-                    &command.text,
+                    node,
+                    [&text, &command.reply_text()],
                     [command.sent, at],
-                );
-                continue;
+                ),
+                None => {
+                    let end = traffic.abandoned(command).unwrap_or(program.ended);
+                    table.add_abandoned_command(machine, &lane, node, &text, [command.sent, end]);
+                }
             }
-            let end = command.answered.map(|at| (at, command.error.as_deref()));
-            table.add_command(&program.machine, &lane, &command.node, &command.text, command.sent, end);
         }
     }
     let mut data = table.to_json();
@@ -140,16 +151,26 @@ fn operations(view: TimelineView<'_>, record: &RunRecord, report: &Report) -> Va
         ("stale", &["stale-reads"]),
         ("resurrected", &["resurrected-writes"]),
         ("stuck", &["non-linearizable-keys"]),
-        ("violating", &["fencing-violations", "rate-limit-violations"]),
+        ("violating", &["fencing-violations", "rate-limit-violations", "mutual-exclusion-violations"]),
+        ("doubled", &["doubled-writes", "repeated-deliveries", "repeated-claims"]),
     ] {
-        data[name] = measures.iter().flat_map(|measure| numbers(report.measures.proof(measure))).collect();
+        data[name] = measures
+            .iter()
+            .flat_map(|measure| numbers(&report.measures.proof_with_programs(measure)))
+            .collect();
     }
     data
 }
 
 /// The lanes of a program of the user's: its output, and its connections.
 fn program_lanes(program: &ProgramRun) -> Vec<Value> {
-    let lanes = 0..program.lanes().into_values().max().map_or(0, |last| last + 1);
+    let lanes = 0..program
+        .traffic
+        .lanes()
+        .into_iter()
+        .max()
+        .filter(|_| !program.traffic.commands.is_empty())
+        .map_or(0, |last| last + 1);
     let lanes = lanes.map(|lane| json!({ "name": lane_name(program, lane), "group": program.machine }));
     let output = json!({ "name": program.machine, "group": program.machine, "prints": true });
     (!program.output.is_empty()).then_some(output).into_iter().chain(lanes).collect()

@@ -6,6 +6,7 @@
 
 mod clients;
 mod clusters;
+mod programs;
 mod servers;
 
 use std::fmt::Write;
@@ -114,7 +115,7 @@ impl Calibration {
 
     fn text(&self) -> String {
         let mut text = self.lines.clone();
-        for list in ["node", "site", "zone", "route", "clients", "fault", "operator"] {
+        for list in ["node", "site", "zone", "route", "clients", "program", "fault", "operator"] {
             let entries =
                 self.lists.iter().filter(|(name, _)| *name == list).map(|(_, entry)| entry.as_str());
             let _ = writeln!(text, "{list} = [{}]", entries.collect::<Vec<_>>().join(", "));
@@ -137,7 +138,12 @@ impl Calibration {
             let is_right = reported.number().is_some_and(|number| truth.contains(&number));
             (!is_right).then(|| format!("{measure} is {reported:?}, but the truth is {truth:?}"))
         });
-        errors.collect()
+        let unnamed =
+            programs::HARMS.iter().filter(|harm| self.truths.iter().all(|(measure, _)| measure != *harm));
+        let alarms =
+            unnamed.filter(|harm| !scenario.programs.is_empty() && measures.get(harm).number() != Some(0));
+        let alarms = alarms.map(|harm| format!("{harm} is {:?}, but the truth is 0", measures.get(harm)));
+        errors.chain(alarms).map(|error| format!("{error}, in\n{text}")).collect()
     }
 }
 
@@ -158,8 +164,12 @@ fn all() -> Vec<Calibration> {
 
 #[test]
 fn every_measure_has_a_calibration() {
-    let calibrated: Vec<&str> =
-        all().iter().flat_map(|one| &one.truths).map(|(measure, _)| *measure).collect();
+    let calibrated: Vec<&str> = all()
+        .iter()
+        .chain(&programs::all())
+        .flat_map(|one| &one.truths)
+        .map(|(measure, _)| *measure)
+        .collect();
     let missing: Vec<&str> =
         MEASURES.iter().map(|one| one.name).filter(|name| !calibrated.contains(name)).collect();
     assert!(missing.is_empty(), "without a calibration: {missing:?}");
@@ -169,4 +179,13 @@ fn every_measure_has_a_calibration() {
 fn every_measure_reports_the_truth() {
     let errors: Vec<String> = all().iter().flat_map(Calibration::errors).collect();
     assert!(errors.is_empty(), "{}", errors.join("\n"));
+}
+
+#[test]
+#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+fn every_measure_reports_the_truth_about_programs() {
+    if crate::guests::has("python3 -V") {
+        let errors: Vec<String> = programs::all().iter().flat_map(Calibration::errors).collect();
+        assert!(errors.is_empty(), "{}", errors.join("\n"));
+    }
 }

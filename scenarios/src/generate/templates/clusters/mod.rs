@@ -131,6 +131,7 @@ impl ClusterDraft {
         let count = || Some(Bound::Count(count));
         self.expectations.push(Expectation {
             measure: measure.to_owned(),
+            program: None,
             at_least: count(),
             at_most: count(),
         });

@@ -1,0 +1,324 @@
+//! The commands of all programs on the nodes' data, each with what became of it.
+
+use std::collections::BTreeMap;
+use std::ops::Deref;
+
+use bytes::Bytes;
+use squall_clock::Mono;
+use squall_resp::Value;
+use squall_sim::{Action, OpId, Operation, Outcome};
+
+use super::findings::Step;
+use super::lineage::{Execution, Fate, Lineage, Term};
+use crate::format::file::Scenario;
+use crate::measures::amount::Seconds;
+use crate::run::run_record::RunRecord;
+use crate::traffic::{Access, Command, Connection, Script, Traffic};
+
+/// These reply with 0 if they have changed nothing.
+const COUNTING_CHANGES: [&str; 14] = [
+    "del",
+    "unlink",
+    "setnx",
+    "msetnx",
+    "hsetnx",
+    "hdel",
+    "sadd",
+    "srem",
+    "zrem",
+    "lrem",
+    "expire",
+    "pexpire",
+    "xack",
+    "zremrangebyscore",
+];
+
+/// A key in a database of a replica set.
+pub(super) type Key<'a> = (&'a [u8], u32, &'a str);
+
+pub(super) struct Call<'a> {
+    pub(super) command: &'a Command,
+    pub(super) id: OpId,
+    pub(super) program: usize,
+    pub(super) link: &'a Connection,
+    /// The replica set, if the scenario has independent ones.
+    pub(super) home: &'a str,
+    pub(super) execution: Execution<'a>,
+    /// The server has executed it, and it may have changed data.
+    pub(super) has_written: bool,
+    /// The program has got its result, and no WAIT after it has failed.
+    pub(super) is_confirmed: bool,
+}
+
+pub(super) struct Calls<'a> {
+    pub(super) scenario: &'a Scenario,
+    pub(super) record: &'a RunRecord,
+    pub(super) lineage: Lineage<'a>,
+    /// In the order in which they were sent.
+    pub(super) all: Vec<Call<'a>>,
+    /// The number of each program's first command. They follow the operations of simulated clients.
+    first_ids: Vec<u64>,
+}
+
+impl Deref for Call<'_> {
+    type Target = Command;
+
+    fn deref(&self) -> &Command {
+        self.command
+    }
+}
+
+impl<'a> Call<'a> {
+    pub(super) fn key(&self, name: &'a [u8]) -> Key<'a> {
+        (name, self.database, self.home)
+    }
+
+    pub(super) fn all_keys(&self) -> impl Iterator<Item = Key<'a>> {
+        self.command.keys.iter().map(|name| self.key(name))
+    }
+
+    pub(super) fn is_lost(&self) -> bool {
+        self.execution.fate == Fate::Lost
+    }
+
+    pub(super) fn is_write(&self) -> bool {
+        matches!(self.access, Access::Write | Access::Script)
+    }
+
+    /// Whether it has no reply, but may have reached the server.
+    pub(super) fn is_in_doubt(&self) -> bool {
+        self.reply.is_none() && (self.arrived.is_some() || !self.link.is_tapped)
+    }
+
+    /// The value of a counter, or the length of a list, before and after it.
+    fn growth(&self) -> Option<(i64, i64)> {
+        let &Value::Integer(after) = self.result()? else { return None };
+        let step = match self.name {
+            "incr" => 1,
+            "incrby" => self.number(2)? as i64,
+            "lpush" | "rpush" => self.words.len() as i64 - 2,
+            _ => return None,
+        };
+        (step > 0).then(|| (after.saturating_sub(step), after))
+    }
+}
+
+/// Adds an operation for the checkers of simulated clients, and returns its number.
+pub(super) fn add_operation(
+    history: &mut Vec<Operation>,
+    key: String,
+    action: Action,
+    (invoked, completed): (Mono, Option<Mono>),
+    outcome: Outcome,
+) -> u64 {
+    let (id, client, node) = (OpId(history.len() as u64 + 1), String::new(), String::new());
+    history.push(Operation { id, client, node, key, action, sends: 1, invoked, completed, outcome });
+    id.0
+}
+
+pub(super) fn grouped<K: Ord, T>(
+    items: impl IntoIterator<Item = T>,
+    key: impl Fn(&T) -> K,
+) -> BTreeMap<K, Vec<T>> {
+    let mut groups: BTreeMap<K, Vec<T>> = BTreeMap::new();
+    items.into_iter().for_each(|item| groups.entry(key(&item)).or_default().push(item));
+    groups
+}
+
+impl<'a> Calls<'a> {
+    pub(super) fn of(scenario: &'a Scenario, record: &'a RunRecord) -> Calls<'a> {
+        let lineage = Lineage::of(scenario, record);
+        let mut calls = Calls { scenario, record, lineage, all: Vec::new(), first_ids: Vec::new() };
+        let mut next = record.history.len() as u64 + 1;
+        for (number, program) in record.programs.iter().enumerate() {
+            calls.first_ids.push(next);
+            next += program.traffic.commands.len() as u64;
+            calls.add_program(number);
+        }
+        calls.all.sort_by_key(|call| (call.sent, call.id));
+        if scenario.sites.is_empty()
+            && calls.all.iter().any(|it| it.has_written && it.execution.fate == Fate::Unknown)
+        {
+            calls.settle_by_counters();
+        }
+        calls
+    }
+
+    fn add_program(&mut self, program: usize) {
+        let (traffic, scenario) = (self.traffic(program), self.scenario);
+        let is_split = scenario.has_independent_primaries();
+        let nodes = scenario.nodes.iter().map(|node| node.get_ref().name.as_str());
+        let homes: BTreeMap<_, _> =
+            nodes.map(|node| (node, if is_split { scenario.replica_set_of(node) } else { "" })).collect();
+        let mut has_wait_failed = vec![false; traffic.connections.len()];
+        for (position, command) in traffic.commands.iter().enumerate().rev() {
+            if matches!(command.name, "wait" | "waitaof") {
+                has_wait_failed[command.connection] = !has_waited(command);
+            }
+            let link = &traffic.connections[command.connection];
+            let Some(home) = homes.get(link.peer.as_str()).filter(|_| command.access != Access::None) else {
+                continue;
+            };
+            let begun = command.arrived.unwrap_or(command.sent);
+            let to = command.replied.unwrap_or(begun);
+            let from = if command.blocks_for.is_some() { to } else { begun };
+            let execution = self.lineage.execution(&link.peer, link.port, from, to);
+            self.all.push(Call {
+                command,
+                id: self.id(program, position),
+                program,
+                link,
+                home,
+                execution,
+                has_written: execution.may_have_written && self.looks_like_a_change(command),
+                is_confirmed: command.is_acknowledged() && !has_wait_failed[command.connection],
+            });
+        }
+    }
+
+    fn looks_like_a_change(&self, command: &Command) -> bool {
+        match (command.access, command.result()) {
+            (Access::Script, Some(_)) => self.script(command).is_none_or(|script| script.writes),
+            (Access::Write, Some(Value::Null)) => {
+                command.name == "getset" || command.name == "set" && command.option("GET").is_some()
+            }
+            (Access::Write, Some(Value::Integer(0))) => !COUNTING_CHANGES.contains(&command.name),
+            (Access::Write, Some(_)) => true,
+            _ => false,
+        }
+    }
+
+    /// Where the lineage leaves doubts, a key that only grows shows at which value the next primary took it over.
+    /// A primary's writes survive up to a point, so that also settles those of other keys.
+    fn settle_by_counters(&mut self) {
+        let writes = || self.all.iter().filter(|call| call.has_written);
+        if writes().any(|call| call.keys.is_empty()) || self.may_evict() {
+            return;
+        }
+        let (mut kept_until, mut lost_since) =
+            (BTreeMap::<Term<'_>, Mono>::new(), BTreeMap::<Term<'_>, Mono>::new());
+        for uses in
+            grouped(writes().flat_map(|call| call.all_keys().map(move |key| (key, call))), |it| it.0).values()
+        {
+            let steps =
+                uses.iter().map(|(_, call)| Some((call.execution.term?, call.growth()?, call.execution)));
+            let steps = steps.collect::<Option<Vec<_>>>().unwrap_or_default();
+            let heirs = steps.iter().filter(|(term, ..)| steps.last().is_some_and(|last| last.0 == *term));
+            let Some(&(heir, (base, _), first)) = heirs.min_by_key(|step| step.1) else { continue };
+            let mut limit = base;
+            let earlier =
+                grouped(steps.iter().filter(|step| step.0 != heir && first.fate == Fate::Kept), |step| {
+                    step.0
+                });
+            let mut earlier: Vec<_> = earlier.into_values().collect();
+            earlier.sort_by_key(|steps| std::cmp::Reverse(steps[0].2.at));
+            for steps in earlier {
+                for &&(term, (_, after), Execution { at, .. }) in &steps {
+                    match after <= limit {
+                        true => kept_until.entry(term).and_modify(|it| *it = at.max(*it)).or_insert(at),
+                        false => lost_since.entry(term).and_modify(|it| *it = at.min(*it)).or_insert(at),
+                    };
+                }
+                limit = steps.iter().map(|step| step.1.0).fold(limit, i64::min);
+            }
+        }
+        for Execution { term, at, fate, .. } in self.all.iter_mut().map(|call| &mut call.execution) {
+            let Some(term) = term.filter(|_| *fate == Fate::Unknown) else { continue };
+            if kept_until.get(&term).is_some_and(|until| *at <= *until) {
+                *fate = Fate::Kept;
+            } else if lost_since.get(&term).is_some_and(|since| *at >= *since) {
+                *fate = Fate::Lost;
+            }
+        }
+    }
+
+    pub(super) fn may_evict(&self) -> bool {
+        self.record
+            .memory
+            .iter()
+            .any(|sample| sample.dataset_max > 0 && sample.dataset > sample.dataset_max / 4)
+    }
+
+    pub(super) fn traffic(&self, program: usize) -> &'a Traffic {
+        &self.record.programs[program].traffic
+    }
+
+    pub(super) fn machine(&self, program: usize) -> &'a str {
+        &self.record.programs[program].machine
+    }
+
+    pub(super) fn id(&self, program: usize, position: usize) -> OpId {
+        OpId(self.first_ids[program] + position as u64)
+    }
+
+    pub(super) fn script(&self, command: &Command) -> Option<Script> {
+        let sha: &Bytes = command.words.get(1)?;
+        self.record.programs.iter().find_map(|program| program.traffic.scripts.get(sha).copied())
+    }
+
+    pub(super) fn time(&self, at: Mono) -> Seconds {
+        Seconds(at.since(self.record.begin))
+    }
+
+    pub(super) fn step(&self, call: &Call<'_>, remark: &str) -> Step {
+        self.step_at(call.program, (call.id.0 - self.first_ids[call.program]) as usize, remark)
+    }
+
+    pub(super) fn step_at(&self, program: usize, position: usize, remark: &str) -> Step {
+        let command = &self.traffic(program).commands[position];
+        let node = &self.traffic(program).connections[command.connection].peer;
+        let lost =
+            if command.reply.is_some() && command.answered.is_none() { ", which never arrives" } else { "" };
+        let remark = if remark.is_empty() { String::new() } else { format!(" ({remark})") };
+        let text = format!("{command} at {node} → {}{lost}{remark}", command.reply_text());
+        let at = command.replied.filter(|_| command.blocks_for.is_some()).unwrap_or(command.sent);
+        Step { operation: Some(self.id(program, position)), ..Step::event(at, self.machine(program), text) }
+    }
+
+    /// The fault or order that is nearest to this time, if it is near. One that concerns these machines comes first.
+    pub(super) fn cause(&self, time: Mono, machines: &[&str]) -> Option<Step> {
+        const NEAR_SECONDS: u64 = 30;
+        let faults = self.record.injected_faults.iter().map(|fault| {
+            let until = fault
+                .until
+                .filter(|until| *until > fault.from)
+                .map(|until| format!(", until {}", self.time(until)));
+            let step =
+                Step::event(fault.from, "fault", format!("{}{}", fault.fault, until.unwrap_or_default()));
+            (step, fault.until.unwrap_or(time), &fault.machines)
+        });
+        let orders = self
+            .record
+            .completed_orders
+            .iter()
+            .map(|it| (Step::event(it.at, "operator", it.order.to_string()), it.at, &it.machines));
+        let ranked = faults.chain(orders).filter(|(step, until, _)| {
+            step.at.since(time).as_secs() == 0 && time.since(*until).as_secs() < NEAR_SECONDS
+        });
+        let nearest = ranked.min_by_key(|(step, until, hit)| {
+            let is_elsewhere = !hit.iter().any(|machine| machines.contains(&machine.as_str()));
+            (is_elsewhere, step.at.since(time).max(time.since(*until)), time.since(step.at))
+        });
+        nearest.map(|(step, ..)| step)
+    }
+
+    /// The events by which a call's effect was lost, if it was.
+    pub(super) fn loss_of(&self, call: &Call<'_>) -> Vec<Step> {
+        let Some(term) = call.execution.term.filter(|_| call.is_lost()) else { return Vec::new() };
+        let mut steps = self.lineage.end_of(term, call.execution.at);
+        let ends: Vec<Mono> = steps.iter().map(|step| step.at).collect();
+        steps.extend(self.cause(ends.into_iter().min().unwrap_or(call.execution.at), &[term.0]));
+        steps
+    }
+}
+
+/// Whether WAIT or WAITAOF has reported as many copies as it was asked for.
+fn has_waited(command: &Command) -> bool {
+    let counts = match &command.reply {
+        Some(Value::Array(counts)) => counts,
+        other => other.as_slice(),
+    };
+    let is_enough =
+        |(count, at)| matches!(count, &Value::Integer(count) if Some(count as f64) >= command.number(at));
+    command.answered.is_some() && counts.iter().zip(1..).all(is_enough)
+}

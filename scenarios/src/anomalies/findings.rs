@@ -1,0 +1,108 @@
+//! What the checkers have found: figures for each program, anomalies, and what they could not judge.
+
+use std::collections::BTreeMap;
+
+use squall_clock::{Mono, Nanos};
+use squall_sim::OpId;
+
+use crate::measures::amount::Amount;
+use crate::run::run_record::RunRecord;
+
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Findings {
+    /// In the order of the run's programs.
+    pub(crate) programs: Vec<ProgramFindings>,
+    /// The gravest kinds first.
+    pub(crate) anomalies: Vec<Anomaly>,
+}
+
+#[derive(Clone, Debug, Default)]
+pub(crate) struct ProgramFindings {
+    pub(crate) machine: String,
+    /// By the name of the measure. Those that are zero are left out.
+    pub(crate) figures: BTreeMap<&'static str, Amount>,
+    pub(crate) not_judged: Vec<String>,
+}
+
+/// All cases of one kind in one program, and the story of one of them.
+#[derive(Clone, Debug)]
+pub(crate) struct Anomaly {
+    pub(crate) measure: &'static str,
+    pub(crate) program: usize,
+    pub(crate) title: String,
+    /// By time.
+    pub(crate) steps: Vec<Step>,
+    /// What follows from the steps, and what helps.
+    pub(crate) conclusion: &'static str,
+    pub(crate) operations: Vec<OpId>,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(crate) struct Step {
+    pub(crate) at: Mono,
+    pub(crate) who: String,
+    pub(crate) text: String,
+    pub(crate) operation: Option<OpId>,
+}
+
+impl Step {
+    pub(super) fn event(at: Mono, who: &str, text: impl Into<String>) -> Step {
+        Step { at, who: who.to_owned(), text: text.into(), operation: None }
+    }
+}
+
+/// `1 job`, `2 jobs`
+pub(super) fn counted(count: usize, noun: &str) -> String {
+    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
+}
+
+impl Findings {
+    pub(super) fn of(record: &RunRecord) -> Findings {
+        let machines = record.programs.iter().map(|program| program.machine.clone());
+        let programs = machines.map(|machine| ProgramFindings { machine, ..ProgramFindings::default() });
+        Findings { programs: programs.collect(), anomalies: Vec::new() }
+    }
+
+    pub(super) fn count(&mut self, program: usize, measure: &'static str, count: usize) {
+        self.add(program, measure, Amount::Count(count as u64));
+    }
+
+    pub(super) fn longest(&mut self, program: usize, measure: &'static str, time: Nanos) {
+        self.add(program, measure, Amount::Time(time));
+    }
+
+    fn add(&mut self, program: usize, measure: &'static str, amount: Amount) {
+        if amount.number() != Some(0) {
+            let known = self.programs[program].figures.entry(measure).or_insert(Amount::Never);
+            *known = known.together(amount);
+        }
+    }
+
+    pub(super) fn not_judged(&mut self, program: usize, count: usize, noun: &str, why: &str) {
+        self.count(program, "unjudged-traffic", count);
+        self.programs[program]
+            .not_judged
+            .extend((count > 0).then(|| format!("{} {why}", counted(count, noun))));
+    }
+
+    pub(super) fn report(&mut self, mut anomaly: Anomaly) {
+        anomaly.steps.sort_by_key(|step| (step.at, step.operation));
+        anomaly.steps.dedup_by(|one, other| {
+            one == other || one.operation.is_some() && one.operation == other.operation
+        });
+        self.anomalies.push(anomaly);
+    }
+
+    /// The value for the chosen machines together; `None` if it is zero.
+    pub(crate) fn amount(&self, measure: &str, is_chosen: impl Fn(&str) -> bool) -> Option<Amount> {
+        let chosen = self.programs.iter().filter(|program| is_chosen(&program.machine));
+        chosen.filter_map(|program| program.figures.get(measure).copied()).reduce(Amount::together)
+    }
+
+    pub(crate) fn proof(&self, measure: &str, is_chosen: impl Fn(&str) -> bool) -> Vec<OpId> {
+        let fits = |anomaly: &&Anomaly| {
+            anomaly.measure == measure && is_chosen(&self.programs[anomaly.program].machine)
+        };
+        self.anomalies.iter().filter(fits).flat_map(|anomaly| anomaly.operations.iter().copied()).collect()
+    }
+}

@@ -1,0 +1,196 @@
+//! Locks with two holders. A lock is a key that is taken with SET NX, and that has the name of one or is deleted by
+//! those who took it. A hold ends with its release, its lease or its process.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use squall_clock::{Mono, Nanos};
+use squall_resp::Value;
+use squall_sim::Fault;
+use squall_sim::checkers::{LockHold, lock_overlaps};
+
+use super::calls::{Call, Calls, grouped};
+use super::findings::{Anomaly, Findings, Step, counted};
+use crate::measures::amount::Amount;
+use crate::traffic::{Access, shown};
+
+const CONCLUSION: &str = "Both were told that they hold the lock. A failover or restart can lose it, and a lease can end while its holder stands still. A fencing token protects the resource.";
+const LOCK_WORDS: [&str; 7] = ["lock", "locks", "redlock", "mutex", "lease", "leader", "semaphore"];
+/// A command that follows its connection's opening this soon has been waiting for it.
+const HANDSHAKE_MAX: Nanos = Nanos::from_millis(100);
+
+struct Hold<'c, 'a> {
+    taken: &'c Call<'a>,
+    lease_end: Mono,
+    release: Option<&'c Call<'a>>,
+    /// When its program took the lock again, or somebody cleared it.
+    superseded: Option<Mono>,
+}
+
+fn acquires(call: &Call<'_>) -> bool {
+    match (call.name, call.result()) {
+        ("set", Some(Value::Simple(_))) => call.option("NX").is_some(),
+        ("setnx", Some(Value::Integer(1))) => true,
+        _ => false,
+    }
+}
+
+fn has_lock_name(key: &[u8]) -> bool {
+    let mut words = key.split(|byte| !byte.is_ascii_alphabetic());
+    words.any(|word| {
+        word.ends_with(b"Lock") || LOCK_WORDS.iter().any(|it| word.eq_ignore_ascii_case(it.as_bytes()))
+    })
+}
+
+pub(super) fn check(calls: &Calls<'_>, findings: &mut Findings) {
+    let taken: BTreeSet<_> =
+        calls.all.iter().filter(|call| acquires(call)).flat_map(|call| &call.keys).collect();
+    let uses = calls.all.iter().filter(|call| call.is_write()).flat_map(|call| {
+        let is_scripted = call.access == Access::Script
+            && call.keys.len() <= 2
+            && !call.keys.iter().any(|key| key.ends_with(b":stalled"));
+        let taken = &taken;
+        call.keys
+            .iter()
+            .filter(move |key| taken.contains(key) || is_scripted && has_lock_name(key))
+            .map(move |key| (key, call))
+    });
+    let (mut holds, mut intervals, mut unread) = (Vec::new(), Vec::new(), Vec::new());
+    for (number, ((key, _), uses)) in
+        grouped(uses, |(key, call)| (*key, call.database)).into_iter().enumerate()
+    {
+        if !taken.contains(key) || uses.iter().any(|(_, call)| call.home != uses[0].1.home) {
+            unread.push(uses[0].1.program);
+            continue;
+        }
+        let own = holds_of(calls, uses.iter().map(|(_, call)| *call));
+        if !has_lock_name(key) && own.iter().filter(|hold| hold.release.is_some()).count() * 2 < own.len() {
+            continue;
+        }
+        for hold in own {
+            findings.count(hold.taken.program, "acquired-locks", 1);
+            let (from, until) = (hold.taken.answered.unwrap_or_default(), hold.end(calls));
+            intervals.push(LockHold {
+                lock: number.to_string(),
+                from,
+                until,
+                holder: holds.len().to_string(),
+            });
+            holds.push(hold);
+        }
+    }
+    for (program, locks) in grouped(unread, |program| *program) {
+        findings.not_judged(program, locks.len(), "lock", "taken by a script, or at several primaries");
+    }
+    let hold = |interval: &LockHold| holds.get(interval.holder.parse::<usize>().ok()?);
+    let overlaps = lock_overlaps(&intervals);
+    let overlaps = overlaps.iter().filter_map(|it| Some((hold(&it.one)?, hold(&it.other)?, it.length)));
+    for (program, overlaps) in grouped(overlaps, |(_, other, _)| other.taken.program) {
+        let Some(&(one, other, length)) = overlaps.iter().max_by_key(|(.., length)| *length) else {
+            continue;
+        };
+        findings.count(program, "mutual-exclusion-violations", overlaps.len());
+        findings.longest(program, "longest-lock-overlap", length);
+        let holder = calls.machine(one.taken.program);
+        let mut steps = [calls.loss_of(one.taken), calls.loss_of(other.taken)].concat();
+        steps.extend(calls.cause(other.taken.sent, &[holder, &one.taken.link.peer]));
+        steps.push(calls.step(one.taken, "takes the lock"));
+        steps.push(
+            calls.step(other.taken, &format!("takes it too; both hold it for {}", Amount::Time(length))),
+        );
+        steps.extend(
+            (one.lease_end <= one.end(calls)).then(|| Step::event(one.lease_end, holder, "its lease ends")),
+        );
+        steps.extend(one.release.map(|call| calls.step(call, "releases it only now")));
+        let name = other.taken.keys.first().map(|key| shown(key)).unwrap_or_default();
+        findings.report(Anomaly {
+            measure: "mutual-exclusion-violations",
+            program,
+            title: format!(
+                "{} took the lock `{name}` while {holder} held it ({})",
+                calls.machine(program),
+                counted(overlaps.len(), "overlap")
+            ),
+            steps,
+            conclusion: CONCLUSION,
+            operations: overlaps.iter().map(|(_, other, _)| other.taken.id).collect(),
+        });
+    }
+}
+
+/// The holds of one lock, from all writes to it.
+fn holds_of<'c, 'a>(calls: &Calls<'_>, writes: impl Iterator<Item = &'c Call<'a>>) -> Vec<Hold<'c, 'a>> {
+    let mut holds: Vec<Hold<'c, 'a>> = Vec::new();
+    // The last hold of each process, and of each token.
+    let (mut of_process, mut of_token) = (BTreeMap::new(), BTreeMap::new());
+    for call in writes {
+        let process = (call.program, calls.traffic(call.program).process_at(call.sent));
+        if acquires(call) && call.is_confirmed {
+            of_token.insert((process, call.words.get(2)), holds.len());
+            if let Some(before) = of_process.insert(process, holds.len()) {
+                holds[before].superseded.get_or_insert(call.sent);
+            }
+            let lease_end = call.time_to_live().map_or(Mono(u64::MAX), |lease| call.sent + lease);
+            holds.push(Hold { taken: call, lease_end, release: None, superseded: None });
+            continue;
+        }
+        let is_script = call.access == Access::Script;
+        let deletes = matches!(call.name, "del" | "unlink" | "getdel" | "delex" | "delifeq")
+            || is_script && calls.script(call).is_none_or(|script| script.deletes);
+        let by_token = call.words.iter().skip(3).find_map(|word| of_token.get(&(process, Some(word))));
+        let own = by_token.or(of_process.get(&process)).copied().filter(|own| holds[*own].release.is_none());
+        let is_granted = call.is_confirmed && !matches!(call.result(), Some(Value::Null | Value::Integer(0)));
+        match own.map(|own| &mut holds[own]) {
+            Some(hold) if deletes => hold.release = Some(call),
+            Some(hold) if is_granted => {
+                // Scripts that extend a lease take its milliseconds.
+                let numbers = (3..call.words.len())
+                    .filter(|at| is_script && call.words.get(*at) != hold.taken.words.get(2));
+                let lease = call.time_to_live().or(numbers.filter_map(|at| call.duration(at, 1e6)).max());
+                hold.lease_end = lease.map_or(hold.lease_end, |lease| call.sent + lease);
+            }
+            // A refused extension tells the holder that the lock is gone.
+            Some(hold) if call.is_acknowledged() && (is_script || call.name.contains("expire")) => {
+                hold.release = Some(call)
+            }
+            None if deletes && is_granted => {
+                holds
+                    .last_mut()
+                    .into_iter()
+                    .for_each(|hold| hold.superseded = hold.superseded.or(Some(call.sent)));
+            }
+            _ => {}
+        }
+    }
+    holds
+}
+
+impl Hold<'_, '_> {
+    /// A program that is not served may be done, and unable to say so. One that is served works until its release.
+    fn end(&self, calls: &Calls<'_>) -> Mono {
+        let (program, since) = (&calls.record.programs[self.taken.program], self.taken.sent);
+        let (dials, commands) = (&program.traffic.failed_dials, &program.traffic.commands);
+        let refused = dials.get(dials.partition_point(|dial| dial.begun < since)).map(|dial| dial.begun);
+        if let Some(release) = self.release {
+            let has_waited = release.sent.since(release.link.opened) < HANDSHAKE_MAX;
+            return refused.filter(|_| has_waited).map_or(release.sent, |at| at.min(release.sent));
+        }
+        let crashes = calls.record.injected_faults.iter().filter(|it| {
+            matches!(it.fault, Fault::Crash { .. } | Fault::PowerLoss { .. })
+                && it.from >= since
+                && it.machines.contains(&program.machine)
+        });
+        let end = crashes
+            .map(|it| it.from)
+            .chain(refused)
+            .chain(self.superseded)
+            .fold(self.lease_end.min(program.ended), Mono::min);
+        // A holder that finds another token in the key does not delete it.
+        let mut later =
+            commands[commands.partition_point(|it| it.sent <= since)..].iter().take_while(|it| it.sent < end);
+        let token = self.taken.words.get(2).cloned().map(Value::Bulk);
+        let check = later.find(|it| {
+            it.name == "get" && it.keys == self.taken.keys && (it.answered.is_none() || it.reply != token)
+        });
+        check.map_or(end, |check| check.sent)
+    }
+}

@@ -1,0 +1,63 @@
+//! Judges the traffic of the user's programs, without assertions. Commands are translated into the operations that the
+//! checkers of simulated clients read. Each anomaly is explained by the few commands that show it.
+
+mod calls;
+mod findings;
+mod jobs;
+mod lineage;
+mod locks;
+mod outages;
+mod reads;
+mod retries;
+mod silence;
+mod writes;
+
+use std::collections::BTreeMap;
+
+use crate::format::file::Scenario;
+use crate::run::run_record::RunRecord;
+use calls::Calls;
+pub(crate) use findings::{Anomaly, Findings};
+
+pub(crate) fn find(scenario: &Scenario, record: &RunRecord) -> Findings {
+    let mut findings = Findings::of(record);
+    if record.programs.is_empty() {
+        return findings;
+    }
+    let calls = Calls::of(scenario, record);
+    silence::check(&calls, &mut findings);
+    locks::check(&calls, &mut findings);
+    let retries = retries::check(&calls, &mut findings);
+    jobs::check(&calls, &retries, &mut findings);
+    writes::check(&calls, &mut findings);
+    reads::check(&calls, &mut findings);
+    outages::check(&calls, &mut findings);
+    name_unread_traffic(&calls, &mut findings);
+    findings
+}
+
+fn name_unread_traffic(calls: &Calls<'_>, findings: &mut Findings) {
+    for (number, program) in calls.record.programs.iter().enumerate() {
+        let mut unread: BTreeMap<_, usize> = BTreeMap::new();
+        for connection in &program.traffic.connections {
+            let is_program = calls.record.programs.iter().any(|other| other.machine == connection.peer);
+            if let Some(what) = connection
+                .unreadable
+                .or((is_program && connection.is_tapped).then_some("a server that is no [[node]]"))
+            {
+                *unread.entry((&connection.peer, connection.port, what)).or_default() += 1;
+            }
+        }
+        for ((peer, port, what), count) in unread {
+            findings.not_judged(number, count, "connection", &format!("to {peer}:{port}, with {what}"));
+        }
+        if let Some(since) = program.traffic.full_since {
+            findings.not_judged(
+                number,
+                1,
+                "record",
+                &format!("was full at {}, and lacks all later traffic", calls.time(since)),
+            );
+        }
+    }
+}

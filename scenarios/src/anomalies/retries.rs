@@ -1,0 +1,122 @@
+//! Writes that were applied twice: the reply was lost, the program sent the command again, and both are in the final data.
+//!
+//! On the wire, a retry of `INCR n` looks like the program's next `INCR n`. Such a pair counts as doubled only if the
+//! program never repeats that command otherwise, or if the second comes too early for its steady pace.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+use squall_clock::Nanos;
+use squall_sim::OpId;
+
+use super::calls::{Call, Calls, grouped};
+use super::findings::{Anomaly, Findings, counted};
+use super::lineage::Fate;
+use crate::traffic::Access;
+
+const DOUBLED: &str = "A command without a reply may have been executed. Give each write an ID that the server checks, or turn off the client's retries for it.";
+const POSSIBLY_DOUBLED: &str = "If the second command is a retry and both took effect, the write counts twice. The traffic does not show that for certain; a unique value in each write would.";
+/// Fewer pauses are no steady pace.
+const PAUSES_MIN: usize = 5;
+
+/// Returns the commands that are surely retries.
+pub(super) fn check(calls: &Calls<'_>, findings: &mut Findings) -> BTreeSet<OpId> {
+    let is_open = |call: &Call<'_>| call.answered.is_none() && (call.has_written || call.is_in_doubt());
+    let suspects: BTreeSet<u64> =
+        calls.all.iter().filter(|call| is_open(call) && adds(call)).map(|call| call.fingerprint).collect();
+    let equal =
+        calls.all.iter().filter(|call| suspects.contains(&call.fingerprint) && call.error().is_none());
+    let sender = |call: &&Call<'_>| {
+        (
+            call.program,
+            calls.traffic(call.program).process_at(call.sent),
+            call.fingerprint,
+            call.home.to_owned(),
+        )
+    };
+    let (mut retries, mut found) = (BTreeSet::new(), BTreeMap::<_, Vec<_>>::new());
+    for equal in grouped(equal, sender).values() {
+        let is_unique = equal.iter().filter(|call| call.answered.is_some()).count() <= 1;
+        let (pace, mut open) = (steady_pause(equal), VecDeque::<&Call<'_>>::new());
+        for &second in equal.iter().filter(|call| call.result().is_some() || call.is_in_doubt()) {
+            let given_up = |first: &Call<'_>| {
+                calls.traffic(first.program).abandoned(first).filter(|at| *at <= second.sent)
+            };
+            let follows = |first: &&Call<'_>| {
+                first.connection != second.connection && (is_unique || given_up(first).is_some())
+            };
+            let first = open.front().copied().filter(|first| follows(first) && !second.is_lost());
+            open.drain(..usize::from(first.is_some()));
+            open.extend((is_open(second) && !second.is_lost()).then_some(second));
+            let Some(first) = first.filter(|_| second.has_written) else { continue };
+            let is_early =
+                given_up(first).zip(pace).is_some_and(|(at, pace)| second.sent.since(at).0 < pace.0 / 4 * 3);
+            let is_retry = is_unique || is_early;
+            retries.extend(is_retry.then_some(second.id));
+            let has_effect = has_effect_again(calls, first, second);
+            if has_effect != Some(false) {
+                let are_kept =
+                    first.has_written && [first, second].iter().all(|call| call.execution.fate == Fate::Kept);
+                found
+                    .entry((!(is_retry && are_kept && has_effect.is_some()), first.program))
+                    .or_default()
+                    .push((first, second));
+            }
+        }
+    }
+    for ((is_unsure, program), pairs) in found {
+        let Some(&(first, second)) = pairs.iter().min_by_key(|(first, _)| first.sent) else { continue };
+        let (measure, verb, conclusion) = match is_unsure {
+            false => ("doubled-writes", "doubled", DOUBLED),
+            true => ("possibly-doubled-writes", "may have doubled", POSSIBLY_DOUBLED),
+        };
+        findings.count(program, measure, pairs.len());
+        let mut steps =
+            vec![calls.step(first, ""), calls.step(second, "the same command, on a new connection")];
+        steps.extend(calls.cause(first.execution.at, &[&first.link.peer, calls.machine(program)]));
+        let title = format!("{} {verb} {} by a retry", calls.machine(program), counted(pairs.len(), "write"));
+        let operations = pairs.iter().map(|(_, second)| second.id).collect();
+        findings.report(Anomaly { measure, program, title, steps, conclusion, operations });
+    }
+    retries
+}
+
+/// Whether executing it twice may differ from executing it once.
+fn adds(call: &Call<'_>) -> bool {
+    match call.name {
+        "xadd" | "ts.add" => call.option("*").is_some(),
+        "zadd" => call.option("INCR").is_some(),
+        "bitfield" => call.option("INCRBY").is_some(),
+        // BullMQ's other scripts are made to be repeated.
+        _ if call.access == Access::Script => {
+            call.bullmq_queue(":meta").is_none() || call.bullmq_queue(":id").is_some()
+        }
+        "lpush" | "rpush" | "lpushx" | "rpushx" | "linsert" | "json.arrinsert" | "cf.add" | "topk.add"
+        | "tdigest.add" => true,
+        name => ["incr", "decr", "append", "multby"].iter().any(|part| name.contains(part)),
+    }
+}
+
+fn has_effect_again(calls: &Calls<'_>, first: &Call<'_>, second: &Call<'_>) -> Option<bool> {
+    if second.access != Access::Script {
+        return Some(true);
+    }
+    if second.bullmq_queue(":id").is_some() {
+        return Some(first.reply != second.reply);
+    }
+    let later = if first.execution.at > second.execution.at { first } else { second };
+    let is_alone = || {
+        !calls
+            .all
+            .iter()
+            .any(|it| it.has_written && it.id != later.id && it.execution.at == later.execution.at)
+    };
+    calls.lineage.has_changed_data(&later.execution).filter(|has_changed| !has_changed || is_alone())
+}
+
+/// The shortest time from a reply to the next of these commands, if that is also the usual time.
+fn steady_pause(equal: &[&Call<'_>]) -> Option<Nanos> {
+    let mut pauses: Vec<Nanos> =
+        equal.windows(2).filter_map(|pair| Some(pair[1].sent.since(pair[0].answered?))).collect();
+    pauses.sort_unstable();
+    (pauses.len() >= PAUSES_MIN && pauses[0].0 >= pauses[pauses.len() / 2].0 / 10 * 9).then(|| pauses[0])
+}

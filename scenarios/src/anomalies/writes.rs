@@ -1,0 +1,56 @@
+//! Acknowledged writes that the final data lacks.
+
+use super::calls::{Call, Calls, grouped};
+use super::findings::{Anomaly, Findings, counted};
+use super::lineage::Fate;
+
+const CONCLUSION: &str = "The node replied before the writes were safe. WAIT or a replication group protects them in a failover, and `appendfsync always` in a restart.";
+
+pub(super) fn check(calls: &Calls<'_>, findings: &mut Findings) {
+    // A pop that is undone shows as a job that is delivered twice.
+    let acknowledged = calls
+        .all
+        .iter()
+        .filter(|call| call.has_written && call.is_confirmed && call.polled_queues().is_empty());
+    for (program, writes) in grouped(acknowledged, |call| call.program) {
+        findings.count(program, "acknowledged-writes", writes.len());
+        let unknown = writes.iter().filter(|call| call.execution.fate == Fate::Unknown).count();
+        let why = match calls.record.final_data {
+            None => "may be lost: the nodes did not agree on final data",
+            Some(_) => "may be lost: the data could not be followed through a restart or failover",
+        };
+        findings.not_judged(program, unknown, "write", why);
+        let lost: Vec<&Call<'_>> = writes.iter().copied().filter(|call| call.is_lost()).collect();
+        let Some(first) = lost.first() else { continue };
+        findings.count(program, "lost-writes", lost.len());
+        let times = || lost.iter().filter_map(|call| call.answered);
+        findings.longest(
+            program,
+            "lost-window",
+            times().max().unwrap_or_default().since(times().min().unwrap_or_default()),
+        );
+        let last = lost.iter().rfind(|call| call.execution.term == first.execution.term).unwrap_or(first);
+        let witness = calls.all.iter().find(|call| {
+            call.sent > last.sent
+                && call.is_confirmed
+                && call.execution.fate == Fate::Kept
+                && call.all_keys().any(|key| last.all_keys().any(|it| it == key))
+        });
+        let mut steps = calls.loss_of(last);
+        steps.extend([calls.step(first, "lost"), calls.step(last, "lost, like those between")]);
+        steps.extend(witness.map(|call| calls.step(call, "works on data without them")));
+        findings.report(Anomaly {
+            measure: "lost-writes",
+            program,
+            title: format!(
+                "{} lost {} of its {}",
+                calls.machine(program),
+                lost.len(),
+                counted(writes.len(), "acknowledged write")
+            ),
+            steps,
+            conclusion: CONCLUSION,
+            operations: lost.iter().map(|call| call.id).collect(),
+        });
+    }
+}

@@ -1,0 +1,132 @@
+//! Which dataset each simulated node held at each moment. The checkers of programs tell by it which writes have survived.
+//!
+//! A replication offset names a dataset for free. A digest also does so across a restart, but takes time, so it is
+//! computed only where it can matter: at a start, at a snapshot, shortly before a crash, and around a retry.
+
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
+use std::rc::{Rc, Weak};
+
+use squall_clock::{Mono, Nanos};
+use squall_driver::{Node, RunningServer};
+use squall_sim::{Fault, FaultPlan, SimHost};
+use xxhash_rust::xxh3::xxh3_64;
+
+use crate::tls::ServerHost;
+
+/// A loss of power takes at most this much of an append-only file that is synced every second.
+const UNSYNCED_MAX: Nanos = Nanos::from_secs(3);
+/// A retry arrives within this time.
+const RETRY_TIME: Nanos = Nanos::from_millis(500);
+/// The sizes of all datasets that one process may digest turn by turn.
+const DIGESTED_BYTES_MAX: u64 = 256 << 20;
+
+/// The dataset of a node at the end of a turn.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) struct Version {
+    pub(crate) at: Mono,
+    /// The number of the process.
+    pub(crate) start: u32,
+    pub(crate) is_primary: bool,
+    /// A hash of the replication ID, and the offset. A node that has never had a replica counts none.
+    pub(crate) position: Option<(u64, u64)>,
+    /// Zero for an empty dataset.
+    pub(crate) digest: Option<u64>,
+}
+
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Versions {
+    pub(crate) proxy_port: u16,
+    pub(crate) list: Vec<Version>,
+}
+
+#[derive(Clone, Default)]
+pub(crate) struct DatasetLog(Rc<RefCell<State>>);
+
+#[derive(Default)]
+struct State {
+    nodes: BTreeMap<String, Versions>,
+    observers: BTreeMap<String, Weak<DatasetObserver>>,
+    before_crashes: Vec<RangeInclusive<Mono>>,
+}
+
+/// Observes one process, as long as it is held.
+pub(crate) struct DatasetObserver {
+    log: DatasetLog,
+    running: RunningServer<ServerHost>,
+    node: String,
+    start: u32,
+    digests_until: Cell<Mono>,
+    digested_bytes: Cell<u64>,
+}
+
+impl DatasetLog {
+    pub(crate) fn observer(
+        &self,
+        host: &SimHost,
+        running: &RunningServer<ServerHost>,
+    ) -> Rc<DatasetObserver> {
+        let observer = Rc::new(DatasetObserver {
+            log: self.clone(),
+            running: running.clone(),
+            node: host.name(),
+            start: host.world().start_count(host.machine()),
+            digests_until: Cell::default(),
+            digested_bytes: Cell::default(),
+        });
+        self.0.borrow_mut().observers.insert(host.name(), Rc::downgrade(&observer));
+        observer
+    }
+
+    pub(crate) fn expect_faults(&self, begin: Mono, plan: &FaultPlan) {
+        let crashes = plan
+            .steps
+            .iter()
+            .filter(|step| matches!(step.fault, Fault::Crash { .. } | Fault::PowerLoss { .. }));
+        let times = crashes.map(|step| begin + step.at.0);
+        self.0.borrow_mut().before_crashes =
+            times.map(|at| Mono(at.0.saturating_sub(UNSYNCED_MAX.0))..=at).collect();
+    }
+
+    /// Only digests tell whether a script changes data a second time.
+    pub(crate) fn expect_retry(&self, node: &str, now: Mono) {
+        let Some(observer) = self.0.borrow().observers.get(node).and_then(Weak::upgrade) else { return };
+        observer.digests_until.set(now + RETRY_TIME);
+        observer.running.inspect(|server| observer.observe(server, now, false));
+    }
+
+    pub(crate) fn take(&self) -> BTreeMap<String, Versions> {
+        std::mem::take(&mut self.0.borrow_mut().nodes)
+    }
+}
+
+impl DatasetObserver {
+    /// A node writes to its log when it begins a snapshot, and when it shuts down.
+    pub(crate) fn observe(&self, server: &Node, at: Mono, has_logged: bool) {
+        let Some(status) = server.replication_status() else { return };
+        let State { nodes, before_crashes, .. } = &mut *self.log.0.borrow_mut();
+        let versions = nodes.entry(self.node.clone()).or_default();
+        versions.proxy_port = server.config().proxy_port;
+        let last = versions.list.last().filter(|last| last.start == self.start);
+        let is_wanted = has_logged
+            || at <= self.digests_until.get()
+            || server.config().appendonly && before_crashes.iter().any(|time| time.contains(&at));
+        let mut digest = None;
+        if last.is_none() || is_wanted && self.digested_bytes.get() < DIGESTED_BYTES_MAX {
+            self.digested_bytes.update(|bytes| bytes + server.memory_usage().dataset);
+            digest = server
+                .dataset_digest()
+                .and_then(|digest| digest.first_chunk().copied())
+                .map(u64::from_le_bytes);
+        }
+        let position =
+            server.replication_history().map(|_| (xxh3_64(status.replid.as_bytes()), status.offset));
+        let is_primary = status.is_primary;
+        if digest.is_some()
+            || last.is_none_or(|last| (last.is_primary, last.position) != (is_primary, position))
+        {
+            versions.list.push(Version { at, start: self.start, is_primary, position, digest });
+        }
+    }
+}

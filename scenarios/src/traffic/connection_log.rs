@@ -1,0 +1,361 @@
+//! Reads one connection in both directions, and pairs replies with commands: in pipelines, in transactions, and between
+//! the messages of subscriptions. Where the server's end is seen, replies are read there, so lost ones are known too.
+
+use std::cell::RefCell;
+use std::collections::{BTreeMap, VecDeque};
+use std::rc::Rc;
+
+use bytes::{Buf, Bytes, BytesMut};
+use squall_clock::Mono;
+use squall_commands::table::CommandTable;
+use squall_resp::{Args, OwnedArgs, Value, decode, split_line};
+use squall_sim::AcceptorTap;
+use xxhash_rust::xxh3::xxh3_64_with_seed;
+
+use super::command::normalize;
+use super::{Access, Command, Connection, SharedTraffic, Subscription, Traffic, elements};
+
+/// A larger value is not worth the memory of a second copy.
+const BUFFER_BYTES_MAX: usize = 16 << 20;
+const TOO_LARGE: &str = "a value of more than 16 MB";
+const OTHER_PROTOCOL: &str = "a protocol other than RESP";
+const TLS_HANDSHAKE: u8 = 0x16;
+/// Of replies that no checker reads.
+const ELEMENTS_KEPT: usize = 5;
+
+pub struct ConnectionLog {
+    traffic: SharedTraffic,
+    reader: RefCell<Reader>,
+}
+
+/// The bytes of one direction.
+#[derive(Default)]
+struct Flow {
+    unparsed: BytesMut,
+    written: usize,
+    delivered: usize,
+    /// Where each request or reply ends that is on its way, and the position of its command.
+    in_flight: VecDeque<(usize, usize)>,
+}
+
+#[derive(Default)]
+struct Reader {
+    connection: usize,
+    requests: Flow,
+    replies: Flow,
+    database: u32,
+    /// The positions of the commands without a reply.
+    waiting: VecDeque<usize>,
+    /// The commands that were sent since MULTI, and those that the server has queued.
+    transaction: Option<Vec<usize>>,
+    queued: Vec<usize>,
+    is_queueing: bool,
+    /// The position of each subscription, by the command that makes it and its channel.
+    subscribed: BTreeMap<(&'static str, Bytes), usize>,
+    /// How many channels of the first waiting command have been confirmed.
+    confirmed: usize,
+    has_pushes: bool,
+    has_retried_script: bool,
+}
+
+impl ConnectionLog {
+    pub fn new(traffic: &SharedTraffic, opened: Mono, peer: &str, port: u16) -> ConnectionLog {
+        let mut record = traffic.borrow_mut();
+        let reader = Reader { connection: record.connections.len(), ..Reader::default() };
+        if record.reserve(opened, size_of::<Connection>()) {
+            record.connections.push(Connection {
+                peer: peer.to_owned(),
+                port,
+                opened,
+                ..Connection::default()
+            });
+        }
+        ConnectionLog { traffic: Rc::clone(traffic), reader: RefCell::new(reader) }
+    }
+
+    /// Does nothing once the report has taken the record. An error says why the rest cannot be read.
+    fn update(&self, change: impl FnOnce(&mut Reader, &mut Traffic) -> Result<(), &'static str>) {
+        let (reader, traffic) = (&mut *self.reader.borrow_mut(), &mut *self.traffic.borrow_mut());
+        let connection = reader.connection;
+        let is_read = traffic.connections.get(connection).is_some_and(|it| it.unreadable.is_none());
+        if is_read
+            && traffic.full_since.is_none()
+            && let Err(reason) = change(reader, traffic)
+        {
+            traffic.connections[connection].unreadable = Some(reason);
+            *reader = Reader { connection, ..Reader::default() };
+        }
+    }
+
+    fn note(&self, change: impl FnOnce(&mut Connection)) {
+        if let Some(connection) =
+            self.traffic.borrow_mut().connections.get_mut(self.reader.borrow().connection)
+        {
+            change(connection);
+        }
+    }
+
+    /// The program has sent these bytes.
+    pub fn sent(&self, at: Mono, bytes: &[u8]) {
+        self.update(|reader, traffic| {
+            reader.requests.append(bytes)?;
+            while let Some(args) = reader.requests.next_request()? {
+                reader.add_command(traffic, at, args.as_args())?;
+            }
+            Ok(())
+        });
+    }
+
+    /// These bytes have reached the program. None mean that the connection has ended.
+    pub fn answered(&self, at: Mono, bytes: &[u8]) {
+        if bytes.is_empty() {
+            return self.note(|connection| connection.broken = connection.broken.or(Some(at)));
+        }
+        self.update(|reader, traffic| {
+            if !traffic.connections[reader.connection].is_tapped {
+                reader.add_replies(traffic, at, bytes)?;
+            }
+            reader.replies.deliver(bytes.len(), |position| traffic.commands[position].answered = Some(at));
+            let is_behind = reader.replies.delivered < reader.replies.written;
+            traffic.connections[reader.connection].stalled = is_behind.then_some(at);
+            Ok(())
+        });
+    }
+
+    /// The program has closed its end.
+    pub fn closed(&self, at: Mono) {
+        self.note(|connection| connection.closed = connection.closed.or(Some(at)));
+        self.update(|reader, traffic| {
+            let unanswered = reader.waiting.iter().chain(reader.replies.in_flight.iter().map(|(_, it)| it));
+            let scripts =
+                unanswered.map(|it| &traffic.commands[*it]).filter(|it| it.access == Access::Script);
+            traffic.abandoned_scripts.extend(scripts.map(|script| script.fingerprint));
+            Ok(())
+        });
+    }
+
+    /// The peer, if it has just been sent a script again whose reply was lost.
+    pub(crate) fn take_retried_script(&self) -> Option<String> {
+        let mut reader = self.reader.borrow_mut();
+        std::mem::take(&mut reader.has_retried_script)
+            .then(|| self.traffic.borrow().connections[reader.connection].peer.clone())
+    }
+}
+
+impl AcceptorTap for ConnectionLog {
+    fn read(&self, at: Mono, bytes: &[u8]) {
+        self.update(|reader, traffic| {
+            let is_tapped = &mut traffic.connections[reader.connection].is_tapped;
+            if reader.requests.delivered == 0 {
+                *is_tapped = reader.replies.written == 0;
+            }
+            let arrived = is_tapped.then_some(at);
+            reader.requests.deliver(bytes.len(), |position| traffic.commands[position].arrived = arrived);
+            Ok(())
+        });
+    }
+
+    fn wrote(&self, at: Mono, bytes: &[u8]) {
+        self.update(|reader, traffic| {
+            let connection = &mut traffic.connections[reader.connection];
+            if !connection.is_tapped || bytes.is_empty() {
+                return Ok(());
+            }
+            connection.stalled.get_or_insert(at);
+            reader.add_replies(traffic, at, bytes)
+        });
+    }
+
+    fn closed(&self, at: Mono) {
+        self.note(|connection| connection.peer_closed = Some(at));
+    }
+}
+
+impl Flow {
+    fn append(&mut self, bytes: &[u8]) -> Result<(), &'static str> {
+        self.written += bytes.len();
+        self.unparsed.extend_from_slice(bytes);
+        if self.unparsed.len() > BUFFER_BYTES_MAX { Err(TOO_LARGE) } else { Ok(()) }
+    }
+
+    fn next_value(&mut self) -> Result<Option<Value>, &'static str> {
+        let Some((value, len)) = decode(&self.unparsed).map_err(|_| OTHER_PROTOCOL)? else { return Ok(None) };
+        self.unparsed.advance(len);
+        Ok(Some(value))
+    }
+
+    fn next_request(&mut self) -> Result<Option<OwnedArgs>, &'static str> {
+        match self.unparsed.first() {
+            None => Ok(None),
+            Some(b'*') => Ok(self.next_value()?.map(|request| {
+                let words = elements(&request)
+                    .iter()
+                    .map(|word| if let Value::Bulk(word) = word { &word[..] } else { &[] });
+                OwnedArgs::from_slices(&words.collect::<Vec<_>>())
+            })),
+            Some(&TLS_HANDSHAKE) => Err("TLS"),
+            Some(byte) if byte.is_ascii_alphabetic() || byte.is_ascii_whitespace() => {
+                self.next_inline_request()
+            }
+            Some(_) => Err(OTHER_PROTOCOL),
+        }
+    }
+
+    fn next_inline_request(&mut self) -> Result<Option<OwnedArgs>, &'static str> {
+        let end = self.unparsed.iter().position(|byte| *byte == b'\n').ok_or(OTHER_PROTOCOL)?;
+        let (line, mut text, mut ranges) = (self.unparsed.split_to(end + 1), Vec::new(), Vec::new());
+        split_line(line.trim_ascii(), &mut text, &mut ranges).map_err(|_| OTHER_PROTOCOL)?;
+        let args = Args::from_ranges(&text, &ranges);
+        match args.get(0) {
+            _ if args.get(2).is_some_and(|word| word.starts_with(b"HTTP/")) => Err("HTTP"),
+            Some(name) if CommandTable::shared().command(name).is_none() => Err(OTHER_PROTOCOL),
+            _ => Ok(Some(OwnedArgs::from_args(args))),
+        }
+    }
+
+    /// What has just been parsed belongs to this command.
+    fn ends(&mut self, position: usize) {
+        self.in_flight.push_back((self.written - self.unparsed.len(), position));
+    }
+
+    fn deliver(&mut self, len: usize, mut arrived: impl FnMut(usize)) {
+        self.delivered += len;
+        while let Some(&(_, position)) = self.in_flight.front().filter(|(end, _)| *end <= self.delivered) {
+            self.in_flight.pop_front();
+            arrived(position);
+        }
+    }
+}
+
+impl Reader {
+    fn add_command(&mut self, traffic: &mut Traffic, sent: Mono, args: Args<'_>) -> Result<(), &'static str> {
+        if args.is_empty() {
+            return Ok(());
+        }
+        let mut command = Command::parse(args, |sha, read| {
+            traffic.scripts.entry(sha.clone()).or_insert_with(read);
+        });
+        (command.connection, command.database, command.sent) = (self.connection, self.database, sent);
+        let position = traffic.commands.len();
+        match command.name {
+            "monitor" | "sync" | "psync" => return Err("a stream of the server's commands"),
+            "client|reply" if command.option("ON").is_none() => return Err("commands without replies"),
+            "multi" => self.transaction = Some(Vec::new()),
+            "exec" | "discard" | "reset" => {
+                let members = self.transaction.take().unwrap_or_default();
+                let mix = |hash, member: &Command| xxh3_64_with_seed(&member.fingerprint.to_le_bytes(), hash);
+                let whole = members.iter().map(|member| &traffic.commands[*member]).fold(0, mix);
+                for member in members {
+                    traffic.commands[member].fingerprint = mix(whole, &traffic.commands[member]);
+                }
+            }
+            _ => self.transaction.iter_mut().for_each(|members| members.push(position)),
+        }
+        self.has_retried_script |= traffic.abandoned_scripts.contains(&command.fingerprint);
+        let words: usize = command.words.iter().map(|word| 2 * size_of::<Bytes>() + word.len()).sum();
+        traffic.reserve(sent, size_of::<Command>() + words);
+        traffic.commands.push(command);
+        self.waiting.push_back(position);
+        self.requests.ends(position);
+        Ok(())
+    }
+
+    fn add_replies(&mut self, traffic: &mut Traffic, at: Mono, bytes: &[u8]) -> Result<(), &'static str> {
+        self.replies.append(bytes)?;
+        while let Some(mut reply) = self.replies.next_value()? {
+            normalize(&mut reply);
+            self.has_pushes |= matches!(reply, Value::Push(_));
+            if !self.is_reply(traffic, at, &reply) {
+                continue;
+            }
+            let Some(position) = self.waiting.pop_front() else { continue };
+            self.confirmed = 0;
+            match (traffic.commands[position].name, &reply) {
+                (_, Value::Simple(text)) if self.is_queueing && text == "QUEUED" => {
+                    self.queued.push(position);
+                    continue;
+                }
+                ("multi", Value::Simple(_)) => self.is_queueing = true,
+                ("exec" | "discard" | "reset", _) => self.end_transaction(traffic, at, position, &reply),
+                _ => {}
+            }
+            self.complete(traffic, at, position, reply);
+        }
+        Ok(())
+    }
+
+    fn end_transaction(&mut self, traffic: &mut Traffic, at: Mono, end: usize, reply: &Value) {
+        self.is_queueing = false;
+        for (index, member) in std::mem::take(&mut self.queued).into_iter().enumerate() {
+            traffic.commands[member].arrived = traffic.commands[end].arrived;
+            let own = match (elements(reply).get(index), reply) {
+                (Some(own), _) | (None, own @ Value::Error(_)) => own.clone(),
+                (None, _) => {
+                    traffic.commands[member].access = Access::None;
+                    Value::Simple("not executed".to_owned())
+                }
+            };
+            self.complete(traffic, at, member, own);
+        }
+    }
+
+    fn complete(&mut self, traffic: &mut Traffic, at: Mono, position: usize, mut reply: Value) {
+        let command = &mut traffic.commands[position];
+        match (command.name, &mut reply) {
+            (_, Value::Error(_)) | ("mget" | "hmget" | "hgetall", _) => {}
+            ("select", _) => self.database = command.number(1).unwrap_or_default() as u32,
+            ("reset", _) => (self.database, self.has_pushes, self.subscribed) = Default::default(),
+            _ if command.access == Access::Script => {
+                if traffic.connections[self.connection].closed.is_none() {
+                    traffic.abandoned_scripts.remove(&command.fingerprint);
+                }
+            }
+            (_, Value::Array(elements)) if command.access != Access::Write => {
+                elements.truncate(ELEMENTS_KEPT);
+                elements.shrink_to_fit();
+            }
+            _ => {}
+        }
+        let bytes = normalize(&mut reply);
+        (command.database, command.replied, command.reply) = (self.database, Some(at), Some(reply));
+        traffic.reserve(at, bytes);
+        self.replies.ends(position);
+    }
+
+    /// Follows the subscriptions. Messages are no replies, and of a command's confirmations only the last is one.
+    fn is_reply(&mut self, traffic: &mut Traffic, at: Mono, value: &Value) -> bool {
+        let is_push = matches!(value, Value::Push(_));
+        let [Value::Bulk(kind), channel, ..] = elements(value) else { return !is_push };
+        let first = self.waiting.front().map(|position| (*position, &traffic.commands[*position]));
+        let subscribes =
+            !self.subscribed.is_empty() || first.is_some_and(|(_, it)| it.name.ends_with("subscribe"));
+        if !is_push && (self.has_pushes || !subscribes) {
+            return true;
+        }
+        let family = match &kind[..] {
+            b"subscribe" | b"unsubscribe" => "subscribe",
+            b"psubscribe" | b"punsubscribe" => "psubscribe",
+            b"ssubscribe" | b"sunsubscribe" => "ssubscribe",
+            other => return !is_push && !other.ends_with(b"message"),
+        };
+        let asked = first.filter(|(_, command)| command.name.as_bytes() == kind);
+        if let Value::Bulk(channel) = channel {
+            let key = (family, channel.clone());
+            match (self.subscribed.remove(&key), asked) {
+                (known, Some((command, _))) if kind == family => {
+                    self.subscribed.insert(key, known.unwrap_or(traffic.subscriptions.len()));
+                    let subscription = Subscription { channel: channel.clone(), command, revoked: None };
+                    traffic.subscriptions.extend(known.is_none().then_some(subscription));
+                }
+                (Some(known), None) => traffic.subscriptions[known].revoked = Some(at),
+                _ => {}
+            }
+        }
+        let Some((_, command)) = asked else { return false };
+        self.confirmed += 1;
+        match command.words.len() - 1 {
+            0 => !self.subscribed.keys().any(|(other, _)| *other == family),
+            channels => self.confirmed == channels,
+        }
+    }
+}
