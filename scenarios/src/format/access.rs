@@ -73,10 +73,11 @@ impl Scenario {
         self.nodes.iter().map(Spanned::get_ref).filter(|node| !self.recovery.without.contains(&node.name))
     }
 
+    /// The configuration of a simulated server. Nothing else runs on its machine, so it needs no Unix socket.
     pub(crate) fn parsed_config(&self, node: &NodeSpec) -> Config {
-        CONFIG_READER
-            .text(&node.name, self.config_text(node).as_bytes())
-            .expect("the scenario has been checked")
+        let mut text = self.config_text(node);
+        text.extend(self.directive(&node.name, "unixsocket").map(|_| "unixsocket \"\"\n"));
+        CONFIG_READER.text(&node.name, text.as_bytes()).expect("the scenario has been checked")
     }
 
     fn plain_port(&self, node: &str) -> u16 {
@@ -107,8 +108,10 @@ impl Scenario {
     pub(crate) fn login(&self) -> Option<&'static str> {
         let restricts_default = |line: &String| {
             let words: Vec<&str> = line.split_whitespace().collect();
-            let is_open =
-                ["on", "nopass", "+@all"].iter().all(|word| words.contains(word)) && !line.contains(" -@");
+            let rights: [&[&str]; 4] = [&["on"], &["nopass"], &["+@all", "allcommands"], &["~*", "allkeys"]];
+            let mut removed = words.iter().filter_map(|word| word.strip_prefix('-'));
+            let is_open = rights.iter().all(|spellings| spellings.iter().any(|word| words.contains(word)))
+                && !removed.any(|name| name.starts_with('@') || NEEDED_COMMANDS.contains(&name));
             words.first() == Some(&"default") && !is_open
         };
         let is_locked = |node: &NodeSpec| {

@@ -17,11 +17,11 @@ pub const OWN_SERVER: &str = "squall";
 #[derive(Clone, PartialEq, Debug, JsonSchema, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct ProgramSpec {
-    /// A command for the shell. It starts in the current folder, once all replicas are in sync.
-    pub run: String,
     /// The name of its machine. Several copies are numbered: `worker1`, `worker2`, ...
     #[serde(default = "default_name")]
     pub name: String,
+    /// A command for the shell. It starts in the current folder, once all replicas are in sync.
+    pub run: String,
     /// The number of copies, each on a machine of its own.
     #[serde(default = "one")]
     pub count: u32,

@@ -93,6 +93,9 @@ pub fn import(files: &[PathBuf]) -> Result<Imported, String> {
     let source = files.iter().map(|file| file.to_string_lossy()).collect::<Vec<_>>().join(", ");
     scenario.title = format!("The stack of {source}");
     let lines = |start: &str| notes.iter().flat_map(|note| [start, note]).collect::<String>();
+    if scenario.programs.is_empty() && scenario.nodes.is_empty() && scenario.cluster.is_none() {
+        return Err(format!("{source}: none of its services can run here{}", lines("\n  ")));
+    }
     Scenario::read(&source, &scenario.to_toml())
         .map_err(|error| format!("{source}: {}{}", error.message, lines("\n  ")))?;
     let head = "# It has no faults, so `squall hunt` draws some. `squall help format` explains every field.";

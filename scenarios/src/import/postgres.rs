@@ -18,7 +18,7 @@ if [ ! -d "$PGDATA" ]; then
   sync
 fi
 rm -f "$PGDATA/postmaster.pid"
-exec postgres -h 0.0.0.0 -k ''"#;
+exec postgres -k '' -h 0.0.0.0"#;
 
 pub(super) fn is_server(service: &Service) -> bool {
     IMAGES.contains(&service.image.as_str()) && service.runs_image()

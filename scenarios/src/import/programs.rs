@@ -83,7 +83,10 @@ pub(super) fn add(stack: &mut Stack, service: &Service) {
             && spec.env.values().chain([&spec.run]).any(|text| text.contains(&*path))
         {
             spec.run = format!("mkdir -p {}; {}", shell_word(&path), spec.run);
-        } else if !outside.is_file() && !Path::new(&*inside).starts_with(&service.working_dir) {
+        } else if !outside.is_file()
+            && !service.working_dir.starts_with(&*inside)
+            && !Path::new(&*inside).starts_with(&service.working_dir)
+        {
             stack.note(name, format!("nothing is mounted at {inside}"));
         }
     }
@@ -121,7 +124,11 @@ impl Placed<'_> {
             Err(_) if program == "python" && find_on_path("python").is_none() => words[0].push('3'),
             _ => {}
         }
-        Some(words.iter().map(|word| shell_word(word)).collect::<Vec<_>>().join(" "))
+        let quoted = |word: &String| match word.split_once('=').filter(|_| word.starts_with('-')) {
+            Some((option, value)) => format!("{}={}", shell_word(option), shell_word(value)),
+            None => shell_word(word),
+        };
+        Some(words.iter().map(quoted).collect::<Vec<_>>().join(" "))
     }
 
     fn in_folder(&self, command: &str) -> String {

@@ -13,7 +13,8 @@ use crate::format::file::{ClusterFormation, ClusterSpec, Compatible, NodeSpec, S
 use crate::format::sentinel_group::{DEFAULT_GROUP, SentinelGroup};
 use crate::programs::url_login;
 
-const IMAGES: &str = "redis valkey redis-stack redis-stack-server redis-sentinel valkey-sentinel redis-cluster valkey-cluster keydb dragonfly squall";
+const IMAGES: &str = "redis valkey redis-stack redis-stack-server redis-sentinel valkey-sentinel redis-cluster valkey-cluster \
+    valkey-bundle redismod redisearch rejson keydb dragonfly squall";
 const PROGRAMS: [&str; 7] = [
     "redis-server",
     "valkey-server",
@@ -52,7 +53,8 @@ struct Lines(Vec<(String, Vec<String>)>);
 
 pub(super) fn is_server(service: &Service) -> bool {
     service.arguments_of(&PROGRAMS).is_some()
-        || IMAGES.split(' ').any(|image| image == service.image) && service.runs_image()
+        || IMAGES.split(' ').any(|image| image == service.image || image == service.name)
+            && service.runs_image()
 }
 
 pub(super) fn url(service: &Service) -> String {

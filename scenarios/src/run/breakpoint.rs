@@ -29,8 +29,7 @@ const STEPS_FOR_A_REPLY: u32 = 1_000;
 const STEPS_FOR_THE_REST: u32 = 20;
 const IDLE_WAIT: Timespec = Timespec { tv_sec: 0, tv_nsec: 5_000_000 };
 const CHUNK_BYTES: usize = 64 << 10;
-const NO_REPLY: &[u8] =
-    b"-ERR this would wait for time to pass or for another machine, but the run is stopped\r\n";
+const NO_REPLY: &[u8] = b"-ERR the run is stopped, and this would wait for time or for another machine\r\n";
 
 pub struct Breakpoint {
     pub(crate) at: Mono,
