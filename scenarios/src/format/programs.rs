@@ -137,6 +137,14 @@ pub(crate) fn exec_option(zone: Option<&str>, command: &str) -> String {
     }
 }
 
+/// What stands for a script in a message.
+pub(crate) fn last_line(script: &str) -> String {
+    script
+        .trim()
+        .rsplit_once('\n')
+        .map_or(script.trim().to_owned(), |(_, last)| format!("... {}", last.trim()))
+}
+
 fn quoted(text: &str) -> String {
     format!("'{}'", text.replace('\'', "'\\''"))
 }

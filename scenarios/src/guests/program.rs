@@ -14,7 +14,7 @@ use super::Guests;
 use super::supervision::Supervision;
 use super::wiretap::{Peer, Wiretap};
 use crate::format::access::DEFAULT_PORT;
-use crate::format::programs::{ENDPOINT_NAMES, ProgramSpec};
+use crate::format::programs::{ENDPOINT_NAMES, ProgramSpec, last_line};
 use crate::nodes::roles::RoleDirectory;
 use crate::nodes::sampler::Samples;
 use crate::programs::endpoint::{Endpoint, Purpose};
@@ -134,10 +134,10 @@ impl SimulatedProgram {
             stuck_after: spec.stuck_after.0,
         };
         self.0.wiretap.started();
-        let who = format!("the program `{}`", spec.run);
+        let who = format!("the program `{}`", last_line(&spec.run));
         let status = guests.run(&host, &who, &command, Rc::new(self.clone())).await;
         if spec.restart {
-            self.0.supervision.last_exit.set(Some(self.world().now()));
+            self.0.supervision.exited(self.world().now());
             restart_after_exit(&host);
         } else {
             self.set_end(ProgramEnd::of(status, spec.background));
@@ -157,7 +157,7 @@ impl SimulatedProgram {
 
     /// Why it is not in working order, unless a fault holds it down.
     fn ailment(&self) -> Option<String> {
-        if !self.0.supervision.is_stable(self.world().now()) {
+        if self.0.supervision.keeps_ending(self.world().now()) {
             return Some("keeps ending, and being restarted".to_owned());
         }
         let is_running = self.world().status(self.0.machine) == MachineStatus::Running;
@@ -177,7 +177,7 @@ impl SimulatedProgram {
                 "a certificate is not valid at the simulated date, by default 2026-01-01; `date` sets another",
             )
         } else {
-            self.0.supervision.last_exit.get().map(|_| "it ended by itself, and was restarted")
+            self.0.supervision.was_restarted().then_some("it ended by itself, and was restarted")
         }
     }
 
@@ -233,7 +233,8 @@ impl Guest for SimulatedProgram {
     }
 
     fn is_recovering(&self) -> bool {
-        self.is_background() && !self.has_ended() && self.ailment().is_some()
+        let is_new = !self.0.supervision.is_stable(self.world().now());
+        self.is_background() && !self.has_ended() && (is_new || self.ailment().is_some())
     }
 
     /// A service with `ready` has shown in that way that it is at work.

@@ -5,7 +5,7 @@ use std::cell::Cell;
 use squall_clock::{Mono, Nanos};
 use squall_sim::{MachineId, World};
 
-use crate::format::programs::{ProgramSpec, shell_word};
+use crate::format::programs::{ProgramSpec, last_line, shell_word};
 
 /// What the loop around `ready.run` prints at last.
 const PROBE_PASSED: &str = "squall: the readiness probe has passed";
@@ -17,7 +17,9 @@ pub(super) struct Supervision {
     has_printed: Cell<bool>,
     has_passed_probe: Cell<bool>,
     /// When it last ended by itself, and was to be restarted.
-    pub(super) last_exit: Cell<Option<Mono>>,
+    last_exit: Cell<Option<Mono>>,
+    /// That end came soon after the one before.
+    ended_again: Cell<bool>,
 }
 
 impl Supervision {
@@ -59,7 +61,20 @@ impl Supervision {
         let probe = ready.run.as_ref().filter(|_| !self.has_passed_probe.get());
         port.map(|port| format!("nothing listens at port {port}"))
             .or_else(|| output.map(|text| format!("it has not printed `{text}`")))
-            .or_else(|| probe.map(|probe| format!("`{probe}` does not succeed")))
+            .or_else(|| probe.map(|probe| format!("`{}` does not succeed", last_line(probe))))
+    }
+
+    pub(super) fn exited(&self, now: Mono) {
+        self.ended_again.set(!self.is_stable(now));
+        self.last_exit.set(Some(now));
+    }
+
+    pub(super) fn was_restarted(&self) -> bool {
+        self.last_exit.get().is_some()
+    }
+
+    pub(super) fn keeps_ending(&self, now: Mono) -> bool {
+        self.ended_again.get() && !self.is_stable(now)
     }
 
     pub(super) fn is_stable(&self, now: Mono) -> bool {

@@ -11,7 +11,7 @@ use squall_clock::{Mono, Nanos};
 use squall_sim::Testbed;
 
 use crate::format::file::Scenario;
-use crate::format::programs::{PROGRAM, exec_option};
+use crate::format::programs::{PROGRAM, exec_option, last_line};
 use crate::measures::amount::{Amount, Seconds};
 use crate::measures::statistics::quantile;
 use crate::run::cause::cause;
@@ -118,7 +118,7 @@ impl ProgramRun {
     pub(crate) fn failure(&self) -> Option<String> {
         let ProgramEnd::Failed(reason) = &self.end else { return None };
         let cause = cause(&self.output, self.ended).map(|cause| format!(": {cause}"));
-        let command = self.command.as_deref().unwrap_or_default();
+        let command = last_line(self.command.as_deref().unwrap_or_default());
         Some(format!("the program `{command}` {}{reason}{}", self.place(), cause.unwrap_or_default()))
     }
 
