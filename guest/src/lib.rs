@@ -1,8 +1,8 @@
 //! Runs unmodified Linux programs as machines of a simulated world, so that a seed replays them. This crate is internal.
 //!
 //! - One thread runs at a time, until it would block. The seed picks the next one. When none can run, time advances.
-//! - A seccomp filter hands each call that waits, tells the time, gives entropy or uses the network to the world's
-//!   thread, which traces the guests with ptrace.
+//! - A seccomp filter hands each call that waits, tells the time, gives entropy, uses the network or changes a file
+//!   to the world's thread, which traces the guests with ptrace.
 //! - The kernel keeps its own objects: files, pipes, epoll. A TCP socket is a Unix socket whose other end the tracer
 //!   copies to and from a simulated connection.
 //! - Each machine has its own namespaces: the same process IDs in each run, no real network, and writes that are thrown
