@@ -20,7 +20,7 @@ class Bug(NamedTuple):
 
 
 BUGS = {
-    "bullmq-4585": Bug("bullmq@6.1.2", "bullmq@6.3.2", ("ioredis@5.10.1",)),
+    "bullmq-4585": Bug("bullmq@6.1.2", "bullmq@6.9.0", ("ioredis@5.10.1",)),
     "bullmq-4378": Bug("bullmq@5.81.2", "bullmq@5.81.3"),
     "node-redis-2902": Bug("redis@5.8.2", "redis@5.9.0"),
     "redis-py-4038": Bug("redis==7.4.0", "redis==8.0.0"),

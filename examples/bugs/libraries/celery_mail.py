@@ -6,7 +6,13 @@ import time
 from celery import Celery  # type: ignore[import-untyped]
 
 app = Celery("mail", broker=os.environ["REDIS_URL"])
-welcome = app.task(name="welcome")(lambda: None)
+
+
+def greet() -> None:
+    pass
+
+
+welcome = app.task(name="welcome")(greet)
 
 if __name__ == "__main__":
     while True:

@@ -6,7 +6,7 @@ use std::ops::Deref;
 use bytes::Bytes;
 use squall_clock::Mono;
 use squall_resp::Value;
-use squall_sim::{Action, OpId, Operation, Outcome};
+use squall_sim::{Action, Fault, OpId, Operation, Outcome};
 
 use super::findings::Step;
 use super::lineage::{Execution, Fate, Lineage, Term};

@@ -156,7 +156,17 @@ impl<'a> Lineage<'a> {
                 first = (first..position).rfind(|at| id(*at) != id(position)).map_or(first, |at| at + 1);
             }
             let (earlier, loaded) = (&track.versions[..first], track.versions[first]);
-            let same = || earlier.iter().rposition(|it| it.digest.is_some() && it.digest == loaded.digest);
+            // Keys that have expired meanwhile change the digest, but a snapshot may carry its offset.
+            let stored =
+                |it: &Version| it.position.map(|it| it.1).filter(|offset| track.is_exact && *offset > 0);
+            let by_offset =
+                || earlier.iter().rposition(|it| stored(it).is_some() && stored(it) == stored(&loaded));
+            let same = || {
+                earlier
+                    .iter()
+                    .rposition(|it| it.digest.is_some() && it.digest == loaded.digest)
+                    .or_else(by_offset)
+            };
             if earlier.last().is_some_and(|it| it.start == loaded.start) {
                 (position, until) = (first - 1, FOR_EVER);
             } else if let Some(same) = same() {

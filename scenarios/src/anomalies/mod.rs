@@ -51,6 +51,14 @@ fn name_unread_traffic(calls: &Calls<'_>, findings: &mut Findings) {
         for ((peer, port, what), count) in unread {
             findings.not_judged(number, count, "connection", &format!("to {peer}:{port}, with {what}"));
         }
+        findings.not_judged(number, program.traffic.datagrams, "datagram", "of UDP");
+        let is_real = program.traffic.starts.is_empty() && !program.traffic.commands.is_empty();
+        findings.not_judged(
+            number,
+            is_real.into(),
+            "program",
+            "outside the simulator, for failed connections and silent consumers",
+        );
         if let Some(since) = program.traffic.full_since {
             findings.not_judged(
                 number,

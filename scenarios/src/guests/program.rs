@@ -318,9 +318,8 @@ impl Surroundings for SimulatedProgram {
         Some(reached)
     }
 
-    /// A datagram counts as traffic, like a brief connection that nobody reads along.
     fn route_datagram(&self, to: SocketAddrV4) -> Option<SocketAddrV4> {
-        self.0.wiretap.accepted().sent(&[]);
+        self.0.wiretap.sent_datagram();
         self.destination(to)
     }
 

@@ -70,6 +70,11 @@ impl Wiretap {
         self.tap(None)
     }
 
+    pub(super) fn sent_datagram(&self) {
+        self.0.traffic.borrow_mut().datagrams += 1;
+        self.tap(None).sent(&[]);
+    }
+
     pub(super) fn traffic(&self) -> SharedTraffic {
         Rc::clone(&self.0.traffic)
     }

@@ -25,6 +25,8 @@ pub struct SeedResult {
     pub seed: u64,
     /// One line per failure.
     pub failures: Vec<String>,
+    /// Anomalies of programs, by their measure.
+    pub anomalies: BTreeMap<&'static str, String>,
     pub panicked: bool,
     pub halt: Option<HaltKind>,
     /// The result of playing a run with guests again.
@@ -50,6 +52,8 @@ pub struct HuntSummary {
     pub probes: BTreeMap<Probe, (u64, u64)>,
     /// For each kind of failure, the lowest seed and the number of seeds.
     pub findings: Vec<Finding>,
+    /// For each kind of anomaly, the number of seeds, and the lowest one with its words.
+    pub anomalies: BTreeMap<&'static str, (u64, (u64, String))>,
 }
 
 #[derive(Clone, Debug)]
@@ -112,6 +116,7 @@ fn try_seed(source: &Source, seed: u64, is_first: bool) -> SeedResult {
         Ok(report) => SeedResult {
             seed,
             failures: report.failures.iter().map(|failure| failure.text.clone()).collect(),
+            anomalies: report.remarks(),
             panicked: false,
             halt: report.halt.map(|halt| halt.kind),
             replayed: report.replayed,
@@ -123,6 +128,7 @@ fn try_seed(source: &Source, seed: u64, is_first: bool) -> SeedResult {
         Err(panic) => SeedResult {
             seed,
             failures: vec![format!("the run panicked: {panic}")],
+            anomalies: BTreeMap::new(),
             panicked: true,
             halt: None,
             replayed: None,
@@ -230,6 +236,13 @@ impl HuntSummary {
             // Parallel runs end in a random order, so the result must not depend on it.
             (*count, *first) = (*count + 1, result.seed.min(*first));
         }
+        for (measure, text) in &result.anomalies {
+            let (count, first) = self.anomalies.entry(measure).or_insert((0, (u64::MAX, String::new())));
+            *count += 1;
+            if result.seed <= first.0 {
+                *first = (result.seed, text.clone());
+            }
+        }
         if result.passed() {
             return;
         }
@@ -279,7 +292,11 @@ impl HuntSummary {
                 (probe.name().to_owned(), json!({ "seeds": count, "first_seed": first }))
             })
             .collect();
+        let anomalies = self.anomalies.iter().map(|(measure, (count, (seed, title)))| {
+            json!({ "measure": measure, "title": title, "count": count, "seed": seed, "replay": source.replay_command(*seed) })
+        });
         json!({
+            "anomalies": anomalies.collect::<Value>(),
             "scenario": source.name(), "seeds": self.seeds, "skipped": self.skipped, "failed": self.failed(),
             "simulated_seconds": self.simulated.0 as f64 / 1e9,
             "events": self.events, "operations": self.operations,

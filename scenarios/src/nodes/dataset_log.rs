@@ -104,7 +104,6 @@ impl DatasetLog {
 impl DatasetObserver {
     /// A node writes to its log when it begins a snapshot, and when it shuts down.
     pub(crate) fn observe(&self, server: &Node, at: Mono, has_logged: bool) {
-        let Some(status) = server.replication_status() else { return };
         let State { nodes, before_crashes, .. } = &mut *self.log.0.borrow_mut();
         let versions = nodes.entry(self.node.clone()).or_default();
         versions.proxy_port = server.config().proxy_port;
@@ -112,6 +111,14 @@ impl DatasetObserver {
         let is_wanted = has_logged
             || at <= self.digests_until.get()
             || server.config().appendonly && before_crashes.iter().any(|time| time.contains(&at));
+        let place = server.replication_history().map(|(is_primary, history)| (is_primary, history.offset.0));
+        if !is_wanted
+            && place.is_some()
+            && place == last.and_then(|last| Some((last.is_primary, last.position?.1)))
+        {
+            return;
+        }
+        let Some(status) = server.replication_status() else { return };
         let mut digest = None;
         if last.is_none() || is_wanted && self.digested_bytes.get() < DIGESTED_BYTES_MAX {
             self.digested_bytes.update(|bytes| bytes + server.memory_usage().dataset);
@@ -120,8 +127,7 @@ impl DatasetObserver {
                 .and_then(|digest| digest.first_chunk().copied())
                 .map(u64::from_le_bytes);
         }
-        let position =
-            server.replication_history().map(|_| (xxh3_64(status.replid.as_bytes()), status.offset));
+        let position = place.map(|_| (xxh3_64(status.replid.as_bytes()), status.offset));
         let is_primary = status.is_primary;
         if digest.is_some()
             || last.is_none_or(|last| (last.is_primary, last.position) != (is_primary, position))

@@ -84,6 +84,7 @@ pub struct Report {
     pub story: String,
     /// Whose behaviour Squall's servers had; `None` if other servers ran.
     pub(crate) compatible: Option<Compatible>,
+    has_nodes: bool,
     lag: Option<LagTable>,
     /// Why the run says nothing about a program of the user's.
     missed_fault: Option<String>,
@@ -164,6 +165,7 @@ impl Report {
             trace_lines: run.trace.lines,
             trace_hash: run.trace.hash,
             lag,
+            has_nodes: !scenario.nodes.is_empty(),
             missed_fault: missed_faults.into_iter().next(),
             server: None,
             unjudged_probes: if has_probes { Vec::new() } else { scenario.covers.clone() },
@@ -173,7 +175,7 @@ impl Report {
             guest_servers: guest_servers(scenario, record),
             options: scenario.options.clone(),
             page_data: None,
-            programs: record.programs.iter().map(|program| with_hint(program, record)).collect(),
+            programs: record.programs.iter().map(|program| with_hint(program, scenario, record)).collect(),
             unfinished_orders: record.unfinished_orders.clone(),
             sampled_every: scenario.observe.every,
         }
@@ -205,7 +207,10 @@ impl Report {
 
     /// Which servers ran in the simulator.
     pub(crate) fn servers(&self) -> Option<&str> {
-        self.guest_servers.as_deref().or(self.compatible.map(Compatible::description))
+        self.guest_servers
+            .as_deref()
+            .or(self.compatible.map(Compatible::description))
+            .filter(|_| self.has_nodes)
     }
 
     /// What the guests have printed, each line with its time and machine.
@@ -265,9 +270,10 @@ impl WallTime {
     }
 }
 
-fn with_hint(program: &ProgramRun, record: &RunRecord) -> ProgramRun {
+fn with_hint(program: &ProgramRun, scenario: &Scenario, record: &RunRecord) -> ProgramRun {
     let is_untested =
-        program.offline_since.zip(record.first_fault()).is_some_and(|(since, fault)| since < fault);
+        program.offline_since.zip(record.first_fault()).is_some_and(|(since, fault)| since < fault)
+            && !scenario.is_setup(&program.machine);
     let doubt = "it had no connection of its own during or after the faults, so they may not have tested it";
     ProgramRun { hint: program.hint.or(is_untested.then_some(doubt)), ..program.clone() }
 }

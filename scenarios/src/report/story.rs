@@ -183,7 +183,9 @@ impl Story<'_> {
         });
         let end = match (&self.record.abort_reason, self.measures.get("recovery")) {
             (Some(reason), _) => Some(format!("In the end {reason}.")),
-            (None, Amount::Time(time)) if !self.record.injected_faults.is_empty() => {
+            (None, Amount::Time(time))
+                if !self.record.injected_faults.is_empty() && !self.scenario.nodes.is_empty() =>
+            {
                 Some(format!("All nodes had caught up {} after the last fault.", seconds(time)))
             }
             _ => None,

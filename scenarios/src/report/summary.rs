@@ -193,13 +193,15 @@ impl Report {
             let failover = get("failover");
             rows.push(("failover", format!("{failover} from the fault to the promoted node's first write")));
         }
-        rows.push((
-            "recovery",
-            format!(
-                "{} from the end of the last fault until all had caught up and a write was acknowledged",
-                get("recovery")
-            ),
-        ));
+        rows.extend(self.has_nodes.then(|| {
+            (
+                "recovery",
+                format!(
+                    "{} from the end of the last fault until all had caught up and a write was acknowledged",
+                    get("recovery")
+                ),
+            )
+        }));
         rows.extend(self.resync_row());
         rows.extend(self.measures.cluster.summary_rows());
         rows.extend(self.lag_rows());

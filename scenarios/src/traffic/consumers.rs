@@ -40,7 +40,7 @@ pub(crate) fn patience(scenario: &Scenario) -> Nanos {
 
 /// Those of the program's last process, without what it has given up on purpose.
 pub(crate) fn consumers(traffic: &Traffic, scenario: &Scenario, now: Mono) -> Vec<Consumer> {
-    if traffic.full_since.is_some() {
+    if traffic.full_since.is_some() || traffic.starts.is_empty() {
         return Vec::new();
     }
     let mut survey = Survey {

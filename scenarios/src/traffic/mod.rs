@@ -28,10 +28,11 @@ pub struct Traffic {
     /// Attempts to connect that have failed, or taken a second or more.
     pub(crate) failed_dials: Vec<Dial>,
     pub(crate) subscriptions: Vec<Subscription>,
-    /// When its process was started.
+    /// When its process was started. Empty beside real servers, where neither that nor the end of a connection is seen.
     pub(crate) starts: Vec<Mono>,
     /// The number of connections from other machines.
     pub(crate) accepted: u64,
+    pub(crate) datagrams: usize,
     /// By their SHA-1.
     pub(crate) scripts: BTreeMap<Bytes, Script>,
     /// When the record became too large.

@@ -3,6 +3,7 @@
 #[macro_use]
 mod told;
 
+mod anomalies;
 mod artefacts;
 mod backups;
 mod calibration;

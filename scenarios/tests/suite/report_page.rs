@@ -167,3 +167,21 @@ fn the_page_of_a_failed_run_shows_the_violation_and_its_proof() {
     assert_eq!(browser.run("return document.querySelectorAll('h1 b').length"), 0, "a title is text");
     assert_eq!(browser.complaints(), json!([]));
 }
+
+#[test]
+#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+fn an_anomaly_leads_to_its_operation_and_to_the_output() {
+    let Some(browser) = Browser::open().filter(|_| crate::guests::has("python3 -V")) else { return };
+    let folder = crate::anomalies::restart("");
+    browser.show(&page_of(&folder.path().join("scenario.toml"), "1", folder.path()));
+    let text_of = |selector: &str| {
+        browser.run(&format!("return document.querySelector('{selector}').innerText")).to_string()
+    };
+    assert!(text_of("#programs").contains("5 lost"), "{}", text_of("#programs"));
+    browser.run("document.querySelectorAll('.finding:nth-child(2) tr:first-child button').forEach((it) => it.click())");
+    browser.settle();
+    assert!(text_of("#details").contains("SET <i>0</i> v"), "{}", text_of("#details"));
+    assert!(text_of("#output .chosen").contains("Connection refused"));
+    assert_eq!(browser.run("return document.querySelectorAll('#anomalies i, .figure').length"), 0);
+    assert_eq!(browser.complaints(), json!([]));
+}

@@ -32,6 +32,7 @@ fn result(seed: u64, probes: &[Probe], failures: &[&str]) -> SeedResult {
     probes.iter().for_each(|probe| set.reach(*probe));
     let failures = failures.iter().map(|text| (*text).to_owned()).collect();
     SeedResult {
+        anomalies: Default::default(),
         halt: None,
         replayed: None,
         seed,

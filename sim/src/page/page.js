@@ -676,8 +676,9 @@
     if (run.server) el("origin").textContent = "Run with real processes: the run is not reproducible.";
     el("verdict").textContent = run.passed ? "✓ passed" : run.inconclusive ? "? inconclusive" : "✗ failed";
     el("verdict").classList.add(!run.passed ? "failed" : harms ? "harmed" : "passed");
-    el("failures").hidden = !run.failures.length;
-    for (const failure of run.failures) {
+    const unexplained = run.failures.filter((failure) => !run.anomalies?.some((anomaly) => anomaly.title === failure.text));
+    el("failures").hidden = !unexplained.length;
+    for (const failure of unexplained) {
       const card = make("div", undefined, "failure"); card.append(make("strong", failure.text));
       const known = failure.proof.filter((id) => id <= total);
       if (known.length) {

@@ -59,8 +59,9 @@ const showPrograms = (run, make, show) => {
       return holding("tr", step.isPrinted && "printed", time(step.seconds), make("td", step.who, "who"),
         holding("td", "what", make(step.operation ? "code" : "span", step.text)), holding("td", "who", ...links));
     });
+    const isFailure = run.failures.some((failure) => failure.text === anomaly.title);
     const table = holding("div", "scroll tall", holding("table", "", holding("tbody", "", ...rows)));
-    const card = holding("details", "card finding " + anomaly.kind, make("summary", anomaly.title), table, make("p", anomaly.conclusion));
+    const card = holding("details", "card finding " + anomaly.kind, make("summary", anomaly.title, isFailure && "harm"), table, make("p", anomaly.conclusion));
     card.open = !explained.size || anomaly.kind === "anomaly" && explained.size < 3 && !explained.has(anomaly.measure);
     explained.add(anomaly.measure);
     part("#anomalies").append(card);

@@ -235,6 +235,10 @@ impl HuntTimer {
             let reached = scenarios.get(probe.name()).map(|name| format!("covered by `squall run {name}`"));
             text.push_str(&format!("{label}  {:22} {}\n", probe.name(), reached.unwrap_or_default()));
         }
+        for (measure, (count, (seed, what))) in &summary.anomalies {
+            let replay = source.replay_command(*seed);
+            text.push_str(&format!("\n  seen       {what}\n             {count} seeds with `{measure}`, which [[expect]] can bound; {replay}\n"));
+        }
         for finding in &summary.findings {
             let (first, count) = (&finding.first, finding.count);
             let what = first.failures.join("; ");

@@ -1,0 +1,77 @@
+//! What the anomalies of programs mean for verdicts, expectations and hunts. `calibration/programs.rs` checks the counts.
+#![cfg(all(target_os = "linux", target_arch = "x86_64"))]
+
+use serde_json::{Value, json};
+
+use crate::guests::{has, project, report, squall, text};
+
+/// The node restarts empty. The writer loses five writes, and the subscriber does not come back.
+pub(crate) fn restart(more: &str) -> tempfile::TempDir {
+    let run = concat!("python3 -S ", env!("CARGO_MANIFEST_DIR"), "/tests/guests/timetable.py");
+    project(&format!(
+        "[[program]]\nname = 'writer'\nrun = '{run}'\nenv.STEPS = '100+200*20 a SET <i>#</i> v'\n\
+         [[program]]\nname = 'listener'\nrun = '{run}'\nbackground = true\nenv.STEPS = '0 a SUBSCRIBE news; 999000 a close'\n\
+         [[fault]]\nat = '1s'\nfor = '2s'\nfault = 'crash'\nnode = 'a'\n[faults]\njitter = '0s'\n{more}"
+    ))
+}
+
+fn bound(measure: &str, rest: &str) -> String {
+    format!("[[expect]]\nmeasure = '{measure}'\n{rest}\n")
+}
+
+#[test]
+fn silence_fails_a_run_and_other_harm_is_explained() {
+    if has("python3 -V") {
+        let said = text(&squall(restart("").path(), &["run", "scenario.toml"]));
+        for part in [
+            "FAILED, with 5 writes lost, 1 consumer silent",
+            "failed     listener fell silent: it has had no subscription to `news` since 1.0",
+            "writer: SET <i>0</i> v at a → OK (lost)",
+            "a: restarts without any data",
+            "writer was not served for 2.0",
+            "replayed   the same",
+        ] {
+            assert!(said.contains(part), "{part}\n{said}");
+        }
+    }
+}
+
+#[test]
+fn expectations_bound_all_programs_or_one() {
+    let bounds = [
+        bound("silent-consumers", "program = 'listener'\nat_most = 1"),
+        bound("lost-writes", "program = 'listener'\nat_most = 0"),
+        bound("lost-writes", "at_most = 4"),
+        bound("failed-connections", "program = 'writer'\nat_most = 9"),
+    ];
+    if has("python3 -V") {
+        assert_eq!(
+            report(restart(&bounds.concat()).path(), &["scenario.toml", "--no-replay-check"])["failures"],
+            json!([
+                "lost-writes is 5; at most 4 expected",
+                "failed-connections of writer is 10; at most 9 expected"
+            ])
+        );
+    }
+    for (measure, program, message) in [
+        ("lost-writes", "nobody", "no program called `nobody`"),
+        ("restarts", "writer", "not measured for programs"),
+    ] {
+        let folder = restart(&bound(measure, &format!("program = '{program}'\nat_most = 0")));
+        let said = text(&squall(folder.path(), &["run", "scenario.toml"]));
+        assert!(said.contains(message), "{said}");
+    }
+}
+
+#[test]
+fn a_hunt_names_harm_that_fails_no_seed() {
+    if has("python3 -V") {
+        let hunt = squall(
+            restart(&bound("silent-consumers", "at_most = 1")).path(),
+            &["hunt", "scenario.toml", "--seeds", "1..2", "--json"],
+        );
+        let found: Value = serde_json::from_slice(&hunt.stdout).unwrap_or_else(|_| panic!("{}", text(&hunt)));
+        let first = &found["anomalies"][0];
+        assert!(found["failed"] == 0 && first["measure"] == "lost-writes" && first["count"] == 2, "{found}");
+    }
+}
