@@ -127,12 +127,11 @@ fn postgresql_keeps_its_commits_through_a_power_loss_only_with_fsync() {
     if !has("ls /usr/lib/postgresql/*/bin/initdb") {
         return;
     }
-    let faults = [2, 5, 8, 11].map(|at| fault(at, "power-loss", "node = \"program\"; for = \"1s\""));
+    let faults = [2, 5, 8, 11, 14, 17].map(|at| fault(at, "power-loss", "node = \"program\"; for = \"1s\""));
     let folder = project(&(faults.concat() + NO_JITTER));
-    assert_eq!(simulated(&folder, &format!("sh {PROGRAMS}/postgres.sh on")), ["0", "20", "20", "20", "20"]);
-    let exec = format!("{PING}; sh {PROGRAMS}/postgres.sh off");
-    let counts = lines(&report(&folder, &["scenario.toml", "--no-replay-check", "--exec", &exec])["program"]);
-    assert!(counts[1..].iter().any(|count| count.parse().is_ok_and(|count: u32| count < 20)), "{counts:?}");
+    let counts = simulated(&folder, &format!("sh {PROGRAMS}/postgres.sh"));
+    assert_eq!(counts[..4], ["0", "20", "20", "20"]);
+    assert!(counts[4..].iter().any(|count| count.parse().is_ok_and(|count: u32| count < 20)), "{counts:?}");
 }
 
 #[test]
