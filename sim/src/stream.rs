@@ -36,7 +36,7 @@ pub struct SimListener {
 
 /// Reads along at the accepting end of a connection. It sees replies that never arrive, too.
 pub trait AcceptorTap {
-    /// The process has read these bytes.
+    /// The process has read these bytes. None mean that the other end has closed.
     fn read(&self, at: Mono, bytes: &[u8]);
     /// The process has written these bytes, or has tried to on a broken connection.
     fn wrote(&self, at: Mono, bytes: &[u8]);
@@ -133,7 +133,7 @@ impl AsyncRead for SimStream {
         }
         let before = buffer.filled().len();
         let result = self.world.state().read(self.id, self.side, buffer, context);
-        if buffer.filled().len() > before && !self.is_encrypted {
+        if matches!(result, Poll::Ready(Ok(()))) && buffer.capacity() > before && !self.is_encrypted {
             self.tell_tap(|tap, now| tap.read(now, &buffer.filled()[before..]));
         }
         result

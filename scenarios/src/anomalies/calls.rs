@@ -247,6 +247,16 @@ impl<'a> Calls<'a> {
         &self.record.programs[program].machine
     }
 
+    /// When faults have killed a program.
+    pub(super) fn crashes(&self, program: usize) -> impl Iterator<Item = Mono> {
+        let kills = self
+            .record
+            .injected_faults
+            .iter()
+            .filter(|it| matches!(it.fault, Fault::Crash { .. } | Fault::PowerLoss { .. }));
+        kills.filter(move |it| it.machines.contains(&self.record.programs[program].machine)).map(|it| it.from)
+    }
+
     pub(super) fn id(&self, program: usize, position: usize) -> OpId {
         OpId(self.first_ids[program] + position as u64)
     }
@@ -283,8 +293,12 @@ impl<'a> Calls<'a> {
                 .until
                 .filter(|until| *until > fault.from)
                 .map(|until| format!(", until {}", self.time(until)));
-            let step =
-                Step::event(fault.from, "fault", format!("{}{}", fault.fault, until.unwrap_or_default()));
+            let kind = if matches!(fault.fault, Fault::Partition { .. }) { "partition " } else { "" };
+            let step = Step::event(
+                fault.from,
+                "fault",
+                format!("{kind}{}{}", fault.fault, until.unwrap_or_default()),
+            );
             (step, fault.until.unwrap_or(time), &fault.machines)
         });
         let orders = self

@@ -23,6 +23,8 @@ struct Life<'c, 'a> {
     deliveries: Vec<&'c Call<'a>>,
     /// A pop whose reply never arrived.
     dropped: Option<&'c Call<'a>>,
+    /// A claim whose reply never arrived.
+    stranded: Option<&'c Call<'a>>,
 }
 
 /// The jobs with one name in one queue, by their positions.
@@ -34,6 +36,7 @@ struct Namesakes {
 
 pub(super) fn check(calls: &Calls<'_>, retries: &BTreeSet<OpId>, findings: &mut Findings) {
     let lives = lives(calls, &queues(calls, findings), retries);
+    name_unfinished(calls, &lives, findings);
     let (mut history, mut data, mut by_put) = (Vec::new(), FinalData::default(), BTreeMap::new());
     for life in &lives {
         let (put, is_acknowledged) = (life.puts[0], life.puts.iter().any(|put| put.is_confirmed));
@@ -88,6 +91,39 @@ pub(super) fn check(calls: &Calls<'_>, retries: &BTreeSet<OpId>, findings: &mut 
     }
 }
 
+/// Jobs that may never be done, although the server has handed them out.
+fn name_unfinished(calls: &Calls<'_>, lives: &[Life<'_, '_>], findings: &mut Findings) {
+    let stranded = lives.iter().filter(|life| life.deliveries.is_empty()).filter_map(|life| life.stranded);
+    for (program, claims) in grouped(stranded, |call| call.program) {
+        findings.not_judged(
+            program,
+            claims.len(),
+            "job",
+            "claimed for a reply that never arrived, and not delivered again before the end",
+        );
+    }
+    for program in 0..calls.record.programs.len() {
+        let last_poll = |crash| {
+            calls
+                .all
+                .iter()
+                .rfind(|it| it.program == program && it.sent <= crash && !it.polled_queues().is_empty())
+        };
+        let at_work: BTreeSet<OpId> =
+            calls.crashes(program).filter_map(last_poll).map(|call| call.id).collect();
+        let count = lives
+            .iter()
+            .filter(|life| life.deliveries.last().is_some_and(|it| at_work.contains(&it.id)))
+            .count();
+        findings.not_judged(
+            program,
+            count,
+            "job",
+            "may be unfinished: taken last before a crash, and not delivered again",
+        );
+    }
+}
+
 fn report_jobs(
     calls: &Calls<'_>,
     findings: &mut Findings,
@@ -95,7 +131,7 @@ fn report_jobs(
     lives: &[&Life<'_, '_>],
     [verb, clause, conclusion]: [&'static str; 3],
 ) {
-    let Life { job, puts, deliveries, dropped } = lives[0];
+    let Life { job, puts, deliveries, dropped, .. } = lives[0];
     let told = puts.iter().zip(["queues the job", "queues it again"]);
     let told = told
         .chain(deliveries.iter().zip(["gets the job", "gets it again"]))
@@ -186,8 +222,7 @@ fn lives<'c, 'a>(
         };
         if is_take {
             // A reply that is under way when the program ends is not lost by a fault.
-            let is_dropped = call.pops()
-                && !call.is_lost()
+            let is_dropped = !call.is_lost()
                 && call
                     .replied
                     .is_some_and(|at| calls.record.programs[call.program].ended.since(at).as_secs() > 0);
@@ -203,7 +238,8 @@ fn lives<'c, 'a>(
             let is_other_group = call.name.starts_with('x')
                 && life.deliveries.first().is_some_and(|first| first.words.get(2) != call.words.get(2));
             match call.answered {
-                None => life.dropped = Some(call),
+                None if call.pops() => life.dropped = Some(call),
+                None => life.stranded = Some(call),
                 Some(_) => life.deliveries.extend((!is_other_group).then_some(call)),
             }
             continue;
@@ -217,7 +253,13 @@ fn lives<'c, 'a>(
             None => {
                 waiting.push_back(lives.len());
                 all.push(lives.len());
-                lives.push(Life { job, puts: vec![call], deliveries: Vec::new(), dropped: None });
+                lives.push(Life {
+                    job,
+                    puts: vec![call],
+                    deliveries: Vec::new(),
+                    dropped: None,
+                    stranded: None,
+                });
             }
         }
     }

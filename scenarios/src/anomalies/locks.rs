@@ -5,7 +5,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use squall_clock::{Mono, Nanos};
 use squall_resp::Value;
-use squall_sim::Fault;
 use squall_sim::checkers::{LockHold, lock_overlaps};
 
 use super::calls::{Call, Calls, grouped};
@@ -63,7 +62,11 @@ pub(super) fn check(calls: &Calls<'_>, findings: &mut Findings) {
             continue;
         }
         let own = holds_of(calls, uses.iter().map(|(_, call)| *call));
-        if !has_lock_name(key) && own.iter().filter(|hold| hold.release.is_some()).count() * 2 < own.len() {
+        // An entry of a cache is also added with NX, but anybody may delete it.
+        let releases = || own.iter().filter_map(|hold| Some((hold.release?.sent, hold.superseded)));
+        let is_cache = releases().count() * 2 < own.len()
+            || releases().any(|(at, cleared)| cleared.is_some_and(|it| it < at));
+        if is_cache && !has_lock_name(key) {
             continue;
         }
         for hold in own {
@@ -174,15 +177,10 @@ impl Hold<'_, '_> {
             let has_waited = release.sent.since(release.link.opened) < HANDSHAKE_MAX;
             return refused.filter(|_| has_waited).map_or(release.sent, |at| at.min(release.sent));
         }
-        let crashes = calls.record.injected_faults.iter().filter(|it| {
-            matches!(it.fault, Fault::Crash { .. } | Fault::PowerLoss { .. })
-                && it.from >= since
-                && it.machines.contains(&program.machine)
-        });
-        let end = crashes
-            .map(|it| it.from)
-            .chain(refused)
-            .chain(self.superseded)
+        let crash = calls.crashes(self.taken.program).find(|at| *at >= since);
+        let end = [crash, refused, self.superseded]
+            .into_iter()
+            .flatten()
             .fold(self.lease_end.min(program.ended), Mono::min);
         // A holder that finds another token in the key does not delete it.
         let mut later =

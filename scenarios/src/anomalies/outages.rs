@@ -47,8 +47,7 @@ pub(super) fn check(calls: &Calls<'_>, findings: &mut Findings) {
         let mut attempts = attempts(program);
         attempts.retain(|attempt| attempt.to >= calls.record.begin && services.contains_key(attempt.peer));
         attempts.sort_by_key(|attempt| attempt.from);
-        let lanes =
-            grouped(attempts, |attempt| (&services[attempt.peer], program.traffic.process_at(attempt.from)));
+        let lanes = grouped(attempts, |attempt| &services[attempt.peer]);
         let mut told = Nanos::ZERO;
         for (measure, what, only_writes) in
             [("longest-outage", "was not served", false), ("longest-write-outage", "could not write", true)]

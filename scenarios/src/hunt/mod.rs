@@ -221,7 +221,17 @@ impl SeedResult {
     /// The failure without its numbers and names. Failures with equal text count as one.
     fn kind(&self) -> String {
         let first = self.failures.first().map_or("", String::as_str);
-        first.chars().filter(|c| !c.is_ascii_digit()).take(120).collect()
+        let is_id =
+            |word: &&str| word.starts_with('`') && word.ends_with('`') && word.contains(char::is_numeric);
+        first
+            .split(' ')
+            .filter(|word| !is_id(word))
+            .collect::<Vec<_>>()
+            .join(" ")
+            .chars()
+            .filter(|c| !c.is_ascii_digit())
+            .take(120)
+            .collect()
     }
 }
 

@@ -87,11 +87,13 @@ impl ConnectionLog {
         }
     }
 
-    fn note(&self, change: impl FnOnce(&mut Connection)) {
-        if let Some(connection) =
-            self.traffic.borrow_mut().connections.get_mut(self.reader.borrow().connection)
+    /// What follows the program's own close is no failure.
+    fn note_end(&self, change: impl FnOnce(&mut Connection)) {
+        let mut traffic = self.traffic.borrow_mut();
+        if let Some(open) =
+            traffic.connections.get_mut(self.reader.borrow().connection).filter(|it| it.closed.is_none())
         {
-            change(connection);
+            change(open);
         }
     }
 
@@ -109,7 +111,7 @@ impl ConnectionLog {
     /// These bytes have reached the program. None mean that the connection has ended.
     pub fn answered(&self, at: Mono, bytes: &[u8]) {
         if bytes.is_empty() {
-            return self.note(|connection| connection.broken = connection.broken.or(Some(at)));
+            return self.note_end(|connection| connection.broken = connection.broken.or(Some(at)));
         }
         self.update(|reader, traffic| {
             if !traffic.connections[reader.connection].is_tapped {
@@ -124,7 +126,7 @@ impl ConnectionLog {
 
     /// The program has closed its end.
     pub fn closed(&self, at: Mono) {
-        self.note(|connection| connection.closed = connection.closed.or(Some(at)));
+        self.note_end(|connection| connection.closed = Some(at));
         self.update(|reader, traffic| {
             let unanswered = reader.waiting.iter().chain(reader.replies.in_flight.iter().map(|(_, it)| it));
             let scripts =
@@ -144,6 +146,9 @@ impl ConnectionLog {
 
 impl AcceptorTap for ConnectionLog {
     fn read(&self, at: Mono, bytes: &[u8]) {
+        if bytes.is_empty() {
+            return self.note_end(|connection| connection.closed = Some(at));
+        }
         self.update(|reader, traffic| {
             let is_tapped = &mut traffic.connections[reader.connection].is_tapped;
             if reader.requests.delivered == 0 {
@@ -167,7 +172,7 @@ impl AcceptorTap for ConnectionLog {
     }
 
     fn closed(&self, at: Mono) {
-        self.note(|connection| connection.peer_closed = Some(at));
+        self.note_end(|connection| connection.peer_closed = Some(at));
     }
 }
 
@@ -303,6 +308,7 @@ impl Reader {
         let command = &mut traffic.commands[position];
         match (command.name, &mut reply) {
             (_, Value::Error(_)) | ("mget" | "hmget" | "hgetall", _) => {}
+            ("quit", _) => traffic.connections[self.connection].closed = Some(at),
             ("select", _) => self.database = command.number(1).unwrap_or_default() as u32,
             ("reset", _) => (self.database, self.has_pushes, self.subscribed) = Default::default(),
             _ if command.access == Access::Script => {

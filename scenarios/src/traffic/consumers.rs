@@ -65,7 +65,7 @@ pub(crate) fn consumers(traffic: &Traffic, scenario: &Scenario, now: Mono) -> Ve
     for (position, command) in traffic.commands.iter().enumerate() {
         let Connection { peer, unreadable, .. } = &traffic.connections[command.connection];
         if command.sent < started
-            || command.access == Access::None
+            || command.access == Access::None && command.name != "reset"
             || !scenario.nodes.iter().any(|node| node.get_ref().name == *peer)
         {
             continue;
@@ -96,6 +96,9 @@ struct Survey<'a> {
 impl Survey<'_> {
     fn add(&mut self, position: usize, command: &Command) {
         match command.name {
+            "reset" => {
+                self.found.retain(|_, it| self.traffic.commands[it.command].connection != command.connection)
+            }
             "unsubscribe" | "punsubscribe" | "sunsubscribe" if command.words.len() == 1 => {
                 let (commands, family) = (&self.traffic.commands, command.name.replace("un", ""));
                 self.found.retain(|_, it| {

@@ -1,6 +1,7 @@
 """Sends commands at fixed times, whatever the replies are, so that the truth about its traffic is known.
 
-The variable STEPS has steps such as `500 a GET k`, separated by `;`: milliseconds, a node, and a command or `close`.
+The variable STEPS has steps such as `500 a GET k`, separated by `;`: milliseconds, a node, and a command.
+`close` and `shutdown` do that to the socket.
 `500+100*3` repeats a step, and `#` is then its number. `a:7000` names a port. A `~` stands for a space within a word.
 """
 
@@ -23,7 +24,9 @@ def is_open(connection: socket.socket) -> bool:
 def send(node: str, words: list[str]) -> None:
     if node in connections and (not is_open(connections[node]) or words == ["close"]):
         connections.pop(node).close()
-    if words == ["close"]:
+    if words == ["shutdown"]:
+        connections[node].shutdown(socket.SHUT_WR)
+    if words in (["close"], ["shutdown"]):
         return
     if node not in connections:
         host, _, port = node.partition(":")

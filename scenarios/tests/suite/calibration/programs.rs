@@ -86,6 +86,18 @@ fn of_writes() -> Vec<Calibration> {
     ]
 }
 
+/// `a1` serves the keys with the tag `{b}`. It is cut off from the cluster at 1 s, and serves until its timeout.
+fn of_clusters() -> Vec<Calibration> {
+    vec![
+        lasting(9)
+            .line("cluster = { primaries = 3, replicas = 1 }\nserver.cluster-node-timeout = 2000\nserver.proxy-port = 7000\ncompatible = 'redis'")
+            .fault(1_000, 7_000, "partition", "left = ['a1', 'p'], right = ['*']")
+            .program("50+100*9 a2:7000 SET {b}early# v; 60+100*15 a1 SET {b}# v")
+            .exactly("acknowledged-writes", 24)
+            .exactly("lost-writes", 5)
+]
+}
+
 fn of_retries() -> Vec<Calibration> {
     let retried =
         |command: &str| deaf().program(&format!("1100 a {command}; 1500 a close; 1500 a {command}"));
@@ -135,7 +147,14 @@ fn of_jobs() -> Vec<Calibration> {
             .exactly("missing-deliveries", 1),
         deaf()
             .program("100 a RPUSH q x x x; 1100 a LMOVE q mine LEFT LEFT; 1300 a close; 1600+10*2 a LPOP q")
-            .exactly("deliveries", 2),
+            .exactly("deliveries", 2)
+            .exactly("unjudged-traffic", 1),
+        lasting(3)
+            .alone()
+            .fault(1_000, 500, "crash", "node = 's'")
+            .program("100 a RPUSH q x")
+            .service("500 a LPOP q")
+            .exactly("unjudged-traffic", 1),
         lasting(1).alone().program(groups).exactly("deliveries", 3),
         lasting(1)
             .alone()
@@ -155,11 +174,15 @@ fn of_silence() -> Vec<Calibration> {
         listening("crash", "100 a SUBSCRIBE news; 25000 a SUBSCRIBE news"),
         listening("crash", "100 a SUBSCRIBE news; 200 a UNSUBSCRIBE; 300 a SUBSCRIBE more; 400 a close"),
         listening("crash", "100 a BLPOP reply:1 5; 3500 a BLPOP reply:2 1"),
+        listening("crash", "3200 a SUBSCRIBE news; 3300 a QUIT; 3400 a SUBSCRIBE more; 3450 a shutdown"),
         listening("pause", "100 a BLPOP q 0"),
         restart("crash").program("100 a SUBSCRIBE news; 5000 a PING").exactly("unjudged-traffic", 1),
     ]
 }
 
 pub(super) fn all() -> Vec<Calibration> {
-    [of_writes(), of_retries(), of_reads_and_locks(), of_jobs(), of_silence()].into_iter().flatten().collect()
+    [of_writes(), of_clusters(), of_retries(), of_reads_and_locks(), of_jobs(), of_silence()]
+        .into_iter()
+        .flatten()
+        .collect()
 }
