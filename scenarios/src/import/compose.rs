@@ -227,7 +227,7 @@ impl Reader<'_> {
             self.stack.note(name, "not carried over: ipv4_address; others have to use its name");
         }
         let policy = &fields["deploy"]["restart_policy"];
-        let published =
+        let mut published =
             items(&fields["ports"]).iter().filter_map(|port| text(port.get("target").unwrap_or(port)));
         Ok(Some(Service {
             aliases: ["hostname", "container_name"]
@@ -240,9 +240,7 @@ impl Reader<'_> {
                 .map(|(other, _)| other)
                 .chain(links(fields).filter_map(|link| Some(link.split(':').next()?.to_owned())))
                 .collect(),
-            port: published
-                .into_iter()
-                .find_map(|port| port.rsplit(':').next()?.trim_end_matches("/tcp").parse().ok()),
+            port: published.find_map(|port| port.rsplit(':').next()?.trim_end_matches("/tcp").parse().ok()),
             probe: probe(&fields["healthcheck"]),
             restarts: text(&fields["restart"]).is_some_and(|when| when != "no" && when != "false")
                 || policy.is_mapping() && policy["condition"] != "none",
