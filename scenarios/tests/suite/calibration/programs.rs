@@ -90,12 +90,14 @@ fn of_writes() -> Vec<Calibration> {
 fn of_clusters() -> Vec<Calibration> {
     vec![
         lasting(9)
-            .line("cluster = { primaries = 3, replicas = 1 }\nserver.cluster-node-timeout = 2000\nserver.proxy-port = 7000\ncompatible = 'redis'")
+            .line("cluster = { primaries = 3, replicas = 1 }")
+            .line("server.cluster-node-timeout = 2000\nserver.proxy-port = 7000")
+            .line("compatible = 'redis'")
             .fault(1_000, 7_000, "partition", "left = ['a1', 'p'], right = ['*']")
             .program("50+100*9 a2:7000 SET {b}early# v; 60+100*15 a1 SET {b}# v")
             .exactly("acknowledged-writes", 24)
-            .exactly("lost-writes", 5)
-]
+            .exactly("lost-writes", 5),
+    ]
 }
 
 fn of_retries() -> Vec<Calibration> {
@@ -115,19 +117,44 @@ fn of_retries() -> Vec<Calibration> {
 }
 
 fn of_reads_and_locks() -> Vec<Calibration> {
+    let hashes = "100 a HSET h f 1; 500 a HSET h f 2; 600 b HGETALL h; \
+                  1000 a DEL h; 1100 b HGET h f; 1500 b HGET h f";
+    let fresh = "100+500*2 a SET k same; 700 b GET k; 100 a SET t v PX 500; 900 b GET t; \
+                  1000 a APPEND k !; 1100 a GET k";
     let lagging = || lasting(3).with_replica().apart("200ms");
     let lock = |at: u64, node: &str, lease: u64, until: u64| {
         format!("{at} {node} SET lock t{at} NX PX {lease}; {until} {node} DEL lock")
     };
     vec![
-        lagging().program("500+500*4 a SET k #; 600+500*4 b GET k; 900+500*4 b GET k").exactly("reads", 8).exactly("stale-reads", 4).within("stalest-read", millis(95..=105)),
-        lagging().program("100 a HSET h f 1; 500 a HSET h f 2; 600 b HGETALL h; 1000 a DEL h; 1100 b HGET h f; 1500 b HGET h f").exactly("stale-reads", 2),
-        lagging().program("100+500*2 a SET k same; 700 b GET k; 100 a SET t v PX 500; 900 b GET t; 1000 a APPEND k !; 1100 a GET k"),
+        lagging()
+            .program("500+500*4 a SET k #; 600+500*4 b GET k; 900+500*4 b GET k")
+            .exactly("reads", 8)
+            .exactly("stale-reads", 4)
+            .within("stalest-read", millis(95..=105)),
+        lagging().program(hashes).exactly("stale-reads", 2),
+        lagging().program(fresh),
         lagging().program("500 a SADD s x; 600 b SMEMBERS s; 700 a MONITOR").exactly("unjudged-traffic", 2),
-        split().program(&lock(1_500, "a", 9_000, 2_800)).service(&lock(2_500, "b", 9_000, 3_500))
-            .exactly("acquired-locks", 2).exactly("mutual-exclusion-violations", 1).within("longest-lock-overlap", millis(250..=350)).exactly("lost-writes", 2),
-        lasting(3).alone().program(&lock(100, "a", 500, 2_000)).service(&lock(1_000, "a", 500, 1_200)).exactly("mutual-exclusion-violations", 1),
-        lasting(3).alone().program("100 a SET lock p NX PX 500").service(&[lock(900, "a", 500, 1_000), lock(1_100, "a", 500, 1_200)].join(";")).exactly("acquired-locks", 3),
+        split()
+            .program(&lock(1_500, "a", 9_000, 2_800))
+            .service(&lock(2_500, "b", 9_000, 3_500))
+            .exactly("acquired-locks", 2)
+            .exactly("mutual-exclusion-violations", 1)
+            .within("longest-lock-overlap", millis(250..=350))
+            .exactly("lost-writes", 2),
+        lasting(3)
+            .alone()
+            .program(&lock(100, "a", 500, 2_000))
+            .service(&lock(1_000, "a", 500, 1_200))
+            .exactly("mutual-exclusion-violations", 1),
+        lasting(3)
+            .alone()
+            .program("100 a SET lock p NX PX 500")
+            .service(&[lock(900, "a", 500, 1_000), lock(1_100, "a", 500, 1_200)].join(";"))
+            .exactly("acquired-locks", 3),
+        lasting(3)
+            .alone()
+            .program("100 a SET page x NX; 2000 a DEL page")
+            .service("500 a DEL page; 1000 a SET page y NX"),
     ]
 }
 
