@@ -12,8 +12,10 @@ use super::findings::{Anomaly, Findings, counted};
 use crate::traffic::queues::Job;
 use crate::traffic::{Access, shown};
 
-const LOST_PUT: &str = "The job was acknowledged, but no consumer got it before the node's data was lost. WAIT or a replication group protects it in a failover, and `appendfsync always` in a restart.";
-const LOST_POP: &str = "A pop removes the job even if its reply is lost. BLMOVE and consumer groups keep it until the consumer confirms it.";
+const LOST_PUT: &str = "The job was acknowledged, but no consumer got it before the node's data was \
+    lost. WAIT or a replication group protects it in a failover, and `appendfsync always` in a restart.";
+const LOST_POP: &str = "A pop removes the job even if its reply is lost. BLMOVE and consumer groups keep \
+    it until the consumer confirms it.";
 const REPEATED: &str = "The queue delivers at least once, so the work has to be safe to repeat.";
 
 /// What happened to one job.

@@ -12,7 +12,8 @@ use super::findings::{Anomaly, Findings, Step, counted};
 use crate::measures::amount::Amount;
 use crate::traffic::{Access, shown};
 
-const CONCLUSION: &str = "Both were told that they hold the lock. A failover or restart can lose it, and a lease can end while its holder stands still. A fencing token protects the resource.";
+const CONCLUSION: &str = "Both were told that they hold the lock. A failover or restart can lose it, and \
+    a lease can end while its holder stands still. A fencing token protects the resource.";
 const LOCK_WORDS: [&str; 7] = ["lock", "locks", "redlock", "mutex", "lease", "leader", "semaphore"];
 /// A command that follows its connection's opening this soon has been waiting for it.
 const HANDSHAKE_MAX: Nanos = Nanos::from_millis(100);

@@ -13,7 +13,8 @@ use crate::measures::checked_run::{Outage, longest_outage};
 use crate::run::program::ProgramRun;
 use crate::traffic::{Access, Command};
 
-const CONCLUSION: &str = "Time beyond the fault or the failover is the client's own: its timeouts, its backoff, or a connection that it kept.";
+const CONCLUSION: &str = "Time beyond the fault or the failover is the client's own: its timeouts, its \
+    backoff, or a connection that it kept.";
 /// Errors of a server that works.
 const ANSWERS: [&str; 6] = ["ERR", "WRONGTYPE", "BUSYGROUP", "BUSYKEY", "NOGROUP", "NOPROTO"];
 /// A program that closes a connection sooner has not waited for the reply.

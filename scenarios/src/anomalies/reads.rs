@@ -14,7 +14,8 @@ use super::findings::{Anomaly, Findings, counted};
 use crate::measures::amount::Amount;
 use crate::traffic::{Access, elements, pairs};
 
-const CONCLUSION: &str = "The write was acknowledged before the read began, but the node that answered did not have it. A replica lags, and a failover or restart can lose writes.";
+const CONCLUSION: &str = "The write was acknowledged before the read began, but the node that answered \
+    did not have it. A replica lags, and a failover or restart can lose writes.";
 
 /// A key, the field of a hash, and its value.
 type Cell<'a> = (&'a Bytes, Option<&'a Bytes>, Option<Bytes>);

@@ -13,8 +13,10 @@ use super::findings::{Anomaly, Findings, counted};
 use super::lineage::Fate;
 use crate::traffic::Access;
 
-const DOUBLED: &str = "A command without a reply may have been executed. Give each write an ID that the server checks, or turn off the client's retries for it.";
-const POSSIBLY_DOUBLED: &str = "If the second command is a retry and both took effect, the write counts twice. The traffic does not show that for certain; a unique value in each write would.";
+const DOUBLED: &str = "A command without a reply may have been executed. Give each write an ID that the \
+    server checks, or turn off the client's retries for it.";
+const POSSIBLY_DOUBLED: &str = "If the second command is a retry and both took effect, the write counts \
+    twice. The traffic does not show that for certain; a unique value in each write would.";
 /// Fewer pauses are no steady pace.
 const PAUSES_MIN: usize = 5;
 

@@ -9,9 +9,11 @@ use crate::measures::amount::Seconds;
 use crate::traffic::consumers::{Consumer, consumers, patience};
 use crate::traffic::shown;
 
-const DEAD_CONNECTION: &str = "The program still waits on a connection that leads nowhere. A read timeout, a PING or TCP keepalive would tell it.";
+const DEAD_CONNECTION: &str = "The program still waits on a connection that leads nowhere. A read \
+    timeout, a PING or TCP keepalive would tell it.";
 const REFUSED: &str = "The program tried to listen again, and did not get past that failure.";
-const GIVEN_UP: &str = "The program is alive, but never asked again. Its output may show an error that ended the loop or thread.";
+const GIVEN_UP: &str = "The program is alive, but never asked again. Its output may show an error that \
+    ended the loop or thread.";
 /// A program that ends by itself gets this long to listen again, or as long as the trouble lasted, for its backoff.
 const GRACE_MIN: Nanos = Nanos::from_secs(10);
 const SLACK: Nanos = Nanos::from_secs(2);

@@ -4,7 +4,8 @@ use super::calls::{Call, Calls, grouped};
 use super::findings::{Anomaly, Findings, counted};
 use super::lineage::Fate;
 
-const CONCLUSION: &str = "The node replied before the writes were safe. WAIT or a replication group protects them in a failover, and `appendfsync always` in a restart.";
+const CONCLUSION: &str = "The node replied before the writes were safe. WAIT or a replication group \
+    protects them in a failover, and `appendfsync always` in a restart.";
 
 pub(super) fn check(calls: &Calls<'_>, findings: &mut Findings) {
     // A pop that is undone shows as a job that is delivered twice.

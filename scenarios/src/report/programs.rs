@@ -103,7 +103,8 @@ impl Report {
     pub(super) fn anomalies_json(&self) -> Value {
         let anomalies = self.measures.findings.anomalies.iter().map(|anomaly| {
             let steps = anomaly.steps.iter().map(|step| {
-                json!({ "seconds": self.seconds(step.at), "who": step.who, "text": step.text, "operation": step.operation.map(|id| id.0) })
+                let (seconds, operation) = (self.seconds(step.at), step.operation.map(|id| id.0));
+                json!({ "seconds": seconds, "who": step.who, "text": step.text, "operation": operation })
             });
             json!({
                 "kind": label(anomaly),
@@ -130,7 +131,10 @@ impl Report {
     pub(super) fn programs_of_page(&self) -> Value {
         let programs = self.programs.iter().zip(&self.measures.findings.programs).enumerate();
         let programs = programs.map(|(number, (program, found))| {
-            let outage = ["longest-outage", "longest-write-outage"].iter().filter_map(|name| found.figures.get(name)?.as_f64());
+            let outage = ["longest-outage", "longest-write-outage"]
+                .iter()
+                .filter_map(|name| found.figures.get(name)?.as_f64());
+            let output = program.output.iter().map(|(at, line)| json!([self.seconds(*at), line]));
             let told = program.to_string();
             json!({
                 "name": program.machine,
@@ -141,7 +145,7 @@ impl Report {
                 "outage": outage.fold(0.0, f64::max),
                 "not_judged": found.not_judged,
                 "note": program.hint,
-                "output": program.output.iter().map(|(at, line)| json!([self.seconds(*at), line])).collect::<Value>(),
+                "output": output.collect::<Value>(),
                 "omitted": program.lines_omitted,
             })
         });
