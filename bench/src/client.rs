@@ -54,6 +54,15 @@ impl Client {
         requests: &[Vec<impl AsRef<[u8]>>],
         interrupt: &Interrupt,
     ) -> Result<Vec<Value>, Failure> {
+        self.pipeline(requests, interrupt)?.into_iter().map(unless_error).collect()
+    }
+
+    /// Sends many requests, and returns their replies, errors included.
+    pub fn pipeline(
+        &mut self,
+        requests: &[Vec<impl AsRef<[u8]>>],
+        interrupt: &Interrupt,
+    ) -> Result<Vec<Value>, Failure> {
         let mut replies = Vec::with_capacity(requests.len());
         for batch in requests.chunks(REQUESTS_PER_BATCH) {
             interrupt.check()?;
@@ -61,7 +70,7 @@ impl Client {
             batch.iter().for_each(|words| encode_command(&mut bytes, words.iter().map(AsRef::as_ref)));
             self.connection.send_encoded(&bytes)?;
             for _ in batch {
-                replies.push(self.reply()?);
+                replies.push(decode_frame(&self.connection.read_frame()?));
             }
         }
         Ok(replies)
@@ -111,9 +120,13 @@ impl Client {
     }
 
     fn reply(&mut self) -> Result<Value, Failure> {
-        match decode_frame(&self.connection.read_frame()?) {
-            Value::Error(text) => Err(text.into()),
-            reply => Ok(reply),
-        }
+        unless_error(decode_frame(&self.connection.read_frame()?))
+    }
+}
+
+fn unless_error(reply: Value) -> Result<Value, Failure> {
+    match reply {
+        Value::Error(text) => Err(text.into()),
+        reply => Ok(reply),
     }
 }

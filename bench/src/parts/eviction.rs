@@ -9,12 +9,14 @@ use super::{Comparison, cpu_time_of};
 use crate::Failure;
 use crate::client::Client;
 use crate::figures::{Goal, Row, Table};
-use crate::launch::{Server, ServerProgram, StartOptions};
+use crate::launch::{Server, StartOptions};
 
 const MAXMEMORY_MB: usize = 64;
 const VALUE_BYTES: usize = 400;
 /// They fill the cache, whatever a server needs beside a value.
 const KEYS: usize = (MAXMEMORY_MB << 20) / VALUE_BYTES;
+/// Redis 8.10 answers one SET with OOM in about half of its runs with `allkeys-lfu`. Squall may refuse none.
+const REFUSED_BY_PEER_MAX: usize = 10;
 /// Squall's policy, and that of the peers.
 const POLICIES: [(&str, &str); 4] = [
     ("allkeys-lru", "allkeys-lru"),
@@ -27,9 +29,8 @@ pub fn measure(comparison: &Comparison<'_>) -> Result<Vec<Table>, Failure> {
     let mut rows = Vec::new();
     for (setup, is_cluster) in [("single server", false), ("cluster", true)] {
         for (policy, of_peers) in POLICIES {
-            let rounds = comparison.take_turns(|at| {
-                play(comparison, &comparison.servers[at], if at == 0 { policy } else { of_peers }, is_cluster)
-            })?;
+            let rounds = comparison
+                .take_turns(|at| play(comparison, at, if at == 0 { policy } else { of_peers }, is_cluster))?;
             eprintln!("{policy}, {setup}: done");
             rows.push(Row::new(&[setup, policy], &rounds).with_goal(Some(Goal::RatioAtMost(1.0))));
         }
@@ -41,12 +42,7 @@ pub fn measure(comparison: &Comparison<'_>) -> Result<Vec<Table>, Failure> {
 }
 
 /// Microseconds for one SET. The only node of a cluster has all slots.
-fn play(
-    comparison: &Comparison<'_>,
-    program: &ServerProgram,
-    policy: &str,
-    is_cluster: bool,
-) -> Result<f64, Failure> {
+fn play(comparison: &Comparison<'_>, at: usize, policy: &str, is_cluster: bool) -> Result<f64, Failure> {
     let (limit, bus_port) = (format!("{MAXMEMORY_MB}mb"), free_port().to_string());
     let mut arguments = vec!["--maxmemory", &limit, "--maxmemory-policy", policy];
     if is_cluster {
@@ -54,7 +50,7 @@ fn play(
     }
     let (core, interrupt) = (comparison.options.server_core, &comparison.interrupt);
     let options = StartOptions { core, second_core: None, directory: None, arguments: &arguments };
-    let server = Server::start_with(program, &options, interrupt)?;
+    let server = Server::start_with(&comparison.servers[at], &options, interrupt)?;
     let mut client = Client::connect(server.port())?;
     if is_cluster {
         client.call(&["CLUSTER", "ADDSLOTSRANGE", "0", "16383"])?;
@@ -64,7 +60,15 @@ fn play(
         }
     }
     let set = |n| vec!["SET".to_owned(), format!("key:{n}"), "x".repeat(VALUE_BYTES)];
-    client.call_all((0..KEYS).map(set), interrupt)?;
-    let time = cpu_time_of(&server, || client.call_all((KEYS..2 * KEYS).map(set), interrupt))?;
+    let mut write = |first: usize| {
+        let replies = client.pipeline(&(first..first + KEYS).map(set).collect::<Vec<_>>(), interrupt)?;
+        let mut errors = replies.iter().filter(|reply| matches!(reply, Value::Error(_)));
+        match errors.nth(if at == 0 { 0 } else { REFUSED_BY_PEER_MAX }) {
+            Some(error) => Err(format!("{}: {error:?}", comparison.servers[at].name).into()),
+            None => Ok(()),
+        }
+    };
+    write(0)?;
+    let time = cpu_time_of(&server, || write(KEYS))?;
     Ok(time.as_secs_f64() * 1e6 / KEYS as f64)
 }
