@@ -22,6 +22,9 @@ use tokio::runtime::{Builder, LocalOptions, LocalRuntime};
 pub use disk::{RealDisk, RealFile};
 pub use network::RealListener;
 pub use stream::RealStream;
+// For the simulator's TLS. They have types of rustls, so they are no stable interface.
+#[doc(hidden)]
+pub use tls::{certified_names, tls_server_config};
 
 use crate::{Address, DetachedStream, Endpoint, Host, TlsSettings};
 use tls::{SharedTlsConfigs, TlsConfigs};

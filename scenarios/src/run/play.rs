@@ -20,7 +20,7 @@ use crate::run::replay::{KeptTrace, ReplayCheck};
 use crate::run::run_record::{GuestRecord, RunRecord};
 use crate::run::runner::Runner;
 use crate::run::trace_clock::with_scenario_clock;
-use crate::tls::check_settings;
+use crate::tls::server_config;
 
 #[derive(Default)]
 pub struct RunOptions {
@@ -116,7 +116,7 @@ fn refusal(scenario: &Scenario) -> Option<String> {
     });
     scenario.lockout().or_else(|| {
         with_tls.find_map(|node| {
-            let error = check_settings(tls_settings(&scenario.parsed_config(node))).err()?;
+            let error = server_config(tls_settings(&scenario.parsed_config(node))).err()?;
             Some(format!("TLS of `{}` cannot be set up: {error}", node.name))
         })
     })

@@ -14,9 +14,8 @@ use squall_clock::{Mono, Now};
 use squall_net::{Address, DetachedStream, Endpoint, Host, Listener, TlsSettings};
 use squall_sim::{SimDisk, SimHost, SimListener};
 
-use super::TlsPorts;
-use super::config::server_config;
 use super::stream::ServerStream;
+use super::{TlsPorts, server_config};
 
 #[derive(Clone)]
 pub(crate) struct ServerHost {
@@ -103,8 +102,7 @@ impl Host for ServerHost {
     }
 
     fn configure_tls(&self, settings: TlsSettings) -> impl Future<Output = io::Result<()>> + 'static {
-        let loaded = server_config(&settings).map_err(|error| io::Error::other(error.to_string()));
-        std::future::ready(loaded.map(|config| *self.config.borrow_mut() = Some(config)))
+        std::future::ready(server_config(settings).map(|config| *self.config.borrow_mut() = Some(config)))
     }
 
     fn start_worker<F: Future<Output = ()> + 'static>(

@@ -1,7 +1,6 @@
 //! TLS at simulated servers. A program gets a real handshake with the user's certificates, and its tap the plain text.
 //! Simulated peers talk in clear at the same ports, so faults of the cluster bus and the testbed's clients work as ever.
 
-mod config;
 mod fixed_randomness;
 mod host;
 mod stream;
@@ -11,12 +10,18 @@ use std::collections::{BTreeMap, VecDeque};
 use std::io::{self, Read};
 use std::rc::{Rc, Weak};
 
-use rustls::ServerConnection;
+use rustls::{ServerConfig, ServerConnection};
 use squall_guest::Tap;
+use squall_net::TlsSettings;
+use squall_net::real::tls_server_config;
 use squall_sim::{ConnectionId, MachineId};
 
-pub(crate) use config::check_settings;
 pub(crate) use host::ServerHost;
+
+/// Reads the user's files, and fails as the real server would. No session is resumed.
+pub(crate) fn server_config(settings: TlsSettings) -> io::Result<ServerConfig> {
+    tls_server_config(fixed_randomness::provider(), &TlsSettings { session_cache: None, ..settings })
+}
 
 /// The TLS listeners of a world, and the connections of programs that they have not accepted yet.
 #[derive(Clone, Default)]

@@ -7,11 +7,11 @@ use std::task::{Context, Poll, Waker, ready};
 use rustls::ServerConnection;
 use send_wrapper::SendWrapper;
 use squall_clock::Nanos;
+use squall_net::real::certified_names;
 use squall_net::{CertifiedNames, DetachedStream, Stream};
 use squall_sim::SimStream;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-use super::config::certified_names;
 use super::{Replies, decrypt};
 
 const RECORD_BYTES: usize = 16 << 10;

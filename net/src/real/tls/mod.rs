@@ -27,6 +27,7 @@ use tokio_rustls::{TlsAcceptor, TlsConnector};
 use crate::{ClientCertificates, TlsSettings};
 
 pub(super) use stream::TlsSocket;
+pub use verifier::certified_names;
 use verifier::{Authorities, CertificateVerifier, ClientVerifier, ServerVerifier};
 
 /// The settings for new connections; empty until `Host::configure_tls` has succeeded. All listeners share them, so a
@@ -84,7 +85,14 @@ impl SharedTlsConfigs {
 impl TlsConfigs {
     /// Reads all files that `settings` name; relative paths start at `directory`. Blocks on the disk.
     pub fn load(directory: &Path, settings: &TlsSettings) -> io::Result<TlsConfigs> {
-        let mut provider = tokio_rustls::rustls::crypto::ring::default_provider();
+        TlsConfigs::load_with(tokio_rustls::rustls::crypto::ring::default_provider(), directory, settings)
+    }
+
+    fn load_with(
+        mut provider: CryptoProvider,
+        directory: &Path,
+        settings: &TlsSettings,
+    ) -> io::Result<TlsConfigs> {
         suites::select_suites(&mut provider, settings)?;
         let versions = suites::parse_versions(settings)?;
         let provider = Arc::new(provider);
@@ -114,6 +122,11 @@ impl TlsConfigs {
         let client = client(&provider, &versions, &authorities, own, shown)?;
         Ok(TlsConfigs { server: Arc::new(server), mutual, client: Arc::new(client) })
     }
+}
+
+/// What a real server would offer its clients, with other cryptography. Relative paths start at the current folder.
+pub fn tls_server_config(provider: CryptoProvider, settings: &TlsSettings) -> io::Result<ServerConfig> {
+    Ok(Arc::unwrap_or_clone(TlsConfigs::load_with(provider, Path::new("."), settings)?.server))
 }
 
 fn server(

@@ -155,7 +155,7 @@ fn has_signed(authority: &CertificateDer<'_>, certificate: &X509Certificate<'_>)
 }
 
 /// The names in a certificate.
-pub(super) fn certified_names(certificate: &CertificateDer<'_>) -> Option<CertifiedNames> {
+pub fn certified_names(certificate: &CertificateDer<'_>) -> Option<CertifiedNames> {
     let (_, parsed) = X509Certificate::from_der(certificate).ok()?;
     let common_name = parsed.subject().iter_common_name().next().and_then(|name| name.as_str().ok());
     let alternatives = parsed.subject_alternative_name().ok().flatten();
