@@ -31,12 +31,9 @@ pub(crate) trait Guest {
     fn has_sent(&self) -> bool;
     fn traffic(&self) -> SharedTraffic;
     fn has_ended(&self) -> bool;
-
     fn has_started(&self) -> bool;
-
     /// Whether the programs that come after it may start.
     fn is_ready(&self) -> bool;
-
     /// Whether it is a service that is not ready again after a fault, or has just been restarted.
     fn is_recovering(&self) -> bool {
         false

@@ -74,7 +74,6 @@ pub struct Runner<W: Testbed> {
     pub(crate) times_recovery: bool,
     /// Programs of the user's beside the clients.
     pub(crate) guests: Vec<Rc<dyn Guest>>,
-
     /// The real programs and servers of a simulated world.
     traced: Option<Guests>,
     /// Why the nodes did not agree at the last check.
@@ -162,7 +161,6 @@ impl<W: Testbed> Runner<W> {
             orders: Rc::default(),
             times_recovery: true,
             guests: Vec::new(),
-
             traced: None,
             disagreement: Rc::default(),
             world,
