@@ -12,6 +12,7 @@ use crate::format::programs::shell_word;
 const KNOWN: &str = "image build command entrypoint environment env_file depends_on links healthcheck ports expose volumes \
     working_dir restart deploy scale hostname container_name networks profiles extends secrets configs labels logging tty \
     stdin_open init platform pull_policy develop";
+const ENVIRONMENT: &str = "what the file takes from .env or the shell";
 const NESTING_MAX: usize = 8;
 
 struct Reader<'a> {
@@ -129,7 +130,11 @@ impl Reader<'_> {
         match value {
             Value::String(text) => {
                 let mut unset = Vec::new();
+                let with_defaults = expand(text, &Variables::new(), &mut Vec::new());
                 *text = expand(text, &self.variables, &mut unset);
+                if *text != with_defaults {
+                    self.stack.note_secrets(ENVIRONMENT);
+                }
                 unset
                     .iter()
                     .for_each(|name| self.stack.note(name, "this variable is not set, so it is empty"));
@@ -302,17 +307,16 @@ impl Reader<'_> {
             match read_text(&path) {
                 Ok(lines) => {
                     service.env.extend(parse_env_file(&lines, &self.variables));
-                    self.stack.note(
-                        &path.to_string_lossy(),
-                        "its values, also secret ones, are now in the scenario and its pages",
-                    );
+                    self.stack.note_secrets(&path.to_string_lossy());
                 }
                 Err(_) if entry["required"] == false => {}
                 Err(error) => self.stack.note(&service.name, error),
             }
         }
         for (name, value) in entries(&fields["environment"]) {
-            service.env.extend(text(value).or(self.variables.get(&name).cloned()).map(|value| (name, value)));
+            let passed_on =
+                || self.variables.get(&name).cloned().inspect(|_| self.stack.note_secrets(ENVIRONMENT));
+            service.env.extend(text(value).or_else(passed_on).map(|value| (name, value)));
         }
     }
 

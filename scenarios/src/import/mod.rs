@@ -188,6 +188,11 @@ impl Stack {
         }
     }
 
+    /// People keep such values out of their repository, and may commit the scenario.
+    fn note_secrets(&mut self, source: &str) {
+        self.note(source, "its values, also secret ones, are now in the scenario and its pages");
+    }
+
     fn add_program(&mut self, spec: ProgramSpec) {
         self.scenario.programs.push(Spanned::new(0..0, spec));
     }

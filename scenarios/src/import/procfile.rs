@@ -12,7 +12,7 @@ pub(super) fn read(file: &Path, stack: &mut Stack) -> Result<Vec<Service>, Strin
     let folder = joined(file, "..");
     let mut env = parse_env_file(&read_text(&folder.join(".env")).unwrap_or_default(), &Variables::new());
     if !env.is_empty() {
-        stack.note(".env", "its values, also secret ones, are now in the scenario and its pages");
+        stack.note_secrets(".env");
     }
     let port = env.entry("PORT".to_owned()).or_insert(PORT.to_string()).parse().ok();
     let mut services = Vec::new();

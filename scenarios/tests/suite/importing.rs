@@ -66,6 +66,7 @@ services:
     for note in ["api: not carried over: cap_add", "mail: left out", "debug: left out", "MAIL names `mail`"] {
         assert!(said.contains(note), "{said}");
     }
+    assert!(said.contains(".env or the shell: its values, also secret ones"), "{said}");
 }
 
 #[test]
