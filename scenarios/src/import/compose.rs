@@ -12,7 +12,7 @@ use crate::format::programs::shell_word;
 const KNOWN: &str = "image build command entrypoint environment env_file depends_on links healthcheck ports expose volumes \
     working_dir restart deploy scale hostname container_name networks profiles extends secrets configs labels logging tty \
     stdin_open init platform pull_policy develop";
-const ENVIRONMENT: &str = "what the file takes from .env or the shell";
+const ENVIRONMENT: &str = ".env or the shell";
 const NESTING_MAX: usize = 8;
 
 struct Reader<'a> {
@@ -228,8 +228,11 @@ impl Reader<'_> {
             .flat_map(|(_, other)| links(other))
             .filter_map(|link| Some(link.strip_prefix(name)?.strip_prefix(':')?.to_owned()));
         let in_networks = entries(&fields["networks"]).flat_map(|(_, network)| texts(&network["aliases"]));
-        if entries(&fields["networks"]).any(|(_, network)| network.get("ipv4_address").is_some()) {
-            self.stack.note(name, "not carried over: ipv4_address; others have to use its name");
+        service.addresses =
+            entries(&fields["networks"]).filter_map(|(_, network)| text(&network["ipv4_address"])).collect();
+        if !service.addresses.is_empty() {
+            self.stack
+                .note(name, "its name replaces its ipv4_address in commands and variables, but not in files");
         }
         let policy = &fields["deploy"]["restart_policy"];
         let mut published =

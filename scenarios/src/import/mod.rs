@@ -47,6 +47,8 @@ struct Service {
     mounts: Vec<(PathBuf, PathBuf)>,
     working_dir: PathBuf,
     aliases: Vec<String>,
+    /// Its fixed IP addresses.
+    addresses: Vec<String>,
     after: Vec<String>,
     count: u32,
     /// The first one that it publishes.
@@ -60,7 +62,10 @@ struct Service {
 #[derive(Default)]
 struct Stack {
     scenario: Scenario,
-    notes: Vec<String>,
+    /// Each text with its subjects.
+    notes: Vec<(String, Vec<String>)>,
+    /// The addresses of nodes whose port has changed: the old one, and the new.
+    moved: Vec<(String, String)>,
 }
 
 fn is_procfile(path: &Path) -> bool {
@@ -86,10 +91,15 @@ pub fn import(files: &[PathBuf]) -> Result<Imported, String> {
             programs::add(&mut stack, service)
         }
     }
+    stack.replace_addresses(&services);
     stack.name_hosts(&services);
     stack.order_programs();
     stack.add_load(&services);
-    let Stack { mut scenario, notes } = stack;
+    let Stack { mut scenario, notes, .. } = stack;
+    let line = |(text, subjects): (String, Vec<String>)| {
+        format!("{}: {text}", subjects.join(", ")).replace(char::is_control, " ")
+    };
+    let notes: Vec<String> = notes.into_iter().map(line).collect();
     let source = files.iter().map(|file| file.to_string_lossy()).collect::<Vec<_>>().join(", ");
     scenario.title = format!("The stack of {source}");
     let lines = |start: &str| notes.iter().flat_map(|note| [start, note]).collect::<String>();
@@ -182,15 +192,16 @@ impl Service {
 
 impl Stack {
     fn note(&mut self, subject: &str, text: impl AsRef<str>) {
-        let note = format!("{subject}: {}", text.as_ref()).replace(char::is_control, " ");
-        if !self.notes.contains(&note) {
-            self.notes.push(note);
+        match self.notes.iter_mut().find(|(known, _)| known == text.as_ref()) {
+            Some((_, subjects)) if subjects.iter().any(|known| known == subject) => {}
+            Some((_, subjects)) => subjects.push(subject.to_owned()),
+            None => self.notes.push((text.as_ref().to_owned(), vec![subject.to_owned()])),
         }
     }
 
     /// People keep such values out of their repository, and may commit the scenario.
     fn note_secrets(&mut self, source: &str) {
-        self.note(source, "its values, also secret ones, are now in the scenario and its pages");
+        self.note(source, "values from there, also secret ones, are now in the scenario and its pages");
     }
 
     fn add_program(&mut self, spec: ProgramSpec) {
@@ -199,6 +210,26 @@ impl Stack {
 
     fn program(&self, name: &str) -> Option<&ProgramSpec> {
         self.scenario.programs.iter().map(Spanned::get_ref).find(|spec| spec.name == name)
+    }
+
+    /// Replaces fixed IP addresses by names, and old ports by new ones, in the commands and variables of programs.
+    fn replace_addresses(&mut self, services: &[Service]) {
+        let names =
+            services.iter().flat_map(|service| service.addresses.iter().map(|ip| (ip, &service.name)));
+        for (old, new) in
+            names.chain(self.moved.iter().map(|(old, new)| (old, new))).filter(|(old, _)| !old.is_empty())
+        {
+            let is_end =
+                |letter: char| !(letter.is_alphanumeric() || "-_.".contains(letter) || old.contains(letter));
+            for spec in self.scenario.programs.iter_mut().map(Spanned::get_mut) {
+                for text in spec.env.values_mut().chain([&mut spec.run]) {
+                    let replaced = |word: &str| {
+                        word.replacen(old, new, usize::from(word.trim_end_matches(is_end) == old))
+                    };
+                    *text = text.split_inclusive(is_end).map(replaced).collect();
+                }
+            }
+        }
     }
 
     /// Gives each service its other host names, and notes the URLs that lead to none.
@@ -267,7 +298,9 @@ impl Stack {
         let Some((name, port)) = web.filter(|_| self.program("load").is_none()) else {
             return self.note("load", "nothing sends requests from outside; `--exec COMMAND` adds a client");
         };
-        let run = format!("while sleep 0.5; do curl -sS -m 5 -o /dev/null http://{name}:{port}/; done");
+        // Frameworks refuse host names that they do not know.
+        let curl = "curl -fsS -m 5 -H 'Host: localhost' -o /dev/null";
+        let run = format!("while sleep 0.5; do {curl} http://{name}:{port}/; done");
         self.add_program(ProgramSpec {
             background: true,
             after: vec![name.clone()],

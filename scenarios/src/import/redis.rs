@@ -70,10 +70,13 @@ pub(super) fn add_servers<'a>(stack: &mut Stack, services: &'a [Service]) -> Vec
     let named = |host: &str| {
         servers
             .iter()
-            .find(|server| server.name == host || server.aliases.iter().any(|alias| alias == host))
+            .find(|server| {
+                server.name == host
+                    || server.aliases.iter().chain(&server.addresses).any(|alias| alias == host)
+            })
             .map(|server| server.name.clone())
     };
-    let mut members = Vec::new();
+    let (mut members, mut common_port) = (Vec::new(), None);
     for service in &servers {
         let (name, lines) = (&service.name, Lines::of(service, stack));
         if service.image != "squall" && service.arguments_of(&["squall-server"]).is_none() {
@@ -86,6 +89,10 @@ pub(super) fn add_servers<'a>(stack: &mut Stack, services: &'a [Service]) -> Vec
         if lines.0.iter().any(|(directive, _)| directive == "sentinel") {
             add_sentinels(stack, service, &lines, named);
         } else if lines.value("cluster-enabled") == Some("yes") || service.image.ends_with("-cluster") {
+            let own = lines.port().unwrap_or(DEFAULT_PORT);
+            let common = *common_port.get_or_insert(own);
+            let hosts = service.aliases.iter().chain([name]);
+            stack.moved.extend(hosts.map(|host| (format!("{host}:{own}"), format!("{host}:{common}"))));
             members.push((name, lines.config(service, stack)));
         } else {
             let primary = lines.value("replicaof").or(lines.value("slaveof"));
@@ -131,7 +138,13 @@ pub(super) fn add_servers<'a>(stack: &mut Stack, services: &'a [Service]) -> Vec
         };
         stack.scenario.hosts.extend(members.iter().map(|(name, _)| (*name).clone()).zip(spec.member_names()));
         (stack.scenario.cluster, stack.scenario.server) = (Some(spec), config.clone());
-        stack.note("cluster", format!("{primaries} primaries with {replicas} replicas each, all with the settings and the port of {first}"));
+        stack.note(
+            "cluster",
+            format!(
+                "{primaries} shards of {} nodes, all with the settings and the port of {first}",
+                replicas + 1
+            ),
+        );
     }
     others
 }
@@ -261,7 +274,7 @@ impl Lines {
         pieces.filter(is_directive).for_each(|line| self.read(line));
         stack.note(
             &service.name,
-            format!("{file} is not on this computer; only the settings in the command are carried over"),
+            format!("of {file}, only the settings that the command writes are carried over"),
         );
     }
 

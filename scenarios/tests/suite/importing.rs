@@ -63,10 +63,12 @@ services:
     assert_eq!(scenario["program"][0], api, "{said}");
     assert_eq!(scenario["program"][2]["background"], Value::Null);
     assert_eq!(scenario["hosts"], json!({ "shop-api": "api", "worker": "worker1" }));
-    for note in ["api: not carried over: cap_add", "mail: left out", "debug: left out", "MAIL names `mail`"] {
+    for note in
+        ["api, worker: not carried over: cap_add", "mail: left out", "debug: left out", "MAIL names `mail`"]
+    {
         assert!(said.contains(note), "{said}");
     }
-    assert!(said.contains(".env or the shell: its values, also secret ones"), "{said}");
+    assert!(said.contains(".env or the shell, app.env: values from there, also secret ones"), "{said}");
 }
 
 #[test]
@@ -98,6 +100,21 @@ services:
     let sentinel = json!({ "name": "watch-", "count": 1, "watch": "main", "monitor": "shop", "quorum": 1, "port": 26379, "config": config });
     assert_eq!(scenario["sentinel"][0], sentinel);
     assert!(said.contains("main: not carried over: bind"), "{said}");
+}
+
+#[test]
+fn fixed_addresses_and_ports_of_a_cluster_are_replaced() {
+    let node = |n| {
+        let command = format!("redis-server --cluster-enabled yes --port 700{n}");
+        format!(
+            "r{n}: {{ image: redis, command: {command}, networks: {{ n: {{ ipv4_address: 10.5.0.{n} }} }} }},"
+        )
+    };
+    let app =
+        "app: { image: x, command: 'sleep 1', environment: ['N=10.5.0.2:7002,redis://r3:7003/0 10.5.0.21'] }";
+    let (scenario, said) =
+        import(&[("compose.yaml", &format!("services: {{ {}{app} }}", [1, 2, 3].map(node).concat()))]);
+    assert_eq!(scenario["program"][0]["env"]["N"], "r2:7001,redis://r3:7001/0 10.5.0.21", "{said}");
 }
 
 #[test]
