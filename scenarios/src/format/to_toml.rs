@@ -9,7 +9,7 @@ impl Scenario {
         let mut written = self.clone();
         written.nodes.retain(|node| !node.get_ref().is_generated);
         written.expectations.retain(|expected| {
-            measure_by_name(&expected.get_ref().measure).is_none_or(|measure| measure.subject.is_in(self))
+            measure_by_name(&expected.get_ref().measure).is_none_or(|measure| measure.is_in(self))
         });
         toml::to_string(&written).expect("a scenario can be written down")
     }

@@ -158,7 +158,7 @@ fn outcomes(measures: &[String], scenarios: &[Scenario]) -> Result<Vec<StudyOutc
             let close = close.map(|close| format!("; did you mean `{close}`?")).unwrap_or_default();
             format!("there is no measure called `{name}`{close}")
         })?;
-        if !scenarios.iter().any(|scenario| measure.subject.is_in(scenario)) {
+        if !scenarios.iter().any(|scenario| measure.is_in(scenario)) {
             measure.check_subject(&scenarios[0], None)?;
         }
         let unit = match measure.unit {
