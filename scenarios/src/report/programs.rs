@@ -8,6 +8,7 @@ use squall_clock::Mono;
 
 use super::Report;
 use crate::anomalies::Anomaly;
+use crate::format::programs::last_line;
 use crate::run::program::ProgramEnd;
 
 /// The figures of a program: the measure, its words, and whether it is harm.
@@ -138,7 +139,7 @@ impl Report {
             let told = program.to_string();
             json!({
                 "name": program.machine,
-                "command": program.command,
+                "command": program.command.as_deref().map(last_line),
                 "failed": program.end != ProgramEnd::Passed,
                 "end": told.strip_prefix(&format!("on {} ", program.machine)).unwrap_or(&told),
                 "figures": self.figures_of(number).collect::<Vec<_>>(),

@@ -5,6 +5,7 @@ const showPrograms = (run, make, show) => {
   if (!programs.length) return;
   const holding = (tag, kind, ...children) => { const made = make(tag, undefined, kind); made.append(...children); return made; };
   const time = (seconds) => make("td", seconds.toFixed(3) + " s", "time");
+  const withCode = (text) => text.split("`").map((piece, n) => n % 2 ? make("code", piece) : piece);
   const link = (label, act) => { const button = make("button", label); button.type = "button"; button.addEventListener("click", act); return button; };
 
   // ---- Output ----
@@ -61,7 +62,7 @@ const showPrograms = (run, make, show) => {
     });
     const isFailure = run.failures.some((failure) => failure.text === anomaly.title);
     const table = holding("div", "scroll tall", holding("table", "", holding("tbody", "", ...rows)));
-    const card = holding("details", "card finding " + anomaly.kind, make("summary", anomaly.title, isFailure && "harm"), table, make("p", anomaly.conclusion));
+    const card = holding("details", "card finding " + anomaly.kind, make("summary", anomaly.title, isFailure && "harm"), table, holding("p", "", ...withCode(anomaly.conclusion)));
     card.open = !explained.size || anomaly.kind === "anomaly" && explained.size < 3 && !explained.has(anomaly.measure);
     explained.add(anomaly.measure);
     part("#anomalies").append(card);
