@@ -28,7 +28,7 @@ LIBRARIES = {
     "redis-py": Library("redis", "8.2.1", "redis_py.py"),
     "ioredis": Library("ioredis", "6.2.0", "ioredis.js"),
     "node-redis": Library("redis", "6.4.0", "node_redis.js"),
-    "go-redis": Library("github.com/redis/go-redis/v9", "9.22.0", "go_redis.go"),
+    "go-redis": Library("github.com/redis/go-redis/v9", "9.17.2", "go_redis.go"),
     "Jedis": Library("redis.clients:jedis", "7.5.3", "WithJedis.java"),
     "Lettuce": Library("io.lettuce:lettuce-core", "7.7.0.RELEASE", "WithLettuce.java"),
 }
@@ -64,7 +64,7 @@ def prepare(library: Library, folder: Path) -> str:
 def recovery(runs: list[Any]) -> str:
     worst = max(runs, key=lambda run: run["measures"]["longest-write-outage"])
     seconds = worst["measures"]["longest-write-outage"]
-    stuck = sum(any("nor ever again" in anomaly["title"] for anomaly in run["anomalies"]) for run in runs)
+    stuck = sum(run["measures"]["unended-outages"] for run in runs)
     time = f"**over {seconds:.0f} s** in {stuck} of {len(runs)}" if stuck else f"{seconds:.1f} s"
     return f"{time} (seed {worst['seed']})"
 

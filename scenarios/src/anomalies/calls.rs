@@ -1,12 +1,13 @@
 //! The commands of all programs on the nodes' data, each with what became of it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Deref;
 
 use bytes::Bytes;
 use squall_clock::Mono;
+use squall_commands::config::EvictionPolicy;
 use squall_resp::Value;
-use squall_sim::{Action, Fault, OpId, Operation, Outcome};
+use squall_sim::{Action, Fault, InjectedFault, OpId, Operation, Outcome};
 
 use super::findings::Step;
 use super::lineage::{Execution, Fate, Lineage, Term};
@@ -192,7 +193,7 @@ impl<'a> Calls<'a> {
     /// A primary's writes survive up to a point, so that also settles those of other keys.
     fn settle_by_counters(&mut self) {
         let writes = || self.all.iter().filter(|call| call.has_written);
-        if writes().any(|call| call.keys.is_empty()) || self.may_evict() {
+        if writes().any(|call| call.keys.is_empty()) || self.evicting_node().is_some() {
             return;
         }
         let (mut kept_until, mut lost_since) =
@@ -232,11 +233,21 @@ impl<'a> Calls<'a> {
         }
     }
 
-    pub(super) fn may_evict(&self) -> bool {
-        self.record
-            .memory
-            .iter()
-            .any(|sample| sample.dataset_max > 0 && sample.dataset > sample.dataset_max / 4)
+    /// A node that may have evicted keys. Memory is only sampled, so half of `maxmemory` is enough.
+    pub(super) fn evicting_node(&self) -> Option<&'a str> {
+        let full =
+            self.record.memory.iter().filter(|it| it.dataset_max > 0 && it.dataset > it.dataset_max / 2);
+        let full: BTreeSet<&str> = full.map(|sample| sample.node.as_str()).collect();
+        let mut nodes = self.scenario.nodes.iter().map(toml::Spanned::get_ref);
+        let evicts = |node| self.scenario.parsed_config(node).maxmemory_policy != EvictionPolicy::NoEviction;
+        nodes.find(|node| full.contains(node.name.as_str()) && evicts(*node)).map(|node| node.name.as_str())
+    }
+
+    /// When the last fault, order, restart and failover were over.
+    pub(super) fn calm(&self) -> Mono {
+        let faults = self.record.injected_faults.iter().map(|fault| fault.until.unwrap_or(fault.from));
+        let orders = self.record.completed_orders.iter().map(|order| order.at);
+        faults.chain(orders).fold(self.lineage.last_turn(), Mono::max)
     }
 
     pub(super) fn traffic(&self, program: usize) -> &'a Traffic {
@@ -285,22 +296,26 @@ impl<'a> Calls<'a> {
         Step { operation: Some(self.id(program, position)), ..Step::event(at, self.machine(program), text) }
     }
 
+    fn step_of(&self, fault: &InjectedFault) -> Step {
+        let until = fault.until.filter(|until| *until > fault.from);
+        let until = until.map(|until| format!(", until {}", self.time(until))).unwrap_or_default();
+        let kind = if matches!(fault.fault, Fault::Partition { .. }) { "partition " } else { "" };
+        Step::event(fault.from, "fault", format!("{kind}{}{until}", fault.fault))
+    }
+
+    /// The faults of a machine that were in force at this time.
+    pub(super) fn faults_at(&self, time: Mono, machine: &str) -> Vec<Step> {
+        let faults =
+            self.record.injected_faults.iter().filter(|it| it.machines.iter().any(|hit| hit == machine));
+        let faults = faults.filter(|it| it.from <= time && it.until.is_none_or(|until| time <= until));
+        faults.map(|fault| self.step_of(fault)).collect()
+    }
+
     /// The fault or order that is nearest to this time, if it is near. One that concerns these machines comes first.
     pub(super) fn cause(&self, time: Mono, machines: &[&str]) -> Option<Step> {
         const NEAR_SECONDS: u64 = 30;
-        let faults = self.record.injected_faults.iter().map(|fault| {
-            let until = fault
-                .until
-                .filter(|until| *until > fault.from)
-                .map(|until| format!(", until {}", self.time(until)));
-            let kind = if matches!(fault.fault, Fault::Partition { .. }) { "partition " } else { "" };
-            let step = Step::event(
-                fault.from,
-                "fault",
-                format!("{kind}{}{}", fault.fault, until.unwrap_or_default()),
-            );
-            (step, fault.until.unwrap_or(time), &fault.machines)
-        });
+        let faults = self.record.injected_faults.iter();
+        let faults = faults.map(|fault| (self.step_of(fault), fault.until.unwrap_or(time), &fault.machines));
         let orders = self
             .record
             .completed_orders
@@ -322,6 +337,7 @@ impl<'a> Calls<'a> {
         let mut steps = self.lineage.end_of(term, call.execution.at);
         let ends: Vec<Mono> = steps.iter().map(|step| step.at).collect();
         steps.extend(self.cause(ends.into_iter().min().unwrap_or(call.execution.at), &[term.0]));
+        steps.extend(self.faults_at(call.execution.at, term.0));
         steps
     }
 }

@@ -1,6 +1,6 @@
 //! What the checkers have found: figures for each program, anomalies, and what they could not judge.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use squall_clock::{Mono, Nanos};
 use squall_sim::OpId;
@@ -22,6 +22,8 @@ pub(crate) struct ProgramFindings {
     /// By the name of the measure. Those that are zero are left out.
     pub(crate) figures: BTreeMap<&'static str, Amount>,
     pub(crate) not_judged: Vec<String>,
+    /// Set if it is a service that no node has ever served. The run fails with these words.
+    pub(crate) never_served: Option<String>,
 }
 
 /// All cases of one kind in one program, and the story of one of them.
@@ -87,9 +89,8 @@ impl Findings {
 
     pub(super) fn report(&mut self, mut anomaly: Anomaly) {
         anomaly.steps.sort_by_key(|step| (step.at, step.operation));
-        anomaly.steps.dedup_by(|one, other| {
-            one == other || one.operation.is_some() && one.operation == other.operation
-        });
+        let mut told = BTreeSet::new();
+        anomaly.steps.retain(|step| told.insert((step.at, step.operation.ok_or_else(|| step.text.clone()))));
         self.anomalies.push(anomaly);
     }
 

@@ -1,5 +1,5 @@
-//! Jobs that were lost, or delivered twice. A job is lost if its put is, or if the server popped it for a reply that
-//! never arrived.
+//! Jobs that were lost, or delivered twice. A job is lost if its put is, if the server popped it for a reply that
+//! never arrived, or if its queue was evicted.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -7,15 +7,19 @@ use bytes::Bytes;
 use squall_sim::checkers::check_deliveries;
 use squall_sim::{Action, Answer, FinalData, OpId, Outcome};
 
-use super::calls::{Call, Calls, add_operation, grouped};
+use super::calls::{Call, Calls, Key, add_operation, grouped};
 use super::findings::{Anomaly, Findings, counted};
+use super::lineage::Fate;
 use crate::traffic::queues::Job;
 use crate::traffic::{Access, shown};
 
 const LOST_PUT: &str = "The job was acknowledged, but no consumer got it before the node's data was \
-    lost. WAIT or a replication group protects it in a failover, and `appendfsync always` in a restart.";
+    lost. WAIT or a replication group protects it in a failover, and `appendonly yes` with \
+    `appendfsync always` in a restart.";
 const LOST_POP: &str = "A pop removes the job even if its reply is lost. BLMOVE and consumer groups keep \
     it until the consumer confirms it.";
+const EVICTED: &str = "No command removed the job, so its queue was evicted. Queues need `noeviction`, or \
+    a `volatile-` policy.";
 const REPEATED: &str = "The queue delivers at least once, so the work has to be safe to repeat.";
 
 /// What happened to one job.
@@ -27,6 +31,8 @@ struct Life<'c, 'a> {
     dropped: Option<&'c Call<'a>>,
     /// A claim whose reply never arrived.
     stranded: Option<&'c Call<'a>>,
+    /// A request that found the queue empty, although nothing had removed the job.
+    missed: Option<&'c Call<'a>>,
 }
 
 /// The jobs with one name in one queue, by their positions.
@@ -37,7 +43,11 @@ struct Namesakes {
 }
 
 pub(super) fn check(calls: &Calls<'_>, retries: &BTreeSet<OpId>, findings: &mut Findings) {
-    let lives = lives(calls, &queues(calls, findings), retries);
+    let mut lives = lives(calls, &queues(calls, findings), retries);
+    if calls.evicting_node().is_some() {
+        find_evicted(calls, &mut lives);
+    }
+    name_other_consumers(calls, findings);
     name_unfinished(calls, &lives, findings);
     let (mut history, mut data, mut by_put) = (Vec::new(), FinalData::default(), BTreeMap::new());
     for life in &lives {
@@ -59,24 +69,20 @@ pub(super) fn check(calls: &Calls<'_>, retries: &BTreeSet<OpId>, findings: &mut 
                 Outcome::Done(Answer::Taken(Some(id))),
             );
         }
-        let is_queued =
-            life.puts.iter().filter(|put| !put.is_lost()).count() > usize::from(life.dropped.is_some());
+        let is_queued = life.missed.is_none()
+            && life.puts.iter().filter(|put| !put.is_lost()).count() > usize::from(life.dropped.is_some());
         data.undelivered.insert(key, Vec::from_iter(is_queued.then_some(id)));
         by_put.insert(OpId(id), life);
     }
     let report = check_deliveries(&history, &data);
     let missing = report.missing.iter().map(|id| by_put[id]);
-    for ((program, is_dropped), lost) in
-        grouped(missing, |life| (life.dropped.unwrap_or(life.puts[0]).program, life.dropped.is_some()))
-    {
-        let verb = if is_dropped { "popped but never got" } else { "queued and lost" };
-        report_jobs(
-            calls,
-            findings,
-            ("missing-deliveries", program),
-            &lost,
-            [verb, "", if is_dropped { LOST_POP } else { LOST_PUT }],
-        );
+    let how = |life: &&Life<'_, '_>| match (life.dropped, life.missed) {
+        (Some(pop), _) => (pop.program, ["popped but never got", "", LOST_POP]),
+        (None, Some(_)) => (life.puts[0].program, ["lost", " to eviction", EVICTED]),
+        (None, None) => (life.puts[0].program, ["queued and lost", "", LOST_PUT]),
+    };
+    for ((program, words), lost) in grouped(missing, how) {
+        report_jobs(calls, findings, ("missing-deliveries", program), &lost, words);
     }
     let repeated = report.repeated.iter().map(|id| by_put[id]);
     for ((program, pops), repeated) in
@@ -90,6 +96,70 @@ pub(super) fn check(calls: &Calls<'_>, retries: &BTreeSet<OpId>, findings: &mut 
             &repeated,
             ["got", " that had been delivered before", REPEATED],
         );
+    }
+}
+
+/// Only lists and sorted sets that programs change by nothing but puts and takes whose results are known.
+fn find_evicted<'c, 'a>(calls: &'c Calls<'a>, lives: &mut [Life<'c, 'a>]) {
+    let (mut in_vain, mut edited) = (BTreeMap::<Key<'a>, Vec<&Call<'a>>>::new(), BTreeSet::new());
+    for call in calls.all.iter().filter(|call| call.is_write()) {
+        let polled = if call.access == Access::Write && !call.name.starts_with('x') {
+            call.polled_queues()
+        } else {
+            Vec::new()
+        };
+        if call.has_written && call.keys.is_empty() {
+            return;
+        } else if polled.is_empty() && call.has_written && call.jobs_put().is_empty()
+            || call.reply.is_none() && !call.link.is_tapped
+        {
+            edited.extend(call.all_keys());
+        } else if call.result().is_some() && call.execution.fate == Fate::Kept && call.jobs_taken().is_empty()
+        {
+            call.all_keys().take(polled.len()).for_each(|key| in_vain.entry(key).or_default().push(call));
+        }
+    }
+    for life in
+        lives.iter_mut().filter(|life| life.deliveries.is_empty() && life.dropped.or(life.stranded).is_none())
+    {
+        let put = life.puts[0];
+        let key =
+            put.all_keys().next().filter(|key| put.execution.fate == Fate::Kept && !edited.contains(key));
+        let polls = key.and_then(|key| in_vain.get(&key)).map_or(&[][..], Vec::as_slice);
+        life.missed = polls.get(polls.partition_point(|poll| Some(poll.sent) <= put.replied)).copied();
+    }
+}
+
+/// Ways of consuming that can lose entries, and in which no job is followed.
+fn name_other_consumers(calls: &Calls<'_>, findings: &mut Findings) {
+    let (mut unseen, mut readers, mut doubts) = (BTreeSet::new(), BTreeMap::new(), Vec::new());
+    for call in &calls.all {
+        let is_unseen = call.answered.is_none() && call.result().is_some();
+        let place = (call.program, call.connection, call.keys.first());
+        match call.name {
+            "lrange" | "zrange" | "zrangebyscore" | "smembers" if is_unseen => _ = unseen.insert(place),
+            "xread" => {
+                let before = readers.insert((call.program, &call.keys), call.connection);
+                if before.is_some_and(|it| it != call.connection) && call.option("$").is_some() {
+                    doubts.push((
+                        call.program,
+                        "XREAD",
+                        "began at `$` on a new connection, and may have skipped entries",
+                    ));
+                }
+            }
+            name if is_unseen && call.has_written && (name == "spop" || unseen.remove(&place)) => {
+                doubts.push((
+                    call.program,
+                    "removal",
+                    "of elements whose reply never arrived may have lost jobs",
+                ));
+            }
+            _ => {}
+        }
+    }
+    for ((program, noun, why), cases) in grouped(doubts, |doubt| *doubt) {
+        findings.not_judged(program, cases.len(), noun, why);
     }
 }
 
@@ -133,11 +203,12 @@ fn report_jobs(
     lives: &[&Life<'_, '_>],
     [verb, clause, conclusion]: [&'static str; 3],
 ) {
-    let Life { job, puts, deliveries, dropped, .. } = lives[0];
+    let Life { job, puts, deliveries, dropped, missed, .. } = lives[0];
     let told = puts.iter().zip(["queues the job", "queues it again"]);
     let told = told
         .chain(deliveries.iter().zip(["gets the job", "gets it again"]))
-        .chain(dropped.iter().zip(["removes the job"]));
+        .chain(dropped.iter().zip(["removes the job"]))
+        .chain(missed.iter().zip(["finds the queue empty"]));
     let mut steps = Vec::new();
     for (call, remark) in told {
         steps.push(calls.step(call, remark));
@@ -168,9 +239,7 @@ fn queues(calls: &Calls<'_>, findings: &mut Findings) -> BTreeSet<Bytes> {
         .filter(|call| call.is_write() && !matches!(&call.keys[..], [from, to] if from == to));
     let mut queues: BTreeSet<Bytes> =
         takes.flat_map(|call| call.polled_queues().into_iter().chain(call.bullmq_queue(":id"))).collect();
-    let scripts = calls.all.iter().filter(|call| {
-        call.access == Access::Script && call.has_written && call.bullmq_queue(":meta").is_none()
-    });
+    let scripts = calls.all.iter().filter(|call| call.has_written && call.is_foreign_script());
     let mut filled: BTreeSet<&Bytes> = calls
         .all
         .iter()
@@ -183,12 +252,11 @@ fn queues(calls: &Calls<'_>, findings: &mut Findings) -> BTreeSet<Bytes> {
             .flat_map(|call| &call.keys)
             .filter(|key| queues.remove(*key) | filled.remove(key))
             .count();
-        findings.not_judged(
-            program,
-            count,
-            "queue",
-            "that a script changes, for jobs lost or delivered twice",
-        );
+        // A script can also make up the names of its queues.
+        let takes_jobs =
+            scripts.iter().any(|call| calls.script(call).is_some_and(|script| script.takes_jobs));
+        let why = "that a script changes, for lost or repeated jobs and for consumers that poll by a script";
+        findings.not_judged(program, count.max(takes_jobs.into()), "queue", why);
     }
     let is_unseen = |call: &&Call<'_>| {
         !call.link.is_tapped
@@ -261,6 +329,7 @@ fn lives<'c, 'a>(
                     deliveries: Vec::new(),
                     dropped: None,
                     stranded: None,
+                    missed: None,
                 });
             }
         }

@@ -71,12 +71,14 @@ impl Track {
         self.versions.partition_point(|version| version.at <= time)
     }
 
-    /// Whether a primary has added a write to its replication stream with this version.
+    /// Whether a primary has executed a write with this version.
     fn has_grown(&self, position: usize) -> bool {
-        let offset = |position: usize| Some(self.versions.get(position)?.position?.1);
-        let growth = offset(position).zip(position.checked_sub(1).and_then(offset));
-        self.versions[position].is_primary
-            && growth.is_some_and(|(is, was)| is > was && is - was != PING_BYTES)
+        let [.., before, after] = &self.versions[..=position] else { return false };
+        after.is_primary
+            && match before.position.zip(after.position) {
+                Some(((_, was), (_, is))) => is > was && is - was != PING_BYTES,
+                None => before.unsaved_changes != after.unsaved_changes,
+            }
     }
 }
 
@@ -101,6 +103,7 @@ impl<'a> Lineage<'a> {
                 start: sample.start,
                 is_primary: sample.state.is_primary,
                 position,
+                unsaved_changes: 0,
                 digest: None,
             };
             tracks.entry(&sample.node).or_default().versions.push(version);
@@ -220,7 +223,7 @@ impl<'a> Lineage<'a> {
         let (position, at, may_have_written) = if track.is_exact {
             match (versions.partition_point(|it| it.at < from)..=last).find(|at| track.has_grown(*at)) {
                 Some(grown) => (grown, versions[grown].at, true),
-                None => (last, from, versions[last].position.is_none()),
+                None => (last, from, false),
             }
         } else {
             let around =

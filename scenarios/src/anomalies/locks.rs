@@ -1,8 +1,9 @@
-//! Locks with two holders. A lock is a key that is taken with SET NX, and that has the name of one or is deleted by
-//! those who took it. A hold ends with its release, its lease or its process.
+//! Locks with two holders. A lock is a key that is taken with SET NX or a script like it, and that has the name of one
+//! or is deleted by those who took it. A hold ends with its release, its lease or its process.
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use bytes::Bytes;
 use squall_clock::{Mono, Nanos};
 use squall_resp::Value;
 use squall_sim::checkers::{LockHold, lock_overlaps};
@@ -24,14 +25,31 @@ struct Hold<'c, 'a> {
     release: Option<&'c Call<'a>>,
     /// When its program took the lock again, or somebody cleared it.
     superseded: Option<Mono>,
+    /// When it asked for an extension, and was told that the lock is gone.
+    deposed: Option<Mono>,
 }
 
-fn acquires(call: &Call<'_>) -> bool {
+fn acquires(calls: &Calls<'_>, call: &Call<'_>) -> bool {
     match (call.name, call.result()) {
         ("set", Some(Value::Simple(_))) => call.option("NX").is_some(),
         ("setnx", Some(Value::Integer(1))) => true,
+        ("eval" | "evalsha", Some(Value::Integer(1) | Value::Simple(_))) if call.keys.len() == 1 => {
+            call.has_written
+                && lease(call).is_some()
+                && calls.script(call).is_some_and(|script| script.takes_lock && script.only_sets)
+        }
         _ => false,
     }
+}
+
+/// The value that marks the holder.
+fn token<'a>(taken: &Call<'a>) -> Option<&'a Bytes> {
+    taken.command.words.get(if taken.access == Access::Script { 4 } else { 2 })
+}
+
+/// Scripts take the milliseconds after the token.
+fn lease(call: &Call<'_>) -> Option<Nanos> {
+    if call.access == Access::Script { call.duration(5, 1e6) } else { call.time_to_live() }
 }
 
 fn has_lock_name(key: &[u8]) -> bool {
@@ -43,17 +61,18 @@ fn has_lock_name(key: &[u8]) -> bool {
 
 pub(super) fn check(calls: &Calls<'_>, findings: &mut Findings) {
     let taken: BTreeSet<_> =
-        calls.all.iter().filter(|call| acquires(call)).flat_map(|call| &call.keys).collect();
+        calls.all.iter().filter(|call| acquires(calls, call)).flat_map(|call| &call.keys).collect();
     let uses = calls.all.iter().filter(|call| call.is_write()).flat_map(|call| {
-        let is_scripted = call.access == Access::Script
-            && call.keys.len() <= 2
-            && !call.keys.iter().any(|key| key.ends_with(b":stalled"));
+        let is_scripted = call.is_foreign_script() && call.keys.len() <= 2;
+        let takes_lock = is_scripted && calls.script(call).is_some_and(|script| script.takes_lock);
         let taken = &taken;
         call.keys
             .iter()
-            .filter(move |key| taken.contains(key) || is_scripted && has_lock_name(key))
+            .filter(move |key| taken.contains(key) || takes_lock || is_scripted && has_lock_name(key))
             .map(move |key| (key, call))
     });
+    let gets = calls.all.iter().filter(|call| call.name == "get").flat_map(|call| &call.keys);
+    let gets = grouped(gets.filter(|key| taken.contains(key)), |key| *key);
     let (mut holds, mut intervals, mut unread) = (Vec::new(), Vec::new(), Vec::new());
     for (number, ((key, _), uses)) in
         grouped(uses, |(key, call)| (*key, call.database)).into_iter().enumerate()
@@ -63,12 +82,19 @@ pub(super) fn check(calls: &Calls<'_>, findings: &mut Findings) {
             continue;
         }
         let own = holds_of(calls, uses.iter().map(|(_, call)| *call));
-        // An entry of a cache is also added with NX, but anybody may delete it.
+        // An entry of a cache is also added with NX, but it is read often, and anybody may delete it.
         let releases = || own.iter().filter_map(|hold| Some((hold.release?.sent, hold.superseded)));
         let is_cache = releases().count() * 2 < own.len()
+            || gets.get(key).is_some_and(|gets| gets.len() > uses.len())
             || releases().any(|(at, cleared)| cleared.is_some_and(|it| it < at));
         if is_cache && !has_lock_name(key) {
             continue;
+        }
+        let asked_until = uses.last().map_or(Mono(0), |(_, call)| call.sent);
+        if let Some(orphan) = own.last().filter(|hold| hold.is_orphaned_at(calls, asked_until)) {
+            let why =
+                format!("may be blocked for good: `{}` has no lease, and its holder has crashed", shown(key));
+            findings.not_judged(orphan.taken.program, 1, "lock", &why);
         }
         for hold in own {
             findings.count(hold.taken.program, "acquired-locks", 1);
@@ -85,8 +111,18 @@ pub(super) fn check(calls: &Calls<'_>, findings: &mut Findings) {
     for (program, locks) in grouped(unread, |program| *program) {
         findings.not_judged(program, locks.len(), "lock", "taken by a script, or at several primaries");
     }
+    report_overlaps(calls, &holds, &intervals, findings);
+}
+
+/// The holder of an interval is the position of its hold.
+fn report_overlaps(
+    calls: &Calls<'_>,
+    holds: &[Hold<'_, '_>],
+    intervals: &[LockHold],
+    findings: &mut Findings,
+) {
     let hold = |interval: &LockHold| holds.get(interval.holder.parse::<usize>().ok()?);
-    let overlaps = lock_overlaps(&intervals);
+    let overlaps = lock_overlaps(intervals);
     let overlaps = overlaps.iter().filter_map(|it| Some((hold(&it.one)?, hold(&it.other)?, it.length)));
     for (program, overlaps) in grouped(overlaps, |(_, other, _)| other.taken.program) {
         let Some(&(one, other, length)) = overlaps.iter().max_by_key(|(.., length)| *length) else {
@@ -128,13 +164,13 @@ fn holds_of<'c, 'a>(calls: &Calls<'_>, writes: impl Iterator<Item = &'c Call<'a>
     let (mut of_process, mut of_token) = (BTreeMap::new(), BTreeMap::new());
     for call in writes {
         let process = (call.program, calls.traffic(call.program).process_at(call.sent));
-        if acquires(call) && call.is_confirmed {
-            of_token.insert((process, call.words.get(2)), holds.len());
+        if acquires(calls, call) && call.is_confirmed {
+            of_token.insert((process, token(call)), holds.len());
             if let Some(before) = of_process.insert(process, holds.len()) {
                 holds[before].superseded.get_or_insert(call.sent);
             }
-            let lease_end = call.time_to_live().map_or(Mono(u64::MAX), |lease| call.sent + lease);
-            holds.push(Hold { taken: call, lease_end, release: None, superseded: None });
+            let lease_end = lease(call).map_or(Mono(u64::MAX), |lease| call.sent + lease);
+            holds.push(Hold { taken: call, lease_end, release: None, superseded: None, deposed: None });
             continue;
         }
         let is_script = call.access == Access::Script;
@@ -146,15 +182,15 @@ fn holds_of<'c, 'a>(calls: &Calls<'_>, writes: impl Iterator<Item = &'c Call<'a>
         match own.map(|own| &mut holds[own]) {
             Some(hold) if deletes => hold.release = Some(call),
             Some(hold) if is_granted => {
-                // Scripts that extend a lease take its milliseconds.
-                let numbers = (3..call.words.len())
-                    .filter(|at| is_script && call.words.get(*at) != hold.taken.words.get(2));
-                let lease = call.time_to_live().or(numbers.filter_map(|at| call.duration(at, 1e6)).max());
+                // Scripts that extend a lease take its milliseconds, or have them in their text.
+                let numbers =
+                    (3..call.words.len()).filter(|at| is_script && call.words.get(*at) != token(hold.taken));
+                let given = call.time_to_live().or(numbers.filter_map(|at| call.duration(at, 1e6)).max());
+                let lease = given.or(lease(hold.taken).filter(|_| is_script));
                 hold.lease_end = lease.map_or(hold.lease_end, |lease| call.sent + lease);
             }
-            // A refused extension tells the holder that the lock is gone.
             Some(hold) if call.is_acknowledged() && (is_script || call.name.contains("expire")) => {
-                hold.release = Some(call)
+                hold.deposed.get_or_insert(call.sent);
             }
             None if deletes && is_granted => {
                 holds
@@ -169,6 +205,14 @@ fn holds_of<'c, 'a>(calls: &Calls<'_>, writes: impl Iterator<Item = &'c Call<'a>
 }
 
 impl Hold<'_, '_> {
+    fn is_orphaned_at(&self, calls: &Calls<'_>, time: Mono) -> bool {
+        let is_for_good =
+            self.lease_end == Mono(u64::MAX) && self.release.is_none() && self.superseded.is_none();
+        is_for_good
+            && !self.taken.is_lost()
+            && calls.crashes(self.taken.program).any(|at| (self.taken.sent..time).contains(&at))
+    }
+
     /// A program that is not served may be done, and unable to say so. One that is served works until its release.
     fn end(&self, calls: &Calls<'_>) -> Mono {
         let (program, since) = (&calls.record.programs[self.taken.program], self.taken.sent);
@@ -176,17 +220,21 @@ impl Hold<'_, '_> {
         let refused = dials.get(dials.partition_point(|dial| dial.begun < since)).map(|dial| dial.begun);
         if let Some(release) = self.release {
             let has_waited = release.sent.since(release.link.opened) < HANDSHAKE_MAX;
-            return refused.filter(|_| has_waited).map_or(release.sent, |at| at.min(release.sent));
+            return refused
+                .filter(|_| has_waited)
+                .into_iter()
+                .chain(self.deposed)
+                .fold(release.sent, Mono::min);
         }
         let crash = calls.crashes(self.taken.program).find(|at| *at >= since);
-        let end = [crash, refused, self.superseded]
+        let end = [crash, refused, self.superseded, self.deposed]
             .into_iter()
             .flatten()
             .fold(self.lease_end.min(program.ended), Mono::min);
         // A holder that finds another token in the key does not delete it.
         let mut later =
             commands[commands.partition_point(|it| it.sent <= since)..].iter().take_while(|it| it.sent < end);
-        let token = self.taken.words.get(2).cloned().map(Value::Bulk);
+        let token = token(self.taken).cloned().map(Value::Bulk);
         let check = later.find(|it| {
             it.name == "get" && it.keys == self.taken.keys && (it.answered.is_none() || it.reply != token)
         });

@@ -16,7 +16,7 @@ use std::collections::BTreeMap;
 
 use crate::format::file::Scenario;
 use crate::run::run_record::RunRecord;
-use calls::Calls;
+use calls::{Calls, grouped};
 pub(crate) use findings::{Anomaly, Findings};
 
 pub(crate) fn find(scenario: &Scenario, record: &RunRecord) -> Findings {
@@ -38,18 +38,28 @@ pub(crate) fn find(scenario: &Scenario, record: &RunRecord) -> Findings {
 
 fn name_unread_traffic(calls: &Calls<'_>, findings: &mut Findings) {
     for (number, program) in calls.record.programs.iter().enumerate() {
-        let mut unread: BTreeMap<_, usize> = BTreeMap::new();
+        let mut unread: BTreeMap<_, Vec<_>> = BTreeMap::new();
         for connection in &program.traffic.connections {
             let is_program = calls.record.programs.iter().any(|other| other.machine == connection.peer);
             if let Some(what) = connection
                 .unreadable
                 .or((is_program && connection.is_tapped).then_some("a server that is no [[node]]"))
             {
-                *unread.entry((&connection.peer, connection.port, what)).or_default() += 1;
+                unread.entry((&connection.peer, connection.port, what)).or_default().push(connection);
             }
         }
-        for ((peer, port, what), count) in unread {
-            findings.not_judged(number, count, "connection", &format!("to {peer}:{port}, with {what}"));
+        for ((peer, port, what), connections) in unread {
+            let statuses = grouped(connections.iter().flat_map(|it| &it.statuses), |(_, status)| *status);
+            let statuses: Vec<String> =
+                statuses.iter().map(|(status, all)| format!("{} × {status}", all.len())).collect();
+            let statuses =
+                if statuses.is_empty() { String::new() } else { format!(" ({})", statuses.join(", ")) };
+            findings.not_judged(
+                number,
+                connections.len(),
+                "connection",
+                &format!("to {peer}:{port}, with {what}{statuses}"),
+            );
         }
         findings.not_judged(number, program.traffic.datagrams, "datagram", "of UDP");
         let is_real = program.traffic.starts.is_empty() && !program.traffic.commands.is_empty();

@@ -1,5 +1,5 @@
 //! How long each program was not served: by a shard, or by another program. Failed connections count, as do errors
-//! that say that a node cannot serve, and replies that are late or missing.
+//! that say that a node cannot serve, replies that are late or missing, and statuses of HTTP from 500 on.
 
 use std::collections::BTreeMap;
 
@@ -11,14 +11,16 @@ use super::findings::{Anomaly, Findings, Step, counted};
 use crate::measures::amount::Seconds;
 use crate::measures::checked_run::{Outage, longest_outage};
 use crate::run::program::ProgramRun;
-use crate::traffic::{Access, Command};
+use crate::traffic::{Access, Command, HTTP, shown};
 
-const CONCLUSION: &str = "Time beyond the fault or the failover is the client's own: its timeouts, its \
-    backoff, or a connection that it kept.";
+const CONCLUSION: &str = "Unless an error says otherwise, time beyond the fault or the failover is the \
+    client's own: its timeouts, its backoff, or a connection that it kept.";
 /// Errors of a server that works.
 const ANSWERS: [&str; 6] = ["ERR", "WRONGTYPE", "BUSYGROUP", "BUSYKEY", "NOGROUP", "NOPROTO"];
 /// A program that closes a connection sooner has not waited for the reply.
 const TIMEOUT_MIN: Nanos = Nanos::from_millis(50);
+/// An outage is unended if attempts still fail this long after its beginning, and after the last fault or failover.
+const UNENDED_FROM: Nanos = Nanos::from_secs(3);
 const TOLD_FROM: Nanos = Nanos::from_secs(1);
 
 #[derive(Clone, Copy)]
@@ -28,8 +30,17 @@ struct Attempt<'a> {
     to: Mono,
     is_served: bool,
     access: Access,
-    /// The position of the command; `None` for an attempt to connect.
-    command: Option<usize>,
+    kind: Kind,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Kind {
+    /// Its position.
+    Command(usize),
+    /// The port.
+    Dial(u16),
+    /// The status of the response, if there was one.
+    Http(Option<u16>),
 }
 
 pub(super) fn check(calls: &Calls<'_>, findings: &mut Findings) {
@@ -46,22 +57,52 @@ pub(super) fn check(calls: &Calls<'_>, findings: &mut Findings) {
             failed.filter(|dial| dial.begun + TIMEOUT_MIN < program.ended || dial.ended.is_some()).count(),
         );
         let mut attempts = attempts(program);
-        attempts.retain(|attempt| attempt.to >= calls.record.begin && services.contains_key(attempt.peer));
         attempts.sort_by_key(|attempt| attempt.from);
+        findings.programs[number].never_served = never_served(calls, number, &attempts);
+        attempts.retain(|attempt| attempt.to >= calls.record.begin && services.contains_key(attempt.peer));
         let lanes = grouped(attempts, |attempt| &services[attempt.peer]);
-        let mut told = Nanos::ZERO;
+        let (mut told, mut has_unended) = (Nanos::ZERO, false);
         for (measure, what, only_writes) in
             [("longest-outage", "was not served", false), ("longest-write-outage", "could not write", true)]
         {
-            let outages = lanes.values().filter_map(|lane| outage(lane, only_writes));
-            let Some((outage, lane)) = outages.max_by_key(|(outage, _)| outage.length()) else { continue };
+            let outages: Vec<_> = lanes.values().filter_map(|lane| outage(lane, only_writes)).collect();
+            let last = outages.iter().find_map(|(_, lane)| Some((unended(calls, lane)?, lane)));
+            if let Some((last, lane)) = last.filter(|_| !has_unended) {
+                (told, has_unended) = (told.max(last.length()), true);
+                findings.count(number, "unended-outages", 1);
+                findings.report(explain(calls, number, ["unended-outages", what], &last, lane));
+            }
+            let Some((outage, lane)) = outages.iter().max_by_key(|(outage, _)| outage.length()) else {
+                continue;
+            };
             findings.longest(number, measure, outage.length());
             if outage.length() >= told + TOLD_FROM {
                 told = outage.length();
-                findings.report(explain(calls, number, [measure, what], &outage, &lane));
+                findings.report(explain(calls, number, [measure, what], outage, lane));
             }
         }
     }
+}
+
+/// A service with a wrong address or password has not been tested. Failures during a fault do not show that.
+fn never_served(calls: &Calls<'_>, number: usize, attempts: &[Attempt<'_>]) -> Option<String> {
+    let (record, nodes) = (calls.record, &calls.scenario.nodes);
+    let mut at_nodes = attempts.iter().filter(|it| nodes.iter().any(|node| node.get_ref().name == it.peer));
+    if !record.programs[number].is_background || at_nodes.clone().any(|attempt| attempt.is_served) {
+        return None;
+    }
+    let first = at_nodes.next().filter(|it| record.first_fault().is_none_or(|fault| it.to < fault))?;
+    Some(format!(
+        "no node has ever served {}: {}",
+        calls.machine(number),
+        step(calls, number, first, "").text
+    ))
+}
+
+fn unended(calls: &Calls<'_>, lane: &[Attempt<'_>]) -> Option<Outage> {
+    let failed = lane.rsplit(|attempt| attempt.is_served).next()?;
+    let (from, to) = (failed.first()?.from, failed.iter().map(|attempt| attempt.to).max()?);
+    (to.since(from.max(calls.calm())) >= UNENDED_FROM).then(|| Outage { client: String::new(), from, to })
 }
 
 /// For each machine other than sentinels, a name that it shares with those that can serve in its place.
@@ -81,23 +122,31 @@ fn services(calls: &Calls<'_>) -> BTreeMap<String, String> {
     services
 }
 
-fn attempts(program: &ProgramRun) -> Vec<Attempt<'_>> {
-    let traffic = &program.traffic;
-    let dial = |peer, from, to, is_served| Attempt {
-        peer,
-        from,
-        to,
-        is_served,
-        access: Access::None,
-        command: None,
+/// The attempts other than commands.
+fn dials_and_requests(program: &ProgramRun) -> Vec<Attempt<'_>> {
+    let mut attempts = Vec::new();
+    let mut add = |peer, (from, to), is_served, kind| {
+        attempts.push(Attempt { peer, from, to, is_served, access: Access::None, kind });
     };
-    let failed = traffic
-        .failed_dials
-        .iter()
-        .map(|it| dial(it.peer.as_str(), it.begun, it.ended.unwrap_or(it.begun), false));
-    let unread = traffic.connections.iter().filter(|it| it.unreadable.is_some());
-    let mut attempts: Vec<_> =
-        failed.chain(unread.map(|it| dial(it.peer.as_str(), it.opened, it.opened, true))).collect();
+    for dial in &program.traffic.failed_dials {
+        add(&dial.peer, (dial.begun, dial.ended.unwrap_or(dial.begun)), false, Kind::Dial(dial.port));
+    }
+    for link in program.traffic.connections.iter().filter(|it| it.unreadable.is_some()) {
+        for &(at, status) in &link.statuses {
+            add(&link.peer, (at, at), status < 500, Kind::Http(Some(status)));
+        }
+        let end = link.broken.or(link.closed).filter(|end| *end < program.ended);
+        if link.unreadable != Some(HTTP) {
+            add(&link.peer, (link.opened, link.opened), true, Kind::Dial(link.port));
+        } else if let Some(end) = end.filter(|_| link.statuses.is_empty()) {
+            add(&link.peer, (link.opened, end), false, Kind::Http(None));
+        }
+    }
+    attempts
+}
+
+fn attempts(program: &ProgramRun) -> Vec<Attempt<'_>> {
+    let (traffic, mut attempts) = (&program.traffic, dials_and_requests(program));
     for (position, command) in traffic.commands.iter().enumerate() {
         let link = &traffic.connections[command.connection];
         let mut add = |from: Mono, to: Mono, is_served| {
@@ -107,7 +156,7 @@ fn attempts(program: &ProgramRun) -> Vec<Attempt<'_>> {
                 to,
                 is_served,
                 access: command.access,
-                command: Some(position),
+                kind: Kind::Command(position),
             });
         };
         let is_redirected =
@@ -147,7 +196,9 @@ fn attempts(program: &ProgramRun) -> Vec<Attempt<'_>> {
 
 fn is_refusal(command: &Command) -> bool {
     command.error().is_some_and(|error| {
-        error.contains("READONLY") || !ANSWERS.iter().any(|start| error.starts_with(start))
+        error.contains("READONLY")
+            || error.starts_with("ERR max number of clients")
+            || !ANSWERS.iter().any(|start| error.starts_with(start))
     })
 }
 
@@ -183,6 +234,18 @@ fn outage<'a>(lane: &[Attempt<'a>], only_writes: bool) -> Option<(Outage, Vec<At
     Some((longest_outage(history.iter(), last)?, counted))
 }
 
+fn step(calls: &Calls<'_>, program: usize, attempt: &Attempt<'_>, remark: &str) -> Step {
+    let Attempt { peer, from, .. } = *attempt;
+    let text = match attempt.kind {
+        Kind::Command(position) => return Step { at: from, ..calls.step_at(program, position, remark) },
+        Kind::Dial(port) if attempt.is_served => format!("connects to {peer}:{port}"),
+        Kind::Dial(port) => format!("cannot connect to {peer}:{port}"),
+        Kind::Http(Some(status)) => format!("gets HTTP {status} from {peer}"),
+        Kind::Http(None) => format!("gets no response from {peer}"),
+    };
+    Step::event(from, calls.machine(program), text)
+}
+
 fn explain(
     calls: &Calls<'_>,
     program: usize,
@@ -194,30 +257,33 @@ fn explain(
     let during = || lane.iter().filter(|attempt| (outage.from..=outage.to).contains(&attempt.from));
     let failed = || during().filter(|attempt| !attempt.is_served);
     let end = during().find(|attempt| attempt.is_served && attempt.to == outage.to);
-    let step = |attempt: &Attempt<'_>, remark: &str| match (attempt.command, attempt.is_served) {
-        (Some(position), _) => Step { at: attempt.from, ..calls.step_at(program, position, remark) },
-        (None, true) => Step::event(attempt.from, machine, format!("connects to {}", attempt.peer)),
-        (None, false) => Step::event(attempt.from, machine, format!("cannot connect to {}", attempt.peer)),
+    let step = |attempt, remark: &str| step(calls, program, attempt, remark);
+    let position = |attempt: &Attempt<'_>| {
+        if let Kind::Command(position) = attempt.kind { Some(position) } else { None }
     };
     let mut steps: Vec<Step> =
         failed().take(1).chain(failed().next_back()).map(|attempt| step(attempt, "")).collect();
     steps.extend(end.map(|attempt| step(attempt, &format!("served at {}", calls.time(outage.to)))));
     steps.extend(during().next().and_then(|first| calls.cause(outage.from, &[first.peer, machine])));
-    let dials = failed().filter(|attempt| attempt.command.is_none()).count();
-    let counts = [(dials, "refused or failed connection"), (failed().count() - dials, "failed command")];
+    let dials = failed().filter(|attempt| matches!(attempt.kind, Kind::Dial(_))).count();
+    let counts = [(dials, "refused or failed connection"), (failed().count() - dials, "failed request")];
     let counts: Vec<String> = counts
         .iter()
         .filter(|it| it.0 > 0)
         .map(|(count, noun)| format!(", {}", counted(*count, noun)))
         .collect();
-    let ending = if end.is_some() { "" } else { ", nor ever again" };
+    let ending = if end.is_some() { "" } else { ", up to its last attempt" };
+    let error = failed()
+        .rev()
+        .find_map(|it| calls.traffic(program).commands[position(it)?].error()?.split(' ').next());
+    let error = error.map(|code| format!(" ({})", shown(code.as_bytes()))).unwrap_or_default();
     let title = format!(
-        "{machine} {what} for {} from {} on{ending}{}",
+        "{machine} {what} for {} from {} on{ending}{}{error}",
         Seconds(outage.length()),
         calls.time(outage.from),
         counts.concat().replacen(',', ":", 1)
     );
     let operations =
-        failed().chain(end).filter_map(|attempt| Some(calls.id(program, attempt.command?))).collect();
+        failed().chain(end).filter_map(|attempt| Some(calls.id(program, position(attempt)?))).collect();
     Anomaly { measure, program, title, steps, conclusion: CONCLUSION, operations }
 }

@@ -11,7 +11,6 @@ use squall_sim::{Action, Answer, Fault, Operation, Outcome};
 
 use super::calls::{Call, Calls, Key, add_operation, grouped};
 use super::findings::{Anomaly, Findings, counted};
-use crate::measures::amount::Amount;
 use crate::traffic::{Access, elements, pairs};
 
 const CONCLUSION: &str = "The write was acknowledged before the read began, but the node that answered \
@@ -55,7 +54,7 @@ pub(super) fn check(calls: &Calls<'_>, findings: &mut Findings) {
     let mut faults = calls.record.injected_faults.iter();
     let mut registers = Registers {
         keys: reads().flat_map(Call::all_keys).map(|key| (key, KeyState::default())).collect(),
-        may_evict: calls.may_evict(),
+        may_evict: calls.evicting_node().is_some(),
         has_wrong_clocks: faults
             .any(|it| matches!(it.fault, Fault::ClockJump { .. } | Fault::ClockDrift { .. })),
         ..Registers::default()
@@ -90,9 +89,11 @@ pub(super) fn check(calls: &Calls<'_>, findings: &mut Findings) {
         findings.longest(program, "stalest-read", age);
         let mut steps = calls.loss_of(write);
         steps.extend(calls.cause(read.sent, &[&read.link.peer]).filter(|cause| cause.at <= read.sent));
+        let since = Mono(read.sent.0 - age.0);
+        steps.extend(calls.faults_at(since, &read.link.peer));
         steps.extend([
             calls.step(write, ""),
-            calls.step(read, &format!("out of date for {}", Amount::Time(age))),
+            calls.step(read, &format!("lacks the writes since {}", calls.time(since))),
         ]);
         findings.report(Anomaly {
             measure: "stale-reads",

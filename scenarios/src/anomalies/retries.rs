@@ -85,6 +85,7 @@ pub(super) fn check(calls: &Calls<'_>, findings: &mut Findings) -> BTreeSet<OpId
 /// Whether executing it twice may differ from executing it once.
 fn adds(call: &Call<'_>) -> bool {
     match call.name {
+        _ if call.follows_reset => false,
         "xadd" | "ts.add" => call.option("*").is_some(),
         "zadd" => call.option("INCR").is_some(),
         "bitfield" => call.option("INCRBY").is_some(),

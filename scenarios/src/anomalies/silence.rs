@@ -14,15 +14,16 @@ const DEAD_CONNECTION: &str = "The program still waits on a connection that lead
 const REFUSED: &str = "The program tried to listen again, and did not get past that failure.";
 const GIVEN_UP: &str = "The program is alive, but never asked again. Its output may show an error that \
     ended the loop or thread.";
+const BUSY: &str = "The program met an error after its last job, and never asked again. If a job can take \
+    this long, raise `within` of [recovery].";
 /// A program that ends by itself gets this long to listen again, or as long as the trouble lasted, for its backoff.
 const GRACE_MIN: Nanos = Nanos::from_secs(10);
 const SLACK: Nanos = Nanos::from_secs(2);
 
 pub(super) fn check(calls: &Calls<'_>, findings: &mut Findings) {
     let (record, orders) = (calls.record, calls.record.completed_orders.iter().map(|order| order.at));
-    let Some(trouble) = orders.clone().chain(record.first_fault()).min() else { return };
-    let ends = record.injected_faults.iter().map(|fault| fault.until.unwrap_or(fault.from));
-    let calm = ends.chain(orders).fold(calls.lineage.last_turn(), Mono::max);
+    let Some(trouble) = orders.chain(record.first_fault()).min() else { return };
+    let calm = calls.calm();
     for (number, program) in record.programs.iter().enumerate() {
         let is_held_up = record
             .injected_faults
@@ -31,7 +32,10 @@ pub(super) fn check(calls: &Calls<'_>, findings: &mut Findings) {
         let (mut silent, mut doubtful) = (Vec::new(), Vec::new());
         for consumer in consumers(&program.traffic, calls.scenario, program.ended) {
             let expected_by = consumer.listened_until + consumer.longest_pause + SLACK;
-            if expected_by < trouble || expected_by + consumer.longest_pause >= program.ended {
+            if expected_by < trouble
+                || expected_by + consumer.longest_pause >= program.ended
+                || is_standby(calls, number, &consumer)
+            {
                 continue;
             }
             let silence = program.ended.since(calm.max(consumer.listened_until));
@@ -41,9 +45,11 @@ pub(super) fn check(calls: &Calls<'_>, findings: &mut Findings) {
             let had_time = is_long || silence >= GRACE_MIN.max(calm.since(consumer.listened_until));
             let is_proven =
                 has_failed && is_long || is_suspect && had_time && missed(calls, &consumer).next().is_some();
+            let is_busy =
+                program.is_background && !program.traffic.commands[consumer.command].jobs_taken().is_empty();
             if is_proven && record.recovered.is_some() && !is_held_up {
                 silent.push(consumer);
-            } else if is_suspect {
+            } else if is_suspect || is_busy && missed(calls, &consumer).next().is_some() {
                 doubtful.push(consumer);
             }
         }
@@ -67,6 +73,20 @@ pub(super) fn check(calls: &Calls<'_>, findings: &mut Findings) {
     }
 }
 
+/// Whether it competes for a lock in vain, while another program listens in its place.
+fn is_standby(calls: &Calls<'_>, number: usize, consumer: &Consumer) -> bool {
+    let later = || calls.all.iter().rev().take_while(|call| call.sent > consumer.listened_until);
+    let is_bid = |call: &Call<'_>| call.name == "setnx" || call.name == "set" && call.option("NX").is_some();
+    let mut bids =
+        later().filter(|call| call.program == number && is_bid(call)).filter_map(|call| call.result());
+    let listens = |call: &Call<'_>| {
+        call.polled_queues().contains(&consumer.name)
+            || call.name.ends_with("subscribe") && call.words.contains(&consumer.name)
+    };
+    matches!(bids.next(), Some(Value::Null | Value::Integer(0)))
+        && later().any(|call| call.program != number && listens(call))
+}
+
 /// Its last request went well. It may be done, or busy with a job, unless there is a sign of the opposite.
 fn has_stopped_in_trouble(calls: &Calls<'_>, number: usize, consumer: &Consumer, expected_by: Mono) -> bool {
     let (program, stop) = (&calls.record.programs[number], consumer.listened_until);
@@ -83,7 +103,7 @@ fn has_stopped_in_trouble(calls: &Calls<'_>, number: usize, consumer: &Consumer,
     }
     let mut soon = traffic.commands[consumer.command..].iter().take_while(|it| it.sent <= expected_by);
     program.is_background && last.reply == Some(Value::Null)
-        || link.broken.is_some_and(|at| at <= expected_by)
+        || link.broken.is_some_and(|at| at <= expected_by) && last.jobs_taken().is_empty()
         || soon.any(|it| {
             it.answered.is_none() && it.blocks_for.is_none() || it.error().is_some() && !it.is_routine_error()
         })
@@ -114,12 +134,13 @@ fn names(group: &[Consumer]) -> String {
 fn explain(calls: &Calls<'_>, number: usize, group: &[Consumer], calm: Mono) -> Anomaly {
     let (program, consumer) = (&calls.record.programs[number], &group[0]);
     let (machine, stop) = (&program.machine, consumer.listened_until);
-    let link = &program.traffic.connections[program.traffic.commands[consumer.command].connection];
+    let last = &program.traffic.commands[consumer.command];
+    let link = &program.traffic.connections[last.connection];
     let is_unaware = consumer.was_cut_off
         && link.broken.is_none()
         && link.closed.is_none_or(|at| at + SLACK >= program.ended);
     let mut steps = vec![calls.step_at(number, consumer.command, "the last time that it listens")];
-    steps.extend(calls.cause(stop, &[&link.peer, machine]));
+    steps.extend(calls.cause(link.broken.unwrap_or(stop).min(stop + SLACK), &[&link.peer, machine]));
     steps.extend(
         link.broken.map(|at| Step::event(at, machine, format!("loses its connection to {}", link.peer))),
     );
@@ -144,6 +165,7 @@ fn explain(calls: &Calls<'_>, number: usize, group: &[Consumer], calm: Mono) -> 
         conclusion: match consumer.failed_attempt {
             Some(_) => REFUSED,
             None if is_unaware => DEAD_CONNECTION,
+            None if !last.jobs_taken().is_empty() => BUSY,
             None => GIVEN_UP,
         },
     }

@@ -5,7 +5,8 @@ use super::findings::{Anomaly, Findings, counted};
 use super::lineage::Fate;
 
 const CONCLUSION: &str = "The node replied before the writes were safe. WAIT or a replication group \
-    protects them in a failover, and `appendfsync always` in a restart.";
+    protects them in a failover, and `appendonly yes` with \
+    `appendfsync always` in a restart.";
 
 pub(super) fn check(calls: &Calls<'_>, findings: &mut Findings) {
     // A pop that is undone shows as a job that is delivered twice.
@@ -13,6 +14,7 @@ pub(super) fn check(calls: &Calls<'_>, findings: &mut Findings) {
         .all
         .iter()
         .filter(|call| call.has_written && call.is_confirmed && call.polled_queues().is_empty());
+    let evicting = calls.evicting_node();
     for (program, writes) in grouped(acknowledged, |call| call.program) {
         findings.count(program, "acknowledged-writes", writes.len());
         let unknown = writes.iter().filter(|call| call.execution.fate == Fate::Unknown).count();
@@ -22,6 +24,10 @@ pub(super) fn check(calls: &Calls<'_>, findings: &mut Findings) {
         };
         findings.not_judged(program, unknown, "write", why);
         let lost: Vec<&Call<'_>> = writes.iter().copied().filter(|call| call.is_lost()).collect();
+        if let Some(node) = evicting {
+            let why = format!("may have been evicted: {node} came near its maxmemory");
+            findings.not_judged(program, writes.len() - lost.len() - unknown, "write", &why);
+        }
         let Some(first) = lost.first() else { continue };
         findings.count(program, "lost-writes", lost.len());
         let times = || lost.iter().filter_map(|call| call.answered);

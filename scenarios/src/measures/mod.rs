@@ -314,6 +314,11 @@ pub const MEASURES: &[Measure] = &[
         "programs that stopped listening to their queues, or to their channels, after a fault",
     )
     .harm("consumers silent"),
+    of_programs(
+        "unended-outages",
+        "programs whose last attempts still failed, seconds after all faults and failovers",
+    )
+    .harm("programs not served at the end"),
     of_programs("failed-connections", "attempts of programs to connect that were refused or given up"),
     of_programs(
         "unjudged-traffic",

@@ -31,6 +31,8 @@ pub(crate) struct Version {
     pub(crate) is_primary: bool,
     /// A hash of the replication ID, and the offset. A node that has never had a replica counts none.
     pub(crate) position: Option<(u64, u64)>,
+    /// Shows a write where there is no offset.
+    pub(crate) unsaved_changes: u64,
     /// Zero for an empty dataset.
     pub(crate) digest: Option<u64>,
 }
@@ -112,6 +114,7 @@ impl DatasetObserver {
             || at <= self.digests_until.get()
             || server.config().appendonly && before_crashes.iter().any(|time| time.contains(&at));
         let place = server.replication_history().map(|(is_primary, history)| (is_primary, history.offset.0));
+        let unsaved_changes = server.unsaved_changes();
         if !is_wanted
             && place.is_some()
             && place == last.and_then(|last| Some((last.is_primary, last.position?.1)))
@@ -119,7 +122,11 @@ impl DatasetObserver {
             return;
         }
         let Some(status) = server.replication_status() else { return };
-        let mut digest = None;
+        let position = place.map(|_| (xxh3_64(status.replid.as_bytes()), status.offset));
+        let (is_primary, mut digest) = (status.is_primary, None);
+        let same = last.filter(|it| {
+            (it.is_primary, it.position, it.unsaved_changes) == (is_primary, position, unsaved_changes)
+        });
         if last.is_none() || is_wanted && self.digested_bytes.get() < DIGESTED_BYTES_MAX {
             self.digested_bytes.update(|bytes| bytes + server.memory_usage().dataset);
             digest = server
@@ -127,12 +134,15 @@ impl DatasetObserver {
                 .and_then(|digest| digest.first_chunk().copied())
                 .map(u64::from_le_bytes);
         }
-        let position = place.map(|_| (xxh3_64(status.replid.as_bytes()), status.offset));
-        let is_primary = status.is_primary;
-        if digest.is_some()
-            || last.is_none_or(|last| (last.is_primary, last.position) != (is_primary, position))
-        {
-            versions.list.push(Version { at, start: self.start, is_primary, position, digest });
+        if digest.is_some() || same.is_none() {
+            versions.list.push(Version {
+                at,
+                start: self.start,
+                is_primary,
+                position,
+                unsaved_changes,
+                digest,
+            });
         }
     }
 }

@@ -202,10 +202,11 @@ impl fmt::Display for ProgramRun {
         let (count, errors, silent) = (self.traffic.commands.len(), self.errors(), self.unanswered());
         write!(f, "{}{end} after {}", self.place(), Seconds(self.lasted))?;
         if self.traffic.accepted > 0 {
-            write!(f, "; {} connections accepted", self.traffic.accepted)?;
+            write!(f, "; {}", Amount::Count(self.traffic.accepted).of("connections accepted"))?;
         }
-        if count > 0 || self.first_sent.is_none() {
-            write!(f, "; {count} commands, {errors} errors, {silent} unanswered")?;
+        if count > 0 || self.traffic.connections.is_empty() {
+            let [count, errors] = [count, errors].map(|number| Amount::Count(number as u64));
+            write!(f, "; {}, {}, {silent} unanswered", count.of("commands"), errors.of("errors"))?;
         }
         let prompt = self.traffic.commands.iter().filter(|command| command.blocks_for.is_none());
         let answered = prompt.filter_map(|command| Some(command.answered?.since(command.sent)));

@@ -42,6 +42,10 @@ pub struct Command {
     pub answered: Option<Mono>,
     /// Also one that never arrived. In a transaction, its part of the reply to EXEC.
     pub(crate) reply: Option<Value>,
+    /// Its transaction has cleared the key before it, so a retry of the whole leaves the same data.
+    pub(crate) follows_reset: bool,
+    /// The program had been told that this script is missing, and has not loaded it.
+    pub(crate) ignores_noscript: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -61,18 +65,32 @@ pub(crate) enum Access {
 pub(crate) struct Script {
     pub(crate) writes: bool,
     pub(crate) deletes: bool,
+    pub(crate) takes_jobs: bool,
+    pub(crate) takes_lock: bool,
+    /// It writes by nothing but SET and EXPIRE.
+    pub(crate) only_sets: bool,
 }
 
 impl Script {
     fn of(text: &[u8]) -> Script {
-        let mut script = Script::default();
         let quoted =
             text.split(|byte| matches!(byte, b'"' | b'\'')).filter(|word| (1..32).contains(&word.len()));
-        for row in quoted.filter_map(|word| CommandTable::shared().command(word)) {
-            script.writes |= row.command.flags.has(Flag::Write);
-            script.deletes |= matches!(row.full_name.as_str(), "del" | "unlink");
+        let quoted: Vec<&[u8]> = quoted.collect();
+        let has = |words: &str| {
+            words.split(' ').any(|word| quoted.iter().any(|it| it.eq_ignore_ascii_case(word.as_bytes())))
+        };
+        let rows = quoted.iter().filter_map(|word| CommandTable::shared().command(word));
+        let mut writes = rows.filter(|row| row.command.flags.has(Flag::Write)).peekable();
+        Script {
+            writes: writes.peek().is_some(),
+            only_sets: writes
+                .all(|row| matches!(row.full_name.as_str(), "set" | "setnx" | "expire" | "pexpire")),
+            deletes: has("del unlink"),
+            takes_jobs: has("lpop rpop lmpop lmove rpoplpush spop zpopmin zpopmax zmpop xreadgroup")
+                || has("zrange zrangebyscore") && has("zrem")
+                || has("lrange") && has("ltrim"),
+            takes_lock: has("setnx") || has("set") && has("nx") || has("exists") && has("px pexpire"),
         }
-        script
     }
 }
 
@@ -159,7 +177,8 @@ impl Command {
     pub(crate) fn is_routine_error(&self) -> bool {
         let is_optional =
             || ["MAINT_NOTIFICATIONS", "SETINFO", "CAPA"].iter().any(|word| self.option(word) == Some(1));
-        self.error().is_some_and(|error| is_optional() || error.starts_with("NOSCRIPT"))
+        self.error()
+            .is_some_and(|error| is_optional() || error.starts_with("NOSCRIPT") && !self.ignores_noscript)
     }
 
     /// The reply, if the server has executed the command.

@@ -2,7 +2,7 @@
 //! the messages of subscriptions. Where the server's end is seen, replies are read there, so lost ones are known too.
 
 use std::cell::RefCell;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::rc::Rc;
 
 use bytes::{Buf, Bytes, BytesMut};
@@ -13,7 +13,7 @@ use squall_sim::AcceptorTap;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::command::normalize;
-use super::{Access, Command, Connection, SharedTraffic, Subscription, Traffic, elements};
+use super::{Access, Command, Connection, HTTP, SharedTraffic, Subscription, Traffic, elements};
 
 /// A larger value is not worth the memory of a second copy.
 const BUFFER_BYTES_MAX: usize = 16 << 20;
@@ -113,6 +113,7 @@ impl ConnectionLog {
         if bytes.is_empty() {
             return self.note_end(|connection| connection.broken = connection.broken.or(Some(at)));
         }
+        self.note_status(at, bytes);
         self.update(|reader, traffic| {
             if !traffic.connections[reader.connection].is_tapped {
                 reader.add_replies(traffic, at, bytes)?;
@@ -122,6 +123,15 @@ impl ConnectionLog {
             traffic.connections[reader.connection].stalled = is_behind.then_some(at);
             Ok(())
         });
+    }
+
+    /// Clients of HTTP do not pipeline, so a response begins a segment.
+    fn note_status(&self, at: Mono, bytes: &[u8]) -> Option<()> {
+        let status = std::str::from_utf8(bytes.strip_prefix(b"HTTP/1.")?.get(2..5)?).ok()?.parse().ok()?;
+        let mut traffic = self.traffic.borrow_mut();
+        let has_room = traffic.reserve(at, size_of::<(Mono, u16)>());
+        let connection = traffic.connections.get_mut(self.reader.borrow().connection)?;
+        (has_room && connection.unreadable == Some(HTTP)).then(|| connection.statuses.push((at, status)))
     }
 
     /// The program has closed its end.
@@ -212,7 +222,7 @@ impl Flow {
         split_line(line.trim_ascii(), &mut text, &mut ranges).map_err(|_| OTHER_PROTOCOL)?;
         let args = Args::from_ranges(&text, &ranges);
         match args.get(0) {
-            _ if args.get(2).is_some_and(|word| word.starts_with(b"HTTP/")) => Err("HTTP"),
+            _ if args.get(2).is_some_and(|word| word.starts_with(b"HTTP/1")) => Err(HTTP),
             Some(name) if CommandTable::shared().command(name).is_none() => Err(OTHER_PROTOCOL),
             _ => Ok(Some(OwnedArgs::from_args(args))),
         }
@@ -239,6 +249,7 @@ impl Reader {
         }
         let mut command = Command::parse(args, |sha, read| {
             traffic.scripts.entry(sha.clone()).or_insert_with(read);
+            traffic.missing_scripts.remove(sha);
         });
         (command.connection, command.database, command.sent) = (self.connection, self.database, sent);
         let position = traffic.commands.len();
@@ -250,8 +261,16 @@ impl Reader {
                 let members = self.transaction.take().unwrap_or_default();
                 let mix = |hash, member: &Command| xxh3_64_with_seed(&member.fingerprint.to_le_bytes(), hash);
                 let whole = members.iter().map(|member| &traffic.commands[*member]).fold(0, mix);
+                let mut cleared = BTreeSet::new();
                 for member in members {
-                    traffic.commands[member].fingerprint = mix(whole, &traffic.commands[member]);
+                    let member = &mut traffic.commands[member];
+                    member.fingerprint = mix(whole, member);
+                    member.follows_reset = matches!(&member.keys[..], [key] if cleared.contains(key));
+                    if matches!(member.name, "del" | "unlink" | "lrem" | "set" | "setex" | "psetex")
+                        && member.option("NX").is_none()
+                    {
+                        cleared.extend(member.keys.iter().cloned());
+                    }
                 }
             }
             _ => self.transaction.iter_mut().for_each(|members| members.push(position)),
@@ -324,6 +343,9 @@ impl Reader {
         }
         let bytes = normalize(&mut reply);
         (command.database, command.replied, command.reply) = (self.database, Some(at), Some(reply));
+        if command.access == Access::Script {
+            traffic.script_answered(at, position);
+        }
         traffic.reserve(at, bytes);
         self.replies.ends(position);
     }

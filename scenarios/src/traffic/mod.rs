@@ -18,6 +18,8 @@ pub(crate) use command::{Access, Script, elements, pairs, shown};
 /// The memory for one program's record. What comes after that is named as not judged.
 const RECORD_BYTES_MAX: usize = 512 << 20;
 
+pub(crate) const HTTP: &str = "HTTP";
+
 pub type SharedTraffic = Rc<RefCell<Traffic>>;
 
 #[derive(Clone, Debug, Default)]
@@ -39,6 +41,8 @@ pub struct Traffic {
     pub(crate) full_since: Option<Mono>,
     /// The fingerprints of scripts whose connection ended before their reply.
     abandoned_scripts: BTreeSet<u64>,
+    /// By their SHA-1: since when NOSCRIPT has been the answer.
+    missing_scripts: BTreeMap<Bytes, Mono>,
     bytes: usize,
 }
 
@@ -58,6 +62,8 @@ pub(crate) struct Connection {
     pub(crate) is_tapped: bool,
     /// What the connection carries, if that cannot be read.
     pub(crate) unreadable: Option<&'static str>,
+    /// With HTTP: when each response arrived, and its status.
+    pub(crate) statuses: Vec<(Mono, u16)>,
 }
 
 #[derive(Clone, Debug)]
@@ -101,6 +107,18 @@ impl Traffic {
         (dial.ended, dial.was_only_slow) = (Some(at), has_succeeded);
         if has_succeeded && at.since(dial.begun).as_secs() == 0 {
             self.failed_dials.remove(position);
+        }
+    }
+
+    /// Notes the reply to a script. Requests that were under way when it first went missing are no fault of the program.
+    fn script_answered(&mut self, at: Mono, position: usize) {
+        let command = &mut self.commands[position];
+        let Some(sha) = command.words.get(1) else { return };
+        if command.error().is_some_and(|error| error.starts_with("NOSCRIPT")) {
+            let since = *self.missing_scripts.entry(sha.clone()).or_insert(at);
+            command.ignores_noscript = command.sent.since(since).as_secs() > 0;
+        } else {
+            self.missing_scripts.remove(sha);
         }
     }
 

@@ -48,6 +48,11 @@ impl Command {
         (self.access == Access::Script).then(|| self.key_before(":meta").and(self.key_before(suffix)))?
     }
 
+    /// Whether it is a script whose meaning is not known. That of BullMQ's is.
+    pub(crate) fn is_foreign_script(&self) -> bool {
+        self.access == Access::Script && self.key_before(":meta").or(self.key_before(":stalled")).is_none()
+    }
+
     /// Whether the server forgets a job when this command takes it.
     pub(crate) fn pops(&self) -> bool {
         matches!(

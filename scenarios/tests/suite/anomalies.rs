@@ -2,6 +2,7 @@
 #![cfg(all(target_os = "linux", target_arch = "x86_64"))]
 
 use serde_json::{Value, json};
+use squall_scenarios::Scenario;
 
 use crate::guests::{has, project, report, squall, text};
 
@@ -74,4 +75,41 @@ fn a_hunt_names_harm_that_fails_no_seed() {
         let first = &found["anomalies"][0];
         assert!(found["failed"] == 0 && first["measure"] == "lost-writes" && first["count"] == 2, "{found}");
     }
+}
+
+#[test]
+fn a_service_with_a_wrong_port_fails_the_run() {
+    let run = "while sleep 1; do redis-cli -h a -p 7000 PING; done";
+    let folder =
+        project(&format!("[[program]]\nrun = '{run}'\nbackground = true\n[recovery]\nwithin = '3s'"));
+    if has("redis-cli --version") {
+        assert_eq!(
+            report(folder.path(), &["scenario.toml", "--no-replay-check"])["failures"],
+            json!(["no node has ever served program: cannot connect to a:7000"])
+        );
+    }
+}
+
+#[test]
+fn server_errors_of_http_are_an_outage() {
+    // The server has no PUT, and answers it with 501.
+    let folder = project(
+        "[[program]]\nname = 'web'\nrun = 'python3 -m http.server 80'\nbackground = true\nready.port = 80\n\
+         [[program]]\nafter = ['web']\nrun = 'for m in GET PUT PUT; do curl -sX $m web; sleep 4; done'",
+    );
+    if has("python3 -V") && has("curl -V") {
+        let said = text(&squall(folder.path(), &["run", "scenario.toml", "--no-replay-check"]));
+        for part in
+            ["with 1 program not served at the end", "HTTP (1 × 200, 2 × 501)", "gets HTTP 501 from web"]
+        {
+            assert!(said.contains(part), "{part}\n{said}");
+        }
+    }
+}
+
+#[test]
+fn a_scenario_that_is_written_out_keeps_its_bounds_on_programs() {
+    let text =
+        format!("[[node]]\nname = 'a'\n[[program]]\nrun = 'true'\n{}", bound("lost-writes", "at_most = 0"));
+    assert!(Scenario::read("", &text).expect("it is valid").to_toml().contains("lost-writes"));
 }

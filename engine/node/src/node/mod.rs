@@ -199,6 +199,11 @@ impl Node {
         Some((self.engine.data.role == squall_commands::Role::Primary, history))
     }
 
+    /// For observers: a count that grows with each write, also without replicas. A snapshot lowers it.
+    pub fn unsaved_changes(&self) -> u64 {
+        self.engine.data.dirty
+    }
+
     pub fn memory_usage(&self) -> MemoryUsage {
         MemoryUsage::of(&self.engine, self.subsystems.effects.links.waiting_on_bus().max().unwrap_or(0))
     }

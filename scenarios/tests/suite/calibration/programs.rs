@@ -3,7 +3,7 @@
 
 use super::{Calibration, lasting, millis};
 
-pub(super) const HARMS: [&str; 10] = [
+pub(super) const HARMS: [&str; 11] = [
     "lost-writes",
     "doubled-writes",
     "possibly-doubled-writes",
@@ -13,6 +13,7 @@ pub(super) const HARMS: [&str; 10] = [
     "repeated-claims",
     "mutual-exclusion-violations",
     "silent-consumers",
+    "unended-outages",
     "unjudged-traffic",
 ];
 
@@ -103,6 +104,10 @@ fn of_clusters() -> Vec<Calibration> {
 fn of_retries() -> Vec<Calibration> {
     let retried =
         |command: &str| deaf().program(&format!("1100 a {command}; 1500 a close; 1500 a {command}"));
+    let in_transaction = |first: &str| {
+        let at = |ms: u64| format!("{ms} a MULTI; {ms} a {first}; {ms} a RPUSH l x; {ms} a EXEC");
+        deaf().program(&format!("{}; 1500 a close; {}", at(1_100), at(1_500)))
+    };
     let counting =
         |next: u64| deaf().program(&format!("150+100*10 a INCR n; 1500 a close; {next}+100*5 a INCR n"));
     vec![
@@ -110,6 +115,8 @@ fn of_retries() -> Vec<Calibration> {
         retried("EVAL redis.call('incr','n') 0").exactly("doubled-writes", 1),
         retried("EVAL redis.call('set','n',1) 0"),
         retried("SET k v"),
+        in_transaction("DEL l"),
+        in_transaction("DEL other").exactly("doubled-writes", 1),
         counting(1_500).exactly("doubled-writes", 1),
         counting(1_600).exactly("possibly-doubled-writes", 1),
         restart("power-loss").program("1100 a INCR n; 1500 a close; 3500 a INCR n"),
@@ -197,7 +204,9 @@ fn of_silence() -> Vec<Calibration> {
     vec![
         listening("crash", "100 a SUBSCRIBE news").exactly("silent-consumers", 1),
         listening("crash", "100 a SUBSCRIBE news more; 3200 a SUBSCRIBE more").exactly("silent-consumers", 1),
-        listening("power-loss", "100 a BLPOP q 0").exactly("silent-consumers", 1),
+        listening("power-loss", "100 a BLPOP q 0")
+            .exactly("silent-consumers", 1)
+            .exactly("unended-outages", 1),
         listening("crash", "100 a SUBSCRIBE news; 25000 a SUBSCRIBE news"),
         listening("crash", "100 a SUBSCRIBE news; 200 a UNSUBSCRIBE; 300 a SUBSCRIBE more; 400 a close"),
         listening("crash", "100 a BLPOP reply:1 5; 3500 a BLPOP reply:2 1"),
@@ -207,9 +216,77 @@ fn of_silence() -> Vec<Calibration> {
     ]
 }
 
+fn of_lasting_harm() -> Vec<Calibration> {
+    // The script is `return 1`.
+    let by_hash = "100+500*14 a EVALSHA e0e1f9fabfc9d4800c877a703b823ac0578ff8db 0";
+    let full = |policy: &str, more: &str| {
+        let steps = "100 a RPUSH q x y z; 200 a LPOP q; 2000+20*100 a SETRANGE k# 50000 v; 9000 a LPOP q";
+        let settings = format!("server.maxmemory = '2mb'\nserver.maxmemory-policy = '{policy}'");
+        lasting(9).alone().line(&settings).program(&format!("{steps}{more}"))
+    };
+    vec![
+        lasting(8).alone().program(by_hash).exactly("unended-outages", 1),
+        lasting(8).alone().program(&format!("{by_hash}; 200 a SCRIPT LOAD return~1")),
+        full("allkeys-lru", "").exactly("missing-deliveries", 2).exactly("unjudged-traffic", 101),
+        full("allkeys-lru", "; 300 a DEL q").exactly("unjudged-traffic", 102),
+        full("noeviction", "; 9100+1000*5 a SETRANGE more 90000 v").exactly("unended-outages", 1),
+    ]
+}
+
+/// Correct programs that look suspect, and harm that can only be named as not judged.
+fn of_doubts() -> Vec<Calibration> {
+    let renew =
+        "EVAL return~redis.call('get','leader')==ARGV[1]~and~redis.call('pexpire','leader',500) 1 leader s";
+    let take = "EVAL return~redis.call('set',KEYS[1],ARGV[1],'NX','PX',ARGV[2])~or~0 1 order";
+    let named = |calibration: Calibration| calibration.exactly("unjudged-traffic", 1);
+    vec![
+        lasting(4)
+            .alone()
+            .fault(1_000, 1_500, "isolate", "nodes = ['s']")
+            .service(&format!(
+                "100 a SET leader s NX PX 500; 200+200*4 a {renew}; 250+200*5 a LPOP q; 1500 a close; \
+                 3000 a {renew}; 3000+1000*60 a SET leader s NX PX 500"
+            ))
+            .program("2000 a SET leader p NX; 2100+200*9 a LPOP q; 3500 a RPUSH q x")
+            .exactly("acquired-locks", 2),
+        // The refused attempts have written nothing.
+        restart("crash")
+            .program(&format!("100 a {take} p 9000; 3900 a DEL order"))
+            .service(&format!("500+100*4 a {take} s 9000; 3500 a {take} s 9000; 3600 a DEL order"))
+            .exactly("lost-writes", 1)
+            .exactly("mutual-exclusion-violations", 1),
+        named(
+            restart("crash")
+                .line("server.appendonly = 'yes'")
+                .program("100 a RPUSH q x y z; 3500 a RPUSH q w")
+                .service("300+200*3 a LPOP q"),
+        ),
+        named(lasting(1).alone().program("0 a RPUSH q x; 100 a EVAL return~redis.call('lpop',ARGV[1]) 0 q")),
+        named(lasting(1).alone().program("100 a EVAL return~redis.call('set',KEYS[1],1,'NX') 1 order")),
+        named(lasting(1).alone().program("100+200*2 a XREAD STREAMS x $; 200 a close")),
+        named(deaf().program("100 a RPUSH q x; 1100 a LRANGE q 0 9; 1100 a LTRIM q 10 -1; 1300 a close")),
+        named(
+            lasting(3)
+                .alone()
+                .fault(1_000, 500, "crash", "node = 's'")
+                .service("100 a SETNX lock s")
+                .program("2000 a SETNX lock p"),
+        ),
+    ]
+}
+
 pub(super) fn all() -> Vec<Calibration> {
-    [of_writes(), of_clusters(), of_retries(), of_reads_and_locks(), of_jobs(), of_silence()]
-        .into_iter()
-        .flatten()
-        .collect()
+    [
+        of_writes(),
+        of_clusters(),
+        of_retries(),
+        of_reads_and_locks(),
+        of_jobs(),
+        of_silence(),
+        of_lasting_harm(),
+        of_doubts(),
+    ]
+    .into_iter()
+    .flatten()
+    .collect()
 }
