@@ -383,12 +383,18 @@ pub fn find_source(name: &str) -> Result<Source, ScenarioError> {
 impl Source {
     /// Fails if the scenario is invalid with these additions.
     pub fn with(self, additions: Additions) -> Result<Source, ScenarioError> {
+        let refuse =
+            |message| ScenarioError { file: self.name().to_owned(), line: 0, message, suggestion: None };
+        let without_exec = self.file().filter(|_| additions.programs.is_empty());
+        if let Some(message) = without_exec.and_then(|found| found.scenario.lack_of_program()) {
+            return Err(refuse(message));
+        }
         if additions == Additions::default() {
             return Ok(self);
         }
         if self.file().is_none() && additions.programs.iter().any(|(zone, _)| zone.is_some()) {
             let message = "its zones differ from seed to seed, so --exec-in cannot name one".to_owned();
-            return Err(ScenarioError { file: self.name().to_owned(), line: 0, message, suggestion: None });
+            return Err(refuse(message));
         }
         self.scenario_for(1).with(&additions, 1)?;
         Ok(Source::Extended(Box::new(self), additions))

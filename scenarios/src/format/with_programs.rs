@@ -4,6 +4,7 @@ use toml::Spanned;
 
 use crate::format::file::{Scenario, Zone};
 use crate::format::programs::{Additions, OWN_SERVER, PROGRAM, ProgramSpec, Readiness};
+use crate::measures::measure_by_name;
 
 const PROGRAMS_MAX: u32 = 100;
 
@@ -97,6 +98,16 @@ impl Scenario {
         let is_awaited = |name| self.programs.iter().any(|other| other.get_ref().after.contains(name));
         self.program_machines().any(|(name, spec)| {
             name == machine && !spec.background && spec.ready.is_none() && is_awaited(&spec.name)
+        })
+    }
+
+    /// The message for a run without `--exec`, if an expectation needs that.
+    pub(crate) fn lack_of_program(&self) -> Option<String> {
+        self.expectations.iter().map(Spanned::get_ref).find_map(|bound| {
+            let name = &bound.measure;
+            measure_by_name(name)?.awaits_program(self, bound.program.as_deref()).then(|| {
+                format!("nothing in this scenario can change `{name}`: add a [[program]], or use --exec")
+            })
         })
     }
 

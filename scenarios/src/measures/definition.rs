@@ -7,6 +7,7 @@ use super::checked_run::CheckedRun;
 use super::harms_in;
 use super::subject::Subject;
 use crate::format::file::Scenario;
+use crate::format::programs::PROGRAM;
 
 /// A measure: its name in `[[expect]]`, its description, and the function that computes it.
 #[derive(Clone, Copy)]
@@ -95,9 +96,19 @@ impl Measure {
         Measure { needs_final_state: true, ..self }
     }
 
+    /// Whether a bound can only be meant for the program that `--exec` will add.
+    pub(crate) fn awaits_program(&self, scenario: &Scenario, program: Option<&str>) -> bool {
+        let is_for_nobody_else =
+            matches!(self.subject, Subject::Programs) || scenario.clients.is_empty() && !self.is_in(scenario);
+        self.covers_programs
+            && scenario.programs.is_empty()
+            && program.map_or(is_for_nobody_else, |name| name == PROGRAM)
+    }
+
     /// Fails if nothing in the scenario can change the measure, and names the measures that fit it.
     pub(crate) fn check_subject(&self, scenario: &Scenario, program: Option<&str>) -> Result<(), String> {
         match program {
+            _ if self.awaits_program(scenario, program) => return Ok(()),
             Some(_) if !self.covers_programs => {
                 return Err(format!("`{}` is not measured for programs; leave out `program`", self.name));
             }

@@ -125,6 +125,9 @@ impl Report {
         let reasons = record.guests.crashes.iter().chain(&record.abort_reason).chain(&missed_faults);
         let mut failures: Vec<Failure> = reasons.cloned().map(Failure::without_proof).collect();
         failures.extend(record.programs.iter().filter_map(ProgramRun::failure).map(Failure::without_proof));
+        failures.extend(
+            scenario.lack_of_program().filter(|_| record.programs.is_empty()).map(Failure::without_proof),
+        );
         let unserved = measures.findings.programs.iter().filter_map(|program| program.never_served.clone());
         failures.extend(unserved.map(Failure::without_proof));
         let silent = measures.unexpected_silence(scenario).into_iter();

@@ -113,3 +113,16 @@ fn a_scenario_that_is_written_out_keeps_its_bounds_on_programs() {
         format!("[[node]]\nname = 'a'\n[[program]]\nrun = 'true'\n{}", bound("lost-writes", "at_most = 0"));
     assert!(Scenario::read("", &text).expect("it is valid").to_toml().contains("lost-writes"));
 }
+
+#[test]
+fn a_file_can_bound_the_program_of_exec() {
+    let folder = project(&bound("acknowledged-writes", "at_least = 2"));
+    let alone = squall(folder.path(), &["run", "scenario.toml"]);
+    assert!(alone.status.code() == Some(2) && text(&alone).contains("or use --exec"), "{}", text(&alone));
+    if has("redis-cli --version") {
+        assert_eq!(
+            report(folder.path(), &["scenario.toml", "--exec", "redis-cli -h a INCR n"])["failures"],
+            json!(["acknowledged-writes is 1; at least 2 expected"])
+        );
+    }
+}
