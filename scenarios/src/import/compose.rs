@@ -49,6 +49,11 @@ pub(super) fn read(files: &[PathBuf], stack: &mut Stack) -> Result<Vec<Service>,
         {
             return Err(format!("{}: `{}` is not a valid service", first.display(), name.escape_debug()));
         }
+        if let Some((other, _)) =
+            entries(&fields["depends_on"]).find(|(other, _)| !listed.contains_key(other))
+        {
+            reader.stack.note(&name, format!("depends_on names `{other}`, which is no service"));
+        }
         let is_job = listed
             .values()
             .any(|other| other["depends_on"][&name]["condition"] == "service_completed_successfully");

@@ -64,8 +64,8 @@ struct Stack {
     scenario: Scenario,
     /// Each text with its subjects.
     notes: Vec<(String, Vec<String>)>,
-    /// The addresses of nodes whose port has changed: the old one, and the new.
-    moved: Vec<(String, String)>,
+    /// The nodes of a cluster share one port: each host, its old port, and the new one.
+    moved: Vec<(String, u16, u16)>,
 }
 
 fn is_procfile(path: &Path) -> bool {
@@ -214,20 +214,27 @@ impl Stack {
 
     /// Replaces fixed IP addresses by names, and old ports by new ones, in the commands and variables of programs.
     fn replace_addresses(&mut self, services: &[Service]) {
-        let names =
-            services.iter().flat_map(|service| service.addresses.iter().map(|ip| (ip, &service.name)));
-        for (old, new) in
-            names.chain(self.moved.iter().map(|(old, new)| (old, new))).filter(|(old, _)| !old.is_empty())
-        {
+        let names = services
+            .iter()
+            .flat_map(|service| service.addresses.iter().map(|ip| (ip.clone(), service.name.clone())));
+        let ports =
+            self.moved.iter().map(|(host, old, new)| (format!("{host}:{old}"), format!("{host}:{new}")));
+        for (old, new) in names.chain(ports).filter(|(old, _)| !old.is_empty()) {
             let is_end =
                 |letter: char| !(letter.is_alphanumeric() || "-_.".contains(letter) || old.contains(letter));
             for spec in self.scenario.programs.iter_mut().map(Spanned::get_mut) {
                 for text in spec.env.values_mut().chain([&mut spec.run]) {
                     let replaced = |word: &str| {
-                        word.replacen(old, new, usize::from(word.trim_end_matches(is_end) == old))
+                        word.replacen(&old, &new, usize::from(word.trim_end_matches(is_end) == old))
                     };
                     *text = text.split_inclusive(is_end).map(replaced).collect();
                 }
+            }
+        }
+        let variables = self.scenario.programs.iter_mut().flat_map(|spec| &mut spec.get_mut().env);
+        for (_, value) in variables.filter(|(name, _)| name.contains("_PORT")) {
+            if let Some((.., new)) = self.moved.iter().find(|(_, old, _)| value.parse() == Ok(*old)) {
+                *value = new.to_string();
             }
         }
     }

@@ -48,6 +48,10 @@ const VARIABLES: [(&str, &str); 15] = [
     ("SENTINEL_FAILOVER_TIMEOUT", "sentinel failover-timeout _"),
 ];
 
+/// The other variables that are read, or that the testbed needs no value for.
+const OTHER_VARIABLES: &str =
+    "ARGS EXTRA_FLAGS TLS_ENABLED MASTER_SET SENTINEL_QUORUM REPLICATION_MODE MASTER_PORT_NUMBER";
+
 /// The lines of a configuration: each directive with its arguments.
 struct Lines(Vec<(String, Vec<String>)>);
 
@@ -92,7 +96,7 @@ pub(super) fn add_servers<'a>(stack: &mut Stack, services: &'a [Service]) -> Vec
             let own = lines.port().unwrap_or(DEFAULT_PORT);
             let common = *common_port.get_or_insert(own);
             let hosts = service.aliases.iter().chain([name]);
-            stack.moved.extend(hosts.map(|host| (format!("{host}:{own}"), format!("{host}:{common}"))));
+            stack.moved.extend(hosts.map(|host| (host.clone(), own, common)));
             members.push((name, lines.config(service, stack)));
         } else {
             let primary = lines.value("replicaof").or(lines.value("slaveof"));
@@ -332,6 +336,12 @@ impl Lines {
                 kept.entry(name.clone()).or_default().push(value);
             }
         }
+        let is_read =
+            |name| VARIABLES.iter().map(|it| it.0).chain(OTHER_VARIABLES.split(' ')).any(|it| it == name);
+        dropped.extend(service.env.keys().map(String::as_str).filter(|name| {
+            service.is_bitnami
+                && matches!(name.split_once('_'), Some(("REDIS" | "VALKEY", rest)) if !is_read(rest))
+        }));
         if !dropped.is_empty() {
             stack.note(&service.name, format!("not carried over: {}", dropped.join(", ")));
         }

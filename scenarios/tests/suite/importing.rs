@@ -82,7 +82,7 @@ services:
     volumes: [./my.conf:/etc/redis.conf:ro]
   copy:
     image: bitnami/redis
-    environment: { REDIS_MASTER_HOST: cache }
+    environment: { REDIS_MASTER_HOST: cache, REDIS_DISABLE_COMMANDS: KEYS }
   watch:
     image: redis
     command: >
@@ -100,6 +100,7 @@ services:
     let sentinel = json!({ "name": "watch-", "count": 1, "watch": "main", "monitor": "shop", "quorum": 1, "port": 26379, "config": config });
     assert_eq!(scenario["sentinel"][0], sentinel);
     assert!(said.contains("main: not carried over: bind"), "{said}");
+    assert!(said.contains("copy: not carried over: REDIS_DISABLE_COMMANDS\n"), "{said}");
 }
 
 #[test]
@@ -110,11 +111,11 @@ fn fixed_addresses_and_ports_of_a_cluster_are_replaced() {
             "r{n}: {{ image: redis, command: {command}, networks: {{ n: {{ ipv4_address: 10.5.0.{n} }} }} }},"
         )
     };
-    let app =
-        "app: { image: x, command: 'sleep 1', environment: ['N=10.5.0.2:7002,redis://r3:7003/0 10.5.0.21'] }";
+    let app = "app: { image: x, command: 'sleep 1', environment: ['N=10.5.0.2:7002,redis://r3:7003/0 10.5.0.21', R_PORT=7003] }";
     let (scenario, said) =
         import(&[("compose.yaml", &format!("services: {{ {}{app} }}", [1, 2, 3].map(node).concat()))]);
     assert_eq!(scenario["program"][0]["env"]["N"], "r2:7001,redis://r3:7001/0 10.5.0.21", "{said}");
+    assert_eq!(scenario["program"][0]["env"]["R_PORT"], "7001");
 }
 
 #[test]
