@@ -39,9 +39,11 @@ pub fn run(arguments: ShrinkArguments) -> ExitCode {
     let seed = source.seed_or_own(seed);
     let found = source.scenario_for(seed);
     let stop = StopSignal::default();
-    // After ^C, the smallest scenario so far is the result.
-    if let Err(error) = signal_hook::flag::register(signal_hook::consts::SIGINT, stop.flag()) {
-        return exit_with_error(EXIT_INVALID, &error);
+    // After ^C or a timeout, the smallest scenario so far is the result.
+    for signal in [signal_hook::consts::SIGINT, signal_hook::consts::SIGTERM] {
+        if let Err(error) = signal_hook::flag::register(signal, stop.flag()) {
+            return exit_with_error(EXIT_INVALID, &error);
+        }
     }
     let mut line = StatusLine::default();
     let report = |tried, size| line.show(&format!("{} tried, now {}", tried, describe_size(size)));
