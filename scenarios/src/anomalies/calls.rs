@@ -193,7 +193,7 @@ impl<'a> Calls<'a> {
     /// A primary's writes survive up to a point, so that also settles those of other keys.
     fn settle_by_counters(&mut self) {
         let writes = || self.all.iter().filter(|call| call.has_written);
-        if writes().any(|call| call.keys.is_empty()) || self.evicting_node().is_some() {
+        if writes().any(|call| call.has_unknown_keys()) || self.evicting_node().is_some() {
             return;
         }
         let (mut kept_until, mut lost_since) =

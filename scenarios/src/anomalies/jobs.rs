@@ -108,7 +108,7 @@ fn find_evicted<'c, 'a>(calls: &'c Calls<'a>, lives: &mut [Life<'c, 'a>]) {
         } else {
             Vec::new()
         };
-        if call.has_written && call.keys.is_empty() {
+        if call.has_written && call.has_unknown_keys() {
             return;
         } else if polled.is_empty() && call.has_written && call.jobs_put().is_empty()
             || call.reply.is_none() && !call.link.is_tapped

@@ -242,6 +242,11 @@ impl<'a> Lineage<'a> {
         Some(Execution { term: Some(term), at, may_have_written, fate })
     }
 
+    /// Whether the node was seen to write at the time of an execution. Samples do not show that.
+    pub(super) fn shows_write(&self, execution: &Execution<'_>) -> bool {
+        execution.may_have_written && execution.term.is_some_and(|(node, _)| self.tracks[node].is_exact)
+    }
+
     /// Whether the data after an execution differs from that before, if both have a digest.
     pub(super) fn has_changed_data(&self, execution: &Execution<'_>) -> Option<bool> {
         let track = self.tracks.get(execution.term?.0)?;

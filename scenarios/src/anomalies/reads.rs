@@ -90,6 +90,9 @@ pub(super) fn check(calls: &Calls<'_>, findings: &mut Findings) {
         let mut steps = calls.loss_of(write);
         steps.extend(calls.cause(read.sent, &[&read.link.peer]).filter(|cause| cause.at <= read.sent));
         let since = Mono(read.sent.0 - age.0);
+        steps.extend(
+            calls.cause(since, &[&read.link.peer]).filter(|cause| (since..=read.sent).contains(&cause.at)),
+        );
         steps.extend(calls.faults_at(since, &read.link.peer));
         steps.extend([
             calls.step(write, ""),
@@ -125,7 +128,7 @@ impl<'c, 'a> Registers<'c, 'a> {
             );
             Some((call.answered.unwrap_or(Mono(u64::MAX)), id))
         };
-        if call.keys.is_empty() {
+        if call.has_unknown_keys() {
             self.flushed = self.flushed.max(add(""));
         }
         if !call.all_keys().any(|key| self.keys.contains_key(&key)) {
@@ -190,7 +193,8 @@ impl<'c, 'a> Registers<'c, 'a> {
             let is_apart = |write: &Call<'_>| {
                 may_miss(call, write) && (call.execution.term.is_none() || call.is_lost() || write.is_lost())
             };
-            (cells.is_none() || state.opaque.is_some()) && state.last_write.is_some_and(is_apart)
+            (cells.is_none() || state.opaque.or(self.flushed).is_some())
+                && state.last_write.is_some_and(is_apart)
         };
         !call.all_keys().filter_map(|key| self.keys.get(&key)).any(is_doubtful)
     }

@@ -16,7 +16,7 @@ use crate::traffic::Access;
 const DOUBLED: &str = "A command without a reply may have been executed. Give each write an ID that the \
     server checks, or turn off the client's retries for it.";
 const POSSIBLY_DOUBLED: &str = "If the second command is a retry and both took effect, the write counts \
-    twice. The traffic does not show that for certain; a unique value in each write would.";
+    twice. The traffic does not show that for certain: equal writes look alike, and a script may be idempotent.";
 /// Fewer pauses are no steady pace.
 const PAUSES_MIN: usize = 5;
 
@@ -56,8 +56,11 @@ pub(super) fn check(calls: &Calls<'_>, findings: &mut Findings) -> BTreeSet<OpId
             retries.extend(is_retry.then_some(second.id));
             let has_effect = has_effect_again(calls, first, second);
             if has_effect != Some(false) {
+                // A server does not answer a client that has gone.
+                let has_run = first.has_written
+                    || first.arrived.is_some() && calls.lineage.shows_write(&first.execution);
                 let are_kept =
-                    first.has_written && [first, second].iter().all(|call| call.execution.fate == Fate::Kept);
+                    has_run && [first, second].iter().all(|call| call.execution.fate == Fate::Kept);
                 found
                     .entry((!(is_retry && are_kept && has_effect.is_some()), first.program))
                     .or_default()
@@ -74,7 +77,7 @@ pub(super) fn check(calls: &Calls<'_>, findings: &mut Findings) -> BTreeSet<OpId
         findings.count(program, measure, pairs.len());
         let mut steps =
             vec![calls.step(first, ""), calls.step(second, "the same command, on a new connection")];
-        steps.extend(calls.cause(first.execution.at, &[&first.link.peer, calls.machine(program)]));
+        steps.extend(calls.cause(first.sent, &[&first.link.peer, calls.machine(program)]));
         let title = format!("{} {verb} {} by a retry", calls.machine(program), counted(pairs.len(), "write"));
         let operations = pairs.iter().map(|(_, second)| second.id).collect();
         findings.report(Anomaly { measure, program, title, steps, conclusion, operations });

@@ -251,7 +251,13 @@ impl Guest for SimulatedProgram {
     }
 
     fn stop(&self) {
+        let is_astray = self.0.has_dialed_localhost.get()
+            && self.traffic().borrow().commands.is_empty()
+            && !self.world().listens_at(self.0.machine, DEFAULT_PORT);
         self.set_end(match self.world().status(self.0.machine) {
+            _ if self.is_background() && is_astray => {
+                ProgramEnd::Failed("looked for Redis at localhost, and never reached a node".to_owned())
+            }
             _ if self.is_background() => self.ailment().map_or(ProgramEnd::Passed, ProgramEnd::Failed),
             MachineStatus::Off | MachineStatus::Stopped => {
                 ProgramEnd::Failed("was killed for good, and never finished".to_owned())

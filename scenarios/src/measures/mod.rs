@@ -303,6 +303,8 @@ pub const MEASURES: &[Measure] = &[
     .with_proof(|run| run.write_outage().iter().flat_map(|one| one.operations(&run.record.history)).collect())
     .of(Subject::CLIENTS)
     .and_of_programs(),
+    of_programs("possibly-lost-writes", "acknowledged writes of programs whose fate could not be followed")
+        .harm("writes possibly lost"),
     of_programs("doubled-writes", "writes of programs that a retry applied a second time")
         .harm("writes doubled"),
     of_programs(

@@ -81,14 +81,19 @@ impl DatasetLog {
         observer
     }
 
-    pub(crate) fn expect_faults(&self, begin: Mono, plan: &FaultPlan) {
+    /// `begin` is not known while the programs start. An early crash can take their first writes, too.
+    pub(crate) fn expect_faults(&self, begin: Option<Mono>, plan: &FaultPlan) {
         let crashes = plan
             .steps
             .iter()
             .filter(|step| matches!(step.fault, Fault::Crash { .. } | Fault::PowerLoss { .. }));
-        let times = crashes.map(|step| begin + step.at.0);
-        self.0.borrow_mut().before_crashes =
-            times.map(|at| Mono(at.0.saturating_sub(UNSYNCED_MAX.0))..=at).collect();
+        let times = crashes.filter_map(|step| match begin.map(|begin| begin + step.at.0) {
+            Some(at) => Some(Mono(at.0.saturating_sub(UNSYNCED_MAX.0))..=at),
+            None => (step.at.0 < UNSYNCED_MAX).then_some(Mono(0)..=Mono(u64::MAX)),
+        });
+        let state = &mut *self.0.borrow_mut();
+        state.before_crashes = times.collect();
+        state.observers.values().filter_map(Weak::upgrade).for_each(|it| it.digested_bytes.set(0));
     }
 
     /// Only digests tell whether a script changes data a second time.

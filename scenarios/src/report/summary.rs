@@ -65,13 +65,16 @@ impl fmt::Display for Report {
             write!(f, "{table}")?;
         }
         self.write_anomalies(f)?;
-        if !self.failures.is_empty() {
+        // Only the story names faults that the seed has drawn.
+        let has_story =
+            !self.story.is_empty() && (!self.passed() || self.options.contains("--random-faults"));
+        if has_story || !self.failures.is_empty() {
             writeln!(f)?;
         }
         for failure in &self.failures {
             writeln!(f, "  failed     {}", failure.text)?;
         }
-        if !self.passed() && !self.story.is_empty() {
+        if has_story {
             writeln!(f, "  story      {}", self.story.replace(". ", ".\n             "))?;
         }
         writeln!(f, "\n  replay     {}", self.replay_command())?;

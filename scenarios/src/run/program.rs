@@ -45,15 +45,17 @@ pub(crate) trait Guest {
     fn result(&self) -> ProgramRun;
 }
 
-/// Lets the run go on while a service has stopped listening to a queue or channel. It may only be backing off.
-pub(crate) async fn await_consumers(world: &impl Testbed, scenario: &Scenario, guests: &[Rc<dyn Guest>]) {
+/// Lets the run go on while a service has stopped listening to a queue or channel, or lacks its last reply. It may only be
+/// backing off, or waiting for its timeout.
+pub(crate) async fn await_services(world: &impl Testbed, scenario: &Scenario, guests: &[Rc<dyn Guest>]) {
     let since = world.now();
     let is_awaited = |guest: &Rc<dyn Guest>| {
+        let traffic = guest.traffic();
+        let has_stopped =
+            || consumers(&traffic.borrow(), scenario, world.now()).iter().any(|it| it.listened_until < since);
         guest.is_background()
             && !guest.has_ended()
-            && consumers(&guest.traffic().borrow(), scenario, world.now())
-                .iter()
-                .any(|it| it.listened_until < since)
+            && (traffic.borrow().lacks_last_reply(world.now()) || has_stopped())
     };
     while world.now() <= since + patience(scenario) && guests.iter().any(is_awaited) {
         world.sleep(CONSUMERS_POLL_INTERVAL.max(Nanos(world.now().since(since).0 / 4))).await;

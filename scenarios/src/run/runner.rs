@@ -33,7 +33,7 @@ use crate::programs::sentinel::Sentinel;
 use crate::run::bootstrap::{form_by_commands, install_files};
 use crate::run::operator::{CompletedOrder, Operator, run_on_machine, run_orders};
 use crate::run::processes::{ClientPool, NodeStarter, ReachedProbes, server_program, start_clients};
-use crate::run::program::{Guest, await_consumers};
+use crate::run::program::{Guest, await_services};
 use crate::run::run_record::RunRecord;
 use crate::run::sentinel_process::{sentinel_disagreement, sentinel_program};
 use crate::run::start_order::start_in_order;
@@ -274,7 +274,7 @@ impl<W: Testbed> Runner<W> {
             return Err(self.explain_failed_recovery().await);
         }
         self.await_guests().await;
-        await_consumers(&self.world, &self.scenario, &self.guests).await;
+        await_services(&self.world, &self.scenario, &self.guests).await;
         let drain_time = self.scenario.clients.iter().find_map(|group| group.get_ref().work.drain_time());
         if drain_time.is_some() {
             self.world.sleep(LINKS_RECOVER_WITHIN + LISTENING).await;
@@ -317,6 +317,7 @@ impl<W: Testbed> Runner<W> {
     /// Starts the user's programs, and waits for the first command of each. A program may take long to start, and would
     /// miss the faults.
     async fn start_guests(&self) -> Result<(), String> {
+        self.samples.datasets.expect_faults(None, &self.scenario.fault_plan(self.world.seed()));
         start_in_order(&self.world, &self.scenario, &self.guests).await?;
         let deadline = if self.scenario.fault_phase.from_start { Mono(0) } else { self.deadline_of_guests() };
         // A service may never speak to a node.
@@ -354,7 +355,7 @@ impl<W: Testbed> Runner<W> {
         self.world.annotate("*", format_args!("{BEGINNING}"));
         start_clients(&self.world, scenario, &self.history, &self.clients);
         let plan = scenario.fault_plan(self.world.seed());
-        self.samples.datasets.expect_faults(begin, &plan);
+        self.samples.datasets.expect_faults(Some(begin), &plan);
         let steps = plan.steps.into_iter();
         let (permanent, passing) =
             steps.partition(|step| scenario.fault_phase.permanent && step.lasting.is_none());

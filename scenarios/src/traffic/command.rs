@@ -166,6 +166,12 @@ impl Command {
         (self.blocks_for != Some(Nanos::ZERO)).then(|| self.sent + self.blocks_for.unwrap_or_default())
     }
 
+    /// Whether it may change keys that it does not name.
+    pub(crate) fn has_unknown_keys(&self) -> bool {
+        matches!(self.name, "flushdb" | "flushall" | "swapdb")
+            || self.keys.is_empty() && (self.access == Access::Script || self.option("DD").is_some())
+    }
+
     pub fn error(&self) -> Option<&str> {
         match &self.reply {
             Some(Value::Error(error)) => Some(error),

@@ -143,6 +143,12 @@ impl Traffic {
         end.map(|end| end.max(command.sent))
     }
 
+    /// Whether the last command is overdue on a connection that the program takes for working.
+    pub(crate) fn lacks_last_reply(&self, now: Mono) -> bool {
+        let last = self.commands.last().filter(|it| it.answered.is_none() && self.abandoned(it).is_none());
+        last.and_then(Command::due).is_some_and(|due| now.since(due).as_secs() > 0)
+    }
+
     /// The number of the process that ran at this time.
     pub(crate) fn process_at(&self, time: Mono) -> usize {
         self.starts.partition_point(|start| *start <= time)

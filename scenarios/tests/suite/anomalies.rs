@@ -78,7 +78,7 @@ fn a_hunt_names_harm_that_fails_no_seed() {
 }
 
 #[test]
-fn a_service_with_a_wrong_port_fails_the_run() {
+fn a_service_with_a_wrong_address_fails_the_run() {
     let run = "while sleep 1; do redis-cli -h a -p 7000 PING; done";
     let folder =
         project(&format!("[[program]]\nrun = '{run}'\nbackground = true\n[recovery]\nwithin = '3s'"));
@@ -87,6 +87,9 @@ fn a_service_with_a_wrong_port_fails_the_run() {
             report(folder.path(), &["scenario.toml", "--no-replay-check"])["failures"],
             json!(["no node has ever served program: cannot connect to a:7000"])
         );
+        let said =
+            text(&squall(folder.path(), &["run", "scenario.toml", "--exec", "redis-cli PING; sleep 99"]));
+        assert!(said.contains("FAILED") && said.contains("looked for Redis at localhost"), "{said}");
     }
 }
 

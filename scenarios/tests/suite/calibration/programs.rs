@@ -3,8 +3,9 @@
 
 use super::{Calibration, lasting, millis};
 
-pub(super) const HARMS: [&str; 11] = [
+pub(super) const HARMS: [&str; 12] = [
     "lost-writes",
+    "possibly-lost-writes",
     "doubled-writes",
     "possibly-doubled-writes",
     "stale-reads",
@@ -71,6 +72,11 @@ fn of_writes() -> Vec<Calibration> {
             .exactly("lost-writes", 10)
             .exactly("failed-connections", 20)
             .within("longest-outage", millis(2_000..=2_010)),
+        restart("crash")
+            .tampered(|record| record.final_datasets.clear())
+            .program("50+100*5 a SET k# v")
+            .exactly("possibly-lost-writes", 5)
+            .exactly("unjudged-traffic", 5),
         restart("crash").program("50+100*10 a SET k# v; 700 a BGSAVE").exactly("lost-writes", 3),
         restart("crash")
             .line("server.appendonly = 'yes'")
@@ -115,6 +121,12 @@ fn of_retries() -> Vec<Calibration> {
         retried("EVAL redis.call('incr','n') 0").exactly("doubled-writes", 1),
         retried("EVAL redis.call('set','n',1) 0"),
         retried("SET k v"),
+        // The first request arrives together with the end of its connection.
+        lasting(6)
+            .alone()
+            .fault(1_000, 2_000, "isolate", "nodes = ['a']")
+            .program("1100 a RPUSH l x; 1500 a close; 3100 a RPUSH l x; 6000 a PING")
+            .exactly("doubled-writes", 1),
         in_transaction("DEL l"),
         in_transaction("DEL other").exactly("doubled-writes", 1),
         counting(1_500).exactly("doubled-writes", 1),
@@ -140,6 +152,10 @@ fn of_reads_and_locks() -> Vec<Calibration> {
             .within("stalest-read", millis(95..=105)),
         lagging().program(hashes).exactly("stale-reads", 2),
         lagging().program(fresh),
+        restart("crash")
+            .program("100 a SET k v; 3200 a FUNCTION FLUSH; 3500 a GET k")
+            .exactly("stale-reads", 1)
+            .exactly("lost-writes", 1),
         lagging().program("500 a SADD s x; 600 b SMEMBERS s; 700 a MONITOR").exactly("unjudged-traffic", 2),
         split()
             .program(&lock(1_500, "a", 9_000, 2_800))
@@ -227,6 +243,12 @@ fn of_lasting_harm() -> Vec<Calibration> {
     vec![
         lasting(8).alone().program(by_hash).exactly("unended-outages", 1),
         lasting(8).alone().program(&format!("{by_hash}; 200 a SCRIPT LOAD return~1")),
+        // The service's timeout ends after the scenario.
+        lasting(9)
+            .alone()
+            .entry("fault", "at = '1s', fault = 'blackhole', from = ['s'], to = ['a']")
+            .program("8000 a close; 8000 a PING")
+            .service("1500 a GET k; 20000 a close; 20000 a GET k"),
         full("allkeys-lru", "").exactly("missing-deliveries", 2).exactly("unjudged-traffic", 101),
         full("allkeys-lru", "; 300 a DEL q").exactly("unjudged-traffic", 102),
         full("noeviction", "; 9100+1000*5 a SETRANGE more 90000 v").exactly("unended-outages", 1),
