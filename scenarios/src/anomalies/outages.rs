@@ -161,10 +161,11 @@ fn attempts(program: &ProgramRun) -> Vec<Attempt<'_>> {
         };
         let is_redirected =
             command.error().is_some_and(|error| error.starts_with("MOVED") || error.starts_with("ASK"));
-        if is_redirected
-            || command.is_routine_error()
-            || command.answered.is_none() && link.unreadable.is_some()
-        {
+        let says_nothing = match command.answered {
+            Some(_) => is_redirected || command.is_routine_error(),
+            None => link.unreadable.is_some(),
+        };
+        if says_nothing {
             continue;
         }
         let mut due = Some(command.sent);

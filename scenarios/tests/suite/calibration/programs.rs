@@ -241,6 +241,9 @@ fn of_lasting_harm() -> Vec<Calibration> {
         lasting(9).alone().line(&settings).program(&format!("{steps}{more}"))
     };
     vec![
+        deaf()
+            .program("1100 a EVALSHA 1 0; 1300 a close; 2100 a GET k")
+            .within("longest-outage", millis(1_000..=1_010)),
         lasting(8).alone().program(by_hash).exactly("unended-outages", 1),
         lasting(8).alone().program(&format!("{by_hash}; 200 a SCRIPT LOAD return~1")),
         // The service's timeout ends after the scenario.
