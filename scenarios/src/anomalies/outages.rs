@@ -274,9 +274,8 @@ fn explain(
         .map(|(count, noun)| format!(", {}", counted(*count, noun)))
         .collect();
     let ending = if end.is_some() { "" } else { ", up to its last attempt" };
-    let error = failed()
-        .rev()
-        .find_map(|it| calls.traffic(program).commands[position(it)?].error()?.split(' ').next());
+    let commands = failed().filter_map(|it| calls.traffic(program).commands.get(position(it)?));
+    let error = commands.rev().find_map(|it| it.answered.and(it.error())?.split(' ').next());
     let error = error.map(|code| format!(" ({})", shown(code.as_bytes()))).unwrap_or_default();
     let title = format!(
         "{machine} {what} for {} from {} on{ending}{}{error}",

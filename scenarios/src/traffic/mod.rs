@@ -143,10 +143,12 @@ impl Traffic {
         end.map(|end| end.max(command.sent))
     }
 
-    /// Whether the last command is overdue on a connection that the program takes for working.
+    /// Whether a command since the last answered one is overdue, on a connection that the program takes for working.
     pub(crate) fn lacks_last_reply(&self, now: Mono) -> bool {
-        let last = self.commands.last().filter(|it| it.answered.is_none() && self.abandoned(it).is_none());
-        last.and_then(Command::due).is_some_and(|due| now.since(due).as_secs() > 0)
+        let last = self.commands.iter().rev().take_while(|it| it.answered.is_none());
+        last.filter(|it| self.abandoned(it).is_none())
+            .filter_map(Command::due)
+            .any(|due| now.since(due).as_secs() > 0)
     }
 
     /// The number of the process that ran at this time.

@@ -251,7 +251,7 @@ fn of_lasting_harm() -> Vec<Calibration> {
             .alone()
             .entry("fault", "at = '1s', fault = 'blackhole', from = ['s'], to = ['a']")
             .program("8000 a close; 8000 a PING")
-            .service("1500 a GET k; 20000 a close; 20000 a GET k"),
+            .service("1500+500*30 a GET k; 20000 a close; 20000 a GET k"),
         full("allkeys-lru", "").exactly("missing-deliveries", 2).exactly("unjudged-traffic", 101),
         full("allkeys-lru", "; 300 a DEL q").exactly("unjudged-traffic", 102),
         full("noeviction", "; 9100+1000*5 a SETRANGE more 90000 v").exactly("unended-outages", 1),
