@@ -330,12 +330,7 @@ impl Reader {
             ("quit", _) => traffic.connections[self.connection].closed = Some(at),
             ("select", _) => self.database = command.number(1).unwrap_or_default() as u32,
             ("reset", _) => (self.database, self.has_pushes, self.subscribed) = Default::default(),
-            _ if command.access == Access::Script => {
-                if traffic.connections[self.connection].closed.is_none() {
-                    traffic.abandoned_scripts.remove(&command.fingerprint);
-                }
-            }
-            (_, Value::Array(elements)) if command.access != Access::Write => {
+            (_, Value::Array(elements)) if !matches!(command.access, Access::Write | Access::Script) => {
                 elements.truncate(ELEMENTS_KEPT);
                 elements.shrink_to_fit();
             }

@@ -113,6 +113,9 @@ impl Traffic {
     /// Notes the reply to a script. Requests that were under way when it first went missing are no fault of the program.
     fn script_answered(&mut self, at: Mono, position: usize) {
         let command = &mut self.commands[position];
+        if command.error().is_none() && self.connections[command.connection].closed.is_none() {
+            self.abandoned_scripts.remove(&command.fingerprint);
+        }
         let Some(sha) = command.words.get(1) else { return };
         if command.error().is_some_and(|error| error.starts_with("NOSCRIPT")) {
             let since = *self.missing_scripts.entry(sha.clone()).or_insert(at);
