@@ -49,6 +49,8 @@ pub struct Command {
     pub files: Vec<(String, Vec<u8>)>,
     /// A thread that uses this much CPU time without a system call is stuck.
     pub stuck_after: Nanos,
+    /// Its threads take entropy from the machine's one stream, which scheduling also advances.
+    pub shares_entropy: bool,
 }
 
 /// Where any process of the same user can read the files of a machine, while its world stands still.

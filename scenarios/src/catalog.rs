@@ -480,7 +480,7 @@ pub fn load(name: &str) -> Result<LoadedScenario, ScenarioError> {
     if let Some((whole, variant)) = name.rsplit_once('#').filter(|_| !Path::new(name).exists()) {
         return load(whole)?.variant(variant);
     }
-    let (file, text, recording) = match BUILTIN_SCENARIOS.iter().find(|entry| entry.name == name) {
+    let (file, mut text, recording) = match BUILTIN_SCENARIOS.iter().find(|entry| entry.name == name) {
         Some(entry) => (format!("{name}.toml"), entry.text.to_owned(), None),
         None if Recording::is_at(name) => {
             let refuse =
@@ -490,7 +490,11 @@ pub fn load(name: &str) -> Result<LoadedScenario, ScenarioError> {
         }
         None => (name.to_owned(), read_file(name)?, None),
     };
-    let scenario = Scenario::read(&file, &text)?;
+    let mut scenario = Scenario::read(&file, &text)?;
+    if !scenario.programs.is_empty() && recording.as_ref().is_some_and(|it| it.has_shared_entropy) {
+        text.insert_str(0, "shared_entropy = true\n");
+        scenario.shared_entropy = Some(true);
+    }
     Ok(LoadedScenario { name: name.to_owned(), text, scenario, recording })
 }
 

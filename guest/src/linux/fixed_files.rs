@@ -1,8 +1,6 @@
 //! The files that a guest gets from the tracer: its host names, and those of `/proc` and `/sys` that would change from
 //! run to run.
 
-use rand_core::Rng;
-
 use super::kernel::{BOOT, Kernel};
 use super::processes::Thread;
 
@@ -50,7 +48,7 @@ pub(super) fn content(path: &str, kernel: &Kernel, thread: &mut Thread) -> Conte
         }
         "/proc/sys/kernel/random/uuid" => {
             let mut bytes = [0; 16];
-            thread.entropy.own.fill_bytes(&mut bytes);
+            kernel.fill_random(&mut thread.entropy, &mut bytes);
             uuid(u128::from_le_bytes(bytes))
         }
         "/proc/sys/kernel/random/boot_id" => {
@@ -103,8 +101,8 @@ fn process_file(folder: &str, name: &str, kernel: &Kernel, thread: &mut Thread) 
         "mounts" => return content("/proc/mounts", kernel, thread),
         "mountinfo" => Some("1 1 8:1 / / rw - ext4 /dev/sda1 rw\n".to_owned()),
         "io" => Some(IO_COUNTERS.map(|name| format!("{name}: 0\n")).concat()),
-        "smaps" | "smaps_rollup" => Some(one_mapping()),
-        "sched" | "schedstat" | "cgroup" | "numa_maps" => None,
+        "smaps_rollup" => Some(one_mapping()),
+        "smaps" | "sched" | "schedstat" | "cgroup" | "numa_maps" => None,
         _ => return Content::Real,
     };
     text.map_or(Content::Missing, Content::Text)
@@ -135,7 +133,7 @@ fn stable_status(text: &str) -> String {
     )
 }
 
-/// All resident memory, in the format of `smaps`.
+/// All resident memory, in the format of `smaps_rollup`.
 fn one_mapping() -> String {
     let all =
         ["Size", "Rss", "Pss", "Private_Clean"].map(|name| format!("{name}: {} kB\n", RESIDENT_PAGES * 4));

@@ -14,7 +14,7 @@ use squall_sim::net::Host;
 use squall_sim::{ClockChanges, Mono, Nanos, SimHost};
 use syscalls::Sysno;
 
-use super::calls::{Call, Caller, Reply, Timers};
+use super::calls::{Call, Caller, Reply, Timers, is_instant};
 use super::network::Network;
 use super::output::Output;
 use super::processes::{Process, Thread};
@@ -35,6 +35,9 @@ const CALLS_PER_DOUBLING: u64 = 100_000;
 const AHEAD_MAX: u64 = Nanos::from_micros(200).0;
 /// At one of this many calls, another thread may go first.
 const SWITCH_EVERY: u64 = 16;
+
+/// More instant calls in a row may be a loop that polls, so they take time like others.
+const INSTANT_CALLS_MAX: u32 = 10_000;
 
 /// Threads and processes are numbered in the order of their creation.
 pub(super) type Number = u32;
@@ -59,6 +62,7 @@ pub(super) struct Kernel {
     /// The trapped calls since all threads last waited.
     busy_calls: u64,
     stuck_after: Nanos,
+    pub(super) shares_entropy: bool,
     output: Output,
     alarm: Option<Alarm>,
     /// A hash of all trapped calls, which goes into the trace, and the last of them.
@@ -102,6 +106,7 @@ impl Kernel {
             limit: 0,
             busy_calls: 0,
             stuck_after: command.stuck_after,
+            shares_entropy: command.shares_entropy,
             output: Output::default(),
             alarm: None,
             digest: 0,
@@ -248,6 +253,7 @@ impl Kernel {
 
     /// Runs a thread until it blocks, ends, or lets another one go first.
     fn run_slice(&mut self, thread: &mut Thread) -> Result<(), Halt> {
+        let mut before_instant_calls = None;
         loop {
             let tracee = &thread.tracee;
             tracee.tracing.watchdog.watch(Some((tracee.leader, tracee.tid, self.stuck_after)));
@@ -269,11 +275,17 @@ impl Kernel {
             }
             let _ = thread.tracee.write_words(CLOCK_AT, &[self.clock, self.limit, self.wall_offset]);
             let event = thread.tracee.resume();
-            if let Ok([clock]) = thread.tracee.read_words(CLOCK_AT) {
-                self.clock = clock.clamp(self.clock, self.clock.max(self.limit + CALL_TIME));
-            }
+            let before = before_instant_calls.take().unwrap_or(self.clock);
+            self.clock = match thread.tracee.read_words(CLOCK_AT) {
+                Ok([clock]) => clock.clamp(self.clock, self.clock.max(self.limit + CALL_TIME)),
+                Err(_) => before,
+            };
             if thread.tracee.tracing.watchdog.take_alarm() {
                 return Err(self.stuck(thread));
+            }
+            if matches!(event, Event::Call) && Kernel::begin_instant_call(thread) {
+                before_instant_calls = Some(before);
+                continue;
             }
             let time = CALL_TIME << (self.busy_calls / CALLS_PER_DOUBLING).min(10);
             let process = self.processes.get_mut(&thread.process).expect("a thread has a process");
@@ -299,6 +311,17 @@ impl Kernel {
                 return Ok(());
             }
         }
+    }
+
+    /// False if the thread's call is another one.
+    fn begin_instant_call(thread: &mut Thread) -> bool {
+        let registers = &thread.tracee.registers;
+        let number =
+            registers.call().and_then(|number| Sysno::new(number as usize)).filter(|it| is_instant(*it));
+        thread.instant_calls = number.map_or(0, |_| thread.instant_calls.saturating_add(1));
+        let number = number.filter(|_| thread.instant_calls <= INSTANT_CALLS_MAX);
+        thread.call = number.map(|number| Call::new(number, registers.arguments()));
+        thread.call.is_some()
     }
 
     fn begin_call(&mut self, thread: &mut Thread) {

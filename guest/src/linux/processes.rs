@@ -9,6 +9,7 @@ use rand_chacha::ChaCha8Rng;
 use rand_core::Rng;
 use rustix::io::Errno;
 use rustix::process::{Pid, PidfdFlags, PidfdGetfdFlags, pidfd_getfd, pidfd_open};
+use squall_sim::net::Host;
 use squall_sim::random::seeded_rng;
 
 use super::calls::Call;
@@ -45,7 +46,7 @@ pub(super) struct Process {
 /// The random bytes of a thread follow from the seed and from its ancestors. They stay the same when it makes other
 /// calls, or when threads run in another order.
 pub(super) struct Entropy {
-    pub(super) own: ChaCha8Rng,
+    own: ChaCha8Rng,
     children: ChaCha8Rng,
 }
 
@@ -77,6 +78,8 @@ pub(super) struct Thread {
     pub(super) exits_alone: bool,
     /// Its calls of `sched_yield` since it last blocked in another call.
     pub(super) yields: u32,
+    /// Its instant calls since any other.
+    pub(super) instant_calls: u32,
     pub(super) entropy: Box<Entropy>,
     pub(super) cpu_time: u64,
 }
@@ -120,7 +123,7 @@ impl Kernel {
             world.seed(),
             (machine.index() as u64) << 32 | u64::from(world.start_count(machine)),
         );
-        let prepared = Kernel::prepare_program(&mut tracee, &mut entropy);
+        let prepared = self.prepare_program(&mut tracee, &mut entropy);
         self.add_thread(tracee, entropy, None, None);
         self.processes[&FIRST].borrow(0).map_err(|error| forbidden("pidfd_getfd", &error.into()))?;
         prepared
@@ -186,6 +189,7 @@ impl Kernel {
             has_killed: false,
             exits_alone: false,
             yields: 0,
+            instant_calls: 0,
             entropy,
             cpu_time: 0,
         };
@@ -208,10 +212,14 @@ impl Kernel {
         if let Some(process) = process.filter(|process| process.fault_action[0] as usize != libc::SIG_IGN) {
             process.fault_action = [0; 4];
         }
-        Kernel::prepare_program(&mut thread.tracee, &mut thread.entropy)
+        self.prepare_program(&mut thread.tracee, &mut thread.entropy)
     }
 
-    fn prepare_program(tracee: &mut Tracee, entropy: &mut Entropy) -> Result<(), Halt> {
+    pub(super) fn fill_random(&self, entropy: &mut Entropy, bytes: &mut [u8]) {
+        if self.shares_entropy { self.host.entropy(bytes) } else { entropy.own.fill_bytes(bytes) }
+    }
+
+    fn prepare_program(&self, tracee: &mut Tracee, entropy: &mut Entropy) -> Result<(), Halt> {
         if tracee.tracing.options.notes_inputs {
             tracee
                 .tracing
@@ -220,7 +228,7 @@ impl Kernel {
                 .extend(std::fs::read_link(format!("/proc/{}/exe", tracee.tid)));
         }
         let mut random = [0; 16];
-        entropy.own.fill_bytes(&mut random);
+        self.fill_random(entropy, &mut random);
         match tracee.prepare_program(random) {
             Err(Errno::NOEXEC) => Err(Halt::not_modelled("a 32-bit program")),
             result => result.map_err(|error| forbidden("a replacement of the vDSO", &error.into())),

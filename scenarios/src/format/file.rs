@@ -38,6 +38,9 @@ pub struct Scenario {
     /// When the run begins, in UTC: `"2027-03-14"` or `"2027-03-14T01:59:30"`. Default: 1 January 2026, or the time at
     /// which the newest certificate of your project became valid.
     pub date: Option<String>,
+    /// The threads of a program share one stream of entropy, as in earlier versions. Set it to repeat a seed that was
+    /// found with one of those. Their pages and saved runs imply it.
+    pub shared_entropy: Option<bool>,
     /// Whose timing and behaviour the servers and sentinels have. Default: `squall`.
     pub compatible: Option<Compatible>,
     /// Makes the nodes a group, which elects its primary and loses no acknowledged write; in a cluster, each shard.

@@ -130,6 +130,7 @@ impl SimulatedProgram {
             arguments: self.0.supervision.start(spec),
             environment: variables.into_iter().collect(),
             has_own_folder: false,
+            shares_entropy: guests.0.scenario.shared_entropy == Some(true),
             files: Vec::new(),
             stuck_after: spec.stuck_after.0,
         };

@@ -27,6 +27,8 @@ pub struct Recording {
     server: Option<String>,
     /// Hashes of what its guests have read.
     inputs: Value,
+    /// Threads have had streams of their own since recordings have `anomalies`.
+    pub(crate) has_shared_entropy: bool,
 }
 
 impl Recording {
@@ -66,6 +68,7 @@ impl Recording {
             trace_hash: text(trace_hash),
             server: text(&data["server"]),
             inputs: data["inputs"].clone(),
+            has_shared_entropy: data["inputs"].is_object() && data.get("anomalies").is_none(),
         }
     }
 

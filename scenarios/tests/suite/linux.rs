@@ -231,3 +231,30 @@ fn a_run_that_does_not_replay_says_that_the_processor_cannot_hide_rdrand() {
         assert!(said.contains("NOT REPLAYABLE") && said.contains("RDRAND"), "{said}");
     }
 }
+
+#[test]
+fn a_page_of_an_earlier_version_gets_its_random_numbers_again() {
+    if !has("python3 -V") {
+        return;
+    }
+    let folder = project(&format!("[[program]]\nrun = {:?}", format!("{PING}; od -N8 /dev/urandom")));
+    let numbers = |arguments: &[&str]| lines(&report(&folder, arguments)["program"]);
+    let own = numbers(&["scenario.toml", "--report", "page.html"]);
+    assert_eq!(numbers(&["page.html"]), own);
+    natively(
+        &folder,
+        r#"sed -i 's/"anomalies":/"unknown":/' page.html; sed -i '1i shared_entropy = true' scenario.toml"#,
+    );
+    let shared = numbers(&["scenario.toml"]);
+    assert_ne!(shared, own);
+    assert_eq!(numbers(&["page.html"]), shared);
+}
+
+#[test]
+fn a_loop_of_instant_calls_lets_other_processes_run() {
+    if has("python3 -V") {
+        let spin = "import os\nwhile True:\n try: os.mkdir('lock'); break\n except OSError: pass";
+        let script = format!("mkdir lock; (sleep 0.02; rmdir lock) & python3 -S -c \"{spin}\"; echo taken");
+        assert_eq!(simulated(&project(""), &script), ["taken"]);
+    }
+}

@@ -36,6 +36,7 @@ use futex::FutexWait;
 pub(super) use polling::events_of;
 pub(super) use semaphores::SemaphoreTimes;
 use semaphores::SemaphoreWait;
+pub(super) use table::is_instant;
 pub use table::{modelled_calls, refused_calls};
 pub(super) use timers::Timers;
 

@@ -1,6 +1,5 @@
 //! Entropy, and what calls tell about the machine: one idle core and constant memory.
 
-use rand_core::Rng;
 use rustix::io::Errno;
 use syscalls::Sysno;
 
@@ -25,7 +24,7 @@ impl Caller<'_> {
         let mut filled = 0;
         for &(address, len) in segments {
             let mut bytes = vec![0; len.min(RANDOM_BYTES_MAX - filled) as usize];
-            self.thread.entropy.own.fill_bytes(&mut bytes);
+            self.kernel.fill_random(&mut self.thread.entropy, &mut bytes);
             self.thread.tracee.write(address, &bytes)?;
             filled += bytes.len() as u64;
         }

@@ -22,6 +22,18 @@ pub fn refused_calls() -> Vec<i32> {
     Sysno::iter().filter(|call| refusal(*call).is_some()).map(|call| call.id()).collect()
 }
 
+/// The tracer only keeps its books for these. They take no time, switch no thread and leave no trace, like calls that
+/// are not trapped. So a call can move here from `filter.rs` without changing recorded runs.
+#[rustfmt::skip]
+pub(in crate::linux) fn is_instant(call: Sysno) -> bool {
+    matches!(call,
+        mmap | msync | mkdir | mkdirat | rmdir | rename | renameat | renameat2 | link | linkat | unlink | unlinkat
+        | symlink | symlinkat | mknod | mknodat | chmod | fchmod | fchmodat | chown | fchown | lchown | fchownat
+        | truncate | ftruncate | fallocate | fsync | fdatasync | syncfs | utime | utimes | utimensat | futimesat
+        | setxattr | lsetxattr | fsetxattr | removexattr | lremovexattr | fremovexattr | pwrite64 | pwritev
+        | copy_file_range | exit_group | rt_sigaction)
+}
+
 /// Programs do without these calls, as on an older kernel.
 #[rustfmt::skip]
 pub(super) fn refusal(call: Sysno) -> Option<Errno> {
