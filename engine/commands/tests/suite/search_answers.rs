@@ -356,7 +356,7 @@ fn stems_empty_parameters_huge_limits_and_full_fragments() {
         HSET b t "dog one two dog three" g ""
         FT.SEARCH i '\+poni' NOCONTENT VERBATIM -> [1 a]
         FT.SEARCH i '\+dog' NOCONTENT -> [1 a]
-        FT.SEARCH i @g:{$p|x} NOCONTENT PARAMS 2 p "" DIALECT 2 -> [1 a]
+        FT.SEARCH i @g:{$p|x} NOCONTENT PARAMS 2 p "" DIALECT 2 ~> INDEXEMPTY
         FT.SEARCH i '@g:{""}' DIALECT 2 ~> INDEXEMPTY
         FT.AGGREGATE i * LOAD 1 @__key SORTBY 1 @__key LIMIT 1 9223372036854775807 -> [2 [__key b]]
         FT.SEARCH i * LIMIT 0 9223372036854775807 ~> LIMIT exceeds maximum

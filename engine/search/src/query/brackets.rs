@@ -47,16 +47,12 @@ impl Parser<'_> {
         let (mut any_of, mut word_lists, mut escapes_blanks) = (Vec::new(), Vec::new(), false);
         loop {
             escapes_blanks |= self.kind() == Kind::Word && self.peek().text.contains(&b' ');
-            let (start, is_parameter) = (self.at, self.kind() == Kind::Parameter);
+            let start = self.at;
             let tag = self.tag(&folded)?;
             if matches!(tag, Pattern::Exact(_)) && self.at > start + 1 {
                 word_lists.push(any_of.len());
             }
-            // A parameter is often a user's input. An empty one finds nothing.
-            if tag == Pattern::Exact(Vec::new())
-                && !is_parameter
-                && known.is_some_and(|field| !field.indexes_empty)
-            {
+            if tag == Pattern::Exact(Vec::new()) && known.is_some_and(|field| !field.indexes_empty) {
                 return Err(super::empty_not_indexed());
             }
             any_of.push(tag);
