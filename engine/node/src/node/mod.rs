@@ -12,6 +12,7 @@ mod config_set;
 mod control;
 mod cron;
 mod group;
+pub(crate) mod invariants;
 mod log_reload;
 mod loopback;
 mod memcached;
