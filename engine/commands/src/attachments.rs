@@ -5,7 +5,8 @@ use squall_store::Keyspace;
 use squall_store::rdb::Attachments;
 
 use crate::Engine;
-use crate::cluster::WHOLE_DATABASES_NOTE;
+use crate::state::routing::WHOLE_DATABASES_NOTE;
+use crate::state::shared::settings::Kind;
 
 impl Engine {
     /// Replaces the keys. The old ones are freed in slices. All watched keys count as changed.
@@ -25,7 +26,7 @@ impl Engine {
     pub fn attachments(&self) -> Attachments {
         let migrations = self.slot_migration_notes.iter();
         Attachments {
-            functions: self.function_library_codes(),
+            functions: self.scripts.libraries.codes(),
             slot_migrations: migrations.map(|(job, note)| format!("{job} {note}")).collect(),
             group_records: self.group_records.clone(),
             indexes: self.data.indexes.commands(),
@@ -44,7 +45,7 @@ impl Engine {
         if !self.config.cluster_enabled {
             self.slot_migration_notes.remove(WHOLE_DATABASES_NOTE);
         }
-        self.restore_shared_libraries();
-        self.replace_function_libraries(&attachments.functions)
+        self.shared.unapply(Kind::Library);
+        self.scripts.libraries.replace_all(&attachments.functions)
     }
 }

@@ -7,8 +7,8 @@ use squall_dataset::table::DataHandler;
 use squall_dataset::table::common::*;
 
 use crate::config::EventClass;
-use crate::table::{Argument, Category, Command, Flag, Group, KeyFlag, KeySpec};
-use crate::{CommandError, CommandResult, DataContext};
+use crate::table::{Argument, Category, Flag, Group, KeyFlag, KeySpec};
+use crate::{Command, CommandError, CommandResult, DataContext};
 
 const NO_EVICT: &str = "NO-EVICT";
 const SCAN_COUNT: usize = 1024;
@@ -39,11 +39,7 @@ pub const COMMANDS: &[Command] = &[Command::container(
             .acl(&[Category::Keyspace])
             .summary("Returns what a key is protected from.")
             .arguments(&[KEY]),
-        Command::help()
-            .group(Group::Generic)
-            .flags(&[Flag::Loading, Flag::Stale])
-            .since("8.12.0")
-            .summary("Describes the subcommands."),
+        Command::help().group(Group::Generic).since("8.12.0"),
         subcommand("scan", -4, scan)
             .acl(&[Category::Keyspace])
             .tips(&["nondeterministic_output", "request_policy:special", "response_policy:special"])

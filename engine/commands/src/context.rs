@@ -15,7 +15,8 @@ pub struct Context<'a> {
     pub node: &'a mut dyn NodeControl,
 }
 
-pub type Handler = squall_dataset::table::Handler<ServerHandler>;
+/// A command that may need the whole server.
+pub type Command = squall_dataset::table::Command<ServerHandler>;
 pub type ServerHandler = fn(&mut Context<'_>) -> CommandResult;
 
 impl<'a> Context<'a> {

@@ -1,20 +1,27 @@
 //! Executes one request, from its arguments to its reply: look-up, admission, the handler, propagation and statistics.
 
-use squall_clock::{Mono, Nanos};
-use squall_dataset::propagation::PropagationMode;
+use std::borrow::Cow;
+
+use squall_clock::Nanos;
+use squall_dataset::Blocking;
+use squall_dataset::budgets::{limit_reply, may_repeat};
 use squall_resp::{Args, Output, Reply};
 
-use crate::administration::command_log::FinishedCommand;
-use crate::administration::monitor;
 use crate::admission::Admission;
-use crate::cluster::{SlotUsage, encoded_len};
 use crate::engine::Engine;
 use crate::node_control::{LogLevel, NodeControl};
-use crate::proxy::forwarded::is_about_routing;
-use crate::request::{Call, Request};
-use crate::session::{BlockedOn, ReplyMode, Session, Via};
-use crate::table::{CommandLookup, Flag, Row};
-use crate::{CommandError, CommandResult, Hold, transactions};
+use crate::request::Request;
+use crate::state::command_log::FinishedCommand;
+use crate::state::command_renames::{ResolvedName, replace_name};
+use crate::state::frontend::is_about_routing;
+use crate::state::scripts::RunningCommand;
+use crate::stats::{SlotUsage, Stats, encoded_len};
+use crate::table::help::help;
+use crate::table::{Call, Category, CommandLookup, Flag, Row};
+use crate::{
+    BlockedOn, CommandError, CommandResult, Context, DataContext, Handler, Hold, ReplyMode, Session,
+    database_selected_by, monitor,
+};
 
 /// What became of a request.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -24,19 +31,9 @@ pub enum Dispatched {
     Done,
     /// The request had no effect, and has to be dispatched again when this hold is over.
     Postponed(Hold),
-    /// The request had no effect, because its keys are not here. Only for sessions that are not [`Via::Direct`], in place of
+    /// The request had no effect, because its keys are not here. Only for sessions that a proxy routes, in place of
     /// a redirection. `ask` is the number of the node to which the keys have moved ahead of their slot.
     Misrouted { ask: Option<u16> },
-}
-
-/// A command between `begin_command` and `finish_command`.
-pub(crate) struct RunningCommand {
-    row: &'static Row,
-    dirty_before: u64,
-    /// Length of the client's output when the command began.
-    output_len_before: usize,
-    outer_propagation: (PropagationMode, usize),
-    started: Option<(fn() -> Mono, Mono)>,
 }
 
 impl Engine {
@@ -72,7 +69,7 @@ impl Engine {
             self.end_sleep();
         }
         if session.is_tracking && dispatched == Dispatched::Done {
-            self.reset_caching_choice(session);
+            session.reset_caching_choice(self.table, &mut self.data);
         }
         self.notify_clients(node);
         self.clients.deliver_pending(session, output);
@@ -120,12 +117,12 @@ impl Engine {
         let row = match self.table.find(args) {
             CommandLookup::Row(row) if row.command.accepts(args.len()) => row,
             CommandLookup::UnknownCommand if is_http(args) => {
-                self.close_http_connection(session, node);
+                close_http_connection(session, node);
                 return Dispatched::Done;
             }
             not_found => {
                 let row = if let CommandLookup::Row(row) = not_found { Some(row) } else { None };
-                let error = self.lookup_error(not_found, args);
+                let error = lookup_error(&mut self.stats, not_found, args);
                 self.reject(error, row, session, output);
                 return Dispatched::Done;
             }
@@ -164,16 +161,19 @@ impl Engine {
     ) -> Option<Dispatched> {
         let admission = self.admit(&Request::new(self.table, Call::new(row, args), session), session);
         // ASKING applies to the next request with keys, also if that has to wait first.
-        if row.is_routed() && !matches!(admission, Admission::Wait(_)) {
+        if row.is_routed() && !matches!(admission, Err(Admission::Wait(_))) {
             session.asking = false;
         }
         let error = match admission {
-            Admission::Run => return None,
-            Admission::Wait(hold) => return Some(Dispatched::Postponed(hold)),
-            Admission::Queue => match transactions::queue(self, session, args) {
+            Ok(()) if session.transaction.is_none() || row.command.flags.has(Flag::NeverQueued) => {
+                return None;
+            }
+            Err(Admission::Wait(hold)) => return Some(Dispatched::Postponed(hold)),
+            Ok(()) => match session.queue(&self.config, &mut self.stats, args) {
                 Ok(()) => {
                     if let Some(transaction) = &mut session.transaction {
-                        transaction.selected = self.database_selected_by(args).or(transaction.selected);
+                        transaction.selected =
+                            database_selected_by(&self.data, args).or(transaction.selected);
                     }
                     self.record_slot_usage(args, SlotUsage::default());
                     Reply::new(output, session.protocol).queued();
@@ -181,14 +181,16 @@ impl Engine {
                 }
                 Err(error) => error,
             },
-            Admission::Redirect(redirect) if session.via != Via::Direct => {
+            Err(Admission::Redirect(redirect)) if session.frontend.is_rerouted() => {
                 return Some(Dispatched::Misrouted { ask: redirect.ask_target() });
             }
-            Admission::Refuse(error) if session.via != Via::Direct && is_about_routing(&error.text()) => {
+            Err(Admission::Refuse(error))
+                if session.frontend.is_rerouted() && is_about_routing(&error.text()) =>
+            {
                 return Some(Dispatched::Misrouted { ask: None });
             }
-            Admission::Redirect(redirect) => self.redirect_error(redirect, session),
-            Admission::Refuse(error) => error,
+            Err(Admission::Redirect(redirect)) => self.redirect_error(redirect, session),
+            Err(Admission::Refuse(error)) => error,
         };
         self.stats.command_mut(row.id).rejected += 1;
         self.reject(error, Some(row), session, output);
@@ -253,7 +255,14 @@ impl Engine {
         args: Args<'_>,
         node: &mut dyn NodeControl,
     ) {
-        let running = self.begin_command(row, session, output);
+        let read = self.process_info.stopwatch;
+        let running = RunningCommand {
+            row,
+            dirty_before: self.data.dirty,
+            output_len_before: output.len(),
+            outer_propagation: self.data.propagation.begin_command(session.db),
+            started: read.map(|read| (read, self.stopwatch.start(read, self.data.now.mono))),
+        };
         if session.deny_blocking {
             self.budget.carry_over();
         } else {
@@ -279,17 +288,6 @@ impl Engine {
         }
     }
 
-    fn begin_command(&mut self, row: &'static Row, session: &Session, output: &Output) -> RunningCommand {
-        let read = self.process_info.stopwatch;
-        RunningCommand {
-            row,
-            dirty_before: self.data.dirty,
-            output_len_before: output.len(),
-            outer_propagation: self.data.propagation.begin_command(session.db),
-            started: read.map(|read| (read, self.stopwatch.start(read, self.data.now.mono))),
-        }
-    }
-
     /// Completes a command: its error reply, its propagation, its statistics.
     pub(crate) fn finish_command(
         &mut self,
@@ -309,7 +307,7 @@ impl Engine {
             monitor::feed_monitors(self, row, session, output, args);
         }
         if let Err(error) = &result {
-            self.reply_command_error(row, error, session, output);
+            reply_command_error(&mut self.stats, row, error, session, output);
         }
         let has_changed = self.data.dirty != dirty_before;
         if has_changed && self.data.journal.is_recording() && row.command.writes_beyond_keys() {
@@ -331,26 +329,9 @@ impl Engine {
         let finished =
             FinishedCommand { row, args, duration, reply_bytes, in_script: self.data.caller.in_script };
         self.command_log.record_if_notable(&finished, session, &self.config, self.data.now);
-        if self.hot_keys.is_some() {
-            self.count_hot_keys(&finished, session.db);
+        if let Some(hot_keys) = &mut self.hot_keys {
+            hot_keys.count(&finished, &self.data, session.db);
         }
-    }
-
-    #[cold]
-    fn reply_command_error(
-        &mut self,
-        row: &Row,
-        error: &CommandError,
-        session: &Session,
-        output: &mut Output,
-    ) {
-        let text = error.text();
-        self.stats.command_mut(row.id).failed += 1;
-        self.stats.count_error(&text);
-        if session.is_primary_link() {
-            self.stats.unexpected_errors += 1;
-        }
-        session.reply_error(output, &text);
     }
 
     /// Answers a request that was not begun. A transaction that the request belongs to is aborted. A rejected
@@ -364,8 +345,8 @@ impl Engine {
     ) {
         let text = match row {
             Some(row) if row.command.flags.has(Flag::RunsTransaction) => {
-                transactions::discard_transaction(self, session);
-                transactions::exec_abort_error(error.text())
+                session.discard_transaction(&mut self.data);
+                exec_abort_error(error.text())
             }
             _ => error.text(),
         };
@@ -376,36 +357,79 @@ impl Engine {
         session.reply_error(output, &text);
     }
 
-    /// A web page can make a browser send HTTP requests to this port. Closing the connection at the words of
-    /// HTTP prevents the commands in the request's body from being executed.
-    #[cold]
-    fn close_http_connection(&mut self, session: &mut Session, node: &mut dyn NodeControl) {
-        let message = format!(
-            "Possible SECURITY ATTACK detected. It looks like somebody is sending POST or Host: commands to Redis. \
-             This is likely due to an attacker attempting to use Cross Protocol Scripting to compromise your Redis \
-             instance. Connection from {} aborted.",
-            session.peer_address
-        );
-        node.log(LogLevel::Warning, message);
-        session.close_after_reply = true;
+    #[inline(always)]
+    pub(crate) fn run_handler(
+        &mut self,
+        row: &'static Row,
+        session: &mut Session,
+        output: &mut Output,
+        args: Args<'_>,
+        node: &mut dyn NodeControl,
+    ) -> CommandResult {
+        let protocol = session.protocol;
+        let reply = Reply::new(output, protocol);
+        match row.command.handler {
+            Handler::Data(run) => {
+                let may_block = !session.deny_blocking && !session.is_primary_link();
+                let blocking = if may_block { Blocking::Allowed } else { Blocking::Denied };
+                let (db, command) = (session.db, row.id);
+                let (data, budget) = (&mut self.data, &self.budget);
+                let mut context = DataContext { data, db, args, reply, command, blocking, budget };
+                let result = match may_repeat(args) && !row.command.flags.has(Flag::Write) {
+                    true => context.read_within_budget(run),
+                    false => run(&mut context),
+                };
+                match context.blocking {
+                    Blocking::Denied | Blocking::Allowed => {}
+                    Blocking::Waits => session.blocked = Some(BlockedOn::Keys),
+                    Blocking::Reads(write) => self.slow_reads.start(session, output, write),
+                }
+                result
+            }
+            Handler::Server(id) if may_repeat(args) && has_limited_reply(row) => {
+                let bytes =
+                    self.budget.bytes_left().saturating_add(self.data.reply_allowance(session.db, args));
+                let run = self.handlers[id];
+                let mut context = Context { engine: self, session, reply, args, node };
+                limit_reply(&mut context, |context| context.reply.output(), bytes, run)?
+            }
+            Handler::Server(id) => {
+                self.handlers[id](&mut Context { engine: self, session, reply, args, node })
+            }
+            Handler::Help => help(self.table, args.at(0), &mut { reply }),
+        }
     }
 
-    /// The error for a request that the command table does not accept.
+    /// [`Engine::dispatch`] on a server with renamed commands. The stream of a primary may use both kinds of
+    /// names.
     #[cold]
-    pub(crate) fn lookup_error(&mut self, found: CommandLookup<'_>, args: Args<'_>) -> CommandError {
-        match found {
-            CommandLookup::Row(row) => {
-                self.stats.command_mut(row.id).rejected += 1;
-                CommandError::Arity { command: row.name_in_errors() }
+    pub(crate) fn dispatch_renamed(
+        &mut self,
+        session: &mut Session,
+        output: &mut Output,
+        args: Args<'_>,
+        node: &mut dyn NodeControl,
+    ) -> Dispatched {
+        match args.get(0).map(|name| self.command_renames.resolve(name)) {
+            Some(ResolvedName::Renamed(original)) => {
+                let request = replace_name(&original, args);
+                self.dispatch_by_original_name(session, output, request.as_args(), node)
             }
-            CommandLookup::UnknownSubcommand(container) => {
-                let name = truncated(args.at(1), UNKNOWN_BYTES_MAX);
-                let container = container.full_name.to_uppercase();
-                let tail = format!("'. Try {container} HELP.");
-                CommandError::Bytes([b"ERR unknown subcommand '", name, tail.as_bytes()].concat())
+            Some(ResolvedName::Disabled) if !session.is_primary_link() => {
+                let error = lookup_error(&mut self.stats, CommandLookup::UnknownCommand, args);
+                self.reject(error, None, session, output);
+                Dispatched::Done
             }
-            CommandLookup::UnknownCommand => CommandError::Bytes(unknown_command(args)),
+            _ => self.dispatch_by_original_name(session, output, args, node),
         }
+    }
+
+    /// The rest of the turn happens after the sleep: keys have expired in the meantime.
+    #[cold]
+    pub(crate) fn end_sleep(&mut self) {
+        let slept = std::mem::take(&mut self.slept);
+        self.data.now.mono = self.data.now.mono + slept;
+        self.data.now.unix_us = self.data.now.unix_us.saturating_add(slept.as_micros());
     }
 }
 
@@ -435,4 +459,68 @@ pub(crate) fn unknown_command(args: Args<'_>) -> Vec<u8> {
 
 fn truncated(bytes: &[u8], max: usize) -> &[u8] {
     &bytes[..bytes.len().min(max)]
+}
+
+/// A write pays before it changes anything, since its reply must not get lost. So does a script.
+fn has_limited_reply(row: &Row) -> bool {
+    !row.command.flags.has(Flag::Write) && !row.command.all_categories().has(Category::Scripting)
+}
+
+/// A web page can make a browser send HTTP requests to this port. Closing the connection at the words of
+/// HTTP prevents the commands in the request's body from being executed.
+#[cold]
+fn close_http_connection(session: &mut Session, node: &mut dyn NodeControl) {
+    let message = format!(
+        "Possible SECURITY ATTACK detected. It looks like somebody is sending POST or Host: commands to Redis. \
+             This is likely due to an attacker attempting to use Cross Protocol Scripting to compromise your Redis \
+             instance. Connection from {} aborted.",
+        session.peer_address
+    );
+    node.log(LogLevel::Warning, message);
+    session.close_after_reply = true;
+}
+
+/// The error for a request that the command table does not accept.
+#[cold]
+fn lookup_error(stats: &mut Stats, found: CommandLookup<'_>, args: Args<'_>) -> CommandError {
+    match found {
+        CommandLookup::Row(row) => {
+            stats.command_mut(row.id).rejected += 1;
+            CommandError::Arity { command: row.name_in_errors() }
+        }
+        CommandLookup::UnknownSubcommand(container) => {
+            let name = truncated(args.at(1), UNKNOWN_BYTES_MAX);
+            let container = container.full_name.to_uppercase();
+            let tail = format!("'. Try {container} HELP.");
+            CommandError::Bytes([b"ERR unknown subcommand '", name, tail.as_bytes()].concat())
+        }
+        CommandLookup::UnknownCommand => CommandError::Bytes(unknown_command(args)),
+    }
+}
+
+/// The error if EXEC is rejected before it begins. Redirections are returned unchanged, so that cluster
+/// clients can follow them.
+fn exec_abort_error(reason: Cow<'_, [u8]>) -> Cow<'_, [u8]> {
+    if is_about_routing(&reason) || reason.starts_with(b"CROSSSLOT ") {
+        return reason;
+    }
+    let reason = reason.strip_prefix(b"ERR ").unwrap_or(&reason);
+    Cow::Owned([b"EXECABORT Transaction discarded because of: ", reason].concat())
+}
+
+#[cold]
+fn reply_command_error(
+    stats: &mut Stats,
+    row: &Row,
+    error: &CommandError,
+    session: &Session,
+    output: &mut Output,
+) {
+    let text = error.text();
+    stats.command_mut(row.id).failed += 1;
+    stats.count_error(&text);
+    if session.is_primary_link() {
+        stats.unexpected_errors += 1;
+    }
+    session.reply_error(output, &text);
 }

@@ -4,36 +4,36 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use rand_core::Rng;
-use squall_clock::{Nanos, Now};
+use squall_clock::{Mono, Nanos, Now};
 use squall_dataset::Caller;
 use squall_dataset::notifications::Notification;
 use squall_resp::Output;
 use squall_store::Slot;
 use squall_store::budget::Budget;
 
-use crate::Dataset;
-use crate::acl::Acl;
-use crate::administration::command_log::CommandLog;
-use crate::administration::hot_keys::HotKeys;
-use crate::administration::latency::LatencyMonitor;
-use crate::clients::Clients;
-use crate::cluster::{Routing, SlotStats, WholeDatabases};
-use crate::command_renames::CommandRenames;
 use crate::config::Config;
-use crate::eviction::EvictionState;
-use crate::group::GroupView;
-use crate::node_status::{GroupService, NodeStatus};
-use crate::process_info::ProcessInfo;
-use crate::pubsub::Subscriptions;
-use crate::scripts::Scripts;
-use crate::session::{ClientId, Session, Via};
-use crate::shared::SharedSettings;
+use crate::context::ServerHandler;
+use crate::node_status::{GroupService, GroupView, NodeStatus};
+use crate::request::MigratingKeys;
+use crate::session::ClientId;
 use crate::slow_reads::SlowReads;
-use crate::stats::Stats;
-use crate::stopwatch::Stopwatch;
+use crate::state::acl::Acl;
+use crate::state::buffers::Buffers;
+use crate::state::command_log::CommandLog;
+use crate::state::command_renames::CommandRenames;
+use crate::state::eviction::EvictionState;
+use crate::state::hot_keys::HotKeys;
+use crate::state::latency::{EXPIRE_CYCLE, LatencyMonitor};
+use crate::state::routing::{Routing, WholeDatabases};
+use crate::state::scripts::Scripts;
+use crate::state::shared::SharedSettings;
+use crate::state::stopwatch::Stopwatch;
+use crate::state::subscriptions::Subscriptions;
+use crate::state::transaction_budget::TransactionBudget;
+use crate::stats::{SlotStats, Stats};
 use crate::table::CommandTable;
 use crate::tasks::Tasks;
-use crate::transactions::TransactionBudget;
+use crate::{Clients, Dataset, Hold, ProcessInfo, Role, Session, Writer};
 
 /// Everything that a command may read or change, except its own session and the node.
 pub struct Engine {
@@ -46,18 +46,15 @@ pub struct Engine {
     /// What HOTKEYS counts.
     pub hot_keys: Option<Box<HotKeys>>,
     pub clients: Clients,
-    pub(crate) loan_review: crate::memory::LoanReview,
-    pub(crate) standing_buffers: crate::memory::StandingBuffers,
+    pub buffers: Buffers,
     /// The request that is being admitted stands for one that is too large to be kept.
     pub(crate) is_dropping_request: bool,
     /// The client whose command has last woken blocked ones. It is still being served while they are the callers.
     pub(crate) waker: Caller,
     pub subscriptions: Subscriptions,
-    /// The clients with subscriptions or tracking that are not [`Via::Direct`].
-    pub(crate) proxied_listeners: BTreeMap<ClientId, Via>,
     pub scripts: Scripts,
     pub tasks: Tasks,
-    pub(crate) slow_reads: SlowReads,
+    pub slow_reads: SlowReads,
     pub acl: Acl,
     pub shared: SharedSettings,
     pub(crate) eviction: EvictionState,
@@ -67,6 +64,7 @@ pub struct Engine {
     pub(crate) budget: Budget,
     pub(crate) transaction_budget: TransactionBudget,
     pub table: &'static CommandTable,
+    pub(crate) handlers: &'static [ServerHandler],
     pub node_status: NodeStatus,
     /// The members of this server's group.
     pub group_view: GroupView,
@@ -84,8 +82,8 @@ pub struct Engine {
     pub(crate) whole_databases: WholeDatabases,
     /// The slot of the current request's keys.
     pub(crate) routed_slot: Option<Slot>,
-    /// Keys that MIGRATE has sent but not deleted yet, with their database. Writes to them are postponed.
-    pub migrating_keys: BTreeSet<(usize, Vec<u8>)>,
+    /// Writes to them are postponed.
+    pub migrating_keys: MigratingKeys,
     /// Set by a flush of all databases if save points are configured, so that a restart does not bring the
     /// old dataset back.
     pub snapshot_requested: bool,
@@ -109,14 +107,18 @@ pub struct Engine {
     /// The database that a `flush_all` with a delay empties, and when.
     pub(crate) delayed_flush: Option<(usize, squall_clock::UnixMs)>,
     pub(crate) stopwatch: Stopwatch,
-    pub(crate) command_renames: CommandRenames,
+    pub command_renames: CommandRenames,
 }
 
 impl Engine {
-    /// Creates a server without keys. All randomness derives from `seed`.
-    pub fn new(config: Config, seed: [u8; 32], now: Now) -> Engine {
+    pub(crate) fn with_commands(
+        (table, handlers): &'static (CommandTable, Vec<ServerHandler>),
+        config: Config,
+        seed: [u8; 32],
+        now: Now,
+    ) -> Engine {
         // A node with invalid `user` lines exits before it listens.
-        let acl = Acl::from_config(&config).unwrap_or_else(|_| Acl::locked());
+        let acl = Acl::from_config(table, &config).unwrap_or_else(|_| Acl::without_users(table));
         let command_renames = CommandRenames::of(&config);
         let config = Arc::new(config);
         let mut data = Dataset::new(Arc::clone(&config), seed, now);
@@ -125,18 +127,16 @@ impl Engine {
             data,
             whole_databases: WholeDatabases::of(&config),
             clients: Clients::new(&config),
+            subscriptions: Subscriptions::new(&config),
             config,
-            stats: Stats::new(),
+            stats: Stats::new(table),
             slot_stats: SlotStats::default(),
             hot_keys: None,
             routed_slot: None,
             slot_migration_notes: BTreeMap::new(),
-            loan_review: Default::default(),
-            standing_buffers: Default::default(),
+            buffers: Buffers::default(),
             is_dropping_request: false,
             waker: Caller::default(),
-            subscriptions: Subscriptions::default(),
-            proxied_listeners: BTreeMap::new(),
             routing_version: 0,
             scripts: Scripts::default(),
             tasks: Tasks::default(),
@@ -149,7 +149,8 @@ impl Engine {
             budget: Budget::unlimited(),
             transaction_budget: TransactionBudget::default(),
             run_id,
-            table: CommandTable::shared(),
+            table,
+            handlers,
             node_status: NodeStatus::default(),
             group_view: GroupView::default(),
             group_records: Vec::new(),
@@ -216,16 +217,17 @@ impl Engine {
                 Notification::Event { .. } if self.data.loading => {}
                 Notification::Event { name, db, key, .. } if self.comes_of_slot_move(name, db, &key) => {}
                 Notification::Event { name, db, key, subkeys } => {
-                    self.publish_event(name, db, &key);
-                    if !subkeys.is_empty() {
-                        self.publish_subkey_event(name, db, &key, &subkeys);
-                    }
+                    self.subscriptions.publish_event(
+                        &mut self.clients,
+                        &self.config,
+                        name,
+                        (db, &key),
+                        &subkeys,
+                    );
                 }
-                Notification::Changed { key, readers } => self.send_invalidations(&readers, &[key]),
+                Notification::Changed { key, readers } => self.send_invalidations(&readers, Some(&[key])),
                 Notification::Documents => self.data.catch_up_indexes(),
-                Notification::EverythingChanged { clients } => {
-                    clients.into_iter().for_each(|client| self.send_invalidation(client, None));
-                }
+                Notification::EverythingChanged { clients } => self.send_invalidations(&clients, None),
             }
         }
     }
@@ -270,12 +272,84 @@ impl Engine {
     pub fn forget_client(&mut self, id: ClientId) {
         self.data.watches.forget(id);
         self.subscriptions.forget(id);
-        self.proxied_listeners.remove(&id);
         self.data.blocked_clients.forget(id);
         self.data.tracking.forget(id);
-        self.cancel_task(id);
+        self.tasks.cancel(id, &mut self.data);
         self.slow_reads.forget(id);
         self.monitors.retain(|&monitor| monitor != id);
+    }
+
+    /// Executes `work` and records its duration if it exceeds the monitor's threshold.
+    pub fn measure_delay<R>(&mut self, event: &'static str, work: impl FnOnce(&mut Engine) -> R) -> R {
+        let Some(read) = self.process_info.stopwatch else { return work(self) };
+        let started = read();
+        let outcome = work(self);
+        let took = read().since(started);
+        if event == EXPIRE_CYCLE {
+            self.stats.expire_cycle_nanos += took.0;
+        }
+        self.record_delay(event, took);
+        outcome
+    }
+
+    /// Records the duration of work outside the engine if it exceeds the monitor's threshold.
+    pub fn record_delay(&mut self, event: &'static str, took: Nanos) {
+        let threshold_ms = self.config.latency_monitor_threshold_ms;
+        if threshold_ms != 0 && took.as_millis() >= threshold_ms {
+            self.latency_monitor.record_delay(event, took.as_millis(), self.data.now);
+        }
+    }
+
+    /// Called when a turn of the node begins.
+    #[inline]
+    pub fn begin_turn(&mut self, now: Now) -> Option<Mono> {
+        self.data.now = now;
+        self.stats.turns += 1;
+        self.process_info.stopwatch.map(|read| self.stopwatch.begin_turn(read, now.mono))
+    }
+
+    /// Called when a turn of the node ends.
+    #[inline]
+    pub fn end_turn(&mut self, began: Option<Mono>) {
+        if let (Some(read), Some(began)) = (self.process_info.stopwatch, began) {
+            self.stats.turn_nanos += self.stopwatch.stop(read, began).0;
+        }
+    }
+
+    pub fn is_held(&self, hold: Hold) -> bool {
+        match hold {
+            Hold::Script => self.scripts.is_suspended(),
+            Hold::KeysInTransit => !self.migrating_keys.is_empty(),
+            Hold::Disk => self.node_status.aof_write_error.is_some(),
+            Hold::Slot(slot) => {
+                self.routing.as_ref().is_some_and(|routing| routing.paused_slots.contains(&slot))
+            }
+            _ => self.data.is_held(hold),
+        }
+    }
+
+    /// Whether this writer may change data now, or what it has to wait for.
+    pub fn may_change(&self, by: Writer) -> Result<(), Hold> {
+        by.check(|hold| self.is_held(hold))
+    }
+
+    /// Whether requests for a primary may run here. In a group they may still have to wait for the lease.
+    #[inline]
+    pub fn serves_as_primary(&self) -> bool {
+        self.data.role == Role::Primary
+            && !self.data.loading
+            && matches!(self.node_status.group, None | Some(GroupService::Serves | GroupService::Waits))
+    }
+
+    /// Whether requests for some slots are postponed.
+    pub fn has_paused_slots(&self) -> bool {
+        self.routing.as_ref().is_some_and(|routing| !routing.paused_slots.is_empty())
+    }
+
+    /// Sends `message` to the subscribers of `channel` and of matching patterns. Returns the number of
+    /// messages sent. A client with several matching subscriptions gets several.
+    pub fn publish(&mut self, channel: &[u8], message: &[u8]) -> usize {
+        self.subscriptions.publish(&mut self.clients, channel, message, self.config.cluster_enabled)
     }
 }
 

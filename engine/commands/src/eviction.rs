@@ -4,71 +4,19 @@
 //! count only beyond a fixed share of the limit, and not in a burst: ordinary traffic does not change which keys are
 //! evicted, but large unread replies cannot exceed the limit. Whatever eviction itself adds to does not count (replica
 //! buffers, the append-only file, messages about evicted keys), so eviction cannot feed itself.
-//!
-//! As in Redis, the victim is the best of a sample: `maxmemory-samples` keys are drawn from all databases,
-//! and the best candidates of earlier samples are kept in a small pool.
 
-use squall_clock::{Mono, Nanos, Now};
-use squall_dataset::access_clock;
-use squall_dataset::adaptive::DecayClock;
-use squall_store::access_clock::adaptive_weight;
-use squall_store::sampling::below;
-use squall_store::short_bytes::bytes_equal;
-use squall_store::{Cursor, Entry, SegmentWalk, slot_of};
-
-use crate::config::{Config, EvictionPolicy};
+use crate::config::EvictionPolicy;
 use crate::engine::Engine;
-use crate::{Dataset, Role, Writer};
+use crate::{Role, Writer};
 
-/// Candidates kept from one sample to the next.
-const POOL_LEN_MAX: usize = 16;
 /// Keys evicted for one command. If that is not enough, the command is executed anyway and `evict_step`
 /// continues.
 const EVICTIONS_PER_COMMAND: usize = 1_000;
 /// About so many expired keys of a site are evicted at once.
 const EXPIRED_KEYS_PER_ROUND: usize = 32;
-/// Random draws per wanted volatile key, before the database is scanned in order.
-const DRAWS_PER_SAMPLE: usize = 8;
-/// Keys of slots that are being imported are drawn again, up to so many times for one sample. The source goes on
-/// sending changes of them, which would leave a part of an evicted value behind.
-const REDRAWS_MAX: usize = 64;
-/// Entries scanned in order to find a key that is not blessed.
-const SCANNED_MAX: usize = 10_000;
 
 /// A smaller limit is exceeded even without a key. Tests of clients set it to 1 to see the errors.
 const EMPTY_SERVER_BYTES: u64 = 8;
-
-/// State kept between evictions.
-#[derive(Default)]
-pub(crate) struct EvictionState {
-    pool: Pool,
-    search: Search,
-    /// Since when the dataset has exceeded the limit.
-    exceeded_since: Option<Mono>,
-}
-
-/// The best candidates of earlier samples.
-#[derive(Default)]
-struct Pool {
-    /// Ordered by score, the best one last.
-    candidates: Vec<Candidate>,
-    /// The policy that the scores belong to.
-    policy: Option<EvictionPolicy>,
-}
-
-/// Where the searches for rare victims continue: for volatile keys, and for keys that are not blessed.
-#[derive(Default)]
-struct Search {
-    walk: SegmentWalk,
-    cursor: Cursor,
-}
-
-struct Candidate {
-    /// The candidate with the highest score is evicted first.
-    score: u64,
-    db: usize,
-    key: Vec<u8>,
-}
 
 /// The result of an attempt to get below `maxmemory`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -86,7 +34,7 @@ impl Engine {
     pub fn is_over_maxmemory(&self) -> bool {
         let limit = self.config.maxmemory_bytes;
         let ignores_limit = self.data.role == Role::Replica && self.config.replica_ignore_maxmemory;
-        let dataset_limit = || limit.saturating_sub(self.counted_buffer_bytes());
+        let dataset_limit = || limit.saturating_sub(self.buffers.counted_bytes(&self.clients, &self.config));
         let used = || (self.counted_bytes() as u64).max(EMPTY_SERVER_BYTES);
         limit != 0 && !ignores_limit && used() > dataset_limit()
     }
@@ -97,14 +45,14 @@ impl Engine {
         if self.config.maxmemory_bytes == 0 {
             return false;
         }
-        self.review_loans_if_due();
-        self.counted_buffer_bytes() > 0 && self.is_over_maxmemory()
+        self.buffers.review_loans_if_due(&mut self.clients, &self.data, &self.stats);
+        self.buffers.counted_bytes(&self.clients, &self.config) > 0 && self.is_over_maxmemory()
     }
 
     /// Whether commands that add data are refused: the dataset is too large, and the policy leaves no key to evict.
     pub fn is_out_of_memory(&self) -> bool {
         let keyspace = &self.data.keyspace;
-        let has_victims = |db| keyspace.db(db).evictable_len(self.is_volatile_policy()) > 0;
+        let has_victims = |db| keyspace.db(db).evictable_len(self.config.maxmemory_policy.is_volatile()) > 0;
         let may_evict =
             self.config.maxmemory_policy != EvictionPolicy::NoEviction && !self.config.import_mode;
         self.is_over_maxmemory() && !(may_evict && (0..keyspace.databases()).any(has_victims))
@@ -121,17 +69,12 @@ impl Engine {
         self.evict(budget);
     }
 
-    /// How long the dataset has exceeded the limit.
-    pub(crate) fn memory_exceeded_for(&self) -> Nanos {
-        self.eviction.exceeded_since.map_or(Nanos::ZERO, |since| self.data.now.mono.since(since))
-    }
-
     fn evict(&mut self, budget: usize) -> EvictionOutcome {
         let outcome = self.try_to_evict(budget);
         if outcome != EvictionOutcome::WithinLimit {
             self.eviction.exceeded_since.get_or_insert(self.data.now.mono);
         } else if self.eviction.exceeded_since.is_some() {
-            self.stats.eviction_exceeded_ms += self.memory_exceeded_for().as_millis();
+            self.stats.eviction_exceeded_ms += self.eviction.exceeded_for(self.data.now.mono).as_millis();
             self.eviction.exceeded_since = None;
         }
         outcome
@@ -162,7 +105,9 @@ impl Engine {
             if !self.is_over_maxmemory() {
                 return EvictionOutcome::WithinLimit;
             }
-            let Some((db, key)) = self.choose_victim() else { return EvictionOutcome::NothingToEvict };
+            let Some((db, key)) = self.eviction.choose_victim(&mut self.data, &self.config) else {
+                return EvictionOutcome::NothingToEvict;
+            };
             match self.config.latency_monitor_threshold_ms {
                 0 => self.evict_key(db, &key),
                 _ => self.measure_delay("eviction-del", |engine| engine.evict_key(db, &key)),
@@ -181,170 +126,5 @@ impl Engine {
         self.deliver_notifications();
         self.data.propagation.finish_request();
         self.clients.is_evicting = false;
-    }
-
-    /// The next key to evict; `None` if the policy allows none.
-    fn choose_victim(&mut self) -> Option<(usize, Vec<u8>)> {
-        match self.config.maxmemory_policy {
-            EvictionPolicy::AllKeysRandom | EvictionPolicy::VolatileRandom => self.choose_random_victim(),
-            _ => self.choose_best_victim(),
-        }
-    }
-
-    fn choose_random_victim(&mut self) -> Option<(usize, Vec<u8>)> {
-        let mut victim = None;
-        self.eviction.search.sample(&mut self.data, 1, |db, entry| victim = Some((db, entry.key().to_vec())));
-        victim
-    }
-
-    /// Adds a sample to the pool and takes the best candidate. Candidates in the pool may have been used or deleted since
-    /// they were added.
-    fn choose_best_victim(&mut self) -> Option<(usize, Vec<u8>)> {
-        let volatile_only = self.is_volatile_policy();
-        let Engine { data, config, eviction: EvictionState { pool, search, .. }, .. } = self;
-        let (now, decay) = (data.now, data.adaptive.clock);
-        let score = |entry: &Entry| score(entry, config, now, decay);
-        pool.set_policy(config.maxmemory_policy);
-        search.sample(data, config.maxmemory_samples as usize, |db, entry| {
-            pool.add(score(entry), db, entry.key());
-        });
-        while let Some(best) = pool.candidates.pop() {
-            let db = best.db.min(data.keyspace.databases() - 1);
-            match data.keyspace.db(db).lookup(&best.key).filter(|entry| is_evictable(entry, volatile_only)) {
-                Some(entry) if score(entry) < best.score => pool.add(score(entry), db, &best.key),
-                Some(entry) => {
-                    if config.maxmemory_policy == EvictionPolicy::AllKeysAdaptive {
-                        let (weight, keys) = (adaptive_weight(entry.access()), || data.keyspace.len());
-                        data.adaptive.note_eviction((db, &best.key), weight, config.maxmemory_bytes, keys);
-                    }
-                    return Some((db, best.key));
-                }
-                None => {}
-            }
-        }
-        None
-    }
-
-    fn is_volatile_policy(&self) -> bool {
-        self.config.maxmemory_policy.is_volatile()
-    }
-}
-
-#[inline]
-fn score(entry: &Entry, config: &Config, now: Now, decay: DecayClock) -> u64 {
-    match config.maxmemory_policy {
-        EvictionPolicy::VolatileTtl => entry.expire_at().map_or(0, |at| u64::MAX - at.0),
-        EvictionPolicy::AllKeysLfu | EvictionPolicy::VolatileLfu => {
-            255 - u64::from(access_clock::frequency(entry.access(), config, now))
-        }
-        EvictionPolicy::AllKeysAdaptive => {
-            // Keys that were loaded, or last used under another policy, go first. Among equals the idle time decides.
-            let lightness = adaptive_weight(entry.access()).map_or(u8::MAX, |weight| decay.lightness(weight));
-            u64::from(lightness) << u32::BITS | access_clock::idle_seconds(entry.access(), now)
-        }
-        _ => access_clock::idle_seconds(entry.access(), now),
-    }
-}
-
-#[inline]
-fn is_evictable(entry: &Entry, volatile_only: bool) -> bool {
-    !entry.is_blessed() && (!volatile_only || entry.expire_at().is_some())
-}
-
-impl Search {
-    /// Draws up to `count_max` keys that the policy allows to evict. A database is drawn by its number of such keys.
-    fn sample(&mut self, data: &mut Dataset, count_max: usize, mut take: impl FnMut(usize, &Entry)) {
-        let volatile_only = data.config.maxmemory_policy.is_volatile();
-        let len_of = |data: &Dataset, db| data.keyspace.db(db).evictable_len(volatile_only);
-        let databases = 0..data.keyspace.databases();
-        let total: usize = databases.clone().map(|db| len_of(data, db)).sum();
-        let count = count_max.min(total);
-        if let Some(only) = databases.clone().find(|db| len_of(data, *db) == total) {
-            return self.sample_database(data, only, count, |entry| take(only, entry));
-        }
-        for _ in 0..count {
-            let (index, mut passed) = (below(&mut data.rng, total).expect("there are keys"), 0);
-            let db = databases.clone().find(|db| {
-                passed += len_of(data, *db);
-                index < passed
-            });
-            let db = db.expect("the lengths add up to the total");
-            self.sample_database(data, db, 1, |entry| take(db, entry));
-        }
-    }
-
-    /// The database has at least `count` keys that may be evicted.
-    fn sample_database(&mut self, data: &mut Dataset, db: usize, count: usize, mut take: impl FnMut(&Entry)) {
-        let (volatile_only, whole) = (data.config.maxmemory_policy.is_volatile(), data.slot_of_database(db));
-        let Dataset { keyspace, rng, hidden_slots, .. } = data;
-        let (database, mut taken, mut draws_left) = (keyspace.db(db), 0, count * DRAWS_PER_SAMPLE);
-        while taken < count && draws_left > 0 {
-            assert!(!database.is_empty(), "a database with keys");
-            for mut entry in database.random_batch(rng, draws_left.min(count - taken)) {
-                draws_left -= 1;
-                for _ in 0..if hidden_slots.is_empty() { 0 } else { REDRAWS_MAX } {
-                    if !hidden_slots.contains(&whole.unwrap_or_else(|| slot_of(entry.key()))) {
-                        break;
-                    }
-                    entry = database.random(rng).expect("a database with keys");
-                }
-                if is_evictable(entry, volatile_only) {
-                    take(entry);
-                    taken += 1;
-                }
-            }
-        }
-        if taken > 0 || count == 0 {
-            return;
-        }
-        // Such keys are too rare to be found at random: scan for them.
-        if volatile_only {
-            // Each round passes a volatile key, which may be blessed.
-            for _ in 0..database.volatile_len() {
-                let found = database.next_volatile(&mut self.walk).filter(|entry| !entry.is_blessed());
-                for entry in found.take(count) {
-                    take(entry);
-                    taken += 1;
-                }
-                if taken > 0 {
-                    break;
-                }
-            }
-            return;
-        }
-        let mut examined = 0;
-        while taken == 0 && examined < SCANNED_MAX.max(database.len()) {
-            self.cursor = database.scan(self.cursor, count.max(64), |entry| {
-                examined += 1;
-                if is_evictable(entry, volatile_only) && taken < count {
-                    take(entry);
-                    taken += 1;
-                }
-            });
-            examined += 1;
-        }
-    }
-}
-
-impl Pool {
-    /// Clears the pool if the policy has changed, since scores of different policies are not comparable.
-    fn set_policy(&mut self, policy: EvictionPolicy) {
-        if self.policy.replace(policy) != Some(policy) {
-            self.candidates.clear();
-        }
-    }
-
-    /// The key is copied only if it gets a place.
-    fn add(&mut self, score: u64, db: usize, key: &[u8]) {
-        let is_full = self.candidates.len() == POOL_LEN_MAX;
-        if is_full && score <= self.candidates[0].score
-            || self.candidates.iter().any(|known| known.db == db && bytes_equal(&known.key, key))
-        {
-            return;
-        }
-        let mut buffer = if is_full { self.candidates.remove(0).key } else { Vec::new() };
-        key.clone_into(&mut buffer);
-        let position = self.candidates.partition_point(|known| known.score < score);
-        self.candidates.insert(position, Candidate { score, db, key: buffer });
     }
 }

@@ -5,10 +5,10 @@ use squall_dataset::budgets::{OVERSHOOT_BYTES_MIN, SMALL_WRITE_BYTES, request_by
 use squall_dataset::error::OUT_OF_MEMORY;
 use squall_resp::{Arriving, Output, OwnedArgs};
 
-use crate::request::Call;
-use crate::session::{Peer, Session, Via};
-use crate::table::{Flag, Row};
-use crate::{CommandError, CommandResult, Dispatched, Engine, NodeControl};
+use crate::session::Peer;
+use crate::state::transaction_budget::Ceiling;
+use crate::table::{Call, Flag, Row};
+use crate::{CommandError, CommandResult, Dispatched, Engine, NodeControl, Session};
 
 /// How much memory a byte of an argument may become.
 const BYTES_PER_SENT_BYTE: usize = 16;
@@ -23,14 +23,6 @@ pub struct Arrival {
     pub spared_bytes: usize,
     /// It will be refused, and need not be kept. This request, whose missing arguments are empty, gets the same error.
     pub refused: Option<OwnedArgs>,
-}
-
-/// The counted memory beyond which a transaction or a script adds no more data.
-#[derive(Clone, Copy)]
-pub(crate) struct Ceiling(Option<usize>);
-
-impl Ceiling {
-    pub const NONE: Ceiling = Ceiling(None);
 }
 
 impl Engine {
@@ -79,7 +71,7 @@ impl Engine {
             return Arrival { spared_bytes: replaced.max(unfit_bytes), refused: None };
         }
         // The request of a proxy may run at a server with more room.
-        let is_certain = session.via == Via::Direct
+        let is_certain = session.frontend.is_direct()
             && session.peer == Peer::Client
             && write.is_some_and(|call| {
                 !call.keys().is_empty() && call.keys().iter().all(|key| key.index < args.len())

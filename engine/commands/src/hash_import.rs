@@ -1,14 +1,13 @@
 //! HIMPORT: hashes whose fields a client has named before, so that it sends their values only.
 
-use std::collections::BTreeMap;
-
-use squall_store::allocation::{Buffer, allocation_bytes, btree_bytes};
+use squall_store::allocation::{Buffer, allocation_bytes};
 use squall_store::{DataType, Hash, Value};
 
 use crate::config::EventClass;
 use crate::context::ServerHandler;
-use crate::table::{Argument, Category, Command, Flag, Group, KeyFlag, KeySpec};
-use crate::{CommandError, CommandResult, Context};
+use crate::state::field_sets::FieldSet;
+use crate::table::{Argument, Category, Flag, Group, KeyFlag, KeySpec};
+use crate::{Command, CommandError, CommandResult, Context};
 
 /// Replicas get the fields of a hash in several commands, if it has more.
 const PROPAGATED_FIELDS_MAX: usize = 1_000;
@@ -51,43 +50,6 @@ pub const COMMANDS: &[Command] = &[Command::container(
 .acl(&[Category::Hash])
 .since("8.10.0")
 .summary("Creates hashes whose fields are named once.")];
-
-/// The lists of fields that a client has prepared, by their names.
-#[derive(Default)]
-pub struct FieldSets {
-    by_name: BTreeMap<Vec<u8>, FieldSet>,
-    /// The memory of the lists and their names.
-    set_bytes: usize,
-}
-
-impl FieldSets {
-    #[inline]
-    pub fn heap_bytes(&self) -> usize {
-        self.set_bytes + btree_bytes::<Vec<u8>, FieldSet>(self.by_name.len())
-    }
-
-    /// Each name, with its fields in the order in which the client has named them.
-    pub fn iter(&self) -> impl Iterator<Item = (&[u8], Vec<&[u8]>)> {
-        self.by_name.iter().map(|(name, set)| {
-            let mut fields: Vec<_> = set.fields.iter().collect();
-            fields.sort_by_key(|(_, place)| *place);
-            (name.as_slice(), fields.into_iter().map(|(field, _)| field.as_slice()).collect())
-        })
-    }
-
-    fn remove(&mut self, name: &[u8]) -> bool {
-        self.by_name.remove(name).inspect(|set| self.set_bytes -= set.heap_bytes).is_some()
-    }
-}
-
-/// A list of fields.
-struct FieldSet {
-    /// With its name.
-    heap_bytes: usize,
-    /// In the order of the hashes that are made of it: by their length, then by their bytes. Each has the place of its
-    /// value in the client's order.
-    fields: Vec<(Vec<u8>, usize)>,
-}
 
 /// `HIMPORT PREPARE name field [field ...]`
 fn prepare(context: &mut Context<'_>) -> CommandResult {

@@ -6,6 +6,14 @@
 //! persistence, shutdown. [`Engine::dispatch`] executes one request: look-up, admission, handler, propagation,
 //! statistics.
 //!
+//! The modules form layers, and each imports only from those before it:
+//!
+//! 1. `table`, which describes commands, and `state`, the parts of the server;
+//! 2. `engine`, `context`, `node_control` and `tasks`. They need each other: the engine holds handlers and tasks, and
+//!    these take the engine;
+//! 3. `admission` and `dispatch`;
+//! 4. the families of commands, and `registry`, which collects them.
+//!
 //! No function here blocks or reads a clock. The node sets `engine.data.now` once per turn.
 #![forbid(unsafe_code)]
 
@@ -14,12 +22,13 @@ pub mod administration;
 mod admission;
 mod attachments;
 mod bless;
-pub mod clients;
+mod client_info;
 pub mod cluster;
 pub mod command_info;
-mod command_renames;
+mod config_change;
 pub mod connection;
 pub mod context;
+mod databases;
 pub mod dispatch;
 pub mod engine;
 mod eviction;
@@ -27,51 +36,48 @@ mod functions;
 pub mod generic;
 pub mod group;
 mod growth;
-mod handler_call;
 pub mod hash_import;
 pub mod memcached;
 mod memory;
+mod modules;
+mod monitor;
 pub mod node_control;
-pub mod node_status;
-mod pending;
-mod process_info;
 pub mod proxy;
 pub mod pubsub;
 mod registry;
 mod request;
 pub mod scripts;
 pub mod search;
-pub mod session;
 pub mod shared;
 pub mod sites;
-pub mod slow_reads;
-pub mod stats;
-mod stopwatch;
+mod state;
 pub mod table;
 pub mod tasks;
 mod time_series;
 pub mod tracking;
 pub mod transactions;
 mod unblock;
-mod waiters;
 
-pub use clients::{Client, Clients};
-pub use context::{Context, Handler};
+pub use context::{Command, Context};
 pub use dispatch::Dispatched;
 pub use engine::Engine;
 pub use growth::Arrival;
-pub use memory::DefragProgress;
 pub use node_control::{FailoverRequest, LogLevel, NodeControl, ProcessInfo, ShutdownOptions};
-pub use pending::{PendingReplies, ReplyTicket};
 pub use registry::CONFIG_READER;
-pub use session::{BlockedOn, ClientId, ReplyMode, Session, Via};
+pub use request::database_selected_by;
 pub use squall_config::{self as config, Config, ConfigError};
 pub use squall_dataset::{
     Change, CommandError, CommandResult, DataContext, Dataset, Hold, JournalPosition, Role, Writer,
     access_clock,
 };
-pub use table::{Command, Flag, KeySpec};
-pub use waiters::Waiters;
+pub use state::clients::{Client, Clients};
+pub use state::frontend::Frontend;
+pub use state::pending::{PendingReplies, ReplyTicket};
+pub use state::session::{BlockedOn, ClientId, ReplyMode, Session};
+pub use state::stats::DefragProgress;
+pub use state::waiters::Waiters;
+pub use state::{clients, node_status, session, slow_reads, stats};
+pub use table::{Flag, Handler, KeySpec};
 
 /// The version of Redis that this server reports. Clients decide by it which features they use.
 pub const REDIS_VERSION: &str = "8.10.2";

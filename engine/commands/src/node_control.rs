@@ -1,17 +1,15 @@
 //! What commands request from the node: replication, persistence, and the life of the process. `Node`
 //! implements [`NodeControl`].
 
+use bytes::BytesMut;
 use squall_clock::Nanos;
 use squall_resp::{Args, Reply};
 
-use crate::administration::config::ConfigChange;
-pub use crate::administration::{BackupOrder, FailoverRequest, ShutdownOptions, WaitAofTarget};
-use crate::cluster::NodeAddress;
 use crate::config::Config;
 pub use crate::config::LogLevel;
-use crate::generic::MigrateRequest;
-pub use crate::process_info::ProcessInfo;
-use crate::shared::Direction;
+pub use crate::state::process_info::ProcessInfo;
+use crate::state::routing::NodeAddress;
+use crate::state::shared::Direction;
 use crate::{ClientId, CommandError, CommandResult, Engine, Session};
 
 /// Bytes waiting to be sent or written, apart from those for clients and replicas.
@@ -44,6 +42,81 @@ pub enum SitesRequest<'a> {
         sites: usize,
         timeout: Option<Nanos>,
     },
+}
+
+/// Validated changes of CONFIG SET.
+pub struct ConfigChange {
+    pub(crate) pairs: Vec<(Vec<u8>, Vec<u8>)>,
+    pub(crate) allows_protected: bool,
+}
+
+/// The options of SHUTDOWN.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct ShutdownOptions {
+    /// `SAVE` is true, `NOSAVE` is false. `None` saves if save points are configured.
+    pub save: Option<bool>,
+    pub now: bool,
+    pub force: bool,
+    /// `SAFE` (Valkey): refuse if slots would be left without a server.
+    pub safe: bool,
+    /// `FAILOVER` (Valkey): in a cluster, a primary first lets a replica take over.
+    pub failover: bool,
+    pub abort: bool,
+}
+
+/// A subcommand of BACKUP.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum BackupOrder {
+    Start,
+    Seal,
+    Abort,
+    CleanUp,
+    Status,
+    List,
+}
+
+/// The arguments of FAILOVER.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum FailoverRequest {
+    Abort,
+    Begin {
+        /// Address of the replica that is to take over, as the replica announced it. `None` takes the first
+        /// one that has caught up.
+        target: Option<(String, i64)>,
+        /// How long the primary waits for the replica to catch up.
+        timeout: Option<Nanos>,
+        /// Fail over after the timeout even if the replica has not caught up.
+        force: bool,
+    },
+}
+
+/// The acknowledgements that WAITAOF waits for: whether this server's append-only file counts, and the number
+/// of replicas.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct WaitAofTarget {
+    pub local: bool,
+    pub replicas: u64,
+}
+
+impl WaitAofTarget {
+    pub const NO_LOG: &str = "ERR WAITAOF cannot be used when numlocal is set but appendonly is disabled.";
+}
+
+/// A MIGRATE command for the node to execute.
+pub struct MigrateRequest {
+    pub host: String,
+    pub port: u16,
+    pub timeout: Nanos,
+    /// AUTH and SELECT, where they are needed. Each command has a one-line reply.
+    pub setup: BytesMut,
+    pub setup_commands: usize,
+    /// One command per key, and then `flag_commands` with the flags of Memcached's items. Other servers refuse those.
+    pub request: BytesMut,
+    pub flag_commands: usize,
+    pub db: usize,
+    pub keys: Vec<Vec<u8>>,
+    /// `COPY`: do not delete the keys here.
+    pub copy: bool,
 }
 
 /// The part of INFO that the node writes.

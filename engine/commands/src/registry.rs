@@ -2,16 +2,26 @@
 
 use std::sync::LazyLock;
 
+use squall_clock::Now;
 use squall_dataset::table::Command as DataCommand;
 
-use crate::acl::Acl;
 use crate::config::{CommandChecks, ConfigReader};
-use crate::table::{Command, CommandTable};
+use crate::context::ServerHandler;
+use crate::state::acl::Acl;
+use crate::table::{CommandSpec, CommandTable};
+use crate::{Command, Config, Engine};
 
 /// The commands of all families. A new family must be added here.
-fn all_commands() -> Vec<Command> {
-    let on_server = <[Command]>::to_vec;
-    let on_data = |family: &[DataCommand]| family.iter().map(DataCommand::for_server).collect();
+fn all_commands(handlers: &mut Vec<ServerHandler>) -> Vec<CommandSpec> {
+    let mut number = |handler| {
+        handlers.push(handler);
+        handlers.len() - 1
+    };
+    let mut on_server =
+        |family: &[Command]| Vec::from_iter(family.iter().map(|it| it.map_handlers(&mut number)));
+    let on_data = |family: &[DataCommand]| {
+        family.iter().map(|it| it.map_handlers(&mut |never| match never {})).collect()
+    };
     [
         on_server(crate::administration::COMMANDS),
         on_data(squall_module_commands::arrays::COMMANDS),
@@ -50,12 +60,22 @@ fn all_commands() -> Vec<Command> {
     .concat()
 }
 
-static TABLE: LazyLock<CommandTable> = LazyLock::new(|| CommandTable::build(all_commands().leak()));
+static REGISTRY: LazyLock<(CommandTable, Vec<ServerHandler>)> = LazyLock::new(|| {
+    let mut handlers = Vec::new();
+    (CommandTable::build(all_commands(&mut handlers).leak()), handlers)
+});
+
+impl Engine {
+    /// Creates a server without keys. All randomness derives from `seed`.
+    pub fn new(config: Config, seed: [u8; 32], now: Now) -> Engine {
+        Engine::with_commands(&REGISTRY, config, seed, now)
+    }
+}
 
 impl CommandTable {
     /// The table of all commands, shared by all nodes of a process.
     pub fn shared() -> &'static CommandTable {
-        &TABLE
+        &REGISTRY.0
     }
 }
 
@@ -63,6 +83,6 @@ impl CommandTable {
 pub const CONFIG_READER: ConfigReader = ConfigReader {
     commands: Some(CommandChecks {
         is_command: |name| CommandTable::shared().command(name.as_bytes()).is_some(),
-        check_users: |config| Acl::from_config(config).map(drop),
+        check_users: |config| Acl::from_config(CommandTable::shared(), config).map(drop),
     }),
 };

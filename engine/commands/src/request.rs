@@ -1,47 +1,19 @@
 //! A request while it is admitted. Its keys are found once, and so are the commands that an EXEC would run.
 
-use std::cell::OnceCell;
+use std::collections::BTreeSet;
 
 use squall_resp::Args;
+use squall_store::parse_i64;
+use squall_store::time_series::TimeSeries;
 
-use crate::Session;
-use crate::table::{CommandLookup, CommandTable, Flag, Flags, FoundKey, Row};
-
-/// A command with its arguments.
-pub(crate) struct Call<'a> {
-    pub row: &'static Row,
-    pub args: Args<'a>,
-    keys: OnceCell<Vec<FoundKey>>,
-}
+use crate::state::scripts::Scripts;
+use crate::table::{Call, CommandTable, Flag, Flags, Operands, Preconditions, Row};
+use crate::{Dataset, Session};
 
 pub(crate) struct Request<'a> {
     pub call: Call<'a>,
     /// For an EXEC within a transaction.
     queued: Option<Vec<Call<'a>>>,
-}
-
-impl<'a> Call<'a> {
-    pub fn new(row: &'static Row, args: Args<'a>) -> Call<'a> {
-        Call { row, args, keys: OnceCell::new() }
-    }
-
-    pub fn find(table: &'static CommandTable, args: Args<'a>) -> Option<Call<'a>> {
-        let CommandLookup::Row(row) = table.find(args) else { return None };
-        Some(Call::new(row, args))
-    }
-
-    pub fn has(&self, flag: Flag) -> bool {
-        self.row.command.flags.has(flag)
-    }
-
-    /// Empty if the arguments are invalid, which the command itself reports.
-    pub fn keys(&self) -> &[FoundKey] {
-        self.keys.get_or_init(|| self.row.command.find_keys(self.args).unwrap_or_default())
-    }
-
-    pub fn key_names(&self) -> impl Iterator<Item = &'a [u8]> {
-        self.keys().iter().map(|key| self.args.at(key.index))
-    }
 }
 
 impl<'a> Request<'a> {
@@ -80,4 +52,59 @@ impl<'a> Request<'a> {
     pub fn only_reads(&self) -> bool {
         if self.queued.is_some() { !self.writes() } else { self.call.has(Flag::ReadOnly) }
     }
+
+    pub fn may_write(&self, scripts: &Scripts) -> bool {
+        self.any(|call| {
+            call.row.preconditions.intersects(Preconditions(Preconditions::WRITE))
+                && !scripts.runs_without_writes(call.row, call.args)
+        })
+    }
+
+    /// CLIENT PAUSE holds back all commands or only writes.
+    pub fn is_paused(&self, data: &Dataset, scripts: &Scripts) -> bool {
+        data.client_pause().is_some_and(|pause| pause.includes_reads) && !self.call.has(Flag::EndsPause)
+            || self.call.has(Flag::PausedWithWrites)
+            || self.may_write(scripts)
+    }
+
+    /// Whether a request may write to a key that MIGRATE has sent. Scripts and writes without keys, like SWAPDB, may
+    /// write to any. A key counts in every database that the request names, as COPY, MOVE and a queued SELECT do.
+    pub fn writes_to_migrating_keys(&self, sent: &MigratingKeys, data: &Dataset, db: usize) -> bool {
+        if sent.is_empty() {
+            return false;
+        }
+        let named = self.calls().iter().flat_map(|call| match call.row.command.operands {
+            Operands::Databases(find) => find(call.args),
+            _ => Vec::new(),
+        });
+        let named = named.filter_map(|number| usize::try_from(squall_store::parse_i64(number)?).ok());
+        let databases: BTreeSet<usize> =
+            named.filter(|db| *db < data.keyspace.databases()).chain([db]).collect();
+        let is_in_transit =
+            |key: &[u8]| databases.iter().any(|db| reaches_migrating_key(sent, data, *db, key));
+        self.calls().iter().any(|call| {
+            call.row.command.flags.is_writing_script()
+                || call.row.command.writes_beyond_keys()
+                || call.has(Flag::Write) && call.key_names().any(is_in_transit)
+        })
+    }
+}
+
+/// The database that is selected after this request, if it is a SELECT that succeeds.
+#[inline]
+pub fn database_selected_by(data: &Dataset, args: Args<'_>) -> Option<usize> {
+    if args.len() != 2 || !args.at(0).eq_ignore_ascii_case(b"select") {
+        return None;
+    }
+    usize::try_from(parse_i64(args.at(1))?).ok().filter(|db| *db < data.keyspace.databases())
+}
+
+/// Keys that MIGRATE has sent but not deleted yet, with their database.
+pub type MigratingKeys = BTreeSet<(usize, Vec<u8>)>;
+
+/// A write to a time series also changes the targets of its compaction rules.
+fn reaches_migrating_key(sent: &MigratingKeys, data: &Dataset, db: usize, key: &[u8]) -> bool {
+    let is_sent = |key: &[u8]| sent.contains(&(db, key.to_vec()));
+    let series = data.keyspace.db(db).lookup(key).and_then(|entry| entry.collection::<TimeSeries>());
+    is_sent(key) || series.is_some_and(|series| series.rules().iter().any(|rule| is_sent(&rule.target)))
 }

@@ -12,13 +12,13 @@ use squall_clock::Nanos;
 use squall_module_commands::time_series::{ARITY, FILTERS, Found, LATEST, Lookup, RANGES, SHOWN_LABELS};
 use squall_resp::{Args, OwnedArgs};
 
-use crate::cluster::NodeAddress;
 use crate::context::ServerHandler;
-use crate::table::{Argument, Category, Command, Flag, Group};
+use crate::state::routing::NodeAddress;
+use crate::table::{Argument, Category, Flag, Group};
 use crate::tasks::coverage::{Coverage, Redirection};
 use crate::tasks::scatter::{self, encode};
 use crate::tasks::{self, Task};
-use crate::{CommandError, CommandResult, Context, Engine};
+use crate::{Command, CommandError, CommandResult, Context, Engine};
 
 /// Changes with every type that travels in a request or its result.
 const FORMAT: &[u8] = b"1";
@@ -28,7 +28,7 @@ const RETRY: Nanos = Nanos::from_millis(5);
 #[derive(Serialize, Deserialize)]
 struct Request {
     db: usize,
-    coverage: Coverage,
+    pub(crate) coverage: Coverage,
 }
 
 /// The user of a request, if it may not read all keys, and the request as it was sent.
@@ -89,7 +89,7 @@ fn find(context: &mut Context<'_>, name: &str) -> CommandResult {
     let command: Vec<&[u8]> = [name.as_bytes()].into_iter().chain(context.args.iter().skip(1)).collect();
     let (command, db) = (Rc::new(OwnedArgs::from_slices(&command)), context.session.db);
     let lookup = Lookup::parse(command.as_args())?;
-    let restriction = (!context.engine.may_read_all_keys(context.session, context.args)).then(|| {
+    let restriction = (!context.engine.acl.may_read_all_keys(context.session, context.args)).then(|| {
         Restriction { user: context.session.user.clone(), sent: OwnedArgs::from_args(context.args) }
     });
     let Some(owners) = scatter::owners(context, false)? else {
@@ -128,7 +128,7 @@ impl Restriction {
         found: Vec<Found>,
     ) -> Result<Vec<Found>, CommandError> {
         Lookup::parse(command)?
-            .restrict(found, |key| engine.may_read_key(&self.user, self.sent.as_args(), db, key))
+            .restrict(found, |key| engine.acl.may_read_key(&self.user, self.sent.as_args(), db, key))
     }
 }
 
@@ -163,7 +163,7 @@ fn answer(context: &mut Context<'_>) -> CommandResult {
     }
     // The result shows keys of any name, so only a user who could read them all may ask.
     let selected = std::mem::replace(&mut context.session.db, db);
-    let may_read = context.engine.may_read_all_keys(context.session, context.args);
+    let may_read = context.engine.acl.may_read_all_keys(context.session, context.args);
     context.session.db = selected;
     if !may_read {
         return Err(CommandError::line("NOPERM this user may not read all keys of the database"));

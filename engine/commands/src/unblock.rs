@@ -4,11 +4,11 @@ use squall_clock::Nanos;
 use squall_resp::{Output, Reply};
 use squall_store::DataType;
 
-use crate::administration::command_log::FinishedCommand;
-use crate::proxy::forwarded::{UNBLOCKED, is_about_routing};
 use crate::request::Request;
-use crate::session::{BlockedOn, ClientId, Via};
-use crate::{Engine, Hold, NodeControl, Writer};
+use crate::session::ClientId;
+use crate::state::command_log::FinishedCommand;
+use crate::state::frontend::{UNBLOCKED, is_about_routing};
+use crate::{BlockedOn, Dataset, Engine, Hold, NodeControl, Writer};
 
 const ROLE_CHANGED: &str =
     "UNBLOCKED force unblock from blocking operation, instance state changed (master -> replica?)";
@@ -19,7 +19,7 @@ impl Engine {
     #[cold]
     pub fn serve_blocked_clients(&mut self, node: &mut dyn NodeControl) {
         while let Some((db, key)) = self.data.blocked_clients.pop_ready_key() {
-            let mut data_type = self.kind_of(db, &key);
+            let mut data_type = kind_of(&self.data, db, &key);
             for (client, wait) in self.data.blocked_clients.clients_blocked_on(db, &key) {
                 let may_be_served = data_type == Some(wait.kind) || wait.unblocks_on_key_loss;
                 if may_be_served && self.data.blocked_clients.contains(client) {
@@ -28,7 +28,7 @@ impl Engine {
                         continue;
                     }
                     self.retry_blocked_request(client, node);
-                    data_type = self.kind_of(db, &key);
+                    data_type = kind_of(&self.data, db, &key);
                 }
             }
         }
@@ -46,7 +46,7 @@ impl Engine {
         self.is_held(Hold::KeysInTransit)
             && self.data.blocked_clients.get(client).is_some_and(|blocked| {
                 let request = Request::single(self.table.row(blocked.row), blocked.request.as_args());
-                self.writes_to_migrating_keys(&request, blocked.db)
+                request.writes_to_migrating_keys(&self.migrating_keys, &self.data, blocked.db)
             })
     }
 
@@ -72,19 +72,13 @@ impl Engine {
     /// and the clients have to find the new primary.
     pub fn disconnect_blocked_clients(&mut self) {
         self.reroute_blocked_requests();
-        self.end_subscribed_links();
+        self.subscriptions.end_subscribed_links(&mut self.clients);
         for id in self.data.blocked_clients.clients() {
             self.unblock_with(id, Some(ROLE_CHANGED));
             if let Some(client) = self.clients.get_mut(id) {
                 client.session.close_after_reply = true;
             }
         }
-    }
-
-    fn kind_of(&self, db: usize, key: &[u8]) -> Option<DataType> {
-        let now = self.data.now.unix_ms();
-        let entry = self.data.keyspace.db(db).lookup(key).filter(|entry| !entry.is_expired(now));
-        entry.map(|entry| entry.data_type())
     }
 
     /// Executes a client's request again. The client gets its reply or stays blocked.
@@ -102,8 +96,8 @@ impl Engine {
         let row = self.table.row(row);
         match self.readmit(&Request::single(row, request.as_args()), session) {
             Ok(()) => self.execute(row, session, output, request.as_args(), node),
-            Err(error) if session.via == Via::Forwarded && is_about_routing(&error.text()) => {
-                session.refuse(output, UNBLOCKED)
+            Err(error) if session.frontend.is_link() && is_about_routing(&error.text()) => {
+                session.frontend.link_mut().refuse(output, UNBLOCKED)
             }
             Err(error) => {
                 self.stats.command_mut(row.id).rejected += 1;
@@ -135,10 +129,9 @@ impl Engine {
         assert_eq!(client.session.blocked, Some(BlockedOn::Keys), "the client is blocked on keys");
         client.session.blocked = None;
         let output_len_before = client.output.len();
-        if client.session.via == Via::Forwarded
-            && error.is_some_and(|error| is_about_routing(error.as_bytes()))
+        if client.session.frontend.is_link() && error.is_some_and(|error| is_about_routing(error.as_bytes()))
         {
-            client.session.refuse(&mut client.output, UNBLOCKED);
+            client.session.frontend.link_mut().refuse(&mut client.output, UNBLOCKED);
         } else if !client.session.suppresses_replies() {
             let mut reply = Reply::new(&mut client.output, client.session.protocol);
             match error {
@@ -157,4 +150,10 @@ impl Engine {
         self.command_log.record_if_notable(&finished, &client.session, &self.config, self.data.now);
         self.clients.mark_unflushed(id);
     }
+}
+
+fn kind_of(data: &Dataset, db: usize, key: &[u8]) -> Option<DataType> {
+    let now = data.now.unix_ms();
+    let entry = data.keyspace.db(db).lookup(key).filter(|entry| !entry.is_expired(now));
+    entry.map(|entry| entry.data_type())
 }

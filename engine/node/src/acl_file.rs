@@ -7,6 +7,7 @@ use std::collections::VecDeque;
 use bytes::Bytes;
 use squall_commands::acl::Acl;
 use squall_commands::config::Config;
+use squall_commands::table::CommandTable;
 use squall_commands::{ClientId, Engine, ReplyTicket};
 
 use crate::atomic_file::{AtomicWrite, FileRead, FileWork};
@@ -14,7 +15,7 @@ use crate::effect::{DiskDone, DiskOwner, DiskQueue, Effect, Effects};
 
 /// Whether a server with this configuration could load the text as its file of users.
 pub fn check_users(config: &Config, text: &[u8]) -> Result<(), String> {
-    Acl::from_config(config)?.read_file(&config.aclfile, text, config)
+    Acl::from_config(CommandTable::shared(), config)?.read_file(&config.aclfile, text, config)
 }
 
 #[derive(Default)]

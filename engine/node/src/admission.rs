@@ -12,7 +12,7 @@ off with 'CONFIG SET protected-mode no' from this machine, 'protected-mode no' i
 /// Why a connection from `peer` is turned away, if it is.
 pub(crate) fn refusal(engine: &Engine, peer: &str) -> Option<&'static str> {
     let config = &engine.config;
-    if engine.counted_clients() >= config.maxclients as usize {
+    if engine.clients.counted_len(&engine.config, &engine.process_info) >= config.maxclients as usize {
         return Some(TOO_MANY);
     }
     let open = !config.protected_mode || !engine.acl.default_user_needs_no_auth() || is_local(peer);

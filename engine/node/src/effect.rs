@@ -303,7 +303,7 @@ impl Effects {
         requester: impl Into<ReplyTicket>,
         write: impl FnOnce(&mut Reply<'_>),
     ) {
-        self.extend(engine.complete(requester.into(), write).map(Effect::WakeClient));
+        self.extend(engine.clients.complete(requester.into(), write).map(Effect::WakeClient));
     }
 
     /// Answers with OK, or with ERR and the reason.

@@ -7,8 +7,8 @@ use std::fmt;
 
 use squall_clock::Nanos;
 use squall_commands::ClientId;
-use squall_commands::administration::config::ConfigChange;
 use squall_commands::config::Config;
+use squall_commands::node_control::ConfigChange;
 
 use crate::effect::{Effect, Effects, ListenAddress, ListenFor, ListenRequest};
 

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use bytes::BytesMut;
 use squall_base::Address;
 use squall_clock::Mono;
-use squall_commands::generic::MigrateRequest;
+use squall_commands::node_control::MigrateRequest;
 use squall_commands::{Engine, ReplyTicket, Role, Session};
 use squall_resp::Value;
 

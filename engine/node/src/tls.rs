@@ -2,8 +2,8 @@
 //! others. The change takes effect once they are loaded. `squall-net` reads and uses them.
 
 use squall_clock::{Mono, Nanos};
-use squall_commands::administration::config::ConfigChange;
 use squall_commands::config::Config;
+use squall_commands::node_control::ConfigChange;
 use squall_commands::{ClientId, CommandError, CommandResult, Engine, Session};
 
 use crate::effect::{Effect, Effects};

@@ -1,410 +1,266 @@
-//! Access control: users, their passwords and permissions, and the log of denied requests.
-//!
-//! - `user`: a user and its permission checks; `rules`: parses and formats rules;
-//! - `log`: ACL LOG; `commands`, `show`: the ACL command.
-//!
-//! Permissions derive from the command table: its rows, their categories, and the keys that the row's specs
-//! find. With an unrestricted default user as the only user, no permission is ever checked.
+//! The ACL command: changes, lists and checks users and their rules.
 
-mod absent;
-mod commands;
-mod log;
-mod rules;
 mod show;
-mod user;
 
-use std::collections::BTreeMap;
+pub use crate::state::acl::Acl;
+use rand_core::Rng;
 
-use squall_base::allocation::{allocation_bytes, btree_bytes};
-use squall_resp::Args;
-
-use crate::config::Config;
-use crate::config::choices::PubSubDefault;
-use crate::config::encoding::decoded;
 use crate::engine::Engine;
-use crate::pubsub::SubscriptionKind;
-use crate::request::Call;
-use crate::session::Via;
-use crate::session::{ClientId, Session};
-use crate::table::Row;
-use crate::{CommandError, CommandResult};
-use log::{AclLog, DenialContext};
+use crate::session::ClientId;
+use crate::shared::changes::{delete_users, set_user};
+use crate::state::acl::user::{Denied, User};
+use crate::state::acl::{DEFAULT_USER, all_channels, rules};
+use crate::table::{Argument, Call, Category, CommandLookup, Flag, Group};
+use crate::{Command, CommandError, CommandResult, Context, Session};
 
-pub(crate) use commands::ACL;
-pub(crate) use user::{Denied, User};
+const ADMIN: &[Flag] = &[Flag::Admin, Flag::NoScript, Flag::Loading, Flag::Stale];
+const SECRET: &[Flag] = &[Flag::Admin, Flag::NoScript, Flag::Loading, Flag::Stale, Flag::Secret];
+const NO_SCRIPT: &[Flag] = &[Flag::NoScript, Flag::Loading, Flag::Stale];
 
-pub(crate) const DEFAULT_USER: &[u8] = b"default";
+pub(crate) const ACL: Command = Command::container("acl", SUBCOMMANDS)
+    .group(Group::Server)
+    .since("6.0.0")
+    .summary("Users and their permissions.");
 
-/// All users, and the log of denied requests.
-#[derive(Default)]
-pub struct Acl {
-    users: BTreeMap<Vec<u8>, User>,
-    log: AclLog,
-    /// False if every request of every user is allowed.
-    has_restrictions: bool,
-    /// The memory of the users beside the default user, which every server has.
-    user_bytes: usize,
-    /// A command has changed a user, so CONFIG REWRITE has to write them all.
-    is_changed: bool,
+const fn acl(
+    name: &'static str,
+    arity: i32,
+    handler: crate::context::ServerHandler,
+    flags: &[Flag],
+) -> Command {
+    Command::new(name, arity, handler).group(Group::Server).flags(flags).since("6.0.0")
 }
 
-impl Acl {
-    /// Creates the users of a configuration. Fails on an invalid `user` line.
-    pub fn from_config(config: &Config) -> Result<Acl, String> {
-        let mut acl = Acl::default();
-        acl.set_user(DEFAULT_USER, User::unrestricted());
-        acl.set_default_password(&config.requirepass);
-        for line in &config.users {
-            acl.add_line(line, all_channels(config))?;
-        }
-        acl.update_restrictions();
-        Ok(acl)
-    }
+const SUBCOMMANDS: &[Command] = &[
+    acl("cat", -2, cat, NO_SCRIPT)
+        .complexity("O(1), or O(N) where N is the number of commands.")
+        .summary("Returns the command categories, or the commands of one.")
+        .arguments(&[Argument::string("category").optional()]),
+    acl("deluser", -3, |context| delete_users(context, deluser), SECRET)
+        .complexity("O(N) where N is the number of users.")
+        .tips(&["request_policy:all_nodes", "response_policy:all_succeeded"])
+        .summary("Deletes users, and closes their connections.")
+        .arguments(&[Argument::string("username").multiple()]),
+    acl("dryrun", -4, dryrun, ADMIN)
+        .since("7.0.0")
+        .summary("Checks whether a user may execute a command, without executing it.")
+        .arguments(&[
+            Argument::string("username"),
+            Argument::string("command"),
+            Argument::string("arg").optional().multiple(),
+        ]),
+    acl("genpass", -2, genpass, NO_SCRIPT)
+        .summary("Returns a random password in hexadecimal digits.")
+        .arguments(&[Argument::integer("bits").optional()]),
+    acl("getuser", 3, show::getuser, SECRET)
+        .complexity("O(N) where N is the number of the user's rules.")
+        .summary("Returns the rules of a user.")
+        .arguments(&[Argument::string("username")]),
+    Command::help().group(Group::Server).since("6.0.0"),
+    acl("list", 2, show::list, SECRET)
+        .complexity("O(N) where N is the number of users.")
+        .summary("Returns all users with their rules, as in an ACL file."),
+    acl("load", 2, load, ADMIN)
+        .complexity("O(N) where N is the number of users.")
+        .summary("Reloads the ACL file."),
+    acl("log", -2, show::log, ADMIN)
+        .complexity("O(N) where N is the number of entries.")
+        .summary("Returns the latest refused requests.")
+        .arguments(&[Argument::one_of(
+            "operation",
+            &[Argument::integer("count"), Argument::keyword("RESET")],
+        )
+        .optional()]),
+    acl("save", 2, save, ADMIN)
+        .complexity("O(N) where N is the number of users.")
+        .tips(&["request_policy:all_nodes", "response_policy:all_succeeded"])
+        .summary("Saves the users to the ACL file."),
+    acl("setuser", -3, |context| set_user(context, setuser), SECRET)
+        .complexity("O(N) where N is the number of rules.")
+        .tips(&["request_policy:all_nodes", "response_policy:all_succeeded"])
+        .summary("Creates or changes a user.")
+        .arguments(&[Argument::string("username"), Argument::string("rule").optional().multiple()]),
+    acl("users", 2, show::users, ADMIN)
+        .complexity("O(N) where N is the number of users.")
+        .summary("Returns the names of all users."),
+    acl("whoami", 2, whoami, NO_SCRIPT).summary("Returns the user of this connection."),
+];
 
-    /// Nobody can log in.
-    pub(crate) fn locked() -> Acl {
-        let users = BTreeMap::from([(DEFAULT_USER.to_vec(), User::without_permissions(false))]);
-        Acl { users, has_restrictions: true, ..Acl::default() }
-    }
+/// Length of a password from ACL GENPASS in bits: the default and the maximum.
+const PASSWORD_BITS_DEFAULT: i64 = 256;
+const PASSWORD_BITS_MAX: i64 = 4096;
 
-    /// The memory of the users and of the log.
-    #[inline]
-    pub fn heap_bytes(&self) -> usize {
-        let table = if self.users.len() > 1 { btree_bytes::<Vec<u8>, User>(self.users.len()) } else { 0 };
-        table + self.user_bytes + self.log.heap_bytes()
-    }
+fn whoami(context: &mut Context<'_>) -> CommandResult {
+    context.reply.bulk(&context.session.user);
+    Ok(())
+}
 
-    fn set_user(&mut self, name: &[u8], user: User) {
-        self.user_bytes += counted_bytes(name, &user);
-        self.user_bytes -= self.users.insert(name.to_vec(), user).map_or(0, |old| counted_bytes(name, &old));
+/// `ACL SETUSER` applies all rules or, if one is wrong, none.
+fn setuser(context: &mut Context<'_>) -> CommandResult {
+    let name = context.arg(2);
+    if name.iter().any(|byte| byte.is_ascii_whitespace() || *byte == 0) {
+        return Err(CommandError::line("ERR Usernames can't contain spaces or null characters"));
     }
-
-    fn remove_user(&mut self, name: &[u8]) -> bool {
-        self.users.remove(name).inspect(|old| self.user_bytes -= counted_bytes(name, old)).is_some()
+    // No file could hold such a user.
+    if name.is_empty() {
+        return Err(CommandError::line("ERR Usernames can't be empty"));
     }
-
-    /// Follows ACL SETUSER and DELUSER.
-    fn note_change(&mut self) {
-        self.is_changed = true;
-        self.update_restrictions();
-    }
-
-    /// Adds the user described by `name rule rule ...`.
-    fn add_line(&mut self, words: &[Vec<u8>], all_channels: bool) -> Result<(), String> {
-        let (name, rules) = words.split_first().ok_or("a user needs a name")?;
-        self.add_user(name, rules.iter().map(Vec::as_slice), all_channels)
-    }
-
-    /// Replaces a user by one with these rules of ACL LIST, or deletes it.
-    pub(crate) fn replace_user(&mut self, name: &[u8], rules: Option<&[u8]>) -> Result<(), String> {
-        match rules {
-            Some(rules) => {
-                self.add_user(name, rules.split(|byte| *byte == b' ').filter(|word| !word.is_empty()), false)?
-            }
-            None if name == DEFAULT_USER => return Err("The 'default' user cannot be removed".to_owned()),
-            None => _ = self.remove_user(name),
-        }
-        self.note_change();
-        Ok(())
-    }
-
-    fn add_user<'a>(
-        &mut self,
-        name: &[u8],
-        words: impl Iterator<Item = &'a [u8]>,
-        all_channels: bool,
-    ) -> Result<(), String> {
-        let rules = rules::join_selector_words(words).map_err(|rule| {
-            format!("Unmatched parenthesis in acl selector starting at '{}'.", String::from_utf8_lossy(&rule))
+    let rules = rules::join_selector_words(context.args.iter().skip(3)).map_err(|rule| {
+        let start: &[u8] = b"ERR Unmatched parenthesis in acl selector starting at '";
+        CommandError::Bytes([start, &rule, b"'."].concat())
+    })?;
+    let all_channels = all_channels(&context.engine.config);
+    let known = context.engine.acl.user(name).cloned();
+    let mut user = known.unwrap_or_else(|| User::without_permissions(context.engine.table, all_channels));
+    for rule in rules {
+        user.apply(context.engine.table, &rule, all_channels).map_err(|reason| {
+            let start: &[u8] = b"ERR Error in ACL SETUSER modifier '";
+            CommandError::Bytes([start, &rule, b"': ", reason.as_bytes()].concat())
         })?;
-        let mut user = User::without_permissions(all_channels);
-        for rule in rules {
-            user.apply(&rule, all_channels).map_err(|reason| {
-                format!("Error in user declaration '{}': {reason}", String::from_utf8_lossy(&rule))
-            })?;
+    }
+    context.engine.acl.set_user(name, user);
+    context.engine.acl.note_change();
+    close_forbidden_subscribers(context, name);
+    context.reply.ok();
+    Ok(())
+}
+
+fn deluser(context: &mut Context<'_>) -> CommandResult {
+    let mut deleted = 0;
+    for name in context.args.iter().skip(2) {
+        if name == DEFAULT_USER {
+            return Err(CommandError::line("ERR The 'default' user cannot be removed"));
         }
-        self.set_user(name, user);
-        Ok(())
-    }
-
-    /// `requirepass`: sets or removes the password of the default user.
-    pub(crate) fn set_default_password(&mut self, password: &str) {
-        let user = self.users.get_mut(DEFAULT_USER).expect("there is always a default user");
-        user.passwords.clear();
-        user.nopass = password.is_empty();
-        if !password.is_empty() {
-            user.passwords.push(Acl::hash(password.as_bytes()));
+        if context.engine.acl.remove_user(name) {
+            deleted += 1;
+            close_connections(context, name, |_, _| true);
         }
-        self.update_restrictions();
     }
+    context.engine.acl.note_change();
+    context.reply.integer(deleted);
+    Ok(())
+}
 
-    /// Whether a new connection is authenticated as the default user.
-    pub fn default_user_needs_no_auth(&self) -> bool {
-        let user = &self.users[DEFAULT_USER];
-        user.enabled && user.nopass
+/// Disconnects subscribers whose user may no longer access their channels.
+fn close_forbidden_subscribers(context: &mut Context<'_>, name: &[u8]) {
+    close_connections(context, name, |engine, id| {
+        let user = engine.acl.user(name).expect("the user has just been set");
+        user.has_forbidden_subscription(id, &engine.subscriptions)
+    });
+}
+
+/// Disconnects the clients of user `name` for which `ends` is true. The caller itself is disconnected after
+/// its reply.
+fn close_connections(context: &mut Context<'_>, name: &[u8], ends: impl Fn(&Engine, ClientId) -> bool) {
+    let engine = &mut *context.engine;
+    // A link has the user of its last request. The proxy closes the connections of that user.
+    let is_of_user = |session: &Session| session.user == name && !session.frontend.is_link();
+    let of_user =
+        engine.clients.iter().filter(|client| client.session.authenticated && is_of_user(&client.session));
+    let ids: Vec<ClientId> = of_user.map(|client| client.session.id).collect();
+    for id in ids.into_iter().filter(|&id| ends(engine, id)).collect::<Vec<_>>() {
+        context.node.close_client(engine, id);
     }
-
-    pub fn default_user_has_nopass(&self) -> bool {
-        self.users[DEFAULT_USER].nopass
-    }
-
-    /// Whether any request can be denied.
-    #[inline]
-    pub(crate) fn has_restrictions(&self) -> bool {
-        self.has_restrictions
-    }
-
-    pub(crate) fn user(&self, name: &[u8]) -> Option<&User> {
-        self.users.get(name)
-    }
-
-    /// Whether the user exists, is enabled, and has this password.
-    pub(crate) fn credentials_match(&self, name: &[u8], password: &[u8]) -> bool {
-        let Some(user) = self.users.get(name).filter(|user| user.enabled) else { return false };
-        let hash = Acl::hash(password);
-        // All hashes are compared in full, so that the duration reveals nothing about them.
-        let matches = user.passwords.iter().filter(|known| equal_in_constant_time(known, &hash)).count();
-        user.nopass || matches > 0
-    }
-
-    /// The users as lines of an ACL file or of the configuration, without the word `user`.
-    pub(crate) fn user_lines(&self) -> Vec<Vec<u8>> {
-        self.users.iter().map(|(name, user)| [name.as_slice(), b" ", &user.describe()].concat()).collect()
-    }
-
-    /// The content of the ACL file.
-    pub fn file_text(&self) -> Vec<u8> {
-        let lines = self.user_lines();
-        lines.iter().flat_map(|line| [b"user ", line.as_slice(), b"\n"].concat()).collect()
-    }
-
-    /// Replaces all users by those of an ACL file. If the file does not define the default user, that user
-    /// gets the password of `requirepass`.
-    pub fn read_file(&mut self, path: &str, text: &[u8], config: &Config) -> Result<(), String> {
-        let all_channels = all_channels(config);
-        let mut read = Acl::default();
-        for (number, line) in decoded(text).split(|&byte| byte == b'\n').enumerate() {
-            let line = line.trim_ascii();
-            let wrong = |reason: &str| format!("{path}:{}: {reason}.", number + 1);
-            if line.is_empty() || line.starts_with(b"#") {
-                continue;
-            }
-            let user =
-                line.strip_prefix(b"user ").ok_or_else(|| wrong("line should start with user keyword"))?;
-            let words = words_of_user(user);
-            if let Some(name) = words.first().filter(|name| read.users.contains_key(*name)) {
-                return Err(wrong(&format!("Duplicate user '{}' found", String::from_utf8_lossy(name))));
-            }
-            read.add_line(&words, all_channels).map_err(|reason| wrong(&reason))?;
-        }
-        let names_default = read.users.contains_key(DEFAULT_USER);
-        read.users.entry(DEFAULT_USER.to_vec()).or_insert_with(User::unrestricted);
-        (self.users, self.user_bytes) = (read.users, read.user_bytes);
-        if !names_default {
-            self.set_default_password(&config.requirepass);
-        }
-        self.update_restrictions();
-        Ok(())
-    }
-
-    fn hash(password: &[u8]) -> String {
-        use sha2::Digest;
-        sha2::Sha256::digest(password).iter().map(|byte| format!("{byte:02x}")).collect()
-    }
-
-    fn update_restrictions(&mut self) {
-        self.has_restrictions = self.users.len() > 1 || !self.users.values().all(User::is_unrestricted);
+    if is_of_user(context.session) && ends(engine, context.session.id) {
+        context.session.close_after_reply = true;
     }
 }
 
-impl Engine {
-    /// Checks the permissions of the session's user. A denied request is logged.
-    pub(crate) fn check_permission(&mut self, session: &Session, call: &Call<'_>) -> CommandResult {
-        let row = call.row;
-        if !self.acl.has_restrictions() || session.is_primary_link() || session.is_trusted() {
-            return Ok(());
-        }
-        let denied = match self.acl.user(&session.user) {
-            Some(user) => match user.check(call, session.db) {
-                Ok(()) => return Ok(()),
-                Err(denied) => denied,
-            },
-            None => Denied::Command,
-        };
-        let is_executing = session.deny_blocking;
-        let denial_context = match (self.data.caller.in_script, is_executing || session.transaction.is_some())
-        {
-            (true, _) => DenialContext::Lua,
-            (false, true) => DenialContext::Multi,
-            (false, false) => DenialContext::TopLevel,
-        };
-        match &denied {
-            Denied::Command => self.stats.commands_denied += 1,
-            Denied::Key(_) => self.stats.keys_denied += 1,
-            Denied::Channel(_) => self.stats.channels_denied += 1,
-            Denied::Database(_) => {}
-        }
-        let error = match denial_context {
-            DenialContext::Multi if is_executing => exec_permission_error(&denied),
-            _ => permission_error(&denied, &session.user, row, denial_context == DenialContext::Lua),
-        };
-        self.log_denied_command(session, row, denied, denial_context);
-        Err(error)
-    }
-
-    /// Whether the session's user may execute a request. `None` if there is no such command.
-    pub(crate) fn may_execute(&self, session: &Session, args: Args<'_>) -> Option<bool> {
-        let call = Call::find(self.table, args)?;
-        let user = self.acl.user(&session.user);
-        Some(session.is_primary_link() || user.is_some_and(|user| user.check(&call, session.db).is_ok()))
-    }
-
-    /// Whether the session's user may execute a request that reads keys which its arguments do not name.
-    pub(crate) fn may_read_all_keys(&self, session: &Session, args: Args<'_>) -> bool {
-        if !self.acl.has_restrictions() || session.is_primary_link() {
-            return true;
-        }
-        let Some(call) = Call::find(self.table, args) else { return false };
-        self.acl.user(&session.user).is_some_and(|user| user.may_read_all_keys(&call, session.db))
-    }
-
-    /// The same for a request that reads only keys with these prefixes.
-    pub(crate) fn may_use_prefixes(
-        &self,
-        session: &Session,
-        args: Args<'_>,
-        prefixes: &[Vec<u8>],
-        writes: bool,
-    ) -> bool {
-        if !self.acl.has_restrictions() || session.is_primary_link() {
-            return true;
-        }
-        let Some(call) = Call::find(self.table, args) else { return false };
-        let user = self.acl.user(&session.user);
-        user.is_some_and(|user| user.may_use_prefixes(&call, session.db, prefixes, writes))
-    }
-
-    /// The same for one key, and for a user by name.
-    pub(crate) fn may_read_key(&self, user: &[u8], args: Args<'_>, db: usize, key: &[u8]) -> bool {
-        let Some(call) = Call::find(self.table, args) else { return false };
-        self.acl.user(user).is_some_and(|user| user.may_read_key(&call, db, key))
-    }
-
-    /// Authenticates for AUTH or HELLO. `command` is the command's name as the client wrote it, for the log.
-    pub(crate) fn authenticate(
-        &mut self,
-        session: &mut Session,
-        command: &[u8],
-        name: &[u8],
-        password: &[u8],
-    ) -> CommandResult {
-        if !self.acl.credentials_match(name, password) {
-            self.stats.auth_denied += 1;
-            self.log_failed_auth(session, command, name);
-            return Err(CommandError::line("WRONGPASS invalid username-password pair or user is disabled."));
-        }
-        session.user = name.to_vec();
-        session.authenticated = true;
-        Ok(())
-    }
-
-    /// Authenticates a client as the user that its TLS certificate names, without a password. Returns false
-    /// if the user does not exist or is disabled.
-    pub fn authenticate_by_certificate(&mut self, id: ClientId, name: &[u8]) -> bool {
-        let is_user = self.acl.user(name).is_some_and(|user| user.enabled);
-        let Some(client) = self.clients.get_mut(id).filter(|_| is_user) else { return false };
-        client.session.user = name.to_vec();
-        client.session.authenticated = true;
-        true
-    }
-
-    /// Replaces the users by those of an ACL file. Returns the clients to disconnect: their user is gone or
-    /// may no longer access their channels.
-    pub fn load_users(&mut self, path: &str, text: &[u8]) -> Result<Vec<ClientId>, String> {
-        self.acl.read_file(path, text, &self.config)?;
-        self.restore_shared_users();
-        Ok(self.clients_without_rights())
-    }
-
-    pub(crate) fn clients_without_rights(&self) -> Vec<ClientId> {
-        let may_stay = |session: &Session| match self.acl.user(&session.user) {
-            Some(user) => !self.has_forbidden_subscription(session.id, user),
-            None => !session.authenticated,
-        };
-        let sessions =
-            self.clients.iter().map(|client| &client.session).filter(|session| session.via != Via::Forwarded);
-        sessions.filter(|session| !may_stay(session)).map(|session| session.id).collect()
-    }
-
-    /// Whether a client is subscribed to a channel or pattern that `user` may not access.
-    fn has_forbidden_subscription(&self, client: ClientId, user: &User) -> bool {
-        [
-            (SubscriptionKind::Channel, false),
-            (SubscriptionKind::ShardChannel, false),
-            (SubscriptionKind::Pattern, true),
-        ]
-        .into_iter()
-        .any(|(kind, is_pattern)| {
-            let names = self.subscriptions.names_of(client, kind);
-            names.iter().any(|name| !user.may_subscribe(name, is_pattern))
-        })
-    }
-
-    /// Copies the users to the configuration for CONFIG REWRITE, unless there is an ACL file.
-    pub(crate) fn sync_config_users(&mut self) {
-        if !self.acl.is_changed || !self.config.aclfile.is_empty() {
-            return;
-        }
-        let lines = self.acl.user_lines();
-        let lines = lines.iter().map(|line| words_of_user(line)).collect();
-        self.configure(|config| config.users = lines);
-    }
-}
-
-/// The words of a line as ACL LIST shows it, where quotes mean nothing.
-fn words_of_user(line: &[u8]) -> Vec<Vec<u8>> {
-    crate::config::user_words(line.split(|byte| *byte == b' '))
-}
-
-fn counted_bytes(name: &[u8], user: &User) -> usize {
-    if name == DEFAULT_USER { 0 } else { allocation_bytes(name.len()) + user.heap_bytes() }
-}
-
-/// The error for a command in EXEC that was allowed when it was queued and is denied now.
-fn exec_permission_error(denied: &Denied) -> CommandError {
-    let reason = match denied {
-        Denied::Command => "no permission to execute the command or subcommand",
-        Denied::Key(_) => "no permission to touch the specified keys",
-        Denied::Channel(_) => "no permission to access one of the channels used as arguments",
-        Denied::Database(_) => "no permission",
+fn dryrun(context: &mut Context<'_>) -> CommandResult {
+    let (name, request) = (context.arg(2), context.args.skip(3));
+    let Some(user) = context.engine.acl.user(name) else {
+        return Err(CommandError::Bytes([b"ERR User '", name, b"' not found"].concat()));
     };
-    CommandError::line(format!(
-        "NOPERM ACLs rules changed between the moment the transaction was accumulated and the EXEC call. This command is no \
-         longer allowed for the following reason: {reason}"
+    let CommandLookup::Row(row) = context.engine.table.find(request) else {
+        return Err(CommandError::Bytes([b"ERR Command '", request.at(0), b"' not found"].concat()));
+    };
+    if !row.command.accepts(request.len()) {
+        return Err(CommandError::Arity { command: row.full_name.clone() });
+    }
+    match user.check(&Call::new(row, request), context.session.db) {
+        Ok(()) => context.reply.ok(),
+        Err(denied) => {
+            let text = dryrun_message(name, &denied, &row.full_name);
+            context.reply.bulk(&text);
+        }
+    }
+    Ok(())
+}
+
+fn dryrun_message(user: &[u8], denied: &Denied, command: &str) -> Vec<u8> {
+    let start = [b"User ".as_slice(), user, b" has no permissions to "].concat();
+    match denied {
+        Denied::Command => [start.as_slice(), b"run the '", command.as_bytes(), b"' command"].concat(),
+        Denied::Key(key) => [start.as_slice(), b"access the '", key, b"' key"].concat(),
+        Denied::Channel(channel) => [start.as_slice(), b"access the '", channel, b"' channel"].concat(),
+        Denied::Database(number) => [start.as_slice(), b"access database ", number].concat(),
+    }
+}
+
+/// How many bytes of an unknown category the error repeats.
+const CATEGORY_SHOWN_BYTES_MAX: usize = 128;
+
+fn cat(context: &mut Context<'_>) -> CommandResult {
+    match context.args.len() {
+        2 => {
+            context.reply.array(Category::ALL.len());
+            for category in Category::ALL {
+                context.reply.bulk_str(category.name());
+            }
+        }
+        3 => {
+            let name = context.arg(2);
+            let shown = &name[..name.len().min(CATEGORY_SHOWN_BYTES_MAX)];
+            let category = Category::by_name(name)
+                .ok_or_else(|| CommandError::Bytes([b"ERR Unknown category '", shown, b"'"].concat()))?;
+            let rows = context.engine.table.rows().iter();
+            let commands: Vec<_> = rows.filter(|row| row.command.all_categories().has(category)).collect();
+            context.reply.array(commands.len());
+            for row in commands {
+                context.reply.bulk_str(&row.full_name);
+            }
+        }
+        _ => return Err(CommandError::unknown_subcommand("ACL", context.arg(1))),
+    }
+    Ok(())
+}
+
+fn genpass(context: &mut Context<'_>) -> CommandResult {
+    let bits = match context.args.len() {
+        2 => PASSWORD_BITS_DEFAULT,
+        3 => context.integer(2)?,
+        _ => return Err(CommandError::unknown_subcommand("ACL", context.arg(1))),
+    };
+    if !(1..=PASSWORD_BITS_MAX).contains(&bits) {
+        return Err(CommandError::line(
+            "ERR ACL GENPASS argument must be the number of bits for the output password, a positive number up to 4096",
+        ));
+    }
+    let digits = (bits as usize).div_ceil(4);
+    let mut bytes = vec![0; digits.div_ceil(2)];
+    context.engine.data.rng.fill_bytes(&mut bytes);
+    let text: String = bytes.iter().map(|byte| format!("{byte:02x}")).collect();
+    context.reply.bulk_str(&text[..digits]);
+    Ok(())
+}
+
+fn load(context: &mut Context<'_>) -> CommandResult {
+    check_aclfile(context)?;
+    context.node.acl_load(context.engine, context.session)
+}
+
+fn save(context: &mut Context<'_>) -> CommandResult {
+    check_aclfile(context)?;
+    context.node.acl_save(context.engine, context.session)
+}
+
+fn check_aclfile(context: &Context<'_>) -> CommandResult {
+    if !context.engine.config.aclfile.is_empty() {
+        return Ok(());
+    }
+    Err(CommandError::line(
+        "ERR This Redis instance is not configured to use an ACL file. You may want to specify users via the ACL \
+         SETUSER command and then issue a CONFIG REWRITE (assuming you have a Redis configuration file set) in order \
+         to store users in the Redis configuration.",
     ))
-}
-
-/// The error for a denied command.
-fn permission_error(denied: &Denied, user: &[u8], row: &Row, in_script: bool) -> CommandError {
-    let start: &[u8] = if in_script { b"ERR ACL failure in script: " } else { b"NOPERM " };
-    let reason = match denied {
-        Denied::Command => {
-            [b"User ", user, b" has no permissions to run the '", row.full_name.as_bytes(), b"' command"]
-                .concat()
-        }
-        Denied::Key(_) => b"No permissions to access a key".to_vec(),
-        Denied::Channel(_) => b"No permissions to access a channel".to_vec(),
-        Denied::Database(_) => b"No permissions to access database".to_vec(),
-    };
-    CommandError::Bytes([start, &reason].concat())
-}
-
-/// Whether new users may access all channels (`acl-pubsub-default`).
-fn all_channels(config: &Config) -> bool {
-    config.acl_pubsub_default == PubSubDefault::AllChannels
-}
-
-fn equal_in_constant_time(one: &str, other: &str) -> bool {
-    let different = one.bytes().zip(other.bytes()).fold(0, |bits, (a, b)| bits | (a ^ b));
-    one.len() == other.len() && different == 0
 }

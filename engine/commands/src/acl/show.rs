@@ -2,7 +2,7 @@
 
 use squall_resp::Reply;
 
-use super::user::Selector;
+use crate::state::acl::user::Selector;
 use crate::{CommandError, CommandResult, Context};
 
 /// Entries that ACL LOG returns without a count.

@@ -1,18 +1,18 @@
 //! CONFIG: reads and changes the parameters of a running server.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 use squall_dataset::DataStats;
 use squall_resp::Args;
 
-use super::{ADMIN, ALL_NODES, PLAIN, server};
+use super::{ADMIN, ALL_NODES, server};
 use crate::config::{Config, Parameter, Property, SetError};
-use crate::node_control::NodeControl;
-use crate::session::Via;
+use crate::config_change::config_set_error;
+use crate::node_control::ConfigChange;
 use crate::shared::changes::set_parameters;
-use crate::table::{Argument, Command, Flag, Group};
-use crate::{CommandError, CommandResult, Context, Engine, command_info};
+use crate::stats::Stats;
+use crate::table::{Argument, Flag, Group};
+use crate::{Command, CommandError, CommandResult, Context, Engine};
 
 pub(super) const CONFIG: Command = Command::container("config", SUBCOMMANDS)
     .group(Group::Server)
@@ -25,7 +25,7 @@ const SUBCOMMANDS: &[Command] = &[
         .complexity("O(N) where N is the number of parameters.")
         .summary("Returns the values of the parameters that match patterns.")
         .arguments(&[Argument::string("parameter").multiple()]),
-    server("help", 2, command_info::help, PLAIN).since("5.0.0").summary("Describes the subcommands."),
+    Command::help().group(Group::Server).since("5.0.0"),
     server("resetstat", 2, resetstat, ADMIN).since("2.0.0").tips(ALL_NODES).summary("Resets the statistics."),
     server("rewrite", 2, rewrite, ADMIN)
         .since("2.8.0")
@@ -59,7 +59,7 @@ fn get(context: &mut Context<'_>) -> CommandResult {
             }
         }
     }
-    if let Some(databases) = found.get_mut("databases").filter(|_| context.session.via != Via::Direct) {
+    if let Some(databases) = found.get_mut("databases").filter(|_| !context.session.frontend.is_direct()) {
         // A standalone server has no `cluster-databases`.
         *databases = config.database_count().to_string();
     }
@@ -110,7 +110,7 @@ fn set(context: &mut Context<'_>) -> CommandResult {
             return node.config_set_deferred(engine, session, wanted, change);
         }
     }
-    apply_changes(engine, *node, &pairs, may_protected)?;
+    change.apply(engine, *node)?;
     context.reply.ok();
     Ok(())
 }
@@ -128,89 +128,8 @@ fn is_appendonly(name: &[u8]) -> bool {
     name.eq_ignore_ascii_case(b"appendonly")
 }
 
-/// Validated changes of CONFIG SET.
-pub struct ConfigChange {
-    pairs: Vec<(Vec<u8>, Vec<u8>)>,
-    allows_protected: bool,
-}
-
-impl ConfigChange {
-    /// The first TLS parameter among the changes, for the error message.
-    pub fn first_tls_parameter(&self) -> String {
-        self.first_matching(Parameter::is_tls).unwrap_or_default()
-    }
-
-    /// Whether certificates have to be loaded before the changes apply.
-    pub fn needs_certificates(&self, wanted: &Config) -> bool {
-        self.includes(Parameter::is_tls) && wanted.uses_tls()
-    }
-
-    /// The first changed parameter about ports and addresses.
-    fn listening_subject(&self) -> String {
-        self.first_matching(Parameter::is_listening).unwrap_or_default()
-    }
-
-    /// The error if the server cannot listen on the new ports or addresses.
-    pub fn listen_error(&self) -> String {
-        let name = self.listening_subject();
-        let reason = match name.to_ascii_lowercase().ends_with("bind") {
-            true => "Failed to bind to specified addresses.",
-            false => "Unable to listen on this port. Check server logs.",
-        };
-        format!("ERR CONFIG SET failed (possibly related to argument '{name}') - {reason}")
-    }
-
-    pub fn includes(&self, is_in_group: fn(&[u8]) -> bool) -> bool {
-        self.first_matching(is_in_group).is_some()
-    }
-
-    fn first_matching(&self, is_in_group: fn(&[u8]) -> bool) -> Option<String> {
-        let found = self.pairs.iter().find(|(name, _)| is_in_group(name));
-        found.map(|(name, _)| String::from_utf8_lossy(name).into_owned())
-    }
-
-    pub fn apply(&self, engine: &mut Engine, node: &mut dyn NodeControl) -> CommandResult {
-        let pairs: Vec<(&[u8], &[u8])> =
-            self.pairs.iter().map(|(name, value)| (name.as_slice(), value.as_slice())).collect();
-        apply_changes(engine, node, &pairs, self.allows_protected)
-    }
-}
-
-/// Changes the parameters and applies them to the engine and the node.
-pub(crate) fn apply_changes(
-    engine: &mut Engine,
-    node: &mut dyn NodeControl,
-    pairs: &[(&[u8], &[u8])],
-    may_protected: bool,
-) -> CommandResult {
-    let before = Arc::clone(&engine.config);
-    let changed =
-        engine.configure(|config| config.set_all(pairs, may_protected)).map_err(config_set_error)?;
-    engine.limit_tracked_keys();
-    if changed.is_empty() {
-        return Ok(());
-    }
-    if before.requirepass != engine.config.requirepass {
-        let password = engine.config.requirepass.clone();
-        engine.acl.set_default_password(&password);
-    }
-    node.config_changed(engine, &before);
-    Ok(())
-}
-
-fn config_set_error(error: SetError) -> CommandError {
-    match error {
-        SetError::Unknown(name) => {
-            CommandError::line(format!("ERR Unknown option or number of arguments for CONFIG SET - '{name}'"))
-        }
-        SetError::Refused { name, reason } => CommandError::line(format!(
-            "ERR CONFIG SET failed (possibly related to argument '{name}') - {reason}"
-        )),
-    }
-}
-
 fn resetstat(context: &mut Context<'_>) -> CommandResult {
-    context.engine.stats.reset();
+    context.engine.stats = Stats::new(context.engine.table);
     context.engine.data.stats = DataStats::default();
     context.engine.latency_monitor.reset_histograms();
     context.reply.ok();
@@ -221,7 +140,11 @@ fn rewrite(context: &mut Context<'_>) -> CommandResult {
     if context.engine.config.config_file.is_empty() {
         return Err(CommandError::line("ERR The server is running without a config file"));
     }
-    context.engine.sync_config_users();
+    if let Some(users) =
+        context.engine.acl.changed_users().filter(|_| context.engine.config.aclfile.is_empty())
+    {
+        context.engine.configure(|config| config.users = users);
+    }
     context.node.config_rewrite(context.engine, context.session)
 }
 

@@ -7,8 +7,9 @@ use super::debug_protocol::protocol;
 use super::{ADMIN, server};
 use crate::config::Config;
 use crate::node_control::LogLevel;
-use crate::table::{Argument, Command, Flag};
-use crate::{CommandError, CommandResult, Context, Engine, command_info};
+use crate::table::help::write_lines;
+use crate::table::{Argument, Flag};
+use crate::{Command, CommandError, CommandResult, Context};
 
 /// The subcommands of DEBUG have no rows, so clients do not see them in COMMAND.
 pub(super) const DEBUG: Command = server("debug", -2, debug, ADMIN)
@@ -140,7 +141,7 @@ fn debug(context: &mut Context<'_>) -> CommandResult {
 fn help(context: &mut Context<'_>) -> CommandResult {
     let mut lines = vec!["DEBUG <subcommand> [<arg> [value] [opt] ...]. Subcommands are:".to_string()];
     lines.extend(HELP.iter().flat_map(|(syntax, what)| [syntax.to_string(), format!("    {what}")]));
-    command_info::write_lines(context, &lines);
+    write_lines(&mut context.reply, &lines);
     Ok(())
 }
 
@@ -194,16 +195,6 @@ fn sleep(context: &mut Context<'_>) -> CommandResult {
     }
     context.reply.ok();
     Ok(())
-}
-
-impl Engine {
-    /// The rest of the turn happens after the sleep: keys have expired in the meantime.
-    #[cold]
-    pub(crate) fn end_sleep(&mut self) {
-        let slept = std::mem::take(&mut self.slept);
-        self.data.now.mono = self.data.now.mono + slept;
-        self.data.now.unix_us = self.data.now.unix_us.saturating_add(slept.as_micros());
-    }
 }
 
 fn restart(context: &mut Context<'_>, orderly: bool) -> CommandResult {

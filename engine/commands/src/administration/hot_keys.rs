@@ -1,20 +1,15 @@
 //! HOTKEYS: which keys take most of the server's time or traffic while a client wants to know.
 
-use std::collections::BTreeMap;
-
-use squall_clock::{Mono, Nanos};
+use squall_clock::Nanos;
 use squall_resp::ArgReader;
-use squall_store::{SLOT_COUNT, Slot, parse_i64};
+use squall_store::{SLOT_COUNT, parse_i64};
 
-use super::command_log::FinishedCommand;
-use super::{PLAIN, server};
+use super::server;
 use crate::cluster::parse_slot;
-use crate::cluster::slot_stats::encoded_len;
-use crate::table::{Argument, Command, Flag, Group};
-use crate::{CommandError, CommandResult, Context, Engine, command_info};
+use crate::state::hot_keys::{Cost, HotKeys};
+use crate::table::{Argument, Flag, Group};
+use crate::{Command, CommandError, CommandResult, Context};
 
-/// Most keys that are counted at a time. When there are more, the lesser half is forgotten.
-const COUNTED_KEYS_MAX: usize = 8_192;
 const SHOWN_KEYS_MAX: i64 = 64;
 const DURATION_SECONDS_MAX: i64 = 1_000_000;
 
@@ -31,7 +26,7 @@ const SUBCOMMANDS: &[Command] = &[
         .since("8.6.0")
         .tips(&["nondeterministic_output", "request_policy:special", "response_policy:special"])
         .summary("Returns the keys found so far."),
-    server("help", 2, command_info::help, PLAIN).since("8.6.0").summary("Describes the subcommands."),
+    Command::help().group(Group::Server).since("8.6.0"),
     server("reset", 2, reset, CONTROL).since("8.6.0").tips(SPECIAL).summary("Forgets the keys found."),
     server("start", -2, start, CONTROL).since("8.6.0").tips(SPECIAL).summary("Starts counting.").arguments(
         &[
@@ -55,110 +50,6 @@ const SUBCOMMANDS: &[Command] = &[
     server("stop", 2, stop, CONTROL).since("8.6.0").tips(SPECIAL).summary("Stops counting."),
 ];
 
-/// What commands have cost.
-#[derive(Clone, Copy, Default)]
-struct Cost {
-    cpu: Nanos,
-    bytes: u64,
-}
-
-/// A count that was started. It remains after it was stopped.
-pub struct HotKeys {
-    counts_cpu: bool,
-    counts_bytes: bool,
-    shown: usize,
-    sample_ratio: u64,
-    /// Sorted; empty for all.
-    slots: Vec<Slot>,
-    began: Mono,
-    began_unix_ms: u64,
-    cpu_us_before: (u64, u64),
-    ends: Option<Mono>,
-    stopped: Option<Mono>,
-    total: Cost,
-    total_of_slots: Cost,
-    sampled_of_slots: Cost,
-    uses: u64,
-    keys: BTreeMap<Vec<u8>, Cost>,
-}
-
-impl HotKeys {
-    fn is_active(&self, now: Mono) -> bool {
-        self.stopped.is_none() && self.ends.is_none_or(|ends| now < ends)
-    }
-
-    /// The time until which is counted.
-    fn until(&self, now: Mono) -> Mono {
-        let until = self.stopped.unwrap_or(now);
-        self.ends.map_or(until, |ends| ends.min(until))
-    }
-
-    fn forget_lesser_half(&mut self) {
-        let weight = |cost: &Cost| (cost.cpu.0, cost.bytes);
-        let mut weights: Vec<(u64, u64)> = self.keys.values().map(weight).collect();
-        let middle = weights.len() / 2;
-        let (_, median, _) = weights.select_nth_unstable(middle);
-        let median = *median;
-        self.keys.retain(|_, cost| weight(cost) > median);
-    }
-
-    /// The keys with the highest cost, in order.
-    fn first(&self, cost: impl Fn(&Cost) -> u64) -> Vec<(&[u8], u64)> {
-        let mut keys: Vec<(&[u8], u64)> = self
-            .keys
-            .iter()
-            .map(|(key, total)| (key.as_slice(), cost(total)))
-            .filter(|(_, cost)| *cost > 0)
-            .collect();
-        keys.sort_unstable_by(|one, other| other.1.cmp(&one.1).then(one.0.cmp(other.0)));
-        keys.truncate(self.shown);
-        keys
-    }
-}
-
-impl Engine {
-    /// Counts a command, if HOTKEYS wants that.
-    #[cold]
-    pub(crate) fn count_hot_keys(&mut self, finished: &FinishedCommand<'_>, db: usize) {
-        let now = self.data.now.mono;
-        let Some(hot) = self.hot_keys.as_mut().filter(|hot| hot.is_active(now)) else { return };
-        let bytes = encoded_len(finished.args) + finished.reply_bytes as u64;
-        let cost = Cost { cpu: finished.duration.unwrap_or(Nanos::ZERO), bytes };
-        add(&mut hot.total, cost);
-        let found = finished.row.command.find_keys(finished.args).unwrap_or_default();
-        let keys: Vec<&[u8]> = found.iter().filter_map(|key| finished.args.get(key.index)).collect();
-        let is_counted = |key: &&[u8]| {
-            hot.slots.is_empty() || hot.slots.binary_search(&self.data.slot_of_key(db, key)).is_ok()
-        };
-        let keys: Vec<&[u8]> = keys.into_iter().filter(is_counted).collect();
-        if keys.is_empty() {
-            return;
-        }
-        add(&mut hot.total_of_slots, cost);
-        hot.uses += 1;
-        if !(hot.uses - 1).is_multiple_of(hot.sample_ratio) {
-            return;
-        }
-        add(&mut hot.sampled_of_slots, cost);
-        let share =
-            Cost { cpu: Nanos(cost.cpu.0 / keys.len() as u64), bytes: cost.bytes / keys.len() as u64 };
-        for key in keys {
-            match hot.keys.get_mut(key) {
-                Some(total) => add(total, share),
-                None => drop(hot.keys.insert(key.to_vec(), share)),
-            }
-        }
-        if hot.keys.len() > COUNTED_KEYS_MAX {
-            hot.forget_lesser_half();
-        }
-    }
-}
-
-fn add(total: &mut Cost, cost: Cost) {
-    total.cpu = Nanos(total.cpu.0 + cost.cpu.0);
-    total.bytes += cost.bytes;
-}
-
 fn start(context: &mut Context<'_>) -> CommandResult {
     let now = context.engine.data.now;
     if context.engine.hot_keys.as_ref().is_some_and(|hot| hot.is_active(now.mono)) {
@@ -166,21 +57,12 @@ fn start(context: &mut Context<'_>) -> CommandResult {
     }
     let process = &context.engine.process_info;
     let mut hot = HotKeys {
-        counts_cpu: false,
-        counts_bytes: false,
         shown: 10,
         sample_ratio: 1,
-        slots: Vec::new(),
         began: now.mono,
         began_unix_ms: now.unix_ms().0,
         cpu_us_before: (process.cpu_user_us, process.cpu_system_us),
-        ends: None,
-        stopped: None,
-        total: Cost::default(),
-        total_of_slots: Cost::default(),
-        sampled_of_slots: Cost::default(),
-        uses: 0,
-        keys: BTreeMap::new(),
+        ..HotKeys::default()
     };
     let mut args = context.args.reader_at(2);
     read_metrics(&mut args, &mut hot)?;

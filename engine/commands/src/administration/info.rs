@@ -3,19 +3,18 @@
 
 use std::fmt::Write as _;
 
-use super::modules::modules_section;
+use super::info_fields::InfoSource;
+pub use super::info_fields::{FieldValue, InfoFields};
 use super::{info_memory, info_stats, server};
 use crate::config::{Choice, Config};
 use crate::connection::{mode_name, shows_cluster};
 use crate::engine::Engine;
+use crate::modules::modules_section;
 use crate::node_control::{NodeControl, NodeSection};
 use crate::search::statistics::describe_indexes;
-use crate::session::{BlockedOn, Session};
 use crate::stats::IoThreadStats;
-use crate::table::{Argument, Category, Command, Flag};
-use crate::{CommandResult, Context, REDIS_VERSION, SQUALL_VERSION};
-
-pub use super::info_fields::{FieldValue, InfoFields};
+use crate::table::{Argument, Category, Flag};
+use crate::{BlockedOn, Command, CommandResult, Context, REDIS_VERSION, SQUALL_VERSION, Session};
 
 pub(super) const INFO: Command = server("info", -1, info, &[Flag::Loading, Flag::Stale])
     .acl(&[Category::Dangerous])
@@ -23,14 +22,6 @@ pub(super) const INFO: Command = server("info", -1, info, &[Flag::Loading, Flag:
     .summary("Returns information and statistics about the server.")
     .history(&[("7.0.0", "Added several sections.")])
     .arguments(&[Argument::string("section").multiple().optional()]);
-
-/// What the sections are written from.
-pub(super) struct InfoSource<'a> {
-    pub engine: &'a Engine,
-    pub node: &'a dyn NodeControl,
-    /// The session that has sent INFO. It is not among the engine's clients meanwhile.
-    caller: Option<&'a Session>,
-}
 
 /// A section: its name as an argument, its heading, whether INFO without arguments includes it, and the
 /// function that writes it.
@@ -200,7 +191,7 @@ fn clients_section(source: &InfoSource<'_>, text: &mut String) {
          client_recent_max_output_buffer:{}\r\nblocked_clients:{blocked}\r\ntracking_clients:{tracking}\r\n\
          pubsub_clients:{}\r\nwatching_clients:{watching}\r\nclients_in_timeout_table:{with_deadline}\r\n\
          total_watched_keys:{watched_keys}\r\ntotal_blocking_keys:{blocking_keys}\r\ntotal_blocking_keys_on_nokey:{blocking_keys_on_nokey}\r\n",
-        engine.counted_clients().saturating_sub(replicas),
+        engine.clients.counted_len(&engine.config, &engine.process_info).saturating_sub(replicas),
         engine.config.maxclients,
         sessions().map(|session| session.pending_input_bytes).max().unwrap_or(0),
         engine.clients.iter().map(|client| client.output.len()).max().unwrap_or(0),

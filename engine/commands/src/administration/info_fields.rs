@@ -3,6 +3,8 @@
 
 use std::fmt::{self, Write};
 
+use crate::{Engine, NodeControl, Session};
+
 /// Appends lines of `name:value`.
 pub struct InfoFields<'a>(pub &'a mut String);
 
@@ -61,4 +63,12 @@ impl FieldValue for fmt::Arguments<'_> {
     fn write(self, text: &mut String) {
         text.write_fmt(self).expect("a string takes everything");
     }
+}
+
+/// What the sections are written from.
+pub(super) struct InfoSource<'a> {
+    pub engine: &'a Engine,
+    pub node: &'a dyn NodeControl,
+    /// The session that has sent INFO. It is not among the engine's clients meanwhile.
+    pub(super) caller: Option<&'a Session>,
 }

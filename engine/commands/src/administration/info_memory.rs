@@ -1,9 +1,9 @@
 //! INFO's memory section, and the numbers that MEMORY STATS shares with it.
 
-use super::info::InfoSource;
-use super::info_fields::InfoFields;
+use super::info_fields::{InfoFields, InfoSource};
 use crate::config::Choice;
 use crate::engine::Engine;
+use crate::state::buffers::Buffers;
 
 /// With a limit, `used_memory` leaves out this much of what is allocated beside the data: the caches of the allocator
 /// and the buffers of ordinary traffic, which would make a full server seem to be above its limit.
@@ -27,7 +27,8 @@ pub(super) struct MemoryUsage {
 impl MemoryUsage {
     pub fn of(engine: &Engine) -> MemoryUsage {
         let dataset = engine.counted_bytes() as u64;
-        let (process, limited) = (&engine.process_info, dataset + engine.excess_buffer_bytes());
+        let (process, limited) =
+            (&engine.process_info, dataset + Buffers::excess_bytes(&engine.clients, &engine.config));
         let used = match engine.config.maxmemory_bytes {
             0 => process.used_memory_bytes.max(dataset),
             // Comparable with the limit, and yet it shows large buffers, such as that of a stalled replica.

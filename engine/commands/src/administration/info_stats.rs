@@ -2,8 +2,7 @@
 
 use std::fmt::Write as _;
 
-use super::info::InfoSource;
-use super::info_fields::InfoFields;
+use super::info_fields::{InfoFields, InfoSource};
 use super::info_memory::fraction;
 use crate::node_control::NodeSection;
 
@@ -52,7 +51,7 @@ pub(super) fn stats_section(source: &InfoSource<'_>, text: &mut String) {
     fields.add("blessed_keys", databases.map(|db| db.blessed_len()).sum::<usize>());
     fields.add("evicted_clients", stats.evicted_clients);
     fields.add("evicted_scripts", source.engine.scripts.evicted());
-    let exceeded_ms = source.engine.memory_exceeded_for().as_millis();
+    let exceeded_ms = source.engine.eviction.exceeded_for(source.engine.data.now.mono).as_millis();
     fields.add("total_eviction_exceeded_time", stats.eviction_exceeded_ms + exceeded_ms);
     fields.add("current_eviction_exceeded_time", exceeded_ms);
     fields.add("keyspace_hits", data.stats.keyspace_hits);

@@ -1,13 +1,10 @@
 //! LATENCY: histograms of the duration of commands, and events that exceeded the monitor's threshold.
 //! Computation takes no measurable time in simulation, but disk operations do.
 
-use std::collections::{BTreeMap, VecDeque};
-
-use squall_clock::{Nanos, Now};
-
-use super::{ADMIN, PLAIN, server};
-use crate::table::{Argument, Command, CommandId, Flag, Group, Row};
-use crate::{CommandError, CommandResult, Config, Context, Engine, command_info};
+use super::{ADMIN, server};
+pub use crate::state::latency::{DelayHistory, EXPIRE_CYCLE, Histogram};
+use crate::table::{Argument, CommandId, Group};
+use crate::{Command, CommandError, CommandResult, Context};
 
 const SPECIAL: &[&str] = &["nondeterministic_output", "request_policy:all_nodes", "response_policy:special"];
 
@@ -26,7 +23,7 @@ const SUBCOMMANDS: &[Command] = &[
         .tips(SPECIAL)
         .summary("Draws the latency of an event.")
         .arguments(&[Argument::string("event")]),
-    server("help", 2, command_info::help, PLAIN).since("2.8.13").summary("Describes the subcommands."),
+    Command::help().group(Group::Server).since("2.8.13"),
     server("histogram", -2, histogram, ADMIN)
         .since("7.0.0")
         .complexity("O(N) where N is the number of commands.")
@@ -48,153 +45,6 @@ const SUBCOMMANDS: &[Command] = &[
         .summary("Deletes the recorded latency of events.")
         .arguments(&[Argument::string("event").optional().multiple()]),
 ];
-
-/// The event of deleting expired keys.
-pub const EXPIRE_CYCLE: &str = "expire-cycle";
-
-/// Samples kept per event.
-const SAMPLES_MAX: usize = 160;
-/// Powers of two, up to about an hour.
-const BUCKETS: usize = 32;
-
-/// Counts durations: bucket `i` has those below 2^i microseconds that are not in a lower bucket.
-#[derive(Clone, Default)]
-pub struct Histogram {
-    buckets: [u64; BUCKETS],
-}
-
-impl Histogram {
-    fn record(&mut self, usec: u64) {
-        let bucket = (u64::BITS - usec.leading_zeros()) as usize;
-        self.buckets[bucket.min(BUCKETS - 1)] += 1;
-    }
-
-    /// An upper bound, in microseconds, for the fastest `percent` of the calls.
-    pub fn percentile(&self, percent: f64) -> u64 {
-        let wanted = (self.count() as f64 * percent / 100.0).ceil() as u64;
-        let mut seen = 0;
-        let bucket = self.buckets.iter().position(|count| {
-            seen += count;
-            seen >= wanted.max(1)
-        });
-        1 << bucket.unwrap_or(0)
-    }
-
-    pub fn count(&self) -> u64 {
-        self.buckets.iter().sum()
-    }
-
-    /// The upper bound in microseconds of each bucket that is not empty, and the number of calls below it.
-    pub fn cumulative(&self) -> impl Iterator<Item = (u64, u64)> {
-        let used = self.buckets.iter().enumerate().filter(|(_, count)| **count > 0);
-        used.scan(0, |total, (bucket, count)| {
-            *total += count;
-            Some((1 << bucket, *total))
-        })
-    }
-}
-
-/// The latest sample of an event.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct LatestDelay {
-    pub event: &'static str,
-    pub last_second: u64,
-    pub last_ms: u64,
-    pub max_ms: u64,
-}
-
-/// Samples of one event: a Unix time in seconds and a duration in milliseconds.
-#[derive(Clone, Default)]
-#[doc(hidden)]
-pub struct DelayHistory {
-    pub samples: VecDeque<(u64, u64)>,
-    pub max_ms: u64,
-}
-
-/// Histograms and events.
-#[derive(Default)]
-pub struct LatencyMonitor {
-    /// Indexed by the row's id. `None` until the command is called.
-    histograms: Vec<Option<Box<Histogram>>>,
-    events: BTreeMap<&'static str, DelayHistory>,
-}
-
-impl LatencyMonitor {
-    /// Records the duration of a command.
-    pub(crate) fn record_command(&mut self, usec: u64, row: &Row, config: &Config, now: Now) {
-        if config.latency_tracking {
-            self.histogram_mut(row.id).record(usec);
-        }
-        let threshold = config.latency_monitor_threshold_ms;
-        if threshold != 0 && usec / 1000 >= threshold {
-            let is_fast = row.command.flags.has(Flag::Fast);
-            self.record_delay(if is_fast { "fast-command" } else { "command" }, usec / 1000, now);
-        }
-    }
-
-    #[inline]
-    fn histogram_mut(&mut self, id: CommandId) -> &mut Histogram {
-        let index = usize::from(id.0);
-        if index >= self.histograms.len() {
-            self.histograms.resize(index + 1, None);
-        }
-        self.histograms[index].get_or_insert_default()
-    }
-
-    /// Records a sample of an event. Samples within one second are merged into the longest.
-    pub fn record_delay(&mut self, name: &'static str, ms: u64, now: Now) {
-        let event = self.events.entry(name).or_default();
-        event.max_ms = event.max_ms.max(ms);
-        let second = now.unix_seconds();
-        match event.samples.back_mut() {
-            Some((last, longest)) if *last == second => *longest = ms.max(*longest),
-            _ => event.samples.push_back((second, ms)),
-        }
-        if event.samples.len() > SAMPLES_MAX {
-            event.samples.pop_front();
-        }
-    }
-
-    pub fn delays(&self) -> impl Iterator<Item = LatestDelay> {
-        self.events.iter().map(|(event, delays)| {
-            let (last_second, last_ms) = delays.samples.back().copied().unwrap_or_default();
-            LatestDelay { event, last_second, last_ms, max_ms: delays.max_ms }
-        })
-    }
-
-    pub fn histograms(&self) -> impl Iterator<Item = (CommandId, &Histogram)> {
-        let numbered = (0..).map(CommandId).zip(&self.histograms);
-        numbered.filter_map(|(id, histogram)| Some((id, histogram.as_deref()?)))
-    }
-
-    /// `CONFIG RESETSTAT`.
-    pub fn reset_histograms(&mut self) {
-        self.histograms.clear();
-    }
-}
-
-impl Engine {
-    /// Executes `work` and records its duration if it exceeds the monitor's threshold.
-    pub fn measure_delay<R>(&mut self, event: &'static str, work: impl FnOnce(&mut Engine) -> R) -> R {
-        let Some(read) = self.process_info.stopwatch else { return work(self) };
-        let started = read();
-        let outcome = work(self);
-        let took = read().since(started);
-        if event == EXPIRE_CYCLE {
-            self.stats.expire_cycle_nanos += took.0;
-        }
-        self.record_delay(event, took);
-        outcome
-    }
-
-    /// Records the duration of work outside the engine if it exceeds the monitor's threshold.
-    pub fn record_delay(&mut self, event: &'static str, took: Nanos) {
-        let threshold_ms = self.config.latency_monitor_threshold_ms;
-        if threshold_ms != 0 && took.as_millis() >= threshold_ms {
-            self.latency_monitor.record_delay(event, took.as_millis(), self.data.now);
-        }
-    }
-}
 
 fn histogram(context: &mut Context<'_>) -> CommandResult {
     let engine = &*context.engine;

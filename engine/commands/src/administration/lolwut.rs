@@ -3,8 +3,8 @@
 use rand_core::Rng;
 
 use super::server;
-use crate::table::{Argument, Category, Command, Flag};
-use crate::{CommandResult, Context, REDIS_VERSION, SQUALL_VERSION};
+use crate::table::{Argument, Category, Flag};
+use crate::{Command, CommandResult, Context, REDIS_VERSION, SQUALL_VERSION};
 
 pub(super) const LOLWUT: Command = server("lolwut", -1, lolwut, &[Flag::ReadOnly, Flag::Fast])
     .acl(&[Category::Read])

@@ -3,9 +3,9 @@
 use squall_resp::Reply;
 
 use super::info_memory::{MemoryUsage, fraction};
-use super::{PLAIN, server};
-use crate::table::{Argument, Category, Command, Flag, Group, KeyFlag, KeySpec};
-use crate::{CommandError, CommandResult, Context, command_info};
+use super::server;
+use crate::table::{Argument, Category, Flag, Group, KeyFlag, KeySpec};
+use crate::{Command, CommandError, CommandResult, Context};
 
 const SPECIAL: &[&str] = &["nondeterministic_output", "request_policy:all_shards", "response_policy:special"];
 
@@ -19,7 +19,7 @@ const SUBCOMMANDS: &[Command] = &[
         .since("4.0.0")
         .tips(SPECIAL)
         .summary("Returns a report about memory problems."),
-    server("help", 2, command_info::help, PLAIN).since("4.0.0").summary("Describes the subcommands."),
+    Command::help().group(Group::Server).since("4.0.0"),
     server("malloc-stats", 2, malloc_stats, &[])
         .since("4.0.0")
         .tips(SPECIAL)

@@ -12,19 +12,12 @@ mod info_stats;
 pub mod latency;
 mod lolwut;
 mod memory;
-pub mod modules;
-pub mod monitor;
 mod persistence;
 mod replication;
 
-pub use persistence::{BackupOrder, ShutdownOptions};
-pub use replication::{FailoverRequest, WaitAofTarget};
+use crate::table::{Argument, Flag, Group};
+use crate::{Command, CommandError, CommandResult, Context, modules, monitor};
 
-use crate::table::{Argument, Command, Flag, Group};
-use crate::{CommandError, CommandResult, Context, command_info};
-
-/// Subcommands that only read.
-const PLAIN: &[Flag] = &[Flag::Loading, Flag::Stale];
 const MODULES: &[Flag] = &[Flag::Admin, Flag::NoAsyncLoading, Flag::NoScript];
 const ADMIN: &[Flag] = &[Flag::Admin, Flag::NoScript, Flag::Loading, Flag::Stale];
 /// A probe needs no password, and gets an answer in every state.
@@ -50,12 +43,12 @@ pub const COMMANDS: &[Command] = &[
     latency::LATENCY,
     lolwut::LOLWUT,
     memory::MEMORY,
-    server("module", -2, command_info::help, &[])
+    Command::container("module", &[])
+        .group(Group::Server)
         .since("4.0.0")
-        .complexity("Depends on subcommand.")
         .summary("Describes the modules that are a part of the server. Others cannot be loaded.")
         .subcommands(&[
-            server("help", 2, command_info::help, PLAIN).since("5.0.0").summary("Describes the subcommands."),
+            Command::help().group(Group::Server).since("5.0.0"),
             server("list", 2, module_list, &[Flag::Admin, Flag::NoScript])
                 .since("4.0.0")
                 .complexity("O(N) where N is the number of modules.")
@@ -134,7 +127,7 @@ fn ready(context: &mut Context<'_>) -> CommandResult {
         Err("the dataset is being loaded")
     } else if engine.scripts.is_suspended() {
         Err("a script keeps the server busy")
-    } else if engine.check_disk().is_err() || engine.check_log().is_err() {
+    } else if engine.check_disk().is_err() || engine.node_status.check_log().is_err() {
         Err("writes are refused, because they cannot be saved")
     } else {
         context.node.readiness(engine)

@@ -3,42 +3,16 @@
 use squall_dataset::sites::Sending;
 
 use super::server;
-use crate::table::{Argument, Category, Command, Flag};
-use crate::{CommandError, CommandResult, Context, command_info};
+use crate::node_control::BackupOrder;
+use crate::table::{Argument, Category, Flag, Group};
+use crate::{Command, CommandError, CommandResult, Context, ShutdownOptions};
 
-/// The options of SHUTDOWN.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub struct ShutdownOptions {
-    /// `SAVE` is true, `NOSAVE` is false. `None` saves if save points are configured.
-    pub save: Option<bool>,
-    pub now: bool,
-    pub force: bool,
-    /// `SAFE` (Valkey): refuse if slots would be left without a server.
-    pub safe: bool,
-    /// `FAILOVER` (Valkey): in a cluster, a primary first lets a replica take over.
-    pub failover: bool,
-    pub abort: bool,
-}
-
-/// A subcommand of BACKUP.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum BackupOrder {
-    Start,
-    Seal,
-    Abort,
-    CleanUp,
-    Status,
-    List,
-}
-
-pub(super) const BACKUP: Command = server("backup", 2, command_info::help, &[])
+pub(super) const BACKUP: Command = Command { arity: 2, ..Command::container("backup", &[]) }
+    .group(Group::Server)
     .since("8.10.0")
-    .complexity("Depends on subcommand.")
     .summary("Writes a copy of the dataset while the server runs.")
     .subcommands(&[
-        server("help", 2, command_info::help, super::PLAIN)
-            .since("8.10.0")
-            .summary("Describes the subcommands."),
+        Command::help().group(Group::Server).since("8.10.0"),
         server("abort", 2, |context| backup(context, BackupOrder::Abort), &[Flag::Admin, Flag::NoScript])
             .since("8.10.0")
             .summary("Gives up a backup that is not sealed."),
@@ -152,7 +126,7 @@ fn shutdown(context: &mut Context<'_>) -> CommandResult {
         return Err(CommandError::line("ERR SHUTDOWN FAILOVER is only supported in cluster mode."));
     }
     if context.engine.scripts.is_suspended() && options.save != Some(false) && !options.abort {
-        return Err(context.engine.busy_error());
+        return Err(context.engine.scripts.busy_error());
     }
     context.node.shutdown(context.engine, context.session, options)?;
     if options.abort {

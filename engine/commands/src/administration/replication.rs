@@ -5,35 +5,9 @@ use squall_clock::Nanos;
 use squall_dataset::arguments::counts::integer;
 
 use super::server;
-use crate::table::{Argument, Category, Command, Flag, Group};
-use crate::{CommandError, CommandResult, Context, Role, group};
-
-/// The arguments of FAILOVER.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub enum FailoverRequest {
-    Abort,
-    Begin {
-        /// Address of the replica that is to take over, as the replica announced it. `None` takes the first
-        /// one that has caught up.
-        target: Option<(String, i64)>,
-        /// How long the primary waits for the replica to catch up.
-        timeout: Option<Nanos>,
-        /// Fail over after the timeout even if the replica has not caught up.
-        force: bool,
-    },
-}
-
-/// The acknowledgements that WAITAOF waits for: whether this server's append-only file counts, and the number
-/// of replicas.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct WaitAofTarget {
-    pub local: bool,
-    pub replicas: u64,
-}
-
-impl WaitAofTarget {
-    pub const NO_LOG: &str = "ERR WAITAOF cannot be used when numlocal is set but appendonly is disabled.";
-}
+use crate::node_control::WaitAofTarget;
+use crate::table::{Argument, Category, Flag, Group};
+use crate::{Command, CommandError, CommandResult, Context, FailoverRequest, Role, group};
 
 const FOLLOW: &[Flag] = &[Flag::Admin, Flag::NoScript, Flag::Stale, Flag::NoAsyncLoading];
 const SYNC_FLAGS: &[Flag] = &[Flag::Admin, Flag::NoScript, Flag::NoAsyncLoading, Flag::NoMulti];

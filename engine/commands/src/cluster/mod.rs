@@ -1,32 +1,21 @@
-//! The cluster family. The node executes most subcommands of CLUSTER. `routing` decides which node serves the
-//! keys of a command, using a table that the node updates. Commands that need only the keys are answered
+//! The cluster family. The node executes most subcommands of CLUSTER. Commands that need only the keys are answered
 //! here: `scan` iterates over them, `slot_stats` reports on them. `whole_databases` guards databases that lie in one slot.
 
-mod endpoint_kind;
-mod routing;
 #[doc(hidden)]
 pub mod scan;
 mod slot_loss;
-#[doc(hidden)]
-pub mod slot_stats;
+mod slot_stats;
 mod whole_databases;
 
-pub use endpoint_kind::EndpointKind;
-pub(crate) use routing::Redirect;
-pub use routing::{NodeAddress, Routing, SlotOwner};
-pub use slot_stats::SlotStats;
-pub(crate) use slot_stats::{SlotUsage, encoded_len};
+pub use crate::state::routing::{EndpointKind, NodeAddress, Routing, SlotOwner, WHOLE_DATABASES_NOTE};
 pub use squall_dataset::arguments::slot::parse_slot;
-pub use whole_databases::WHOLE_DATABASES_NOTE;
-pub(crate) use whole_databases::WholeDatabases;
 
 use squall_dataset::removal::Removal;
-use squall_resp::OwnedArgs;
 use squall_store::{Slot, parse_i64};
 
-use crate::generic::databases::is_flush_mode;
-use crate::table::{Argument, Category, Command, Flag, Group, KeyFlag, KeySpec};
-use crate::{CommandError, CommandResult, Context, Engine, command_info};
+use crate::databases::is_flush_mode;
+use crate::table::{Argument, Category, Flag, Group, KeyFlag, KeySpec};
+use crate::{Command, CommandError, CommandResult, Context, Dataset, Engine};
 
 const ADMIN: &[Flag] = &[Flag::Admin, Flag::Stale, Flag::NoAsyncLoading];
 const QUERY: &[Flag] = &[Flag::Stale];
@@ -137,7 +126,7 @@ const CLUSTER: &[Command] = &[
         .arguments(&[Argument::integer("slot"), Argument::integer("count")]),
     subcommand("getslotmigrations", 2, ADMIN, "Returns the running and the latest slot migrations.")
         .since("8.4.0"),
-    command("help", 2, command_info::help, ALWAYS).since("5.0.0").summary("Describes the subcommands."),
+    Command::help().group(Group::Cluster).since("3.0.0").since("5.0.0"),
     subcommand("info", 2, ALWAYS, "Returns the state of the cluster.").tips(NONDETERMINISTIC),
     command("keyslot", 3, keyslot, ALWAYS)
         .summary("Returns the hash slot of a key.")
@@ -279,7 +268,7 @@ impl Engine {
     pub fn purge_slot(&mut self, slot: Slot, keys_max: usize) -> usize {
         self.leave_site_slot(slot);
         self.data.propagation.set_muted(false);
-        let dropped = self.delete_keys_in_slot(slot, keys_max);
+        let dropped = delete_keys_in_slot(&mut self.data, slot, keys_max);
         self.data.propagation.finish_request();
         dropped
     }
@@ -289,21 +278,6 @@ impl Engine {
         self.data.propagation.set_muted(false);
         self.data.propagation.add(0, args);
         self.data.propagation.finish_request();
-    }
-
-    /// Deletes keys of a slot in all databases.
-    fn delete_keys_in_slot(&mut self, slot: Slot, keys_max: usize) -> usize {
-        let mut dropped = 0;
-        for db in 0..self.data.keyspace.databases() {
-            let entries = self.data.keyspace.db(db).slot_iter(slot).take(keys_max - dropped);
-            let keys: Vec<Vec<u8>> = entries.map(|entry| entry.key().to_vec()).collect();
-            for key in &keys {
-                // Includes expired keys, which this server may not be allowed to delete yet.
-                self.data.remove(db, key, Removal::SlotLost);
-            }
-            dropped += keys.len();
-        }
-        dropped
     }
 }
 
@@ -317,7 +291,7 @@ fn flush_slot(context: &mut Context<'_>) -> CommandResult {
         return Err(CommandError::Syntax);
     }
     context.engine.data.propagation.suppress();
-    let deleted = context.engine.delete_keys_in_slot(slot, usize::MAX);
+    let deleted = delete_keys_in_slot(&mut context.engine.data, slot, usize::MAX);
     context.engine.data.dirty += deleted as u64;
     context.reply.ok();
     Ok(())
@@ -354,7 +328,7 @@ fn trim_slots(context: &mut Context<'_>) -> CommandResult {
     }
     context.engine.data.propagation.suppress();
     for slot in slots {
-        context.engine.delete_keys_in_slot(slot, usize::MAX);
+        delete_keys_in_slot(&mut context.engine.data, slot, usize::MAX);
     }
     context.reply.ok();
     Ok(())
@@ -374,8 +348,8 @@ pub(crate) fn admit_node(
     if user != INTERNAL_USER || !engine.config.cluster_enabled {
         return Ok(false);
     }
-    let request = OwnedArgs::from_slices(&[b"CLUSTER", b"SYNCSLOTS", b"SYNC"]);
-    let is_allowed = session.authenticated && engine.may_execute(session, request.as_args()) == Some(true);
+    let is_allowed =
+        session.authenticated && engine.acl.may_run(session, &[b"CLUSTER", b"SYNCSLOTS", b"SYNC"]);
     if !is_allowed && !engine.config.cluster_accept_bus_secret {
         return Err(CommandError::line("WRONGPASS nodes of Redis need 'cluster-accept-bus-secret yes' here"));
     }
@@ -396,7 +370,9 @@ fn keyslot(context: &mut Context<'_>) -> CommandResult {
     if !context.engine.config.cluster_enabled {
         return Err(DISABLED);
     }
-    context.reply.integer(i64::from(context.engine.slot_of_key(context.session.db, context.arg(2)).number()));
+    context
+        .reply
+        .integer(i64::from(context.engine.data.slot_of_key(context.session.db, context.arg(2)).number()));
     Ok(())
 }
 
@@ -424,4 +400,19 @@ fn set_read_only(context: &mut Context<'_>, read_only: bool) -> CommandResult {
     context.session.read_only = read_only;
     context.reply.ok();
     Ok(())
+}
+
+/// Deletes keys of a slot in all databases.
+fn delete_keys_in_slot(data: &mut Dataset, slot: Slot, keys_max: usize) -> usize {
+    let mut dropped = 0;
+    for db in 0..data.keyspace.databases() {
+        let entries = data.keyspace.db(db).slot_iter(slot).take(keys_max - dropped);
+        let keys: Vec<Vec<u8>> = entries.map(|entry| entry.key().to_vec()).collect();
+        for key in &keys {
+            // Includes expired keys, which this server may not be allowed to delete yet.
+            data.remove(db, key, Removal::SlotLost);
+        }
+        dropped += keys.len();
+    }
+    dropped
 }

@@ -1,10 +1,8 @@
 //! Handles clients that use a slot which another node has taken over: subscribers of its shard channels are
 //! unsubscribed, and clients blocked on its keys are redirected.
 
-use squall_store::Slot;
-
-use super::{EndpointKind, Routing, SlotOwner};
 use crate::Engine;
+use crate::state::routing::{EndpointKind, Routing};
 
 impl Engine {
     /// Called after the slot table changed. `before` is the previous table.
@@ -13,17 +11,23 @@ impl Engine {
         let (Some(before), Some(routing)) = (before, self.routing.as_deref()) else { return };
         let (lost, lost_by_shard) =
             (routing.slots_lost_since(before), routing.shard_slots_lost_since(before));
-        if !self.proxied_listeners.is_empty() {
+        if !self.subscriptions.proxied.is_empty() {
             let gained = before.slots_lost_since(routing);
-            gained.into_iter().for_each(|slot| self.announce_import(slot));
+            gained.into_iter().for_each(|slot| self.subscriptions.announce_import(&mut self.clients, slot));
         }
         self.offer_indexes(before);
-        self.compare_whole_databases();
+        if !self.config.cluster_whole_databases.is_empty()
+            && !std::mem::replace(&mut self.whole_databases.is_compared, true)
+        {
+            self.tasks.spawn(super::whole_databases::compare);
+        }
         for slot in &lost {
-            self.unsubscribe_slot(*slot);
+            self.subscriptions.unsubscribe_slot(&mut self.clients, *slot);
             self.slot_stats.forget(*slot);
         }
-        lost_by_shard.into_iter().for_each(|slot| self.unsubscribe_slot(slot));
+        lost_by_shard
+            .into_iter()
+            .for_each(|slot| self.subscriptions.unsubscribe_slot(&mut self.clients, slot));
         if !self.data.blocked_clients.is_empty() {
             self.redirect_blocked_clients();
         }
@@ -36,7 +40,7 @@ impl Engine {
         let mut errors = Vec::new();
         for client in self.data.blocked_clients.clients() {
             let Some((db, key)) = self.data.blocked_clients.first_key_of(client) else { continue };
-            let slot = self.slot_of_key(db, key);
+            let slot = self.data.slot_of_key(db, key);
             let Some(blocked) = self.clients.get(client) else { continue };
             let endpoint_kind = EndpointKind::of(&blocked.session, &self.config);
             match routing.redirect_error(slot, blocked.session.read_only, endpoint_kind) {
@@ -49,19 +53,6 @@ impl Engine {
         }
         for (client, error) in errors {
             self.unblock_with(client, Some(&error));
-        }
-    }
-}
-
-impl Routing {
-    /// The redirection for a slot that this node does not serve. `None` if it does.
-    fn redirect_error(&self, slot: Slot, reads_here: bool, endpoint_kind: EndpointKind) -> Option<String> {
-        match self.owner(slot) {
-            SlotOwner::ThisNode => None,
-            SlotOwner::Unassigned => Some("CLUSTERDOWN Hash slot not served".to_owned()),
-            SlotOwner::OtherNode(number) if reads_here && self.my_primary == Some(number) => None,
-            SlotOwner::OtherNode(_) if self.importing.contains(&slot) => None,
-            SlotOwner::OtherNode(number) => Some(self.redirect_line("MOVED", slot, number, endpoint_kind)),
         }
     }
 }

@@ -1,61 +1,12 @@
 //! CLUSTER SLOT-STATS: the number of keys, CPU time and traffic of each slot. CPU time and traffic are only
 //! counted with `cluster-slot-stats-enabled`. Specified by the documentation of Valkey 8 and Redis 8.2.
 
-use squall_clock::Nanos;
 use squall_resp::Args;
 use squall_store::{SLOT_COUNT, Slot, parse_i64};
 
-use super::{DISABLED, SlotOwner, parse_slot};
-use crate::{CommandError, CommandResult, Context, Engine};
-
-/// CPU time and traffic per slot.
-#[derive(Default)]
-pub struct SlotStats {
-    /// Empty until something is counted.
-    usages: Vec<SlotUsage>,
-}
-
-/// CPU time and traffic of a request, or of all requests for a slot.
-#[derive(Clone, Copy, Default, Debug)]
-pub(crate) struct SlotUsage {
-    pub cpu: Nanos,
-    pub bytes_in: u64,
-    pub bytes_out: u64,
-}
-
-impl SlotStats {
-    pub(crate) fn add(&mut self, slot: Slot, usage: SlotUsage) {
-        if self.usages.is_empty() {
-            self.usages = vec![SlotUsage::default(); SLOT_COUNT];
-        }
-        let total = &mut self.usages[slot.index()];
-        total.cpu = Nanos(total.cpu.0 + usage.cpu.0);
-        total.bytes_in += usage.bytes_in;
-        total.bytes_out += usage.bytes_out;
-    }
-
-    /// Resets a slot that moved to another shard.
-    pub fn forget(&mut self, slot: Slot) {
-        if let Some(usage) = self.usages.get_mut(slot.index()) {
-            *usage = SlotUsage::default();
-        }
-    }
-
-    pub fn forget_all(&mut self) {
-        self.usages = Vec::new();
-    }
-
-    fn of(&self, slot: Slot) -> SlotUsage {
-        self.usages.get(slot.index()).copied().unwrap_or_default()
-    }
-}
-
-/// The size of a request in RESP.
-#[doc(hidden)]
-pub fn encoded_len(args: Args<'_>) -> u64 {
-    let head = |number: usize| 3 + number.max(1).ilog10() as u64 + 1;
-    args.iter().map(|arg| head(arg.len()) + arg.len() as u64 + 2).sum::<u64>() + head(args.len())
-}
+use super::{DISABLED, parse_slot};
+use crate::stats::SlotStats;
+use crate::{CommandError, CommandResult, Context, Dataset};
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Metric {
@@ -83,6 +34,7 @@ pub(super) fn slot_stats(context: &mut Context<'_>) -> CommandResult {
         return Err(DISABLED);
     }
     let engine = &*context.engine;
+    let of_shard = engine.routing.iter().flat_map(|routing| routing.slots_of_shard());
     let slots = match context.arg(2).to_ascii_lowercase().as_slice() {
         b"slotsrange" if context.args.len() == 5 => {
             let (first, last) = (parse_slot(context.arg(3))?, parse_slot(context.arg(4))?);
@@ -94,11 +46,12 @@ pub(super) fn slot_stats(context: &mut Context<'_>) -> CommandResult {
                 )));
             }
             let is_within = |slot: &Slot| *slot >= first && *slot <= last;
-            engine.slots_of_shard().filter(is_within).collect()
+            of_shard.filter(is_within).collect()
         }
         b"orderby" => {
             let order = SlotOrder::parse(context.args.skip(3), engine.config.cluster_slot_stats_enabled)?;
-            engine.slots_in_order(&order)
+            let measured = |slot| (order.metric.of(slot, &engine.data, &engine.slot_stats), slot);
+            order.first(of_shard.map(measured).collect())
         }
         _ => return Err(CommandError::Syntax),
     };
@@ -117,7 +70,7 @@ fn write(context: &mut Context<'_>, slots: &[Slot]) {
         reply.map(shown.len());
         for (name, metric) in shown {
             reply.bulk_str(name);
-            reply.integer(engine.slot_metric(*slot, *metric) as i64);
+            reply.integer(metric.of(*slot, &engine.data, &engine.slot_stats) as i64);
         }
     }
 }
@@ -150,36 +103,22 @@ impl SlotOrder {
         }
         Ok(order)
     }
-}
 
-impl Engine {
-    /// The slots that this node or its primary serves.
-    fn slots_of_shard(&self) -> impl Iterator<Item = Slot> + '_ {
-        let routing = self.routing.as_deref();
-        (0..SLOT_COUNT as u64).filter_map(Slot::checked).filter(move |slot| {
-            routing.is_some_and(|routing| match routing.owner(*slot) {
-                SlotOwner::ThisNode => true,
-                SlotOwner::OtherNode(number) => routing.my_primary == Some(number),
-                SlotOwner::Unassigned => false,
-            })
-        })
-    }
-
-    fn slots_in_order(&self, order: &SlotOrder) -> Vec<Slot> {
-        let mut slots: Vec<(u64, Slot)> =
-            self.slots_of_shard().map(|slot| (self.slot_metric(slot, order.metric), slot)).collect();
+    fn first(&self, mut slots: Vec<(u64, Slot)>) -> Vec<Slot> {
         // Equal values are ordered by ascending slot, also with DESC.
         slots.sort_by(|(one, first), (other, second)| {
-            let by_metric = if order.ascending { one.cmp(other) } else { other.cmp(one) };
+            let by_metric = if self.ascending { one.cmp(other) } else { other.cmp(one) };
             by_metric.then(first.cmp(second))
         });
-        slots.into_iter().take(order.limit).map(|(_, slot)| slot).collect()
+        slots.into_iter().take(self.limit).map(|(_, slot)| slot).collect()
     }
+}
 
-    fn slot_metric(&self, slot: Slot, metric: Metric) -> u64 {
-        let usage = self.slot_stats.of(slot);
-        match metric {
-            Metric::Keys => self.data.keys_in_slot(slot) as u64,
+impl Metric {
+    fn of(self, slot: Slot, data: &Dataset, stats: &SlotStats) -> u64 {
+        let usage = stats.of(slot);
+        match self {
+            Metric::Keys => data.keys_in_slot(slot) as u64,
             Metric::Cpu => usage.cpu.as_micros(),
             Metric::BytesIn => usage.bytes_in,
             Metric::BytesOut => usage.bytes_out,

@@ -1,15 +1,13 @@
 //! The COMMAND command, and HELP of container commands. All replies derive from the command table.
 
 mod docs;
-mod help;
 mod info;
 
-pub(crate) use help::{help, write_lines};
 use squall_resp::Args;
 
-use crate::administration::modules::is_of_module;
-use crate::table::{Argument, Category, Command, CommandLookup, Flag, FoundKey, Group, KeyFlag, Row};
-use crate::{CommandError, CommandResult, Context};
+use crate::modules::is_of_module;
+use crate::table::{Argument, Category, CommandLookup, Flag, FoundKey, Group, KeyFlag, Row};
+use crate::{Command, CommandError, CommandResult, Context};
 
 const PLAIN: &[Flag] = &[Flag::Loading, Flag::Stale];
 
@@ -45,7 +43,7 @@ const SUBCOMMANDS: &[Command] = &[
         .complexity("O(N) where N is the number of words.")
         .summary("Returns the keys in a complete command, and how each is accessed.")
         .arguments(&[Argument::string("command"), Argument::string("arg").optional().multiple()]),
-    subcommand("help", 2, help).since("5.0.0").summary("Describes the subcommands."),
+    Command::help().group(Group::Server).acl(&[Category::Connection]).since("5.0.0"),
     subcommand("info", -2, info::named)
         .since("2.8.13")
         .complexity("O(N) where N is the number of commands asked for.")

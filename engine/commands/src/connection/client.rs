@@ -6,12 +6,11 @@ use squall_resp::one_of;
 
 use super::CONNECTION;
 use super::client_filter::Filter;
-use super::client_info::client_info_line;
-use crate::session::Via;
-use crate::session::{ClientId, Peer, ReplyMode};
-use crate::table::{Argument, Command, Flag, Group};
+use crate::client_info::client_info_line;
+use crate::session::{ClientId, Peer};
+use crate::table::{Argument, Flag, Group};
 use crate::tracking::{caching, getredir, tracking, trackinginfo};
-use crate::{CommandError, CommandResult, Context, command_info};
+use crate::{Command, CommandError, CommandResult, Context, Frontend, ReplyMode};
 
 const PLAIN: &[Flag] = &[Flag::NoScript, Flag::Loading, Flag::Stale];
 const ADMIN: &[Flag] = &[Flag::Admin, Flag::NoScript, Flag::Loading, Flag::Stale];
@@ -82,9 +81,7 @@ const SUBCOMMANDS: &[Command] = &[
     subcommand("getredir", 2, getredir, PLAIN)
         .since("6.0.0")
         .summary("Returns the client that receives this connection's invalidation messages."),
-    subcommand("help", 2, command_info::help, &[Flag::Loading, Flag::Stale])
-        .since("5.0.0")
-        .summary("Describes the subcommands."),
+    Command::help().group(Group::Connection).acl(CONNECTION).since("5.0.0"),
     subcommand("id", 2, id, PLAIN).since("5.0.0").summary("Returns the id of this connection."),
     subcommand("import-source", 3, import_source, &[Flag::NoScript, Flag::Loading, Flag::Stale])
         .since("8.1.0")
@@ -253,13 +250,13 @@ fn kill(context: &mut Context<'_>) -> CommandResult {
     let mut victims = filter.matching(context.engine, context.session, context.node.primary_session());
     // Sentinel kills clients by type so that they look for the new primary, which those of `proxy-port` need not do. A
     // link carries the requests of many clients.
-    let is_by_type = context.session.via == Via::Direct
+    let is_by_type = context.session.frontend.is_direct()
         && context.args.len() == 4
         && context.args.position("TYPE") == Some(2);
-    victims.retain(|victim| match context.engine.clients.get(*victim).map(|client| client.session.via) {
-        Some(Via::Forwarded) => context.args.position("ID").is_some(),
-        Some(Via::Proxy) => !is_by_type,
-        Some(Via::Direct) | None => true,
+    victims.retain(|victim| match context.engine.clients.get(*victim).map(|it| &it.session.frontend) {
+        Some(Frontend::Link(_)) => context.args.position("ID").is_some(),
+        Some(Frontend::Proxy | Frontend::Memcached(_)) => !is_by_type,
+        Some(Frontend::Resp) | None => true,
     });
     for &victim in &victims {
         if victim == context.session.id {

@@ -5,10 +5,10 @@ use std::collections::BTreeSet;
 
 use squall_resp::{Args, Output, one_of};
 
-use super::client_info::{client_info_line, flags_of};
-use crate::CommandError;
+use crate::client_info::{client_info_line, flags_of};
 use crate::engine::Engine;
-use crate::session::{ClientId, Session};
+use crate::session::ClientId;
+use crate::{CommandError, Session};
 
 /// The type of a connection, for `TYPE`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -3,11 +3,10 @@
 use squall_resp::{Args, Protocol};
 
 use super::{CONNECTION, client};
-use crate::administration::modules::reply_modules;
 use crate::engine::Engine;
-use crate::session::Via;
-use crate::table::{Argument, Command, Flag, Group};
-use crate::{CommandError, CommandResult, Context, REDIS_VERSION, Role, Session, cluster, group};
+use crate::modules::reply_modules;
+use crate::table::{Argument, Flag, Group};
+use crate::{Command, CommandError, CommandResult, Context, REDIS_VERSION, Role, Session, cluster, group};
 
 const LOGIN: &[Flag] =
     &[Flag::NoScript, Flag::Loading, Flag::Stale, Flag::Fast, Flag::NoAuth, Flag::AllowBusy, Flag::Secret];
@@ -41,7 +40,7 @@ pub(super) const AUTH: Command = Command::new("auth", -2, auth)
 
 /// To a client of `proxy-port` a cluster is one standalone server.
 pub(crate) fn shows_cluster(engine: &Engine, session: Option<&Session>) -> bool {
-    engine.config.cluster_enabled && session.is_none_or(|session| session.via == Via::Direct)
+    engine.config.cluster_enabled && session.is_none_or(|session| session.frontend.is_direct())
 }
 
 /// The server mode that HELLO and INFO report. Some libraries use a server as a Sentinel only if it says that it is one.
@@ -130,7 +129,7 @@ fn reply_server_info(context: &mut Context<'_>, protocol: Protocol) {
     reply.bulk_str("mode");
     reply.bulk_str(mode_name(engine, Some(context.session)));
     reply.bulk_str("role");
-    reply.bulk_str(if engine.data.role == Role::Primary || context.session.via == Via::Proxy {
+    reply.bulk_str(if engine.data.role == Role::Primary || context.session.frontend.uses_proxy() {
         "master"
     } else {
         "replica"

@@ -2,15 +2,12 @@
 
 mod client;
 mod client_filter;
-mod client_info;
 mod hello;
 
-pub(crate) use client_info::client_info_line;
 pub(crate) use hello::{mode_name, shows_cluster};
 
-use crate::session::{ReplyMode, Session};
-use crate::table::{Argument, Category, Command, Flag, Group};
-use crate::{CommandError, CommandResult, Context, transactions};
+use crate::table::{Argument, Category, Flag, Group};
+use crate::{Command, CommandError, CommandResult, Context, ReplyMode, Session};
 
 const CONNECTION: &[Category] = &[Category::Connection];
 pub const COMMANDS: &[Command] = &[
@@ -97,7 +94,7 @@ fn reset(context: &mut Context<'_>) -> CommandResult {
     if session.is_primary_link() || session.is_replica() {
         return Err(CommandError::line("ERR can only reset normal connections"));
     }
-    transactions::discard_transaction(engine, session);
+    session.discard_transaction(&mut engine.data);
     engine.forget_client(session.id);
     let before = std::mem::replace(
         session,
@@ -112,7 +109,7 @@ fn reset(context: &mut Context<'_>) -> CommandResult {
     session.peer_address = before.peer_address;
     session.local_address = before.local_address;
     session.created = before.created;
-    session.via = before.via;
+    session.frontend = before.frontend;
     session.last_write_replication_offset = before.last_write_replication_offset;
     session.last_write_aof_offset = before.last_write_aof_offset;
     session.reply_wait = before.reply_wait;

@@ -1,7 +1,7 @@
 //! FUNCTION LIST and STATS.
 
-use super::Library;
-use crate::scripts::vm::VmKind;
+use crate::state::scripts::channel::VmKind;
+use crate::state::scripts::library::Library;
 use crate::{CommandError, CommandResult, Context};
 
 pub(super) fn list(context: &mut Context<'_>) -> CommandResult {

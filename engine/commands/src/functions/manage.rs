@@ -3,34 +3,9 @@
 use bytes::Bytes;
 use squall_store::rdb;
 
-use super::Library;
-use crate::engine::Engine;
-use crate::generic::databases::is_flush_mode;
+use crate::databases::is_flush_mode;
+use crate::state::scripts::library::Library;
 use crate::{CommandError, CommandResult, Context};
-
-/// Loads a library and returns its name.
-pub(crate) fn add(engine: &mut Engine, code: &Bytes, replace: bool) -> Result<Vec<u8>, CommandError> {
-    let (name, code_at) = Library::parse_header(code)?;
-    if !replace && engine.scripts.libraries.by_name.contains_key(&name) {
-        return Err(CommandError::Bytes([b"ERR Library '", name.as_slice(), b"' already exists"].concat()));
-    }
-    let library = Library::load(engine, code, code_at)?;
-    refuse_known_functions(engine, &name, &library)?;
-    engine.scripts.libraries.insert(&name, library);
-    Ok(name)
-}
-
-/// Fails if another library has a function with the same name.
-fn refuse_known_functions(engine: &Engine, name: &[u8], library: &Library) -> CommandResult {
-    let others = engine.scripts.libraries.by_name.iter().filter(|(other, _)| *other != name);
-    for (_, other) in others {
-        if let Some(known) = library.functions.keys().find(|known| other.function(known).is_some()) {
-            let line = [b"ERR Function ", known.as_slice(), b" already exists"].concat();
-            return Err(CommandError::Bytes(line));
-        }
-    }
-    Ok(())
-}
 
 pub(super) fn load(context: &mut Context<'_>) -> CommandResult {
     let (mut args, mut replace) = (context.args.reader_at(2), false);
@@ -42,7 +17,7 @@ pub(super) fn load(context: &mut Context<'_>) -> CommandResult {
         return Err(CommandError::Bytes([b"ERR Unknown option given: ", code].concat()));
     }
     let code = Bytes::copy_from_slice(code);
-    let name = add(context.engine, &code, replace)?;
+    let name = context.engine.scripts.libraries.add(&code, replace)?;
     context.engine.data.dirty += 1;
     context.reply.bulk(&name);
     Ok(())
@@ -71,7 +46,7 @@ pub(super) fn flush(context: &mut Context<'_>) -> CommandResult {
 }
 
 pub(super) fn dump(context: &mut Context<'_>) -> CommandResult {
-    context.reply.bulk(&rdb::dump_functions(&context.engine.function_library_codes()));
+    context.reply.bulk(&rdb::dump_functions(&context.engine.scripts.libraries.codes()));
     Ok(())
 }
 
@@ -99,7 +74,7 @@ pub(super) fn restore(context: &mut Context<'_>) -> CommandResult {
     };
     let codes = rdb::restore_functions(context.arg(2))
         .map_err(|_| CommandError::line("ERR DUMP payload version or checksum are wrong"))?;
-    let before = context.engine.function_library_codes();
+    let before = context.engine.scripts.libraries.codes();
     if policy == Policy::Flush {
         context.engine.scripts.libraries.clear();
     }
@@ -108,11 +83,21 @@ pub(super) fn restore(context: &mut Context<'_>) -> CommandResult {
         let is_known =
             policy == Policy::Append && context.engine.scripts.libraries.by_name.contains_key(&name);
         if is_known {
-            context.engine.replace_function_libraries(&before).expect("these libraries were loaded before");
+            context
+                .engine
+                .scripts
+                .libraries
+                .replace_all(&before)
+                .expect("these libraries were loaded before");
             return Err(CommandError::Bytes([b"ERR Library ", name.as_slice(), b" already exists"].concat()));
         }
-        if let Err(error) = add(context.engine, code, policy == Policy::Replace) {
-            context.engine.replace_function_libraries(&before).expect("these libraries were loaded before");
+        if let Err(error) = context.engine.scripts.libraries.add(code, policy == Policy::Replace) {
+            context
+                .engine
+                .scripts
+                .libraries
+                .replace_all(&before)
+                .expect("these libraries were loaded before");
             return Err(error);
         }
     }

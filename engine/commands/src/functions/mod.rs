@@ -1,25 +1,16 @@
 //! The family of functions: libraries of Lua functions that are part of the dataset. They are saved and
 //! replicated as code.
 //!
-//! - `library`: a library, and how its code is loaded;
-//! - `manage`: FUNCTION LOAD, DELETE, FLUSH, DUMP and RESTORE; `listing`: LIST and STATS; this file: FCALL.
+//! `manage`: FUNCTION LOAD, DELETE, FLUSH, DUMP and RESTORE; `listing`: LIST and STATS; this file: FCALL.
 
-mod library;
 mod listing;
 mod manage;
 
-pub(crate) use manage::add as add_library;
-
-use squall_base::allocation::{allocation_bytes, btree_bytes};
-
-use crate::engine::Engine;
-use crate::scripts::vm::{Vm, VmKind};
 use crate::scripts::{self, ARGUMENTS_TAIL, ScriptSpec, keys_len, runs, runs_read_only};
 use crate::shared::changes::{change_libraries, load_libraries};
-use crate::table::{Argument, Category, Command, Flag, Group, Operands};
-use crate::{CommandError, CommandResult, Context, command_info};
-use library::{Library, LibraryFunction};
-pub(crate) use library::{LoadingLibrary, register};
+use crate::state::scripts::channel::VmKind;
+use crate::table::{Argument, Category, Flag, Group, Operands};
+use crate::{Command, CommandError, CommandResult, Context};
 
 const FUNCTION: &[Argument] =
     &[Argument::string("function"), ARGUMENTS_TAIL[0], ARGUMENTS_TAIL[1], ARGUMENTS_TAIL[2]];
@@ -71,9 +62,7 @@ const SUBCOMMANDS: &[Command] = &[
             &[Argument::keyword("ASYNC"), Argument::keyword("SYNC")],
         )
         .optional()]),
-    function("help", 2, command_info::help)
-        .flags(&[Flag::Loading, Flag::Stale])
-        .summary("Describes the subcommands."),
+    Command::help().group(Group::Scripting).acl(&[Category::Scripting]).since("7.0.0"),
     function("kill", 2, kill)
         .flags(&[Flag::NoScript, Flag::AllowBusy])
         .tips(&["request_policy:all_shards", "response_policy:one_succeeded"])
@@ -110,88 +99,6 @@ const SUBCOMMANDS: &[Command] = &[
         .tips(&["nondeterministic_output", "request_policy:all_shards", "response_policy:special"])
         .summary("Returns the running function, and the number of libraries and functions."),
 ];
-
-/// All libraries by name, and the Lua VM that their functions run in.
-#[derive(Default)]
-pub(crate) struct Libraries {
-    vm: Option<Vm>,
-    by_name: std::collections::BTreeMap<Vec<u8>, Library>,
-    /// The memory of the libraries.
-    library_bytes: usize,
-}
-
-impl Libraries {
-    pub fn vm(&mut self) -> &mut Vm {
-        self.vm.get_or_insert_with(|| Vm::new(VmKind::Functions))
-    }
-
-    pub fn vm_bytes(&self) -> usize {
-        self.vm.as_ref().map_or(0, Vm::used_bytes)
-    }
-
-    pub fn len(&self) -> usize {
-        self.by_name.len()
-    }
-
-    pub fn functions(&self) -> usize {
-        self.by_name.values().map(|library| library.functions.len()).sum()
-    }
-
-    pub fn text_bytes(&self) -> usize {
-        self.by_name.values().map(|library| library.code.len()).sum()
-    }
-
-    /// Finds a function, ignoring case. Function names are unique across libraries.
-    pub fn function(&self, name: &[u8]) -> Option<&LibraryFunction> {
-        self.by_name.values().find_map(|library| library.function(name))
-    }
-
-    #[inline]
-    pub fn heap_bytes(&self) -> usize {
-        self.library_bytes + btree_bytes::<Vec<u8>, Library>(self.by_name.len())
-    }
-
-    fn insert(&mut self, name: &[u8], library: Library) {
-        self.remove(name);
-        self.library_bytes += allocation_bytes(name.len()) + library.heap_bytes;
-        self.by_name.insert(name.to_vec(), library);
-    }
-
-    pub(crate) fn remove(&mut self, name: &[u8]) -> bool {
-        let Some(library) = self.by_name.remove(name) else { return false };
-        self.library_bytes -= allocation_bytes(name.len()) + library.heap_bytes;
-        true
-    }
-
-    /// Removes all libraries, and their VM.
-    fn clear(&mut self) {
-        self.by_name.clear();
-        self.library_bytes = 0;
-        self.vm = None;
-    }
-}
-
-impl Engine {
-    /// The code of every library, for snapshots.
-    pub fn function_library_codes(&self) -> Vec<bytes::Bytes> {
-        self.scripts.libraries.by_name.values().map(|library| library.code.clone()).collect()
-    }
-
-    pub(crate) fn function_libraries(&self) -> std::collections::BTreeMap<Vec<u8>, bytes::Bytes> {
-        let libraries = self.scripts.libraries.by_name.iter();
-        libraries.map(|(name, library)| (name.clone(), library.code.clone())).collect()
-    }
-
-    /// Replaces all libraries by those of a loaded dataset. Fails if a library cannot be loaded.
-    pub(crate) fn replace_function_libraries(&mut self, codes: &[bytes::Bytes]) -> Result<(), String> {
-        self.scripts.libraries.clear();
-        for code in codes {
-            manage::add(self, code, true)
-                .map_err(|error| String::from_utf8_lossy(&error.text()).into_owned())?;
-        }
-        Ok(())
-    }
-}
 
 fn fcall(context: &mut Context<'_>) -> CommandResult {
     let read_only = context.arg(0).to_ascii_lowercase().ends_with(b"_ro");

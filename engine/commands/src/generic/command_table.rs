@@ -4,14 +4,15 @@ use squall_dataset::sites::{Part, Sending};
 use squall_dataset::table::DataHandler;
 use squall_dataset::table::common::*;
 
-use super::databases::*;
 use super::dump::*;
 use super::expire::*;
 use super::keys::*;
 use super::object::*;
 use super::rename_and_copy::*;
 use super::sort::*;
-use crate::table::{Argument, Category, Command, Flag, Group, KeyFlag, KeySpec, Operands};
+use crate::Command;
+use crate::databases::*;
+use crate::table::{Argument, Category, Flag, Group, KeyFlag, KeySpec, Operands};
 
 const RESTORE_ARGUMENTS: &[Argument] = &[
     KEY,
@@ -130,11 +131,7 @@ pub const COMMANDS: &[Command] = &[
             object("freq", frequency)
                 .since("4.0.0")
                 .summary("Returns how often a key is accessed, on a logarithmic scale."),
-            Command::help()
-                .flags(&[Flag::Loading, Flag::Stale])
-                .acl(&[Category::Keyspace])
-                .since("6.2.0")
-                .summary("Describes the subcommands."),
+            Command::help().acl(&[Category::Keyspace]).since("6.2.0"),
             object("idletime", idle_time).summary("Returns how long ago a key was last accessed."),
             object("refcount", reference_count).summary("Returns how many references a value has."),
         ],

@@ -5,8 +5,8 @@ use squall_dataset::removal::Removal;
 use squall_store::{Cursor, Entry, glob_match};
 
 use crate::config::EventClass;
-use crate::session::Via;
-use crate::{CommandResult, Context, DataContext};
+use crate::proxy::scan::scan_for_proxy;
+use crate::{CommandResult, Context, DataContext, Frontend};
 
 /// Attempts of RANDOMKEY to find a live key on a replica, which must not delete expired ones.
 const EXPIRED_DRAWS_MAX: usize = 100;
@@ -116,9 +116,9 @@ pub(super) fn scan(context: &mut Context<'_>) -> CommandResult {
             found.push(key.to_vec());
         }
     };
-    let next = match context.session.via {
-        Via::Direct => data.keyspace.db(db).scan(Cursor(cursor), options.count, visit).0,
-        Via::Proxy | Via::Forwarded => context.engine.scan_for_proxy(db, cursor, options.count, visit),
+    let next = match context.session.frontend {
+        Frontend::Resp => data.keyspace.db(db).scan(Cursor(cursor), options.count, visit).0,
+        _ => scan_for_proxy(data, context.engine.routing.as_deref(), db, cursor, options.count, visit),
     };
     let data = &mut context.engine.data;
     if data.may_delete_expired() {

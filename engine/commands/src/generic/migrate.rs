@@ -1,37 +1,15 @@
 //! MIGRATE: moves keys to another server. They are sent as RESTORE commands, and deleted here when the other
 //! server confirms them. Until then, requests that write to them are postponed.
 
-use std::collections::BTreeSet;
-
 use bytes::BytesMut;
 use squall_clock::Nanos;
 use squall_dataset::removal::Removal;
 use squall_resp::{Args, encode_command};
 use squall_store::rdb;
-use squall_store::time_series::TimeSeries;
 
-use crate::request::Request;
-use crate::table::{
-    Argument, BeginSearch, Category, Command, FindKeys, Flag, Group, KeyFlag, KeySpec, Operands,
-};
-use crate::{CommandError, CommandResult, Context, Engine};
-
-/// A MIGRATE command for the node to execute.
-pub struct MigrateRequest {
-    pub host: String,
-    pub port: u16,
-    pub timeout: Nanos,
-    /// AUTH and SELECT, where they are needed. Each command has a one-line reply.
-    pub setup: BytesMut,
-    pub setup_commands: usize,
-    /// One command per key, and then `flag_commands` with the flags of Memcached's items. Other servers refuse those.
-    pub request: BytesMut,
-    pub flag_commands: usize,
-    pub db: usize,
-    pub keys: Vec<Vec<u8>>,
-    /// `COPY`: do not delete the keys here.
-    pub copy: bool,
-}
+use crate::node_control::MigrateRequest;
+use crate::table::{Argument, BeginSearch, Category, FindKeys, Flag, Group, KeyFlag, KeySpec};
+use crate::{Command, CommandError, CommandResult, Context, Engine};
 
 pub(super) const MIGRATE: Command = Command::new("migrate", -6, migrate)
     .group(Group::Generic)
@@ -188,34 +166,6 @@ fn parse(context: &Context<'_>) -> Result<Options, CommandError> {
 }
 
 impl Engine {
-    /// Whether a request may write to a key that MIGRATE has sent. Scripts and writes without keys, like SWAPDB, may
-    /// write to any. A key counts in every database that the request names, as COPY, MOVE and a queued SELECT do.
-    pub(crate) fn writes_to_migrating_keys(&self, request: &Request<'_>, db: usize) -> bool {
-        if self.migrating_keys.is_empty() {
-            return false;
-        }
-        let named = request.calls().iter().flat_map(|call| match call.row.command.operands {
-            Operands::Databases(find) => find(call.args),
-            _ => Vec::new(),
-        });
-        let named = named.filter_map(|number| usize::try_from(squall_store::parse_i64(number)?).ok());
-        let databases: BTreeSet<usize> =
-            named.filter(|db| *db < self.data.keyspace.databases()).chain([db]).collect();
-        let is_in_transit = |key: &[u8]| databases.iter().any(|db| self.reaches_migrating_key(*db, key));
-        request.calls().iter().any(|call| {
-            call.row.command.flags.is_writing_script()
-                || call.row.command.writes_beyond_keys()
-                || call.has(Flag::Write) && call.key_names().any(is_in_transit)
-        })
-    }
-
-    /// A write to a time series also changes the targets of its compaction rules.
-    fn reaches_migrating_key(&self, db: usize, key: &[u8]) -> bool {
-        let is_sent = |key: &[u8]| self.migrating_keys.contains(&(db, key.to_vec()));
-        let series = self.data.keyspace.db(db).lookup(key).and_then(|entry| entry.collection::<TimeSeries>());
-        is_sent(key) || series.is_some_and(|series| series.rules().iter().any(|rule| is_sent(&rule.target)))
-    }
-
     /// Ends a MIGRATE: deletes the keys that arrived, and allows writes to the others.
     pub fn finish_migrate(&mut self, migration: &MigrateRequest, arrived: &[bool]) {
         self.data.propagation.set_muted(false);

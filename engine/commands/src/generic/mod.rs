@@ -2,7 +2,6 @@
 //! has the commands as data.
 
 mod command_table;
-pub(crate) mod databases;
 mod dump;
 mod expire;
 mod keys;
@@ -12,5 +11,3 @@ mod rename_and_copy;
 mod sort;
 
 pub use command_table::COMMANDS;
-pub(crate) use databases::flush;
-pub use migrate::MigrateRequest;

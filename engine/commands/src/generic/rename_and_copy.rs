@@ -2,8 +2,8 @@
 
 use squall_resp::Args;
 
-use super::databases::{database, database_number};
 use crate::config::EventClass;
+use crate::databases::{database, database_number};
 use crate::{CommandError, CommandResult, DataContext};
 
 pub(super) fn rename(context: &mut DataContext<'_>) -> CommandResult {

@@ -141,9 +141,9 @@ fn denied_to_user(option: &str) -> CommandError {
 }
 
 fn sort_elements(context: &mut Context<'_>, may_store: bool) -> CommandResult {
-    let is_whole = context.engine.slot_of_database(context.session.db).is_some();
+    let is_whole = context.engine.data.slot_of_database(context.session.db).is_some();
     let slot = (context.engine.config.cluster_enabled && !is_whole).then(|| slot_of(context.arg(1)));
-    let may_read_all_keys = || context.engine.may_read_all_keys(context.session, context.args);
+    let may_read_all_keys = || context.engine.acl.may_read_all_keys(context.session, context.args);
     let mut options = Options::parse(context.args.skip(2), may_store, slot, may_read_all_keys)?;
     let Elements { mut texts, from_set } = elements(context, context.arg(1))?;
     let is_order_seen = options.destination.is_some() || context.engine.data.caller.in_script;

@@ -1,17 +1,16 @@
 //! Commands of a group, whose members elect their primary among themselves.
 //!
-//! - `requests`: which requests a member serves;
-//! - `sentinel`: SENTINEL, with which client libraries look for the primary.
+//! `sentinel` has SENTINEL, with which client libraries look for the primary.
 
-mod requests;
 mod sentinel;
 
-use squall_resp::{OwnedArgs, Reply};
+use squall_resp::Reply;
 
 use crate::config::values::member_address;
 use crate::node_control::GroupChange;
-use crate::table::{Argument, Command, Flag, Group};
-use crate::{CommandError, CommandResult, Context, Engine, Session, command_info};
+pub use crate::node_status::{GroupMember, GroupView, MemberState};
+use crate::table::{Argument, Flag, Group};
+use crate::{Command, CommandError, CommandResult, Context, Engine, Session};
 
 const ADMIN: &[Flag] = &[Flag::Admin, Flag::Stale, Flag::NoScript, Flag::NoMulti];
 const QUERY: &[Flag] = &[Flag::Loading, Flag::Stale];
@@ -39,82 +38,13 @@ pub const COMMANDS: &[Command] = &[
 
 const GROUP: &[Command] = &[
     command("add", 3, add, ADMIN).summary("Takes a server into the group.").arguments(MEMBER),
-    command("help", 2, command_info::help, QUERY).summary("Describes the subcommands."),
+    Command::help().group(Group::Server).since("8.2.0"),
     command("members", 2, members, QUERY).summary("Returns the members, and which of them is the primary."),
     command("remove", 3, remove, ADMIN).summary("Takes a member out of the group.").arguments(MEMBER),
 ];
 
 const NO_GROUP: CommandError =
     CommandError::Line(std::borrow::Cow::Borrowed("ERR This server belongs to no group. Set group-members"));
-
-/// The group as this member knows it.
-#[derive(Clone, PartialEq, Eq, Default, Debug)]
-pub struct GroupView {
-    pub members: Vec<GroupMember>,
-    pub term: u64,
-    /// Servers that GROUP ADD has named and that have not joined yet.
-    pub joining: Vec<String>,
-    /// Members without which there is no primary.
-    pub awaited: Vec<String>,
-}
-
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct GroupMember {
-    pub id: u32,
-    pub host: String,
-    pub port: u16,
-    pub is_primary: bool,
-    /// Whether this is the server that answers.
-    pub is_me: bool,
-    pub state: MemberState,
-    /// By how many bytes of the stream the member is behind, if that is known.
-    pub lag_bytes: Option<u64>,
-}
-
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum MemberState {
-    Online,
-    /// It has no vote until it has all data.
-    Syncing,
-    /// It does not answer the primary.
-    Silent,
-    /// This member knows no primary that could tell.
-    Unknown,
-}
-
-impl MemberState {
-    pub fn name(self) -> &'static str {
-        match self {
-            MemberState::Online => "online",
-            MemberState::Syncing => "syncing",
-            MemberState::Silent => "silent",
-            MemberState::Unknown => "unknown",
-        }
-    }
-}
-
-impl GroupView {
-    pub fn online(&self) -> usize {
-        self.members.iter().filter(|member| member.state == MemberState::Online).count()
-    }
-
-    pub fn has_primary(&self) -> bool {
-        self.members.iter().any(|member| member.is_primary)
-    }
-}
-
-impl Engine {
-    /// Whether the session may send messages of the group's members. They can depose the primary, so that the right to
-    /// replicate is not enough. The others come as `masteruser`; users that may change the group may send them, too.
-    pub fn may_speak_for_member(&self, session: &Session) -> bool {
-        let own = if self.config.masteruser.is_empty() { "default" } else { &self.config.masteruser };
-        let may_change_group = || {
-            let change = OwnedArgs::from_slices(&[b"group", b"add", b"member:1"]);
-            self.may_execute(session, change.as_args()) == Some(true)
-        };
-        session.user == own.as_bytes() || may_change_group()
-    }
-}
 
 fn add(context: &mut Context<'_>) -> CommandResult {
     change(context, GroupChange::Add)

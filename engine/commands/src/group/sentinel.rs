@@ -3,10 +3,11 @@
 
 use squall_resp::Reply;
 
-use super::{GroupMember, MemberState, QUERY, command};
+use super::{QUERY, command};
 use crate::dispatch::unknown_command;
-use crate::table::{Argument, Command};
-use crate::{CommandError, CommandResult, Context, Engine, command_info};
+use crate::node_status::{GroupMember, MemberState};
+use crate::table::{Argument, Group};
+use crate::{Command, CommandError, CommandResult, Context, Engine};
 
 const NAME: &[Argument] = &[Argument::string("group-name")];
 
@@ -15,7 +16,7 @@ pub(super) const SUBCOMMANDS: &[Command] = &[
     command("get-master-addr-by-name", 3, address, QUERY)
         .summary("Returns the address of the primary.")
         .arguments(NAME),
-    command("help", 2, command_info::help, QUERY).summary("Describes the subcommands."),
+    Command::help().group(Group::Server).since("8.2.0"),
     command("master", 3, primary, QUERY).summary("Describes the primary.").arguments(NAME),
     command("masters", 2, primaries, QUERY).summary("Describes the primary of each group: this one."),
     command("myid", 2, id, QUERY).summary("Returns the id of this member."),

@@ -10,8 +10,8 @@ use squall_memcached::{
 use squall_resp::Output;
 use squall_store::{Entry, ItemMetadata, StringRef};
 
-use super::Counters;
 use crate::config::EventClass;
+use crate::stats::Counters;
 use crate::{CommandError, CommandResult, Dataset, Role, Writer};
 
 /// One request in execution.

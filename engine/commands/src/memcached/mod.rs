@@ -9,28 +9,21 @@ mod statistics;
 
 use squall_clock::UnixMs;
 use squall_dataset::sites::Sending;
-use squall_memcached::{
-    Action, Addressee, Answer, Command as Name, Decoder, Item, Operation, Outcome, Problem,
-};
-use squall_resp::{Output, OwnedArgs, Reply};
+use squall_memcached::{Action, Addressee, Answer, Command as Name, Item, Operation, Outcome, Problem};
+use squall_resp::Output;
 use squall_store::db::PREFETCHED_KEYS_MAX;
 use squall_store::{Entry, ItemMetadata, rdb};
 
 use self::items::Items;
-pub use self::statistics::Counters;
-use crate::table::{Argument, BeginSearch, Category, Command, FindKeys, Flag, Group, KeyFlag, KeySpec, Row};
-use crate::{CommandError, CommandResult, Context, DataContext, Engine, Role, Session, Writer, generic};
+use crate::stats::Counters;
+use crate::table::{Argument, BeginSearch, Category, FindKeys, Flag, Group, KeyFlag, KeySpec};
+use crate::{
+    Command, CommandError, CommandResult, Context, DataContext, Dataset, Engine, Frontend, Role, Session,
+    Writer,
+};
 
 /// A command has no more keys, so that its reply is bounded.
 pub const KEYS_PER_COMMAND_MAX: usize = PREFETCHED_KEYS_MAX;
-
-/// What a client of `memcached-port` has beside its session.
-#[derive(Default)]
-pub struct Connection {
-    pub decoder: Decoder,
-    /// Of the request that is being executed.
-    pub addressee: Addressee,
-}
 
 const HEAD: Argument = Argument::string("head");
 const KEY: Argument = Argument::key("key", 0);
@@ -105,11 +98,6 @@ const FLAGS: &str = "mc.flags";
 const STALE: i64 = 1 << 32;
 const CLAIMED: i64 = 1 << 33;
 
-/// As in Memcached, a full server still counts and leases the items that it has, and a `set` that fails removes the old value.
-pub(crate) fn checks_memory_itself(row: &Row) -> bool {
-    [Name::Count, Name::Lease, Name::Set].iter().any(|name| name.name() == row.command.name)
-}
-
 #[inline]
 fn run(context: &mut Context<'_>, name: Name) -> CommandResult {
     let operation = Operation::parse(context.arg(1)).filter(|operation| operation.command() == name);
@@ -125,7 +113,7 @@ fn run(context: &mut Context<'_>, name: Name) -> CommandResult {
         Items { now: data.now.unix_ms(), data, db: session.db, counters, operation: &operation, output }
             .check_room(args.at(2))?;
     }
-    if session.memcached.is_some() {
+    if matches!(session.frontend, Frontend::Memcached(_)) {
         engine.apply_operation(&operation, session.db, args.skip(2), reply.output());
         return Ok(());
     }
@@ -169,16 +157,6 @@ fn set_flags(context: &mut DataContext<'_>) -> CommandResult {
     Ok(())
 }
 
-impl Session {
-    /// Writes an error in the client's protocol.
-    pub fn reply_error(&self, output: &mut Output, text: &[u8]) {
-        match &self.memcached {
-            None => Reply::new(output, self.protocol).error_bytes(text),
-            Some(connection) => connection.addressee.fail(text, output),
-        }
-    }
-}
-
 impl Engine {
     #[inline]
     fn apply_operation(
@@ -200,17 +178,12 @@ impl Engine {
                 let at = expiry.resolve(items.now.0).map(UnixMs).filter(|at| *at > items.now);
                 self.delayed_flush = at.map(|at| (db, at));
                 if at.is_none() {
-                    self.flush_items(db);
+                    flush_items(&mut self.data, db);
                 }
                 operation.reply(b"", Outcome::Done(&Item::default()), output);
             }
         }
         operation.finish(output);
-    }
-
-    fn flush_items(&mut self, db: usize) {
-        generic::flush(&mut self.data, db..db + 1);
-        self.data.propagation.add(db, &[b"FLUSHDB"]);
     }
 
     /// Carries out a `flush_all` whose delay is over. A server that has become a replica forgets it.
@@ -221,7 +194,7 @@ impl Engine {
         } else if at <= self.data.now.unix_ms() && self.may_change(Writer::DelayedFlush).is_ok() {
             self.delayed_flush = None;
             self.data.propagation.set_muted(false);
-            self.flush_items(db);
+            flush_items(&mut self.data, db);
             self.data.propagation.finish_request();
             self.deliver_notifications();
         }
@@ -249,7 +222,7 @@ impl Engine {
         output: &mut Output,
     ) {
         let needed: &[&[u8]] = if group == b"reset" { &[b"CONFIG", b"RESETSTAT"] } else { &[b"INFO"] };
-        if self.may_execute(session, OwnedArgs::from_slices(needed).as_args()) != Some(true) {
+        if !self.acl.may_run(session, needed) {
             self.stats.commands_denied += 1;
             let name = needed.join(&b' ');
             return to.fail(&[b"NOPERM this needs the right to run ", &name[..]].concat(), output);
@@ -266,4 +239,9 @@ impl Engine {
             _ => to.answer(Answer::Refused(Problem::UnknownStatistics), output),
         }
     }
+}
+
+fn flush_items(data: &mut Dataset, db: usize) {
+    crate::databases::flush(data, db..db + 1);
+    data.propagation.add(db, &[b"FLUSHDB"]);
 }

@@ -5,42 +5,6 @@ use crate::{Engine, SQUALL_VERSION};
 
 type Fields = Vec<(&'static str, String)>;
 
-/// What Memcached's clients have asked for. `stats reset` and CONFIG RESETSTAT reset it.
-#[derive(Clone, Copy, Default, Debug)]
-pub struct Counters {
-    pub(super) cmd_set: u64,
-    pub(super) cmd_flush: u64,
-    /// Misses and hits.
-    gets: [u64; 2],
-    touches: [u64; 2],
-    increments: [u64; 2],
-    decrements: [u64; 2],
-    pub(super) delete_hits: u64,
-    pub(super) delete_misses: u64,
-    pub(super) cas_hits: u64,
-    pub(super) cas_misses: u64,
-    pub(super) cas_badval: u64,
-    pub(super) store_too_large: u64,
-    pub(super) store_no_memory: u64,
-    pub(super) get_expired: u64,
-    /// Clients of any port that `timeout` has closed.
-    pub idle_kicks: u64,
-    pub(super) total_items: u64,
-    pub(super) auth_cmds: u64,
-    pub(super) auth_errors: u64,
-}
-
-impl Counters {
-    #[inline]
-    pub(super) fn count_fetch(&mut self, touches: bool, is_hit: bool) {
-        (if touches { &mut self.touches } else { &mut self.gets })[usize::from(is_hit)] += 1;
-    }
-
-    pub(super) fn count_arithmetic(&mut self, is_decrement: bool, is_hit: bool) {
-        (if is_decrement { &mut self.decrements } else { &mut self.increments })[usize::from(is_hit)] += 1;
-    }
-}
-
 pub(super) fn general(engine: &Engine, db: usize) -> Fields {
     let (stats, process, items) = (&engine.stats, &engine.process_info, engine.data.keyspace.db(db));
     let counters = &stats.memcached;

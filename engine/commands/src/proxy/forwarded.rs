@@ -11,10 +11,12 @@ use squall_clock::Nanos;
 use squall_resp::{Args, Output, Protocol, Reply};
 use squall_store::{Slot, parse_i64};
 
-use crate::cluster::SlotOwner;
-use crate::pubsub::SubscriptionKind;
-use crate::session::{Transaction, Via};
-use crate::{BlockedOn, ClientId, Dispatched, Engine, NodeControl, Session};
+use crate::session::Transaction;
+pub use crate::state::frontend::{IMPORTED, UNBLOCKED};
+use crate::state::frontend::{LinkState, NextRequest};
+use crate::state::routing::SlotOwner;
+use crate::state::subscriptions::{SubscriptionKind, Subscriptions};
+use crate::{BlockedOn, Dataset, Dispatched, Engine, NodeControl, Session};
 
 /// `@as db protocol no-touch user address name [user-is-shared]`: the client whose requests follow.
 pub const AS: &[u8] = b"@as";
@@ -45,8 +47,6 @@ pub const PARTS: &[u8] = b"@parts";
 pub const SYNC: &[u8] = b"@sync";
 /// A request: `@receivers channel` counts who gets a message on the channel here.
 pub const RECEIVERS: &[u8] = b"@receivers";
-/// A push with the number of a slot that the server has taken over. It precedes the messages of the slot's shard channels.
-pub const IMPORTED: &[u8] = b"imported";
 /// A request for the patterns with subscribers.
 pub const PATTERNS: &[u8] = b"@patterns";
 
@@ -56,30 +56,9 @@ pub const BEHIND: &str = "BEHIND";
 pub const ASK: &str = "ASK";
 /// `PRIMARY host port`: this replica follows that server.
 pub const PRIMARY: &str = "PRIMARY";
-/// The request had blocked, and its keys are elsewhere now.
-pub const UNBLOCKED: &str = "UNBLOCKED";
 /// The server is shutting down, and may close the link at any moment.
 pub const ENDING: &str = "ENDING";
 const NOT_HERE: &str = "NOTHERE";
-
-/// What the directives of a link have said.
-#[derive(Default)]
-pub struct LinkState {
-    is_refusing: bool,
-    /// The client's user is a shared setting, so a server that lacks it will get it.
-    has_shared_user: bool,
-    next: NextRequest,
-}
-
-#[derive(Clone, Copy, Default)]
-struct NextRequest {
-    runs_anywhere: bool,
-    is_trusted: bool,
-    slot: Option<Slot>,
-    owns: Option<i64>,
-    waited: Option<Nanos>,
-    parts: usize,
-}
 
 impl Engine {
     /// Takes a directive or a request of a link. `is_ending`: the server is shutting down.
@@ -100,22 +79,29 @@ impl Engine {
             }
             return Dispatched::Done;
         }
-        if session.link.is_refusing {
-            self.refuse_forwarded(session, output, BEHIND);
+        let LinkState { is_refusing, has_shared_user, next } = *session.frontend.link_mut();
+        if is_refusing {
+            refuse(&mut self.data, session, output, BEHIND);
         } else if is_ending {
-            self.refuse_forwarded(session, output, ENDING);
-        } else if !self.may_run_forwarded(session.link.next) {
+            refuse(&mut self.data, session, output, ENDING);
+        } else if !self.may_run_forwarded(next) {
             let primary =
                 self.config.replicaof.as_ref().map(|(host, port)| format!("{PRIMARY} {host} {port}"));
-            self.refuse_forwarded(session, output, primary.as_deref().unwrap_or(NOT_HERE));
+            refuse(&mut self.data, session, output, primary.as_deref().unwrap_or(NOT_HERE));
         } else if is_internal {
-            self.answer_internal(args, &mut Reply::new(output, session.protocol));
+            answer_internal(&self.subscriptions, args, &mut Reply::new(output, session.protocol));
         } else if session.user != b"default" && self.acl.user(&session.user).is_none() {
-            self.answer_unknown_user(session, output);
+            if has_shared_user {
+                refuse(&mut self.data, session, output, NOT_HERE);
+            } else {
+                session.transaction = None;
+                Reply::new(output, session.protocol)
+                    .error("NOPERM The server that has the keys does not know this user");
+            }
         } else {
             match self.dispatch_by_original_name(session, output, args, node) {
                 Dispatched::Done => {
-                    if let Some(waited) = session.link.next.waited {
+                    if let Some(waited) = next.waited {
                         self.data.blocked_clients.shorten_timeout(session.id, waited);
                     }
                 }
@@ -123,22 +109,12 @@ impl Engine {
                 Dispatched::Misrouted { ask } => {
                     let target = ask.zip(self.routing.as_ref()).map(|(to, routing)| routing.address(to));
                     let ask = target.map(|(host, port)| format!("{ASK} {host} {port}"));
-                    self.refuse_forwarded(session, output, ask.as_deref().unwrap_or(NOT_HERE));
+                    refuse(&mut self.data, session, output, ask.as_deref().unwrap_or(NOT_HERE));
                 }
             }
         }
-        session.link.next = NextRequest::default();
+        session.frontend.link_mut().next = NextRequest::default();
         Dispatched::Done
-    }
-
-    #[cold]
-    fn answer_unknown_user(&mut self, session: &mut Session, output: &mut Output) {
-        if session.link.has_shared_user {
-            return self.refuse_forwarded(session, output, NOT_HERE);
-        }
-        session.transaction = None;
-        Reply::new(output, session.protocol)
-            .error("NOPERM The server that has the keys does not know this user");
     }
 
     fn may_run_forwarded(&self, next: NextRequest) -> bool {
@@ -168,26 +144,6 @@ impl Engine {
         })
     }
 
-    fn refuse_forwarded(&mut self, session: &mut Session, output: &mut Output, reason: &str) {
-        (session.transaction, session.asking) = (None, false);
-        if let Some(options) = self.data.tracking.options_mut(session.id) {
-            options.caching = None;
-        }
-        session.refuse(output, reason);
-    }
-
-    fn answer_internal(&self, args: Args<'_>, reply: &mut Reply<'_>) {
-        match (args.at(0), args.get(1)) {
-            (RECEIVERS, Some(channel)) => reply.integer(self.count_receivers(channel) as i64),
-            (PATTERNS, _) => {
-                let patterns = self.active_names(SubscriptionKind::Pattern, b"*");
-                reply.array(patterns.len());
-                patterns.into_iter().for_each(|pattern| reply.bulk_bytes(pattern));
-            }
-            _ => reply.ok(),
-        }
-    }
-
     /// `None` if the directive is malformed, or has failed.
     fn follow_directive(
         &mut self,
@@ -195,7 +151,7 @@ impl Engine {
         args: Args<'_>,
         node: &mut dyn NodeControl,
     ) -> Option<()> {
-        let number = |index| parse_i64(args.get(index)?);
+        let (link, number) = (session.frontend.link_mut(), |index| parse_i64(args.get(index)?));
         match args.at(0) {
             AS => {
                 let replace = |text: &mut Vec<u8>, index| args.get(index).map(|new| new.clone_into(text));
@@ -206,16 +162,16 @@ impl Engine {
                 replace(&mut session.user, 4)?;
                 std::str::from_utf8(args.get(5)?).ok()?.clone_into(&mut session.peer_address);
                 replace(&mut session.name, 6)?;
-                session.link.has_shared_user = number(7) == Some(1);
+                link.has_shared_user = number(7) == Some(1);
             }
             DO => {
-                let (row, errors) = (self.row_of(args.skip(1))?, self.stats.total_errors);
+                let (row, errors) = (self.table.row_of(args.skip(1))?, self.stats.total_errors);
                 self.set_caller(session);
                 self.execute(row, session, &mut Output::new(), args.skip(1), node);
                 return (self.stats.total_errors == errors).then_some(());
             }
             QUEUE => {
-                let is_known = self.row_of(args.skip(1)).is_some();
+                let is_known = self.table.row_of(args.skip(1)).is_some();
                 let transaction = session.transaction.get_or_insert_with(Transaction::default);
                 transaction.is_aborted |= !is_known;
                 transaction.push(args.skip(1));
@@ -224,66 +180,54 @@ impl Engine {
             SCRIPT if self.scripts.is_suspended() => {}
             SCRIPT => _ = self.cache_script(args.get(1)?, false),
             UNBLOCK => {
-                let (id, with_error) = (self.blocked_link_of(args.get(1)?), number(2)? == 1);
+                let (id, with_error) = (self.clients.blocked_link_of(args.get(1)?), number(2)? == 1);
                 _ = id.is_some_and(|id| {
                     self.unblock(id, with_error) || node.unblock_client(self, id, with_error)
                 });
             }
-            RESUME => session.link.is_refusing = false,
-            ANYWHERE => session.link.next.runs_anywhere = true,
-            TRUSTED => session.link.next.is_trusted = true,
-            SLOT => session.link.next.slot = Some(Slot::checked(u64::try_from(number(1)?).ok()?)?),
-            OWNS => session.link.next.owns = Some(number(1)?),
-            WAITED => session.link.next.waited = Some(Nanos(u64::try_from(number(1)?).ok()?)),
-            PARTS => session.link.next.parts = usize::try_from(number(1)?).ok()?,
+            RESUME => link.is_refusing = false,
+            ANYWHERE => link.next.runs_anywhere = true,
+            TRUSTED => link.next.is_trusted = true,
+            SLOT => link.next.slot = Some(Slot::checked(u64::try_from(number(1)?).ok()?)?),
+            OWNS => link.next.owns = Some(number(1)?),
+            WAITED => link.next.waited = Some(Nanos(u64::try_from(number(1)?).ok()?)),
+            PARTS => link.next.parts = usize::try_from(number(1)?).ok()?,
             _ => return None,
         }
         Some(())
-    }
-
-    fn blocked_link_of(&self, address: &[u8]) -> Option<ClientId> {
-        let mut links =
-            self.clients.iter().map(|client| &client.session).filter(|session| session.via == Via::Forwarded);
-        links
-            .find(|link| link.blocked.is_some() && link.peer_address.as_bytes() == address)
-            .map(|link| link.id)
     }
 
     /// Refuses the forwarded requests that are blocked on keys, so that they go to the next primary.
     pub fn reroute_blocked_requests(&mut self) {
         for id in self.data.blocked_clients.clients() {
             let session = self.clients.get(id).map(|client| &client.session);
-            if session.is_some_and(|link| link.via == Via::Forwarded && link.blocked == Some(BlockedOn::Keys))
-            {
+            if session.is_some_and(|link| link.frontend.is_link() && link.blocked == Some(BlockedOn::Keys)) {
                 self.data.blocked_clients.remove(id);
                 let client = self.clients.get_mut(id).expect("found above");
                 client.session.blocked = None;
-                client.session.refuse(&mut client.output, UNBLOCKED);
+                client.session.frontend.link_mut().refuse(&mut client.output, UNBLOCKED);
                 self.clients.mark_unflushed(id);
             }
         }
     }
 }
 
-impl Session {
-    pub(crate) fn refuse(&mut self, output: &mut Output, reason: &str) {
-        self.link.is_refusing = true;
-        output.extend(format!("!{}\r\n{reason}\r\n", reason.len()).as_bytes());
+fn refuse(data: &mut Dataset, session: &mut Session, output: &mut Output, reason: &str) {
+    (session.transaction, session.asking) = (None, false);
+    if let Some(options) = data.tracking.options_mut(session.id) {
+        options.caching = None;
     }
-
-    /// Whether the user's rights were checked at the proxy instead.
-    #[inline]
-    pub(crate) fn is_trusted(&self) -> bool {
-        self.link.next.is_trusted
-    }
-
-    /// Into how many parts the proxy has split the running transaction.
-    pub(crate) fn transaction_parts(&self) -> usize {
-        self.link.next.parts.max(1)
-    }
+    session.frontend.link_mut().refuse(output, reason);
 }
 
-/// Whether an error of admission says that the request may succeed at another node, or a moment later.
-pub(crate) fn is_about_routing(error: &[u8]) -> bool {
-    [&b"MOVED "[..], b"ASK ", b"TRYAGAIN ", b"CLUSTERDOWN "].iter().any(|code| error.starts_with(code))
+fn answer_internal(subscriptions: &Subscriptions, args: Args<'_>, reply: &mut Reply<'_>) {
+    match (args.at(0), args.get(1)) {
+        (RECEIVERS, Some(channel)) => reply.integer(subscriptions.count_receivers(channel) as i64),
+        (PATTERNS, _) => {
+            let patterns = subscriptions.active_names(SubscriptionKind::Pattern, b"*");
+            reply.array(patterns.len());
+            patterns.into_iter().for_each(|pattern| reply.bulk_bytes(pattern));
+        }
+        _ => reply.ok(),
+    }
 }

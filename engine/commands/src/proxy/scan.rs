@@ -10,8 +10,8 @@
 use squall_core_commands::scan::parse_cursor;
 use squall_store::{Cursor, Entry, POSITION_END, SLOT_COUNT, Slot, slot_of};
 
-use crate::Engine;
-use crate::cluster::SlotOwner;
+use crate::Dataset;
+use crate::state::routing::Routing;
 
 const FINGERPRINT_BITS: u32 = 17;
 /// The low bits of a position that a cursor does not have.
@@ -22,57 +22,45 @@ fn position_of(cursor: u64) -> u64 {
     (cursor >> FINGERPRINT_BITS << DROPPED_BITS) % POSITION_END
 }
 
-impl Engine {
-    /// The slot at which a scan of a cluster continues.
-    pub fn slot_of_cursor(&self, db: usize, cursor: &[u8]) -> Slot {
-        // The owner reports an invalid one.
-        let cursor = parse_cursor(cursor).unwrap_or(0);
-        self.slot_of_database(db).unwrap_or(Slot::at((position_of(cursor) >> SLOT_SHIFT) as usize))
-    }
+/// The slot at which a scan of a cluster continues.
+pub fn slot_of_cursor(data: &Dataset, db: usize, cursor: &[u8]) -> Slot {
+    // The owner reports an invalid one.
+    let cursor = parse_cursor(cursor).unwrap_or(0);
+    data.slot_of_database(db).unwrap_or(Slot::at((position_of(cursor) >> SLOT_SHIFT) as usize))
+}
 
-    /// Visits about `count` keys, and returns the next cursor.
-    pub(crate) fn scan_for_proxy(
-        &self,
-        db: usize,
-        cursor: u64,
-        count: usize,
-        mut visit: impl FnMut(&Entry),
-    ) -> u64 {
-        let fingerprint = self.data.keyspace.hash_seed() % ((1 << FINGERPRINT_BITS) - 1) + 1;
-        let is_by_slot = self.routing.is_some() && self.slot_of_database(db).is_none();
-        let start = match position_of(cursor) {
-            position if cursor % (1 << FINGERPRINT_BITS) == fingerprint => position,
-            position if is_by_slot => position >> SLOT_SHIFT << SLOT_SHIFT,
-            _ => 0,
-        };
-        let end_slot =
-            if is_by_slot { self.end_of_own_slots((start >> SLOT_SHIFT) as u16) } else { SLOT_COUNT };
-        let end = (end_slot as u64) << SLOT_SHIFT;
-        let mut step = |from, count| {
-            let next = self.data.keyspace.db(db).scan(Cursor(from), count, |entry| {
-                if end_slot == SLOT_COUNT || slot_of(entry.key()).index() < end_slot {
-                    visit(entry);
-                }
-            });
-            if next == Cursor::START { end } else { next.0.min(end) }
-        };
-        let mut next = step(start, count);
-        // A cursor cannot point between keys whose positions differ only in the dropped bits.
-        let bucket = next >> DROPPED_BITS;
-        while next >> DROPPED_BITS == bucket && next % (1 << DROPPED_BITS) != 0 {
-            next = step(next, 1);
-        }
-        if next == POSITION_END { 0 } else { next >> DROPPED_BITS << FINGERPRINT_BITS | fingerprint }
+/// Visits about `count` keys, and returns the next cursor.
+pub(crate) fn scan_for_proxy(
+    data: &Dataset,
+    routing: Option<&Routing>,
+    db: usize,
+    cursor: u64,
+    count: usize,
+    mut visit: impl FnMut(&Entry),
+) -> u64 {
+    let fingerprint = data.keyspace.hash_seed() % ((1 << FINGERPRINT_BITS) - 1) + 1;
+    let by_slot = routing.filter(|_| data.slot_of_database(db).is_none());
+    let start = match position_of(cursor) {
+        position if cursor % (1 << FINGERPRINT_BITS) == fingerprint => position,
+        position if by_slot.is_some() => position >> SLOT_SHIFT << SLOT_SHIFT,
+        _ => 0,
+    };
+    let end_slot =
+        by_slot.map_or(SLOT_COUNT, |routing| routing.end_of_own_slots((start >> SLOT_SHIFT) as u16));
+    let end = (end_slot as u64) << SLOT_SHIFT;
+    let mut step = |from, count| {
+        let next = data.keyspace.db(db).scan(Cursor(from), count, |entry| {
+            if end_slot == SLOT_COUNT || slot_of(entry.key()).index() < end_slot {
+                visit(entry);
+            }
+        });
+        if next == Cursor::START { end } else { next.0.min(end) }
+    };
+    let mut next = step(start, count);
+    // A cursor cannot point between keys whose positions differ only in the dropped bits.
+    let bucket = next >> DROPPED_BITS;
+    while next >> DROPPED_BITS == bucket && next % (1 << DROPPED_BITS) != 0 {
+        next = step(next, 1);
     }
-
-    /// The first slot after `first` that this node does not have all keys of. A script that scans skips foreign slots.
-    fn end_of_own_slots(&self, first: u16) -> usize {
-        let Some(routing) = self.routing.as_deref() else { return SLOT_COUNT };
-        let (_, last, owner) =
-            routing.ranges_within(first, SLOT_COUNT as u16 - 1).next().expect("at least one slot");
-        let open = routing.migrating.iter().map(|(slot, _)| slot.number());
-        let open =
-            open.filter(|slot| owner == SlotOwner::ThisNode && (first + 1..=last).contains(slot)).min();
-        usize::from(open.unwrap_or(last + 1))
-    }
+    if next == POSITION_END { 0 } else { next >> DROPPED_BITS << FINGERPRINT_BITS | fingerprint }
 }

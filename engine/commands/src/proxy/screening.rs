@@ -2,32 +2,14 @@
 //! user's rights, and the state of the connection. It also queues transactions. Everything that depends on data or on
 //! a role is left to the server that runs the request.
 
-use squall_resp::{Args, Output, OwnedArgs, Protocol, Reply};
+use squall_resp::{Args, Output, Protocol, Reply};
 
-use super::Placement;
 use crate::admission::{NO_AUTH, NOT_IN_TRANSACTION, not_while_subscribed};
-use crate::request::Call;
-use crate::scripts::ScriptDigest;
-use crate::table::{CommandLookup, Flag, Row};
-use crate::{CommandError, CommandResult, Engine, ReplyMode, Session, transactions};
+use crate::state::scripts::ScriptDigest;
+use crate::table::{Call, Flag, Placement, Row};
+use crate::{CommandError, CommandResult, Engine, Session};
 
 impl Engine {
-    /// With `rename-command`: the request under the original name of its command, or `None` if that is disabled.
-    #[inline]
-    pub fn renamed_request(&self, args: Args<'_>) -> Option<Option<OwnedArgs>> {
-        let renames = &self.command_renames;
-        (!renames.is_empty()).then(|| renames.with_original_name(OwnedArgs::from_args(args)))
-    }
-
-    /// The row of a well-formed request.
-    #[inline]
-    pub fn row_of(&self, args: Args<'_>) -> Option<&'static Row> {
-        match self.table.find(args) {
-            CommandLookup::Row(row) if row.command.accepts(args.len()) => Some(row),
-            _ => None,
-        }
-    }
-
     /// False if the request has been answered: it was refused, or queued in a transaction.
     #[inline]
     pub fn screen(
@@ -56,8 +38,9 @@ impl Engine {
         self.set_caller(session);
         let is_queued = session.transaction.is_some() && !row.command.flags.has(Flag::NeverQueued);
         let checked = self.check_for_proxy(session, &Call::new(row, args));
-        match checked.and_then(|()| if is_queued { transactions::queue(self, session, args) } else { Ok(()) })
-        {
+        match checked.and_then(|()| {
+            if is_queued { session.queue(&self.config, &mut self.stats, args) } else { Ok(()) }
+        }) {
             Ok(()) if !is_queued => return true,
             Ok(()) => {
                 if !session.skips_reply() {
@@ -112,7 +95,7 @@ impl Engine {
         self.stats.proxy.forwarded += 1;
         session.commands_processed += 1;
         if session.is_tracking {
-            self.reset_caching_choice(session);
+            session.reset_caching_choice(self.table, &mut self.data);
         }
         !session.skips_reply()
     }
@@ -131,17 +114,5 @@ impl Engine {
             }
             _ => None,
         }
-    }
-}
-
-impl Session {
-    /// Whether the reply to the current request is discarded. That ends `CLIENT REPLY SKIP`.
-    #[inline]
-    fn skips_reply(&mut self) -> bool {
-        let skips = self.reply_mode != ReplyMode::On;
-        if self.reply_mode == ReplyMode::SkipNext {
-            self.reply_mode = ReplyMode::On;
-        }
-        skips
     }
 }

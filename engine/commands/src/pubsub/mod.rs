@@ -1,25 +1,20 @@
 //! The pub/sub family: messages between clients, which are not stored.
 //!
-//! - `subscriptions.rs`: which clients are subscribed to which channels; `subscribe.rs`: the commands that
-//!   change this;
-//! - `publish.rs`: PUBLISH, SPUBLISH and PUBSUB; `message.rs`: encodes messages;
-//!   Keyspace events come from `squall_dataset::notifications`; `slot_moves.rs` leaves out those of keys that move.
+//! `subscribe.rs` has the commands that change subscriptions, `publish.rs` PUBLISH, SPUBLISH and PUBSUB.
+//! Keyspace events come from `squall_dataset::notifications`; `slot_moves.rs` leaves out those of keys that move.
 
-mod message;
 mod publish;
 mod slot_moves;
 mod subscribe;
-mod subscriptions;
 
-pub use message::Message;
 use squall_dataset::sites::Sending;
 
-use crate::command_info;
-use crate::table::{Argument, Command, Flag, Group, KeyFlag, KeySpec, Operands};
+use crate::Command;
+pub use crate::state::message::Message;
+pub use crate::state::subscriptions::{SubscriptionCounts, SubscriptionKind, Subscriptions};
+use crate::table::{Argument, Flag, Group, KeyFlag, KeySpec, Operands};
 use publish::*;
 use subscribe::*;
-
-pub use subscriptions::{SubscriptionCounts, SubscriptionKind, Subscriptions};
 
 const SUBSCRIBE: &[Flag] =
     &[Flag::DenyOom, Flag::PubSub, Flag::NoScript, Flag::Loading, Flag::Stale, Flag::WhileSubscribed];
@@ -104,9 +99,7 @@ const PUBSUB: &[Command] = &[
         .complexity("O(N) where N is the number of active channels.")
         .summary("Returns the channels with subscribers.")
         .arguments(&[Argument::pattern("pattern").optional()]),
-    command("help", 2, command_info::help, &[Flag::Loading, Flag::Stale])
-        .since("6.2.0")
-        .summary("Describes the subcommands."),
+    Command::help().group(Group::PubSub).since("6.2.0"),
     command("numpat", 2, numpat, INSPECT)
         .since("2.8.0")
         .summary("Returns the number of different patterns with subscribers."),

@@ -1,6 +1,6 @@
 //! Keys that arrive or leave with their slot raise no keyspace events: for clients, they have not changed.
 
-use crate::cluster::SlotOwner;
+use crate::state::routing::SlotOwner;
 use crate::{Engine, Role};
 
 impl Engine {

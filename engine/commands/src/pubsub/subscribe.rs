@@ -4,10 +4,10 @@
 //! REPLY OFF`.
 
 use bytes::Bytes;
-use squall_store::Slot;
 
-use super::{Message, SubscriptionKind};
-use crate::{CommandResult, Context, Engine};
+use crate::state::message::Message;
+use crate::state::subscriptions::SubscriptionKind;
+use crate::{CommandResult, Context};
 
 pub(super) fn subscribe(context: &mut Context<'_>) -> CommandResult {
     subscribe_to(context, SubscriptionKind::Channel, "subscribe")
@@ -38,7 +38,7 @@ fn subscribe_to(context: &mut Context<'_>, kind: SubscriptionKind, verb: &str) -
         return Err(crate::CommandError::line(squall_dataset::error::OUT_OF_MEMORY));
     }
     context.session.is_subscribed = true;
-    context.engine.note_listener(context.session);
+    context.engine.subscriptions.note_listener(context.session);
     for name in context.args.skip(1) {
         context.engine.subscriptions.add(context.session.id, kind, name);
         confirm(context, kind, verb, Some(name));
@@ -78,25 +78,5 @@ fn confirm(context: &mut Context<'_>, kind: SubscriptionKind, verb: &str, name: 
         context.engine.clients.push_message(context.session.id, &message);
     } else {
         message.write(context.reply.output(), protocol);
-    }
-}
-
-impl Engine {
-    /// Unsubscribes all clients from the shard channels of a slot that another node has taken over, and tells
-    /// them.
-    pub fn unsubscribe_slot(&mut self, slot: Slot) {
-        for (id, name) in self.subscriptions.remove_slot(slot) {
-            if self.proxied_listeners.contains_key(&id) {
-                // It has subscribed at every shard.
-                self.subscriptions.add(id, SubscriptionKind::ShardChannel, &name);
-                continue;
-            }
-            let counts = self.subscriptions.counts_of(id);
-            let Some(client) = self.clients.get_mut(id) else { continue };
-            client.session.is_subscribed = counts.total() > 0;
-            let protocol = client.session.protocol;
-            let message = Message::confirmation("sunsubscribe", Some(&name), counts.shard_channels, protocol);
-            self.clients.push_message(id, &message);
-        }
     }
 }

@@ -1,12 +1,12 @@
 //! EVAL, EVALSHA, their read-only variants, and SCRIPT: the cache of scripts by digest.
 
-use squall_base::allocation::{allocation_bytes, arc_bytes};
 use squall_dataset::budgets::OVERSHOOT_BYTES_MIN;
 use squall_dataset::error::OUT_OF_MEMORY;
 
-use super::vm::{VmKind, compiled_bytes};
-use super::{EVALUATED_MAX, Script, ScriptDigest, ScriptSpec, Scripts, flags, keys_len};
-use crate::generic::databases::is_flush_mode;
+use super::{ScriptSpec, keys_len};
+use crate::databases::is_flush_mode;
+use crate::state::scripts::ScriptDigest;
+use crate::state::scripts::channel::VmKind;
 use crate::{CommandError, CommandResult, Context, Engine};
 
 const NO_SCRIPT: CommandError =
@@ -27,48 +27,6 @@ impl Engine {
             return Err(CommandError::line(OUT_OF_MEMORY));
         }
         self.scripts.cache(digest, text, kept)
-    }
-}
-
-impl Scripts {
-    /// Compiles a script and adds it to the cache. Fails with the message of the compiler.
-    fn cache(&mut self, digest: ScriptDigest, text: &[u8], kept: bool) -> Result<ScriptDigest, CommandError> {
-        if let Some(script) = self.cached.get_mut(&digest) {
-            if kept && !script.is_loaded {
-                script.is_loaded = true;
-                self.eval_only.retain(|other| *other != digest);
-            }
-            return Ok(digest);
-        }
-        let (flags, code) = flags::read_shebang(text)?;
-        let function = self.eval_vm().compile(&code, "@user_script").map_err(|message| {
-            CommandError::Bytes([b"ERR Error compiling script (new function): ", message.as_slice()].concat())
-        })?;
-        let one_line = !text.contains(&b'\n');
-        let name: std::rc::Rc<str> = digest.to_string().into();
-        let heap_bytes = arc_bytes(name.len()) + allocation_bytes(text.len()) + compiled_bytes(&function);
-        self.cached_bytes += heap_bytes;
-        self.cached.insert(
-            digest,
-            Script { name, text: text.to_vec(), function, flags, one_line, is_loaded: kept, heap_bytes },
-        );
-        if !kept {
-            self.eval_only.push_back(digest);
-        }
-        while self.eval_only.len() > EVALUATED_MAX {
-            let oldest = self.eval_only.pop_front().expect("one at least");
-            self.cached_bytes -= self.cached.remove(&oldest).map_or(0, |script| script.heap_bytes);
-            self.evicted += 1;
-        }
-        Ok(digest)
-    }
-
-    /// Removes all scripts, and their VM.
-    pub(crate) fn forget_all(&mut self) {
-        self.cached.clear();
-        self.cached_bytes = 0;
-        self.eval_only.clear();
-        self.eval = None;
     }
 }
 
@@ -135,7 +93,7 @@ pub(crate) fn kill_running(
     vm_kind: VmKind,
     reason: &'static str,
 ) -> CommandResult {
-    let busy = context.engine.busy_error();
+    let busy = context.engine.scripts.busy_error();
     let Some(run) = context.engine.scripts.active.as_mut() else {
         return Err(CommandError::line(NOT_BUSY));
     };

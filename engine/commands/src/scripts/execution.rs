@@ -11,67 +11,31 @@
 
 use std::rc::Rc;
 
-use squall_clock::{Nanos, Now};
+use squall_clock::Nanos;
+use squall_dataset::error::{OUT_OF_MEMORY, READONLY};
 use squall_lua::errors::Failure;
-use squall_resp::{Args, Output, OwnedArgs, Protocol, Reply};
-use squall_store::Slot;
+use squall_resp::{Args, Output, Protocol, Reply};
 
-use super::api::SPARE_BYTES_MAX;
-use super::coroutine::{ScriptCoroutine, Step};
-use super::vm::{EngineResponse, ScriptCall, ScriptRequest, VmKind};
-use super::{Scripts, flags};
-use crate::admission::{Admission, OUT_OF_MEMORY};
-use crate::clients::Client;
-use crate::dispatch::RunningCommand;
+use crate::admission::{Admission, check_site};
 use crate::engine::Engine;
 use crate::eviction::EvictionOutcome;
-use crate::growth::Ceiling;
-use crate::hash_import::FieldSets;
-use crate::request::{Call, Request};
-use crate::session::{BlockedOn, ClientId, Session};
-use crate::table::{CommandLookup, Flag, Operands, Row};
-use crate::{CommandError, CommandResult, Context, Hold, NodeControl, Role, transactions};
-
-/// The duration of a time slice in simulation, where computing takes no time: the next slice is due after it.
-const SLICE: Nanos = Nanos::from_millis(1);
+use crate::request::Request;
+use crate::state::field_sets::FieldSets;
+use crate::state::scripts::api::SPARE_BYTES_MAX;
+use crate::state::scripts::channel::{EngineResponse, ScriptCall, ScriptRequest, VmKind};
+use crate::state::scripts::coroutine::Step;
+use crate::state::scripts::flags::{self, ScriptFlags};
+use crate::state::scripts::{ActiveScript, SLICE};
+use crate::state::transaction_budget::Ceiling;
+use crate::table::{Call, CommandLookup, Flag, Operands, Row};
+use crate::{
+    BlockedOn, Client, CommandError, CommandResult, Context, Hold, NodeControl, Role, Session, transactions,
+};
 
 /// Copying so many bytes of a reply counts as a step.
 const BYTES_PER_STEP: usize = 32;
 
-/// The script that is running or suspended.
-pub(crate) struct ActiveScript {
-    pub client: ClientId,
-    pub vm_kind: VmKind,
-    /// The script's digest, or the function's name.
-    pub name: Rc<str>,
-    /// The command that started it, for FUNCTION STATS.
-    pub command: Rc<OwnedArgs>,
-    pub started: Now,
-    pub flags: flags::ScriptFlags,
-    /// Whether the dataset exceeded `maxmemory` when the script started. Commands that add data are then
-    /// rejected.
-    pub out_of_memory: bool,
-    ceiling: Ceiling,
-    /// The script has called a write command, so it can no longer be killed.
-    pub wrote: bool,
-    pub kill: Option<&'static str>,
-    /// The database selected by the script. SELECT in a script does not affect its client.
-    pub db: usize,
-    /// Nor does it share those of HIMPORT with its client.
-    field_sets: FieldSets,
-    /// In a cluster: the slot of the keys accessed so far, and whether the client sent ASKING.
-    slot: Option<Slot>,
-    asking: bool,
-    /// The turn of the latest slice.
-    last_slice: Now,
-    /// The commands that complete with the script: the one that started it, and possibly EXEC.
-    frames: Vec<(RunningCommand, OwnedArgs)>,
-    /// The remaining commands of the transaction.
-    transaction: Option<std::vec::IntoIter<OwnedArgs>>,
-    suspended: bool,
-}
-
-/// What `start_script` needs to know of a script.
+/// A script that is about to run.
 pub(crate) struct ScriptSpec {
     pub vm_kind: VmKind,
     pub name: Rc<str>,
@@ -85,104 +49,42 @@ impl ScriptSpec {
         let mut command = engine.scripts.spare_command.take().unwrap_or_default();
         Rc::make_mut(&mut command).copy_from(*args);
         let vm = engine.scripts.vm(self.vm_kind);
-        let coroutine =
-            ScriptCoroutine::new(vm, function, Some((Rc::clone(&command), keys)), session.protocol);
-        engine.start_script(session, reply, command, *node, self, coroutine)
-    }
-}
-
-impl Scripts {
-    /// Whether a script waits for its next time slice.
-    pub fn is_suspended(&self) -> bool {
-        self.active.as_ref().is_some_and(|script| script.suspended)
-    }
-
-    /// The client of the suspended script.
-    pub fn suspended_client(&self) -> Option<ClientId> {
-        self.active.as_ref().filter(|script| script.suspended).map(|script| script.client)
-    }
-
-    /// When the next time slice is due.
-    pub fn next_slice(&self) -> Option<squall_clock::Mono> {
-        self.active.as_ref().filter(|script| script.suspended).map(|script| script.last_slice.mono + SLICE)
-    }
-
-    /// Completes the current command when the script ends.
-    pub(crate) fn defer_command_end(&mut self, running_command: RunningCommand, args: Args<'_>) {
-        let script = self.active.as_mut().expect("a script is suspended");
-        script.frames.push((running_command, OwnedArgs::from_args(args)));
-    }
-
-    /// Continues EXEC after the script.
-    pub(crate) fn defer_transaction(&mut self, rest: std::vec::IntoIter<OwnedArgs>) {
-        self.active.as_mut().expect("a script is suspended").transaction = Some(rest);
-    }
-}
-
-impl Engine {
-    /// Whether the suspended script has run longer than `busy-reply-threshold`.
-    pub fn script_exceeds_busy_threshold(&self) -> bool {
-        self.scripts.active.as_ref().is_some_and(|script| {
-            script.suspended
-                && self.data.now.mono.since(script.started.mono)
-                    >= Nanos::from_millis(self.config.busy_reply_threshold_ms)
-        })
-    }
-
-    /// The error for other clients while a script is suspended.
-    pub(crate) fn busy_error(&self) -> CommandError {
-        let kill = match self.scripts.active.as_ref().map(|script| script.vm_kind) {
-            Some(VmKind::Functions) => "FUNCTION KILL",
-            _ => "SCRIPT KILL",
-        };
-        CommandError::line(format!(
-            "BUSY Redis is busy running a script. You can only call {kill} or SHUTDOWN NOSAVE."
-        ))
-    }
-
-    /// Starts a script and runs its first time slice.
-    fn start_script(
-        &mut self,
-        session: &mut Session,
-        reply: &mut Reply<'_>,
-        command: Rc<OwnedArgs>,
-        node: &mut dyn NodeControl,
-        spec: ScriptSpec,
-        coroutine: ScriptCoroutine,
-    ) -> CommandResult {
-        self.data.propagation.suppress();
+        let coroutine = vm.start(function, Some((Rc::clone(&command), keys)), session.protocol);
+        engine.data.propagation.suppress();
         // In a transaction, EXEC has already evicted keys.
-        let is_full = self.is_over_maxmemory()
-            && (session.deny_blocking || self.evict_for_command() == EvictionOutcome::NothingToEvict);
-        let ceiling = match spec.flags.has(flags::ALLOW_OOM) {
+        let is_full = engine.is_over_maxmemory()
+            && (session.deny_blocking || engine.evict_for_command() == EvictionOutcome::NothingToEvict);
+        let ceiling = match self.flags.has(flags::ALLOW_OOM) {
             true => Ceiling::NONE,
-            false => self.ceiling(command.bytes_len()),
+            false => engine.ceiling(command.bytes_len()),
         };
-        coroutine.set_budget(self.data.new_budget());
-        self.scripts.active = Some(ActiveScript {
+        coroutine.set_budget(engine.data.new_budget());
+        engine.scripts.active = Some(ActiveScript {
             ceiling,
             client: session.id,
-            vm_kind: spec.vm_kind,
-            name: spec.name,
+            vm_kind: self.vm_kind,
+            name: self.name,
             command,
-            started: self.data.now,
-            flags: spec.flags,
+            started: engine.data.now,
+            flags: self.flags,
             out_of_memory: is_full,
             wrote: false,
             kill: None,
             db: session.db,
             field_sets: FieldSets::default(),
-            slot: self.routed_slot,
-            asking: self.data.caller.asking,
-            last_slice: self.data.now,
+            slot: engine.routed_slot,
+            asking: engine.data.caller.asking,
+            last_slice: engine.data.now,
             frames: Vec::new(),
             transaction: None,
             suspended: false,
         });
-        self.scripts.coroutine = Some(coroutine);
-        self.run_slice(session, reply, node, None)
+        engine.scripts.coroutine = Some(coroutine);
+        engine.run_slice(session, reply, *node, None)
     }
+}
 
+impl Engine {
     /// Runs the next time slice of the suspended script. `client` is the script's client, taken out of the
     /// table. When the script ends, the transaction around it continues. The client is unblocked if it has no
     /// reason to wait left.
@@ -264,7 +166,8 @@ impl Engine {
                     answer = Some(EngineResponse::GoOn);
                 }
                 Step::Asks(ScriptRequest::Permission(request)) => {
-                    answer = Some(EngineResponse::Permission(self.may_execute(session, request.as_args())));
+                    answer =
+                        Some(EngineResponse::Permission(self.acl.may_execute(session, request.as_args())));
                 }
             }
         };
@@ -272,7 +175,7 @@ impl Engine {
         match ended {
             Some(ended) => {
                 let vm = self.scripts.vm(script.vm_kind);
-                coroutine.retire(vm);
+                vm.retire(coroutine);
                 let mut output = vm.channel.reply.borrow_mut();
                 let result = reply_or_error(ended.map(|()| output.contiguous()), &script.name, reply);
                 output.clear();
@@ -374,7 +277,7 @@ impl Engine {
             return Err(CommandError::line("ERR Can not execute the command on a stale replica"));
         }
         let call = Call::new(row, args);
-        self.check_site(std::slice::from_ref(&call), session.db)?;
+        check_site(&self.data, std::slice::from_ref(&call), session.db)?;
         let in_script = std::mem::replace(&mut self.data.caller.in_script, true);
         let allowed = self.check_permission(session, &call);
         self.data.caller.in_script = in_script;
@@ -474,5 +377,49 @@ fn reply_or_error(ended: Result<&[u8], Failure>, name: &str, reply: &mut Reply<'
             }
         },
         Err(failure) => Err(CommandError::Bytes(failure.error_line(name))),
+    }
+}
+
+impl ScriptFlags {
+    /// Checks whether a script with these flags may run now. `read_only` is true for EVAL_RO and FCALL_RO.
+    /// Returns the flags that apply while it runs.
+    pub fn check(self, engine: &Engine, read_only: bool) -> Result<ScriptFlags, CommandError> {
+        let flags = if read_only { self.with(flags::NO_WRITES) } else { self };
+        if self.has(flags::NO_SHEBANG) {
+            return Ok(flags);
+        }
+        if self.has(flags::NO_CLUSTER) && engine.config.cluster_enabled {
+            return Err(CommandError::line("ERR Can not run script on cluster, 'no-cluster' flag is set."));
+        }
+        if engine.node_status.primary_link_down
+            && !engine.config.replica_serve_stale_data
+            && !self.has(flags::ALLOW_STALE)
+        {
+            return Err(CommandError::line(
+                "MASTERDOWN Link with MASTER is down and replica-serve-stale-data is set to 'no'.",
+            ));
+        }
+        if !self.has(flags::NO_WRITES) {
+            self.check_may_write(engine, read_only)?;
+        }
+        Ok(flags)
+    }
+
+    fn check_may_write(self, engine: &Engine, read_only: bool) -> CommandResult {
+        if engine.data.role == Role::Replica && engine.config.replica_read_only {
+            return Err(CommandError::line(READONLY));
+        }
+        if read_only {
+            return Err(CommandError::line(
+                "ERR Can not execute a script with write flag using *_ro command.",
+            ));
+        }
+        engine.check_writes_allowed()?;
+        if !self.has(flags::ALLOW_OOM) && engine.is_over_maxmemory() {
+            return Err(CommandError::line(
+                "OOM allow-oom flag is not set on the script, can not run it when used memory > 'maxmemory'",
+            ));
+        }
+        Ok(())
     }
 }

@@ -1,52 +1,20 @@
-//! The scripting family: EVAL and its variants, SCRIPT, and the Lua VM. Function libraries also use this VM,
-//! but are the family `functions`.
-//!
-//! - `vm`: Lua, its libraries and its memory limit; `prelude.lua`: the part of the sandbox that is written in
-//!   Lua;
-//! - `coroutine`: a script with its own stack; `execution`: handles its requests and time slices;
-//! - `api`: the table `redis`; cjson and the other libraries are in `squall-lua`;
-//! - `from_reply`, `to_reply`: convert replies to values and back; `flags`: `#!lua flags=...`;
-//! - `eval`: the commands and the cache of scripts.
+//! The scripting family: `eval` has EVAL, its variants and SCRIPT, and `execution` runs scripts and functions.
 //!
 //! Scripts are not propagated to replicas or the append-only file. The commands that changed something are,
 //! as one group. Specified by Redis's documentation of its Lua API; the tests compare with a running Redis.
-//!
-//! The VM is Lua 5.1 and not LuaJIT. With LuaJIT 2.1 the order of `pairs` differs between runs, also without its compiler, so one
-//! seed would give two traces. Its compiled code calls no count hook, so SCRIPT KILL could not end a loop. There is little to gain:
-//! the VM takes at most a quarter of a small script's time.
 
-mod api;
-pub(crate) mod coroutine;
 mod eval;
-pub(crate) mod execution;
-pub(crate) mod flags;
-mod from_reply;
-mod random;
-mod to_reply;
-pub(crate) mod vm;
+mod execution;
 
-use std::collections::{BTreeMap, VecDeque};
-use std::fmt;
-use std::rc::Rc;
+use squall_resp::Args;
 
-use mlua::Function;
-use squall_base::allocation::btree_bytes;
-use squall_resp::{Args, OwnedArgs};
-
-use crate::functions::Libraries;
-use crate::process_info::ProcessInfo;
 use crate::shared::changes::{flush_scripts, load_script};
-use crate::table::{
-    Argument, Category, Command, Flag, FoundKey, Group, KeyFlag, KeyFlags, KeySpec, Operands,
-};
-use crate::{Context, command_info};
-use vm::{Vm, VmKind};
+pub use crate::state::scripts::ScriptDigest;
+use crate::table::{Argument, Category, Flag, FoundKey, Group, KeyFlag, KeyFlags, KeySpec, Operands};
+use crate::{Command, Context};
 
-pub(crate) use coroutine::ScriptCoroutine;
 pub(crate) use eval::kill_running;
-pub(crate) use execution::ActiveScript;
 pub(crate) use execution::ScriptSpec;
-pub(crate) use flags::ScriptFlags;
 
 const SCRIPTING: &[Category] = &[Category::Scripting];
 const RUN: &[Flag] = &[Flag::NoScript, Flag::Stale, Flag::SkipMonitor, Flag::NoMandatoryKeys];
@@ -144,10 +112,7 @@ const SUBCOMMANDS: &[Command] = &[
         .history(&[("6.2.0", "Added the `ASYNC` and `SYNC` flushing mode modifiers.")])
         .summary("Removes all scripts from the cache.")
         .arguments(FLUSH_MODE),
-    script("help", 2, command_info::help)
-        .flags(&[Flag::Loading, Flag::Stale])
-        .since("5.0.0")
-        .summary("Describes the subcommands."),
+    Command::help().group(Group::Scripting).acl(SCRIPTING).since("5.0.0"),
     script("kill", 2, eval::kill)
         .flags(&[Flag::NoScript, Flag::AllowBusy])
         .since("2.6.0")
@@ -166,128 +131,6 @@ const SUBCOMMANDS: &[Command] = &[
         .summary("Returns the text of a cached script.")
         .arguments(&[Argument::string("sha1")]),
 ];
-
-/// The SHA-1 digest of a script, by which EVALSHA names it.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub struct ScriptDigest([u8; 20]);
-
-impl ScriptDigest {
-    pub fn of(text: &[u8]) -> ScriptDigest {
-        use sha1::Digest as _;
-        ScriptDigest(sha1::Sha1::digest(text).into())
-    }
-
-    /// Parses 40 hexadecimal digits in upper or lower case.
-    pub fn parse(text: &[u8]) -> Option<ScriptDigest> {
-        let text: &[u8; 40] = text.try_into().ok()?;
-        // Without a branch for each digit, which no processor could predict.
-        let is_valid = text.iter().fold(true, |is_valid, digit| is_valid & digit.is_ascii_hexdigit());
-        let value = |digit: u8| (digit & 0xf) + 9 * (digit >> 6);
-        is_valid.then(|| {
-            ScriptDigest(std::array::from_fn(|at| value(text[2 * at]) << 4 | value(text[2 * at + 1])))
-        })
-    }
-}
-
-impl fmt::Display for ScriptDigest {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let digit = |half: u8| b"0123456789abcdef"[usize::from(half)];
-        let digits = self.0.map(|byte| [digit(byte >> 4), digit(byte & 15)]);
-        f.write_str(std::str::from_utf8(digits.as_flattened()).expect("these are ASCII"))
-    }
-}
-
-/// A cached script.
-pub(crate) struct Script {
-    /// Its digest, as errors name it.
-    name: Rc<str>,
-    text: Vec<u8>,
-    function: Function,
-    flags: ScriptFlags,
-    one_line: bool,
-    /// Added by SCRIPT LOAD and therefore kept until SCRIPT FLUSH.
-    is_loaded: bool,
-    heap_bytes: usize,
-}
-
-/// Maximum number of cached scripts that were only added by EVAL. The oldest ones are removed.
-const EVALUATED_MAX: usize = 500;
-
-/// Cached scripts, function libraries, and their VMs.
-#[derive(Default)]
-pub struct Scripts {
-    /// The VM for EVAL, created on first use.
-    eval: Option<Vm>,
-    cached: BTreeMap<ScriptDigest, Script>,
-    /// Scripts that were only added by EVAL, oldest first.
-    eval_only: VecDeque<ScriptDigest>,
-    evicted: u64,
-    /// The memory of the cached scripts.
-    cached_bytes: usize,
-    pub(crate) libraries: Libraries,
-    pub(crate) active: Option<ActiveScript>,
-    pub(crate) coroutine: Option<ScriptCoroutine>,
-    /// The command of the last script. The next one uses its memory.
-    spare_command: Option<Rc<OwnedArgs>>,
-    /// DEBUG SET-DISABLE-DENY-SCRIPTS: scripts may call commands that are not made for them.
-    pub(crate) may_call_any: bool,
-}
-
-impl Scripts {
-    pub fn text_of(&self, digest: ScriptDigest) -> Option<&[u8]> {
-        self.cached.get(&digest).map(|script| script.text.as_slice())
-    }
-
-    fn eval_vm(&mut self) -> &mut Vm {
-        self.eval.get_or_insert_with(|| Vm::new(VmKind::Eval))
-    }
-
-    fn vm(&mut self, kind: VmKind) -> &mut Vm {
-        match kind {
-            VmKind::Eval => self.eval_vm(),
-            VmKind::Functions => self.libraries.vm(),
-        }
-    }
-
-    /// The memory of the cached scripts and of the libraries, without the values that they have made.
-    #[inline]
-    pub fn heap_bytes(&self) -> usize {
-        self.cached_bytes
-            + btree_bytes::<ScriptDigest, Script>(self.cached.len())
-            + self.libraries.heap_bytes()
-    }
-
-    /// The number of scripts removed because of the limit.
-    pub fn evicted(&self) -> u64 {
-        self.evicted
-    }
-
-    /// For INFO: the number of cached scripts, and the memory of their texts and of the VMs.
-    pub fn stats(&self, process: &ProcessInfo) -> ScriptStats {
-        let reported = |bytes: usize| if process.reports_lua_memory { bytes } else { 0 };
-        ScriptStats {
-            scripts: self.cached.len(),
-            text_bytes: self.cached.values().map(|script| script.text.len()).sum(),
-            eval_vm_bytes: reported(self.eval.as_ref().map_or(0, Vm::used_bytes)),
-            functions_vm_bytes: reported(self.libraries.vm_bytes()),
-            functions: self.libraries.functions(),
-            libraries: self.libraries.len(),
-            functions_text_bytes: self.libraries.text_bytes(),
-        }
-    }
-}
-
-/// Statistics for INFO and MEMORY STATS.
-#[derive(Clone, Copy, Default, Debug)]
-pub struct ScriptStats {
-    pub scripts: usize,
-    pub text_bytes: usize,
-    pub eval_vm_bytes: usize,
-    pub functions_vm_bytes: usize,
-    pub functions: usize,
-    pub libraries: usize,
-    pub functions_text_bytes: usize,
-}
 
 /// Parses the number of keys and checks that the request has this many.
 pub(crate) fn keys_len(

@@ -1,15 +1,14 @@
 //! FT.AGGREGATE: `index query LOAD … APPLY … GROUPBY … SORTBY … LIMIT … [WITHCURSOR]`.
 
 use squall_dataset::cursors::CursorOptions;
-use squall_resp::Reply;
-use squall_search::aggregate::{Pipeline, Rows, ShardRows, Steps};
+use squall_search::aggregate::{Pipeline, ShardRows, Steps};
 use squall_search::execute::Scorer;
 use squall_search::query::Query;
-use squall_search::{Index, Meter, Result, SearchArgs, SearchError, SoughtWords};
+use squall_search::{Index, Result, SearchArgs, SearchError, SoughtWords};
 
 use super::options::{QueryOptions, bounds, fail_if_partial, limit};
 use super::query::{Replier, Shard, ShardedQuery, ask};
-use super::results::{begin_results, end_results, reply_fields, reply_sort_key};
+use super::results::reply_rows;
 use super::{ARITY, no_such_index};
 use crate::config::Config;
 use crate::search::cursors::{measured, open_cursor};
@@ -152,35 +151,4 @@ fn read(
     }
     options.sort_column = shows_sort_keys.then(|| pipeline.sort_column().unwrap_or(usize::MAX));
     Ok(options)
-}
-
-/// Takes up to `count` rows. Only the first reply of a cursor has their total number.
-pub(super) fn reply_rows(reply: &mut Reply<'_>, rows: &mut Rows, count: usize, meter: &Meter<'_>) {
-    let (total, count, form) = (std::mem::take(&mut rows.total), count.min(rows.rows.len()), rows.form);
-    let each = 1 + usize::from(rows.sort_column.is_some());
-    let shown = meter.each(50, rows.rows.by_ref().take(count)).map(|row| {
-        (rows.sort_column.map(|column| row.value(column).plain().clone()), row.shown(&rows.columns))
-    });
-    if !reply.is_resp3() {
-        reply.array(1 + each * count);
-        reply.integer(total as i64);
-        for (sort_key, fields) in shown {
-            sort_key.iter().for_each(|key| reply_sort_key(reply, key));
-            reply_fields(reply, &fields, form);
-        }
-        return;
-    }
-    begin_results(reply, total, count, form);
-    for (sort_key, fields) in shown {
-        reply.map(each + 1);
-        if let Some(key) = &sort_key {
-            reply.simple("sortkey");
-            reply_sort_key(reply, key);
-        }
-        reply.simple("extra_attributes");
-        reply_fields(reply, &fields, form);
-        reply.simple("values");
-        reply.array(0);
-    }
-    end_results(reply, rows.warnings);
 }

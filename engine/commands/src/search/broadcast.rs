@@ -7,10 +7,9 @@ use squall_clock::Nanos;
 use squall_resp::{Output, OwnedArgs, Reply, Value};
 use squall_store::SLOT_COUNT;
 
-use crate::cluster::{NodeAddress, Routing, SlotOwner};
 use crate::context::ServerHandler;
-use crate::request::Call;
-use crate::table::{Category, CommandLookup, Flag};
+use crate::state::routing::{NodeAddress, Routing, SlotOwner};
+use crate::table::{Call, Category, CommandLookup, Flag};
 use crate::tasks::scatter::{IN_TRANSACTION, error_of};
 use crate::tasks::{self, Task};
 use crate::{CommandError, CommandResult, Context, Engine, Role};
@@ -47,7 +46,8 @@ pub(super) fn everywhere(context: &mut Context<'_>, change: ServerHandler) -> Co
     let reply = Reply::new(&mut output, reply.protocol());
     let own = change(&mut Context { engine, session, reply, args: *args, node: *node });
     // A node without the index cannot tell which documents the user needs rights for.
-    let may_repeat = || context.engine.may_use_prefixes(context.session, context.args, &[Vec::new()], true);
+    let may_repeat =
+        || context.engine.acl.may_use_prefixes(context.session, context.args, &[Vec::new()], true);
     if own.as_ref().is_err_and(|error| !is_done_already(&error.text()) || !may_repeat()) {
         return own;
     }

@@ -15,8 +15,9 @@ use super::info::info;
 use super::settings::config;
 use super::vocabulary::*;
 use super::{documents, shards, suggest};
+use crate::Command;
 use crate::context::ServerHandler;
-use crate::table::{Argument, Category, Command, Flag, Group, KeyFlag, KeySpec};
+use crate::table::{Argument, Category, Flag, Group, KeyFlag, KeySpec};
 
 const INDEX: Argument = Argument::string("index");
 const QUERY: Argument = Argument::string("query");

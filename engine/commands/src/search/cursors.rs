@@ -8,7 +8,7 @@ use squall_search::aggregate::{Row, Rows};
 use squall_search::{Meter, Result, SearchError};
 use squall_store::allocation::Buffer;
 
-use super::aggregate::reply_rows;
+use super::results::reply_rows;
 use super::{ARITY, check_permission};
 use crate::config::EvictionPolicy;
 use crate::{CommandError, CommandResult, Context, Dataset};

@@ -20,7 +20,7 @@ pub(super) fn create(context: &mut Context<'_>) -> CommandResult {
         }
         // A temporary index deletes its documents in the end.
         if definition.temporary_s.is_some()
-            && !context.engine.may_use_prefixes(context.session, context.args, &definition.prefixes, true)
+            && !context.engine.acl.may_use_prefixes(context.session, context.args, &definition.prefixes, true)
         {
             return Err(CommandError::line("NOPERM User may not delete the documents of a temporary index"));
         }

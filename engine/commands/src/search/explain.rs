@@ -8,10 +8,10 @@ use squall_search::query::{Node, Pattern, Query, Tree};
 use squall_search::{Index, STEPS_PER_MS, SearchArgs, SearchError};
 
 use super::aggregate::Aggregation;
-use super::find::{Best, Search};
+use super::find::Search;
 use super::options::{QueryOptions, SearchOptions};
 use super::query::{Replier, Shard, ShardedQuery, ask};
-use super::results::reply_name;
+use super::results::{Best, reply_name};
 use super::{ARITY, all_arguments, index, no_such_index};
 use crate::config::Config;
 use crate::{CommandError, CommandResult, Context};

@@ -1,13 +1,12 @@
 //! FT.SEARCH.
 
-use serde::{Deserialize, Serialize};
-use squall_search::execute::{Found, Order, Scorer, Warnings};
+use squall_search::execute::{Found, Order, Scorer};
 use squall_search::query::Query;
 use squall_search::{Index, Result, SearchError};
 
 use super::options::{QueryOptions, SearchOptions, fail_if_partial};
 use super::query::{Replier, Shard, ShardedQuery, ask};
-use super::results::{ShownDocument, reply_found, shown_documents};
+use super::results::{Best, reply_found, shown_documents};
 use super::{ARITY, no_such_index};
 use crate::config::Config;
 use crate::{CommandResult, Context};
@@ -21,17 +20,6 @@ pub(super) struct Search {
     pub query: Query,
     pub options: SearchOptions,
     order: Order,
-}
-
-/// The best documents of a shard, or of all.
-#[derive(Default, Serialize, Deserialize)]
-pub(super) struct Best {
-    pub total: usize,
-    pub documents: Vec<ShownDocument>,
-    pub warnings: Warnings,
-    score_max: f64,
-    /// The documents are those that the client has asked for.
-    is_final: bool,
 }
 
 impl Search {

@@ -76,7 +76,7 @@ fn check_permission(context: &Context<'_>, index: &Index, deletes: bool) -> Resu
 }
 
 fn check_prefixes(context: &Context<'_>, prefixes: &[Vec<u8>], deletes: bool) -> Result<(), CommandError> {
-    match context.engine.may_use_prefixes(context.session, context.args, prefixes, deletes) {
+    match context.engine.acl.may_use_prefixes(context.session, context.args, prefixes, deletes) {
         true => Ok(()),
         false => {
             Err(CommandError::line("NOPERM User does not have the required permissions to query the index"))

@@ -8,15 +8,17 @@ use serde::{Deserialize, Serialize};
 use squall_clock::{Nanos, UnixMs};
 use squall_dataset::budgets::request_budget;
 use squall_dataset::indexes::INDEXED_DB;
-use squall_resp::{OwnedArgs, Reply};
+use squall_resp::{Args, OwnedArgs, Reply};
 use squall_search::{Index, IndexView, Meter, SearchError};
 use squall_store::budget::Budget;
 use squall_store::document::path::Path;
 
+use super::index;
 use super::options::{QueryOptions, accepts_partial};
-use super::{index, shards};
 use crate::config::Config;
+use crate::state::routing::NodeAddress;
 use crate::tasks::coverage::{Coverage, Division, Redirection};
+use crate::tasks::scatter::{self, Owners, encode};
 use crate::tasks::{self, Task};
 use crate::{CommandError, CommandResult, Context, Engine};
 
@@ -124,7 +126,7 @@ pub(super) fn ask<Q: ShardedQuery>(context: &mut Context<'_>, missing: SearchErr
     drop(index);
     tasks::start(context, move |task, reply| {
         let parts = match in_cluster {
-            Some((shards, args)) => shards::gather(task, &query, &id, args.as_args(), shards, &config)?,
+            Some((shards, args)) => gather(task, &query, &id, args.as_args(), shards, &config)?,
             None => vec![own_result(task, &query, &id, None, &config)?.0],
         };
         let pause = || task.pause();
@@ -256,4 +258,33 @@ impl Engine {
             budget: request_budget(&self.config),
         }))
     }
+}
+
+/// Changes with every type that travels in a request or a shard result.
+pub(super) const FORMAT: &[u8] = b"2";
+
+#[derive(Serialize, Deserialize)]
+pub(super) struct Request {
+    pub(super) index: IndexId,
+    pub(super) default_dialect: u8,
+    pub(super) coverage: Coverage,
+}
+
+/// The results of all shards, in the order of their slots.
+pub(super) fn gather<Q: ShardedQuery>(
+    task: &Task<'_>,
+    query: &Q,
+    index: &IndexId,
+    args: Args<'_>,
+    owners: Owners,
+    config: &Config,
+) -> Result<Vec<Q::ShardResult>, CommandError> {
+    let call = |node: &NodeAddress, coverage| {
+        let request =
+            Request { index: index.clone(), default_dialect: config.search_default_dialect, coverage };
+        // Nodes of earlier releases ignore what follows the request.
+        let request = (request, accepts_partial(config));
+        task.call(node, [b"FT._SHARD", FORMAT, &encode(&request), Q::NAME].into_iter().chain(args.iter()));
+    };
+    scatter::gather(task, owners, call, |coverage| own_result(task, query, index, Some(coverage), config))
 }

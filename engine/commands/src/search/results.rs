@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 use squall_resp::Reply;
+use squall_search::aggregate::Rows;
 use squall_search::execute::{Explanation, Found, Warnings};
 use squall_search::query::Query;
 use squall_search::schema::FieldKind;
@@ -11,7 +12,6 @@ use squall_search::{
 };
 use squall_store::document::Document;
 
-use super::find::Best;
 use super::options::SearchOptions;
 use super::query::Replier;
 
@@ -340,4 +340,46 @@ pub(super) fn end_results(reply: &mut Reply<'_>, warnings: Warnings) {
     reply.simple("warning");
     reply.array(warnings.texts().len());
     warnings.texts().into_iter().for_each(|text| reply.simple(text));
+}
+
+/// The best documents of a shard, or of all.
+#[derive(Default, Serialize, Deserialize)]
+pub(super) struct Best {
+    pub total: usize,
+    pub documents: Vec<ShownDocument>,
+    pub warnings: Warnings,
+    pub(super) score_max: f64,
+    /// The documents are those that the client has asked for.
+    pub(super) is_final: bool,
+}
+
+/// Takes up to `count` rows. Only the first reply of a cursor has their total number.
+pub(super) fn reply_rows(reply: &mut Reply<'_>, rows: &mut Rows, count: usize, meter: &Meter<'_>) {
+    let (total, count, form) = (std::mem::take(&mut rows.total), count.min(rows.rows.len()), rows.form);
+    let each = 1 + usize::from(rows.sort_column.is_some());
+    let shown = meter.each(50, rows.rows.by_ref().take(count)).map(|row| {
+        (rows.sort_column.map(|column| row.value(column).plain().clone()), row.shown(&rows.columns))
+    });
+    if !reply.is_resp3() {
+        reply.array(1 + each * count);
+        reply.integer(total as i64);
+        for (sort_key, fields) in shown {
+            sort_key.iter().for_each(|key| reply_sort_key(reply, key));
+            reply_fields(reply, &fields, form);
+        }
+        return;
+    }
+    begin_results(reply, total, count, form);
+    for (sort_key, fields) in shown {
+        reply.map(each + 1);
+        if let Some(key) = &sort_key {
+            reply.simple("sortkey");
+            reply_sort_key(reply, key);
+        }
+        reply.simple("extra_attributes");
+        reply_fields(reply, &fields, form);
+        reply.simple("values");
+        reply.array(0);
+    }
+    end_results(reply, rows.warnings);
 }

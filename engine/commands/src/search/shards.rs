@@ -8,48 +8,14 @@
 
 use std::sync::Arc;
 
-use serde::{Deserialize, Serialize};
-use squall_resp::Args;
 use squall_search::SearchError;
 
 use super::options::accepts_partial;
-use super::query::{IndexId, ShardedQuery, own_result};
+use super::query::{FORMAT, IndexId, Request, ShardedQuery, own_result};
 use super::{ARITY, index};
-use crate::cluster::NodeAddress;
-use crate::config::{Config, SearchOnTimeout};
-use crate::tasks::coverage::Coverage;
-use crate::tasks::scatter::{self, Owners, encode};
-use crate::tasks::{self, Task};
-use crate::{CommandError, CommandResult, Context};
-
-/// Changes with every type that travels in a request or a shard result.
-const FORMAT: &[u8] = b"2";
-
-#[derive(Serialize, Deserialize)]
-struct Request {
-    index: IndexId,
-    default_dialect: u8,
-    coverage: Coverage,
-}
-
-/// The results of all shards, in the order of their slots.
-pub(super) fn gather<Q: ShardedQuery>(
-    task: &Task<'_>,
-    query: &Q,
-    index: &IndexId,
-    args: Args<'_>,
-    owners: Owners,
-    config: &Config,
-) -> Result<Vec<Q::ShardResult>, CommandError> {
-    let call = |node: &NodeAddress, coverage| {
-        let request =
-            Request { index: index.clone(), default_dialect: config.search_default_dialect, coverage };
-        // Nodes of earlier releases ignore what follows the request.
-        let request = (request, accepts_partial(config));
-        task.call(node, [b"FT._SHARD", FORMAT, &encode(&request), Q::NAME].into_iter().chain(args.iter()));
-    };
-    scatter::gather(task, owners, call, |coverage| own_result(task, query, index, Some(coverage), config))
-}
+use crate::config::SearchOnTimeout;
+use crate::tasks::scatter::encode;
+use crate::{CommandError, CommandResult, Context, tasks};
 
 /// FT._SHARD.
 pub(super) fn answer(context: &mut Context<'_>) -> CommandResult {

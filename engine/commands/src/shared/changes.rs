@@ -6,13 +6,12 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use squall_resp::{Output, Reply};
 
-use super::BYTES_MAX;
-use super::settings::{Content, Kind, Name};
-use crate::administration::config::apply_changes;
 use crate::config::Parameter;
 use crate::context::ServerHandler;
-use crate::scripts::ScriptDigest;
-use crate::session::Via;
+use crate::node_control::ConfigChange;
+use crate::state::scripts::ScriptDigest;
+use crate::state::shared::BYTES_MAX;
+use crate::state::shared::settings::{Content, Kind, Name};
 use crate::{CommandError, CommandResult, Context, Engine, LogLevel, NodeControl, Role, Writer};
 
 /// Why a parameter is not shared.
@@ -44,7 +43,7 @@ fn run_and_share(
 }
 
 fn is_from_proxy(context: &Context<'_>) -> bool {
-    context.session.via != Via::Direct
+    !context.session.frontend.is_direct()
 }
 
 /// Whether a command may have to be shared. At the ordinary port, that is so for users and libraries that are shared
@@ -141,14 +140,14 @@ pub(crate) fn load_libraries(context: &mut Context<'_>, run: ServerHandler) -> C
 pub(crate) fn change_libraries(context: &mut Context<'_>, run: ServerHandler) -> CommandResult {
     if context.session.relays_to_replicas() {
         // The source of a slot migration sends its libraries, which may be outdated.
-        context.engine.restore_shared_libraries();
+        context.engine.shared.unapply(Kind::Library);
     }
     if !may_share(context) || !context.engine.config.cluster_enabled || context.engine.data.site.is_some() {
         return run(context);
     }
-    let before = context.engine.function_libraries();
+    let before = context.engine.scripts.libraries.codes_by_name();
     run_and_share(context, run, |context| {
-        let after = context.engine.function_libraries();
+        let after = context.engine.scripts.libraries.codes_by_name();
         let deleted =
             before.keys().filter(|name| !after.contains_key(*name)).map(|name| (name, Content::Deleted));
         // Other shards may lack code that is loaded again.
@@ -200,7 +199,7 @@ impl Engine {
         }
         let may_write = self.data.role == Role::Primary
             && self.routing.is_some()
-            && self.leads_shard()
+            && self.node_status.leads_shard()
             && !self.data.loading
             && [Writer::Stream, Writer::SlotImport]
                 .iter()
@@ -223,7 +222,7 @@ impl Engine {
     }
 
     fn unload_other_library(&mut self, name: &[u8], content: &Content) {
-        let Some(code) = self.function_libraries().remove(name) else { return };
+        let Some(code) = self.scripts.libraries.codes_by_name().remove(name) else { return };
         if *content != Content::Forgotten && *content != Content::Set(code.to_vec()) {
             self.scripts.libraries.remove(name);
             self.propagate_library(&[b"FUNCTION", b"DELETE", name]);
@@ -246,14 +245,18 @@ impl Engine {
         match (kind, content) {
             (Kind::Parameter, Content::Set(value)) => match Parameter::by_name(name).and_then(refusal_of) {
                 Some(reason) => return Err(CommandError::line(reason)),
-                None => apply_changes(self, node, &[(name, &value)], false)?,
+                None => ConfigChange { pairs: vec![(name.to_vec(), value)], allows_protected: false }
+                    .apply(self, node)?,
             },
             (Kind::User, content) => {
-                self.apply_shared_user(name, &content)?;
-                self.clients_without_rights().into_iter().for_each(|id| node.close_client(self, id));
+                content.apply_to_user(&mut self.acl, name).map_err(CommandError::line)?;
+                let denied = self.acl.clients_without_rights(&self.clients, &self.subscriptions);
+                denied.into_iter().for_each(|id| node.close_client(self, id));
             }
-            (Kind::Library, Content::Set(code)) if !self.function_libraries().contains_key(name) => {
-                crate::functions::add_library(self, &Bytes::copy_from_slice(&code), true)?;
+            (Kind::Library, Content::Set(code))
+                if !self.scripts.libraries.codes_by_name().contains_key(name) =>
+            {
+                self.scripts.libraries.add(&Bytes::copy_from_slice(&code), true)?;
                 self.propagate_library(&[b"FUNCTION", b"LOAD", b"REPLACE", &code]);
             }
             (Kind::Flush, _) => self.scripts.forget_all(),
@@ -261,30 +264,6 @@ impl Engine {
             _ => {}
         }
         Ok(())
-    }
-
-    fn apply_shared_user(&mut self, name: &[u8], content: &Content) -> CommandResult {
-        match content {
-            Content::Set(rules) => self.acl.replace_user(name, Some(rules)),
-            Content::Deleted => self.acl.replace_user(name, None),
-            Content::Forgotten => Ok(()),
-        }
-        .map_err(CommandError::line)
-    }
-
-    /// The users of a file have replaced all others.
-    pub(crate) fn restore_shared_users(&mut self) {
-        let users = self.shared.settings.entries.iter().filter(|(name, _)| name.0 == Kind::User);
-        let users: Vec<_> = users.map(|(name, entry)| (name.1.clone(), entry.content.clone())).collect();
-        for (name, content) in users {
-            // The log has told of a user that is not valid here.
-            let _ = self.apply_shared_user(&name, &content);
-        }
-    }
-
-    /// The libraries of another dataset have replaced all others.
-    pub(crate) fn restore_shared_libraries(&mut self) {
-        self.shared.unapply(Kind::Library);
     }
 }
 

@@ -8,22 +8,22 @@
 //! Any error counts as a server that is away, so Redis and older releases are skipped.
 
 use std::cell::Cell;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::rc::Rc;
 
-use squall_clock::{Mono, Nanos};
-use squall_resp::{Output, OwnedArgs, Protocol, Reply, Value};
+use squall_clock::Nanos;
+use squall_resp::{Output, Protocol, Reply, Value};
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::BYTES_MAX;
-use super::settings::{Content, Kind, Name, Settings};
-use crate::cluster::NodeAddress;
 use crate::config::Parameter;
 use crate::context::ServerHandler;
 use crate::node_control::ConfigControl;
-use crate::table::{Argument, Command, Flag, Group};
+use crate::state::routing::NodeAddress;
+use crate::state::shared::settings::{Content, Kind, Name, Settings};
+use crate::state::shared::{Direction, has_proxy_port};
+use crate::table::{Argument, Flag, Group};
 use crate::tasks::{self, Task};
-use crate::{CommandError, CommandResult, Context, Engine, LogLevel, NodeControl, command_info};
+use crate::{Command, CommandError, CommandResult, Context, Engine, LogLevel, NodeControl};
 
 const COMPARISON_PERIOD: Nanos = Nanos::from_secs(1);
 /// How long the reply to a change waits for silent servers and for the disk, and how often it looks.
@@ -31,31 +31,6 @@ const WAIT_MAX: Nanos = Nanos::from_secs(1);
 const WAIT_STEP: Nanos = Nanos::from_millis(1);
 /// While so many changes wait for a silent server, further ones are left to the comparisons.
 const SENDINGS_MAX: usize = 64;
-
-/// Which way settings travel between this server and another one. A plain replica may belong to somebody else, so its
-/// settings never reach its primary.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Direction {
-    Both,
-    FromIt,
-    ToIt,
-}
-
-#[derive(Default)]
-pub(super) struct Exchanges {
-    next: Mono,
-    turn: usize,
-    /// This process has compared its settings with a server that has the current ones.
-    has_caught_up: bool,
-    /// Servers with which a comparison is under way.
-    busy: BTreeSet<NodeAddress>,
-    /// Changes that are under way to each server.
-    sendings: BTreeMap<NodeAddress, usize>,
-    /// Servers that still differed after an exchange: its direction, this server's digest then, and theirs.
-    settled: BTreeMap<NodeAddress, (Direction, u64, u64)>,
-    /// Servers that refuse this one, with their error until it is logged.
-    refusing: BTreeMap<NodeAddress, Option<String>>,
-}
 
 const fn command(name: &'static str, arity: i32, handler: ServerHandler, flags: &[Flag]) -> Command {
     Command::new(name, arity, handler).group(Group::Server).flags(flags).since("8.2.0")
@@ -85,8 +60,7 @@ const SUBCOMMANDS: &[Command] = &[
             ),
             Argument::string("name"),
         ]),
-    command("help", 2, command_info::help, &[Flag::Loading, Flag::Stale])
-        .summary("Describes the subcommands."),
+    Command::help().group(Group::Server).since("8.2.0"),
     command("list", 2, list, ADMIN)
         .complexity("O(N) where N is the number of settings.")
         .summary("Returns the kind and the name of each shared setting."),
@@ -98,8 +72,7 @@ const SUBCOMMANDS: &[Command] = &[
 /// Whoever can send settings can make a user with all rights.
 fn check_sender(context: &Context<'_>) -> CommandResult {
     let Context { engine, session, .. } = context;
-    let request = OwnedArgs::from_slices(&[b"ACL", b"SETUSER", b"default"]);
-    let has_the_rights = engine.may_execute(session, request.as_args()) == Some(true)
+    let has_the_rights = engine.acl.may_run(session, &[b"ACL", b"SETUSER", b"default"])
         && !["acl", "config"].iter().any(|name| engine.command_renames.hides(name));
     if has_the_rights || !session.user.is_empty() && session.user == engine.config.masteruser.as_bytes() {
         return Ok(());
@@ -135,7 +108,7 @@ fn merge(context: &mut Context<'_>) -> CommandResult {
     check_sender(context)?;
     let settings = Settings::decode(context.arg(2));
     let settings = settings.ok_or(CommandError::line("ERR These are no settings of this version"))?;
-    context.engine.merge_shared_settings(settings)?;
+    context.engine.shared.merge_within_limit(settings)?;
     context.engine.apply_shared_settings(context.node);
     // Libraries have been propagated as such.
     context.engine.data.propagation.suppress();
@@ -237,39 +210,26 @@ impl Engine {
         unanswered
     }
 
-    fn merge_shared_settings(&mut self, settings: Settings) -> CommandResult {
-        // Servers that were apart may each have filled their room.
-        let entries = &self.shared.settings.entries;
-        let mut added = settings.clone();
-        added.entries.retain(|name, _| !entries.contains_key(name));
-        if settings.bytes().max(self.shared.settings.bytes() + added.bytes()) > 4 * BYTES_MAX {
-            return Err(CommandError::line("ERR There are too many shared settings"));
-        }
-        self.shared.merge(settings);
-        Ok(())
-    }
-
     /// Whether clients of `proxy-port` would meet outdated users: this server has yet to ask another one for its
     /// settings, or to apply them.
     pub fn lacks_shared_settings(&self, node: &dyn ConfigControl) -> bool {
         let is_unapplied = self.shared.unapplied.keys().any(|name| name.0 == Kind::User);
-        is_unapplied || self.is_catching_up() && !self.sources_among(node.other_servers(self)).is_empty()
+        is_unapplied
+            || self.shared.is_catching_up(&self.config)
+                && !self.sources_among(node.other_servers(self)).is_empty()
     }
 
     /// Settings never travel from a plain replica to its primary, so only a failover would bring them back.
     pub fn may_have_lost_settings(&self, node: &dyn ConfigControl) -> bool {
-        self.has_proxy_port() && self.shared.digest == 0 && node.may_have_lost_disk(self)
-    }
-
-    fn is_catching_up(&self) -> bool {
-        !self.shared.exchanges.has_caught_up && self.has_proxy_port()
+        has_proxy_port(&self.config) && self.shared.digest == 0 && node.may_have_lost_disk(self)
     }
 
     /// The servers that have the current settings: the primaries, since others may be as new as this one.
     fn sources_among(&self, mut servers: Vec<(NodeAddress, Direction)>) -> Vec<(NodeAddress, Direction)> {
         let others = self.routing.iter().flat_map(|routing| &routing.other_primaries);
         let owners = others.filter(|(_, has_slots)| *has_slots).map(|(address, _)| address);
-        let primaries: BTreeSet<&NodeAddress> = owners.chain(self.known_primary()).collect();
+        let primaries: BTreeSet<&NodeAddress> =
+            owners.chain(self.node_status.known_primary(&self.config)).collect();
         let has_primary = servers.iter().any(|(address, _)| primaries.contains(address));
         servers.retain(
             |(address, way)| if has_primary { primaries.contains(address) } else { *way != Direction::ToIt },
@@ -277,12 +237,13 @@ impl Engine {
         servers
     }
 
-    pub(super) fn compare_shared_settings(&mut self, node: &mut dyn NodeControl) {
+    /// Compares with another server, if that is due.
+    pub fn compare_shared_settings(&mut self, node: &mut dyn NodeControl) {
         let is_up = self.routing.as_ref().is_none_or(|routing| routing.cluster_is_up);
         // A node that is cut off from its cluster, or has left it, misses changes.
         self.shared.exchanges.has_caught_up &= is_up;
         let mut sources = Vec::new();
-        if is_up && self.is_catching_up() {
+        if is_up && self.shared.is_catching_up(&self.config) {
             sources = self.sources_among(node.other_servers(self));
             self.shared.exchanges.has_caught_up = sources.is_empty() && self.routing.is_some();
         }
@@ -357,7 +318,7 @@ fn compare(task: &Task<'_>, server: &NodeAddress, direction: Direction, is_sourc
         refusing.remove(&with);
         let before = theirs.digest();
         if direction != Direction::ToIt {
-            engine.merge_shared_settings(theirs.clone()).ok()?;
+            engine.shared.merge_within_limit(theirs.clone()).ok()?;
         }
         if direction != Direction::FromIt {
             theirs.merge(engine.shared.settings.clone());

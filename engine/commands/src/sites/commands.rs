@@ -4,12 +4,12 @@ use squall_clock::Nanos;
 use squall_dataset::sites::parse_record;
 use squall_site::{Key, SlotRange};
 
-use crate::cluster::{EndpointKind, SlotOwner};
 use crate::context::ServerHandler;
 use crate::node_control::SitesRequest;
 use crate::session::Peer;
-use crate::table::{Argument, Category, Command, Flag, Group, KeyFlag, KeySpec};
-use crate::{CommandError, CommandResult, Context, command_info};
+use crate::state::routing::{EndpointKind, SlotOwner};
+use crate::table::{Argument, Category, Flag, Group, KeyFlag, KeySpec};
+use crate::{Command, CommandError, CommandResult, Context};
 
 const ADMIN: &[Flag] = &[Flag::Admin, Flag::NoScript, Flag::NoMulti];
 const QUERY: &[Flag] = &[Flag::Loading, Flag::Stale];
@@ -29,7 +29,7 @@ const SUBCOMMANDS: &[Command] = &[
     command("check", 2, |context| ask(context, SitesRequest::Check), ADMIN)
         .complexity("O(N) with N the size of the dataset")
         .summary("Compares the data with that of the other sites."),
-    command("help", 2, command_info::help, QUERY).summary("Describes the subcommands."),
+    Command::help().group(Group::Server).since("8.2.0"),
     command("join", 3, join, ADMIN)
         .summary("Gives up this site's data for that of another site.")
         .arguments(SITE),

@@ -37,8 +37,10 @@ impl Engine {
             return run_at_site(self, request, |engine| engine.run_handler(row, session, output, args, node));
         }
         run_at_site(self, request, |engine| {
-            let (before, result) =
-                (engine.function_libraries(), engine.run_handler(row, session, output, args, node));
+            let (before, result) = (
+                engine.scripts.libraries.codes_by_name(),
+                engine.run_handler(row, session, output, args, node),
+            );
             engine.send_libraries(&before, result.is_ok() && row.command.name == "flush");
             result
         })
@@ -97,7 +99,8 @@ impl Engine {
         self.data.apply_site_record(slots, record, home, find_local_command)?;
         if matches!(record, Record::FullSyncEnd { .. } | Record::Import(_)) && self.data.is_upgraded_site() {
             let shared = self.data.shared_libraries().map(|(name, _)| name.to_vec());
-            self.data.changed_libraries = shared.chain(self.function_libraries().into_keys()).collect();
+            self.data.changed_libraries =
+                shared.chain(self.scripts.libraries.codes_by_name().into_keys()).collect();
         }
         self.follow_libraries();
         Ok(())

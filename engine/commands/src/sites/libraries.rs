@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 
 use crate::Engine;
-use crate::functions::add_library;
 
 impl Engine {
     /// Sends the libraries that this site had before sites shared them.
@@ -13,7 +12,7 @@ impl Engine {
         if self.data.is_upgraded_site()
             && self.data.site.as_ref().is_some_and(|site| site.may_write_everywhere())
         {
-            for (name, code) in self.function_libraries() {
+            for (name, code) in self.scripts.libraries.codes_by_name() {
                 if !self.data.shared_libraries().any(|(shared, _)| shared == name) {
                     self.data.send_library(&name, Some(&code));
                 }
@@ -24,7 +23,7 @@ impl Engine {
 
     /// Sends what a command has made of these libraries.
     pub(super) fn send_libraries(&mut self, before: &BTreeMap<Vec<u8>, Bytes>, is_flush: bool) {
-        let after = self.function_libraries();
+        let after = self.scripts.libraries.codes_by_name();
         let hidden = self.data.shared_libraries().map(|(name, _)| name.to_vec());
         let hidden: Vec<Vec<u8>> = hidden.filter(|name| is_flush && !before.contains_key(name)).collect();
         for name in before.keys().chain(&hidden).filter(|name| !after.contains_key(*name)) {
@@ -48,10 +47,10 @@ impl Engine {
         for name in changed.iter().filter(|name| !wanted.contains_key(*name)) {
             self.scripts.libraries.remove(name);
         }
-        let in_force = self.function_libraries();
+        let in_force = self.scripts.libraries.codes_by_name();
         if wanted.iter().any(|(name, code)| in_force.get(name) != Some(code)) {
             wanted.keys().for_each(|name| _ = self.scripts.libraries.remove(name));
-            wanted.values().for_each(|code| _ = add_library(self, code, true));
+            wanted.values().for_each(|code| _ = self.scripts.libraries.add(code, true));
         }
     }
 }

@@ -5,7 +5,7 @@ use squall_site::{Record, SlotRange};
 use squall_store::{SLOT_COUNT, Slot};
 
 use crate::Engine;
-use crate::cluster::SlotOwner;
+use crate::state::routing::SlotOwner;
 
 /// Slots do not move while more than this part of `site-log-max-size` is used, and more than so many bytes.
 const MOVING_LOG_PARTS: u64 = 16;

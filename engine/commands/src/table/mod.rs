@@ -6,9 +6,14 @@
 //!
 //! `squall-dataset` defines what a command is. `registry.rs` collects the commands of all families.
 
+pub(crate) mod help;
+mod placement;
 mod preconditions;
 
+pub use placement::{Merge, Placement, Split};
 pub use preconditions::Preconditions;
+use std::cell::OnceCell;
+
 use squall_dataset::sites::Sending;
 pub use squall_dataset::table::{
     Argument, ArgumentKind, BeginSearch, Categories, Category, CommandId, FindKeys, Flag, Flags, FoundKey,
@@ -16,18 +21,17 @@ pub use squall_dataset::table::{
 };
 use squall_resp::Args;
 
-use crate::context::ServerHandler;
-use crate::proxy::Placement;
-
-/// A command that may need the whole server.
-pub type Command = squall_dataset::table::Command<ServerHandler>;
+/// The place of a handler in the engine's list. A function would bring the engine's type into every row.
+pub type HandlerId = usize;
+pub type Handler = squall_dataset::table::Handler<HandlerId>;
+pub type CommandSpec = squall_dataset::table::Command<HandlerId>;
 
 /// A command in the table.
 pub struct Row {
     pub id: CommandId,
     /// `get`, `client|list`.
     pub full_name: String,
-    pub command: &'static Command,
+    pub command: &'static CommandSpec,
     /// The conditions that the dispatcher checks before it calls the handler.
     pub preconditions: Preconditions,
     /// How other sites learn of it.
@@ -75,7 +79,7 @@ pub enum CommandLookup<'t> {
 
 impl CommandTable {
     /// Numbers the commands of all families and prepares the look-up.
-    pub(crate) fn build(commands: &'static [Command]) -> CommandTable {
+    pub(crate) fn build(commands: &'static [CommandSpec]) -> CommandTable {
         let mut rows = Vec::new();
         for command in commands {
             rows.push(Row::new(rows.len(), command, None));
@@ -179,6 +183,15 @@ impl CommandTable {
         let first_bucket = |row: &Row| self.buckets[NameKey::of(row.command.name.as_bytes()).bucket()];
         self.commands().iter().filter(|row| first_bucket(row).row != row.id.0).count()
     }
+
+    /// The row of a well-formed request.
+    #[inline]
+    pub fn row_of(&self, args: Args<'_>) -> Option<&Row> {
+        match self.find(args) {
+            CommandLookup::Row(row) if row.command.accepts(args.len()) => Some(row),
+            _ => None,
+        }
+    }
 }
 
 impl Row {
@@ -190,7 +203,7 @@ impl Row {
         }
     }
 
-    fn new(index: usize, command: &'static Command, parent: Option<&Row>) -> Row {
+    fn new(index: usize, command: &'static CommandSpec, parent: Option<&Row>) -> Row {
         let full_name = match parent {
             None => command.name.to_string(),
             Some(parent) => format!("{}|{}", parent.full_name, command.name),
@@ -214,6 +227,14 @@ impl Row {
 
     pub fn is_container(&self) -> bool {
         !self.command.subcommands.is_empty()
+    }
+
+    /// Whether the argument at `index` may be a password or the name of its user.
+    pub(crate) fn is_secret(&self, args: Args<'_>, index: usize) -> bool {
+        let name_len = if self.parent.is_some() { 2 } else { 1 };
+        self.command.flags.has(Flag::Secret)
+            && index >= name_len
+            && self.command.secret_finder.is_none_or(|is_secret| is_secret(args, index))
     }
 }
 
@@ -266,4 +287,35 @@ fn read_u32(bytes: &[u8]) -> u32 {
 
 fn read_u64(bytes: &[u8]) -> u64 {
     u64::from(read_u32(bytes)) | u64::from(read_u32(&bytes[4..])) << 32
+}
+
+/// A command with its arguments.
+pub(crate) struct Call<'a> {
+    pub row: &'static Row,
+    pub args: Args<'a>,
+    keys: OnceCell<Vec<FoundKey>>,
+}
+
+impl<'a> Call<'a> {
+    pub fn new(row: &'static Row, args: Args<'a>) -> Call<'a> {
+        Call { row, args, keys: OnceCell::new() }
+    }
+
+    pub fn find(table: &'static CommandTable, args: Args<'a>) -> Option<Call<'a>> {
+        let CommandLookup::Row(row) = table.find(args) else { return None };
+        Some(Call::new(row, args))
+    }
+
+    pub fn has(&self, flag: Flag) -> bool {
+        self.row.command.flags.has(flag)
+    }
+
+    /// Empty if the arguments are invalid, which the command itself reports.
+    pub fn keys(&self) -> &[FoundKey] {
+        self.keys.get_or_init(|| self.row.command.find_keys(self.args).unwrap_or_default())
+    }
+
+    pub fn key_names(&self) -> impl Iterator<Item = &'a [u8]> {
+        self.keys().iter().map(|key| self.args.at(key.index))
+    }
 }

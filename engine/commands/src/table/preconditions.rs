@@ -1,7 +1,7 @@
 //! The conditions under which a command may run, derived from its flags. The dispatcher compares them with the
 //! state of the server and the session.
 
-use super::{Command, Flag};
+use super::{CommandSpec, Flag};
 
 /// A set of conditions that must hold before a command may run.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -22,7 +22,7 @@ impl Preconditions {
     /// PING tells whether the server can keep what is written.
     pub(crate) const DISK: u16 = 1 << 9;
 
-    pub(crate) fn of(command: &Command) -> Preconditions {
+    pub(crate) fn of(command: &CommandSpec) -> Preconditions {
         let flags = command.flags;
         let mut bits = Preconditions::ANY | Preconditions::MULTI;
         let mut add = |condition: bool, bit: u16| bits |= if condition { bit } else { 0 };

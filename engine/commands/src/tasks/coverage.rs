@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 use squall_store::{SLOT_COUNT, Slot, slot_of};
 
-use crate::cluster::{NodeAddress, Routing, SlotOwner};
+use crate::state::routing::{NodeAddress, Routing, SlotOwner};
 use crate::{CommandError, Engine};
 
 #[derive(Clone, Default, Serialize, Deserialize)]
@@ -88,7 +88,7 @@ impl Coverage {
             self.ranges.iter().flat_map(|(first, last)| routing.ranges_within(*first, *last))
         {
             let share = match owner {
-                SlotOwner::ThisNode if engine.leads_shard() => &mut own,
+                SlotOwner::ThisNode if engine.node_status.leads_shard() => &mut own,
                 SlotOwner::OtherNode(_) if (first..=last).all(is_asked) => &mut own,
                 SlotOwner::OtherNode(number) => moved.entry(number).or_default(),
                 _ => return Err(CommandError::line("CLUSTERDOWN Hash slot not served")),

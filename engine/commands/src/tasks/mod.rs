@@ -20,8 +20,9 @@ use corosensei::{Coroutine, CoroutineResult, Yielder};
 use squall_clock::{Mono, Nanos};
 use squall_resp::{Output, Protocol, Reply, Value};
 
-use crate::cluster::NodeAddress;
-use crate::{BlockedOn, ClientId, CommandError, CommandResult, Context, Engine};
+use crate::slow_reads::{FinishedRead, Outcome};
+use crate::state::routing::NodeAddress;
+use crate::{BlockedOn, ClientId, CommandError, CommandResult, Context, Dataset, Engine};
 
 /// Enough for the deepest query over the deepest document. Only used pages take memory.
 const STACK_BYTES: usize = 4 << 20;
@@ -236,6 +237,13 @@ impl Tasks {
         self.due.first().filter(|(at, ..)| *at <= now)?;
         self.suspended.remove_entry(&self.due.pop_first()?.2)
     }
+
+    /// Ends the task of a client that has gone.
+    pub(crate) fn cancel(&mut self, client: ClientId, data: &mut Dataset) {
+        if let Some((id, _)) = self.suspended.extract_if(.., |_, task| task.client == Some(client)).next() {
+            data.end_reading(id);
+        }
+    }
 }
 
 impl Engine {
@@ -248,7 +256,7 @@ impl Engine {
         if let (Err(error), false) = (&ended, is_silent) {
             self.stats.count_error(&error.text());
         }
-        self.complete(client.into(), |reply| match ended {
+        self.clients.complete(client.into(), |reply| match ended {
             _ if is_silent => {}
             Ok(output) => reply.output().append(output),
             Err(error) => reply.error_bytes(&error.text()),
@@ -256,16 +264,6 @@ impl Engine {
         // A group holds the reply back until all that it may show is committed.
         self.must_await_commit = true;
         Some(client)
-    }
-
-    /// Ends the task of a client that has gone.
-    pub(crate) fn cancel_task(&mut self, client: ClientId) {
-        let tasks = &mut self.tasks.suspended;
-        let Some(id) = tasks.iter().find(|(_, task)| task.client == Some(client)).map(|(id, _)| *id) else {
-            return;
-        };
-        tasks.remove(&id);
-        self.data.end_reading(id);
     }
 
     /// Runs a task until it ends or has to wait.
@@ -306,5 +304,20 @@ impl Engine {
         }
         self.tasks.suspended.insert(id, task);
         None
+    }
+
+    /// Returns the client if it has its reply now, and is unblocked.
+    pub fn finish_slow_read(&mut self, finished: FinishedRead) -> Option<ClientId> {
+        self.slow_reads.running -= 1;
+        self.stats.slow_reads += 1;
+        match finished.0 {
+            Outcome::Reply(id, output) => {
+                self.clients.complete(id.into(), |reply| reply.output().append(output))
+            }
+            Outcome::Task(task) => {
+                self.tasks.wake(task);
+                None
+            }
+        }
     }
 }

@@ -9,7 +9,7 @@ use squall_store::SLOT_COUNT;
 
 use super::Task;
 use super::coverage::{Coverage, Redirection};
-use crate::cluster::{NodeAddress, SlotOwner};
+use crate::state::routing::{NodeAddress, SlotOwner};
 use crate::{CommandError, Context};
 
 /// Two nodes may name each other as the owner of a slot for a moment. The waits between the rounds add up to a second.

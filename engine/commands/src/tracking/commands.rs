@@ -50,7 +50,7 @@ pub(crate) fn tracking(context: &mut Context<'_>) -> CommandResult {
     }
     context.engine.data.tracking.set(id, options);
     context.session.is_tracking = true;
-    context.engine.note_listener(context.session);
+    context.engine.subscriptions.note_listener(context.session);
     context.reply.ok();
     Ok(())
 }

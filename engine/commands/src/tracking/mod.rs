@@ -10,15 +10,15 @@
 mod commands;
 
 use bytes::Bytes;
+use squall_dataset::tracking::TrackingOptions;
 use squall_resp::{Args, Protocol};
 
-pub(crate) use commands::{caching, getredir, tracking, trackinginfo};
-use squall_dataset::tracking::TrackingOptions;
-
-use crate::Engine;
-use crate::pubsub::{Message, SubscriptionKind};
-use crate::session::{ClientId, Session, Via};
+use crate::session::ClientId;
+use crate::state::message::Message;
+use crate::state::subscriptions::SubscriptionKind;
 use crate::table::{Flag, Group, Row};
+use crate::{Engine, Session};
+pub(crate) use commands::{caching, getredir, tracking, trackinginfo};
 
 /// The channel of invalidation messages in RESP2.
 const CHANNEL: &[u8] = b"__redis__:invalidate";
@@ -46,20 +46,7 @@ impl Engine {
             || self.is_table_too_large(self.data.tracking.heap_bytes())
         {
             let Some((key, clients)) = self.data.tracking.pop_key() else { break };
-            self.send_invalidations(&clients, &[key]);
-        }
-    }
-
-    /// Resets CLIENT CACHING after the request to which it applies. That is the next command other than
-    /// CLIENT, or a whole transaction.
-    #[cold]
-    pub(crate) fn reset_caching_choice(&mut self, session: &Session) {
-        let container = session.last_command.and_then(|id| self.table.row(id).parent);
-        if container.is_none_or(|id| !self.table.row(id).command.flags.has(Flag::KeepsCachingChoice))
-            && session.transaction.is_none()
-            && let Some(options) = self.data.tracking.options_mut(session.id)
-        {
-            options.caching = None;
+            self.send_invalidations(&clients, Some(&[key]));
         }
     }
 
@@ -67,18 +54,16 @@ impl Engine {
     #[cold]
     pub fn broadcast_invalidations(&mut self) {
         for (client, keys) in self.data.tracking.take_broadcasts() {
-            self.send_invalidations(&[client], &keys);
+            self.send_invalidations(&[client], Some(&keys));
         }
     }
 
-    pub(crate) fn send_invalidations(&mut self, clients: &[ClientId], keys: &[Bytes]) {
-        clients.iter().for_each(|client| self.send_invalidation(*client, Some(keys)));
-    }
-
-    /// Notifies a client or its redirection target. `None` invalidates all keys.
-    pub(crate) fn send_invalidation(&mut self, client: ClientId, keys: Option<&[Bytes]>) {
-        if self.hears(client, false) {
-            self.deliver_invalidation(client, keys);
+    /// Notifies clients or their redirection targets. `None` invalidates all keys.
+    pub(crate) fn send_invalidations(&mut self, clients: &[ClientId], keys: Option<&[Bytes]>) {
+        for &client in clients {
+            if self.subscriptions.hears(client, false) {
+                self.deliver_invalidation(client, keys);
+            }
         }
     }
 
@@ -107,7 +92,7 @@ impl Engine {
     /// The client's protocol. The client being served is not in the table.
     fn protocol_of(&self, client: ClientId) -> Option<Protocol> {
         match self.clients.get(client) {
-            _ if self.proxied_listeners.get(&client) == Some(&Via::Forwarded) => Some(Protocol::Resp3),
+            _ if self.subscriptions.is_link(client) => Some(Protocol::Resp3),
             Some(client) => Some(client.session.protocol),
             None => {
                 let served = [self.data.caller, self.waker].into_iter().find(|it| it.id == Some(client));

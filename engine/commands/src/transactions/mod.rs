@@ -1,22 +1,16 @@
 //! The transactions family: MULTI queues commands, EXEC executes them without interruption, and WATCH makes
 //! EXEC fail if a key has changed.
 
-mod budget;
-
-use std::borrow::Cow;
-
 use squall_dataset::watches::WatchedKey;
-use squall_resp::{Args, Output, OwnedArgs, Reply};
+use squall_resp::{Output, OwnedArgs, Reply};
+use squall_store::budget::OverBudget;
 
 use crate::engine::Engine;
 use crate::node_control::NodeControl;
-use crate::proxy::forwarded::is_about_routing;
-use crate::request::Call;
-use crate::session::{BlockedOn, Session, Transaction};
-use crate::table::{Argument, Category, Command, CommandLookup, Flag, Group, KeyFlag, KeySpec};
-use crate::{CommandError, CommandResult, Context};
-
-pub(crate) use budget::TransactionBudget;
+use crate::session::Transaction;
+use crate::state::transaction_budget::TransactionBudget;
+use crate::table::{Argument, Call, Category, CommandLookup, Flag, Group, KeyFlag, KeySpec};
+use crate::{BlockedOn, Command, CommandError, CommandResult, Context, Session};
 
 pub const COMMANDS: &[Command] = &[
     Command::new("multi", 1, multi)
@@ -64,40 +58,6 @@ pub const COMMANDS: &[Command] = &[
         .summary("Stops watching all keys."),
 ];
 
-/// Queues a request. If the queue exceeds `client-query-buffer-limit`, the client is disconnected, as it is
-/// for a too large request.
-pub(crate) fn queue(engine: &mut Engine, session: &mut Session, args: Args<'_>) -> CommandResult {
-    let transaction = session.transaction.as_mut().expect("requests are queued in a transaction");
-    // EXEC will fail, so the request need not be stored.
-    if transaction.is_aborted {
-        return Ok(());
-    }
-    transaction.push(args);
-    if transaction.queued_bytes() as u64 > engine.config.client_query_buffer_bytes_max {
-        transaction.queued.clear();
-        session.close_after_reply = true;
-        engine.stats.query_buffer_disconnections += 1;
-        return Err(CommandError::line("ERR transaction exceeds client-query-buffer-limit"));
-    }
-    Ok(())
-}
-
-/// Ends the transaction, if there is one, and unwatches all keys.
-pub fn discard_transaction(engine: &mut Engine, session: &mut Session) {
-    session.transaction = None;
-    forget_watch(engine, session);
-}
-
-/// The error if EXEC is rejected before it begins. Redirections are returned unchanged, so that cluster
-/// clients can follow them.
-pub(crate) fn exec_abort_error(reason: Cow<'_, [u8]>) -> Cow<'_, [u8]> {
-    if is_about_routing(&reason) || reason.starts_with(b"CROSSSLOT ") {
-        return reason;
-    }
-    let reason = reason.strip_prefix(b"ERR ").unwrap_or(&reason);
-    Cow::Owned([b"EXECABORT Transaction discarded because of: ", reason].concat())
-}
-
 fn multi(context: &mut Context<'_>) -> CommandResult {
     if context.session.transaction.is_some() {
         return Err(CommandError::line("ERR MULTI calls can not be nested"));
@@ -111,7 +71,7 @@ fn discard(context: &mut Context<'_>) -> CommandResult {
     if context.session.transaction.is_none() {
         return Err(CommandError::line("ERR DISCARD without MULTI"));
     }
-    discard_transaction(context.engine, context.session);
+    context.session.discard_transaction(&mut context.engine.data);
     context.reply.ok();
     Ok(())
 }
@@ -136,15 +96,9 @@ fn watch(context: &mut Context<'_>) -> CommandResult {
 }
 
 fn unwatch(context: &mut Context<'_>) -> CommandResult {
-    forget_watch(context.engine, context.session);
+    context.session.forget_watch(&mut context.engine.data);
     context.reply.ok();
     Ok(())
-}
-
-fn forget_watch(engine: &mut Engine, session: &mut Session) {
-    if std::mem::take(&mut session.has_watched_keys) {
-        engine.data.watches.forget(session.id);
-    }
 }
 
 fn exec(context: &mut Context<'_>) -> CommandResult {
@@ -152,7 +106,7 @@ fn exec(context: &mut Context<'_>) -> CommandResult {
         return Err(CommandError::line("ERR EXEC without MULTI"));
     };
     let broken = is_watch_broken(context.engine, context.session);
-    forget_watch(context.engine, context.session);
+    context.session.forget_watch(&mut context.engine.data);
     if transaction.is_aborted {
         return Err(CommandError::line("EXECABORT Transaction discarded because of previous errors."));
     }
@@ -164,7 +118,7 @@ fn exec(context: &mut Context<'_>) -> CommandResult {
     context.session.deny_blocking = true;
     context.reply.array(transaction.queued.len());
     let Context { engine, session, reply, node, .. } = context;
-    let reply_bytes = engine.data.new_budget().bytes_left() / session.transaction_parts();
+    let reply_bytes = engine.data.new_budget().bytes_left() / session.frontend.transaction_parts();
     engine.transaction_budget =
         TransactionBudget::new(reply_bytes, engine.ceiling(transaction.queued_bytes()));
     run_queued(engine, session, reply.output(), *node, transaction.queued.into_iter());
@@ -189,8 +143,9 @@ pub(crate) fn run_queued(
         // HELLO may have changed the protocol, and the permissions may have changed since the command was
         // queued.
         let (call, start) = (Call::new(row, args), output.len());
-        if let Err(error) =
-            engine.check_permission(session, &call).and_then(|()| engine.check_transaction_budget(row))
+        if let Err(error) = engine
+            .check_permission(session, &call)
+            .and_then(|()| engine.check_ceiling(engine.transaction_budget.check(row)?, row, 0))
         {
             Reply::new(output, session.protocol).error_bytes(&error.text());
         } else {
@@ -225,4 +180,39 @@ fn is_watch_broken(engine: &Engine, session: &Session) -> bool {
     };
     engine.data.watches.is_broken(session.id)
         || engine.data.watches.keys_of(session.id).iter().any(has_expired)
+}
+
+/// Shorter replies are always given: the queue of the transaction limits their number.
+const SHORT_REPLY_BYTES: usize = 256;
+
+const REPLY_DROPPED: &str =
+    "ERR the command was executed, but its reply needs more memory than 'request-max-bytes' allows";
+
+impl Engine {
+    /// Pays for the reply that begins at `start`, or puts an error in its place.
+    #[inline]
+    pub(crate) fn charge_queued_reply(
+        &mut self,
+        call: &Call<'_>,
+        session: &Session,
+        output: &mut Output,
+        start: usize,
+    ) {
+        let bytes = output.len().saturating_sub(start);
+        // A subscription has a reply for each channel.
+        if bytes <= SHORT_REPLY_BYTES
+            || call.has(Flag::WhileSubscribed)
+            || self.transaction_budget.pay_for_reply(&self.data, call, session.db, bytes)
+        {
+            return;
+        }
+        self.transaction_budget.is_used_up = true;
+        output.truncate(start);
+        let text = match call.has(Flag::ReadOnly) {
+            true => OverBudget::Bytes.to_string(),
+            false => REPLY_DROPPED.to_owned(),
+        };
+        self.stats.count_error(text.as_bytes());
+        Reply::new(output, session.protocol).error(&text);
+    }
 }

@@ -1,7 +1,7 @@
 //! Cursors of CLUSTERSCAN, and the bytes that CLUSTER SLOT-STATS counts.
 
 use squall_commands::cluster::scan::{ScanPosition, slot_number, tag_of};
-use squall_commands::cluster::slot_stats::encoded_len;
+use squall_commands::stats::encoded_len;
 use squall_resp::OwnedArgs;
 use squall_store::{Cursor, SLOT_COUNT, slot_of};
 

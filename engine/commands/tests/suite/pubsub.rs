@@ -277,7 +277,7 @@ fn losing_a_slot_unsubscribes_its_shard_channels() {
     let (one, other) = (world.connect(), world.connect());
     world.ask(one, "SSUBSCRIBE {a}1 {a}2 b");
     world.ask(other, "SSUBSCRIBE {a}1");
-    world.engine.unsubscribe_slot(slot_of(b"a"));
+    world.engine.subscriptions.unsubscribe_slot(&mut world.engine.clients, slot_of(b"a"));
     assert_eq!(
         world.received(one),
         "*3\r\n$12\r\nsunsubscribe\r\n$4\r\n{a}1\r\n:1\r\n*3\r\n$12\r\nsunsubscribe\r\n$4\r\n{a}2\r\n:1\r\n"

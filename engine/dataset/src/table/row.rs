@@ -164,15 +164,15 @@ pub struct Command<S: 'static = Infallible> {
     pub sending: Option<Sending>,
 }
 
-impl Command {
+impl<S: Copy> Command<S> {
     /// The same command, for the table of a server. The table is built once, and is never freed.
-    pub fn for_server<S>(&self) -> Command<S> {
+    pub fn map_handlers<T>(&self, map: &mut impl FnMut(S) -> T) -> Command<T> {
         Command {
             name: self.name,
             arity: self.arity,
             handler: match self.handler {
                 Handler::Data(handler) => Handler::Data(handler),
-                Handler::Server(never) => match never {},
+                Handler::Server(handler) => Handler::Server(map(handler)),
                 Handler::Help => Handler::Help,
             },
             flags: self.flags,
@@ -189,13 +189,13 @@ impl Command {
             history: self.history,
             deprecated: self.deprecated,
             arguments: self.arguments,
-            subcommands: Vec::leak(self.subcommands.iter().map(Command::for_server).collect()),
+            subcommands: Vec::leak(
+                self.subcommands.iter().map(|command| command.map_handlers(map)).collect(),
+            ),
             sending: self.sending,
         }
     }
-}
 
-impl<S: Copy> Command<S> {
     /// A command on keys.
     pub const fn on_data(name: &'static str, arity: i32, handler: DataHandler) -> Self {
         Command::with_handler(name, arity, Handler::Data(handler))
@@ -209,6 +209,8 @@ impl<S: Copy> Command<S> {
     /// The subcommand HELP.
     pub const fn help() -> Self {
         Command::with_handler("help", 2, Handler::Help)
+            .flags(&[Flag::Loading, Flag::Stale])
+            .summary("Describes the subcommands.")
     }
 
     const fn with_handler(name: &'static str, arity: i32, handler: Handler<S>) -> Self {

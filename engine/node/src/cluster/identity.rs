@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use squall_cluster::{Cluster, Member, NodeId};
 use squall_commands::cluster::NodeAddress;
-use squall_commands::{ClientId, CommandError, CommandResult, Engine, Session, Via};
+use squall_commands::{ClientId, CommandError, CommandResult, Engine, Session};
 use squall_replication::WRONG_NODE;
 
 use super::{ClusterPart, ClusterState};
@@ -70,7 +70,7 @@ impl ClusterPart {
             let peers: BTreeSet<ClientId> = peer_clients.drain(..).collect();
             let sessions = engine.clients.iter().map(|client| &client.session);
             let stranded =
-                sessions.filter(|session| session.via == Via::Proxy || peers.contains(&session.id));
+                sessions.filter(|session| session.frontend.uses_proxy() || peers.contains(&session.id));
             effects.extend(stranded.map(|session| Effect::CloseClient(session.id)));
         }
     }

@@ -113,7 +113,7 @@ impl GroupPart {
         if !self.is_configured() {
             return Err(CommandError::line("ERR this server has no group-members"));
         }
-        if !engine.may_speak_for_member(session) {
+        if !engine.acl.may_speak_for_member(session, &engine.config) {
             return Err(CommandError::line(
                 "NOPERM Messages of a group's members need the user of masteruser, or one that may use GROUP",
             ));

@@ -1,8 +1,8 @@
 //! CONFIG SET of parameters that may fail to take effect: certificates are loaded, addresses are listened on, and the
 //! append-only file is started. The client is answered when all of it is done, or has failed.
 
-use squall_commands::administration::config::ConfigChange;
 use squall_commands::config::{Config, Parameter};
+use squall_commands::node_control::ConfigChange;
 use squall_commands::{ClientId, CommandError, CommandResult, Engine, Session};
 
 use super::turn::Subsystems;

@@ -2,13 +2,12 @@
 
 use bytes::Bytes;
 use squall_clock::Nanos;
-use squall_commands::administration::config::ConfigChange;
 use squall_commands::cluster::NodeAddress;
 use squall_commands::config::Config;
-use squall_commands::generic::MigrateRequest;
 use squall_commands::node_control::{
-    BackupOrder, ClientControl, ClusterControl, ConfigControl, GroupChange, LogLevel, NodeSection,
-    PendingBytes, PersistenceControl, ProcessControl, ReplicationControl, SitesRequest, WaitAofTarget,
+    BackupOrder, ClientControl, ClusterControl, ConfigChange, ConfigControl, GroupChange, LogLevel,
+    MigrateRequest, NodeSection, PendingBytes, PersistenceControl, ProcessControl, ReplicationControl,
+    SitesRequest, WaitAofTarget,
 };
 use squall_commands::shared::Direction;
 use squall_commands::{
@@ -17,17 +16,16 @@ use squall_commands::{
 use squall_replication::EXPECT_NODE;
 use squall_resp::{Args, Reply};
 
+use super::config_set;
 use super::cron::Cron;
-use super::shutdown::Restart;
+use super::shutdown::{self, Restart};
 use super::turn::Subsystems;
-use super::{config_set, shutdown};
 use crate::acl_file::AclRequest;
 use crate::cluster::options;
 use crate::config_rewrite::ConfigRewrite;
 use crate::effect::Effect;
-use crate::persistence::SaveFor;
-use crate::{group, persistence, replication, site};
-use squall_commands::session::Via;
+use crate::persistence::{self, SaveFor};
+use crate::{group, replication, site};
 
 impl ReplicationControl for Subsystems {
     fn replica_of(
@@ -154,7 +152,7 @@ impl Subsystems {
     /// The writes of a proxy's client have come over other links, so it waits for all writes so far.
     fn flush_before_wait(&mut self, engine: &mut Engine, session: &mut Session) {
         self.flush_writes(engine, Some(session));
-        if session.via == Via::Forwarded {
+        if session.frontend.is_link() {
             session.wrote(self.replication.offset(), self.persistence.log.position().0);
         }
     }

@@ -7,7 +7,6 @@ use squall_commands::{Engine, Role};
 use super::requests;
 use super::turn::Subsystems;
 use crate::effect::Effect;
-use squall_commands::session::Via;
 
 /// Entries checked for expiry in one round: about a millisecond of work.
 const EXPIRE_ENTRIES_PER_ROUND: usize = 20_000;
@@ -48,7 +47,7 @@ impl Subsystems {
         self.cron.next_round = engine.data.now.mono + period(engine);
         engine.stats.sample_rates(engine.data.now.mono);
         engine.measure_delay(EXPIRE_CYCLE, |engine| engine.active_expire_step(EXPIRE_ENTRIES_PER_ROUND));
-        engine.review_buffers();
+        engine.buffers.review(&mut engine.clients, &engine.data, &engine.stats);
         engine.measure_delay("eviction-cycle", |engine| engine.evict_step(EVICTED_KEYS_PER_ROUND));
         engine.flush_items_if_due();
         engine.resume_deferred_clients();
@@ -92,7 +91,7 @@ impl Subsystems {
             let spared = session.is_replica()
                 || session.is_primary_link()
                 || session.is_subscribed
-                || session.via == Via::Forwarded
+                || session.frontend.is_link()
                 // A request may have arrived that the node has not taken.
                 || engine.scripts.is_suspended();
             if idle_max > Nanos::ZERO && idle > idle_max && !spared {

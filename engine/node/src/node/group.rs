@@ -3,7 +3,7 @@
 
 use rand_core::Rng;
 use squall_clock::{Mono, Nanos};
-use squall_commands::session::{Peer, Via};
+use squall_commands::session::Peer;
 use squall_commands::{BlockedOn, CommandError, CommandResult, Engine, FailoverRequest};
 use squall_group::{Address, Group, GroupEvent, Record, Stored, Term};
 use squall_resp::Reply;
@@ -255,7 +255,7 @@ impl Subsystems {
             let session = &mut client.session;
             let knows_replicas = session.read_only || session.supports_redirect;
             if session.peer != Peer::Client
-                || session.via != Via::Direct
+                || !session.frontend.is_direct()
                 || session.is_subscribed
                 || !matches!(session.blocked, None | Some(BlockedOn::Pending { only_reads: true }))
                 || session.close_after_reply

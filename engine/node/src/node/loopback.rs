@@ -6,8 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, IoSlice};
 
 use bytes::BytesMut;
-use squall_commands::session::Via;
-use squall_commands::{ClientId, Engine};
+use squall_commands::{ClientId, Engine, Frontend};
 
 use super::requests;
 use super::turn::Subsystems;
@@ -51,7 +50,7 @@ impl Loopbacks {
     fn take(&mut self, engine: &mut Engine, id: LinkId) -> Loopback {
         self.by_link.remove(&id).unwrap_or_else(|| {
             let mut session = engine.open_session("loopback:0".to_owned(), "loopback:0".to_owned());
-            (session.authenticated, session.via) = (true, Via::Forwarded);
+            (session.authenticated, session.frontend) = (true, Frontend::Link(Default::default()));
             let client = session.id;
             engine.clients.insert(session);
             self.by_client.insert(client, id);

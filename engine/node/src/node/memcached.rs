@@ -1,8 +1,8 @@
 //! Requests of the clients of `memcached-port`: `squall-memcached` decodes them, and those on items run as commands,
 //! here or through the proxy.
 
-use squall_commands::memcached::{Connection, KEYS_PER_COMMAND_MAX};
-use squall_commands::{Client, Config, Engine, Session, Via};
+use squall_commands::memcached::KEYS_PER_COMMAND_MAX;
+use squall_commands::{Client, Config, Engine, Frontend, Session};
 use squall_memcached::{Call, Decoded, Decoder, Limits, Request};
 
 use super::requests::{self, STREAM_BYTES_PER_TURN, may_execute};
@@ -22,9 +22,8 @@ const KEPT_BYTES_MAX: usize = 64 << 10;
 pub(super) fn recognise(config: &Config, session: &mut Session) {
     let ports = [config.memcached_port, config.tls_memcached_port];
     if session.local_port().is_some_and(|port| ports.contains(&port)) {
-        session.memcached = Some(Box::default());
+        session.frontend = Frontend::Memcached(Box::default());
         session.db = config.memcached_database as usize;
-        session.via = Via::Proxy;
     }
 }
 
@@ -48,11 +47,11 @@ pub(super) fn execute_requests(
     while may_execute(engine, subsystems, client) {
         is_local &= engine.serves_as_primary();
         let (rest, limits) = (&input[consumed..], limits_of(engine, &client.session, is_local));
-        let before = connection_of(client).decoder;
-        let Some(decoded) = connection_of(client).decoder.decode(rest, &limits) else {
+        let before = client.session.frontend.memcached_mut().decoder;
+        let Some(decoded) = client.session.frontend.memcached_mut().decoder.decode(rest, &limits) else {
             return (consumed, true);
         };
-        connection_of(client).addressee = decoded.addressee;
+        client.session.frontend.memcached_mut().addressee = decoded.addressee;
         let is_taken = match decoded.request {
             Request::Call(call) => {
                 if consumed >= warmed && (decoded.consumed < rest.len() || call.has_several_keys()) {
@@ -70,7 +69,7 @@ pub(super) fn execute_requests(
         };
         match is_taken {
             true => consumed += decoded.consumed,
-            false => connection_of(client).decoder = before,
+            false => client.session.frontend.memcached_mut().decoder = before,
         }
         if engine.data.propagation.len() > STREAM_BYTES_PER_TURN {
             subsystems.flush_writes(engine, Some(&mut client.session));
@@ -92,12 +91,11 @@ fn dispatch(
     call.write(&mut command);
     let errors = engine.stats.total_errors;
     // A local request is spared the proxy's queue.
-    client.session.via = if is_local { Via::Direct } else { Via::Proxy };
+    client.session.frontend.memcached_mut().is_local = is_local;
     let is_taken =
         requests::dispatch(engine, subsystems, &mut client.session, &mut client.output, command.as_args());
-    client.session.via = Via::Proxy;
     if engine.stats.total_errors != errors {
-        connection_of(client).decoder.skip_keys();
+        client.session.frontend.memcached_mut().decoder.skip_keys();
     }
     if !is_local && subsystems.proxy.staged_bytes(client.session.id) > UNREAD_BYTES_MAX {
         subsystems.proxy.end_batch(client);
@@ -121,11 +119,6 @@ fn answer(engine: &mut Engine, subsystems: &mut Subsystems, client: &mut Client,
         Request::Call(_) | Request::Skipped => {}
     }
     session.close_after_reply |= decoded.closes;
-}
-
-#[inline]
-fn connection_of(client: &mut Client) -> &mut Connection {
-    client.session.memcached.as_mut().expect("called for Memcached clients")
 }
 
 #[inline]

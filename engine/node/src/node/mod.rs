@@ -98,7 +98,7 @@ impl Node {
             self.subsystems.end_group_turn(&mut self.engine);
             self.subsystems.follow_role_in_site(&mut self.engine);
         }
-        if self.engine.may_start_slow_read() {
+        if self.engine.slow_reads.may_start(&self.engine.config) {
             self.subsystems.effects.push(Effect::RunSlowReads);
         }
         self.engine.end_turn(began);
@@ -328,7 +328,7 @@ impl Node {
 
     /// After `Effect::RunSlowReads`: the next read that may begin.
     pub fn take_slow_read(&mut self) -> Option<SlowRead> {
-        self.engine.take_slow_read()
+        self.engine.slow_reads.take(&self.engine.config)
     }
 
     pub fn slow_read_done(&mut self, finished: FinishedRead, now: Now) {

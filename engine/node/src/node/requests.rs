@@ -3,8 +3,8 @@
 use std::io::IoSlice;
 
 use squall_commands::config::OutputLimit;
-use squall_commands::session::{Peer, Via};
-use squall_commands::{BlockedOn, Client, ClientId, Dispatched, Engine, Flag, LogLevel, Session};
+use squall_commands::session::Peer;
+use squall_commands::{BlockedOn, Client, ClientId, Dispatched, Engine, Flag, Frontend, LogLevel, Session};
 use squall_resp::{Args, Limits, Output, OutputBatch, Parsed, Reply};
 
 use super::memcached;
@@ -86,11 +86,11 @@ pub(crate) fn opened(
     let refusal = admission::refusal(engine, &peer);
     let mut session = engine.open_session(peer, local);
     if [engine.config.proxy_port, engine.config.tls_proxy_port].map(Some).contains(&session.local_port()) {
-        session.via = Via::Proxy;
+        session.frontend = Frontend::Proxy;
     }
     memcached::recognise(&engine.config, &mut session);
     let is_drained = || subsystems.cluster_state.protocol().is_some_and(|cluster| cluster.is_drained());
-    let refusal = refusal.or((session.via == Via::Proxy && is_drained()).then_some(DRAINED));
+    let refusal = refusal.or((session.frontend.uses_proxy() && is_drained()).then_some(DRAINED));
     let id = session.id;
     engine.clients.insert(session);
     if let Some(line) = refusal {
@@ -126,7 +126,7 @@ pub(crate) fn data(
     }
     client.session.spared_input_bytes = 0;
     let mut taken = execute_requests(engine, subsystems, &mut client, input);
-    if client.session.via == Via::Proxy {
+    if client.session.frontend.uses_proxy() {
         subsystems.proxy.end_batch(&mut client);
     }
     engine.stats.reads_processed += 1;
@@ -215,7 +215,7 @@ pub(crate) fn exchange(
 
 pub(crate) fn lingering(engine: &Engine, subsystems: &Subsystems, client: &Client) -> Lingering {
     let Client { session, output, .. } = client;
-    if session.via != Via::Proxy || is_in_blocking_command(engine, session) {
+    if !session.frontend.uses_proxy() || is_in_blocking_command(engine, session) {
         return Lingering::No;
     }
     let is_done = session.proxy_bytes == 0 && output.is_empty() && may_execute(engine, subsystems, client);
@@ -306,7 +306,7 @@ pub(crate) fn output_written(
     let (is_replica, is_stream) = (client.session.is_replica(), client.output.is_empty());
     let (is_ordinary, mut is_drained) = (client.session.peer == Peer::Client, false);
     if !is_replica || !is_stream {
-        let was_behind = client.session.via == Via::Forwarded && is_behind(client);
+        let was_behind = client.session.frontend.is_link() && is_behind(client);
         client.output.advance(count);
         is_drained = client.output.is_empty();
         if was_behind && !is_behind(client) {
@@ -412,7 +412,7 @@ pub(crate) fn evict_clients(engine: &mut Engine, subsystems: &mut Subsystems) {
 }
 
 fn may_be_evicted(session: &Session) -> bool {
-    !session.is_replica() && !session.is_primary_link() && !session.no_evict && session.via != Via::Forwarded
+    !session.is_replica() && !session.is_primary_link() && !session.no_evict && !session.frontend.is_link()
 }
 
 fn evict_client(engine: &mut Engine, subsystems: &mut Subsystems, id: ClientId, bytes: u64) {
@@ -427,7 +427,7 @@ fn execute_requests(
     client: &mut Client,
     input: &[u8],
 ) -> Taken {
-    if client.session.memcached.is_some() {
+    if matches!(client.session.frontend, Frontend::Memcached(_)) {
         let (consumed, is_incomplete) = memcached::execute_requests(engine, subsystems, client, input);
         return Taken { consumed, has_to_wait: !is_incomplete && consumed < input.len(), closes: false };
     }
@@ -481,7 +481,7 @@ fn execute_requests(
                     break;
                 }
             }
-            Err(_) if client.session.via == Via::Proxy && !subsystems.proxy.is_drained(client) => {}
+            Err(_) if client.session.frontend.uses_proxy() && !subsystems.proxy.is_drained(client) => {}
             Err(error) => {
                 let text = [b"ERR Protocol error: ", &error.text()[..]].concat();
                 Reply::new(&mut client.output, client.session.protocol).error_bytes(&text);
@@ -546,10 +546,12 @@ pub(super) fn dispatch(
         Dispatched::Postponed(hold) => Err(Wait::Hold(hold)),
         Dispatched::Done | Dispatched::Misrouted { .. } => Ok(()),
     };
-    let outcome = match session.via {
-        Via::Direct => postponed(engine.dispatch(session, output, args, subsystems)),
-        Via::Proxy => proxy::dispatch(engine, subsystems, session, args),
-        Via::Forwarded => {
+    let outcome = match &session.frontend {
+        frontend if !frontend.is_rerouted() => postponed(engine.dispatch(session, output, args, subsystems)),
+        Frontend::Resp | Frontend::Proxy | Frontend::Memcached(_) => {
+            proxy::dispatch(engine, subsystems, session, args)
+        }
+        Frontend::Link(_) => {
             let is_ending = subsystems.shutdown.is_some();
             postponed(engine.dispatch_forwarded(session, output, args, subsystems, is_ending))
         }
@@ -589,7 +591,7 @@ fn limits_of(engine: &Engine, subsystems: &Subsystems, session: &Session) -> Lim
         // The source of a slot migration sends many keys in one argument, and a collection of any size as one payload.
         true if subsystems.slot_migrator.incoming.contains_key(&session.id) => Limits::OF_SERVERS,
         // The proxy has applied its own limits.
-        true if session.via == Via::Forwarded => Limits::OF_SERVERS,
+        true if session.frontend.is_link() => Limits::OF_SERVERS,
         true => Limits {
             bulk_bytes_max: engine.config.proto_bulk_bytes_max,
             query_buffer_bytes_max: engine.config.client_query_buffer_bytes_max,
@@ -613,11 +615,11 @@ fn refuse_reply_to_replica(subsystems: &mut Subsystems, client: &mut Client) {
 /// Whether a client of `proxy-port` or `memcached-port`, or a proxy, has to read before it is served again.
 #[inline(always)]
 fn is_behind(Client { session, output, .. }: &Client) -> bool {
-    match session.via {
-        Via::Direct => false,
-        Via::Proxy if session.memcached.is_some() => output.len() > memcached::unread_bytes_max(session),
-        Via::Proxy => output.len() > PROXY_UNREAD_BYTES_MAX,
-        Via::Forwarded => output.len() > LINK_UNREAD_BYTES_MAX,
+    match &session.frontend {
+        Frontend::Resp => false,
+        Frontend::Memcached(_) => output.len() > memcached::unread_bytes_max(session),
+        Frontend::Proxy => output.len() > PROXY_UNREAD_BYTES_MAX,
+        Frontend::Link(_) => output.len() > LINK_UNREAD_BYTES_MAX,
     }
 }
 
@@ -627,7 +629,7 @@ pub(super) fn may_execute(engine: &Engine, subsystems: &Subsystems, client: &Cli
     let session = &client.session;
     session.blocked.is_none()
         && !is_behind(client)
-        && (!engine.scripts.is_suspended() || engine.script_exceeds_busy_threshold())
+        && (!engine.scripts.is_suspended() || engine.scripts.exceeds_busy_threshold(&engine.data))
         && !session.close_after_reply
         && subsystems
             .shutdown

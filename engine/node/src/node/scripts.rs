@@ -41,7 +41,7 @@ impl Subsystems {
         }
         if is_over {
             self.script_is_over(engine);
-        } else if engine.script_exceeds_busy_threshold()
+        } else if engine.scripts.exceeds_busy_threshold(&engine.data)
             && !std::mem::replace(&mut self.slow_script.told, true)
         {
             self.effects.warning("A slow script is running: others are told that the server is busy");

@@ -41,20 +41,21 @@ impl Subsystems {
 
     /// The periodic work.
     pub(super) fn advance_shared_settings(&mut self, engine: &mut Engine) {
-        if !engine.shares_settings() {
+        if !engine.shared.is_active(&engine.config) {
             return;
         }
         if matches!(self.shared_file, SharedFile::Failed) {
             self.shared_file = SharedFile::Idle;
         }
-        engine.advance_shared_settings(self);
+        engine.apply_shared_settings(self);
+        engine.compare_shared_settings(self);
         self.save_shared_settings(engine);
     }
 
     /// Begins to replace the file, if it is outdated.
     pub(super) fn save_shared_settings(&mut self, engine: &Engine) {
         match self.shared_file {
-            SharedFile::Unread if engine.shares_settings() && self.is_up => {
+            SharedFile::Unread if engine.shared.is_active(&engine.config) && self.is_up => {
                 self.read_shared_settings(engine, false)
             }
             SharedFile::Idle => {

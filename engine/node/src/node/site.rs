@@ -182,7 +182,7 @@ impl Subsystems {
             }
             (SitesRequest::Link(bytes, slots), Some(site)) => {
                 // What the other site has sent waits for the disk, and is dropped with the connection.
-                engine.check_log().inspect_err(|_| session.close_after_reply = true)?;
+                engine.node_status.check_log().inspect_err(|_| session.close_after_reply = true)?;
                 if self.persistence.log.is_stalled(engine.data.now.mono) {
                     session.close_after_reply = true;
                     return Err(CommandError::line(

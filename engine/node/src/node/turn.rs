@@ -117,7 +117,7 @@ impl Subsystems {
         for line in &engine.config.ignored_lines {
             self.effects.notice(line.as_str());
         }
-        if let Err(reason) = Acl::from_config(&engine.config) {
+        if let Err(reason) = Acl::from_config(engine.table, &engine.config) {
             self.effects.warning(format!("Aborting startup because of ACL errors: {reason}"));
             return self.effects.push(Effect::Exit { status: 1 });
         }
@@ -130,7 +130,7 @@ impl Subsystems {
 
     /// The users are known. With TLS, certificates are loaded before the node listens.
     pub fn users_loaded(&mut self, engine: &mut Engine) {
-        if engine.shares_settings() && matches!(self.shared_file, SharedFile::Unread) {
+        if engine.shared.is_active(&engine.config) && matches!(self.shared_file, SharedFile::Unread) {
             return self.read_shared_settings(engine, true);
         }
         match engine.config.uses_tls() {

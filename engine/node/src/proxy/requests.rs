@@ -3,10 +3,11 @@
 use bytes::{Bytes, BytesMut};
 use squall_clock::Nanos;
 use squall_commands::proxy::forwarded::{ANYWHERE, DO, PATTERNS, RECEIVERS, SLOT, TRUSTED};
+use squall_commands::proxy::scan::slot_of_cursor;
 use squall_commands::proxy::{Merge, Placement};
 use squall_commands::sites::Sending;
 use squall_commands::table::{BeginSearch, FindKeys, KeySpec, Row};
-use squall_commands::{BlockedOn, CommandError, Dispatched, Engine, Flag, ReplyMode, Session};
+use squall_commands::{BlockedOn, CommandError, Dispatched, Engine, Flag, Frontend, ReplyMode, Session};
 use squall_resp::{Args, Output, OwnedArgs, encode_command};
 use squall_store::{Slot, parse_i64, slot_of};
 
@@ -85,7 +86,7 @@ impl<N: Surroundings> Request<'_, N> {
         if !self.client.replays.is_empty() {
             self.replay()?;
         }
-        match self.engine.renamed_request(args) {
+        match self.engine.command_renames.renamed_request(args) {
             None => self.place(args),
             Some(Some(renamed)) => self.place(renamed.as_args()),
             Some(None) => {
@@ -96,7 +97,7 @@ impl<N: Surroundings> Request<'_, N> {
     }
 
     fn place(&mut self, args: Args<'_>) -> Taken {
-        let Some(row) = self.engine.row_of(args) else { return self.run_here(args) };
+        let Some(row) = self.engine.table.row_of(args) else { return self.run_here(args) };
         if !self.write(|engine, _, session, output| engine.screen(session, output, row, args)) {
             return Ok(());
         }
@@ -139,11 +140,15 @@ impl<N: Surroundings> Request<'_, N> {
             }
             _ if !is_cluster => self.forward(row, args, to_primary(Lane::Shared)),
             Placement::Scan => {
-                let slot = self.engine.slot_of_cursor(db, args.at(1));
+                let slot = slot_of_cursor(&self.engine.data, db, args.at(1));
                 self.forward(row, args, Route::guarded(slot))
             }
             Placement::Database(merge) => {
-                match self.engine.slot_of_database(db).filter(|_| !row.command.flags.has(Flag::AllDatabases))
+                match self
+                    .engine
+                    .data
+                    .slot_of_database(db)
+                    .filter(|_| !row.command.flags.has(Flag::AllDatabases))
                 {
                     Some(slot) => self.forward(row, args, Route::guarded(slot)),
                     None => {
@@ -297,8 +302,10 @@ impl<N: Surroundings> Request<'_, N> {
         }
         client.describe(self.engine, self.session);
         client.queue.push(kind, wants_reply);
-        if let (Some(connection), Some(entry)) = (&self.session.memcached, client.queue.entries.back_mut()) {
-            entry.addressee = Some(connection.addressee);
+        if let (Frontend::Memcached(it), Some(entry)) =
+            (&self.session.frontend, client.queue.entries.back_mut())
+        {
+            entry.addressee = Some(it.addressee);
         }
         client.awaits_drain |= is_exclusive;
         let (proxy, effects) = self.node.proxy();
@@ -311,7 +318,8 @@ impl<N: Surroundings> Request<'_, N> {
         if !self.engine.config.cluster_enabled {
             return Ok(Some(Slot::at(0)));
         }
-        if let Some(slot) = self.engine.slot_of_database(db).filter(|_| !row.command.flags.has(Flag::PubSub))
+        if let Some(slot) =
+            self.engine.data.slot_of_database(db).filter(|_| !row.command.flags.has(Flag::PubSub))
         {
             return Ok(Some(slot));
         }

@@ -58,9 +58,9 @@ impl Routes {
         let is_current = match &self.source {
             _ if engine.config.cluster_enabled => self.source == Source::Cluster(engine.routing_version),
             Source::Primary => engine.serves_as_primary(),
-            Source::ReplicaOf(primary) => engine.known_primary() == Some(primary),
+            Source::ReplicaOf(primary) => engine.node_status.known_primary(&engine.config) == Some(primary),
             Source::Nothing | Source::Cluster(_) => {
-                !engine.serves_as_primary() && engine.known_primary().is_none()
+                !engine.serves_as_primary() && engine.node_status.known_primary(&engine.config).is_none()
             }
         };
         if !is_current {
@@ -70,7 +70,7 @@ impl Routes {
 
     fn rebuild(&mut self, engine: &Engine) {
         self.upstream = None;
-        self.source = match engine.known_primary() {
+        self.source = match engine.node_status.known_primary(&engine.config) {
             _ if engine.config.cluster_enabled => Source::Cluster(engine.routing_version),
             _ if engine.serves_as_primary() => Source::Primary,
             Some(primary) => Source::ReplicaOf(primary.clone()),

@@ -74,7 +74,7 @@ impl<N: Surroundings> Request<'_, N> {
 
     /// Scripts and reads are no plain writes: whoever puts them into a transaction relies on what they see.
     fn pieces_of_write(&self, args: Args<'_>) -> Option<Pieces> {
-        let row = self.engine.row_of(args).filter(|row| row.command.flags.has(Flag::Write))?;
+        let row = self.engine.table.row_of(args).filter(|row| row.command.flags.has(Flag::Write))?;
         match (self.slot_of_keys(row, args, self.session.db), row.placement) {
             (Ok(slot), Placement::Keys | Placement::Split(_)) => {
                 Some((vec![(slot?, OwnedArgs::from_args(args))], Finish::Merge(Merge::First)))

@@ -5,8 +5,7 @@ use bytes::{Bytes, BytesMut};
 use squall_commands::proxy::Placement;
 use squall_commands::proxy::forwarded::{DO, PARTS, QUEUE};
 use squall_commands::table::Row;
-use squall_commands::transactions::discard_transaction;
-use squall_commands::{CommandError, Dispatched, Flag};
+use squall_commands::{CommandError, Dispatched, Flag, database_selected_by};
 use squall_resp::{Args, OwnedArgs};
 use squall_store::Slot;
 
@@ -59,7 +58,7 @@ impl<N: Surroundings> Request<'_, N> {
             Some(Ok(needs)) if needs.changes_session && (needs.primary || has_watch) => Err(MIXED),
             Some(Ok(needs)) if needs.primary || has_watch => Ok(needs),
             Some(Err(CrossSlot)) if may_split && let Some(gather) = self.split_transaction() => {
-                discard_transaction(self.engine, self.session);
+                self.session.discard_transaction(&mut self.engine.data);
                 self.enqueue(Kind::Gather(gather), false);
                 return Ok(());
             }
@@ -101,7 +100,7 @@ impl<N: Surroundings> Request<'_, N> {
                 None => part.state = State::Missing,
             }
         }
-        discard_transaction(self.engine, self.session);
+        self.session.discard_transaction(&mut self.engine.data);
         let kind = if is_exclusive {
             Kind::Gather(Gather::of(vec![part], Finish::Exec(needs.changes)))
         } else {
@@ -123,11 +122,11 @@ impl<N: Surroundings> Request<'_, N> {
         };
         let mut db = self.session.db;
         for args in queued.iter().map(OwnedArgs::as_args) {
-            let row = self.engine.row_of(args).expect("only known commands are queued");
+            let row = self.engine.table.row_of(args).expect("only known commands are queued");
             let slot = match row.placement {
                 Placement::Here | Placement::Server | Placement::Unwatch => continue,
                 Placement::Connection => {
-                    db = self.engine.database_selected_by(args).unwrap_or(db);
+                    db = database_selected_by(&self.engine.data, args).unwrap_or(db);
                     needs.changes.push(OwnedArgs::from_args(args));
                     continue;
                 }
@@ -141,6 +140,7 @@ impl<N: Surroundings> Request<'_, N> {
                 }
                 Placement::Scan | Placement::Database(_) if self.engine.config.cluster_enabled => Some(
                     self.engine
+                        .data
                         .slot_of_database(db)
                         .filter(|_| !row.command.flags.has(Flag::AllDatabases))
                         .ok_or(CrossSlot)?,
@@ -161,7 +161,7 @@ impl<N: Surroundings> Request<'_, N> {
         put_directives(&mut request, self.engine, self.session, route, queued.iter().map(OwnedArgs::as_args));
         put(&mut request, &[DO, b"MULTI"]);
         for args in queued.iter().map(OwnedArgs::as_args) {
-            let row = self.engine.row_of(args).expect("only known commands are queued");
+            let row = self.engine.table.row_of(args).expect("only known commands are queued");
             put(&mut request, &[QUEUE].into_iter().chain(args).collect::<Vec<_>>());
             scripts.extend(self.engine.script_to_forward(row, args));
             if repeat_of(row, args) == Repeat::IfRefused {

@@ -83,7 +83,8 @@ impl Replication {
     /// sentinels may promote it.
     fn must_guard_dataset_of(&self, engine: &Engine, replica: ReplicaKey) -> bool {
         let awaits_failover = |start: &EmptyStart| {
-            !start.has_files && start.is_waiting(engine.data.now.mono, engine.is_watched_by_sentinel())
+            !start.has_files
+                && start.is_waiting(engine.data.now.mono, engine.subscriptions.is_watched_by_sentinel())
         };
         engine.config.replica_keep_dataset
             && !self.primary.can_rewind(replica)

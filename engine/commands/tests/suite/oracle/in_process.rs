@@ -2,13 +2,11 @@
 
 use bytes::BytesMut;
 use squall_clock::{Mono, Nanos, Now};
-use squall_commands::administration::config::ConfigChange;
 use squall_commands::config::{Config, Protection};
-use squall_commands::generic::MigrateRequest;
 use squall_commands::node_control::{
-    BackupOrder, ClientControl, ClusterControl, ConfigControl, FailoverRequest, GroupChange, LogLevel,
-    NodeSection, PendingBytes, PersistenceControl, ProcessControl, ReplicationControl, ShutdownOptions,
-    WaitAofTarget,
+    BackupOrder, ClientControl, ClusterControl, ConfigChange, ConfigControl, FailoverRequest, GroupChange,
+    LogLevel, MigrateRequest, NodeSection, PendingBytes, PersistenceControl, ProcessControl,
+    ReplicationControl, ShutdownOptions, WaitAofTarget,
 };
 use squall_commands::{Client, ClientId, CommandResult, Dispatched, Engine, Session};
 use squall_resp::{Args, Limits, OwnedArgs, Parsed, Protocol, Reply, RequestParser};

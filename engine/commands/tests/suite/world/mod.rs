@@ -5,8 +5,8 @@
 use std::cell::RefCell;
 
 use squall_clock::{Mono, Nanos, Now};
-use squall_commands::administration::config::ConfigChange;
 use squall_commands::config::Config;
+use squall_commands::node_control::ConfigChange;
 use squall_commands::node_control::{
     BackupOrder, ClientControl, ClusterControl, ConfigControl, FailoverRequest, GroupChange, LogLevel,
     NodeSection, PendingBytes, PersistenceControl, ProcessControl, ReplicationControl, ShutdownOptions,
@@ -277,7 +277,8 @@ impl ClusterControl for Recorder {
         false
     }
 
-    fn migrate(&mut self, _: &mut Engine, _: &mut Session, _: squall_commands::generic::MigrateRequest) {}
+    fn migrate(&mut self, _: &mut Engine, _: &mut Session, _: squall_commands::node_control::MigrateRequest) {
+    }
 
     fn publish_to_cluster(&mut self, _: &mut Engine, _: bool, _: &[u8], _: &[u8]) {}
 }

@@ -126,7 +126,7 @@ impl Copier {
     /// Copies a slice of the keys into `out`.
     pub fn copy(&mut self, engine: &Engine, out: &mut BytesMut) {
         if !std::mem::replace(&mut self.has_sent_functions, true) {
-            for code in engine.function_library_codes() {
+            for code in engine.scripts.libraries.codes() {
                 encode_command(out, [&b"FUNCTION"[..], b"LOAD", b"REPLACE", &code].into_iter());
             }
         }
@@ -295,7 +295,7 @@ impl Copier {
         let mut missed = BTreeSet::new();
         for change in changes {
             let Change::Key(db, key) = *change else { continue };
-            let slot = engine.slot_of_key(db, key);
+            let slot = engine.data.slot_of_key(db, key);
             match self.place_of(slot) {
                 Some(place) if place == self.at && self.begun => _ = self.changed.insert((db, key.to_vec())),
                 Some(place) if place < self.at && !forwarded.contains(&slot) => _ = missed.insert((db, key)),
@@ -308,7 +308,7 @@ impl Copier {
         for (db, key) in missed {
             let mut copy = BytesMut::new();
             put_key(engine, db, key, Form::Cheapest(self.series), &mut copy);
-            self.send(db, engine.slot_of_key(db, key), &copy, out);
+            self.send(db, engine.data.slot_of_key(db, key), &copy, out);
         }
     }
 

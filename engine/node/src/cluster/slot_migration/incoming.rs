@@ -4,7 +4,9 @@
 use squall_cluster::{MigrationLink, MigrationMessage};
 use squall_commands::session::Peer;
 use squall_commands::table::CommandLookup;
-use squall_commands::{ClientId, CommandError, CommandResult, Engine, Flag, NodeControl, Session};
+use squall_commands::{
+    ClientId, CommandError, CommandResult, Engine, Flag, NodeControl, Session, database_selected_by,
+};
 use squall_resp::{Args, Limits, Output, OwnedArgs, Parsed, Reply, RequestParser};
 
 use super::copier::SELECT_WHOLE;
@@ -101,8 +103,8 @@ impl Applier {
         let is_whole = args.at(0) == SELECT_WHOLE && args.len() == 2;
         let select = is_whole.then(|| OwnedArgs::from_slices(&[b"SELECT", args.at(1)]));
         let args = select.as_ref().map_or(args, OwnedArgs::as_args);
-        let selected = engine.database_selected_by(args);
-        if selected.is_some_and(|db| engine.slot_of_database(db).is_some()) != is_whole {
+        let selected = database_selected_by(&engine.data, args);
+        if selected.is_some_and(|db| engine.data.slot_of_database(db).is_some()) != is_whole {
             let db = args.at(1).escape_ascii();
             return Err(format!(
                 "'cluster-whole-databases' names database {db} at only one of the two nodes"

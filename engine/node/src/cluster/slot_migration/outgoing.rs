@@ -214,5 +214,5 @@ impl Outgoing {
 
 fn slot_of_command(engine: &Engine, db: usize, args: Args<'_>) -> Option<Slot> {
     let CommandLookup::Row(row) = engine.table.find(args) else { return None };
-    row.command.find_keys(args)?.first().map(|key| engine.slot_of_key(db, args.at(key.index)))
+    row.command.find_keys(args)?.first().map(|key| engine.data.slot_of_key(db, args.at(key.index)))
 }

@@ -84,7 +84,12 @@ impl Subsystems {
             }
             Event::Published { published, at_primary } => {
                 match published.sharded {
-                    true => engine.publish_to_shard(&published.channel, &published.message, at_primary),
+                    true => engine.subscriptions.publish_to_shard(
+                        &mut engine.clients,
+                        &published.channel,
+                        &published.message,
+                        at_primary,
+                    ),
                     false => engine.publish(&published.channel, &published.message),
                 };
                 self.flush_writes(engine, None);

@@ -3,7 +3,7 @@
 
 use bytes::BytesMut;
 use squall_commands::stats::Stats;
-use squall_commands::table::CommandLookup;
+use squall_commands::table::{CommandLookup, CommandTable};
 use squall_commands::{Engine, NodeControl, Session};
 use squall_replication::{Position, ReplId, ReplOffset};
 use squall_resp::{Args, Output};
@@ -56,7 +56,7 @@ impl Replay {
             session: Session::primary_link(id, "append-only file".to_owned(), engine.data.now),
             unwanted: Output::new(),
             scanner: Scanner::starting_at(0),
-            stats: Stats::new(),
+            stats: Stats::new(CommandTable::shared()),
             unit: None,
             history: None,
             position: None,

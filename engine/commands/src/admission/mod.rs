@@ -1,0 +1,292 @@
+//! Admission: whether a request runs now, is queued in a transaction, waits, belongs to another node, or is refused.
+//!
+//! Nearly every request passes all checks, so they cost a single test: each command has a set of
+//! [`Preconditions`], the state of the server and of the session yields the set of unmet ones, and only if
+//! the two sets intersect are the checks made one by one.
+
+mod group;
+mod permissions;
+mod routing;
+
+use squall_clock::Nanos;
+use squall_dataset::error::{OUT_OF_MEMORY, READONLY};
+use squall_dataset::sites::{EXPIRY_AT_RISK, Sending};
+use squall_memcached::Command as Name;
+use squall_resp::Protocol;
+
+use self::routing::Redirect;
+use crate::eviction::EvictionOutcome;
+use crate::request::Request;
+use crate::table::{Call, Flag, Group, Preconditions, Row};
+use crate::{CommandError, CommandResult, Dataset, Engine, Hold, Role, Session};
+
+const MISCONF_SNAPSHOT: &str = "MISCONF Redis is configured to save RDB snapshots, but it's currently unable to persist to disk. \
+Commands that may modify the data set are disabled, because this instance is configured to report errors during \
+writes if RDB snapshotting fails (stop-writes-on-bgsave-error option). Please check the Redis logs for details about \
+the RDB error.";
+
+pub(crate) const NO_AUTH: &str = "NOAUTH Authentication required.";
+pub(crate) const NOT_IN_TRANSACTION: &str = "ERR Command not allowed inside a transaction";
+
+pub(crate) fn not_while_subscribed(row: &Row) -> CommandError {
+    CommandError::line(format!(
+        "ERR Can't execute '{}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context",
+        row.full_name
+    ))
+}
+
+/// Why a request does not run now.
+pub(crate) enum Admission {
+    Wait(Hold),
+    Redirect(Redirect),
+    Refuse(CommandError),
+}
+
+impl From<CommandError> for Admission {
+    fn from(error: CommandError) -> Admission {
+        Admission::Refuse(error)
+    }
+}
+
+impl Engine {
+    /// False if [`Engine::admit`] would let the command run, whatever its arguments are.
+    #[inline]
+    pub(crate) fn needs_admission(&self, row: &Row, session: &Session) -> bool {
+        self.node_status.group.is_some() || row.preconditions.intersects(self.unmet_preconditions(session))
+    }
+
+    /// Makes the checks one by one, in the order of Redis.
+    pub(crate) fn admit(&mut self, request: &Request<'_>, session: &Session) -> Result<(), Admission> {
+        let call = &request.call;
+        if let Some(service) = &self.node_status.group
+            && !session.is_primary_link()
+        {
+            self.must_await_commit |= service.admit(request, session, self.routing.is_some())?;
+            if !call.row.preconditions.intersects(self.unmet_preconditions(session)) {
+                return Ok(());
+            }
+        }
+        if !session.authenticated && !call.has(Flag::NoAuth) {
+            return Err(CommandError::line(NO_AUTH).into());
+        }
+        self.check_permission(session, call)?;
+        if self.scripts.is_suspended() && !call.has(Flag::AllowBusy) {
+            return Err(self.scripts.busy_error().into());
+        }
+        if session.transaction.is_some() && call.has(Flag::NoMulti) {
+            return Err(CommandError::line(NOT_IN_TRANSACTION).into());
+        }
+        if session.is_primary_link() {
+            return Ok(());
+        }
+        // This comes before any rejection: a node that is handing over its role may be a replica for a moment
+        // only.
+        if self.data.is_held(Hold::Failover) && !session.is_replica() && request.may_write(&self.scripts) {
+            return Err(Admission::Wait(Hold::Failover));
+        }
+        let queued = session.transaction.as_ref().filter(|_| !call.has(Flag::NeverQueued));
+        let db = queued.and_then(|transaction| transaction.selected).unwrap_or(session.db);
+        if let Some(routing) = &self.routing
+            && let Some(slot) = routing.awaited_slot(&self.data, request, db)
+        {
+            return Err(Admission::Wait(Hold::Slot(slot)));
+        }
+        if request.writes_to_migrating_keys(&self.migrating_keys, &self.data, session.db) {
+            return Err(Admission::Wait(Hold::KeysInTransit));
+        }
+        if call.row.is_routed()
+            && (!session.frontend.uses_proxy() || !call.row.placement.is_routed_by_proxy())
+        {
+            self.routed_slot = self.route(request, session, db, session.asking)?;
+        }
+        self.check_server_state(request, session)?;
+        if self.data.is_held(Hold::Pause)
+            && !session.is_replica()
+            && request.is_paused(&self.data, &self.scripts)
+        {
+            return Err(Admission::Wait(Hold::Pause));
+        }
+        // Messages take no room in a site's log, and a Sentinel's must not wait.
+        if self.data.is_held(Hold::Backpressure)
+            && call.row.sending != Sending::Publish
+            && request.may_write(&self.scripts)
+        {
+            return Err(Admission::Wait(Hold::Backpressure));
+        }
+        if self.data.guards_expired_keys() && request.may_write(&self.scripts) {
+            check_expired_keys(&mut self.data, request, db)?;
+        }
+        if self.whole_databases.differing_note(&self.slot_migration_notes).is_some()
+            && request.may_write(&self.scripts)
+        {
+            self.note_whole_databases();
+        }
+        Ok(())
+    }
+
+    /// The preconditions that the current state of the server and of the session does not meet.
+    #[inline(always)]
+    fn unmet_preconditions(&self, session: &Session) -> Preconditions {
+        let mut bits = 0;
+        let mut require = |condition: bool, required: u16| {
+            if condition {
+                // A branch that is not taken costs less than a conditional move.
+                std::hint::cold_path();
+                bits |= required;
+            }
+        };
+        require(session.transaction.is_some(), Preconditions::MULTI);
+        if session.is_primary_link() {
+            return Preconditions(bits);
+        }
+        require(!session.authenticated, Preconditions::AUTHENTICATED);
+        require(
+            session.is_subscribed && session.protocol == Protocol::Resp2,
+            Preconditions::NOT_WHILE_SUBSCRIBED,
+        );
+        require(self.routing.is_some(), Preconditions::ROUTED);
+        require(!self.migrating_keys.is_empty(), Preconditions::WRITE);
+        require(self.data.loading, Preconditions::NOT_WHILE_LOADING);
+        require(
+            self.data.is_held(Hold::Pause) || self.scripts.is_suspended() || self.acl.has_restrictions(),
+            Preconditions::ANY,
+        );
+        require(self.config.maxmemory_bytes != 0, Preconditions::DENY_OOM);
+        require(
+            self.node_status.snapshot_failed || self.node_status.aof_write_error.is_some(),
+            Preconditions::WRITE | Preconditions::DISK,
+        );
+        require(
+            self.data.role == Role::Replica || self.config.min_replicas_to_write != 0,
+            Preconditions::WRITE,
+        );
+        require(self.data.is_held(Hold::Failover) || self.has_paused_slots(), Preconditions::WRITE);
+        if let Some(site) = &self.data.site {
+            require(!site.serves_all_slots(), Preconditions::ANY);
+            require(self.data.guards_expired_keys(), Preconditions::WRITE);
+        }
+        require(self.node_status.primary_link_down, Preconditions::NOT_WHILE_STALE);
+        Preconditions(bits)
+    }
+
+    /// Rejects commands that the current state of the server or session does not allow.
+    fn check_server_state(&mut self, request: &Request<'_>, session: &Session) -> CommandResult {
+        let row = request.call.row;
+        let flags = row.command.flags;
+        self.check_memory(request, session.db)?;
+        if flags.has(Flag::ReportsDisk) {
+            self.check_disk()?;
+        }
+        if request.writes() {
+            self.check_writes_allowed()?;
+            if self.data.role == Role::Replica && self.config.replica_read_only {
+                return Err(CommandError::line(READONLY));
+            }
+        }
+        if session.is_subscribed && session.protocol == Protocol::Resp2 && !flags.has(Flag::WhileSubscribed) {
+            return Err(not_while_subscribed(row));
+        }
+        if session.frontend.uses_proxy() && !self.serves_as_primary() {
+            // The request needs no data, or it would have been forwarded.
+            return Ok(());
+        }
+        let stale = self.node_status.primary_link_down && !self.config.replica_serve_stale_data;
+        if stale && request.any_flags(|flags| !flags.has(Flag::Stale)) {
+            return Err(CommandError::line(
+                "MASTERDOWN Link with MASTER is down and replica-serve-stale-data is set to 'no'.",
+            ));
+        }
+        if self.data.loading && request.any_flags(|flags| !flags.has(Flag::Loading)) {
+            return Err(CommandError::line("LOADING Redis is loading the dataset in memory"));
+        }
+        check_site(&self.data, request.calls(), session.db)
+    }
+
+    fn check_memory(&mut self, request: &Request<'_>, db: usize) -> CommandResult {
+        self.is_out_of_memory = request.any(|call| call.has(Flag::DenyOom))
+            && self.is_over_maxmemory()
+            && self.evict_for_command() == EvictionOutcome::NothingToEvict;
+        if self.is_out_of_memory && !checks_memory_itself(request.call.row) {
+            return Err(CommandError::line(OUT_OF_MEMORY));
+        }
+        self.check_large_arguments(request.calls(), db)
+    }
+
+    /// Checks what may have changed while a client was blocked: its permissions, where its keys are, and the memory.
+    pub(crate) fn readmit(&mut self, request: &Request<'_>, session: &Session) -> CommandResult {
+        self.check_permission(session, &request.call)?;
+        // A client that is blocked in an importing slot has sent ASKING.
+        match self.route(request, session, session.db, true) {
+            Err(Admission::Redirect(redirect)) => Err(self.redirect_error(redirect, session)),
+            Err(Admission::Refuse(error)) => Err(error),
+            _ => self.check_memory(request, session.db),
+        }
+    }
+
+    /// Rejects all writes while persistence or replication is not as healthy as the configuration demands.
+    pub(crate) fn check_writes_allowed(&self) -> CommandResult {
+        if self.data.role != Role::Primary {
+            let is_own_write = !self.config.replica_read_only && !self.data.is_replaying();
+            return if is_own_write { self.node_status.check_log() } else { Ok(()) };
+        }
+        self.check_disk()?;
+        if self.node_status.good_replicas < self.config.min_replicas_to_write {
+            return Err(CommandError::line("NOREPLICAS Not enough good replicas to write."));
+        }
+        Ok(())
+    }
+
+    /// Fails while a primary refuses writes because it cannot keep them. PING fails as well, so that a Sentinel replaces
+    /// the primary.
+    pub fn check_disk(&self) -> CommandResult {
+        if self.data.role != Role::Primary {
+            return Ok(());
+        }
+        let saves = !self.config.save.is_empty();
+        if self.node_status.snapshot_failed && saves && self.config.stop_writes_on_bgsave_error {
+            return Err(CommandError::line(MISCONF_SNAPSHOT));
+        }
+        self.node_status.check_log()
+    }
+}
+
+/// A request that may begin an expired key anew waits for the other sites, and is refused if they take too long.
+#[cold]
+fn check_expired_keys(data: &mut Dataset, request: &Request<'_>, db: usize) -> Result<(), Admission> {
+    const WAIT_MS_MAX: u64 = 3_000;
+    const RETRY_DELAY: Nanos = Nanos::from_millis(20);
+    let may_begin = |call: &&Call<'_>| match call.row.sending {
+        Sending::Within(_) => call.has(Flag::DenyOom),
+        _ => call.row.command.group == Group::Scripting,
+    };
+    let names = request.calls().iter().filter(may_begin).flat_map(Call::key_names);
+    let Some(at) = names.filter_map(|name| data.unconfirmed_expiry(db, name)).min() else {
+        return Ok(());
+    };
+    if data.now.unix_ms().0 > at.0 + WAIT_MS_MAX {
+        return Err(CommandError::line(EXPIRY_AT_RISK).into());
+    }
+    if !data.is_held(Hold::Expiry) {
+        data.write_holds.by_expiry = Some(data.now.mono + RETRY_DELAY);
+    }
+    Err(Admission::Wait(Hold::Expiry))
+}
+
+/// A site that takes no writes refuses them when they are queued.
+pub(crate) fn check_site(data: &Dataset, calls: &[Call<'_>], db: usize) -> CommandResult {
+    let Some(site) = data.site.as_ref().filter(|site| !site.serves_all_slots()) else {
+        return Ok(());
+    };
+    let refusal = calls.iter().find_map(|call| {
+        let writes = call.has(Flag::Write) && call.row.sending != Sending::NotAtAll;
+        let reads = call.has(Flag::ReadOnly) && call.row.full_name != "dbsize";
+        let slot = || data.site_slot(db, call.key_names().next()?);
+        site.refusal((writes || reads).then(slot)?, writes)
+    });
+    refusal.map_or(Ok(()), |refusal| Err(CommandError::line(refusal.to_owned())))
+}
+
+/// As in Memcached, a full server still counts and leases the items that it has, and a `set` that fails removes the old value.
+fn checks_memory_itself(row: &Row) -> bool {
+    [Name::Count, Name::Lease, Name::Set].iter().any(|name| name.name() == row.command.name)
+}

@@ -1,0 +1,374 @@
+//! All connected clients, in order of arrival.
+
+use std::collections::BTreeSet;
+
+use foldhash::fast::FixedState;
+use hashbrown::HashMap;
+use squall_resp::{Loan, Output, Reply, RequestParser};
+
+use super::message::Message;
+use crate::config::{Config, OutputLimit, OutputLimits};
+use crate::session::ClientId;
+use crate::{Frontend, ProcessInfo, ReplyTicket, Session};
+
+/// A client: its session, which commands read and change, and the buffers in both directions.
+pub struct Client {
+    pub session: Session,
+    pub parser: RequestParser,
+    pub output: Output,
+    /// Number of request batches for which the node skips prefetching.
+    pub prefetch_skips_left: u8,
+    /// The share of `Clients::total_memory` that belongs to this client; zero while the client is being
+    /// served.
+    counted_memory: ClientMemory,
+}
+
+#[derive(Clone, Copy, Default)]
+struct ClientMemory {
+    memory_bytes: u64,
+    /// Bytes in buffers that keys may have to make room for. Zero for connections that belong to replication.
+    buffer_bytes: u64,
+    /// Connections that are links of a proxy.
+    links: usize,
+}
+
+impl Client {
+    pub fn new(session: Session) -> Client {
+        Client {
+            session,
+            parser: RequestParser::new(),
+            output: Output::new(),
+            prefetch_skips_left: 0,
+            counted_memory: ClientMemory::default(),
+        }
+    }
+
+    /// Memory of this connection: the client itself, its output, queued commands and incomplete requests.
+    pub fn memory_bytes(&self) -> u64 {
+        self.memory().memory_bytes
+    }
+
+    /// How many more bytes its incomplete request needs, as far as that is known.
+    #[inline]
+    pub fn bytes_wanted(&self) -> usize {
+        match &self.session.frontend {
+            Frontend::Memcached(it) => it.decoder.bytes_wanted(self.session.pending_input_bytes),
+            _ => self.parser.bytes_wanted(self.session.pending_input_bytes),
+        }
+    }
+
+    #[inline]
+    fn memory(&self) -> ClientMemory {
+        let queued = self.session.transaction.as_ref().map_or(0, |transaction| transaction.queued_bytes());
+        let prepared = self.session.field_sets.heap_bytes();
+        let buffer_bytes = (self.output.held_bytes()
+            + queued
+            + prepared
+            + self.session.pending_input_bytes
+            + self.session.proxy_bytes) as u64;
+        let is_of_replication = self.session.is_replica() || self.session.is_primary_link();
+        let spared = (self.output.lent_bytes() + self.session.spared_input_bytes) as u64;
+        ClientMemory {
+            memory_bytes: (size_of::<Client>() + self.session.other_bytes) as u64 + buffer_bytes,
+            buffer_bytes: if is_of_replication { 0 } else { buffer_bytes.saturating_sub(spared) },
+            links: usize::from(self.session.frontend.is_link()),
+        }
+    }
+}
+
+impl Session {
+    /// The limit on this client's output. Replication limits that of replicas, and those of a proxy's link apply to the clients
+    /// at its other end.
+    #[inline]
+    pub fn output_limit(&self, limits: &OutputLimits) -> Option<OutputLimit> {
+        let is_shared_link = self.frontend.is_link() && !self.is_subscribed;
+        let limit = if self.is_subscribed { limits.pubsub } else { limits.normal };
+        (!self.is_replica() && !is_shared_link).then_some(limit)
+    }
+
+    /// Writes a message, unless the output is beyond its hard limit: one command can send any number. Returns the bytes written.
+    fn write_message(&mut self, output: &mut Output, message: &Message, limits: &OutputLimits) -> u64 {
+        let before = output.len();
+        let limit = self.output_limit(limits).map_or(0, |limit| limit.hard_bytes_max);
+        self.has_lost_messages |= limit > 0 && before as u64 > limit;
+        if !self.has_lost_messages {
+            message.write(output, self.push_protocol());
+        }
+        (output.len() - before) as u64
+    }
+}
+
+impl ClientMemory {
+    fn add(&mut self, other: ClientMemory) {
+        self.memory_bytes += other.memory_bytes;
+        self.buffer_bytes += other.buffer_bytes;
+        self.links += other.links;
+    }
+
+    fn subtract(&mut self, other: ClientMemory) {
+        self.memory_bytes -= other.memory_bytes;
+        self.buffer_bytes -= other.buffer_bytes;
+        self.links -= other.links;
+    }
+}
+
+/// All clients. The client being served is taken out of its place, so that its commands can access the other
+/// clients.
+#[derive(Default)]
+pub struct Clients {
+    /// A hash map, because every batch of requests looks its client up several times.
+    by_id: HashMap<ClientId, Option<Box<Client>>, FixedState>,
+    /// In order of arrival.
+    ids: BTreeSet<ClientId>,
+    last_id: u64,
+    /// Clients to which the command of another client has written. The node flushes them.
+    unflushed: Vec<ClientId>,
+    /// The sum of `counted_memory` over all clients.
+    total_memory: ClientMemory,
+    /// Messages for the client being served. They follow the reply to its request.
+    pending_messages: Vec<PendingMessage>,
+    /// Messages for clients of `proxy-port` whose earlier replies are not in their output yet. The proxy queues them.
+    messages_behind_replies: Vec<(ClientId, Message)>,
+    /// True while keys are being evicted. Messages sent meanwhile are about evicted keys.
+    pub(crate) is_evicting: bool,
+    /// Upper bound of the buffered bytes that are about evicted keys.
+    eviction_message_bytes: u64,
+    output_limits: OutputLimits,
+}
+
+/// A message that follows the reply to the client's current request.
+struct PendingMessage {
+    client: ClientId,
+    message: Message,
+    about_eviction: bool,
+}
+
+impl Clients {
+    pub(crate) fn new(config: &Config) -> Clients {
+        Clients { output_limits: config.client_output_buffer_limit, ..Clients::default() }
+    }
+
+    pub(crate) fn set_config(&mut self, config: &Config) {
+        self.output_limits = config.client_output_buffer_limit;
+    }
+
+    /// Returns an id for a client or a link. Ids are never reused.
+    pub fn next_id(&mut self) -> ClientId {
+        self.last_id += 1;
+        ClientId(self.last_id)
+    }
+
+    pub fn insert(&mut self, session: Session) {
+        let id = session.id;
+        let client = Client::new(session);
+        let before = self.by_id.insert(id, Some(Box::new(client)));
+        assert!(before.is_none(), "client ids are never reused");
+        self.ids.insert(id);
+    }
+
+    /// Takes the client out to serve it. `None` if it is disconnected or already taken.
+    pub fn take(&mut self, id: ClientId) -> Option<Box<Client>> {
+        let mut client = self.by_id.get_mut(&id)?.take()?;
+        self.total_memory.subtract(std::mem::take(&mut client.counted_memory));
+        Some(client)
+    }
+
+    /// Puts a client back that [`Clients::take`] took out.
+    pub fn put_back(&mut self, mut client: Box<Client>) {
+        self.deliver_pending(&mut client.session, &mut client.output);
+        client.counted_memory = client.memory();
+        self.total_memory.add(client.counted_memory);
+        // Eviction messages are part of all buffered bytes, so their sum cannot be larger.
+        self.eviction_message_bytes = self.eviction_message_bytes.min(self.total_memory.buffer_bytes);
+        let slot = self.by_id.get_mut(&client.session.id).expect("a client being served keeps its entry");
+        assert!(slot.is_none(), "an entry holds one client");
+        *slot = Some(client);
+    }
+
+    /// Removes a disconnected client. `None` if it is unknown or being served.
+    pub fn remove(&mut self, id: ClientId) -> Option<Box<Client>> {
+        self.ids.remove(&id);
+        let client = self.by_id.remove(&id)??;
+        self.total_memory.subtract(client.counted_memory);
+        Some(client)
+    }
+
+    /// Updates the sums after the output of a client that is not being served has changed.
+    pub fn update_memory(&mut self, id: ClientId) {
+        if let Some(Some(client)) = self.by_id.get_mut(&id) {
+            self.total_memory.subtract(client.counted_memory);
+            client.counted_memory = client.memory();
+            self.total_memory.add(client.counted_memory);
+        }
+    }
+
+    /// Memory of all clients, each measured when it was served last. Costs no walk over the clients.
+    pub fn approximate_memory_bytes(&self) -> u64 {
+        self.total_memory.memory_bytes
+    }
+
+    /// Buffered bytes, without those of replication and those about evicted keys: evicting more keys would
+    /// add to both.
+    pub(crate) fn buffer_bytes(&self) -> u64 {
+        self.total_memory.buffer_bytes.saturating_sub(self.eviction_message_bytes)
+    }
+
+    /// The client; `None` while it is being served.
+    pub fn get(&self, id: ClientId) -> Option<&Client> {
+        self.by_id.get(&id)?.as_deref()
+    }
+
+    pub fn get_mut(&mut self, id: ClientId) -> Option<&mut Client> {
+        self.by_id.get_mut(&id)?.as_deref_mut()
+    }
+
+    /// The output of a client that is not being served. Marks the client as unflushed.
+    pub fn output_of(&mut self, id: ClientId) -> Option<&mut Output> {
+        self.flushed_later(id).map(|client| &mut client.output)
+    }
+
+    pub(crate) fn flushed_later(&mut self, id: ClientId) -> Option<&mut Client> {
+        let client = self.by_id.get_mut(&id)?.as_deref_mut()?;
+        if self.unflushed.last() != Some(&id) {
+            self.unflushed.push(id);
+        }
+        Some(client)
+    }
+
+    /// Sends a push message, if the client is still connected. After its last reply a client gets nothing more.
+    pub fn push_message(&mut self, id: ClientId, message: &Message) {
+        match self.by_id.get(&id) {
+            None => {}
+            Some(Some(client)) if client.session.close_after_reply => {}
+            Some(None) => {
+                let (message, about_eviction) = (message.clone(), self.is_evicting);
+                self.pending_messages.push(PendingMessage { client: id, message, about_eviction });
+            }
+            Some(Some(client))
+                if client.session.frontend.uses_proxy()
+                    && (client.session.proxy_bytes > 0 || !self.messages_behind_replies.is_empty()) =>
+            {
+                self.messages_behind_replies.push((id, message.clone()));
+            }
+            Some(Some(_)) => {
+                let limits = self.output_limits;
+                let Client { session, output, .. } = self.flushed_later(id).expect("it is not being served");
+                let written = session.write_message(output, message, &limits);
+                if self.is_evicting {
+                    self.eviction_message_bytes += written;
+                    self.update_memory(id);
+                }
+            }
+        }
+    }
+
+    #[inline]
+    pub fn take_messages_behind_replies(&mut self) -> Option<Vec<(ClientId, Message)>> {
+        (!self.messages_behind_replies.is_empty()).then(|| std::mem::take(&mut self.messages_behind_replies))
+    }
+
+    /// Appends the messages that arrived while the client was being served.
+    #[inline]
+    pub(crate) fn deliver_pending(&mut self, session: &mut Session, output: &mut Output) {
+        if !self.pending_messages.is_empty() {
+            self.deliver_pending_messages(session, output);
+        }
+    }
+
+    #[cold]
+    fn deliver_pending_messages(&mut self, session: &mut Session, output: &mut Output) {
+        let id = session.id;
+        for pending in self.pending_messages.extract_if(.., |pending| pending.client == id) {
+            let written = session.write_message(output, &pending.message, &self.output_limits);
+            if pending.about_eviction {
+                self.eviction_message_bytes += written;
+            }
+        }
+    }
+
+    /// Asks of each loan in the output of a client whether its memory counts somewhere else.
+    pub(crate) fn review_loans(&mut self, mut is_free: impl FnMut(&Session, &Loan) -> bool) {
+        for id in &self.ids {
+            let Some(Some(client)) = self.by_id.get_mut(id) else { continue };
+            if !client.output.is_empty() {
+                client.output.review_loans(|loan| is_free(&client.session, loan));
+                self.total_memory.subtract(client.counted_memory);
+                client.counted_memory = client.memory();
+                self.total_memory.add(client.counted_memory);
+            }
+        }
+    }
+
+    /// Marks a client whose blocked request has been answered.
+    pub(crate) fn mark_unflushed(&mut self, id: ClientId) {
+        self.unflushed.push(id);
+    }
+
+    /// Takes the clients that have unflushed output because of other clients' commands or a timeout.
+    #[inline]
+    pub fn take_unflushed(&mut self) -> Vec<ClientId> {
+        let written = std::mem::take(&mut self.unflushed);
+        written.iter().for_each(|id| self.update_memory(*id));
+        written
+    }
+
+    pub fn contains(&self, id: ClientId) -> bool {
+        self.by_id.contains_key(&id)
+    }
+
+    /// Memory of the clients for which `counts` is true.
+    pub fn memory_bytes(&self, counts: impl Fn(&Session) -> bool) -> u64 {
+        self.iter().filter(|client| counts(&client.session)).map(Client::memory_bytes).sum()
+    }
+
+    /// All ids in order of arrival, including the client being served.
+    pub fn ids(&self) -> impl Iterator<Item = ClientId> + '_ {
+        self.ids.iter().copied()
+    }
+
+    /// All clients except the one being served, in order of arrival.
+    pub fn iter(&self) -> impl Iterator<Item = &Client> {
+        self.ids.iter().filter_map(|&id| self.get(id))
+    }
+
+    /// The number of clients, including the one being served.
+    pub fn len(&self) -> usize {
+        self.by_id.len()
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.by_id.is_empty()
+    }
+
+    /// Writes a pending reply. Returns the client, which has to be woken, unless it is gone.
+    pub fn complete(&mut self, ticket: ReplyTicket, write: impl FnOnce(&mut Reply<'_>)) -> Option<ClientId> {
+        let client = self.get_mut(ticket.client)?;
+        let (session, mut reply) = (&mut client.session, Output::new());
+        write(&mut Reply::new(&mut reply, session.protocol));
+        session.pending_replies.answer(ticket, reply, &mut client.output);
+        if session.pending_replies.is_empty() {
+            session.blocked = None;
+        }
+        Some(ticket.client)
+    }
+
+    pub(crate) fn blocked_link_of(&self, address: &[u8]) -> Option<ClientId> {
+        let mut links =
+            self.iter().map(|client| &client.session).filter(|session| session.frontend.is_link());
+        links
+            .find(|link| link.blocked.is_some() && link.peer_address.as_bytes() == address)
+            .map(|link| link.id)
+    }
+
+    /// The connections that count against `maxclients`. A link stands for clients that count at another server, so it
+    /// counts only beyond `proxy-max-links`, or where open files are short. Half of the spare files are left for this
+    /// server's own links.
+    pub fn counted_len(&self, config: &Config, process: &ProcessInfo) -> usize {
+        let spare_files = match process.clients_max {
+            0 => u64::MAX,
+            files => files.saturating_sub(config.maxclients.into()) / 2,
+        };
+        let links_max = spare_files.min(config.proxy_links_max.into()) as usize;
+        self.len() - self.total_memory.links.min(links_max)
+    }
+}

@@ -1,0 +1,135 @@
+//! What the node reports to the engine about replication and persistence.
+
+use std::collections::BTreeMap;
+
+use super::routing::NodeAddress;
+use crate::{CommandError, CommandResult, Config};
+
+/// Set by the node. Depending on it, commands are rejected or postponed.
+#[derive(Clone, Default, Debug)]
+pub struct NodeStatus {
+    /// Set on a replica while the link to its primary is down. With `replica-serve-stale-data no`, most
+    /// commands are answered with `-MASTERDOWN`.
+    pub primary_link_down: bool,
+    /// The number of online replicas that acknowledged recently, for `min-replicas-to-write`.
+    pub good_replicas: u32,
+    pub replication_buffers: ReplicationBuffers,
+    /// Set after a failed snapshot. With `stop-writes-on-bgsave-error`, writes are rejected.
+    pub snapshot_failed: bool,
+    /// Set while the append-only file cannot be written. Writes are rejected with this reason.
+    pub aof_write_error: Option<String>,
+    /// What this server may do with data as a member of a group. `None` for a server that belongs to none.
+    pub group: Option<GroupService>,
+    /// In a cluster: the identity of the node that has to answer at each address.
+    pub expected_nodes: BTreeMap<NodeAddress, String>,
+}
+
+impl NodeStatus {
+    /// False if the shard is a group that this node does not lead.
+    pub(crate) fn leads_shard(&self) -> bool {
+        !matches!(self.group, Some(GroupService::Replica { .. } | GroupService::Removed))
+    }
+
+    /// Fails while the append-only file cannot be written. Whatever this server takes then piles up in its memory.
+    pub fn check_log(&self) -> CommandResult {
+        if let Some(reason) = &self.aof_write_error {
+            return Err(CommandError::line(format!("MISCONF Errors writing to the AOF file: {reason}")));
+        }
+        Ok(())
+    }
+
+    /// The primary of this replica, outside a cluster.
+    pub fn known_primary<'a>(&'a self, config: &'a Config) -> Option<&'a (String, u16)> {
+        match &self.group {
+            Some(GroupService::Replica { primary }) => primary.as_ref(),
+            Some(_) => None,
+            None => config.replicaof.as_ref(),
+        }
+    }
+}
+
+/// What a member of a group may do with data now.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum GroupService {
+    /// The primary, while it knows that there is no other.
+    Serves,
+    /// The primary has not heard from the others for a moment. Requests are postponed.
+    Waits,
+    /// Another member is the primary, if any is.
+    Replica { primary: Option<(String, u16)> },
+    /// The group has gone on without this server.
+    Removed,
+}
+
+/// Memory that replication holds in addition to the dataset.
+#[derive(Clone, Copy, Default, Debug)]
+pub struct ReplicationBuffers {
+    /// The part of the replication stream that is kept.
+    pub stream_bytes: u64,
+    /// The part that is kept even without a slow replica: the size of the backlog.
+    pub backlog_bytes_max: u64,
+}
+
+impl ReplicationBuffers {
+    /// Bytes that are kept only because a replica is slow. They do not count towards `maxmemory`: evicting
+    /// keys would add to them.
+    pub fn beyond_backlog_bytes(self) -> u64 {
+        self.stream_bytes.saturating_sub(self.backlog_bytes_max)
+    }
+}
+
+/// The group as this member knows it.
+#[derive(Clone, PartialEq, Eq, Default, Debug)]
+pub struct GroupView {
+    pub members: Vec<GroupMember>,
+    pub term: u64,
+    /// Servers that GROUP ADD has named and that have not joined yet.
+    pub joining: Vec<String>,
+    /// Members without which there is no primary.
+    pub awaited: Vec<String>,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct GroupMember {
+    pub id: u32,
+    pub host: String,
+    pub port: u16,
+    pub is_primary: bool,
+    /// Whether this is the server that answers.
+    pub is_me: bool,
+    pub state: MemberState,
+    /// By how many bytes of the stream the member is behind, if that is known.
+    pub lag_bytes: Option<u64>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum MemberState {
+    Online,
+    /// It has no vote until it has all data.
+    Syncing,
+    /// It does not answer the primary.
+    Silent,
+    /// This member knows no primary that could tell.
+    Unknown,
+}
+
+impl MemberState {
+    pub fn name(self) -> &'static str {
+        match self {
+            MemberState::Online => "online",
+            MemberState::Syncing => "syncing",
+            MemberState::Silent => "silent",
+            MemberState::Unknown => "unknown",
+        }
+    }
+}
+
+impl GroupView {
+    pub fn online(&self) -> usize {
+        self.members.iter().filter(|member| member.state == MemberState::Online).count()
+    }
+
+    pub fn has_primary(&self) -> bool {
+        self.members.iter().any(|member| member.is_primary)
+    }
+}

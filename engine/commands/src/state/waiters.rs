@@ -1,0 +1,37 @@
+//! Requests that wait before they run. Each waits for one [`Hold`], and is dispatched again when that is over.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::{ClientId, Hold};
+
+/// The clients whose next request is postponed, by the reason.
+#[derive(Default)]
+pub struct Waiters(BTreeMap<Hold, BTreeSet<ClientId>>);
+
+impl Waiters {
+    #[inline]
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    #[inline]
+    pub fn contains(&self, client: ClientId) -> bool {
+        !self.is_empty() && self.0.values().any(|clients| clients.contains(&client))
+    }
+
+    pub fn park(&mut self, client: ClientId, hold: Hold) {
+        self.0.entry(hold).or_default().insert(client);
+    }
+
+    pub fn forget(&mut self, client: ClientId) {
+        self.0.retain(|_, clients| {
+            clients.remove(&client);
+            !clients.is_empty()
+        });
+    }
+
+    /// Removes the clients whose hold is over.
+    pub fn wake(&mut self, is_over: impl Fn(Hold) -> bool) -> BTreeSet<ClientId> {
+        self.0.extract_if(.., |hold, _| is_over(*hold)).flat_map(|(_, clients)| clients).collect()
+    }
+}
