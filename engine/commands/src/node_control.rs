@@ -162,6 +162,7 @@ pub trait ReplicationControl {
     fn failover(
         &mut self,
         engine: &mut Engine,
+        session: &mut Session,
         request: FailoverRequest,
         reply: &mut Reply<'_>,
     ) -> CommandResult;

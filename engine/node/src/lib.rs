@@ -5,7 +5,8 @@
 //! `node` orders a turn. Commands run in `squall-commands`' [`Engine`](squall_commands::Engine). Each of the other
 //! folders and files is one subsystem:
 //! - `replication`: between the engine and the protocols of `squall-replication`;
-//! - `persistence`: loading at start, snapshots, the append-only file, and the use of the one snapshot cursor;
+//! - `persistence`: loading at start, snapshots, the append-only file;
+//! - `slice`: the size of long work; `snapshot`, `key_copy`: the dataset and single keys, for a file or another server;
 //! - `cluster`: this node's part in a cluster; `group`: its part in a group that elects its primary;
 //! - `site`: the primary of a site among the other sites;
 //! - `participation`: when these parts begin;
@@ -47,6 +48,8 @@ mod proxy;
 mod replication;
 mod reply_gate;
 mod site;
+mod slice;
+mod snapshot;
 mod state_file;
 mod tls;
 

@@ -112,7 +112,7 @@ fn failover(context: &mut Context<'_>) -> CommandResult {
         return Err(CommandError::line("ERR FAILOVER not allowed in cluster mode."));
     }
     let request = failover_request(context)?;
-    context.node.failover(context.engine, request, &mut context.reply)
+    context.node.failover(context.engine, context.session, request, &mut context.reply)
 }
 
 fn failover_request(context: &Context<'_>) -> Result<FailoverRequest, CommandError> {

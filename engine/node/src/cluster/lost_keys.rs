@@ -7,9 +7,6 @@ use squall_store::Slot;
 use super::ClusterPart;
 use crate::effect::Effects;
 
-/// Keys of lost slots deleted in one slice.
-const KEYS_PER_SLICE: usize = 2_000;
-
 impl ClusterPart {
     /// Ends the process if keys would be deleted or hidden because `cluster-whole-databases` has changed.
     pub fn check_whole_databases(&self, engine: &Engine, effects: &mut Effects) -> bool {
@@ -62,10 +59,9 @@ impl ClusterPart {
         }
     }
 
-    /// Deletes a slice of the keys whose slots belong to other nodes now.
-    pub fn drop_lost_keys(&mut self, engine: &mut Engine) {
+    /// Deletes up to `budget` keys whose slots belong to other nodes now.
+    pub fn drop_lost_keys(&mut self, engine: &mut Engine, mut budget: usize) {
         let Some(state) = self.running_mut() else { return };
-        let mut budget = KEYS_PER_SLICE;
         while budget > 0
             && let Some(slot) = state.lost_slots.front().copied()
         {

@@ -11,9 +11,6 @@ use squall_store::parse_i64;
 
 use super::commands;
 
-/// How often the acknowledgements are checked.
-const ACKNOWLEDGEMENT_POLL: Nanos = Nanos::from_millis(1);
-
 /// Requests that wait for the replicas.
 #[derive(Default)]
 pub(crate) struct SetSlotRequests {
@@ -37,12 +34,6 @@ impl WaitingRequest {
     pub fn is_settled(&self, cluster: &Cluster) -> bool {
         let owner = cluster.owner(self.slot).map(|node| node.id);
         owner != Some(cluster.myself().id) && owner.map(SetSlot::Owner) == Some(self.step)
-    }
-}
-
-impl SetSlotRequests {
-    pub fn next_timeout(&self, now: Mono) -> Option<Mono> {
-        (!self.waiting.is_empty()).then_some(now + ACKNOWLEDGEMENT_POLL)
     }
 }
 

@@ -1,8 +1,11 @@
 //! A key as the command that copies it to another server. `large_key` copies a large one with many commands, and
-//! `document` has those for JSON.
+//! `document` has those for JSON. `copier` queues the keys of rewinds and slot migrations.
 
+mod copier;
 mod document;
 mod large_key;
+
+use std::collections::BTreeSet;
 
 use bytes::BytesMut;
 use squall_commands::Engine;
@@ -10,6 +13,7 @@ use squall_resp::encode_command;
 use squall_store::Entry;
 use squall_store::rdb::{self, VersionSeries};
 
+pub(crate) use self::copier::{KeyCopier, KeyInDb};
 pub(crate) use self::large_key::LargeKey;
 
 /// How values are written.
@@ -53,7 +57,28 @@ pub(crate) fn put_entry(entry: &Entry, form: Form, out: &mut BytesMut) {
     }
 }
 
+/// Stands for the SELECT of a whole database. A target that would put its keys into other slots fails at it.
+pub(crate) const SELECT_WHOLE: &[u8] = b"SELECT-WHOLE-DATABASE";
+
+/// The database that is selected at the target.
+#[derive(Default)]
+pub(crate) struct Selection {
+    pub db: Option<usize>,
+    pub whole_databases: BTreeSet<usize>,
+}
+
+impl Selection {
+    /// Returns `out`, for commands in this database.
+    pub fn select<'a>(&mut self, db: usize, out: &'a mut BytesMut) -> &'a mut BytesMut {
+        if self.db.replace(db) != Some(db) {
+            let name = if self.whole_databases.contains(&db) { SELECT_WHOLE } else { b"SELECT" };
+            encode_command(out, [name, db.to_string().as_bytes()].into_iter());
+        }
+        out
+    }
+}
+
 /// Writes the command that selects a database.
 pub(crate) fn put_select(db: usize, out: &mut BytesMut) {
-    encode_command(out, [&b"SELECT"[..], db.to_string().as_bytes()].into_iter());
+    Selection::default().select(db, out);
 }

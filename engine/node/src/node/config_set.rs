@@ -5,7 +5,7 @@ use squall_commands::config::{Config, Parameter};
 use squall_commands::node_control::ConfigChange;
 use squall_commands::{ClientId, CommandError, CommandResult, Engine, Session};
 
-use super::turn::Subsystems;
+use super::subsystems::Subsystems;
 use crate::effect::Effect;
 use crate::listeners::Listened;
 use crate::tls::TlsReload;

@@ -16,16 +16,17 @@ use squall_commands::{
 use squall_replication::EXPECT_NODE;
 use squall_resp::{Args, Reply};
 
-use super::config_set;
 use super::cron::Cron;
-use super::shutdown::{self, Restart};
-use super::turn::Subsystems;
+use super::shutdown::Restart;
+use super::subsystems::Subsystems;
+use super::turn::Phase;
+use super::{config_set, shutdown};
 use crate::acl_file::AclRequest;
 use crate::cluster::options;
 use crate::config_rewrite::ConfigRewrite;
 use crate::effect::Effect;
-use crate::persistence::{self, SaveFor};
-use crate::{group, replication, site};
+use crate::persistence::SaveFor;
+use crate::{group, persistence, replication, site};
 
 impl ReplicationControl for Subsystems {
     fn replica_of(
@@ -39,16 +40,18 @@ impl ReplicationControl for Subsystems {
                 "ERR REPLICAOF not allowed in a group: its members elect the primary. Use FAILOVER to choose another one",
             ));
         }
+        self.due.mark(Phase::Role);
         self.replication.replica_of(engine, primary, reply)
     }
 
     fn failover(
         &mut self,
         engine: &mut Engine,
+        session: &mut Session,
         request: FailoverRequest,
         reply: &mut Reply<'_>,
     ) -> CommandResult {
-        self.flush_writes(engine, None);
+        self.end_batch(engine, session);
         if self.group_state.is_configured() {
             return self.fail_over_group(engine, request, reply);
         }
@@ -103,7 +106,7 @@ impl ReplicationControl for Subsystems {
         args: Args<'_>,
         reply: &mut Reply<'_>,
     ) -> CommandResult {
-        self.flush_writes(engine, Some(session));
+        self.end_batch(engine, session);
         if self.group_state.has_left_primary_to_others() {
             return Err(CommandError::line("NOMASTERLINK This member of the group is not the primary"));
         }
@@ -112,6 +115,8 @@ impl ReplicationControl for Subsystems {
                 "NOMASTERLINK This node has not joined a cluster, and has no data",
             ));
         }
+        // A server that follows itself finds out here.
+        self.due.mark(Phase::Role);
         self.replication.psync(engine, &mut self.effects, session, args, reply)
     }
 
@@ -123,7 +128,7 @@ impl ReplicationControl for Subsystems {
         timeout: Option<Nanos>,
         reply: &mut Reply<'_>,
     ) -> CommandResult {
-        self.flush_before_wait(engine, session);
+        self.end_batch(engine, session);
         self.replication.wait(engine, session, replicas, timeout, reply)
     }
 
@@ -135,7 +140,7 @@ impl ReplicationControl for Subsystems {
         timeout: Option<Nanos>,
         reply: &mut Reply<'_>,
     ) -> CommandResult {
-        self.flush_before_wait(engine, session);
+        self.end_batch(engine, session);
         self.replication.wait_for_disks(engine, session, wanted, timeout, reply)
     }
 
@@ -145,16 +150,6 @@ impl ReplicationControl for Subsystems {
 
     fn debug_change_replication_id(&mut self, engine: &mut Engine) {
         self.replication.change_id(engine);
-    }
-}
-
-impl Subsystems {
-    /// The writes of a proxy's client have come over other links, so it waits for all writes so far.
-    fn flush_before_wait(&mut self, engine: &mut Engine, session: &mut Session) {
-        self.flush_writes(engine, Some(session));
-        if session.frontend.is_link() {
-            session.wrote(self.replication.offset(), self.persistence.log.position().0);
-        }
     }
 }
 
@@ -224,7 +219,7 @@ impl PersistenceControl for Subsystems {
     ) -> CommandResult {
         if order == BackupOrder::Seal {
             // Writes that were sent together with this command belong to the backup.
-            self.flush_writes(engine, Some(session));
+            self.end_batch(engine, session);
         }
         self.persistence.order_backup(engine, &mut self.effects, session, order, reply)
     }
@@ -239,7 +234,6 @@ impl PersistenceControl for Subsystems {
     }
 
     fn debug_load_aof(&mut self, engine: &mut Engine, session: &mut Session) -> CommandResult {
-        self.flush_writes(engine, Some(session));
         self.begin_log_reload(engine, session)
     }
 
@@ -264,8 +258,8 @@ impl ClusterControl for Subsystems {
     }
 
     fn admit_redis_node(&mut self, engine: &mut Engine, session: &mut Session, secret: &[u8]) -> bool {
-        self.migrator(engine)
-            .is_some_and(|(migrator, mut cx)| migrator.accept_redis_target(&mut cx, session, secret))
+        self.with_migrator(engine, |migrator, cx| migrator.accept_redis_target(cx, session, secret))
+            == Some(true)
     }
 
     fn migrate(&mut self, engine: &mut Engine, session: &mut Session, migration: MigrateRequest) {
@@ -408,7 +402,6 @@ impl ProcessControl for Subsystems {
         if self.must_stay(options) {
             return Err(CommandError::line("ERR Errors trying to SHUTDOWN. Check logs."));
         }
-        self.flush_writes(engine, Some(session));
         session.reply_later();
         shutdown::begin(engine, self, options, Some(session.id));
         Ok(())
@@ -423,7 +416,6 @@ impl ProcessControl for Subsystems {
     }
 
     fn debug_restart(&mut self, engine: &mut Engine, session: &mut Session, orderly: bool, delay: Nanos) {
-        self.flush_writes(engine, Some(session));
         shutdown::restart(engine, self, Restart { delay, is_orderly: orderly }, session.id);
     }
 }

@@ -5,17 +5,10 @@ use squall_commands::administration::latency::EXPIRE_CYCLE;
 use squall_commands::{Engine, Role};
 
 use super::requests;
-use super::turn::Subsystems;
+use super::scheduler::CursorUser;
+use super::subsystems::Subsystems;
 use crate::effect::Effect;
-
-/// Entries checked for expiry in one round: about a millisecond of work.
-const EXPIRE_ENTRIES_PER_ROUND: usize = 20_000;
-
-/// Keys evicted in one round, beside those that commands evict.
-const EVICTED_KEYS_PER_ROUND: usize = 1_000;
-
-/// Entries freed in one slice: about a millisecond of work.
-const FREE_ENTRIES_PER_SLICE: usize = 20_000;
+use crate::slice;
 
 /// Interval of the slices that free memory. They take a tenth of the time, so that no client waits longer than one
 /// slice, and free two million entries a second, which is more than clients write.
@@ -27,17 +20,26 @@ const FREE_PERIOD: Nanos = Nanos::from_millis(10);
 pub(crate) struct Cron {
     pub next_round: Mono,
     pub next_free_slice: Mono,
+    pub is_expiry_due: bool,
 }
 
 impl Cron {
     pub fn new(engine: &Engine) -> Cron {
-        Cron { next_round: engine.data.now.mono + period(engine), next_free_slice: engine.data.now.mono }
+        let now = engine.data.now.mono;
+        Cron { next_round: now + period(engine), next_free_slice: now, is_expiry_due: false }
+    }
+
+    /// Once in a round: deletes expired keys, and evicts what commands have left.
+    pub fn expire_slice(&mut self, engine: &mut Engine) {
+        self.is_expiry_due = false;
+        engine.measure_delay(EXPIRE_CYCLE, |engine| engine.active_expire_step(slice::ENTRIES));
+        engine.measure_delay("eviction-cycle", |engine| engine.evict_step(slice::EVICTED_KEYS));
     }
 
     /// Frees a slice of discarded entries.
     pub fn free_slice(&mut self, engine: &mut Engine) {
         self.next_free_slice = engine.data.now.mono + FREE_PERIOD;
-        engine.measure_delay("lazyfree-cycle", |engine| engine.data.free_step(FREE_ENTRIES_PER_SLICE));
+        engine.measure_delay("lazyfree-cycle", |engine| engine.data.free_step(slice::ENTRIES));
     }
 }
 
@@ -46,26 +48,22 @@ impl Subsystems {
     pub fn cron(&mut self, engine: &mut Engine) {
         self.cron.next_round = engine.data.now.mono + period(engine);
         engine.stats.sample_rates(engine.data.now.mono);
-        engine.measure_delay(EXPIRE_CYCLE, |engine| engine.active_expire_step(EXPIRE_ENTRIES_PER_ROUND));
+        self.replication.timeout(engine, &mut self.persistence, &mut self.effects);
+        self.cron.is_expiry_due = true;
         engine.buffers.review(&mut engine.clients, &engine.data, &engine.stats);
-        engine.measure_delay("eviction-cycle", |engine| engine.evict_step(EVICTED_KEYS_PER_ROUND));
         engine.flush_items_if_due();
         engine.resume_deferred_clients();
         self.advance_shared_settings(engine);
-        self.flush_writes(engine, None);
         self.close_idle_clients(engine);
         self.log_index_restoration(engine);
         self.metrics.close_overdue_readers(&mut self.effects, engine.data.now.mono);
         self.proxy.check_deadlines(engine, &mut self.effects);
-        self.release_proxied(engine);
         self.certificates.renew_if_due(engine, &mut self.effects);
         requests::evict_clients(engine, self);
         if engine.scripts.is_suspended() {
             return;
         }
-        let replication = &self.replication;
-        self.persistence
-            .start_due_saves(engine, &mut self.effects, |engine| replication.snapshot_aux(engine));
+        self.queue_for_cursor(CursorUser::Save);
         if engine.data.role == Role::Primary && std::mem::take(&mut engine.data.has_replayed_clock_reading) {
             self.persistence.log.scheduled |= engine.config.appendonly;
         }

@@ -8,7 +8,8 @@ use squall_commands::{BlockedOn, CommandError, CommandResult, Engine, FailoverRe
 use squall_group::{Address, Group, GroupEvent, Record, Stored, Term};
 use squall_resp::Reply;
 
-use super::turn::Subsystems;
+use super::subsystems::Subsystems;
+use super::turn::Phase;
 use crate::effect::{DiskDone, Effect};
 use crate::group::{self, GroupPart, GroupState};
 use crate::state_file::FileOutcome;
@@ -65,7 +66,7 @@ impl Subsystems {
     }
 
     /// Tells the protocol how far this member's data goes, and carries out what it decides.
-    pub fn end_group_turn(&mut self, engine: &mut Engine) {
+    pub fn poll_group(&mut self, engine: &mut Engine) {
         let now = engine.data.now.mono;
         let Some(GroupState { group, .. }) = self.group_state.running_mut() else { return };
         if group.poll_timeout().is_some_and(|due| due <= now) {
@@ -78,7 +79,12 @@ impl Subsystems {
         loop {
             self.report_to_group(engine);
             let Some(event) = self.group_state.next_event(engine) else { break };
+            let changes_role = group::changes_role(&event);
             self.carry_out(engine, event);
+            if changes_role {
+                // This phase continues after the flush.
+                return self.due.mark(Phase::Flush);
+            }
         }
         if let Some(state) = self.group_state.running_mut() {
             state.links.close_overdue(engine, &mut self.effects);
@@ -86,7 +92,6 @@ impl Subsystems {
         }
         self.group_state.begin_turn(engine);
         self.inform_cluster(engine);
-        self.wake_waiters(engine);
     }
 
     fn report_to_group(&mut self, engine: &Engine) {
@@ -108,10 +113,6 @@ impl Subsystems {
     }
 
     fn carry_out(&mut self, engine: &mut Engine, event: GroupEvent) {
-        if group::changes_role(&event) {
-            // What was written before belongs to the old role.
-            self.flush_writes(engine, None);
-        }
         let Some(state) = self.group_state.running_mut() else { return };
         match event {
             GroupEvent::Send { to, envelope } => state.links.send(engine, &mut self.effects, to, envelope),

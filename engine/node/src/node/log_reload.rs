@@ -3,7 +3,7 @@
 
 use squall_commands::{ClientId, CommandError, CommandResult, Engine, Session};
 
-use super::turn::Subsystems;
+use super::subsystems::Subsystems;
 
 const NO_FILE: &str = "ERR there is no append-only file to read";
 
@@ -40,11 +40,7 @@ impl Subsystems {
     pub fn advance_log_reload(&mut self, engine: &mut Engine) {
         let Some(reload) = self.log_reload.as_mut().filter(|reload| !reload.is_reading) else { return };
         let log = &mut self.persistence.log;
-        if log.is_busy()
-            || log.scheduled
-            || engine.data.keyspace.snapshot_running()
-            || engine.scripts.is_suspended()
-        {
+        if log.is_busy() || log.scheduled {
             return;
         }
         if !log.is_durable() {

@@ -9,7 +9,7 @@ use bytes::BytesMut;
 use squall_commands::{ClientId, Engine, Frontend};
 
 use super::requests;
-use super::turn::Subsystems;
+use super::subsystems::Subsystems;
 use crate::effect::{Effect, LinkId};
 
 #[derive(Default)]

@@ -6,7 +6,7 @@ use squall_commands::{Client, Config, Engine, Frontend, Session};
 use squall_memcached::{Call, Decoded, Decoder, Limits, Request};
 
 use super::requests::{self, STREAM_BYTES_PER_TURN, may_execute};
-use super::turn::Subsystems;
+use super::subsystems::Subsystems;
 
 /// As in Memcached, no request is executed while the client has more replies to read.
 const UNREAD_BYTES_MAX: usize = 256 << 10;

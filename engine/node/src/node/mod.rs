@@ -1,6 +1,7 @@
 //! [`Node`]: the calls of the driver, each of which is one turn.
 //!
-//! - `turn`: the subsystems, and in which order a turn serves them; `timers`: what is due when;
+//! - `subsystems`: which of them gets an input; `turn`: the phases that end a turn;
+//! - `timers`: what is due when; `scheduler`: long work, in slices;
 //! - `requests`: the requests of clients; `loopback`: links of this node to itself; `control`: what commands ask of the node;
 //! - `cluster`, `group`, `site`: what these protocols decide, carried out;
 //! - `config_set`, `cron`, `log_reload`, `readiness`, `scripts`, `shutdown`: work that concerns several subsystems.
@@ -18,10 +19,12 @@ mod loopback;
 mod memcached;
 mod readiness;
 mod requests;
+mod scheduler;
 mod scripts;
 mod shared_settings;
 mod shutdown;
 mod site;
+mod subsystems;
 mod timers;
 mod turn;
 
@@ -42,7 +45,8 @@ use crate::probes::Probes;
 use crate::replication::ReplicationStatus;
 pub use requests::{Exchange, Lingering};
 pub use shutdown::Restart;
-use turn::Subsystems;
+use subsystems::Subsystems;
+use turn::Due;
 
 /// What a node is made from.
 pub struct NodeOptions {
@@ -85,80 +89,69 @@ impl Node {
     }
 
     /// Runs one turn, and measures how long it takes.
-    fn turn<R>(&mut self, now: Now, act: impl FnOnce(&mut Engine, &mut Subsystems) -> R) -> R {
+    fn turn<R>(&mut self, now: Now, due: Due, act: impl FnOnce(&mut Engine, &mut Subsystems) -> R) -> R {
         let began = self.engine.begin_turn(now);
         self.subsystems.group_state.begin_turn(&mut self.engine);
         let outcome = act(&mut self.engine, &mut self.subsystems);
-        if self.subsystems.group_state.is_configured() {
-            self.subsystems.end_group_turn(&mut self.engine);
-        }
-        if self.engine.data.site.is_some() {
-            self.subsystems.end_site_turn(&mut self.engine);
-            // The group has to commit what has come from other sites.
-            self.subsystems.end_group_turn(&mut self.engine);
-            self.subsystems.follow_role_in_site(&mut self.engine);
-        }
-        if self.engine.slow_reads.may_start(&self.engine.config) {
-            self.subsystems.effects.push(Effect::RunSlowReads);
-        }
+        self.subsystems.end_turn(&mut self.engine, due);
         self.engine.end_turn(began);
         outcome
     }
 
+    fn input<R>(&mut self, now: Now, act: impl FnOnce(&mut Engine, &mut Subsystems) -> R) -> R {
+        self.turn(now, Due::AFTER_INPUT, act)
+    }
+
     /// Everything that is due: periodic work, deadlines, one slice of background work.
     pub fn timeout(&mut self, now: Now) {
-        self.turn(now, timers::timeout);
+        self.turn(now, Due::AFTER_DISK_OR_TIMER, timers::timeout);
     }
 
     pub fn disk_done(&mut self, done: DiskDone, now: Now) {
-        self.turn(now, |engine, subsystems| subsystems.disk_done(engine, done));
+        self.turn(now, Due::AFTER_DISK_OR_TIMER, |engine, subsystems| subsystems.disk_done(engine, done));
     }
 
     /// The certificates of `Effect::LoadCertificates` are in use, or could not be loaded. In that case the old ones
     /// stay.
     pub fn certificates_loaded(&mut self, outcome: Result<(), String>, now: Now) {
-        self.engine.data.now = now;
-        self.subsystems.certificates_loaded(&mut self.engine, outcome);
+        self.input(now, |engine, subsystems| subsystems.certificates_loaded(engine, outcome));
     }
 
     /// The addresses that the name of `Effect::Resolve` stands for; none if it has none.
     pub fn resolved(&mut self, name: &str, hosts: Vec<String>, now: Now) {
-        self.turn(now, |engine, subsystems| {
+        self.input(now, |engine, subsystems| {
             subsystems.tell_cluster(engine, |cluster, now| cluster.resolved(name, hosts, now))
         });
     }
 
     /// An address cannot be listened on. At start this is fatal, unless the address is optional.
     pub fn listen_failed(&mut self, request: &ListenRequest, reason: &str, now: Now) {
-        self.engine.data.now = now;
-        self.subsystems.listeners.failed(&mut self.subsystems.effects, request, reason);
+        self.input(now, |_, subsystems| {
+            subsystems.listeners.failed(&mut subsystems.effects, request, reason)
+        });
     }
 
     /// The driver has handled every address of the last `Effect::Listen`.
     pub fn listened(&mut self, now: Now) {
-        self.engine.data.now = now;
-        self.subsystems.listened(&mut self.engine);
+        self.input(now, |engine, subsystems| subsystems.listened(engine));
     }
 
     /// A connection could not be accepted, usually for want of file descriptors.
     pub fn accept_failed(&mut self, reason: &str, now: Now) {
-        self.engine.data.now = now;
-        self.subsystems.effects.warning(format!("Accepting client connection: {reason}"));
+        self.input(now, |_, subsystems| {
+            subsystems.effects.warning(format!("Accepting client connection: {reason}"))
+        });
     }
 
     /// An orderly shutdown, as for SIGTERM (`shutdown-on-sigterm`): replicas may catch up, the dataset is saved if
     /// there are save points, and `Effect::Exit` follows.
     pub fn terminate(&mut self, now: Now) {
-        self.engine.data.now = now;
-        let wish = self.engine.config.shutdown_on_sigterm;
-        self.subsystems.terminate(&mut self.engine, wish);
+        self.input(now, |engine, subsystems| subsystems.terminate(engine, engine.config.shutdown_on_sigterm));
     }
 
     /// The same, as for SIGINT (`shutdown-on-sigint`).
     pub fn interrupt(&mut self, now: Now) {
-        self.engine.data.now = now;
-        let wish = self.engine.config.shutdown_on_sigint;
-        self.subsystems.terminate(&mut self.engine, wish);
+        self.input(now, |engine, subsystems| subsystems.terminate(engine, engine.config.shutdown_on_sigint));
     }
 
     /// After `Effect::Exit`: whether the process has to start again.
@@ -274,14 +267,13 @@ impl Node {
 
     /// A new connection. If it is refused, its output is the error, and it is closed afterwards.
     pub fn client_opened(&mut self, peer: String, local: String, now: Now) -> ClientId {
-        self.engine.data.now = now;
-        requests::opened(&mut self.engine, &mut self.subsystems, peer, local)
+        self.input(now, |engine, subsystems| requests::opened(engine, subsystems, peer, local))
     }
 
     /// Takes what can be used of `input`. The rest is an incomplete request, or requests that must wait while
     /// `wants_input` is false.
     pub fn client_data(&mut self, id: ClientId, input: &mut BytesMut, now: Now) {
-        self.turn(now, |engine, subsystems| {
+        self.turn(now, Due::AFTER_REQUESTS, |engine, subsystems| {
             let closes = crate::input::consume(engine, input, |engine, input| {
                 let taken = requests::data(engine, subsystems, id, 0, input);
                 (taken.consumed, taken.closes)
@@ -303,7 +295,11 @@ impl Node {
         output: &mut OutputBatch,
         now: Now,
     ) -> Exchange {
-        self.turn(now, |engine, subsystems| requests::exchange(engine, subsystems, id, unsent, input, output))
+        let taken = self.turn(now, Due::AFTER_REQUESTS, |engine, subsystems| match input.is_empty() {
+            true => requests::Taken::default(),
+            false => requests::data(engine, subsystems, id, unsent.unwrap_or(0), input),
+        });
+        requests::exchange(&mut self.engine, &self.subsystems, id, unsent, (input.len(), taken), output)
     }
 
     /// The same for input from [`squall_resp::long_input::share`], whose long arguments are kept without a copy.
@@ -332,7 +328,7 @@ impl Node {
     }
 
     pub fn slow_read_done(&mut self, finished: FinishedRead, now: Now) {
-        self.turn(now, |engine, subsystems| {
+        self.input(now, |engine, subsystems| {
             if let Some(id) = engine.finish_slow_read(finished) {
                 subsystems.release_late_reply(engine, id);
             }
@@ -341,9 +337,10 @@ impl Node {
 
     /// The driver could not start as many threads as `Effect::UseThreads` asked for.
     pub fn threads_failed(&mut self, threads: usize, reason: &str, now: Now) {
-        self.engine.data.now = now;
-        self.engine.configure(|config| config.io_threads = threads as u32);
-        self.subsystems.effects.warning(format!("Only {threads} threads serve clients: {reason}"));
+        self.input(now, |engine, subsystems| {
+            engine.configure(|config| config.io_threads = threads as u32);
+            subsystems.effects.warning(format!("Only {threads} threads serve clients: {reason}"));
+        });
     }
 
     /// The client's connection is served by the I/O thread with this number; 0 is the thread that calls the node.
@@ -355,32 +352,34 @@ impl Node {
 
     /// The names in a client's certificate. One of them may be a user (`tls-auth-clients-user`).
     pub fn client_certified(&mut self, id: ClientId, common_name: Option<&str>, uris: &[String], now: Now) {
-        self.engine.data.now = now;
-        let names: Vec<&str> = match self.engine.config.tls_auth_clients_user {
-            CertificateUser::Off => return,
-            CertificateUser::CommonName => common_name.into_iter().collect(),
-            CertificateUser::Uri => uris.iter().map(String::as_str).collect(),
-        };
-        if !names.iter().any(|name| self.engine.authenticate_by_certificate(id, name.as_bytes())) {
-            self.engine.stats.certificates_denied += 1;
-            let line = format!("A client's certificate names no user who may come in: {}", names.join(", "));
-            self.subsystems.effects.notice(line);
-        }
+        self.input(now, |engine, subsystems| {
+            let names: Vec<&str> = match engine.config.tls_auth_clients_user {
+                CertificateUser::Off => return,
+                CertificateUser::CommonName => common_name.into_iter().collect(),
+                CertificateUser::Uri => uris.iter().map(String::as_str).collect(),
+            };
+            if !names.iter().any(|name| engine.authenticate_by_certificate(id, name.as_bytes())) {
+                engine.stats.certificates_denied += 1;
+                let line =
+                    format!("A client's certificate names no user who may come in: {}", names.join(", "));
+                subsystems.effects.notice(line);
+            }
+        })
     }
 
     /// The TLS handshake has failed. `client_closed` follows.
     pub fn client_refused(&mut self, id: ClientId, reason: &str, now: Now) {
-        self.engine.data.now = now;
-        if let Some(client) = self.engine.clients.get(id) {
-            let peer = &client.session.peer_address;
-            self.subsystems.effects.warning(format!("A client at {peer} was not let in: {reason}"));
-        }
+        self.input(now, |engine, subsystems| {
+            if let Some(client) = engine.clients.get(id) {
+                let peer = &client.session.peer_address;
+                subsystems.effects.warning(format!("A client at {peer} was not let in: {reason}"));
+            }
+        })
     }
 
     /// The connection is closed.
     pub fn client_closed(&mut self, id: ClientId, now: Now) {
-        self.engine.data.now = now;
-        requests::closed(&mut self.engine, &mut self.subsystems, id);
+        self.input(now, |engine, subsystems| requests::closed(engine, subsystems, id));
     }
 
     /// False while the client has to wait for a reply. The driver then stops reading from it.
@@ -422,35 +421,38 @@ impl Node {
     #[inline]
     pub fn output_written(&mut self, id: ClientId, count: usize, now: Now) -> bool {
         self.engine.data.now = now;
-        requests::output_written(&mut self.engine, &mut self.subsystems, id, count)
+        let is_drained = requests::output_written(&mut self.engine, &mut self.subsystems, id, count);
+        if !is_drained && !self.subsystems.waiters.is_empty() {
+            // Writes may have waited for a replica to take this output.
+            self.input(now, |_, _| ());
+        }
+        is_drained
     }
 
     /// Another node of the cluster has connected to the bus port.
     pub fn link_accepted(&mut self, peer: &str, local: &str, now: Now) -> LinkId {
-        self.engine.data.now = now;
-        self.subsystems.cluster_state.link_accepted(&self.engine, &mut self.subsystems.effects, peer, local)
+        self.input(now, |engine, subsystems| {
+            subsystems.cluster_state.link_accepted(engine, &mut subsystems.effects, peer, local)
+        })
     }
 
     /// A connection to `metrics-port`.
     pub fn metrics_accepted(&mut self, now: Now) -> LinkId {
-        self.engine.data.now = now;
-        self.subsystems.metrics.accepted(&self.engine, &mut self.subsystems.effects)
+        self.input(now, |engine, subsystems| subsystems.metrics.accepted(engine, &mut subsystems.effects))
     }
 
     /// An outgoing link is connected.
     pub fn link_opened(&mut self, id: LinkId, local: String, now: Now) {
-        self.engine.data.now = now;
-        self.subsystems.link_opened(&mut self.engine, id, &local);
+        self.input(now, |engine, subsystems| subsystems.link_opened(engine, id, &local));
     }
 
     /// An outgoing link could not be connected, or was lost.
     pub fn link_closed(&mut self, id: LinkId, reason: &io::Error, now: Now) {
-        self.engine.data.now = now;
-        self.subsystems.link_closed(&mut self.engine, id, reason);
+        self.input(now, |engine, subsystems| subsystems.link_closed(engine, id, reason));
     }
 
     pub fn link_data(&mut self, id: LinkId, input: &mut BytesMut, now: Now) {
-        self.turn(now, |engine, subsystems| subsystems.link_data(engine, id, input));
+        self.input(now, |engine, subsystems| subsystems.link_data(engine, id, input));
     }
 
     /// As [`Node::bytes_wanted`], for a link of which `input_len` bytes were left over.
@@ -465,7 +467,6 @@ impl Node {
     }
 
     pub fn link_output_written(&mut self, id: LinkId, count: usize, now: Now) {
-        self.engine.data.now = now;
         self.subsystems.link_output_written(id, count, now.mono);
     }
 }

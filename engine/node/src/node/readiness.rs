@@ -6,7 +6,7 @@ use squall_commands::Engine;
 use squall_commands::group::MemberState;
 use squall_commands::node_status::GroupService;
 
-use super::turn::Subsystems;
+use super::subsystems::Subsystems;
 use crate::cluster::ClusterPart;
 use crate::persistence::NOTE_PERIOD;
 

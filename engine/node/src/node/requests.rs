@@ -8,18 +8,17 @@ use squall_commands::{BlockedOn, Client, ClientId, Dispatched, Engine, Flag, Fro
 use squall_resp::{Args, Limits, Output, OutputBatch, Parsed, Reply};
 
 use super::memcached;
-use super::turn::Subsystems;
+use super::subsystems::Subsystems;
+use super::turn::Phase;
 use crate::admission;
 use crate::cluster::slot_migration::LinkEnd;
 use crate::effect::{Effect, Effects};
 use crate::proxy::{self, Proxy, Surroundings, Wait};
+use crate::slice;
 
 /// Writes of one turn that are sent to the replicas before the turn ends, because later requests may have to wait for
 /// them.
 pub(super) const STREAM_BYTES_PER_TURN: usize = 64 * 1024;
-
-/// Keys evicted after one client's turn, if buffers take the room of keys.
-const EVICTED_KEYS_PER_TURN: usize = 1_000;
 
 /// Replies that may wait for a client that has not logged in and does not read them.
 const UNAUTHENTICATED_UNREAD_BYTES_MAX: usize = 1024;
@@ -152,36 +151,32 @@ pub(crate) fn data(
     // What the source of a slot migration sends is not admitted command by command, so room is made afterwards.
     let imports = || subsystems.slot_migrator.incoming.contains_key(&id);
     if engine.buffers_exceed_maxmemory() || imports() && engine.is_over_maxmemory() {
-        engine.evict_step(EVICTED_KEYS_PER_TURN);
-        subsystems.flush_writes(engine, None);
+        engine.evict_step(slice::EVICTED_KEYS);
+        subsystems.due.mark(Phase::Flush);
     }
     taken
 }
 
-/// Executes `input`, and moves the output that may leave to `output`. `unsent`: earlier output that could not be sent
+/// After `input_len` bytes of input, moves the output that may leave to `output`. `unsent`: earlier output that could not be sent
 /// yet, if the driver has something to say about it. No further output leaves before that is sent, so that the limits
 /// on output see what the client does not read.
 pub(crate) fn exchange(
     engine: &mut Engine,
-    subsystems: &mut Subsystems,
+    subsystems: &Subsystems,
     id: ClientId,
     unsent: Option<usize>,
-    input: &[u8],
+    (input_len, taken): (usize, Taken),
     output: &mut OutputBatch,
 ) -> Exchange {
-    let taken = match input.is_empty() {
-        true => Taken::default(),
-        false => data(engine, subsystems, id, unsent.unwrap_or(0), input),
-    };
     let Some(client) = engine.clients.get_mut(id) else {
-        return Exchange { consumed: input.len(), ..Exchange::default() };
+        return Exchange { consumed: input_len, ..Exchange::default() };
     };
     if let Some(unsent) = unsent {
         client.output.set_unsent(unsent);
     }
     let is_replica = client.session.is_replica();
     let thread = engine.stats.io_thread_mut(client.session.io_thread);
-    thread.reads += u64::from(!input.is_empty());
+    thread.reads += u64::from(input_len > 0);
     if !client.output.is_empty()
         && !client.output.has_unsent()
         && !is_replica
@@ -197,7 +192,7 @@ pub(crate) fn exchange(
         }
     }
     let client = engine.clients.get(id).expect("looked for above");
-    let is_incomplete = taken.consumed < input.len() && !taken.has_to_wait;
+    let is_incomplete = taken.consumed < input_len && !taken.has_to_wait;
     Exchange {
         consumed: taken.consumed,
         has_to_wait: taken.has_to_wait,
@@ -324,10 +319,6 @@ pub(crate) fn output_written(
             true => subsystems.replication.output_written(engine, id, count),
             false => subsystems.replication.dataset_written(engine, id, count),
         }
-        // Writes may have waited for this output to be sent.
-        if !subsystems.waiters.is_empty() {
-            subsystems.flush_writes(engine, None);
-        }
     }
     is_ordinary && is_drained
 }
@@ -372,6 +363,15 @@ fn close_for_unread_output(engine: &mut Engine, subsystems: &mut Subsystems, cli
 }
 
 impl Subsystems {
+    /// For a command that needs the offset after its client's earlier writes. Those of a proxy's client have come over
+    /// other links, so all writes so far count as its own.
+    pub fn end_batch(&mut self, engine: &mut Engine, session: &mut Session) {
+        self.flush_writes(engine, Some(session));
+        if session.frontend.is_link() {
+            session.wrote(self.replication.offset(), self.persistence.log.position().0);
+        }
+    }
+
     /// A blocked client has got its reply in a later turn than that of its request.
     pub fn release_late_reply(&mut self, engine: &mut Engine, id: ClientId) {
         let Some(mut client) = engine.clients.take(id) else { return };
@@ -466,8 +466,9 @@ fn execute_requests(
                 if was_replica && client.output.len() > unsent {
                     refuse_reply_to_replica(subsystems, client);
                 }
-                subsystems.change_role(engine);
-                if engine.data.propagation.len() > STREAM_BYTES_PER_TURN {
+                if subsystems.due.has(Phase::Role) && client.session.blocked.is_none() {
+                    subsystems.settle(engine, Some(&mut client.session));
+                } else if engine.data.propagation.len() > STREAM_BYTES_PER_TURN {
                     subsystems.flush_writes(engine, Some(&mut client.session));
                 }
                 if client.session.authenticated != limits.authenticated {

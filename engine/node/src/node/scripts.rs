@@ -5,7 +5,7 @@
 use squall_commands::config::ShutdownWish;
 use squall_commands::{Client, ClientId, Engine};
 
-use super::turn::Subsystems;
+use super::subsystems::Subsystems;
 use crate::effect::{Effect, LinkId};
 
 /// What waits for the end of the script.
@@ -31,15 +31,13 @@ impl Subsystems {
             orphan.or_else(|| engine.clients.take(id)).expect("the client of a script is kept until its end");
         engine.resume_script(&mut client, self);
         let is_over = !engine.scripts.is_suspended();
-        if is_over {
-            self.flush_writes(engine, Some(&mut client.session));
-        }
         match (is_orphan, is_over) {
             (true, true) => drop(client),
             (true, false) => self.slow_script.orphan = Some(client),
             (false, _) => engine.clients.put_back(client),
         }
         if is_over {
+            self.release_late_reply(engine, id);
             self.script_is_over(engine);
         } else if engine.scripts.exceeds_busy_threshold(&engine.data)
             && !std::mem::replace(&mut self.slow_script.told, true)
@@ -51,7 +49,6 @@ impl Subsystems {
 
     fn script_is_over(&mut self, engine: &mut Engine) {
         let SlowScript { link, terminate, .. } = std::mem::take(&mut self.slow_script);
-        self.change_role(engine);
         self.effects.wake_all_clients(engine);
         self.effects.extend(link.map(Effect::WakeLink));
         if let Some(wish) = terminate {

@@ -7,7 +7,7 @@ use squall_commands::Engine;
 use squall_commands::cluster::NodeAddress;
 use squall_commands::shared::Direction;
 
-use super::turn::Subsystems;
+use super::subsystems::Subsystems;
 use crate::atomic_file::{AtomicWrite, FileRead};
 use crate::effect::{DiskDone, DiskOwner, DiskQueue};
 

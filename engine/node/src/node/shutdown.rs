@@ -8,7 +8,8 @@ use squall_cluster::Cluster;
 use squall_commands::config::ShutdownWish;
 use squall_commands::{ClientId, Engine, ShutdownOptions};
 
-use super::turn::Subsystems;
+use super::subsystems::Subsystems;
+use super::turn::Phase;
 use crate::effect::Effect;
 use crate::persistence::SaveFor;
 
@@ -88,7 +89,7 @@ pub(crate) fn begin(
     subsystems.shutdown =
         Some(Shutdown { options, clients, restart: None, stage: Stage::Asked, is_saved: false });
     if client.is_none() {
-        advance(engine, subsystems);
+        subsystems.due.mark(Phase::Shutdown);
     }
 }
 
@@ -231,7 +232,6 @@ fn cancel(engine: &mut Engine, subsystems: &mut Subsystems) {
             .answer(engine, id, |reply| reply.error("ERR Errors trying to SHUTDOWN. Check logs."));
     }
     engine.data.write_holds.by_shutdown = None;
-    subsystems.wake_waiters(engine);
     subsystems.effects.wake_all_clients(engine);
 }
 

@@ -8,7 +8,9 @@ use squall_commands::{CommandError, CommandResult, Engine, Role, Session, Writer
 use squall_resp::Reply;
 use squall_site::{Record, SlotRange};
 
-use super::turn::Subsystems;
+use super::scheduler::CursorUser;
+use super::subsystems::Subsystems;
+use super::turn::Phase;
 use crate::site::{FullSync, Reach, SitePrimary, ledger, reply_lines, status};
 
 impl Subsystems {
@@ -46,35 +48,32 @@ impl Subsystems {
             primary.fit_writers(engine, &mut self.effects, routes, may_change);
         }
         if engine.data.propagation.len() != before {
-            self.flush_writes(engine, None);
+            self.due.mark(Phase::Flush);
         }
     }
 
-    /// Applies what has come from other sites, and sends them what this turn has written.
-    #[inline(never)]
-    pub fn end_site_turn(&mut self, engine: &mut Engine) {
+    /// Applies what has come from other sites.
+    pub fn merge(&mut self, engine: &mut Engine) {
         if engine.data.site.as_mut().is_some_and(|site| std::mem::take(&mut site.has_flushed)) {
             self.tell_cluster(engine, |cluster, now| cluster.dataset_replaced(now));
         }
-        self.follow_role_in_site(engine);
-        let Some(is_tick) = self.site.as_ref().map(|site| site.is_tick_due(engine.data.now.mono)) else {
-            return;
-        };
-        if is_tick || self.group_state.is_configured() {
+        let Some(site) = &mut self.site else { return };
+        site.is_tick = engine.data.now.mono >= site.next_tick;
+        if site.is_tick || self.group_state.is_configured() {
             self.note_safe_writes(engine);
         }
         let (may_change, site) =
             (self.may_change_dataset(engine), self.site.as_mut().expect("looked at above"));
-        if is_tick {
+        if site.is_tick {
             site.tick(engine, &mut self.effects, may_change);
         }
         let (mut heard, mut replaced) = (Vec::new(), Vec::new());
-        let (is_timer_turn, offset) = (std::mem::take(&mut site.is_timer_turn), self.replication.offset());
+        let (is_spent, offset) = (std::mem::take(&mut self.scheduler.is_spent), self.replication.offset());
         for writer in &mut site.writers {
-            if !writer.begin_slice(is_timer_turn, offset) {
-                continue;
-            }
-            if may_change && writer.apply_records(engine, &mut self.effects, &mut heard) {
+            if !writer.begin_slice(is_spent, offset) {
+                // A tick causes records.
+                writer.has_records |= site.is_tick;
+            } else if may_change && writer.apply_records(engine, &mut self.effects, &mut heard) {
                 replaced.push(writer.slots);
             } else {
                 writer.deliver_messages(engine, &mut heard);
@@ -82,32 +81,33 @@ impl Subsystems {
         }
         self.lost_values.keep(engine, &mut self.effects);
         site.end_writers(engine, &mut self.effects, |_, writer| replaced.contains(&writer.slots));
-        if may_change {
-            site.install_slots(engine, &mut self.effects);
-        }
         heard.iter().for_each(|(channel, message)| self.publish_to_cluster(engine, false, channel, message));
-        self.follow_role_in_site(engine);
-        if !engine.data.propagation.is_empty() {
-            self.flush_writes(engine, None);
+        if !engine.data.propagation.is_empty() || !replaced.is_empty() {
+            self.due.mark(Phase::Flush);
         }
+    }
+
+    /// Sends other sites what this turn has written.
+    pub fn send_to_sites(&mut self, engine: &mut Engine) {
+        let is_tick = self.site.as_ref().is_some_and(|site| site.is_tick);
         if is_tick || self.group_state.is_configured() {
             self.secure_writes(engine);
         }
-        if is_tick && may_change {
-            self.begin_full_sync(engine);
+        if is_tick {
+            self.queue_for_cursor(CursorUser::Sites);
         }
         if let Some(site) = &mut self.site {
             site.writers.iter_mut().for_each(|writer| writer.end_slice(self.replication.offset()));
             site.send(engine, &mut self.effects);
         }
-        self.wake_waiters(engine);
     }
 
-    /// Begins to send a dataset that another site has asked for, if the snapshot cursor is free.
-    fn begin_full_sync(&mut self, engine: &mut Engine) {
+    /// Begins to send a dataset that another site has asked for.
+    pub fn begin_site_sync(&mut self, engine: &mut Engine) {
+        let may_change = self.may_change_dataset(engine);
         for writer in self.site.iter_mut().flat_map(|site| &mut site.writers) {
             if writer.full_sync.is_none()
-                && !engine.data.keyspace.snapshot_running()
+                && may_change
                 && let Some(ledger) = ledger(engine, writer.slots)
                 && let Some(to) = writer.exchange.take_full_sync_request(ledger)
             {
@@ -116,19 +116,13 @@ impl Subsystems {
                     writer.exchange.owner(to).unwrap_or_default()
                 ));
                 let aux = self.replication.snapshot_aux(engine);
-                writer.full_sync = Some(FullSync::begin(engine, writer.slots, to, aux));
+                return writer.full_sync = Some(FullSync::begin(engine, writer.slots, to, aux));
             }
         }
     }
 
-    pub fn next_site_timeout(&self, engine: &Engine) -> Option<Mono> {
-        self.site.as_ref().map(|site| {
-            site.next_timeout(engine, engine.routing.is_some() && self.may_change_dataset(engine))
-        })
-    }
-
     /// Writes of other sites wait whenever those of clients do.
-    fn may_change_dataset(&self, engine: &Engine) -> bool {
+    pub fn may_change_dataset(&self, engine: &Engine) -> bool {
         engine.may_change(Writer::OtherSite).is_ok() && self.shutdown.is_none()
     }
 
@@ -144,7 +138,7 @@ impl Subsystems {
         if is_new && !self.group_state.is_configured() {
             self.persistence.log.sync_soon();
             self.replication.ask_for_acknowledgements(engine, &mut self.effects);
-            self.poll_log(engine);
+            self.due.mark(Phase::Persist);
         }
     }
 

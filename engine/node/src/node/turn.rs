@@ -1,184 +1,139 @@
-//! The subsystems of a node, and the order in which one turn serves them.
+//! The end of a turn. Whatever handles an input only marks a [`Phase`] as due, and this file runs it.
+//!
+//! The first phase that is due runs next. So each one can rely on those before it: no role changes, no snapshot begins
+//! and no decision of a protocol is carried out while a write is missing from the replication stream.
 
-use std::io;
 use std::ops::Range;
 
-use bytes::{Bytes, BytesMut};
-use squall_clock::Mono;
-use squall_commands::acl::Acl;
-use squall_commands::administration::info;
+use bytes::Bytes;
 use squall_commands::session::Peer;
-use squall_commands::{ClientId, Engine, Session, Waiters};
-use squall_group::Record;
+use squall_commands::{Engine, Session};
 
-use super::cron::Cron;
-use super::log_reload::LogReload;
-use super::loopback::Loopbacks;
-use super::requests;
-use super::scripts::SlowScript;
-use super::shared_settings::SharedFile;
-use super::shutdown::{self, Restart, Shutdown};
-use crate::acl_file::AclFile;
-use crate::cluster::ClusterPart;
-use crate::cluster::slot_migration::SlotMigrator;
-use crate::config_rewrite::ConfigRewrite;
-use crate::effect::{DiskDone, DiskOwner, Effect, Effects, LinkId};
-use crate::group::{self, GroupPart};
-use crate::listeners::Listeners;
-use crate::metrics::{self, Metrics};
-use crate::migrate::MigrateJobs;
-use crate::persistence::{Outcome, Persistence, Recorded, SaveFor};
-use crate::prefetch::Prefetcher;
-use crate::proxy::Proxy;
-use crate::replication::{Replication, StreamInput};
-use crate::site::{LostValues, SitePrimary};
-use crate::tls::{Certificates, TlsReload};
+use super::scheduler::CursorUser;
+use super::subsystems::Subsystems;
+use super::{requests, shutdown};
+use crate::effect::Effect;
+use crate::persistence::Recorded;
 
-pub(crate) struct Subsystems {
-    pub effects: Effects,
-    /// The node's own dataset is loaded, and its append-only file is in use.
-    pub is_up: bool,
-    pub persistence: Persistence,
-    pub replication: Replication,
-    pub cron: Cron,
-    pub index_notes: Option<super::readiness::IndexNotes>,
-    /// With `cluster-enabled`.
-    pub cluster_state: ClusterPart,
-    pub slot_migrator: SlotMigrator,
-    /// With `group-members`.
-    pub group_state: GroupPart,
-    /// With `site-id`, at a primary.
-    pub site: Option<Box<SitePrimary>>,
-    pub lost_values: LostValues,
-    pub migrate_jobs: MigrateJobs,
-    /// Readers of the page for Prometheus.
-    pub metrics: Metrics,
-    pub shutdown: Option<Shutdown>,
-    pub restart: Option<Restart>,
-    pub log_reload: Option<LogReload>,
-    pub config_rewrite: Option<ConfigRewrite>,
-    pub acl_file: AclFile,
-    pub shared_file: SharedFile,
-    /// The log has told that this file cannot be written.
-    pub has_told_of_shared_file: bool,
-    pub listeners: Listeners,
-    pub certificates: Certificates,
-    /// Clients whose CONFIG SET has started the append-only file.
-    pub appendonly_clients: Vec<ClientId>,
-    pub proxy: Proxy,
-    pub loopbacks: Loopbacks,
-    pub prefetcher: Prefetcher,
-    /// Memory for the command that a request of a Memcached client becomes.
-    pub memcached_command: squall_resp::OwnedArgs,
-    pub slow_script: SlowScript,
-    pub waiters: Waiters,
-    /// Room for the parts of the writes that are being flushed.
-    stream_parts: Vec<Bytes>,
+#[derive(Clone, Copy)]
+pub(crate) enum Phase {
+    /// Writes are sealed, replicated and logged. Their replies go to the reply gate.
+    Flush,
+    /// What the cluster has decided is carried out.
+    Cluster,
+    /// The server takes the role that a command or the cluster has given it.
+    Role,
+    /// Disk operations begin, and the replies leave whose writes are logged.
+    Persist,
+    /// The snapshot cursor goes to the next in its queue.
+    Snapshot,
+    Shutdown,
+    /// The group learns how far the data goes, and the replies leave whose writes are committed.
+    Commit,
+    /// The writers of a site follow the role and the slots.
+    SiteRole,
+    /// Writes of other sites are applied.
+    Merge,
+    /// Other sites get this one's writes.
+    Send,
+}
+
+const PHASES: [Phase; 10] = {
+    use Phase::*;
+    [Flush, Cluster, Role, Persist, Snapshot, Shutdown, Commit, SiteRole, Merge, Send]
+};
+
+/// A set of phases.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Due(u32);
+
+impl Due {
+    /// The request loop has flushed. A shutdown waits for the next turn, so that earlier replies leave.
+    pub const AFTER_REQUESTS: Due = Due(0);
+    pub const AFTER_INPUT: Due = Due(0).and(Phase::Flush);
+    pub const AFTER_DISK_OR_TIMER: Due =
+        Due::AFTER_INPUT.and(Phase::Persist).and(Phase::Snapshot).and(Phase::Shutdown);
+
+    #[inline(always)]
+    const fn and(self, phase: Phase) -> Due {
+        Due(self.0 | 1 << phase as u32)
+    }
+
+    #[inline(always)]
+    pub fn mark(&mut self, phase: Phase) {
+        *self = self.and(phase);
+    }
+
+    #[inline(always)]
+    pub fn has(self, phase: Phase) -> bool {
+        self.0 & 1 << phase as u32 != 0
+    }
+
+    #[inline(always)]
+    fn take_first(&mut self, up_to: Phase) -> Option<Phase> {
+        let first = self.0.trailing_zeros() as usize;
+        if first > up_to as usize {
+            return None;
+        }
+        self.0 ^= 1 << first;
+        Some(PHASES[first])
+    }
 }
 
 impl Subsystems {
-    pub fn new(engine: &mut Engine) -> Subsystems {
-        Subsystems {
-            effects: Effects::new(&engine.config),
-            is_up: false,
-            persistence: Persistence::new(engine),
-            replication: Replication::new(engine),
-            cron: Cron::new(engine),
-            index_notes: None,
-            cluster_state: ClusterPart::Absent,
-            slot_migrator: SlotMigrator::default(),
-            group_state: GroupPart::Absent,
-            site: None,
-            lost_values: LostValues::default(),
-            migrate_jobs: MigrateJobs::default(),
-            metrics: Metrics::default(),
-            shutdown: None,
-            restart: None,
-            log_reload: None,
-            config_rewrite: None,
-            acl_file: AclFile::default(),
-            shared_file: SharedFile::default(),
-            has_told_of_shared_file: false,
-            listeners: Listeners::default(),
-            certificates: Certificates::new(engine.data.now.mono),
-            appendonly_clients: Vec::new(),
-            proxy: Proxy::default(),
-            loopbacks: Loopbacks::default(),
-            prefetcher: Prefetcher::default(),
-            memcached_command: Default::default(),
-            slow_script: SlowScript::default(),
-            waiters: Waiters::default(),
-            stream_parts: Vec::new(),
-        }
-    }
-
-    /// Starts the node: users first, then certificates, listeners and the dataset.
-    pub fn start(&mut self, engine: &mut Engine) {
-        for line in &engine.config.ignored_lines {
-            self.effects.notice(line.as_str());
-        }
-        if let Err(reason) = Acl::from_config(engine.table, &engine.config) {
-            self.effects.warning(format!("Aborting startup because of ACL errors: {reason}"));
-            return self.effects.push(Effect::Exit { status: 1 });
-        }
-        if !engine.config.aclfile.is_empty() {
-            self.acl_file.load_at_start(engine, &mut self.effects);
-            return;
-        }
-        self.users_loaded(engine);
-    }
-
-    /// The users are known. With TLS, certificates are loaded before the node listens.
-    pub fn users_loaded(&mut self, engine: &mut Engine) {
-        if engine.shared.is_active(&engine.config) && matches!(self.shared_file, SharedFile::Unread) {
-            return self.read_shared_settings(engine, true);
-        }
-        match engine.config.uses_tls() {
-            true => self.certificates.load(&mut self.effects, &engine.config, TlsReload::Start),
-            false => self.listen_and_load(engine),
-        }
-    }
-
-    pub fn listen_and_load(&mut self, engine: &mut Engine) {
-        if engine.config.io_threads > 1 {
-            self.effects.push(Effect::UseThreads(engine.config.io_threads as usize));
-        }
-        self.listeners.start(&engine.config, &mut self.effects);
-        self.cluster_state.start(engine, &mut self.effects);
-        if engine.config.cluster_groups {
-            engine.data.loading = true;
-            return self.group_state = GroupPart::Reading(group::GroupFile::start_reading(&mut self.effects));
-        }
-        self.group_state.start(engine, &mut self.effects);
-        self.persistence.start_loading(engine, &mut self.effects);
-    }
-
-    /// The dataset is loaded.
-    pub fn loaded(&mut self, engine: &mut Engine) {
-        engine.data.loading = false;
-        self.is_up = true;
-        // A replica in a cluster continues the history that it has.
+    #[inline(always)]
+    pub(super) fn end_turn(&mut self, engine: &mut Engine, due: Due) {
+        self.due.0 |= due.0;
         if self.group_state.is_configured() {
-            self.replication.await_primary(engine, &mut self.effects);
-            self.join_group(engine);
-        } else if !self.cluster_state.is_replica() {
-            self.replication.start(engine, &mut self.effects);
+            self.due.mark(Phase::Commit);
         }
-        self.cluster_loaded(engine);
-        self.change_role(engine);
-        self.log_readiness();
+        if engine.data.site.is_some() {
+            self.due = self.due.and(Phase::SiteRole).and(Phase::Merge).and(Phase::Send);
+        }
+        if self.due.0 != 0 {
+            self.run_phases(engine, Phase::Send);
+        }
+        if !self.waiters.is_empty() {
+            self.wake_released(engine);
+        }
+        if engine.slow_reads.may_start(&engine.config) {
+            self.effects.push(Effect::RunSlowReads);
+        }
     }
 
-    /// A slice of disk work, after the role changes and before the writes of the timers that have fired.
-    pub fn persistence_timeout(&mut self, engine: &mut Engine) {
-        self.change_role(engine);
-        self.save_shared_settings(engine);
-        self.persistence.background_slice(engine, &mut self.effects);
-        if let Some(outcome) = self.persistence.take_delayed_load(engine) {
-            self.persistence_outcome(engine, outcome);
+    /// Between two requests or timers of one turn: the second sees the role and the routes that the first has caused.
+    #[cold]
+    pub(super) fn settle(&mut self, engine: &mut Engine, session: Option<&mut Session>) {
+        self.flush_writes(engine, session);
+        self.run_phases(engine, Phase::Role);
+    }
+
+    #[inline(never)]
+    fn run_phases(&mut self, engine: &mut Engine, up_to: Phase) {
+        while let Some(phase) = self.due.take_first(up_to) {
+            match phase {
+                Phase::Flush => {
+                    self.flush_writes(engine, None);
+                    if self.group_state.is_configured() || self.site.is_some() {
+                        self.due = self.due.and(Phase::Commit).and(Phase::SiteRole);
+                    }
+                }
+                Phase::Cluster => self.poll_cluster(engine),
+                Phase::Role if self.replication.has_role_change() => {
+                    self.replication.change_role(engine, &mut self.persistence, &mut self.effects);
+                    self.follow_role_in_site(engine);
+                    self.due.mark(Phase::Flush);
+                }
+                Phase::Role => {}
+                Phase::Persist => self.persist(engine),
+                Phase::Snapshot => self.grant_cursor(engine),
+                Phase::Shutdown => shutdown::advance(engine, self),
+                Phase::Commit => self.poll_group(engine),
+                Phase::SiteRole => self.follow_role_in_site(engine),
+                Phase::Merge => self.merge(engine),
+                Phase::Send => self.send_to_sites(engine),
+            }
         }
-        self.flush_writes(engine, None);
-        self.poll_log(engine);
     }
 
     /// Ends a batch of requests: their writes go to the replicas and the append-only file. `session` is the client that
@@ -193,7 +148,6 @@ impl Subsystems {
             self.distribute_writes(engine);
         }
         self.release_output(engine, session, has_written);
-        self.wake_waiters(engine);
     }
 
     #[inline(never)]
@@ -212,20 +166,6 @@ impl Subsystems {
             stream.clear();
         }
         self.stream_parts = stream;
-    }
-
-    /// Wakes the clients whose requests need not wait any more.
-    #[inline(always)]
-    pub fn wake_waiters(&mut self, engine: &Engine) {
-        if !self.waiters.is_empty() {
-            self.wake_released(engine);
-        }
-    }
-
-    #[cold]
-    fn wake_released(&mut self, engine: &Engine) {
-        let woken = self.waiters.wake(|hold| !engine.is_held(hold));
-        self.effects.extend(woken.into_iter().map(Effect::WakeClient));
     }
 
     /// Writes of this server's own clients go to the replication stream and the append-only file.
@@ -274,16 +214,10 @@ impl Subsystems {
         }
     }
 
-    /// Lets the replies and messages leave that the proxy has delivered.
-    pub fn release_proxied(&mut self, engine: &mut Engine) {
-        self.release_output(engine, None, false);
-    }
-
-    /// Does what the append-only file allows now.
-    pub fn poll_log(&mut self, engine: &mut Engine) {
-        let replication = &self.replication;
-        self.persistence.log.note_position(replication.position());
-        self.persistence.poll_log(engine, &mut self.effects, |engine| replication.snapshot_aux(engine));
+    fn persist(&mut self, engine: &mut Engine) {
+        self.save_shared_settings(engine);
+        self.persistence.log.note_position(self.replication.position());
+        self.persistence.poll_log(engine, &mut self.effects);
         let log = &self.persistence.log;
         self.replication.log_reached(engine, &mut self.effects, log.durable(), log.durable_position());
         if self.is_up {
@@ -296,237 +230,18 @@ impl Subsystems {
         self.answer_for_log(engine);
         self.persistence.answer_for_backup(engine, &mut self.effects);
         self.close_unlogged_clients();
-        self.advance_log_reload(engine);
-    }
-
-    /// Changes the role if a request has asked for it. The writes of the request belong to the old role.
-    pub fn change_role(&mut self, engine: &mut Engine) {
-        if self.replication.has_role_change() {
-            self.flush_writes(engine, None);
-            self.replication.change_role(engine, &mut self.persistence, &mut self.effects);
-            self.follow_role_in_site(engine);
+        if self.persistence.wants_base(engine) {
+            self.queue_for_cursor(CursorUser::Base);
+        }
+        if self.log_reload.is_some() {
+            self.queue_for_cursor(CursorUser::LogReload);
         }
     }
 
-    pub fn disk_done(&mut self, engine: &mut Engine, done: DiskDone) {
-        match done.ticket.owner {
-            DiskOwner::FullSync => self.replication.disk_done(engine, &mut self.effects, &done),
-            DiskOwner::LostValues => self.lost_values.disk_done(engine, &mut self.effects, done),
-            DiskOwner::NodesConf => self.nodes_conf_disk_done(engine, done),
-            DiskOwner::GroupConf => self.group_conf_disk_done(engine, done),
-            DiskOwner::SharedSettings => self.shared_file_disk_done(engine, done),
-            DiskOwner::ConfigFile => {
-                self.config_rewrite.take_if(|rewrite| rewrite.disk_done(engine, &mut self.effects, done));
-            }
-            DiskOwner::AclFile => {
-                if self.acl_file.disk_done(engine, &mut self.effects, done) {
-                    self.users_loaded(engine);
-                }
-            }
-            DiskOwner::AppendLog | DiskOwner::DatasetLoad | DiskOwner::LogLoad | DiskOwner::Snapshot => {
-                self.persistence_disk_done(engine, done);
-            }
-        }
-        self.poll_log(engine);
-        shutdown::advance(engine, self);
-    }
-
-    pub fn link_opened(&mut self, engine: &mut Engine, id: LinkId, local: &str) {
-        match id {
-            LinkId::Bus(link) => self.bus_link_opened(engine, link),
-            LinkId::Shard(_) => self.proxy.link_opened(&mut self.effects, id),
-            LinkId::Migrate(_) => self.migrate_jobs.opened(&mut self.effects, id),
-            LinkId::SlotMigration(_) => {
-                _ = self.with_migrator(engine, |migrator, cx| migrator.link_opened(cx, id))
-            }
-            LinkId::Member(_) => {
-                if let Some(state) = self.group_state.running_mut() {
-                    state.links.opened(&mut self.effects, id, engine.data.now.mono);
-                }
-            }
-            // What the primary sends would have to wait until the dataset is read. The link is opened again later.
-            LinkId::Primary(_) if self.log_reload.is_some() => {
-                self.effects.close_link(id);
-                self.link_closed(engine, id, &io::Error::other("the append-only file is being read"));
-            }
-            LinkId::Primary(_) => {
-                self.replication.link_opened(engine, &mut self.persistence, &mut self.effects, id, local);
-            }
-            LinkId::Site(number) => {
-                if let Some(site) = &mut self.site {
-                    site.link_opened(engine, &mut self.effects, number);
-                }
-            }
-            LinkId::Loopback(_) | LinkId::Metrics(_) | LinkId::Refused => {}
-        }
-    }
-
-    pub fn link_closed(&mut self, engine: &mut Engine, id: LinkId, reason: &io::Error) {
-        self.note_closed_link(engine, id, reason);
-        self.effects.links.remove(id);
-    }
-
-    fn note_closed_link(&mut self, engine: &mut Engine, id: LinkId, reason: &io::Error) {
-        match id {
-            LinkId::Bus(link) => self.bus_link_closed(engine, link, reason.kind()),
-            LinkId::Shard(_) | LinkId::Loopback(_) => {
-                self.proxy.link_closed(engine, &mut self.effects, id, reason)
-            }
-            LinkId::Migrate(_) => self.migrate_jobs.finish(engine, &mut self.effects, id),
-            LinkId::SlotMigration(_) => {
-                _ = self.with_migrator(engine, |migrator, cx| migrator.link_closed(cx, id))
-            }
-            LinkId::Member(_) => {
-                if let Some(state) = self.group_state.running_mut() {
-                    state.links.closed(&mut self.effects, id, reason);
-                }
-                return;
-            }
-            LinkId::Primary(_) => {
-                let reason = reason.to_string();
-                self.replication.link_closed(engine, &mut self.persistence, &mut self.effects, id, &reason);
-            }
-            LinkId::Metrics(_) => return self.metrics.closed(id),
-            LinkId::Site(number) => {
-                return self.site.iter_mut().for_each(|site| site.link_closed(number, reason));
-            }
-            LinkId::Refused => return,
-        }
-        self.flush_writes(engine, None);
-        self.change_role(engine);
-    }
-
-    pub fn link_data(&mut self, engine: &mut Engine, id: LinkId, input: &mut BytesMut) {
-        match id {
-            LinkId::Bus(link) => self.bus_link_data(engine, link, input),
-            LinkId::Shard(_) | LinkId::Loopback(_) => {
-                self.proxy.link_data(engine, &mut self.effects, id, input);
-                return self.release_proxied(engine);
-            }
-            LinkId::Migrate(_) => self.migrate_jobs.data(engine, &mut self.effects, id, input),
-            LinkId::SlotMigration(_) => self.slot_migration_data(engine, id, input),
-            LinkId::Member(_) => return self.group_state.link_data(engine, &mut self.effects, id, input),
-            LinkId::Primary(_) => {
-                self.primary_data(engine, id, input);
-                return self.flush_writes(engine, None);
-            }
-            LinkId::Metrics(_) => return self.metrics_data(engine, id, input),
-            LinkId::Site(number) => match &mut self.site {
-                Some(site) => site.link_data(engine, &mut self.effects, number, input),
-                None => input.clear(),
-            },
-            LinkId::Refused => return input.clear(),
-        }
-        self.flush_writes(engine, None);
-        self.change_role(engine);
-        shutdown::advance(engine, self);
-    }
-
-    pub fn link_output_written(&mut self, id: LinkId, count: usize, now: Mono) {
-        if self.effects.links.sent(id, count) && matches!(id, LinkId::Metrics(_)) {
-            self.metrics.answered(&mut self.effects, id, now);
-        }
-    }
-
-    /// Bytes from this server's primary: the handshake, a dataset, or the stream, whose commands are executed.
-    fn primary_data(&mut self, engine: &mut Engine, id: LinkId, input: &mut BytesMut) {
-        if self.slow_script.holds_link_back(engine, id) {
-            return;
-        }
-        let arrived = input.len();
-        let Subsystems { replication, persistence, effects, .. } = self;
-        if !replication.primary_data(engine, persistence, effects, id, input) {
-            return input.clear();
-        }
-        if let Some(changes) = replication.take_changes() {
-            let db = changes.execute(engine, self);
-            let Subsystems { replication, persistence, effects, .. } = self;
-            replication.rewound(engine, persistence, effects, changes, db);
-        }
-        if self.replication.take_new_dataset() {
-            // This replica has missed the SETSLOTs of the stream before the dataset.
-            self.tell_cluster(engine, |cluster, now| cluster.clear_open_slots(now));
-            self.group_dataset_replaced(engine);
-        }
-        while self.apply_stream(engine, id, input) {}
-        engine.stats.replication_input_bytes += (arrived - input.len()) as u64;
-        if !self.replication.has_link(id) {
-            input.clear();
-        }
-    }
-
-    /// Executes commands of the primary's stream. True if there may be more: a record of the group's protocol divides
-    /// the stream.
-    fn apply_stream(&mut self, engine: &mut Engine, id: LinkId, input: &mut BytesMut) -> bool {
-        let Some(mut applier) = self.replication.take_applier(id) else { return false };
-        let (arrived, begin) = (input.len(), self.replication.offset());
-        let mut unapplied = StreamInput::of(input);
-        engine.data.share_input(unapplied.long.as_ref());
-        let progress = applier.execute(engine, self, unapplied.bytes());
-        engine.data.share_input(None);
-        let record = progress.record().and_then(|text| text.parse::<Record>().ok());
-        if let Some(record) = &record {
-            let id = group::replication_id(record.group, record.term);
-            self.replication.rename_stream(&mut self.effects, id);
-        }
-        let Subsystems { replication, persistence, effects, .. } = self;
-        replication.stream_applied(engine, persistence, effects, (applier, progress), &mut unapplied);
-        drop(unapplied);
-        if let Some(record) = record {
-            self.record_applied(engine, record, begin, self.replication.offset());
-        }
-        self.group_state.is_configured()
-            && !input.is_empty()
-            && input.len() < arrived
-            && self.replication.has_link(id)
-    }
-
-    /// Replies to a request for the page of figures.
-    fn metrics_data(&mut self, engine: &Engine, id: LinkId, input: &mut BytesMut) {
-        if let Some(request) = self.metrics.data(id, input, engine.data.now.mono) {
-            let page = match request.wants_page() {
-                true => {
-                    metrics::expose(engine, self.cluster_state.protocol(), &info::all_sections(engine, self))
-                }
-                false => String::new(),
-            };
-            self.metrics.reply(&mut self.effects, id, &request, page, engine.data.now.mono);
-        }
-    }
-
-    fn persistence_disk_done(&mut self, engine: &mut Engine, done: DiskDone) {
-        let mut outcome = self.persistence.disk_done(engine, &mut self.effects, done);
-        if let Some(Outcome::LogCommands(mut load)) = outcome {
-            let result = load.execute_commands(engine, self);
-            outcome = self.persistence.log_commands_executed(engine, &mut self.effects, load, result);
-        }
-        if let Some(outcome) = outcome
-            && let Some(outcome) = self.persistence.delay_load(engine, outcome)
-        {
-            self.persistence_outcome(engine, outcome);
-        }
-    }
-
-    fn persistence_outcome(&mut self, engine: &mut Engine, outcome: Outcome) {
-        match outcome {
-            Outcome::Loaded(_) if self.log_reload.is_some() => self.log_reloaded(engine),
-            Outcome::Loaded(loaded) => {
-                self.replication.restore(engine, &mut self.effects, loaded.as_deref());
-                // With `appendonly yes`, the base of a new append-only file is written before clients are served.
-                match self.persistence.log.is_beginning() {
-                    true => self.persistence.start_due_rewrite(engine, &mut self.effects),
-                    false => self.loaded(engine),
-                }
-            }
-            Outcome::LoadFailed | Outcome::LogCommands(_) => {}
-            Outcome::Saved {
-                purpose: SaveFor::Background | SaveFor::LogBase | SaveFor::BackupBase | SaveFor::SetAside,
-                ..
-            } => {}
-            Outcome::Saved { purpose: SaveFor::Client(id), result } => {
-                self.effects.answer_with(engine, id, result)
-            }
-            Outcome::Saved { purpose: SaveFor::Shutdown, result } => shutdown::saved(engine, self, result),
-        }
+    /// Wakes the clients whose requests need not wait any more.
+    #[cold]
+    fn wake_released(&mut self, engine: &Engine) {
+        let woken = self.waiters.wake(|hold| !engine.is_held(hold));
+        self.effects.extend(woken.into_iter().map(Effect::WakeClient));
     }
 }

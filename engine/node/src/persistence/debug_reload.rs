@@ -2,20 +2,14 @@
 
 use bytes::BytesMut;
 use squall_commands::{Engine, access_clock};
-use squall_store::rdb::{Aux, LoadOptions, Loader, Loading, VersionSeries};
+use squall_store::rdb::{Aux, LoadOptions, Loader, Loading};
 use squall_store::{SnapshotOptions, SnapshotState};
 
-/// Size of one encoded piece.
-const SLICE_BYTES: usize = 1024 * 1024;
+use crate::{slice, snapshot};
 
 /// Encodes the dataset, decodes it into an empty keyspace, and replaces the old one. After an error the old one stays.
 pub(crate) fn reload_snapshot(engine: &mut Engine, aux: &Aux) -> Result<(), String> {
-    let options = SnapshotOptions {
-        compress: engine.config.rdbcompression,
-        checksum: true,
-        access_clock: access_clock::snapshot_recency(&engine.config, engine.data.now),
-        series: VersionSeries::Redis,
-    };
+    let options = SnapshotOptions { checksum: true, ..snapshot::options(engine) };
     engine
         .data
         .keyspace
@@ -25,7 +19,7 @@ pub(crate) fn reload_snapshot(engine: &mut Engine, aux: &Aux) -> Result<(), Stri
     let mut state = SnapshotState::Running;
     while state == SnapshotState::Running {
         let pieces;
-        (pieces, state) = engine.data.keyspace.take_snapshot_slice(SLICE_BYTES);
+        (pieces, state) = engine.data.keyspace.take_snapshot_slice(slice::BYTES);
         pieces.iter().for_each(|piece| input.extend_from_slice(piece));
     }
     let mut fresh = engine.data.create_keyspace();

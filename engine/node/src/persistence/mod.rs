@@ -195,7 +195,7 @@ impl Persistence {
         effects: &mut Effects,
         aux: impl FnOnce(&Engine) -> Aux,
     ) {
-        if self.is_saving() || engine.data.loading || engine.data.keyspace.snapshot_running() {
+        if self.is_saving() || engine.data.loading {
             return;
         }
         self.scheduled |= std::mem::take(&mut engine.snapshot_requested);
@@ -219,18 +219,21 @@ impl Persistence {
         }
     }
 
-    /// One slice of background work.
-    pub fn background_slice(&mut self, engine: &mut Engine, effects: &mut Effects) {
+    #[inline]
+    pub fn next_slice(&self, engine: &Engine) -> Option<Mono> {
+        self.saving.as_ref()?.next_slice(&engine.config)
+    }
+
+    pub fn write_slice(&mut self, engine: &mut Engine, effects: &mut Effects) {
         if let Some(save) = &mut self.saving {
             save.write_slice(engine, effects);
         }
     }
 
-    /// Now while there is a slice to do, or when the append-only file has to be synced.
+    /// When the append-only file has to be synced.
     pub fn next_timeout(&self, engine: &Engine) -> Option<Mono> {
-        let slice = self.saving.as_ref().and_then(|save| save.next_slice(&engine.config));
         let log = self.log.next_timeout(&engine.config, self.is_saving());
-        soonest([slice, log, self.next_delayed_load(engine)])
+        soonest([log, self.next_delayed_load(engine)])
     }
 
     fn finish_saving(
@@ -333,35 +336,40 @@ impl Persistence {
         }
     }
 
-    /// Starts disk operations of the append-only file, and the base of a rewrite when the cursor is free.
-    pub fn poll_log(&mut self, engine: &mut Engine, effects: &mut Effects, aux: impl FnOnce(&Engine) -> Aux) {
-        self.abort_needless_base(engine, effects);
-        self.backup.expire(engine, effects);
-        let is_free = self.saving.is_none() && !engine.data.keyspace.snapshot_running();
-        // In the middle of a script the dataset belongs to no replication offset.
-        if is_free && self.log.wants_cursor() && !engine.scripts.is_suspended() {
-            assert!(engine.data.propagation.is_empty(), "what was done is in the history");
-            let mut aux = Aux { aof_base: true, ..aux(engine) };
+    /// Whether a rewrite or a backup waits only for the snapshot cursor.
+    pub fn wants_base(&mut self, engine: &Engine) -> bool {
+        !self.is_saving() && (self.log.wants_cursor() || self.backup.wants_cursor() && !engine.data.loading)
+    }
+
+    pub fn begin_base(
+        &mut self,
+        engine: &mut Engine,
+        effects: &mut Effects,
+        aux: impl FnOnce(&Engine) -> Aux,
+    ) {
+        if !self.wants_base(engine) {
+            return;
+        }
+        assert!(engine.data.propagation.is_empty(), "what was done is in the history");
+        let mut aux = Aux { aof_base: true, ..aux(engine) };
+        let (purpose, target) = if self.log.wants_cursor() {
             // The field tells a reader that this server wrote the commands after the base.
             aux.dataset_id.get_or_insert_with(|| NO_DATASET_ID.to_owned());
-            let target = self.log.switch(&engine.config, engine.data.now);
-            engine.data.propagation.force_select();
-            let save = Save::begin(engine, effects, &aux, SaveFor::LogBase, target);
-            self.saving = Some(save.expect("the cursor is free"));
-        } else if is_free
-            && self.backup.wants_cursor()
-            && !engine.scripts.is_suspended()
-            && !engine.data.loading
-            && engine.data.propagation.is_empty()
-        {
+            (SaveFor::LogBase, self.log.switch(&engine.config, engine.data.now))
+        } else {
             // A restored dataset begins a history of its own.
-            let mut aux = Aux { aof_base: true, replication: None, dataset_id: None, ..aux(engine) };
+            (aux.replication, aux.dataset_id) = (None, None);
             aux.attachments.group_records.clear();
-            let target = self.backup.begin_base(engine, effects);
-            engine.data.propagation.force_select();
-            let save = Save::begin(engine, effects, &aux, SaveFor::BackupBase, target);
-            self.saving = Some(save.expect("the cursor is free"));
-        }
+            (SaveFor::BackupBase, self.backup.begin_base(engine, effects))
+        };
+        engine.data.propagation.force_select();
+        self.saving = Some(Save::begin(engine, effects, &aux, purpose, target).expect("the cursor is free"));
+    }
+
+    /// Starts disk operations of the append-only file.
+    pub fn poll_log(&mut self, engine: &mut Engine, effects: &mut Effects) {
+        self.abort_needless_base(engine, effects);
+        self.backup.expire(engine, effects);
         self.log.clean_up(&engine.config, effects);
         engine.data.propagation.feeds_aof = self.log.is_recording() || self.backup.is_recording();
         let saving = self.is_saving();

@@ -4,14 +4,16 @@
 use bytes::Bytes;
 use squall_clock::Mono;
 use squall_commands::config::Config;
-use squall_commands::{Engine, ReplyTicket, access_clock};
-use squall_store::rdb::{Aux, VersionSeries};
-use squall_store::{SnapshotOptions, SnapshotState};
+use squall_commands::{Engine, ReplyTicket};
+use squall_store::SnapshotState;
+use squall_store::rdb::Aux;
 
 use super::aof::CommandEncoder;
 use super::test_delays;
 use crate::atomic_file::directory_of;
 use crate::effect::{DiskDone, DiskOp, DiskOwner, DiskQueue, DiskTicket, Effects, FileId, OpenFor};
+use crate::slice;
+use crate::snapshot::{self, UNWRITTEN_BYTES_MAX};
 
 /// What a save is for.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -71,10 +73,6 @@ enum Stage {
     Failed(String),
 }
 
-/// Bytes encoded in one slice: 0.1 to 0.2 ms of work, for which clients wait.
-const SLICE_BYTES: usize = 16 * 1024;
-/// The cursor waits while this much has been handed to the disk and is not written.
-const UNWRITTEN_BYTES_MAX: usize = 4 * 1024 * 1024;
 /// Bytes written between two syncs, unless the disk takes longer. The kernel needs 0.2 ms for them, possibly on the
 /// core that serves clients.
 const SYNC_BYTES: usize = 1024 * 1024;
@@ -87,12 +85,7 @@ impl Save {
         purpose: SaveFor,
         target: SaveTarget,
     ) -> Result<Save, String> {
-        let options = SnapshotOptions {
-            compress: engine.config.rdbcompression,
-            checksum: engine.config.rdbchecksum,
-            access_clock: access_clock::snapshot_recency(&engine.config, engine.data.now),
-            series: VersionSeries::Redis,
-        };
+        let options = snapshot::options(engine);
         engine
             .data
             .keyspace
@@ -131,20 +124,10 @@ impl Save {
     /// When the next slice is due. None while the save waits for the disk.
     pub fn next_slice(&self, config: &Config) -> Option<Mono> {
         let wants_slice = self.stage == Stage::Writing && self.unwritten_bytes() < UNWRITTEN_BYTES_MAX;
-        wants_slice.then(|| self.not_before(config))
-    }
-
-    fn not_before(&self, config: &Config) -> Mono {
-        match self.purpose {
-            SaveFor::SetAside
-            | SaveFor::Background
-            | SaveFor::Client(_)
-            | SaveFor::LogBase
-            | SaveFor::BackupBase => {
-                test_delays::not_before(self.started, self.keys, config.rdb_key_save_delay_us)
-            }
+        wants_slice.then(|| match self.purpose {
             SaveFor::Shutdown => Mono(0),
-        }
+            _ => test_delays::not_before(self.started, self.keys, config.rdb_key_save_delay_us),
+        })
     }
 
     /// Size of the file, including what is being written.
@@ -154,10 +137,7 @@ impl Save {
 
     /// Encodes the next part of the dataset and hands it to the disk.
     pub fn write_slice(&mut self, engine: &mut Engine, effects: &mut Effects) {
-        if self.next_slice(&engine.config).is_none_or(|due| due > engine.data.now.mono) {
-            return;
-        }
-        let (pieces, state) = engine.data.keyspace.take_snapshot_slice(SLICE_BYTES);
+        let (pieces, state) = engine.data.keyspace.take_snapshot_slice(slice::SAVED_BYTES);
         for piece in pieces {
             let data = match &mut self.transcript {
                 None => piece,
@@ -187,7 +167,7 @@ impl Save {
             && !matches!(self.stage, Stage::Failed(_))
         {
             if self.stage == Stage::Writing {
-                drop(engine.data.keyspace.abort_snapshot());
+                snapshot::abort(engine);
             }
             self.stage = Stage::Failed(error.message);
             self.request(effects, DiskOp::Close { file: self.file }, 0);
@@ -205,7 +185,7 @@ impl Save {
     /// Aborts the save and removes its file.
     pub fn abort(self, engine: &mut Engine, effects: &mut Effects) {
         if self.stage == Stage::Writing {
-            drop(engine.data.keyspace.abort_snapshot());
+            snapshot::abort(engine);
         }
         effects.disk(DiskOwner::Snapshot, DiskQueue::Snapshot, DiskOp::Close { file: self.file });
         effects.disk(DiskOwner::Snapshot, DiskQueue::Snapshot, DiskOp::Remove { path: self.temporary });

@@ -7,7 +7,7 @@
 
 use rand_core::Rng;
 use squall_clock::Mono;
-use squall_commands::{ClientId, Engine, access_clock};
+use squall_commands::{ClientId, Engine};
 use squall_replication::{EofMark, Framing, ReplId, ReplicaKey, WantedDataset};
 use squall_store::rdb::VersionSeries;
 use squall_store::{Keyspace, SnapshotOptions, SnapshotState};
@@ -16,9 +16,8 @@ use super::Replication;
 use super::snapshot_file::{FileProgress, SnapshotFile};
 use crate::effect::{DiskDone, DiskTicket, Effects};
 use crate::persistence::test_delays;
+use crate::{slice, snapshot};
 
-/// Bytes encoded in one slice: about a millisecond of work.
-pub(super) const SLICE_BYTES: usize = 64 * 1024;
 /// The cursor waits while more than this waits in the output of a replica.
 const WINDOW_BYTES: usize = 1024 * 1024;
 
@@ -48,10 +47,12 @@ impl FullSync {
 }
 
 impl Replication {
-    /// When there is work to do.
-    pub(super) fn next_full_sync_slice(&self, engine: &Engine) -> Option<Mono> {
+    /// When there is work to do. `is_queued`: the replicas wait for the snapshot cursor already.
+    pub fn next_full_sync_slice(&self, engine: &Engine, is_queued: impl Fn() -> bool) -> Option<Mono> {
         let now = engine.data.now.mono;
-        let Some(sync) = &self.full_sync else { return self.may_begin_full_sync(engine).map(|_| now) };
+        let Some(sync) = &self.full_sync else {
+            return (self.wanted_dataset(engine)?.without_keys || !is_queued()).then_some(now);
+        };
         if !self.primary.is_transferring() {
             return Some(now);
         }
@@ -63,39 +64,29 @@ impl Replication {
         wants_slice.then(|| sync.not_before(engine).max(now))
     }
 
-    /// Starts what is wanted, continues what is running, and aborts what no replica waits for any more.
-    pub(super) fn advance_full_sync(&mut self, engine: &mut Engine, effects: &mut Effects) {
-        if self.full_sync.is_some() && !self.primary.is_transferring() {
-            self.abort_full_sync(engine, effects);
-        }
-        if self.full_sync.is_none()
-            && let Some(wanted) = self.may_begin_full_sync(engine)
-        {
-            self.begin_full_sync(engine, effects, wanted);
-        }
-        let window_is_open = self.window_is_open(engine);
-        match &mut self.full_sync {
-            None => {}
-            Some(sync) if sync.not_before(engine) > engine.data.now.mono => {}
-            Some(FullSync { source: Source::File(spool), .. }) if spool.wants_slice(window_is_open) => {
-                spool.advance(engine, effects);
-            }
-            Some(FullSync { source: Source::File(_), .. }) => {}
-            Some(FullSync { source, .. }) if window_is_open => {
+    /// Does that work. True if it needs the snapshot cursor.
+    pub fn advance_full_sync(&mut self, engine: &mut Engine, effects: &mut Effects) -> bool {
+        let needs_keys = self.wanted_dataset(engine).is_some_and(|wanted| !wanted.without_keys);
+        match self.full_sync.as_mut().map(|sync| &mut sync.source) {
+            None if needs_keys => return true,
+            None => self.begin_full_sync(engine, effects),
+            Some(_) if !self.primary.is_transferring() => self.abort_full_sync(engine, effects),
+            Some(Source::File(spool)) => spool.advance(engine, effects),
+            Some(source) => {
                 let keyspace = match source {
                     Source::EmptyKeyspace(keyspace) => &mut **keyspace,
                     _ => &mut engine.data.keyspace,
                 };
-                let (pieces, state) = keyspace.take_snapshot_slice(SLICE_BYTES);
+                let (pieces, state) = keyspace.take_snapshot_slice(slice::BYTES);
                 pieces.into_iter().for_each(|piece| self.primary.send_dataset_bytes(piece));
                 if state == SnapshotState::Done {
                     self.primary.finish_transfer(engine.data.now.mono);
                     self.full_sync = None;
                 }
             }
-            Some(_) => {}
         }
         self.serve(engine, effects);
+        false
     }
 
     pub(super) fn full_sync_disk_done(
@@ -135,26 +126,23 @@ impl Replication {
         }
     }
 
-    fn may_begin_full_sync(&self, engine: &Engine) -> Option<WantedDataset> {
+    #[inline]
+    fn wanted_dataset(&self, engine: &Engine) -> Option<WantedDataset> {
         let wanted = self.primary.snapshot_wanted(engine.data.now.mono)?;
-        let cursor_is_free = wanted.without_keys || !engine.data.keyspace.snapshot_running();
-        let may_begin = cursor_is_free
+        let may_begin = self.full_sync.is_none()
             && !self.upstream.is_broken()
             && !engine.data.loading
             && !engine.scripts.is_suspended();
         may_begin.then_some(wanted)
     }
 
-    fn begin_full_sync(&mut self, engine: &mut Engine, effects: &mut Effects, wanted: WantedDataset) {
+    pub fn begin_full_sync(&mut self, engine: &mut Engine, effects: &mut Effects) {
+        let Some(wanted) = self.wanted_dataset(engine) else { return };
         // The offset that is announced is that of the dataset.
         assert!(engine.data.propagation.is_empty(), "what was done is in the history");
         let aux = self.snapshot_aux(engine);
-        let options = SnapshotOptions {
-            compress: engine.config.rdbcompression,
-            checksum: engine.config.rdbchecksum,
-            access_clock: access_clock::snapshot_recency(&engine.config, engine.data.now),
-            series: if wanted.valkey_format { VersionSeries::Valkey } else { VersionSeries::Redis },
-        };
+        let series = if wanted.valkey_format { VersionSeries::Valkey } else { VersionSeries::Redis };
+        let options = SnapshotOptions { series, ..snapshot::options(engine) };
         let source = match wanted {
             WantedDataset { without_keys: true, .. } => {
                 let mut keyspace = engine.data.create_keyspace();
@@ -180,16 +168,17 @@ impl Replication {
         engine.data.propagation.force_select();
         let keys = if wanted.without_keys { 0 } else { engine.data.keyspace.len() as u64 };
         self.full_sync = Some(FullSync { source, started: engine.data.now.mono, keys });
+        self.serve(engine, effects);
     }
 
-    fn abort_full_sync(&mut self, engine: &mut Engine, effects: &mut Effects) {
+    pub(super) fn abort_full_sync(&mut self, engine: &mut Engine, effects: &mut Effects) {
         match self.full_sync.take().map(|sync| sync.source) {
-            Some(Source::Cursor) => abort_snapshot(engine),
+            Some(Source::Cursor) => snapshot::abort(engine),
             Some(Source::File(spool)) => {
                 if spool.uses_cursor() {
-                    abort_snapshot(engine);
+                    snapshot::abort(engine);
                 }
-                spool.give_up(effects);
+                spool.remove(effects);
             }
             Some(Source::EmptyKeyspace(_)) | None => {}
         }
@@ -202,9 +191,4 @@ impl Replication {
         };
         self.primary.receiving_replicas().all(has_room)
     }
-}
-
-fn abort_snapshot(engine: &mut Engine) {
-    let kept = engine.data.keyspace.abort_snapshot();
-    engine.data.free_later(kept);
 }

@@ -202,13 +202,12 @@ impl Replication {
     pub fn next_timeout(&self, engine: &Engine) -> Option<Mono> {
         let now = engine.data.now.mono;
         let link = self.upstream.link().and_then(PrimaryLink::next_timeout);
-        let slice = soonest([self.next_full_sync_slice(engine), self.next_rewind_slice(engine)]);
         let replica_check = (engine.config.min_replicas_to_write > 0).then_some(self.next_replica_check);
         let failover = self.next_failover_timeout(engine);
         let may_feed = !awaits_successor(engine);
         let waiting = self.wait_clients.next_timeout(now, may_feed);
         let primary = self.primary.poll_timeout().filter(|_| may_feed);
-        soonest([primary, link, slice, replica_check, waiting, failover])
+        soonest([primary, link, replica_check, waiting, failover])
     }
 
     pub fn timeout(&mut self, engine: &mut Engine, persistence: &mut Persistence, effects: &mut Effects) {
@@ -223,8 +222,6 @@ impl Replication {
         }
         self.upstream_timeout(engine, persistence, effects);
         self.advance_failover(engine, effects);
-        self.advance_full_sync(engine, effects);
-        self.advance_rewinds(engine, effects);
         self.serve(engine, effects);
         self.answer_overdue(engine, effects);
         if self.next_replica_check <= now {
@@ -255,6 +252,12 @@ impl Replication {
     /// The offset after everything that was fed.
     pub fn offset(&self) -> u64 {
         self.primary.history().offset.0
+    }
+
+    /// The offset after the writes that this turn will flush.
+    pub fn offset_after_flush(&self, engine: &Engine) -> u64 {
+        let propagation = &engine.data.propagation;
+        self.offset() + if propagation.feeds_replicas { propagation.len() as u64 } else { 0 }
     }
 
     /// The replication offset of the dataset. None while no offset is counted.
@@ -492,7 +495,8 @@ impl Replication {
     fn end_history(&mut self, engine: &mut Engine, effects: &mut Effects) {
         let own = fresh_id(engine);
         self.primary.dataset_lost(own, engine.data.now.mono);
-        self.advance_full_sync(engine, effects);
+        self.abort_full_sync(engine, effects);
+        self.serve(engine, effects);
         (self.dataset_id, self.has_streamed) = (None, false);
         engine.data.journal.forget_history();
     }

@@ -14,9 +14,10 @@ use squall_replication::{LinkState, Position, ReplId, Replica, ReplicaEvent, Rep
 use super::dataset_id::Consent;
 use super::incoming_dataset::{IncomingDataset, ReceivedDataset};
 use super::options;
-use super::rewind::{Changes, IncomingChanges, KeyInDb};
+use super::rewind::{Changes, IncomingChanges};
 use super::stream::StreamApplier;
 use crate::effect::{Effect, Effects, LinkId};
+use crate::key_copy::KeyInDb;
 use crate::probes::Probe;
 
 pub(super) struct PrimaryLink {

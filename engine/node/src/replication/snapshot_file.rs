@@ -9,15 +9,14 @@ use bytes::Bytes;
 use squall_commands::Engine;
 use squall_store::SnapshotState;
 
-use super::full_sync::SLICE_BYTES;
 use crate::effect::{
     DiskDone, DiskOp, DiskOwner, DiskQueue, DiskResult, DiskTicket, Effects, FileId, OpenFor,
 };
+use crate::slice;
+use crate::snapshot::UNWRITTEN_BYTES_MAX;
 
 /// Bytes read by one operation.
 const CHUNK_BYTES: usize = 256 * 1024;
-/// The cursor waits while this much has been handed to the disk and is not written.
-const UNWRITTEN_BYTES_MAX: usize = 4 * 1024 * 1024;
 
 pub(super) struct SnapshotFile {
     file: FileId,
@@ -87,7 +86,7 @@ impl SnapshotFile {
     pub fn advance(&mut self, engine: &mut Engine, effects: &mut Effects) {
         match self.stage {
             Stage::Writing => {
-                let (pieces, state) = engine.data.keyspace.take_snapshot_slice(SLICE_BYTES);
+                let (pieces, state) = engine.data.keyspace.take_snapshot_slice(slice::BYTES);
                 for data in pieces {
                     let bytes = data.len();
                     self.length_bytes += bytes as u64;
@@ -132,9 +131,9 @@ impl SnapshotFile {
     }
 
     /// Closes and removes the file.
-    pub fn give_up(self, effects: &mut Effects) {
+    pub fn remove(&self, effects: &mut Effects) {
         effects.disk(DiskOwner::FullSync, DiskQueue::Snapshot, DiskOp::Close { file: self.file });
-        effects.disk(DiskOwner::FullSync, DiskQueue::Snapshot, DiskOp::Remove { path: self.path });
+        effects.disk(DiskOwner::FullSync, DiskQueue::Snapshot, DiskOp::Remove { path: self.path.clone() });
     }
 
     fn take_chunk(&mut self, effects: &mut Effects, offset: u64, bytes: Bytes) -> FileProgress {
@@ -148,12 +147,7 @@ impl SnapshotFile {
         self.stage = Stage::Reading { offset: end };
         let is_last = end == self.length_bytes;
         if is_last {
-            effects.disk(DiskOwner::FullSync, DiskQueue::Snapshot, DiskOp::Close { file: self.file });
-            effects.disk(
-                DiskOwner::FullSync,
-                DiskQueue::Snapshot,
-                DiskOp::Remove { path: self.path.clone() },
-            );
+            self.remove(effects);
         }
         FileProgress::Bytes { bytes, is_last }
     }

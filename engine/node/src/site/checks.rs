@@ -19,7 +19,8 @@ pub(crate) struct Checks {
     own: BTreeMap<ClientId, Check>,
     /// By site and number.
     asked: BTreeMap<(String, u64), Question>,
-    has_slices: bool,
+    /// Keys are left to read, when the scheduler allows it.
+    pub is_paused: bool,
 }
 
 struct Check {
@@ -66,11 +67,6 @@ impl Checks {
         self.own.contains_key(&client)
     }
 
-    /// Whether the last turn has left keys for the next.
-    pub fn has_slices(&self) -> bool {
-        self.has_slices
-    }
-
     pub fn receive(&mut self, slots: SlotRange, site: String, message: Message) {
         match message {
             // A question is repeated over each new connection. The work on it goes on.
@@ -98,24 +94,33 @@ impl Checks {
         exchange: &Exchange,
     ) -> Vec<(Connection, Message)> {
         let mut messages = Vec::new();
-        self.has_slices = false;
-        if engine.scripts.is_suspended() {
+        if engine.scripts.is_suspended() || self.own.is_empty() && self.asked.is_empty() {
+            return messages;
+        }
+        for Check { scan, answers, .. } in self.own.values_mut() {
+            answers
+                .values_mut()
+                .map(|(_, scan)| scan)
+                .chain([scan])
+                .for_each(|it| it.note_writes(&engine.data));
+        }
+        self.asked.values_mut().for_each(|question| question.scan.note_writes(&engine.data));
+        if self.is_paused {
             return messages;
         }
         for (client, check) in &mut self.own {
-            self.has_slices |= check.advance(engine, exchange, *client, &mut messages);
+            self.is_paused |= check.advance(engine, exchange, *client, &mut messages);
         }
         let mut answered = Vec::new();
         for (id, question) in &mut self.asked {
-            question.scan.note_writes(&engine.data);
             if !ledger(engine, slots).is_some_and(|ledger| ledger.seen.covers(&question.seen)) {
                 continue;
             }
             if !question.scan.step(&engine.data) {
-                self.has_slices = true;
+                self.is_paused = true;
             } else if !question.scan.is_listing() {
                 question.scan.compare(&question.digests);
-                self.has_slices = true;
+                self.is_paused = true;
             } else if let Some((_, connection)) = exchange.outlets().find(|(site, _)| *site == id.0) {
                 answered.push((id.clone(), connection));
             }
@@ -147,7 +152,6 @@ impl Check {
         messages: &mut Vec<(Connection, Message)>,
     ) -> bool {
         let data = &engine.data;
-        self.scan.note_writes(data);
         if !self.scan.step(data) {
             return true;
         }
@@ -161,10 +165,7 @@ impl Check {
                 messages.push((connection, request.clone()));
             }
         }
-        let compared = self.answers.extract_if(.., |_, (_, scan)| {
-            scan.note_writes(data);
-            scan.step(data)
-        });
+        let compared = self.answers.extract_if(.., |_, (_, scan)| scan.step(data));
         for (site, (theirs, scan)) in compared {
             let has_evicted = data.site.as_ref().is_some_and(|site| site.has_any_evicted());
             self.lines.insert(site.clone(), describe(&site, &scan.into_comparison(), &theirs, has_evicted));

@@ -1,13 +1,14 @@
 //! The source of a full sync: a snapshot with its versions, encoded in slices as fast as the other site takes it.
 
-use squall_commands::{Engine, access_clock};
+use bytes::Bytes;
+use squall_commands::Engine;
 use squall_site::{Connection, Exchange, Message, SlotRange, VersionVector};
-use squall_store::rdb::{Aux, VersionSeries};
+use squall_store::rdb::Aux;
 use squall_store::{SnapshotOptions, SnapshotState};
 
 use super::range;
+use crate::{slice, snapshot};
 
-const SLICE_BYTES: usize = 64 << 10;
 const WINDOW_BYTES: u64 = 16 << 20;
 
 pub(crate) struct FullSync {
@@ -24,9 +25,7 @@ impl FullSync {
         let range = range(engine, slots).expect("the range is served");
         let seen = range.ledger().map(|ledger| ledger.seen.clone()).unwrap_or_default();
         aux.attachments.site = range.to_fields_with_backlog();
-        let access_clock = access_clock::snapshot_recency(&engine.config, engine.data.now);
-        let options =
-            SnapshotOptions { compress: true, checksum: true, access_clock, series: VersionSeries::Redis };
+        let options = SnapshotOptions { compress: true, checksum: true, ..snapshot::options(engine) };
         engine.data.keyspace.begin_snapshot(options, &aux).expect("the cursor is free");
         if !slots.is_all() {
             engine.data.keyspace.limit_snapshot(slots.first..=slots.last);
@@ -41,9 +40,16 @@ impl FullSync {
                 .is_some_and(|taken| self.sent_bytes.saturating_sub(taken) < WINDOW_BYTES)
     }
 
+    pub fn take_slice(&mut self, engine: &mut Engine) -> Vec<Bytes> {
+        let (pieces, state) = engine.data.keyspace.take_snapshot_slice(slice::BYTES);
+        self.sent_bytes += pieces.iter().map(|piece| piece.len() as u64).sum::<u64>();
+        self.uses_cursor = state == SnapshotState::Running;
+        pieces
+    }
+
     /// `None` when it has ended.
     pub fn advance(
-        mut self,
+        self,
         engine: &mut Engine,
         exchange: &Exchange,
         messages: &mut Vec<(Connection, Message)>,
@@ -51,12 +57,6 @@ impl FullSync {
         if exchange.owner(self.to).is_none() {
             self.abort(engine);
             return None;
-        }
-        if self.wants_slice(exchange) {
-            let (pieces, state) = engine.data.keyspace.take_snapshot_slice(SLICE_BYTES);
-            self.sent_bytes += pieces.iter().map(|piece| piece.len() as u64).sum::<u64>();
-            self.uses_cursor = state == SnapshotState::Running;
-            messages.extend(pieces.into_iter().map(|piece| (self.to, Message::FullSyncPart(piece))));
         }
         // This site could not get back batches that it loses, if the snapshot has them and no log has.
         if self.uses_cursor || !exchange.is_secured(&self.seen) {
@@ -68,8 +68,7 @@ impl FullSync {
 
     pub fn abort(self, engine: &mut Engine) {
         if self.uses_cursor {
-            let kept = engine.data.keyspace.abort_snapshot();
-            engine.data.free_later(kept);
+            snapshot::abort(engine);
         }
     }
 }

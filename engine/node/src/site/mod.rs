@@ -32,20 +32,20 @@ pub(crate) use self::safety::Reach;
 use self::safety::Replicas;
 pub(crate) use self::writer::RangeWriter;
 use crate::effect::Effects;
+use crate::slice;
 
 const TICK: Nanos = Nanos::from_millis(100);
 /// The backlogs take at most this part of `site-log-max-size`.
 const BACKLOG_PARTS: u64 = 4;
-const EXPIRE_ENTRIES_PER_TICK: usize = 20_000;
 
 /// Exists while this server is a primary of a site.
 pub(crate) struct SitePrimary {
     pub writers: Vec<RangeWriter>,
     pub replicas: Replicas,
     pub requests: Requests,
-    next_tick: Mono,
-    /// The timer has fired in this turn.
-    pub is_timer_turn: bool,
+    pub next_tick: Mono,
+    /// This turn has a tick.
+    pub is_tick: bool,
     /// The version of the cluster's routes that the writers fit. `None` if the ranges have changed since.
     pub fitted: Option<u64>,
 }
@@ -69,7 +69,7 @@ impl SitePrimary {
             replicas: Replicas::default(),
             requests: Requests::default(),
             next_tick: now,
-            is_timer_turn: false,
+            is_tick: false,
             fitted: None,
         }
     }
@@ -98,18 +98,12 @@ impl SitePrimary {
         self.writers.iter_mut().for_each(|writer| writer.config_changed(engine));
     }
 
-    /// `may_change`: nothing holds writes back.
-    pub fn next_timeout(&self, engine: &Engine, may_change: bool) -> Mono {
-        let installs = may_change && all_ranges(engine).iter().any(SiteRange::is_being_replaced);
-        if installs || self.writers.iter().any(RangeWriter::has_work) {
-            engine.data.now.mono
-        } else {
-            self.next_tick
-        }
+    pub fn next_timeout(&self) -> Mono {
+        if self.writers.iter().any(|writer| writer.has_batches) { Mono(0) } else { self.next_tick }
     }
 
-    pub fn is_tick_due(&self, now: Mono) -> bool {
-        now >= self.next_tick
+    pub fn is_installing(engine: &Engine) -> bool {
+        all_ranges(engine).iter().any(SiteRange::is_being_replaced)
     }
 
     pub fn tick(&mut self, engine: &mut Engine, effects: &mut Effects, may_change: bool) {
@@ -128,7 +122,7 @@ impl SitePrimary {
         }
         let horizon = self.writers.iter().map(|writer| writer.exchange.expiry_horizon_ms()).min();
         if let Some(horizon) = horizon.filter(|_| may_change) {
-            engine.expire_shared(UnixMs(horizon), EXPIRE_ENTRIES_PER_TICK);
+            engine.expire_shared(UnixMs(horizon), slice::ENTRIES);
             engine.share_libraries();
             engine.data.seal_batch();
         }

@@ -17,12 +17,10 @@ use super::links::{self, SiteLinks};
 use super::safety::Safety;
 use super::{LOST_VALUES_FILE, ledger, range};
 use crate::effect::{Effects, LinkId};
-use crate::peers;
+use crate::{peers, slice};
 
-/// Records applied in one turn: about a millisecond of work.
-const RECORD_BYTES_PER_TURN: usize = 64 << 10;
 /// A long merge takes a slice for so many bytes of new writes, so that it gains on them.
-const WRITTEN_BYTES_PER_SLICE: u64 = 16 << 10;
+const WRITTEN_BYTES_PER_SLICE: u64 = slice::BYTES as u64 / 4;
 /// The others are told after so many bytes, so that their windows stay open.
 const UNTOLD_BYTES_MAX: usize = 1 << 20;
 /// Messages of PUBLISH wait while more than this is on its way to a site.
@@ -41,12 +39,15 @@ pub(crate) struct RangeWriter {
     /// Its part of `site-log-max-size`.
     pub bytes_max: u64,
     /// The last turn has left records for the next.
-    has_records: bool,
+    pub has_records: bool,
+    /// The scheduler has given this turn to the merge. `last_slice` orders the ranges that wait for it.
+    pub may_merge: bool,
+    pub last_slice: u64,
     /// What has come from other sites since the last slice of records, and the replication offset at its end.
     received_bytes: u64,
     slice_offset: Option<u64>,
     /// More batches are ready to be sent.
-    has_batches: bool,
+    pub has_batches: bool,
     untold_bytes: usize,
 }
 
@@ -87,6 +88,8 @@ impl RangeWriter {
             checks: Checks::default(),
             bytes_max: engine.config.site_log_bytes_max,
             has_records: false,
+            may_merge: false,
+            last_slice: 0,
             received_bytes: 0,
             slice_offset: None,
             has_batches: false,
@@ -144,11 +147,15 @@ impl RangeWriter {
         self.bytes_max = engine.config.site_log_bytes_max;
     }
 
-    /// Whether the next turn is due at once.
-    pub fn has_work(&self) -> bool {
-        let has_slice =
-            self.full_sync.as_ref().is_some_and(|full_sync| full_sync.wants_slice(&self.exchange));
-        self.has_records || self.has_batches || has_slice || self.checks.has_slices()
+    pub fn wants_sync_slice(&self) -> bool {
+        self.full_sync.as_ref().is_some_and(|full_sync| full_sync.wants_slice(&self.exchange))
+    }
+
+    pub fn send_sync_slice(&mut self, engine: &mut Engine, effects: &mut Effects) {
+        let Some(sync) = self.full_sync.as_mut().filter(|it| it.wants_slice(&self.exchange)) else { return };
+        for piece in sync.take_slice(engine) {
+            self.links.send(engine, effects, sync.to, &Message::FullSyncPart(piece));
+        }
     }
 
     pub fn has(&self, connection: Connection) -> bool {
@@ -189,11 +196,12 @@ impl RangeWriter {
         self.exchange.next_record(range.ledger())
     }
 
-    /// Whether this turn applies records. A long merge is mostly left to the timer: with a slice in each turn, a client
+    /// Whether this turn applies records. A long merge is mostly left to the scheduler: with a slice in each turn, a client
     /// would wait for as many slices as there are busy connections.
-    pub fn begin_slice(&mut self, is_timer_turn: bool, offset: u64) -> bool {
+    pub fn begin_slice(&mut self, is_spent: bool, offset: u64) -> bool {
         let written = self.received_bytes + self.slice_offset.map_or(0, |end| offset.saturating_sub(end));
-        let is_due = !self.has_records || is_timer_turn || written >= WRITTEN_BYTES_PER_SLICE;
+        let is_due = std::mem::take(&mut self.may_merge)
+            || !is_spent && (!self.has_records || written >= WRITTEN_BYTES_PER_SLICE);
         if is_due {
             (self.has_records, self.received_bytes, self.slice_offset) = (false, 0, None);
         }
@@ -238,7 +246,7 @@ impl RangeWriter {
                 (Err(reason), _) => effects.warning(format!("A write of another site is refused: {reason}")),
             }
             let steps = ordering_steps(engine, self.slots) - steps_before;
-            self.has_records |= steps + engine.data.propagation.len() - before > RECORD_BYTES_PER_TURN;
+            self.has_records |= steps + engine.data.propagation.len() - before > slice::BYTES;
         }
         self.untold_bytes += engine.data.propagation.len() - before;
         self.recover(engine, effects)

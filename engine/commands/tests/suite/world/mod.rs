@@ -142,7 +142,13 @@ impl ReplicationControl for Recorder {
         Ok(())
     }
 
-    fn failover(&mut self, _: &mut Engine, request: FailoverRequest, reply: &mut Reply<'_>) -> CommandResult {
+    fn failover(
+        &mut self,
+        _: &mut Engine,
+        _: &mut Session,
+        request: FailoverRequest,
+        reply: &mut Reply<'_>,
+    ) -> CommandResult {
         self.note(format!("{request:?}"));
         reply.ok();
         Ok(())

@@ -26,18 +26,12 @@ use squall_site::{Record, SlotRange};
 use squall_store::rdb::VersionSeries;
 use squall_store::{Cursor, LazyFreeQueue, Slot};
 
-use crate::key_copy::{Form, LargeKey, put_entry, put_key, put_select};
+use crate::key_copy::{Form, KeyCopier, KeyInDb, LargeKey, Selection, put_entry, put_key};
+use crate::slice;
 
-/// Stands for the SELECT of a whole database. A target that would put its keys into other slots fails at it.
-pub(super) const SELECT_WHOLE: &[u8] = b"SELECT-WHOLE-DATABASE";
 /// Nothing more is copied while this much waits to be sent.
 pub(crate) const WAITING_BYTES_MAX: usize = 1 << 20;
-/// Clients are served whenever this much has been copied.
-const SLICE_BYTES: usize = 64 << 10;
-/// Keys copied in one step.
-const KEYS_PER_STEP: usize = 64;
-/// Entries of clones that are freed in one slice.
-const FREED_PER_SLICE: usize = 2_000;
+const KEYS_PER_SCAN: usize = 64;
 
 /// A batch of this server's writes.
 #[derive(Default)]
@@ -55,24 +49,22 @@ pub(crate) struct Copier {
     db: usize,
     cursor: Cursor,
     begun: bool,
-    /// Keys that the scan has found when the slice was full.
-    found: Vec<(usize, Vec<u8>)>,
+    /// Keys that the scan has found when the slice was full. After the last slot, those of `stale`.
+    queue: KeyCopier,
     /// Keys of that slot that have changed since its copy began, and its large ones.
-    changed: BTreeSet<(usize, Vec<u8>)>,
-    /// At a site: keys that have changed since they were sent. The first are being sent again.
-    stale: [BTreeSet<(usize, Vec<u8>)>; 2],
+    changed: BTreeSet<KeyInDb>,
+    /// At a site: keys that have changed since they were sent.
+    stale: BTreeSet<KeyInDb>,
     /// Slots whose commands were sent since the last changes came.
     forwarded: BTreeSet<Slot>,
     has_sent_functions: bool,
-    /// The database that is selected at the target.
-    target_db: usize,
+    target: Selection,
     series: VersionSeries,
-    whole_databases: BTreeSet<usize>,
     /// What is left to send of the slot before `at`, each after its database.
     rest: VecDeque<(usize, Rest)>,
     /// The length of the commands in `rest`.
     delayed_bytes: usize,
-    /// The longest slice so far. Beyond `SLICE_BYTES`, it is a key that moves in one piece.
+    /// The longest slice so far. A long one has a key that moves in one piece.
     longest_slice_bytes: usize,
     sent_clones: LazyFreeQueue,
 }
@@ -90,15 +82,14 @@ impl Copier {
             db: 0,
             cursor: Cursor::START,
             begun: false,
-            found: Vec::new(),
+            queue: KeyCopier::new(Form::Cheapest(series)),
             changed: BTreeSet::new(),
             stale: Default::default(),
             forwarded: BTreeSet::new(),
             // Valkey moves none.
             has_sent_functions: series != VersionSeries::Redis,
-            target_db: 0,
+            target: Selection { db: Some(0), whole_databases: engine.config.cluster_whole_databases.clone() },
             series,
-            whole_databases: engine.config.cluster_whole_databases.clone(),
             rest: VecDeque::new(),
             delayed_bytes: 0,
             longest_slice_bytes: 0,
@@ -110,7 +101,7 @@ impl Copier {
         self.at == self.slots.len()
             && self.rest.is_empty()
             && self.sent_clones.is_empty()
-            && self.stale[0].is_empty()
+            && self.queue.keys.is_empty()
     }
 
     /// The length of the writes that wait behind large keys.
@@ -123,33 +114,34 @@ impl Copier {
         waiting_bytes.saturating_sub(self.longest_slice_bytes) + self.delayed_bytes
     }
 
-    /// Copies a slice of the keys into `out`.
-    pub fn copy(&mut self, engine: &Engine, out: &mut BytesMut) {
+    /// Copies about `bytes` of the keys into `out`.
+    pub fn copy(&mut self, engine: &Engine, bytes: usize, out: &mut BytesMut) {
         if !std::mem::replace(&mut self.has_sent_functions, true) {
             for code in engine.scripts.libraries.codes() {
                 encode_command(out, [&b"FUNCTION"[..], b"LOAD", b"REPLACE", &code].into_iter());
             }
         }
-        let end = out.len() + SLICE_BYTES;
-        if !self.sent_clones.free_step(FREED_PER_SLICE) {
+        let end = out.len() + bytes;
+        if !self.sent_clones.free_step(slice::KEYS) {
             return;
         }
-        while out.len() < end && (self.at < self.slots.len() || !self.rest.is_empty()) {
-            match self.rest.is_empty() {
-                true => self.step(engine, end, out),
-                false => self.send_rest(out),
+        while out.len() < end {
+            if !self.rest.is_empty() {
+                self.send_rest(out);
+            } else if !self.queue.keys.is_empty() {
+                self.send_queued(engine, end - out.len(), out);
+            } else if let Some(slot) = self.slots.get(self.at) {
+                self.scan(engine, *slot, end, out);
+            } else {
+                break;
             }
         }
-        while out.len() < end && self.send_stale(engine, out) {}
-        self.longest_slice_bytes = self.longest_slice_bytes.max(out.len() + SLICE_BYTES - end);
+        self.longest_slice_bytes = self.longest_slice_bytes.max(out.len() + bytes - end);
     }
 
-    /// False if there is none.
-    fn send_stale(&mut self, engine: &Engine, out: &mut BytesMut) -> bool {
-        let Some((db, key)) = self.stale[0].pop_first() else { return false };
-        self.select(db, out);
-        put_key(engine, db, &key, Form::Cheapest(self.series), out);
-        true
+    fn send_queued(&mut self, engine: &Engine, bytes: usize, out: &mut BytesMut) {
+        let send = |(db, _), copy: BytesMut| self.target.select(db, out).extend_from_slice(&copy);
+        self.queue.copy(engine, bytes, usize::MAX, send);
     }
 
     /// At a site: whether some of the slots are being replaced by those of another site, so that they cannot move now.
@@ -167,8 +159,8 @@ impl Copier {
         for run in self.slots.chunk_by(|one, next| one.index() + 1 == next.index()) {
             engine.split_site_around(SlotRange { first: run[0], last: run[run.len() - 1] });
         }
-        self.stale.swap(0, 1);
-        while self.send_stale(engine, out) {}
+        self.queue.keys.append(&mut self.stale);
+        self.send_queued(engine, usize::MAX, out);
         for range in self.site_ranges(engine) {
             let (name, content) = Record::Import(range.to_fields().iter().collect()).to_words();
             encode_command(
@@ -181,7 +173,7 @@ impl Copier {
     /// Sends a part of the next large key, or the next writes that have waited.
     fn send_rest(&mut self, out: &mut BytesMut) {
         let Some((db, rest)) = self.rest.pop_front() else { return };
-        self.select(db, out);
+        self.target.select(db, out);
         match rest {
             Rest::Key(mut key) => match key.put_next(out) {
                 true => self.rest.push_front((db, Rest::Key(key))),
@@ -197,12 +189,11 @@ impl Copier {
     /// Sends commands for a slot that has been copied, or lets them wait behind its large keys.
     fn send(&mut self, db: usize, slot: Slot, commands: &[u8], out: &mut BytesMut) {
         if self.rest.is_empty() || slot != self.slots[self.at - 1] {
-            self.select(db, out);
-            return out.extend_from_slice(commands);
+            return self.target.select(db, out).extend_from_slice(commands);
         }
         self.delayed_bytes += commands.len();
         match self.rest.back_mut() {
-            Some((last, Rest::Commands(earlier))) if *last == db && earlier.len() < SLICE_BYTES => {
+            Some((last, Rest::Commands(earlier))) if *last == db && earlier.len() < slice::BYTES => {
                 earlier.extend_from_slice(commands)
             }
             _ => self.rest.push_back((db, Rest::Commands(commands.into()))),
@@ -218,48 +209,37 @@ impl Copier {
                 let key = LargeKey::of(entry, self.series);
                 self.rest.push_back((db, Rest::Key(Box::new(key))));
             } else {
-                self.select(db, out);
-                put_key(engine, db, &key, Form::Cheapest(self.series), out);
+                put_key(engine, db, &key, self.queue.form, self.target.select(db, out));
             }
         }
         (self.at, self.db, self.cursor, self.begun) = (self.at + 1, 0, Cursor::START, false);
         if self.at == self.slots.len() {
-            self.stale.swap(0, 1);
+            self.queue.keys.append(&mut self.stale);
         }
     }
 
     /// What follows goes over another connection, which has the first database selected.
     pub fn change_connection(&mut self) {
-        self.target_db = 0;
+        self.target.db = Some(0);
     }
 
     /// `end` is the length of `out` at which the slice is full.
-    fn step(&mut self, engine: &Engine, end: usize, out: &mut BytesMut) {
-        let Some(slot) = self.slots.get(self.at).copied() else { return };
-        if let Some((db, key)) = self.found.pop() {
-            // One that has changed since is sent with the others that have.
-            if !self.changed.contains(&(db, key.clone())) {
-                self.select(db, out);
-                let entry = engine.data.keyspace.db(db).lookup(&key);
-                entry.into_iter().for_each(|entry| put_entry(entry, Form::Cheapest(self.series), out));
-            }
-            return;
-        }
+    fn scan(&mut self, engine: &Engine, slot: Slot, end: usize, out: &mut BytesMut) {
         if self.db == engine.data.keyspace.databases() {
             return self.finish_slot(engine, out);
         }
         self.begun = true;
-        let (db, series) = (engine.data.keyspace.db(self.db), self.series);
+        let db = engine.data.keyspace.db(self.db);
         if db.slot_len(slot) > 0 {
-            self.select(self.db, out);
+            self.target.select(self.db, out);
         }
         self.cursor = match db.slot_len(slot) {
             0 => Cursor::START,
             _ => {
-                db.scan_slot(slot, self.cursor, KEYS_PER_STEP, |entry| match LargeKey::suits(engine, entry) {
+                db.scan_slot(slot, self.cursor, KEYS_PER_SCAN, |entry| match LargeKey::suits(engine, entry) {
                     true => _ = self.changed.insert((self.db, entry.key().to_vec())),
-                    false if out.len() >= end => self.found.push((self.db, entry.key().to_vec())),
-                    false => put_entry(entry, Form::Cheapest(series), out),
+                    false if out.len() >= end => _ = self.queue.keys.insert((self.db, entry.key().to_vec())),
+                    false => put_entry(entry, self.queue.form, out),
                 })
             }
         };
@@ -280,7 +260,7 @@ impl Copier {
         }
         // Once the keys are sent, more writes leave than come, however many clients there are. The last ones are left to
         // `copy`, whose caller notices the end.
-        while self.delayed_bytes > delayed_before.max(SLICE_BYTES)
+        while self.delayed_bytes > delayed_before.max(slice::BYTES)
             && self.rest.len() > 1
             && matches!(self.rest[0].1, Rest::Commands(_))
         {
@@ -297,32 +277,26 @@ impl Copier {
             let Change::Key(db, key) = *change else { continue };
             let slot = engine.data.slot_of_key(db, key);
             match self.place_of(slot) {
-                Some(place) if place == self.at && self.begun => _ = self.changed.insert((db, key.to_vec())),
+                Some(place) if place == self.at && self.begun => {
+                    let key = (db, key.to_vec());
+                    self.queue.keys.remove(&key);
+                    self.changed.insert(key);
+                }
                 Some(place) if place < self.at && !forwarded.contains(&slot) => _ = missed.insert((db, key)),
                 _ => {}
             }
         }
         if engine.data.site.is_some() {
-            return self.stale[1].extend(missed.into_iter().map(|(db, key)| (db, key.to_vec())));
+            return self.stale.extend(missed.into_iter().map(|(db, key)| (db, key.to_vec())));
         }
         for (db, key) in missed {
             let mut copy = BytesMut::new();
-            put_key(engine, db, key, Form::Cheapest(self.series), &mut copy);
+            put_key(engine, db, key, self.queue.form, &mut copy);
             self.send(db, engine.data.slot_of_key(db, key), &copy, out);
         }
     }
 
     fn place_of(&self, slot: Slot) -> Option<usize> {
         self.slots.binary_search(&slot).ok()
-    }
-
-    fn select(&mut self, db: usize, out: &mut BytesMut) {
-        if self.target_db != db {
-            self.target_db = db;
-            match self.whole_databases.contains(&db) {
-                true => encode_command(out, [SELECT_WHOLE, db.to_string().as_bytes()].into_iter()),
-                false => put_select(db, out),
-            }
-        }
     }
 }

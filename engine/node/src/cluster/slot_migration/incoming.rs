@@ -9,8 +9,8 @@ use squall_commands::{
 };
 use squall_resp::{Args, Limits, Output, OwnedArgs, Parsed, Reply, RequestParser};
 
-use super::copier::SELECT_WHOLE;
 use super::{Context, LinkEnd, SlotMigrator};
+use crate::key_copy::SELECT_WHOLE;
 
 /// How much of a key an error shows.
 const SHOWN_BYTES_MAX: usize = 100;
@@ -33,8 +33,8 @@ pub(crate) struct Applier {
 }
 
 impl SlotMigrator {
-    /// Gives the protocol a client's message. `reply_to_request` follows, once the protocol's orders are carried out.
-    pub fn request(&mut self, cx: &mut Context<'_>, session: &Session, message: MigrationMessage) {
+    /// Gives the protocol a client's message. The reply is one of the protocol's orders.
+    pub fn request(&mut self, cx: &mut Context<'_>, session: &mut Session, message: MigrationMessage) {
         let known = self.incoming.get(&session.id).and_then(|incoming| incoming.link);
         let link = known.unwrap_or_else(|| {
             let link = cx.cluster.migration_accepted();
@@ -44,17 +44,8 @@ impl SlotMigrator {
             cx.engine.data.propagation.feeds_slot_migration = true;
             link
         });
-        self.asking = Some(session.id);
+        session.reply_later();
         cx.cluster.migration_message(link, message, cx.now);
-    }
-
-    pub fn reply_to_request(&mut self, session: &mut Session, reply: &mut Reply<'_>) {
-        self.asking = None;
-        match self.answer.take() {
-            Some(answer) => write_answer(&answer, reply),
-            // The reply comes later.
-            None => session.reply_later(),
-        }
     }
 
     /// A client has disconnected that may have been the other node of a migration.

@@ -22,7 +22,7 @@ pub(crate) mod records;
 use std::collections::{BTreeMap, VecDeque};
 
 use squall_base::Address;
-use squall_clock::{Mono, Nanos, Now};
+use squall_clock::Now;
 use squall_cluster::{Cluster, JobId, MigrationLink, MigrationMessage, MigrationOrder, NodeId, SlotSet};
 use squall_commands::node_control::PendingBytes;
 use squall_commands::{ClientId, Engine};
@@ -36,11 +36,7 @@ use self::outgoing::Outgoing;
 use crate::effect::{Effect, Effects, LinkId};
 use crate::links::Links;
 use crate::persistence::LogPosition;
-
-/// How often the acknowledgements of a record are checked.
-const ACKNOWLEDGEMENT_POLL: Nanos = Nanos::from_millis(2);
-/// Keys deleted in one slice.
-pub(crate) const KEYS_PER_SLICE: usize = 2_000;
+use crate::slice;
 
 #[derive(Default)]
 pub(crate) struct SlotMigrator {
@@ -56,12 +52,8 @@ pub(crate) struct SlotMigrator {
     hopeless: Option<(JobId, String)>,
     /// The most that has waited on one of their connections.
     input_peak_bytes: u64,
-    clearing: VecDeque<(JobId, Vec<Slot>)>,
+    pub clearing: VecDeque<(JobId, Vec<Slot>)>,
     pub recording: Vec<Recording>,
-    /// The reply to the client whose command is running.
-    answer: Option<MigrationMessage>,
-    /// That client.
-    asking: Option<ClientId>,
     /// The database that is selected in this server's replication stream.
     stream_db: usize,
 }
@@ -83,8 +75,8 @@ pub(crate) enum LinkEnd {
 /// A record that waits until the replicas have it, and the append-only file if that is always synced.
 pub(crate) struct Recording {
     pub job: JobId,
-    pub offset: u64,
-    pub log: LogPosition,
+    /// Its end in both, once it is flushed.
+    pub end: Option<(u64, LogPosition)>,
 }
 
 impl SlotMigrator {
@@ -133,7 +125,6 @@ impl SlotMigrator {
                 .get_mut(&id)
                 .expect("it was dialed")
                 .send_message(&message, cx.engine, cx.effects),
-            Some(LinkEnd::Client(id)) if self.asking == Some(id) => self.answer = Some(message),
             Some(LinkEnd::Client(id)) => {
                 cx.effects.answer(cx.engine, id, |reply| write_answer(&message, reply))
             }
@@ -189,10 +180,9 @@ impl SlotMigrator {
         self.outgoing.iter().any(|(id, outgoing)| outgoing.has_work(links.waiting_bytes(*id)))
     }
 
-    pub fn next_timeout(&self, links: &Links, now: Mono) -> Option<Mono> {
-        let has_work = !self.clearing.is_empty() || self.may_copy(links);
-        let polls = !self.recording.is_empty();
-        has_work.then_some(now).or(polls.then_some(now + ACKNOWLEDGEMENT_POLL))
+    /// What each migration gets of a slice.
+    pub fn share_of_slice(&self) -> usize {
+        slice::BYTES.div_ceil((self.outgoing.len() + self.bridges.len()).max(1))
     }
 
     pub fn pending_bytes(&self, links: &Links) -> PendingBytes {

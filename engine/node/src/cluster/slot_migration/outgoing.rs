@@ -98,12 +98,12 @@ impl SlotMigrator {
         true
     }
 
-    /// Copies some keys to each target, and reports the targets that have nearly everything.
-    pub fn copy_slice(&mut self, cx: &mut Context<'_>) {
+    /// Copies `bytes` of keys to each target, and reports the targets that have nearly everything.
+    pub fn copy_slice(&mut self, cx: &mut Context<'_>, bytes: usize) {
         for (id, outgoing) in &mut self.outgoing {
             let has_room = cx.effects.links.waiting_bytes(*id) < WAITING_BYTES_MAX;
             if let Some(copier) = outgoing.copier.as_mut().filter(|_| has_room) {
-                copier.copy(cx.engine, &mut outgoing.commands);
+                copier.copy(cx.engine, bytes, &mut outgoing.commands);
             }
             outgoing.pack(cx.effects);
             cx.effects.push(Effect::WakeLink(*id));

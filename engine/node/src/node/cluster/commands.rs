@@ -6,7 +6,8 @@ use squall_resp::{Args, Reply};
 
 use crate::cluster::commands::{OrderReply, run_order};
 use crate::cluster::slot_migration;
-use crate::node::turn::Subsystems;
+use crate::node::subsystems::Subsystems;
+use crate::node::turn::Phase;
 
 impl Subsystems {
     pub fn cluster_command(
@@ -16,10 +17,11 @@ impl Subsystems {
         args: Args<'_>,
         reply: &mut Reply<'_>,
     ) -> CommandResult {
+        self.due.mark(Phase::Cluster);
         let subcommand = args.at(1).to_ascii_lowercase();
         let is_in_cluster = self.cluster_state.protocol().is_some();
         if subcommand == b"syncslots" && (session.is_primary_link() || is_in_cluster) {
-            return self.sync_slots(engine, session, args, reply);
+            return self.sync_slots(engine, session, args);
         }
         if session.is_primary_link() && subcommand == b"failover" && is_in_cluster {
             return self.take_over_from_primary(engine, args);
@@ -44,12 +46,13 @@ impl Subsystems {
             args,
             reply,
         )? {
-            self.poll_cluster(engine);
+            self.due.mark(Phase::Role);
             return Ok(());
         }
         if self.cluster_state.query(engine, &self.effects, session, &subcommand, args, reply)? {
             return Ok(());
         }
+        self.due.mark(Phase::Role);
         if subcommand == b"setslot" {
             return self.set_slot(engine, session, args, reply);
         }
@@ -58,9 +61,8 @@ impl Subsystems {
             self.replication.accept_any_dataset(engine.data.now.mono);
         }
         match done {
-            OrderReply::WhenSaved => self.answer_when_saved(engine, session, reply),
+            OrderReply::WhenSaved => self.answer_when_saved(session, reply),
             OrderReply::Text(text) => {
-                self.poll_cluster(engine);
                 reply.simple(&text);
                 Ok(())
             }
@@ -70,12 +72,10 @@ impl Subsystems {
     /// Replies OK when nodes.conf is durable.
     pub(super) fn answer_when_saved(
         &mut self,
-        engine: &mut Engine,
         session: &mut Session,
         reply: &mut Reply<'_>,
     ) -> CommandResult {
         let pending = self.cluster_state.for_command()?.cluster.pending_save();
-        self.poll_cluster(engine);
         match pending.filter(|_| !session.deny_blocking) {
             Some(generation) => {
                 session.reply_later();
@@ -98,7 +98,6 @@ impl Subsystems {
         }
         if NodeId::parse(args.at(4)) == Some(cluster.myself().id) {
             cluster.failover(FailoverKind::Force, engine.data.now).map_err(CommandError::line)?;
-            self.poll_cluster(engine);
         }
         Ok(())
     }

@@ -7,20 +7,30 @@ use squall_commands::Engine;
 
 use crate::cluster::{AssignedPrimary, AssignedRole, bus, identity, routes};
 use crate::effect::{Effect, LinkId};
-use crate::node::turn::Subsystems;
+use crate::node::subsystems::Subsystems;
 
 use super::shard_group::awaits_successor;
+use crate::node::turn::Phase;
 
 impl Subsystems {
-    /// Handles the protocol's events until there are none.
+    /// Handles the protocol's events until there are none. What one of them writes is flushed before the next.
     pub fn poll_cluster(&mut self, engine: &mut Engine) {
-        loop {
-            let Some(cluster_state) = self.cluster_state.running_mut() else { return };
-            let Some(event) = cluster_state.cluster.poll_event() else { break };
+        for recording in &mut self.slot_migrator.recording {
+            recording.end.get_or_insert((self.replication.offset(), self.persistence.log.position()));
+        }
+        while let Some(event) = self.cluster_state.running_mut().and_then(|it| it.cluster.poll_event()) {
+            let may_write = matches!(event, Event::SlotMigration(_) | Event::Management(_));
             self.handle_cluster_event(engine, event);
+            if may_write {
+                self.due.mark(Phase::Flush);
+                return self.due.mark(Phase::Cluster);
+            }
         }
         self.update_routes(engine);
         self.apply_assigned_role(engine);
+        if !self.slot_migrator.bridges.is_empty() {
+            self.step_bridges(engine);
+        }
     }
 
     fn handle_cluster_event(&mut self, engine: &mut Engine, event: Event) {
@@ -71,17 +81,9 @@ impl Subsystems {
             }
             Event::PauseWrites => {
                 self.replication.set_cluster_failover(engine, true);
-                // The offset that the replica is told includes everything before the pause.
-                self.flush_writes(engine, None);
-                let offset = self.replication.offset();
-                if let Some(cluster_state) = self.cluster_state.running_mut() {
-                    cluster_state.cluster.writes_paused(offset, engine.data.now);
-                }
+                cluster_state.cluster.writes_paused(self.replication.offset(), engine.data.now);
             }
-            Event::ResumeWrites => {
-                self.replication.set_cluster_failover(engine, false);
-                self.flush_writes(engine, None);
-            }
+            Event::ResumeWrites => self.replication.set_cluster_failover(engine, false),
             Event::Published { published, at_primary } => {
                 match published.sharded {
                     true => engine.subscriptions.publish_to_shard(
@@ -92,7 +94,7 @@ impl Subsystems {
                     ),
                     false => engine.publish(&published.channel, &published.message),
                 };
-                self.flush_writes(engine, None);
+                self.due.mark(Phase::Flush);
             }
             Event::Availability { .. } => {}
             Event::SlotMigration(order) => self.handle_migration_order(engine, order),
@@ -119,13 +121,14 @@ impl Subsystems {
             engine.data.paused_slots.clone_from(&routing.paused_slots);
             let before = engine.routing.replace(Box::new(routing));
             engine.handle_slot_changes(before.as_deref());
+            self.due.mark(Phase::Flush);
             // Requests that waited for a slot can be routed now.
             let postponed = self.waiters.wake(|_| true);
             self.effects.extend(postponed.into_iter().map(Effect::WakeClient));
         }
     }
 
-    /// A role is applied at the end of the running request, and not before the dataset is loaded.
+    /// A role is not applied before the dataset is loaded.
     fn apply_assigned_role(&mut self, engine: &mut Engine) {
         if engine.data.loading {
             let role = self.cluster_state.running().and_then(|state| state.assigned_role.as_ref());
@@ -138,7 +141,10 @@ impl Subsystems {
             None => {}
             // The group decides which node this one replicates.
             Some(_) if self.group_state.is_configured() => {}
-            Some(role) => self.replication.set_cluster_role(role),
+            Some(role) => {
+                self.replication.set_cluster_role(role);
+                self.due.mark(Phase::Role);
+            }
         }
     }
 }

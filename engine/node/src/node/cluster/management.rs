@@ -8,7 +8,7 @@ use squall_group::{Address, Group, MemberState};
 use crate::cluster::{AssignedRole, ClusterState};
 use crate::effect::{DiskOp, DiskOwner, DiskQueue, Effect};
 use crate::group::{self, GroupPart};
-use crate::node::turn::Subsystems;
+use crate::node::subsystems::Subsystems;
 use crate::persistence::SetAside;
 
 /// The size of a slot with more keys in a database is estimated from so many.
@@ -80,7 +80,6 @@ impl Subsystems {
         if self.group_state.is_configured() || engine.scripts.is_suspended() {
             return;
         }
-        self.flush_writes(engine, None);
         self.set_group_members(engine, members);
         self.replication.await_primary(engine, &mut self.effects);
         self.group_state.start(engine, &mut self.effects);
@@ -92,7 +91,6 @@ impl Subsystems {
         if is_storing || engine.scripts.is_suspended() || matches!(self.group_state, GroupPart::Reading(_)) {
             return false;
         }
-        self.flush_writes(engine, None);
         self.slot_migrator.leave();
         // Only a replica drops its dataset.
         self.replication.await_primary(engine, &mut self.effects);
@@ -115,7 +113,7 @@ impl Subsystems {
             }
         }
         self.replication.set_cluster_role(AssignedRole::EmptyPrimary);
-        self.change_role(engine);
+        self.replication.change_role(engine, &mut self.persistence, &mut self.effects);
         // A snapshot would bring the keys back.
         engine.snapshot_requested |= !engine.config.appendonly;
         if let Some(state) = self.cluster_state.running_mut() {

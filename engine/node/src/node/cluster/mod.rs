@@ -1,27 +1,27 @@
 //! The cluster within a turn. `squall-cluster` decides; this folder carries bytes, offsets and roles between the
 //! protocol, the engine and replication.
 //!
-//! - `events`: what the protocol decides, carried out; `links`: the cluster bus;
+//! - `events`: what the protocol decides, carried out;
 //! - `shard_group`: shards whose nodes elect their primary among themselves; `management`: a cluster that runs itself;
 //! - `commands`: CLUSTER; `set_slot`: CLUSTER SETSLOT; `slot_migration`: atomic slot migration.
 
 mod commands;
 mod events;
-mod links;
 mod management;
 mod set_slot;
 mod shard_group;
 mod slot_migration;
 
 use rand_core::Rng;
-use squall_clock::{Mono, Now, soonest};
+use squall_clock::{Mono, Now};
 use squall_cluster::{Cluster, ReplicationInfo};
+use squall_commands::Engine;
 use squall_commands::config::ConfigSaveBehavior;
-use squall_commands::{Engine, Role};
 
 use crate::cluster::{ClusterPart, ClusterState, has_keys_of_shard, options};
-use crate::effect::DiskDone;
-use crate::node::turn::Subsystems;
+use crate::effect::{DiskDone, LinkId};
+use crate::node::subsystems::Subsystems;
+use crate::node::turn::Phase;
 use crate::state_file::FileOutcome;
 
 impl Subsystems {
@@ -32,16 +32,25 @@ impl Subsystems {
         leads && me.is_some_and(|me| me.is_primary() && !me.slots.is_empty())
     }
 
-    /// Tells the protocol what has happened, and carries out what it decides.
-    pub fn tell_cluster(&mut self, engine: &mut Engine, tell: impl FnOnce(&mut Cluster, Now)) {
+    /// Tells the protocol what has happened. What it decides is carried out at the end of the turn.
+    pub fn tell_cluster(&mut self, engine: &Engine, tell: impl FnOnce(&mut Cluster, Now)) {
         if let Some(state) = self.cluster_state.running_mut() {
             tell(&mut state.cluster, engine.data.now);
-            self.poll_cluster(engine);
+            self.due.mark(Phase::Cluster);
         }
+    }
+
+    /// The same for a link of the bus. False if there is no such link any more.
+    pub fn tell_of_bus(&mut self, link: LinkId, tell: impl FnOnce(&mut Cluster)) -> bool {
+        self.due.mark(Phase::Cluster);
+        let state = self.cluster_state.running_mut().filter(|_| self.effects.links.has(link));
+        state.map(|state| tell(&mut state.cluster)).is_some()
     }
 
     pub fn cluster_timeout(&mut self, engine: &mut Engine) {
         self.cluster_state.report_records(engine);
+        self.report_recorded(engine);
+        self.advance_set_slot(engine);
         let Some(state) = self.cluster_state.running_mut() else { return };
         let ClusterState { cluster, has_synced, assigned_role, .. } = state;
         let (link_up, down_since) = self.replication.stream_state(engine.data.now.mono);
@@ -83,40 +92,21 @@ impl Subsystems {
             self.cluster_state.running_mut().expect("looked at above").cluster.timeout(engine.data.now);
             self.introduce_members(engine);
         }
-        self.poll_cluster(engine);
+        self.due.mark(Phase::Cluster);
         self.cluster_state.close_stranded_clients(engine, &mut self.effects);
-        let may_delete = self.cluster_state.check_whole_databases(engine, &mut self.effects);
-        // Keys are deleted through the shard's replication stream, which only its primary writes.
-        if engine.data.role == Role::Primary && may_delete {
-            self.cluster_state.drop_lost_keys(engine);
-            // A copy would hold the first writes of a suspended script, and they are forwarded when it ends.
-            if !engine.scripts.is_suspended() {
-                self.advance_migrations(engine);
-            }
-        }
-        for link in self.slot_migrator.bridges.keys().copied().collect::<Vec<_>>() {
-            self.advance_bridge(engine, link);
-        }
-        self.advance_set_slot(engine);
+        self.cluster_state.check_whole_databases(engine, &mut self.effects);
     }
 
-    pub fn next_cluster_timeout(&self, engine: &Engine) -> Option<Mono> {
-        let cluster_state = self.cluster_state.running()?;
-        let (now, leads) = (engine.data.now.mono, engine.data.role == Role::Primary);
-        let slice = (leads && !cluster_state.lost_slots.is_empty()).then_some(now);
-        let cluster = Some(cluster_state.cluster.poll_timeout());
-        let migrator = self.slot_migrator.next_timeout(&self.effects.links, now);
-        let migrator = migrator.filter(|_| leads && !engine.scripts.is_suspended());
-        let orders = match cluster_state.set_slot.waiting.iter().any(|order| self.is_acknowledged(order)) {
-            true => Some(now),
-            false => cluster_state.set_slot.next_timeout(now),
-        };
-        let bridges = self
-            .slot_migrator
-            .bridges
-            .values()
-            .map(|bridge| bridge.next_timeout(engine, &self.effects.links));
-        soonest([slice, cluster, migrator, orders, bridges.min()])
+    pub fn next_cluster_timeout(&self, engine: &Engine, state: &ClusterState) -> Mono {
+        let mut first = state.cluster.poll_timeout();
+        for order in &state.set_slot.waiting {
+            first = first.min(if self.is_acknowledged(order) { Mono(0) } else { order.until });
+        }
+        if self.slot_migrator.recording.iter().any(|it| self.is_recorded(engine, it)) {
+            Mono(0)
+        } else {
+            first
+        }
     }
 
     /// A disk operation on nodes.conf is done.
@@ -152,9 +142,8 @@ impl Subsystems {
                 }
             }
         }
-        self.poll_cluster(engine);
+        self.due.mark(Phase::Cluster);
         self.report_dataset(engine);
-        self.change_role(engine);
     }
 
     /// Both nodes.conf and the dataset have been read: slot migrations continue from their records.
@@ -209,6 +198,6 @@ impl Subsystems {
         self.cluster_state.report_records(engine);
         self.cluster_state.reconcile_slots(engine, &mut self.effects);
         self.report_dataset(engine);
-        self.poll_cluster(engine);
+        self.due.mark(Phase::Cluster);
     }
 }

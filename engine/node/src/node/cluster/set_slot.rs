@@ -5,7 +5,7 @@ use squall_commands::{CommandError, CommandResult, Engine, Role, Session};
 use squall_resp::{Args, Reply};
 
 use crate::cluster::set_slot::{WaitingRequest, parse};
-use crate::node::turn::Subsystems;
+use crate::node::subsystems::Subsystems;
 
 impl Subsystems {
     pub(super) fn set_slot(
@@ -39,7 +39,7 @@ impl Subsystems {
         if tells {
             self.send_to_replicas(engine, slot, step);
         }
-        let offset = self.replication.offset();
+        let offset = self.replication.offset_after_flush(engine);
         let cluster_state = self.cluster_state.for_command()?;
         if tells && has_replicas && !session.deny_blocking {
             let waiting = WaitingRequest { slot, step, client: session.id, offset, until };
@@ -48,7 +48,7 @@ impl Subsystems {
             return Ok(());
         }
         cluster_state.cluster.set_slot(slot, step, has_keys, engine.data.now).map_err(CommandError::line)?;
-        self.answer_when_saved(engine, session, reply)
+        self.answer_when_saved(session, reply)
     }
 
     /// A SETSLOT in the primary's stream. In the append-only file it is ignored: nodes.conf is newer.
@@ -93,7 +93,6 @@ impl Subsystems {
             (Ok(()), Some(generation)) => cluster_state.waiting_for_save.push((generation, order.client)),
             (Ok(()), None) => self.effects.answer(engine, order.client, |reply| reply.ok()),
         }
-        self.poll_cluster(engine);
     }
 
     /// Tells the replicas that the slot stays as it is, and the client why.
@@ -124,7 +123,7 @@ impl Subsystems {
         let open = open.into_iter().map(|slot| (slot, cluster.slot_transfer(slot)));
         let steps: Vec<_> = open.chain(ordered).collect();
         steps.into_iter().for_each(|(slot, step)| self.send_to_replicas(engine, slot, step));
-        let offset = self.replication.offset();
+        let offset = self.replication.offset_after_flush(engine);
         if let Some(cluster_state) = self.cluster_state.running_mut() {
             cluster_state.set_slot.waiting.iter_mut().for_each(|order| order.offset = offset);
         }
@@ -142,7 +141,6 @@ impl Subsystems {
             SetSlot::Owner(node) => format!("CLUSTER SETSLOT {slot} NODE {node}"),
         };
         engine.propagate_own_command(&command.split(' ').map(str::as_bytes).collect::<Vec<_>>());
-        self.flush_writes(engine, None);
         self.replication.ask_replicas();
     }
 }

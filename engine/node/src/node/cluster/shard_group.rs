@@ -12,10 +12,11 @@ use squall_store::SLOT_COUNT;
 
 use crate::cluster::ClusterState;
 use crate::group::GroupState;
-use crate::node::turn::Subsystems;
+use crate::node::subsystems::Subsystems;
+use crate::node::turn::Phase;
 
 impl Subsystems {
-    /// Tells the cluster's protocol what the group has decided. To be called at the end of each turn.
+    /// Tells the cluster's protocol what the group has decided.
     pub fn inform_cluster(&mut self, engine: &mut Engine) {
         let group = self.group_state.running().map(|state| &state.group);
         let Some(state) = self.cluster_state.running_mut() else { return };
@@ -31,7 +32,7 @@ impl Subsystems {
             state.told_group = part;
             state.cluster.set_group(ShardGroup { shard: shard_of(group), leads, seat }, engine.data.now);
         }
-        self.poll_cluster(engine);
+        self.due.mark(Phase::Cluster);
     }
 
     /// Members of the group that the cluster does not know join it: this node's replicas, or its primary. A member that

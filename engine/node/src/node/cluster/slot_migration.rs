@@ -1,44 +1,33 @@
-//! Slot migration within a turn: the steps of the migrator that need this server's writes to be flushed, its commands,
-//! or its replicas.
+//! Slot migration within a turn: the steps of the migrator that need this server's commands or replicas.
 
 use bytes::BytesMut;
 use squall_cluster::{JobId, MigrationLink, MigrationMessage, MigrationOrder, MigrationRecord};
 use squall_commands::{CommandError, CommandResult, Engine, Role, Session};
-use squall_resp::{Args, Reply};
+use squall_resp::Args;
 
-use crate::cluster::slot_migration::{Context, KEYS_PER_SLICE, LinkEnd, Recording, SlotMigrator, records};
+use crate::cluster::slot_migration::{Context, LinkEnd, Recording, SlotMigrator, records};
 use crate::effect::LinkId;
-use crate::node::turn::Subsystems;
+use crate::node::subsystems::Subsystems;
+use crate::node::turn::Phase;
+use crate::slice;
 
 impl Subsystems {
-    /// None unless the cluster protocol runs.
-    pub fn migrator<'a>(&'a mut self, engine: &'a mut Engine) -> Option<(&'a mut SlotMigrator, Context<'a>)> {
-        let (cluster, now) = (&mut self.cluster_state.running_mut()?.cluster, engine.data.now);
-        Some((&mut self.slot_migrator, Context { engine, effects: &mut self.effects, cluster, now }))
-    }
-
-    /// Lets the migrator take a step, and carries out what the protocol decides then.
+    /// Lets the migrator take a step. None unless the cluster protocol runs.
     pub fn with_migrator<R>(
         &mut self,
         engine: &mut Engine,
         step: impl FnOnce(&mut SlotMigrator, &mut Context<'_>) -> R,
     ) -> Option<R> {
-        let result = self.migrator(engine).map(|(migrator, mut cx)| step(migrator, &mut cx));
-        self.poll_cluster(engine);
-        result
+        let (cluster, now) = (&mut self.cluster_state.running_mut()?.cluster, engine.data.now);
+        self.due.mark(Phase::Cluster);
+        Some(step(&mut self.slot_migrator, &mut Context { engine, effects: &mut self.effects, cluster, now }))
     }
 
     pub(super) fn handle_migration_order(&mut self, engine: &mut Engine, order: MigrationOrder) {
-        // Earlier writes belong to the copy, and the last ones are sent before COMPLETE.
-        if let MigrationOrder::CopyKeys { .. }
-        | MigrationOrder::Send { message: MigrationMessage::Complete, .. } = order
-        {
-            self.flush_writes(engine, None);
-        }
         if let MigrationOrder::Record { job, record } = order {
             self.record_migration(engine, job, record.as_ref());
-        } else if let Some((migrator, mut cx)) = self.migrator(engine) {
-            migrator.carry_out(&mut cx, order);
+        } else {
+            self.with_migrator(engine, |migrator, cx| migrator.carry_out(cx, order));
         }
         engine.data.propagation.feeds_slot_migration = self.slot_migrator.watches_stream();
         engine.data.journal.keep_unread(self.slot_migrator.watches_stream());
@@ -51,40 +40,61 @@ impl Subsystems {
         }
         engine.note_whole_databases();
         records::write(engine, job, record);
-        self.flush_writes(engine, None);
-        let (offset, log) = (self.replication.offset(), self.persistence.log.position());
-        self.slot_migrator.recording.push(Recording { job, offset, log });
+        self.slot_migrator.recording.push(Recording { job, end: None });
         self.replication.ask_replicas();
         self.cluster_state.report_records(engine);
     }
 
-    /// Deletes and copies a slice of keys, and reports the records that are safe.
-    pub(super) fn advance_migrations(&mut self, engine: &mut Engine) {
-        let mut budget = KEYS_PER_SLICE;
-        while let Some(job) = self.slot_migrator.delete_keys(engine, &mut budget) {
-            self.flush_writes(engine, None);
-            self.tell_cluster(engine, |cluster, now| cluster.migration_keys_deleted(job, now));
-        }
-        if self.slot_migrator.may_copy(&self.effects.links) {
-            // The copier has to see all changes so far.
-            self.flush_writes(engine, None);
-            self.with_migrator(engine, SlotMigrator::copy_slice);
-        }
-        let (safe, waiting): (Vec<_>, Vec<_>) =
-            std::mem::take(&mut self.slot_migrator.recording).into_iter().partition(|recording| {
-                let logged = !self.effects.gate.log.is_before(recording.log.0);
-                logged && self.survives_failover(recording.offset)
-            });
-        self.slot_migrator.recording = waiting;
-        for Recording { job, .. } in safe {
+    pub(super) fn is_recorded(&self, engine: &Engine, recording: &Recording) -> bool {
+        let Some((offset, log)) = recording.end else { return false };
+        may_move_keys(engine) && !self.effects.gate.log.is_before(log.0) && self.survives_failover(offset)
+    }
+
+    pub(super) fn report_recorded(&mut self, engine: &Engine) {
+        while let Some(at) = self.slot_migrator.recording.iter().position(|it| self.is_recorded(engine, it)) {
+            let job = self.slot_migrator.recording.remove(at).job;
             self.tell_cluster(engine, |cluster, now| cluster.migration_recorded(job, now));
+        }
+    }
+
+    pub fn may_purge(&self, engine: &Engine) -> bool {
+        let has_lost_slots = self.cluster_state.running().is_some_and(|state| !state.lost_slots.is_empty());
+        (has_lost_slots || !self.slot_migrator.clearing.is_empty()) && may_move_keys(engine)
+    }
+
+    pub fn purge_slice(&mut self, engine: &mut Engine) {
+        if self.cluster_state.check_whole_databases(engine, &mut self.effects) {
+            let mut budget = slice::KEYS;
+            while let Some(job) = self.slot_migrator.delete_keys(engine, &mut budget) {
+                self.tell_cluster(engine, |cluster, now| cluster.migration_keys_deleted(job, now));
+            }
+            self.cluster_state.drop_lost_keys(engine, budget);
+        }
+    }
+
+    pub fn may_migrate(&self, engine: &Engine) -> bool {
+        let (migrator, links) = (&self.slot_migrator, &self.effects.links);
+        migrator.watches_stream()
+            && (migrator.may_copy(links) && may_move_keys(engine)
+                || migrator.bridges.values().any(|bridge| bridge.has_work(engine, links)))
+    }
+
+    /// Copies before it applies, because a copy must not be ahead of the flushed writes.
+    pub fn migrate_slice(&mut self, engine: &mut Engine) {
+        let bytes = self.slot_migrator.share_of_slice();
+        if may_move_keys(engine) {
+            self.with_migrator(engine, |migrator, cx| migrator.copy_slice(cx, bytes));
+        }
+        self.slot_migrator.bridges.values_mut().for_each(|it| it.copy(engine, &self.effects.links, bytes));
+        for link in self.slot_migrator.bridges.keys().copied().collect::<Vec<_>>() {
+            self.read_bridge(engine, link);
         }
     }
 
     /// Forwards the writes of this server's clients to the targets of their slots.
     pub fn forward_to_targets(&mut self, engine: &mut Engine, stream: &[u8]) {
-        let Some((migrator, mut cx)) = self.migrator(engine) else { return };
-        for slow in migrator.forward_writes(&mut cx, stream) {
+        let slow = self.with_migrator(engine, |migrator, cx| migrator.forward_writes(cx, stream));
+        for slow in slow.unwrap_or_default() {
             self.effects.warning("A target of a slot migration does not keep up with the changes");
             self.effects.close_link(slow);
             self.with_migrator(engine, |migrator, cx| migrator.link_closed(cx, slow));
@@ -98,25 +108,29 @@ impl Subsystems {
 
     /// Takes input, if it is that of a bridge.
     pub fn bridge_data(&mut self, engine: &mut Engine, end: LinkEnd, input: &[u8]) {
-        let Some((migrator, mut cx)) = self.migrator(engine) else { return };
-        if let Some(link) = migrator.bridge_data(&mut cx, end, input) {
-            self.advance_bridge(engine, link);
+        if let Some(Some(link)) = self.with_migrator(engine, |it, cx| it.bridge_data(cx, end, input)) {
+            self.read_bridge(engine, link);
         }
     }
 
-    /// Applies, copies and sends a slice.
-    pub(super) fn advance_bridge(&mut self, engine: &mut Engine, link: MigrationLink) {
-        if let Some(mut bridge) = self.slot_migrator.bridges.remove(&link) {
-            let read = bridge.read(engine, self);
-            self.slot_migrator.bridges.insert(link, bridge);
-            // The copier has to see all changes so far, and a flush has to end the attempt before anything is granted.
-            self.flush_writes(engine, None);
-            self.poll_cluster(engine);
-            if let Err(failure) = read {
-                self.with_migrator(engine, |migrator, cx| migrator.fail_bridge(cx, link, &failure));
-            }
+    fn read_bridge(&mut self, engine: &mut Engine, link: MigrationLink) {
+        let bytes = self.slot_migrator.share_of_slice();
+        let Some(mut bridge) = self.slot_migrator.bridges.remove(&link) else { return };
+        let read = bridge.read(engine, self, bytes);
+        self.slot_migrator.bridges.insert(link, bridge);
+        self.due.mark(Phase::Flush);
+        self.with_migrator(engine, |migrator, cx| read.map_err(|why| migrator.fail_bridge(cx, link, &why)));
+    }
+
+    /// Bridges act after the protocol's events, so that FLUSHALL ends an attempt before anything is granted.
+    pub(super) fn step_bridges(&mut self, engine: &mut Engine) {
+        let Some(state) = self.cluster_state.running_mut() else { return };
+        let (migrator, now) = (&mut self.slot_migrator, engine.data.now);
+        let mut cx = Context { engine, effects: &mut self.effects, cluster: &mut state.cluster, now };
+        let links: Vec<_> = migrator.bridges.keys().copied().collect();
+        if links.into_iter().any(|link| migrator.step_bridge(&mut cx, link)) {
+            self.due.mark(Phase::Cluster);
         }
-        while self.with_migrator(engine, |migrator, cx| migrator.step_bridge(cx, link)) == Some(true) {}
     }
 
     /// CLUSTER SYNCSLOTS.
@@ -125,7 +139,6 @@ impl Subsystems {
         engine: &mut Engine,
         session: &mut Session,
         args: Args<'_>,
-        reply: &mut Reply<'_>,
     ) -> CommandResult {
         self.slot_migrator.check_memory(session.id)?;
         let (step, rest): (_, Vec<&[u8]>) = (args.at(2).to_ascii_uppercase(), args.iter().skip(2).collect());
@@ -139,13 +152,13 @@ impl Subsystems {
             _ if session.is_primary_link() => return Ok(()),
             _ if session.deny_blocking => return Err(CommandError::Syntax),
             (b"ESTABLISH", Some((job, Some(import)))) => {
-                let (migrator, mut cx) = self.migrator(engine).expect("clients get here only in a cluster");
-                return migrator.accept_valkey_source(&mut cx, session, job, import);
+                let accepted =
+                    self.with_migrator(engine, |it, cx| it.accept_valkey_source(cx, session, job, import));
+                return accepted.expect("clients get here only in a cluster");
             }
             _ => {
                 let message = MigrationMessage::parse_request(&rest).ok_or(CommandError::Syntax)?;
                 self.with_migrator(engine, |migrator, cx| migrator.request(cx, session, message));
-                self.slot_migrator.reply_to_request(session, reply);
                 return Ok(());
             }
         }
@@ -176,4 +189,10 @@ impl Subsystems {
         }
         Ok(())
     }
+}
+
+/// Only the primary writes the shard's stream. A copy would hold the first writes of a suspended script, and they are
+/// forwarded when it ends.
+fn may_move_keys(engine: &Engine) -> bool {
+    engine.data.role == Role::Primary && !engine.scripts.is_suspended()
 }

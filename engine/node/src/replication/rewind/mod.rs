@@ -1,16 +1,13 @@
 //! A replica whose history has parted from its primary's, such as an old primary after a failover: it gives up the
 //! writes that the new primary never got, and takes only the keys that differ. `squall-replication` has the messages.
 //!
-//! - `changed_keys`: the keys that have changed since a replication offset;
 //! - `source`: the primary's side; `target`: the replica's side.
 
-mod changed_keys;
 mod source;
 mod target;
 
 use squall_commands::Engine;
 
-pub(super) use self::changed_keys::KeyInDb;
 pub(super) use self::source::Rewind;
 pub(crate) use self::target::Changes;
 pub(super) use self::target::IncomingChanges;

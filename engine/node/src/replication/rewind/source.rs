@@ -7,28 +7,23 @@
 use std::collections::BTreeMap;
 
 use bytes::{Bytes, BytesMut};
-use squall_clock::Mono;
 use squall_commands::Engine;
 use squall_replication::{ReplOffset, ReplicaKey};
 use squall_resp::{Args, encode_command};
 
 use super::super::Replication;
-use super::super::full_sync::SLICE_BYTES;
 use super::CHANGES_BYTES_MAX;
-use super::changed_keys::{ChangedKeys, KeyInDb};
 use super::target::HEADER;
 use crate::effect::Effects;
-use crate::key_copy::{Form, put_key, put_select};
+use crate::key_copy::{KeyCopier, KeyInDb, Selection};
 use crate::probes::Probe;
-
-/// Changes of the journal that are read in one slice.
-const CHANGES_PER_SLICE: usize = 2_000;
+use crate::slice;
 
 pub(crate) struct Rewind {
     replica: ReplicaKey,
     /// The keys that have changed and have not been copied since.
-    changed: ChangedKeys,
-    copies: BTreeMap<KeyInDb, Bytes>,
+    changed: KeyCopier,
+    copies: BTreeMap<KeyInDb, BytesMut>,
     copies_bytes: usize,
 }
 
@@ -40,7 +35,7 @@ impl Rewind {
         from: ReplOffset,
         keys: Args<'_>,
     ) -> Result<Rewind, &'static str> {
-        let mut changed = ChangedKeys::since(engine, from)?;
+        let mut changed = KeyCopier::since(engine, from.0)?;
         let key_at = |at| {
             let db = std::str::from_utf8(keys.at(at)).ok()?.parse().ok()?;
             let is_known = db < engine.data.keyspace.databases();
@@ -54,25 +49,15 @@ impl Rewind {
 
     /// Reads and copies a part. True when nothing is left; the error is why the whole dataset is needed.
     fn advance(&mut self, engine: &Engine) -> Result<bool, String> {
-        let is_read = self.changed.read(engine, CHANGES_PER_SLICE)?;
-        let mut left = SLICE_BYTES;
-        while left > 0
-            && let Some((db, key)) = self.changed.keys.pop_first()
-        {
-            let entry = engine.data.keyspace.db(db).lookup(&key);
-            // Copies are made and executed whole. A snapshot sends such a key in slices.
-            if entry.is_some_and(|entry| entry.memory_bytes() > CHANGES_BYTES_MAX) {
-                return Err(format!("a key of more than {} MB differs", CHANGES_BYTES_MAX >> 20));
-            }
-            let mut copy = BytesMut::new();
-            put_key(engine, db, &key, Form::Dumps, &mut copy);
-            left = left.saturating_sub(copy.len());
+        let is_read = self.changed.read(engine, slice::KEYS)?;
+        let fits = self.changed.copy(engine, slice::BYTES, CHANGES_BYTES_MAX, |key, copy| {
             self.copies_bytes += copy.len();
-            let earlier = self.copies.insert((db, key), copy.freeze());
-            self.copies_bytes -= earlier.map_or(0, |earlier| earlier.len());
-            if self.copies_bytes > CHANGES_BYTES_MAX {
-                return Err(format!("more than {} MB differ", CHANGES_BYTES_MAX >> 20));
-            }
+            self.copies_bytes -= self.copies.insert(key, copy).map_or(0, |earlier| earlier.len());
+        });
+        if !fits {
+            return Err(format!("a key of more than {} MB differs", CHANGES_BYTES_MAX >> 20));
+        } else if self.copies_bytes > CHANGES_BYTES_MAX {
+            return Err(format!("more than {} MB differ", CHANGES_BYTES_MAX >> 20));
         }
         // A script that waits for its next time slice has changed keys that the stream does not name yet.
         let is_settled =
@@ -87,12 +72,9 @@ impl Rewind {
         let mut header = vec![HEADER[0], HEADER[1], stream_db.as_bytes()];
         header.extend(group_records.iter().map(String::as_bytes));
         encode_command(&mut commands, header.into_iter());
-        let mut selected = None;
+        let mut target = Selection::default();
         for ((db, _), copy) in &self.copies {
-            if selected.replace(*db) != Some(*db) {
-                put_select(*db, &mut commands);
-            }
-            commands.extend_from_slice(copy);
+            target.select(*db, &mut commands).extend_from_slice(copy);
         }
         commands.freeze()
     }
@@ -113,12 +95,13 @@ impl Replication {
         }
     }
 
-    pub(in super::super) fn next_rewind_slice(&self, engine: &Engine) -> Option<Mono> {
-        (!self.rewinds.is_empty()).then_some(engine.data.now.mono)
+    #[inline]
+    pub fn has_rewinds(&self) -> bool {
+        !self.rewinds.is_empty()
     }
 
     /// One slice of work for one of the replicas that wait.
-    pub(in super::super) fn advance_rewinds(&mut self, engine: &mut Engine, effects: &mut Effects) {
+    pub fn advance_rewinds(&mut self, engine: &mut Engine, effects: &mut Effects) {
         let Some(mut rewind) = self.rewinds.pop_front() else { return };
         let (replica, now) = (rewind.replica, engine.data.now.mono);
         if !self.primary.is_rewinding(replica) {

@@ -12,8 +12,8 @@ use squall_store::rdb;
 
 use super::super::Replication;
 use super::CHANGES_BYTES_MAX;
-use super::changed_keys::{ChangedKeys, KeyInDb};
 use crate::effect::Effects;
+use crate::key_copy::{KeyCopier, KeyInDb};
 use crate::persistence::{Persistence, Recorded};
 
 /// The first command of the changes. The database that the stream has selected follows, and the records of a group.
@@ -130,7 +130,7 @@ impl Replication {
 
     /// The keys that this server may have changed after `offset`; None if that cannot be told.
     fn keys_changed_since(engine: &Engine, offset: ReplOffset) -> Option<BTreeSet<KeyInDb>> {
-        let mut changed = ChangedKeys::since(engine, offset).ok()?;
+        let mut changed = KeyCopier::since(engine, offset.0).ok()?;
         changed.read(engine, OWN_CHANGES_MAX).ok().filter(|is_read| *is_read)?;
         (changed.keys.len() <= OWN_KEYS_MAX).then_some(changed.keys)
     }

@@ -118,12 +118,9 @@ impl SlotMigrator {
         let Some(bridge) = self.bridges.get_mut(&link) else { return false };
         let (has_acted, result) = match bridge.outbox.actions.pop_front() {
             Some(action) => (true, self.act_for_bridge(cx, link, action)),
-            None => (false, send_slice(cx, bridge)),
+            None => (false, send_outbox(cx, bridge)),
         };
-        if let Err(failure) = result {
-            self.fail_bridge(cx, link, &failure);
-        }
-        has_acted
+        result.map_err(|failure| self.fail_bridge(cx, link, &failure)).is_err() || has_acted
     }
 
     fn act_for_bridge(&mut self, cx: &mut Context<'_>, link: MigrationLink, action: Action) -> Translated {
@@ -227,9 +224,8 @@ fn translator_for(cx: &Context<'_>, peer: NodeId, first: &MigrationMessage) -> O
     })
 }
 
-/// Copies a slice of the keys, and sends what is in the outbox.
-fn send_slice(cx: &mut Context<'_>, bridge: &mut Bridge) -> Translated {
-    bridge.copy(cx.engine, &cx.effects.links);
+/// Sends what is in the outbox.
+fn send_outbox(cx: &mut Context<'_>, bridge: &mut Bridge) -> Translated {
     let bytes_max = (CHANGES_BYTES_MAX as u64).saturating_add(cx.engine.config.proto_bulk_bytes_max);
     let delayed = bridge.copier.as_ref().map_or(0, |copier| copier.delayed_bytes());
     if (bridge.waiting_bytes(cx.engine, &cx.effects.links) + delayed) as u64 > bytes_max {

@@ -29,8 +29,6 @@ use crate::peers::{PeerError, PeerLink};
 
 /// How often the other server is told that this node is alive.
 const HEARTBEAT: Nanos = Nanos::from_millis(100);
-/// Clients are served whenever this much of the input has been applied.
-const SLICE_BYTES: usize = 64 << 10;
 
 /// One attempt of a migration.
 pub(crate) struct Bridge {
@@ -72,11 +70,10 @@ impl Bridge {
         }
     }
 
-    pub fn next_timeout(&self, engine: &Engine, links: &Links) -> Mono {
-        let has_work = !self.outbox.is_empty()
+    pub fn has_work(&self, engine: &Engine, links: &Links) -> bool {
+        self.next_heartbeat <= engine.data.now.mono
             || self.may_copy(engine, links)
-            || Channel::ALL.into_iter().any(|channel| self.may_read(engine, channel));
-        if has_work { engine.data.now.mono } else { self.next_heartbeat }
+            || Channel::ALL.into_iter().any(|channel| self.may_read(engine, channel))
     }
 
     pub fn channel_of(&self, end: LinkEnd) -> Option<Channel> {
@@ -110,12 +107,12 @@ impl Bridge {
     }
 
     /// Copies a slice of the keys, if the connection has room.
-    pub fn copy(&mut self, engine: &Engine, links: &Links) {
+    pub fn copy(&mut self, engine: &Engine, links: &Links, bytes: usize) {
         if self.may_copy(engine, links)
             && let Some(copier) = &mut self.copier
         {
             let channel = self.translator.data_channel();
-            copier.copy(engine, &mut self.outbox.bytes[channel as usize]);
+            copier.copy(engine, bytes, &mut self.outbox.bytes[channel as usize]);
             self.heard = engine.data.now.mono;
             if copier.is_done() {
                 self.translator.copied(&mut self.outbox);
@@ -138,12 +135,11 @@ impl Bridge {
     }
 
     /// Handles a slice of the input, up to the first thing that the node has to act on.
-    pub fn read(&mut self, engine: &mut Engine, control: &mut dyn NodeControl) -> Translated {
+    pub fn read(&mut self, engine: &mut Engine, control: &mut dyn NodeControl, bytes: usize) -> Translated {
         let (now, mut read_bytes) = (engine.data.now.mono, 0);
         self.outbox.now = now;
         for channel in Channel::ALL {
-            while read_bytes < SLICE_BYTES && self.outbox.actions.is_empty() && self.may_read(engine, channel)
-            {
+            while read_bytes < bytes && self.outbox.actions.is_empty() && self.may_read(engine, channel) {
                 let before = self.connections[channel as usize].input.len();
                 match self.translator.expects(channel) {
                     Expected::Reply => self.read_reply(channel)?,

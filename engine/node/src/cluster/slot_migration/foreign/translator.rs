@@ -114,10 +114,6 @@ impl Outbox {
         Outbox { bytes: Default::default(), actions: VecDeque::new(), now, offset: 0 }
     }
 
-    pub fn is_empty(&self) -> bool {
-        self.actions.is_empty() && self.bytes.iter().all(BytesMut::is_empty)
-    }
-
     pub fn act(&mut self, action: Action) {
         self.actions.push_back(action);
     }

@@ -1,0 +1,125 @@
+//! The scheduler of long work. A timer's turn runs one slice of one [`Job`], round robin, so several jobs together
+//! pause clients no longer than one does. Work that needs the one snapshot cursor waits for it in a queue.
+
+use std::collections::VecDeque;
+
+use squall_clock::Mono;
+use squall_commands::Engine;
+
+use super::subsystems::Subsystems;
+use super::timers::{at_once_if, deadlines};
+use super::turn::Phase;
+use crate::site::{RangeWriter, SitePrimary};
+
+#[derive(Default)]
+pub(crate) struct Scheduler {
+    /// The place of the job that is asked first.
+    next: usize,
+    /// A job has had this turn's slice.
+    pub is_spent: bool,
+    cursor_queue: VecDeque<CursorUser>,
+}
+
+/// What waits for the snapshot cursor. Each decides at the head of the queue whether it still needs it.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum CursorUser {
+    /// A save point, or `BGSAVE SCHEDULE`.
+    Save,
+    /// The base of the append-only file or of a backup.
+    Base,
+    Replicas,
+    Sites,
+    LogReload,
+}
+
+deadlines! { Job(engine, node)
+    Expiry: at_once_if(node.cron.is_expiry_due) => node.cron.expire_slice(engine),
+    LazyFree: engine.data.has_lazy_free_work().then_some(node.cron.next_free_slice) => node.cron.free_slice(engine),
+    Indexing: at_once_if(engine.data.has_index_work()) => node.index_slice(engine),
+    /// Queries, and other commands that take several turns.
+    Task: engine.tasks.next_timeout() => {
+        node.proxy.send_calls(engine, &mut node.effects);
+        if let Some(id) = engine.run_task_slice() {
+            node.release_late_reply(engine, id);
+        }
+    },
+    Save: node.persistence.next_slice(engine) => node.persistence.write_slice(engine, &mut node.effects),
+    FullSync: node.replication.next_full_sync_slice(engine, || node.scheduler.is_queued(CursorUser::Replicas)) => {
+        if node.replication.advance_full_sync(engine, &mut node.effects) {
+            node.queue_for_cursor(CursorUser::Replicas);
+        }
+    },
+    Rewind: at_once_if(node.replication.has_rewinds()) => node.replication.advance_rewinds(engine, &mut node.effects),
+    /// Deletes the keys of slots that this node does not own.
+    Purge: at_once_if(node.cluster_state.is_configured() && node.may_purge(engine)) => node.purge_slice(engine),
+    Migration: at_once_if(node.cluster_state.is_configured() && node.may_migrate(engine)) => node.migrate_slice(engine),
+    Merge: node.site_job(|it| it.has_records) => node.site_slice(|it| it.has_records, |it| it.may_merge = true),
+    SiteFullSync: node.site_job(RangeWriter::wants_sync_slice) => {
+        if let Some(site) = &mut node.site {
+            site.writers.iter_mut().for_each(|writer| writer.send_sync_slice(engine, &mut node.effects));
+        }
+    },
+    SiteCheck: node.site_job(|it| it.checks.is_paused) => node.site_slice(|it| it.checks.is_paused, |it| it.checks.is_paused = false),
+    /// Puts slots of another site in the place of this one's.
+    Install: at_once_if(node.site.is_some() && SitePrimary::is_installing(engine) && node.may_change_dataset(engine))
+        => node.site.iter_mut().for_each(|site| site.install_slots(engine, &mut node.effects)),
+}
+
+impl Scheduler {
+    fn is_queued(&self, user: CursorUser) -> bool {
+        self.cursor_queue.contains(&user)
+    }
+}
+
+impl Subsystems {
+    pub(super) fn run_next_job(&mut self, engine: &mut Engine) {
+        let (served, waiting) = Job::ALL.split_at(self.scheduler.next);
+        if let Some(job) = waiting.iter().chain(served).find(|job| job.is_due(engine, self)) {
+            (self.scheduler.next, self.scheduler.is_spent) = (*job as usize + 1, true);
+            job.run(engine, self);
+        }
+    }
+
+    #[inline(always)]
+    fn site_job(&self, wants: impl Fn(&RangeWriter) -> bool) -> Option<Mono> {
+        at_once_if(self.site.as_ref()?.writers.iter().any(wants))
+    }
+
+    /// Gives the slice to the range that has waited longest. It uses it at the end of the turn.
+    fn site_slice(&mut self, wants: fn(&RangeWriter) -> bool, grant: fn(&mut RangeWriter)) {
+        let Some(site) = &mut self.site else { return };
+        let newest = site.writers.iter().map(|it| it.last_slice).max().unwrap_or(0);
+        if let Some(writer) = site.writers.iter_mut().filter(|it| wants(it)).min_by_key(|it| it.last_slice) {
+            writer.last_slice = newest + 1;
+            grant(writer);
+        }
+    }
+
+    pub(super) fn queue_for_cursor(&mut self, user: CursorUser) {
+        if !self.scheduler.is_queued(user) {
+            self.scheduler.cursor_queue.push_back(user);
+        }
+        self.due.mark(Phase::Snapshot);
+    }
+
+    /// Not in the middle of a script, when the dataset belongs to no replication offset.
+    pub(super) fn grant_cursor(&mut self, engine: &mut Engine) {
+        while !engine.data.keyspace.snapshot_running()
+            && !engine.scripts.is_suspended()
+            && let Some(user) = self.scheduler.cursor_queue.pop_front()
+        {
+            let Subsystems { persistence, replication, effects, .. } = self;
+            let aux = |engine: &Engine| replication.snapshot_aux(engine);
+            match user {
+                CursorUser::Save => persistence.start_due_saves(engine, effects, aux),
+                CursorUser::Base => {
+                    persistence.begin_base(engine, effects, aux);
+                    self.due.mark(Phase::Persist);
+                }
+                CursorUser::Replicas => replication.begin_full_sync(engine, effects),
+                CursorUser::Sites => self.begin_site_sync(engine),
+                CursorUser::LogReload => self.advance_log_reload(engine),
+            }
+        }
+    }
+}

@@ -1,0 +1,388 @@
+//! The subsystems of a node, their start, and which of them gets an input.
+
+use std::io;
+
+use bytes::{Bytes, BytesMut};
+use squall_clock::Mono;
+use squall_cluster::CloseReason;
+use squall_commands::acl::Acl;
+use squall_commands::administration::info;
+use squall_commands::{ClientId, Engine, Waiters};
+use squall_group::Record;
+
+use super::cron::Cron;
+use super::log_reload::LogReload;
+use super::loopback::Loopbacks;
+use super::scheduler::Scheduler;
+use super::scripts::SlowScript;
+use super::shared_settings::SharedFile;
+use super::shutdown::{self, Restart, Shutdown};
+use super::turn::Due;
+use crate::acl_file::AclFile;
+use crate::cluster::ClusterPart;
+use crate::cluster::slot_migration::SlotMigrator;
+use crate::config_rewrite::ConfigRewrite;
+use crate::effect::{DiskDone, DiskOwner, Effect, Effects, LinkId};
+use crate::group::{self, GroupPart};
+use crate::listeners::Listeners;
+use crate::metrics::{self, Metrics};
+use crate::migrate::MigrateJobs;
+use crate::persistence::{Outcome, Persistence, SaveFor};
+use crate::prefetch::Prefetcher;
+use crate::proxy::Proxy;
+use crate::replication::{Replication, StreamInput};
+use crate::site::{LostValues, SitePrimary};
+use crate::tls::{Certificates, TlsReload};
+
+pub(crate) struct Subsystems {
+    pub effects: Effects,
+    pub due: Due,
+    pub scheduler: Scheduler,
+    /// The node's own dataset is loaded, and its append-only file is in use.
+    pub is_up: bool,
+    pub persistence: Persistence,
+    pub replication: Replication,
+    pub cron: Cron,
+    pub index_notes: Option<super::readiness::IndexNotes>,
+    /// With `cluster-enabled`.
+    pub cluster_state: ClusterPart,
+    pub slot_migrator: SlotMigrator,
+    /// With `group-members`.
+    pub group_state: GroupPart,
+    /// With `site-id`, at a primary.
+    pub site: Option<Box<SitePrimary>>,
+    pub lost_values: LostValues,
+    pub migrate_jobs: MigrateJobs,
+    /// Readers of the page for Prometheus.
+    pub metrics: Metrics,
+    pub shutdown: Option<Shutdown>,
+    pub restart: Option<Restart>,
+    pub log_reload: Option<LogReload>,
+    pub config_rewrite: Option<ConfigRewrite>,
+    pub acl_file: AclFile,
+    pub shared_file: SharedFile,
+    /// The log has told that this file cannot be written.
+    pub has_told_of_shared_file: bool,
+    pub listeners: Listeners,
+    pub certificates: Certificates,
+    /// Clients whose CONFIG SET has started the append-only file.
+    pub appendonly_clients: Vec<ClientId>,
+    pub proxy: Proxy,
+    pub loopbacks: Loopbacks,
+    pub prefetcher: Prefetcher,
+    /// Memory for the command that a request of a Memcached client becomes.
+    pub memcached_command: squall_resp::OwnedArgs,
+    pub slow_script: SlowScript,
+    pub waiters: Waiters,
+    /// Room for the parts of the writes that are being flushed.
+    pub stream_parts: Vec<Bytes>,
+}
+
+impl Subsystems {
+    pub fn new(engine: &mut Engine) -> Subsystems {
+        Subsystems {
+            effects: Effects::new(&engine.config),
+            due: Due::default(),
+            scheduler: Scheduler::default(),
+            is_up: false,
+            persistence: Persistence::new(engine),
+            replication: Replication::new(engine),
+            cron: Cron::new(engine),
+            index_notes: None,
+            cluster_state: ClusterPart::Absent,
+            slot_migrator: SlotMigrator::default(),
+            group_state: GroupPart::Absent,
+            site: None,
+            lost_values: LostValues::default(),
+            migrate_jobs: MigrateJobs::default(),
+            metrics: Metrics::default(),
+            shutdown: None,
+            restart: None,
+            log_reload: None,
+            config_rewrite: None,
+            acl_file: AclFile::default(),
+            shared_file: SharedFile::default(),
+            has_told_of_shared_file: false,
+            listeners: Listeners::default(),
+            certificates: Certificates::new(engine.data.now.mono),
+            appendonly_clients: Vec::new(),
+            proxy: Proxy::default(),
+            loopbacks: Loopbacks::default(),
+            prefetcher: Prefetcher::default(),
+            memcached_command: Default::default(),
+            slow_script: SlowScript::default(),
+            waiters: Waiters::default(),
+            stream_parts: Vec::new(),
+        }
+    }
+
+    /// Starts the node: users first, then certificates, listeners and the dataset.
+    pub fn start(&mut self, engine: &mut Engine) {
+        for line in &engine.config.ignored_lines {
+            self.effects.notice(line.as_str());
+        }
+        if let Err(reason) = Acl::from_config(engine.table, &engine.config) {
+            self.effects.warning(format!("Aborting startup because of ACL errors: {reason}"));
+            return self.effects.push(Effect::Exit { status: 1 });
+        }
+        if !engine.config.aclfile.is_empty() {
+            self.acl_file.load_at_start(engine, &mut self.effects);
+            return;
+        }
+        self.users_loaded(engine);
+    }
+
+    /// The users are known. With TLS, certificates are loaded before the node listens.
+    pub fn users_loaded(&mut self, engine: &mut Engine) {
+        if engine.shared.is_active(&engine.config) && matches!(self.shared_file, SharedFile::Unread) {
+            return self.read_shared_settings(engine, true);
+        }
+        match engine.config.uses_tls() {
+            true => self.certificates.load(&mut self.effects, &engine.config, TlsReload::Start),
+            false => self.listen_and_load(engine),
+        }
+    }
+
+    pub fn listen_and_load(&mut self, engine: &mut Engine) {
+        if engine.config.io_threads > 1 {
+            self.effects.push(Effect::UseThreads(engine.config.io_threads as usize));
+        }
+        self.listeners.start(&engine.config, &mut self.effects);
+        self.cluster_state.start(engine, &mut self.effects);
+        if engine.config.cluster_groups {
+            engine.data.loading = true;
+            return self.group_state = GroupPart::Reading(group::GroupFile::start_reading(&mut self.effects));
+        }
+        self.group_state.start(engine, &mut self.effects);
+        self.persistence.start_loading(engine, &mut self.effects);
+    }
+
+    /// The dataset is loaded.
+    pub fn loaded(&mut self, engine: &mut Engine) {
+        engine.data.loading = false;
+        self.is_up = true;
+        // A replica in a cluster continues the history that it has.
+        if self.group_state.is_configured() {
+            self.replication.await_primary(engine, &mut self.effects);
+            self.join_group(engine);
+        } else if !self.cluster_state.is_replica() {
+            self.replication.start(engine, &mut self.effects);
+        }
+        self.cluster_loaded(engine);
+        self.log_readiness();
+    }
+
+    pub fn disk_done(&mut self, engine: &mut Engine, done: DiskDone) {
+        match done.ticket.owner {
+            DiskOwner::FullSync => self.replication.disk_done(engine, &mut self.effects, &done),
+            DiskOwner::LostValues => self.lost_values.disk_done(engine, &mut self.effects, done),
+            DiskOwner::NodesConf => self.nodes_conf_disk_done(engine, done),
+            DiskOwner::GroupConf => self.group_conf_disk_done(engine, done),
+            DiskOwner::SharedSettings => self.shared_file_disk_done(engine, done),
+            DiskOwner::ConfigFile => {
+                self.config_rewrite.take_if(|rewrite| rewrite.disk_done(engine, &mut self.effects, done));
+            }
+            DiskOwner::AclFile => {
+                if self.acl_file.disk_done(engine, &mut self.effects, done) {
+                    self.users_loaded(engine);
+                }
+            }
+            DiskOwner::AppendLog | DiskOwner::DatasetLoad | DiskOwner::LogLoad | DiskOwner::Snapshot => {
+                self.persistence_disk_done(engine, done);
+            }
+        }
+    }
+
+    pub fn link_opened(&mut self, engine: &mut Engine, id: LinkId, local: &str) {
+        match id {
+            LinkId::Bus(link) => {
+                _ = self.tell_of_bus(id, |cluster| cluster.link_opened(link, engine.data.now))
+            }
+            LinkId::Shard(_) => self.proxy.link_opened(&mut self.effects, id),
+            LinkId::Migrate(_) => self.migrate_jobs.opened(&mut self.effects, id),
+            LinkId::SlotMigration(_) => {
+                _ = self.with_migrator(engine, |migrator, cx| migrator.link_opened(cx, id))
+            }
+            LinkId::Member(_) => {
+                if let Some(state) = self.group_state.running_mut() {
+                    state.links.opened(&mut self.effects, id, engine.data.now.mono);
+                }
+            }
+            // What the primary sends would have to wait until the dataset is read. The link is opened again later.
+            LinkId::Primary(_) if self.log_reload.is_some() => {
+                self.effects.close_link(id);
+                self.link_closed(engine, id, &io::Error::other("the append-only file is being read"));
+            }
+            LinkId::Primary(_) => {
+                self.replication.link_opened(engine, &mut self.persistence, &mut self.effects, id, local);
+            }
+            LinkId::Site(number) => {
+                if let Some(site) = &mut self.site {
+                    site.link_opened(engine, &mut self.effects, number);
+                }
+            }
+            LinkId::Loopback(_) | LinkId::Metrics(_) | LinkId::Refused => {}
+        }
+    }
+
+    pub fn link_closed(&mut self, engine: &mut Engine, id: LinkId, reason: &io::Error) {
+        match id {
+            LinkId::Bus(link) => {
+                let is_refused = reason.kind() == io::ErrorKind::ConnectionRefused;
+                let reason = if is_refused { CloseReason::Refused } else { CloseReason::Lost };
+                self.tell_of_bus(id, |cluster| cluster.link_closed(link, reason, engine.data.now));
+            }
+            LinkId::Shard(_) | LinkId::Loopback(_) => {
+                self.proxy.link_closed(engine, &mut self.effects, id, reason)
+            }
+            LinkId::Migrate(_) => self.migrate_jobs.finish(engine, &mut self.effects, id),
+            LinkId::SlotMigration(_) => {
+                _ = self.with_migrator(engine, |migrator, cx| migrator.link_closed(cx, id))
+            }
+            LinkId::Member(_) => {
+                if let Some(state) = self.group_state.running_mut() {
+                    state.links.closed(&mut self.effects, id, reason);
+                }
+            }
+            LinkId::Primary(_) => {
+                let reason = reason.to_string();
+                self.replication.link_closed(engine, &mut self.persistence, &mut self.effects, id, &reason);
+            }
+            LinkId::Metrics(_) => self.metrics.closed(id),
+            LinkId::Site(number) => self.site.iter_mut().for_each(|site| site.link_closed(number, reason)),
+            LinkId::Refused => {}
+        }
+        self.effects.links.remove(id);
+    }
+
+    pub fn link_data(&mut self, engine: &mut Engine, id: LinkId, input: &mut BytesMut) {
+        match id {
+            LinkId::Bus(link) => {
+                if !self.tell_of_bus(id, |cluster| cluster.data(link, input, engine.data.now)) {
+                    input.clear();
+                }
+            }
+            LinkId::Shard(_) | LinkId::Loopback(_) => {
+                self.proxy.link_data(engine, &mut self.effects, id, input)
+            }
+            LinkId::Migrate(_) => self.migrate_jobs.data(engine, &mut self.effects, id, input),
+            LinkId::SlotMigration(_) => self.slot_migration_data(engine, id, input),
+            LinkId::Member(_) => self.group_state.link_data(engine, &mut self.effects, id, input),
+            LinkId::Primary(_) => self.primary_data(engine, id, input),
+            LinkId::Metrics(_) => self.metrics_data(engine, id, input),
+            LinkId::Site(number) => match &mut self.site {
+                Some(site) => site.link_data(engine, &mut self.effects, number, input),
+                None => input.clear(),
+            },
+            LinkId::Refused => input.clear(),
+        }
+    }
+
+    pub fn link_output_written(&mut self, id: LinkId, count: usize, now: Mono) {
+        if self.effects.links.sent(id, count) && matches!(id, LinkId::Metrics(_)) {
+            self.metrics.answered(&mut self.effects, id, now);
+        }
+    }
+
+    /// Bytes from this server's primary: the handshake, a dataset, or the stream, whose commands are executed.
+    fn primary_data(&mut self, engine: &mut Engine, id: LinkId, input: &mut BytesMut) {
+        if self.slow_script.holds_link_back(engine, id) {
+            return;
+        }
+        let arrived = input.len();
+        let Subsystems { replication, persistence, effects, .. } = self;
+        if !replication.primary_data(engine, persistence, effects, id, input) {
+            return input.clear();
+        }
+        if let Some(changes) = replication.take_changes() {
+            let db = changes.execute(engine, self);
+            let Subsystems { replication, persistence, effects, .. } = self;
+            replication.rewound(engine, persistence, effects, changes, db);
+        }
+        if self.replication.take_new_dataset() {
+            // This replica has missed the SETSLOTs of the stream before the dataset.
+            self.tell_cluster(engine, |cluster, now| cluster.clear_open_slots(now));
+            self.group_dataset_replaced(engine);
+        }
+        while self.apply_stream(engine, id, input) {}
+        engine.stats.replication_input_bytes += (arrived - input.len()) as u64;
+        if !self.replication.has_link(id) {
+            input.clear();
+        }
+    }
+
+    /// Executes commands of the primary's stream. True if there may be more: a record of the group's protocol divides
+    /// the stream.
+    fn apply_stream(&mut self, engine: &mut Engine, id: LinkId, input: &mut BytesMut) -> bool {
+        let Some(mut applier) = self.replication.take_applier(id) else { return false };
+        let (arrived, begin) = (input.len(), self.replication.offset());
+        let mut unapplied = StreamInput::of(input);
+        engine.data.share_input(unapplied.long.as_ref());
+        let progress = applier.execute(engine, self, unapplied.bytes());
+        engine.data.share_input(None);
+        let record = progress.record().and_then(|text| text.parse::<Record>().ok());
+        if let Some(record) = &record {
+            let id = group::replication_id(record.group, record.term);
+            self.replication.rename_stream(&mut self.effects, id);
+        }
+        let Subsystems { replication, persistence, effects, .. } = self;
+        replication.stream_applied(engine, persistence, effects, (applier, progress), &mut unapplied);
+        drop(unapplied);
+        if let Some(record) = record {
+            self.record_applied(engine, record, begin, self.replication.offset());
+        }
+        self.group_state.is_configured()
+            && !input.is_empty()
+            && input.len() < arrived
+            && self.replication.has_link(id)
+    }
+
+    /// Replies to a request for the page of figures.
+    fn metrics_data(&mut self, engine: &Engine, id: LinkId, input: &mut BytesMut) {
+        if let Some(request) = self.metrics.data(id, input, engine.data.now.mono) {
+            let page = match request.wants_page() {
+                true => {
+                    metrics::expose(engine, self.cluster_state.protocol(), &info::all_sections(engine, self))
+                }
+                false => String::new(),
+            };
+            self.metrics.reply(&mut self.effects, id, &request, page, engine.data.now.mono);
+        }
+    }
+
+    fn persistence_disk_done(&mut self, engine: &mut Engine, done: DiskDone) {
+        let mut outcome = self.persistence.disk_done(engine, &mut self.effects, done);
+        if let Some(Outcome::LogCommands(mut load)) = outcome {
+            let result = load.execute_commands(engine, self);
+            outcome = self.persistence.log_commands_executed(engine, &mut self.effects, load, result);
+        }
+        if let Some(outcome) = outcome
+            && let Some(outcome) = self.persistence.delay_load(engine, outcome)
+        {
+            self.persistence_outcome(engine, outcome);
+        }
+    }
+
+    pub fn persistence_outcome(&mut self, engine: &mut Engine, outcome: Outcome) {
+        match outcome {
+            Outcome::Loaded(_) if self.log_reload.is_some() => self.log_reloaded(engine),
+            Outcome::Loaded(loaded) => {
+                self.replication.restore(engine, &mut self.effects, loaded.as_deref());
+                // With `appendonly yes`, the base of a new append-only file is written before clients are served.
+                match self.persistence.log.is_beginning() {
+                    true => self.persistence.start_due_rewrite(engine, &mut self.effects),
+                    false => self.loaded(engine),
+                }
+            }
+            Outcome::LoadFailed | Outcome::LogCommands(_) => {}
+            Outcome::Saved {
+                purpose: SaveFor::Background | SaveFor::LogBase | SaveFor::BackupBase | SaveFor::SetAside,
+                ..
+            } => {}
+            Outcome::Saved { purpose: SaveFor::Client(id), result } => {
+                self.effects.answer_with(engine, id, result)
+            }
+            Outcome::Saved { purpose: SaveFor::Shutdown, result } => shutdown::saved(engine, self, result),
+        }
+    }
+}

@@ -1,0 +1,22 @@
+//! What all users of the snapshot cursor have in common.
+
+use squall_commands::{Engine, access_clock};
+use squall_store::SnapshotOptions;
+use squall_store::rdb::VersionSeries;
+
+/// The cursor waits while this much has been handed to the disk and is not written.
+pub(crate) const UNWRITTEN_BYTES_MAX: usize = 4 << 20;
+
+pub(crate) fn options(engine: &Engine) -> SnapshotOptions {
+    SnapshotOptions {
+        compress: engine.config.rdbcompression,
+        checksum: engine.config.rdbchecksum,
+        access_clock: access_clock::snapshot_recency(&engine.config, engine.data.now),
+        series: VersionSeries::Redis,
+    }
+}
+
+pub(crate) fn abort(engine: &mut Engine) {
+    let kept = engine.data.keyspace.abort_snapshot();
+    engine.data.free_later(kept);
+}
