@@ -31,7 +31,7 @@ impl Engine {
             group_records: self.group_records.clone(),
             indexes: self.data.indexes.commands(),
             graphs: self.data.indexes.graphs(),
-            site: self.data.site.as_ref().map(|site| site.to_fields()).unwrap_or_default(),
+            site: self.site.as_ref().map(|site| site.to_fields()).unwrap_or_default(),
         }
     }
 
@@ -39,7 +39,7 @@ impl Engine {
     /// loaded, or an index. The records of a group are left to its protocol, which knows which of them are valid.
     pub fn adopt(&mut self, attachments: &Attachments) -> Result<(), String> {
         let migrations = attachments.slot_migrations.iter().filter_map(|line| line.split_once(' '));
-        self.data.adopt_site(&attachments.site)?;
+        squall_site_data::adopt_site(&mut self.data, &mut self.site, &attachments.site)?;
         self.data.adopt_indexes(&attachments.indexes, &attachments.graphs)?;
         self.slot_migration_notes = migrations.map(|(job, note)| (job.to_owned(), note.to_owned())).collect();
         if !self.config.cluster_enabled {

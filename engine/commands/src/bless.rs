@@ -2,12 +2,11 @@
 //! deleted or expires.
 
 use squall_core_commands::scan::{parse_cursor, reply_page};
-use squall_dataset::sites::Sending;
 use squall_dataset::table::DataHandler;
 use squall_dataset::table::common::*;
 
 use crate::config::EventClass;
-use crate::table::{Argument, Category, Flag, Group, KeyFlag, KeySpec};
+use crate::table::{Argument, Category, Flag, Footprint, Group, KeyFlag, KeySpec};
 use crate::{Command, CommandError, CommandResult, DataContext};
 
 const NO_EVICT: &str = "NO-EVICT";
@@ -27,7 +26,7 @@ pub const COMMANDS: &[Command] = &[Command::container(
     "bless",
     &[
         subcommand("clear", 4, clear)
-            .sending(Sending::UNKNOWN_TO_SITES)
+            .footprint(Footprint::Retention)
             .flags(&[Flag::Fast, Flag::Write])
             .keys(CHANGED_KEY)
             .acl(&[Category::Dangerous])
@@ -50,7 +49,7 @@ pub const COMMANDS: &[Command] = &[Command::container(
                 Argument::integer("count").token("COUNT").optional(),
             ]),
         subcommand("set", 4, set)
-            .sending(Sending::UNKNOWN_TO_SITES)
+            .footprint(Footprint::Retention)
             .flags(&[Flag::DenyOom, Flag::Fast, Flag::Write])
             .keys(CHANGED_KEY)
             .acl(&[Category::Dangerous])

@@ -268,7 +268,7 @@ impl Engine {
         } else {
             self.budget = self.data.new_budget();
         }
-        let result = match self.data.site {
+        let result = match self.site {
             None => self.run_handler(row, session, output, args, node),
             Some(_) => self.run_at_site(row, session, output, args, node),
         };
@@ -310,8 +310,8 @@ impl Engine {
             reply_command_error(&mut self.stats, row, error, session, output);
         }
         let has_changed = self.data.dirty != dirty_before;
-        if has_changed && self.data.journal.is_recording() && row.command.writes_beyond_keys() {
-            self.data.journal.record_beyond_keys();
+        if has_changed && self.data.observer.journal.is_recording() && row.command.writes_beyond_keys() {
+            self.data.observer.journal.record_beyond_keys();
         }
         self.data.propagation.end_command(outer_propagation, has_changed, args);
         if session.blocked == Some(BlockedOn::Keys) {

@@ -8,6 +8,7 @@ use squall_clock::{Mono, Nanos, Now};
 use squall_dataset::Caller;
 use squall_dataset::notifications::Notification;
 use squall_resp::Output;
+use squall_site_data::Site;
 use squall_store::Slot;
 use squall_store::budget::Budget;
 
@@ -39,6 +40,8 @@ use crate::{Clients, Dataset, Hold, ProcessInfo, Role, Session, Writer};
 pub struct Engine {
     /// The keys, and all that acts on them.
     pub data: Dataset,
+    /// With `site-id`, and while the data comes from a server that has one.
+    pub site: Option<Box<Site>>,
     /// [`Engine::configure`] changes it.
     pub config: Arc<Config>,
     pub stats: Stats,
@@ -124,6 +127,7 @@ impl Engine {
         let mut data = Dataset::new(Arc::clone(&config), seed, now);
         let run_id = random_hex_id(&mut data.rng);
         Engine {
+            site: Site::of(&mut data),
             data,
             whole_databases: WholeDatabases::of(&config),
             clients: Clients::new(&config),
@@ -323,6 +327,10 @@ impl Engine {
             Hold::Disk => self.node_status.aof_write_error.is_some(),
             Hold::Slot(slot) => {
                 self.routing.as_ref().is_some_and(|routing| routing.paused_slots.contains(&slot))
+            }
+            Hold::Site => self.site.as_ref().is_some_and(|site| !site.may_write_everywhere()),
+            Hold::Backpressure => {
+                self.site.as_ref().is_some_and(|site| site.ranges.iter().any(|it| it.holds_writes))
             }
             _ => self.data.is_held(hold),
         }

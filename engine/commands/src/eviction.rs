@@ -5,6 +5,9 @@
 //! evicted, but large unread replies cannot exceed the limit. Whatever eviction itself adds to does not count (replica
 //! buffers, the append-only file, messages about evicted keys), so eviction cannot feed itself.
 
+use squall_dataset::removal::Removal;
+use squall_site::Key;
+
 use crate::config::EvictionPolicy;
 use crate::engine::Engine;
 use crate::{Role, Writer};
@@ -82,9 +85,9 @@ impl Engine {
 
     fn try_to_evict(&mut self, budget: usize) -> EvictionOutcome {
         // While another site is away, expired keys stay. They go first, with any policy.
-        if self.data.site.is_some() && self.may_change(Writer::Eviction).is_ok() {
+        if self.site.is_some() && self.may_change(Writer::Eviction).is_ok() {
             let mut rounds = 0;
-            while self.is_over_maxmemory() && self.data.evict_expired() {
+            while self.is_over_maxmemory() && self.own_site().evict_expired() {
                 self.deliver_notifications();
                 rounds += 1;
                 if rounds * EXPIRED_KEYS_PER_ROUND >= budget {
@@ -118,7 +121,10 @@ impl Engine {
 
     fn evict_key(&mut self, db: usize, key: &[u8]) {
         self.clients.is_evicting = true;
-        self.data.evict(db, key);
+        if self.site.is_none() || !self.own_site().evict_within_site(Key { db, name: key }, Removal::Evicted)
+        {
+            self.data.remove(db, key, Removal::Evicted);
+        }
         if !self.data.indexes.is_empty() {
             // What they have of the key counts, too.
             self.data.catch_up_indexes();

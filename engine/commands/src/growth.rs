@@ -95,7 +95,7 @@ impl Engine {
 
     /// How much may be added to the counted memory.
     pub(crate) fn room_bytes(&self) -> usize {
-        self.data.room_bytes(0).saturating_sub(self.counted_bytes() - self.data.memory_bytes())
+        self.data.room_beside(self.site_bytes(), 0).saturating_sub(self.server_bytes())
     }
 
     /// For a transaction or a script that begins now, and whose request has this size. Nothing is evicted while it runs.

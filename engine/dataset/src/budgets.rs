@@ -181,8 +181,14 @@ impl Dataset {
 
     /// How much a value may grow, if the policy evicts all that it can. `kept_bytes`: its size, since evicting it is no help.
     pub fn room_bytes(&self, kept_bytes: usize) -> usize {
+        self.room_beside(self.observer.consumer_bytes, kept_bytes)
+    }
+
+    /// The same while the observer's consumer has so much memory.
+    pub fn room_beside(&self, consumer_bytes: usize, kept_bytes: usize) -> usize {
         let Some(limit) = self.write_limit_bytes() else { return usize::MAX };
-        let staying = self.memory_bytes().saturating_sub(self.evictable_bytes()).max(kept_bytes);
+        let used = self.memory_bytes() + consumer_bytes;
+        let staying = used.saturating_sub(self.evictable_bytes(used)).max(kept_bytes);
         let room = limit.saturating_add((limit / 16).max(OVERSHOOT_BYTES_MIN)).saturating_sub(staying);
         room.min(self.cached_bytes_max().saturating_sub(kept_bytes))
     }
@@ -207,7 +213,7 @@ impl Dataset {
     }
 
     /// An estimate: the keys that may be evicted count as keys of the average size, with their share of the indexes.
-    fn evictable_bytes(&self) -> usize {
+    fn evictable_bytes(&self, used_bytes: usize) -> usize {
         if self.config.maxmemory_policy == EvictionPolicy::NoEviction || self.config.import_mode {
             return 0;
         }
@@ -215,7 +221,7 @@ impl Dataset {
         let is_volatile = self.config.maxmemory_policy.is_volatile();
         let evictable: usize = databases().map(|db| db.evictable_len(is_volatile)).sum();
         let all: usize = databases().map(|db| db.len()).sum();
-        let bytes = self.memory_bytes() - self.cursors.heap_bytes();
+        let bytes = used_bytes - self.cursors.heap_bytes();
         (bytes as u128 * evictable as u128).checked_div(all as u128).unwrap_or(0) as usize
     }
 }

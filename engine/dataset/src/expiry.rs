@@ -61,9 +61,9 @@ impl Dataset {
 
     /// Whether this server may delete expired keys. Only a primary does, and not while writes are paused,
     /// since a deletion is a write. During an import the source may still extend a key's expiry time.
-    /// So may another site (`sites/expiry.rs`).
+    /// So may another server that shares the keys.
     pub fn may_delete_expired(&self) -> bool {
-        self.role == Role::Primary && self.site.is_none() && self.may_change(Writer::Expiry).is_ok()
+        self.role == Role::Primary && !self.is_shared && self.may_change(Writer::Expiry).is_ok()
     }
 
     /// Whether the key's expiry is left to another node for now. The source of an import may have extended its time.
@@ -82,7 +82,7 @@ impl Dataset {
         let dirty_before = self.dirty;
         self.drop_unused_indexes();
         if self.dirty != dirty_before {
-            self.journal.record_beyond_keys();
+            self.observer.journal.record_beyond_keys();
         }
         if !self.may_delete_expired() {
             return true;

@@ -110,11 +110,10 @@ impl Dataset {
             Hold::Group => holds.by_group,
             Hold::Loading => self.loading,
             Hold::Import => self.config.import_mode,
-            Hold::Site => self.site.as_ref().is_some_and(|site| !site.may_write_everywhere()),
-            Hold::Backpressure => self.site.iter().flat_map(|site| &site.ranges).any(|it| it.holds_writes),
             Hold::Expiry => holds.by_expiry.is_some_and(|until| self.now.mono < until),
             // The engine knows these. Expiry and reads, the writers that ask here, do not wait for them.
             Hold::Script | Hold::KeysInTransit | Hold::Disk | Hold::Slot(_) => false,
+            Hold::Site | Hold::Backpressure => false,
         }
     }
 

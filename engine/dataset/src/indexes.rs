@@ -50,7 +50,7 @@ impl Dataset {
     }
 
     /// Other keys have taken the place of all.
-    pub(crate) fn rebuild_indexes(&mut self) {
+    pub fn rebuild_indexes(&mut self) {
         self.restore_indexes(&Graphs::default());
     }
 
@@ -110,7 +110,6 @@ impl Dataset {
             + self.cursors.heap_bytes()
             + self.cas_numbers.heap_bytes()
             + self.adaptive.heap_bytes()
-            + self.site.as_ref().map_or(0, |site| site.memory_bytes(self.config.site_log_bytes_max))
     }
 
     /// Moves the allocations of the keys and of what finds them.

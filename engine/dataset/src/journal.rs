@@ -35,6 +35,8 @@ pub struct Journal {
     /// Replication offsets, ascending, each with the end of the journal when the dataset reached it.
     marks: VecDeque<(u64, JournalPosition)>,
     keeps_history: bool,
+    /// Whether history or unread changes are kept. Every write asks.
+    is_recording: bool,
     /// For how many bytes of the replication stream the changes are kept.
     pub reach_bytes: u64,
     /// While slots are migrated: where the changes begin that the migration has not seen.
@@ -44,7 +46,7 @@ pub struct Journal {
 impl Journal {
     #[inline]
     pub fn is_recording(&self) -> bool {
-        self.keeps_history || self.unread.is_some()
+        self.is_recording
     }
 
     #[inline]
@@ -90,7 +92,7 @@ impl Journal {
 impl Journal {
     /// Whether changes are kept by replication offset.
     pub fn keep_history(&mut self, keeps: bool) {
-        self.keeps_history = keeps;
+        (self.keeps_history, self.is_recording) = (keeps, keeps || self.unread.is_some());
         if !keeps {
             self.forget_history();
         }
@@ -144,6 +146,7 @@ impl Journal {
     /// Whether changes are kept until [`Journal::take_unread`] has returned them.
     pub fn keep_unread(&mut self, keeps: bool) {
         self.unread = keeps.then(|| self.unread.unwrap_or(self.end()));
+        self.is_recording = keeps || self.keeps_history;
     }
 
     /// Where the changes since the last call begin. They are there until the next [`Journal::trim`].

@@ -9,10 +9,10 @@
 //! - `lookup`: look-ups, and the one place that notices a changed key; `collections`: reading and editing
 //!   collections; `writes`: storing, moving and flushing; `removal`: the one way out for a key;
 //! - `expiry`, `element_expiry`: expired keys, fields and members; `holds`: when data may change;
-//! - `propagation`: the replication stream; `journal`: the keys that have changed;
+//! - `propagation`: the replication stream; `observer`, `edits`: typed changes; `journal`: the keys that have changed;
 //! - `notifications`, `watches`, `blocking`, `tracking`: the clients that learn of a change;
 //! - `items`: the flags and CAS numbers of Memcached's clients;
-//! - `indexes`, `cursors`: search; `sites`: active-active replication.
+//! - `indexes`, `cursors`: search.
 #![forbid(unsafe_code)]
 
 pub mod access_clock;
@@ -25,6 +25,7 @@ mod client_id;
 pub mod collections;
 mod context;
 pub mod cursors;
+pub mod edits;
 pub mod element_expiry;
 pub mod error;
 mod expiry;
@@ -35,9 +36,9 @@ mod items;
 mod journal;
 mod lookup;
 pub mod notifications;
+mod observer;
 pub mod propagation;
 pub mod removal;
-pub mod sites;
 pub mod table;
 pub mod tracking;
 pub mod watches;
@@ -57,7 +58,6 @@ use squall_store::{Keyspace, LazyFreeQueue, Partitioning, Slot, fnv, slot_of};
 use crate::blocked_clients::BlockedClients;
 use crate::cursors::Cursors;
 use crate::propagation::Propagation;
-use crate::sites::site::Site;
 use crate::tracking::Tracking;
 use crate::watches::Watches;
 use collections::set_encoding_limits;
@@ -70,6 +70,7 @@ pub use error::{CommandError, CommandResult};
 pub use holds::{Hold, Pause, WriteHolds, Writer};
 pub use journal::{Change, Journal, JournalPosition};
 pub use lookup::{Caller, string_of};
+pub use observer::{ElementChange, KeyChange, Observer};
 
 /// Whether this server takes writes from clients or from its primary.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -97,11 +98,11 @@ pub struct Dataset {
     /// Changes since the last snapshot began. The node resets it.
     pub dirty: u64,
     pub propagation: Propagation,
-    pub journal: Journal,
-    /// With `site-id`, and while the data comes from a server that has one.
-    pub site: Option<Box<Site>>,
-    /// Libraries of functions that sites have changed, until the server has put them in force.
-    pub changed_libraries: Vec<Vec<u8>>,
+    pub observer: Observer,
+    /// Other servers write these keys concurrently, and the observer's consumer merges their changes.
+    pub is_shared: bool,
+    /// Set for a command on a shared stream: what makes its ids differ from those that other servers choose.
+    pub id_mark: Option<u16>,
     pub watches: Watches,
     pub blocked_clients: BlockedClients,
     pub tracking: Tracking,
@@ -175,8 +176,8 @@ impl Dataset {
         let databases = config.database_count();
         Dataset {
             keyspace: new_keyspace(&config, databases, rng.next_u64(), now),
-            site: (!config.site_id.is_empty()).then(|| Site::new(config.cluster_enabled)),
-            changed_libraries: Vec::new(),
+            is_shared: false,
+            id_mark: None,
             indexes: Indexes::new(crate::indexes::text_settings(&config)),
             request_budget: budgets::request_budget(&config),
             config,
@@ -187,7 +188,7 @@ impl Dataset {
             has_replayed_clock_reading: false,
             dirty: 0,
             propagation: Propagation::default(),
-            journal: Journal::default(),
+            observer: Observer::default(),
             watches: Watches::new(databases),
             blocked_clients: BlockedClients::new(databases),
             tracking: Tracking::default(),
@@ -222,8 +223,8 @@ impl Dataset {
     }
 
     /// Other keys have taken the place of all.
-    pub(crate) fn note_replaced_keys(&mut self) {
-        self.journal.record_beyond_keys();
+    pub fn note_replaced_keys(&mut self) {
+        self.observer.journal.record_beyond_keys();
         self.local_volatile_keys = LocalVolatileKeys::default();
         for db in 0..self.keyspace.databases() {
             self.signal_modified_where(db, |_, _, _| true);

@@ -99,7 +99,7 @@ impl Dataset {
     /// Counts a change that clients are not told of, such as the progress of a consumer group.
     pub fn record_silent_change(&mut self, db: usize, key: &[u8]) {
         self.dirty += 1;
-        self.journal.record_key(db, key);
+        self.observer.journal.record_key(db, key);
     }
 
     /// Notifies clients that watch the key, are blocked on it, or track it.
@@ -110,7 +110,7 @@ impl Dataset {
 
     #[inline]
     pub(crate) fn signal_modified_by(&mut self, by: Option<ClientId>, db: usize, key: &[u8]) {
-        self.journal.record_key(db, key);
+        self.observer.record_key(db, key);
         self.cas_numbers.note_change(db, key);
         if !self.watches.is_empty() {
             let (keyspace, now) = (&self.keyspace, self.now.unix_ms());
@@ -122,9 +122,6 @@ impl Dataset {
         }
         if !self.tracking.is_empty() && !self.is_in_hidden_slot(db, key) {
             self.invalidate(key, by);
-        }
-        if let Some(site) = &mut self.site {
-            site.note_change(db, key);
         }
         self.note_for_indexes(db, key);
     }

@@ -154,17 +154,17 @@ impl Propagation {
         }
     }
 
-    /// Appends a record of a site to the stream. It names its databases itself.
-    pub(crate) fn append_record(&mut self, args: &[&[u8]]) {
+    /// Appends a record of the observer's consumer to the stream. It names its databases itself.
+    pub fn append_record(&mut self, args: &[&[u8]]) {
         self.write_select(self.last_db);
         encode_command(&mut self.stream, args.iter().copied());
         self.stream_commands += 1;
     }
 
-    /// The effects of the current command are in a site's open batch. An empty command stands for them, so that the
+    /// The effects of the current command are in the consumer's open batch. An empty command stands for them, so that the
     /// request counts as unfinished until it ends.
     #[inline]
-    pub(crate) fn leave_to_batch(&mut self) {
+    pub fn leave_to_batch(&mut self) {
         self.suppress();
         if self.effects.is_empty() {
             self.effects.push(PropagatedCommand { db: self.db, end: 0, for_aof: true, is_apart: false });
@@ -177,7 +177,7 @@ impl Propagation {
     }
 
     /// Takes back what the current command has propagated since `mark`. `None` if it stands for itself.
-    pub(crate) fn take_since(&mut self, (effects, bytes): (usize, usize)) -> Option<BytesMut> {
+    pub fn take_since(&mut self, (effects, bytes): (usize, usize)) -> Option<BytesMut> {
         let taken = BytesMut::from(&self.encoded[bytes..]);
         self.effects.truncate(effects);
         self.encoded.truncate(bytes);

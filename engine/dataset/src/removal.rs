@@ -52,10 +52,11 @@ impl Dataset {
         true
     }
 
-    /// A site sends each changed key by itself.
+    /// The observer's consumer propagates shared keys itself, but not those of slots that arrive or leave.
     pub fn propagate_removal(&mut self, is_lazy: bool, db: usize, key: &[u8]) {
         let command: &[u8] = if is_lazy { b"UNLINK" } else { b"DEL" };
-        if !self.is_sent_by_site(db, key) {
+        let is_consumed = |slot| self.observer.consumed_slots.iter().any(|slots| slots.contains(&slot));
+        if !self.is_shared || self.config.cluster_enabled && !is_consumed(self.slot_of_key(db, key)) {
             self.propagation.add(db, &[command, key]);
         }
     }

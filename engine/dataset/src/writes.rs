@@ -12,8 +12,8 @@ use crate::{CommandError, Dataset, access_clock, string_of};
 impl Dataset {
     /// The next requests lie in this long input, whose arguments may be kept without a copy. `None` ends that.
     pub fn share_input(&mut self, input: Option<&Bytes>) {
-        // A site reads back what its commands propagate.
-        self.propagation.set_long_input(input.filter(|_| self.site.is_none()).cloned());
+        // The consumer of shared keys takes back what some commands propagate.
+        self.propagation.set_long_input(input.filter(|_| !self.is_shared).cloned());
     }
 
     /// Stores a string under `key` and replaces any existing value.
@@ -119,7 +119,7 @@ impl Dataset {
                 false => keyspace.db(db).contains(key) || keyspace.db(replacement).contains(key),
             });
         }
-        self.journal.record_beyond_keys();
+        self.observer.journal.record_beyond_keys();
         self.keyspace.swap(one, other);
         self.local_volatile_keys.swap_databases(one, other);
         if one == 0 || other == 0 {
@@ -130,7 +130,7 @@ impl Dataset {
 
     /// Empties a database. [`Dataset::free_step`] frees its entries later.
     pub fn flush_database(&mut self, db: usize) {
-        self.journal.record_beyond_keys();
+        self.observer.journal.record_beyond_keys();
         self.cas_numbers.end_loans();
         self.lazy_free_queue.append(self.keyspace.flush(db));
     }
@@ -140,17 +140,23 @@ impl Dataset {
         self.lazy_free_queue.append(content);
     }
 
+    /// Queues all entries of a dataset that is given up.
+    pub fn free_dataset_later(&mut self, mut other: Dataset) {
+        self.free_later(other.keyspace.flush_all());
+        self.free_later(other.lazy_free_queue);
+    }
+
     /// Frees about `budget` removed entries. Returns true if none are left. The node calls it in slices.
     pub fn free_step(&mut self, budget: usize) -> bool {
-        self.site.iter_mut().for_each(|site| site.free_step(!self.lazy_free_queue.is_empty()));
         let before = self.lazy_free_queue.len();
         let is_done = self.lazy_free_queue.free_step(budget);
         self.stats.lazyfreed_entries += before.saturating_sub(self.lazy_free_queue.len()) as u64;
         is_done
     }
 
+    #[inline]
     pub fn has_lazy_free_work(&self) -> bool {
-        !self.lazy_free_queue.is_empty() || self.site.as_ref().is_some_and(|site| site.has_work())
+        !self.lazy_free_queue.is_empty()
     }
 
     /// The number of removed entries that are not freed yet.

@@ -17,7 +17,7 @@ pub struct MemoryUsage {
 impl MemoryUsage {
     pub(crate) fn of(engine: &Engine, bus_link: u64) -> MemoryUsage {
         MemoryUsage {
-            dataset: engine.data.memory_bytes() as u64,
+            dataset: (engine.data.memory_bytes() + engine.site_bytes()) as u64,
             stream: engine.node_status.replication_buffers.stream_bytes,
             clients: engine.clients.memory_bytes(|session| !session.is_replica()),
             bus_link,

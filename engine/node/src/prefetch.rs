@@ -48,7 +48,7 @@ impl Prefetcher {
             seen += consumed;
         }
         self.parser.reset();
-        if let Some([range]) = engine.data.site.as_ref().map(|site| &site.ranges[..])
+        if let Some([range]) = engine.site.as_ref().map(|site| &site.ranges[..])
             && let Some(state) = range.state()
         {
             state.versions.prefetch(db, written);

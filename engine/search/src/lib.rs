@@ -41,7 +41,7 @@ pub use error::{Result, SearchError};
 pub use fields::{Fields, JsonForm, Property, Snapshot};
 pub use highlight::{Marks, SoughtWords, Summary};
 pub use index::Index;
-pub use indexes::{HeldIndex, Indexes};
+pub use indexes::{Defined, HeldIndex, Indexes};
 pub use meter::{Meter, SLICE_STEPS, STEPS_PER_MS};
 pub use spelling::{NearWords, add_near_words};
 pub use value::{JsonMatches, Value, format_number};

@@ -156,7 +156,7 @@ fn data_of(engine: &Engine) -> Data {
 }
 
 fn ledger(engine: &Engine) -> &Ledger {
-    engine.data.site.as_ref().and_then(|site| site.ranges[0].ledger()).expect("it is founded")
+    engine.site.as_ref().and_then(|site| site.ranges[0].ledger()).expect("it is founded")
 }
 
 impl Site {
@@ -170,8 +170,7 @@ impl Site {
             [1, 2].map(|role| Engine::new(config.clone(), [at as u8 * 2 + role; 32], START));
         (primary.data.propagation.feeds_aof, replica.data.role) = (true, Role::Replica);
         primary.write_site_record(SlotRange::all(), &Record::Found(1)).expect("an empty dataset");
-        primary.data.site.as_mut().expect("it has a site-id").ranges[0].writer =
-            Some(Writer::new(1, at as u64));
+        primary.own_site().set_writer(SlotRange::all(), Some(Writer::new(1, at as u64)));
         let client = Client::new(primary.open_session("127.0.0.1:1".into(), "127.0.0.1:2".into()));
         let link = Session::primary_link(replica.clients.next_id(), String::new(), START);
         Site { primary, client, replica, link, requests }
@@ -223,7 +222,7 @@ impl Sites {
     /// Ends a turn of a site: its replica gets the stream, and both are compared with all that had the same units.
     fn end_turn(&mut self, at: usize, knew: &VersionVector) {
         let Site { primary, replica, link, .. } = &mut self.sites[at];
-        primary.data.seal_batch();
+        primary.seal_batch();
         let stream = primary.data.propagation.take().unwrap_or_default();
         let (mut rest, mut parser) = (&stream[..], RequestParser::new());
         while let Ok(Parsed::Command { consumed }) = parser.parse(rest, &Limits::OF_SERVERS) {
@@ -418,10 +417,10 @@ fn a_small_change_of_a_large_value_sends_little() {
         let mut site = Site::new(0, &[], Vec::new());
         site.upgrade();
         first.split("; ").for_each(|command| drop(site.ask(&parse_command(command))));
-        site.primary.data.seal_batch();
+        site.primary.seal_batch();
         let (before, words) = (ledger(&site.primary).seen.clone(), parse_command(change));
         site.ask(&words);
-        site.primary.data.seal_batch();
+        site.primary.seal_batch();
         let sent: usize =
             ledger(&site.primary).batches_beyond(&before).expect("a log").map(|it| it.bytes.len()).sum();
         println!("{change}: {sent} bytes");

@@ -1,19 +1,18 @@
 //! DEBUG: functions for tests and for debugging.
 
 use squall_clock::Nanos;
-use squall_dataset::sites::Sending;
 
 use super::debug_protocol::protocol;
 use super::{ADMIN, server};
 use crate::config::Config;
 use crate::node_control::LogLevel;
 use crate::table::help::write_lines;
-use crate::table::{Argument, Flag};
+use crate::table::{Argument, Flag, Footprint};
 use crate::{Command, CommandError, CommandResult, Context};
 
 /// The subcommands of DEBUG have no rows, so clients do not see them in COMMAND.
 pub(super) const DEBUG: Command = server("debug", -2, debug, ADMIN)
-    .sending(Sending::SnapshotIfReload)
+    .footprint_finder(footprint)
     .complexity("Depends on subcommand.")
     .summary("Inspects and manipulates the server, for tests.")
     .arguments(&[Argument::string("subcommand"), Argument::string("arg").optional().multiple()])
@@ -292,4 +291,9 @@ fn replicate(context: &mut Context<'_>) -> CommandResult {
     context.engine.data.propagation.replace_for_replicas(&args);
     context.reply.ok();
     Ok(())
+}
+
+fn footprint(args: squall_resp::Args<'_>) -> Option<Footprint> {
+    let is_named = |name: &str| args.at(1).eq_ignore_ascii_case(name.as_bytes());
+    ["reload", "loadaof", "restart"].into_iter().any(is_named).then_some(Footprint::Snapshot)
 }

@@ -1,10 +1,8 @@
 //! SAVE, BGSAVE, BGREWRITEAOF, BACKUP, LASTSAVE, SHUTDOWN: parses the arguments. The node executes the commands.
 
-use squall_dataset::sites::Sending;
-
 use super::server;
 use crate::node_control::BackupOrder;
-use crate::table::{Argument, Category, Flag, Group};
+use crate::table::{Argument, Category, Flag, Footprint, Group};
 use crate::{Command, CommandError, CommandResult, Context, ShutdownOptions};
 
 pub(super) const BACKUP: Command = Command { arity: 2, ..Command::container("backup", &[]) }
@@ -37,12 +35,12 @@ const NOT_WHILE_LOADING: &[Flag] = &[Flag::Admin, Flag::NoScript, Flag::NoAsyncL
 
 pub(super) const SAVE: Command =
     server("save", 1, save, &[Flag::Admin, Flag::NoScript, Flag::NoAsyncLoading, Flag::NoMulti])
-        .sending(Sending::Snapshot)
+        .footprint(Footprint::Snapshot)
         .complexity("O(N) where N is the number of keys.")
         .summary("Saves the dataset, and replies when it is saved.");
 
 pub(super) const BGSAVE: Command = server("bgsave", -1, bgsave, NOT_WHILE_LOADING)
-    .sending(Sending::Snapshot)
+    .footprint(Footprint::Snapshot)
     .summary("Saves the dataset in the background.")
     .arguments(&[Argument::one_of(
         "operation",

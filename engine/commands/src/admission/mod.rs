@@ -10,15 +10,15 @@ mod routing;
 
 use squall_clock::Nanos;
 use squall_dataset::error::{OUT_OF_MEMORY, READONLY};
-use squall_dataset::sites::{EXPIRY_AT_RISK, Sending};
 use squall_memcached::Command as Name;
 use squall_resp::Protocol;
+use squall_site_data::{EXPIRY_AT_RISK, guards_expired_keys, site_slot};
 
 use self::routing::Redirect;
 use crate::eviction::EvictionOutcome;
 use crate::request::Request;
-use crate::table::{Call, Flag, Group, Preconditions, Row};
-use crate::{CommandError, CommandResult, Dataset, Engine, Hold, Role, Session};
+use crate::table::{Call, Flag, Footprint, Group, Preconditions, Row};
+use crate::{CommandError, CommandResult, Engine, Hold, Role, Session};
 
 const MISCONF_SNAPSHOT: &str = "MISCONF Redis is configured to save RDB snapshots, but it's currently unable to persist to disk. \
 Commands that may modify the data set are disabled, because this instance is configured to report errors during \
@@ -107,14 +107,14 @@ impl Engine {
             return Err(Admission::Wait(Hold::Pause));
         }
         // Messages take no room in a site's log, and a Sentinel's must not wait.
-        if self.data.is_held(Hold::Backpressure)
-            && call.row.sending != Sending::Publish
+        if self.is_held(Hold::Backpressure)
+            && call.row.footprint != Footprint::Message
             && request.may_write(&self.scripts)
         {
             return Err(Admission::Wait(Hold::Backpressure));
         }
-        if self.data.guards_expired_keys() && request.may_write(&self.scripts) {
-            check_expired_keys(&mut self.data, request, db)?;
+        if guards_expired_keys(&self.data) && request.may_write(&self.scripts) {
+            check_expired_keys(self, request, db)?;
         }
         if self.whole_databases.differing_note(&self.slot_migration_notes).is_some()
             && request.may_write(&self.scripts)
@@ -161,9 +161,9 @@ impl Engine {
             Preconditions::WRITE,
         );
         require(self.data.is_held(Hold::Failover) || self.has_paused_slots(), Preconditions::WRITE);
-        if let Some(site) = &self.data.site {
+        if let Some(site) = &self.site {
             require(!site.serves_all_slots(), Preconditions::ANY);
-            require(self.data.guards_expired_keys(), Preconditions::WRITE);
+            require(guards_expired_keys(&self.data), Preconditions::WRITE);
         }
         require(self.node_status.primary_link_down, Preconditions::NOT_WHILE_STALE);
         Preconditions(bits)
@@ -199,7 +199,7 @@ impl Engine {
         if self.data.loading && request.any_flags(|flags| !flags.has(Flag::Loading)) {
             return Err(CommandError::line("LOADING Redis is loading the dataset in memory"));
         }
-        check_site(&self.data, request.calls(), session.db)
+        check_site(self, request.calls(), session.db)
     }
 
     fn check_memory(&mut self, request: &Request<'_>, db: usize) -> CommandResult {
@@ -252,15 +252,19 @@ impl Engine {
 
 /// A request that may begin an expired key anew waits for the other sites, and is refused if they take too long.
 #[cold]
-fn check_expired_keys(data: &mut Dataset, request: &Request<'_>, db: usize) -> Result<(), Admission> {
+fn check_expired_keys(
+    Engine { data, site, .. }: &mut Engine,
+    request: &Request<'_>,
+    db: usize,
+) -> Result<(), Admission> {
     const WAIT_MS_MAX: u64 = 3_000;
     const RETRY_DELAY: Nanos = Nanos::from_millis(20);
-    let may_begin = |call: &&Call<'_>| match call.row.sending {
-        Sending::Within(_) => call.has(Flag::DenyOom),
+    let may_begin = |call: &&Call<'_>| match call.row.footprint {
+        Footprint::Within(_) => call.has(Flag::DenyOom),
         _ => call.row.command.group == Group::Scripting,
     };
     let names = request.calls().iter().filter(may_begin).flat_map(Call::key_names);
-    let Some(at) = names.filter_map(|name| data.unconfirmed_expiry(db, name)).min() else {
+    let Some(at) = names.filter_map(|name| site.as_ref()?.unconfirmed_expiry(data, db, name)).min() else {
         return Ok(());
     };
     if data.now.unix_ms().0 > at.0 + WAIT_MS_MAX {
@@ -273,14 +277,14 @@ fn check_expired_keys(data: &mut Dataset, request: &Request<'_>, db: usize) -> R
 }
 
 /// A site that takes no writes refuses them when they are queued.
-pub(crate) fn check_site(data: &Dataset, calls: &[Call<'_>], db: usize) -> CommandResult {
-    let Some(site) = data.site.as_ref().filter(|site| !site.serves_all_slots()) else {
+pub(crate) fn check_site(Engine { data, site, .. }: &Engine, calls: &[Call<'_>], db: usize) -> CommandResult {
+    let Some(site) = site.as_ref().filter(|site| !site.serves_all_slots()) else {
         return Ok(());
     };
     let refusal = calls.iter().find_map(|call| {
-        let writes = call.has(Flag::Write) && call.row.sending != Sending::NotAtAll;
-        let reads = call.has(Flag::ReadOnly) && call.row.full_name != "dbsize";
-        let slot = || data.site_slot(db, call.key_names().next()?);
+        let writes = call.has(Flag::Write) && call.row.footprint != Footprint::Nothing;
+        let reads = call.has(Flag::ReadOnly) && !call.has(Flag::WithoutDataset);
+        let slot = || site_slot(data, db, call.key_names().next()?);
         site.refusal((writes || reads).then(slot)?, writes)
     });
     refusal.map_or(Ok(()), |refusal| Err(CommandError::line(refusal.to_owned())))

@@ -53,7 +53,7 @@ impl Engine {
             return;
         }
         let configured = self.whole_databases.configured.clone();
-        self.data.journal.record_beyond_keys();
+        self.data.observer.journal.record_beyond_keys();
         let words = ["CLUSTER", "SYNCSLOTS", "NOTE", WHOLE_DATABASES_NOTE].into_iter();
         let words: Vec<&[u8]> = words.chain(configured.split_whitespace()).map(str::as_bytes).collect();
         self.propagate_own_command(&words);

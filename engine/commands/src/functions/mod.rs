@@ -9,7 +9,7 @@ mod manage;
 use crate::scripts::{self, ARGUMENTS_TAIL, ScriptSpec, keys_len, runs, runs_read_only};
 use crate::shared::changes::{change_libraries, load_libraries};
 use crate::state::scripts::channel::VmKind;
-use crate::table::{Argument, Category, Flag, Group, Operands};
+use crate::table::{Argument, Category, Flag, Footprint, Group, Operands};
 use crate::{Command, CommandError, CommandResult, Context};
 
 const FUNCTION: &[Argument] =
@@ -53,6 +53,7 @@ const SUBCOMMANDS: &[Command] = &[
         .complexity("O(N) where N is the number of functions.")
         .summary("Returns all libraries in serialised form."),
     function("flush", -2, |context| change_libraries(context, manage::flush))
+        .footprint(Footprint::FlushLibraries)
         .flags(WRITE)
         .complexity("O(N) where N is the number of functions.")
         .tips(ALL_SHARDS)

@@ -1,6 +1,5 @@
 //! The commands of the generic family, as data. Arity, flags, key positions and tips equal those of Redis.
 
-use squall_dataset::sites::{Part, Sending};
 use squall_dataset::table::DataHandler;
 use squall_dataset::table::common::*;
 
@@ -12,7 +11,7 @@ use super::rename_and_copy::*;
 use super::sort::*;
 use crate::Command;
 use crate::databases::*;
-use crate::table::{Argument, Category, Flag, Group, KeyFlag, KeySpec, Operands};
+use crate::table::{Argument, Category, Flag, Footprint, Group, KeyFlag, KeySpec, Operands, Part};
 
 const RESTORE_ARGUMENTS: &[Argument] = &[
     KEY,
@@ -62,6 +61,7 @@ pub const COMMANDS: &[Command] = &[
         ])
         .operands(Operands::Databases(database_of_copy)),
     generic("del", -2, del)
+        .footprint(Footprint::Delete)
         .flags(&[Flag::Write])
         .keys(&[KeySpec::rest(1, &[KeyFlag::Rm, KeyFlag::Delete])])
         .tips(&["request_policy:multi_shard", "response_policy:agg_sum"])
@@ -85,14 +85,14 @@ pub const COMMANDS: &[Command] = &[
         .history(&[("3.0.3", "Several keys.")])
         .arguments(&[KEY.multiple()]),
     generic("expire", -3, expire)
-        .sending(Sending::Within(Part::Expiry))
+        .footprint(Footprint::Within(Part::Expiry))
         .flags(&[Flag::Fast, Flag::Write])
         .keys(UPDATE)
         .summary("Sets the time to live of a key in seconds.")
         .history(&[("7.0.0", "NX, XX, GT and LT.")])
         .arguments(&[KEY, Argument::integer("seconds"), EXPIRY_CONDITION.since("7.0.0").optional()]),
     generic("expireat", -3, expireat)
-        .sending(Sending::Within(Part::Expiry))
+        .footprint(Footprint::Within(Part::Expiry))
         .flags(&[Flag::Fast, Flag::Write])
         .keys(UPDATE)
         .since("1.2.0")
@@ -140,14 +140,14 @@ pub const COMMANDS: &[Command] = &[
     .since("2.2.3")
     .summary("Information about how a value is stored."),
     generic("persist", 2, persist)
-        .sending(Sending::Within(Part::Expiry))
+        .footprint(Footprint::Within(Part::Expiry))
         .flags(&[Flag::Fast, Flag::Write])
         .keys(UPDATE)
         .since("2.2.0")
         .summary("Removes the expiry time of a key.")
         .arguments(&[KEY]),
     generic("pexpire", -3, pexpire)
-        .sending(Sending::Within(Part::Expiry))
+        .footprint(Footprint::Within(Part::Expiry))
         .flags(&[Flag::Fast, Flag::Write])
         .keys(UPDATE)
         .since("2.6.0")
@@ -155,7 +155,7 @@ pub const COMMANDS: &[Command] = &[
         .history(&[("7.0.0", "NX, XX, GT and LT.")])
         .arguments(&[KEY, Argument::integer("milliseconds"), EXPIRY_CONDITION.since("7.0.0").optional()]),
     generic("pexpireat", -3, pexpireat)
-        .sending(Sending::Within(Part::Expiry))
+        .footprint(Footprint::Within(Part::Expiry))
         .flags(&[Flag::Fast, Flag::Write])
         .keys(UPDATE)
         .since("2.6.0")
@@ -257,6 +257,7 @@ pub const COMMANDS: &[Command] = &[
         .summary("Returns the type of a value.")
         .arguments(&[KEY]),
     generic("unlink", -2, unlink)
+        .footprint(Footprint::Delete)
         .flags(&[Flag::Fast, Flag::Write])
         .keys(&[KeySpec::rest(1, &[KeyFlag::Rm, KeyFlag::Delete])])
         .tips(&["request_policy:multi_shard", "response_policy:agg_sum"])
@@ -266,12 +267,12 @@ pub const COMMANDS: &[Command] = &[
         .arguments(&[KEY.multiple()]),
     generic("dbsize", 1, dbsize)
         .group(Group::Server)
-        .flags(&[Flag::Fast, Flag::ReadOnly])
+        .flags(&[Flag::Fast, Flag::ReadOnly, Flag::WithoutDataset])
         .tips(&["request_policy:all_shards", "response_policy:agg_sum"])
         .summary("Returns the number of keys in the database.")
         .with_flag(Flag::WholeDatabase),
     Command::new("flushall", -1, flushall)
-        .sending(Sending::FlushAll)
+        .footprint(Footprint::FlushAll)
         .group(Group::Server)
         .flags(&[Flag::Write])
         .acl(&[Category::Dangerous, Category::Keyspace])
@@ -282,7 +283,7 @@ pub const COMMANDS: &[Command] = &[
         .arguments(FLUSH_MODE)
         .with_flag(Flag::AllDatabases),
     generic("flushdb", -1, flushdb)
-        .sending(Sending::Flush)
+        .footprint(Footprint::Flush)
         .group(Group::Server)
         .flags(&[Flag::Write])
         .acl(&[Category::Dangerous, Category::Keyspace])
@@ -293,7 +294,7 @@ pub const COMMANDS: &[Command] = &[
         .arguments(FLUSH_MODE)
         .with_flag(Flag::WholeDatabase),
     generic("swapdb", 3, swapdb)
-        .sending(Sending::Refused("other sites' writes may be on their way"))
+        .footprint(Footprint::SwapDatabases)
         .group(Group::Server)
         .flags(&[Flag::Fast, Flag::Write])
         .acl(&[Category::Dangerous, Category::Keyspace])

@@ -8,7 +8,6 @@ mod items;
 mod statistics;
 
 use squall_clock::UnixMs;
-use squall_dataset::sites::Sending;
 use squall_memcached::{Action, Addressee, Answer, Command as Name, Item, Operation, Outcome, Problem};
 use squall_resp::Output;
 use squall_store::db::PREFETCHED_KEYS_MAX;
@@ -16,7 +15,7 @@ use squall_store::{Entry, ItemMetadata, rdb};
 
 use self::items::Items;
 use crate::stats::Counters;
-use crate::table::{Argument, BeginSearch, Category, FindKeys, Flag, Group, KeyFlag, KeySpec};
+use crate::table::{Argument, BeginSearch, Category, FindKeys, Flag, Footprint, Group, KeyFlag, KeySpec};
 use crate::{
     Command, CommandError, CommandResult, Context, DataContext, Dataset, Engine, Frontend, Role, Session,
     Writer,
@@ -44,9 +43,7 @@ const fn internal(command: Command, flags: &[Flag]) -> Command {
 }
 
 const fn writing(command: Command, flags: &[Flag]) -> Command {
-    internal(command, flags)
-        .with_flag(Flag::Write)
-        .sending(Sending::Refused("other sites would not learn the flags of items"))
+    internal(command, flags).with_flag(Flag::Write).footprint(Footprint::ItemFlags)
 }
 
 pub const COMMANDS: &[Command] = &[

@@ -7,12 +7,10 @@ mod publish;
 mod slot_moves;
 mod subscribe;
 
-use squall_dataset::sites::Sending;
-
 use crate::Command;
 pub use crate::state::message::Message;
 pub use crate::state::subscriptions::{SubscriptionCounts, SubscriptionKind, Subscriptions};
-use crate::table::{Argument, Flag, Group, KeyFlag, KeySpec, Operands};
+use crate::table::{Argument, Flag, Footprint, Group, KeyFlag, KeySpec, Operands};
 use publish::*;
 use subscribe::*;
 
@@ -72,7 +70,7 @@ pub const COMMANDS: &[Command] = &[
         .summary("Unsubscribes from shard channels, by default from all.")
         .arguments(&[Argument::string("shardchannel").optional().multiple()]),
     command("publish", 3, publish, PUBLISH)
-        .sending(Sending::Publish)
+        .footprint(Footprint::Message)
         .since("2.0.0")
         .complexity("O(N+M) where N is the number of listeners and M the number of patterns.")
         .summary("Publishes a message to a channel.")

@@ -277,7 +277,7 @@ impl Engine {
             return Err(CommandError::line("ERR Can not execute the command on a stale replica"));
         }
         let call = Call::new(row, args);
-        check_site(&self.data, std::slice::from_ref(&call), session.db)?;
+        check_site(self, std::slice::from_ref(&call), session.db)?;
         let in_script = std::mem::replace(&mut self.data.caller.in_script, true);
         let allowed = self.check_permission(session, &call);
         self.data.caller.in_script = in_script;

@@ -1,6 +1,5 @@
 //! The commands of the search family, as data. The names of indexes are no keys: every node of a cluster has every index.
 
-use squall_dataset::sites::Sending;
 use squall_dataset::table::DataHandler;
 use squall_dataset::table::common::*;
 
@@ -17,7 +16,7 @@ use super::vocabulary::*;
 use super::{documents, shards, suggest};
 use crate::Command;
 use crate::context::ServerHandler;
-use crate::table::{Argument, Category, Flag, Group, KeyFlag, KeySpec};
+use crate::table::{Argument, Category, Flag, Footprint, Group, KeyFlag, KeySpec};
 
 const INDEX: Argument = Argument::string("index");
 const QUERY: Argument = Argument::string("query");
@@ -40,7 +39,7 @@ const fn defining(name: &'static str, handler: ServerHandler) -> Command {
     Command::new(name, -1, handler)
         .group(Group::Module)
         .flags(&[Flag::Write])
-        .sending(Sending::Definitions)
+        .footprint(Footprint::Definitions)
         .acl(&[Category::Search])
         .since("1.0.0")
         .complexity("O(1)")
@@ -62,7 +61,7 @@ const fn adding(name: &'static str) -> Command {
     ];
     growing(name, documents::add)
         // It calls the commands that write.
-        .sending(Sending::NotAtAll)
+        .footprint(Footprint::Nothing)
         .keys(DOCUMENT)
         .complexity("O(N) with N the fields")
         .summary("Writes a hash as a document of an index.")
@@ -152,7 +151,7 @@ pub const COMMANDS: &[Command] = &[
         .summary("Adds fields to an index.")
         .arguments(&[INDEX, Argument::string("field").token("SCHEMA ADD").multiple()]),
     defining("ft.config", config)
-        .sending(Sending::NotAtAll)
+        .footprint(Footprint::Nothing)
         .flags(&[Flag::Admin])
         .summary("Shows and changes parameters of queries.")
         .arguments(&[
@@ -171,7 +170,7 @@ pub const COMMANDS: &[Command] = &[
         Argument::integer("count").token("COUNT").optional(),
     ]),
     defining("ft.del", documents::delete)
-        .sending(Sending::ByResult)
+        .footprint(Footprint::WholeKeys)
         .summary("Deletes a document of an index.")
         .arguments(&[INDEX, Argument::string("document")])
         .deprecated("2.0.0", "`DEL`"),

@@ -63,7 +63,7 @@ fn cursor_room_bytes(data: &Dataset) -> usize {
         return room;
     }
     let share = (limit / EVICTED_SHARE).saturating_sub(data.cursors.heap_bytes());
-    room.min(limit.saturating_sub(data.memory_bytes()).max(share))
+    room.min(limit.saturating_sub(data.memory_bytes() + data.observer.consumer_bytes).max(share))
 }
 
 fn check_cursor_room(data: &mut Dataset, index: &[u8], count: usize, bytes: usize) -> Result<()> {

@@ -142,7 +142,7 @@ pub(crate) fn change_libraries(context: &mut Context<'_>, run: ServerHandler) ->
         // The source of a slot migration sends its libraries, which may be outdated.
         context.engine.shared.unapply(Kind::Library);
     }
-    if !may_share(context) || !context.engine.config.cluster_enabled || context.engine.data.site.is_some() {
+    if !may_share(context) || !context.engine.config.cluster_enabled || context.engine.site.is_some() {
         return run(context);
     }
     let before = context.engine.scripts.libraries.codes_by_name();
@@ -194,7 +194,7 @@ impl Engine {
         if self.shared.unapplied.is_empty() || self.scripts.is_suspended() {
             return;
         }
-        if self.data.site.is_some() {
+        if self.site.is_some() {
             self.shared.unapplied.retain(|name, _| name.0 != Kind::Library);
         }
         let may_write = self.data.role == Role::Primary
@@ -231,7 +231,7 @@ impl Engine {
 
     fn propagate_library(&mut self, words: &[&[u8]]) {
         self.data.dirty += 1;
-        self.data.journal.record_beyond_keys();
+        self.data.observer.journal.record_beyond_keys();
         self.propagate_own_command(words);
     }
 

@@ -1,8 +1,8 @@
 //! SITES and its subcommands. The node answers those that concern other sites.
 
 use squall_clock::Nanos;
-use squall_dataset::sites::parse_record;
 use squall_site::{Key, SlotRange};
+use squall_site_data::parse_record;
 
 use crate::context::ServerHandler;
 use crate::node_control::SitesRequest;
@@ -155,6 +155,6 @@ fn values(context: &mut Context<'_>) -> CommandResult {
         return Err(CommandError::Syntax);
     }
     let key = Key { db: context.session.db, name: context.args.at(2) };
-    context.engine.data.reply_values(&mut context.reply, key, context.args.get(3));
+    context.engine.own_site().reply_values(&mut context.reply, key, context.args.get(3));
     Ok(())
 }

@@ -1,21 +1,26 @@
 //! Runs commands and records at a server whose dataset belongs to a site.
 
 use squall_clock::UnixMs;
-use squall_dataset::sites::{RecoveryProgress, Sending, SiteCommand, repeat_late_writes, run_at_site};
-use squall_dataset::table::DataHandler;
+use squall_dataset::table::{DataHandler, Footprint};
 use squall_resp::{Args, Output};
-use squall_site::{Record, Recovery, SlotRange};
+use squall_site::{Effect, Key, Record, Recovery, SlotRange};
+use squall_site_data::{RecoveryProgress, SiteCommand, SiteData, apply_record, propagate_record};
 
 use crate::table::{CommandId, CommandLookup, CommandTable, Row};
-use crate::{CommandResult, Dataset, Engine, Handler, NodeControl, Session, Writer};
-
-impl AsMut<Dataset> for Engine {
-    fn as_mut(&mut self) -> &mut Dataset {
-        &mut self.data
-    }
-}
+use crate::{CommandResult, Engine, Handler, NodeControl, Session, Writer};
 
 impl Engine {
+    #[inline]
+    pub fn site_data(&mut self) -> Option<SiteData<'_>> {
+        Some(SiteData { site: self.site.as_deref_mut()?, data: &mut self.data })
+    }
+
+    /// For a caller that knows of the site.
+    #[inline]
+    pub fn own_site(&mut self) -> SiteData<'_> {
+        self.site_data().expect("the dataset belongs to a site")
+    }
+
     #[inline(never)]
     pub(crate) fn run_at_site(
         &mut self,
@@ -25,48 +30,64 @@ impl Engine {
         args: Args<'_>,
         node: &mut dyn NodeControl,
     ) -> CommandResult {
-        let sending = match row.sending {
-            _ if session.is_primary_link() => Sending::NotAtAll,
+        let mut own = self.own_site();
+        let footprint = match row.command.footprint_finder {
+            _ if session.is_primary_link() => Footprint::Nothing,
+            Some(find) => find(args).unwrap_or(row.footprint),
             // Until all sites are upgraded, libraries are each site's own.
-            Sending::Libraries if !self.data.is_upgraded_site() => Sending::NotAtAll,
-            sending => sending,
+            None if row.footprint.has_libraries() && !own.site.is_upgraded() => Footprint::Nothing,
+            None => row.footprint,
         };
         let request =
-            SiteCommand { command: row.command, full_name: &row.full_name, sending, db: session.db, args };
-        if sending != Sending::Libraries {
-            return run_at_site(self, request, |engine| engine.run_handler(row, session, output, args, node));
+            &SiteCommand { command: row.command, full_name: &row.full_name, footprint, db: session.db, args };
+        if !own.admit(request)? {
+            return self.run_handler(row, session, output, args, node);
         }
-        run_at_site(self, request, |engine| {
-            let (before, result) = (
-                engine.scripts.libraries.codes_by_name(),
-                engine.run_handler(row, session, output, args, node),
-            );
-            engine.send_libraries(&before, result.is_ok() && row.command.name == "flush");
-            result
-        })
+        let capture = own.begin_write(request)?;
+        let libraries = footprint.has_libraries().then(|| self.scripts.libraries.codes_by_name());
+        let result = self.run_handler(row, session, output, args, node);
+        if let Some(before) = libraries {
+            self.send_libraries(&before, result.is_ok() && footprint == Footprint::FlushLibraries);
+        }
+        self.own_site().end_write(request, capture, result.is_ok());
+        result
+    }
+
+    #[inline(always)]
+    pub fn seal_batch(&mut self) {
+        if let Some(mut own) = self.site_data() {
+            own.seal_batch();
+        }
     }
 
     /// Deletes what had expired at `horizon`, examining about `budget` entries in each database.
     pub fn expire_shared(&mut self, horizon: UnixMs, budget: usize) {
-        self.data.prepare_eviction();
-        self.data.expire_shared(horizon, budget);
+        self.own_site().prepare_eviction();
+        self.own_site().expire_shared(horizon, budget);
         self.deliver_notifications();
     }
 
     /// Applies a record at the site's primary, and propagates it. After an error the keys are as they were.
     pub fn write_site_record(&mut self, slots: SlotRange, record: &Record) -> Result<(), String> {
+        let mut own = self.own_site();
         for batch in record.batches() {
-            self.data.keep_prolonged_keys(slots, batch);
-            self.data.delete_expired_namesakes(slots, batch);
+            own.keep_prolonged_keys(slots, batch);
+            own.delete_expired_namesakes(slots, batch);
         }
-        self.data.seal_batch();
-        let orphans = self.data.find_orphans(slots, record);
-        let late = self.data.late_batches(slots, record);
+        own.seal_batch();
+        let (orphans, late) = (own.find_orphans(slots, record), own.late_batches(slots, record));
         self.apply_site_record(slots, record, &self.config.clone().site_id)?;
-        self.data.propagate_record(slots, record);
-        repeat_late_writes(self, slots, late, |engine, record| engine.write_site_record(slots, record))?;
+        propagate_record(&mut self.data, slots, record);
+        for late in &late {
+            for (db, name, change) in late.writes(self.own_site().site, slots) {
+                let effect = Effect { key: Key { db, name: &name }, change };
+                if let Some(batch) = self.own_site().take_late_write(slots, late, effect, true) {
+                    self.write_site_record(slots, &Record::Batch(batch))?;
+                }
+            }
+        }
         if !orphans.is_empty()
-            && let Some(adoption) = self.data.adopt(slots, orphans)
+            && let Some(adoption) = self.own_site().adopt(slots, orphans)
         {
             return self.write_site_record(slots, &adoption);
         }
@@ -83,7 +104,7 @@ impl Engine {
         recovery: &Recovery,
         progress: &mut RecoveryProgress,
     ) -> Result<bool, String> {
-        let Some(record) = self.data.recover(slots, (recovery, progress), find_local_command)? else {
+        let Some(record) = self.own_site().recover(slots, (recovery, progress), find_local_command)? else {
             return Ok(false);
         };
         self.write_site_record(slots, &record).map(|()| true)
@@ -96,10 +117,11 @@ impl Engine {
         record: &Record,
         home: &str,
     ) -> Result<(), String> {
-        self.data.apply_site_record(slots, record, home, find_local_command)?;
-        if matches!(record, Record::FullSyncEnd { .. } | Record::Import(_)) && self.data.is_upgraded_site() {
-            let shared = self.data.shared_libraries().map(|(name, _)| name.to_vec());
-            self.data.changed_libraries =
+        apply_record(&mut self.data, &mut self.site, slots, record, home, find_local_command)?;
+        let Some(site) = &self.site else { return Ok(()) };
+        if matches!(record, Record::FullSyncEnd { .. } | Record::Import(_)) && site.is_upgraded() {
+            let shared = site.shared_libraries().map(|(name, _)| name.to_vec());
+            self.own_site().site.changed_libraries =
                 shared.chain(self.scripts.libraries.codes_by_name().into_keys()).collect();
         }
         self.follow_libraries();
@@ -124,5 +146,5 @@ impl Engine {
 fn find_local_command(args: Args<'_>) -> Option<(CommandId, DataHandler)> {
     let CommandLookup::Row(row) = CommandTable::shared().find(args) else { return None };
     let Handler::Data(run) = row.command.handler else { return None };
-    (row.sending == Sending::WithinSite && row.command.accepts(args.len())).then_some((row.id, run))
+    (row.footprint == Footprint::StreamClients && row.command.accepts(args.len())).then_some((row.id, run))
 }

@@ -1,6 +1,6 @@
 //! The server's part in active-active replication: `commands` has SITES, and `execution` runs commands and records at a
 //! site. `ranges` fits it to the slots of a shard, and `libraries` shares functions.
-//! `squall_dataset::sites` finds and merges their effects.
+//! `squall_site_data` finds and merges their effects.
 
 mod commands;
 mod execution;
@@ -8,7 +8,7 @@ mod libraries;
 mod ranges;
 
 pub use commands::COMMANDS;
-pub use squall_dataset::sites::{
-    LOST_NAMES_BYTES, LOST_VALUES_BYTES_MAX, RecoveryProgress, Sending, SiteRange, SlotScan, different_keys,
+pub use squall_site_data::{
+    LOST_NAMES_BYTES, LOST_VALUES_BYTES_MAX, RecoveryProgress, SiteRange, SlotScan, different_keys,
     record_name,
 };

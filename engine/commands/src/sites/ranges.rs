@@ -15,7 +15,7 @@ impl Engine {
     /// Each part of a split range gets a copy of the log, and so does the target. That must not make a log overflow which
     /// still has all that another site lacks.
     pub fn has_log_too_long_to_move(&self) -> bool {
-        let ledgers = self.data.site.iter().flat_map(|site| &site.ranges).filter_map(|range| range.ledger());
+        let ledgers = self.site.iter().flat_map(|site| &site.ranges).filter_map(|range| range.ledger());
         let bytes: u64 = ledgers.filter(|it| it.agreed.covers(&it.dropped)).map(|it| it.log_bytes()).sum();
         bytes > (self.config.site_log_bytes_max / MOVING_LOG_PARTS).max(MOVING_LOG_BYTES_MIN)
     }
@@ -33,7 +33,7 @@ impl Engine {
     pub fn split_site_around(&mut self, slots: SlotRange) -> bool {
         let after = Slot::checked(u64::from(slots.last.number()) + 1);
         [slots.first].into_iter().chain(after).all(|at| {
-            let range = self.data.site.as_ref().and_then(|site| site.range_with(at)).map(|range| range.slots);
+            let range = self.site.as_ref().and_then(|site| site.range_with(at)).map(|range| range.slots);
             range.is_none_or(|range| {
                 range.first == at || self.write_site_record(range, &Record::Split(at)).is_ok()
             })
@@ -42,7 +42,7 @@ impl Engine {
 
     /// Before the keys of a slot are deleted because another shard has it. The other sites must not learn of that.
     pub(crate) fn leave_site_slot(&mut self, slot: Slot) {
-        let range_of = |engine: &Engine| Some(engine.data.site.as_ref()?.range_with(slot)?.slots);
+        let range_of = |engine: &Engine| Some(engine.site.as_ref()?.range_with(slot)?.slots);
         if range_of(self).is_some() {
             self.own_slot_ranges().into_iter().for_each(|own| _ = self.split_site_around(own));
             let slots = range_of(self).expect("a split keeps all slots");

@@ -14,10 +14,9 @@ pub use placement::{Merge, Placement, Split};
 pub use preconditions::Preconditions;
 use std::cell::OnceCell;
 
-use squall_dataset::sites::Sending;
 pub use squall_dataset::table::{
-    Argument, ArgumentKind, BeginSearch, Categories, Category, CommandId, FindKeys, Flag, Flags, FoundKey,
-    Group, KeyFinder, KeyFlag, KeyFlags, KeySpec, Operands,
+    Argument, ArgumentKind, BeginSearch, Categories, Category, CommandId, FindKeys, Flag, Flags, Footprint,
+    FoundKey, Group, KeyFinder, KeyFlag, KeyFlags, KeySpec, Operands, Part,
 };
 use squall_resp::Args;
 
@@ -34,8 +33,8 @@ pub struct Row {
     pub command: &'static CommandSpec,
     /// The conditions that the dispatcher checks before it calls the handler.
     pub preconditions: Preconditions,
-    /// How other sites learn of it.
-    pub sending: Sending,
+    /// What it may change.
+    pub footprint: Footprint,
     /// Where it runs for a client of `proxy-port`.
     pub placement: Placement,
     /// The rows of its subcommands, which are consecutive.
@@ -214,7 +213,7 @@ impl Row {
             full_name,
             command,
             preconditions: Preconditions::of(command),
-            sending: Sending::of(command),
+            footprint: Footprint::of(command),
             subcommands: 0..0,
             parent: parent.map(|parent| parent.id),
         }

@@ -157,6 +157,6 @@ fn flushed_databases_are_freed_in_slices() {
     assert_eq!(ask(&mut squall, "FLUSHALL"), "+OK");
     assert_eq!(ask(&mut squall, "DBSIZE"), ":0");
     assert_eq!(squall.engine.data.lazy_free_len(), 1_000);
-    while !squall.engine.data.free_step(100) {}
+    while !squall.engine.free_step(100) {}
     assert_eq!(squall.engine.data.lazy_free_len(), 0);
 }

@@ -1,9 +1,9 @@
 //! The commands of the bitmap family, as data.
 
-use squall_dataset::sites::{Merging, Part, Sending};
 use squall_dataset::table::common::*;
 use squall_dataset::table::{
-    Argument, BeginSearch, Category, Command, DataHandler, FindKeys, Flag, Group, KeyFlag, KeySpec,
+    Argument, BeginSearch, Category, Command, DataHandler, FindKeys, Flag, Footprint, Group, KeyFlag,
+    KeySpec, Part,
 };
 
 use super::bit::*;
@@ -45,7 +45,7 @@ pub const COMMANDS: &[Command] = &[
             .optional(),
         ]),
     bitmap("bitfield", -2, bitfield)
-        .sending(Sending::Within(Part::Value(Merging::Newest)))
+        .footprint(Footprint::Within(Part::Value))
         .flags(&[Flag::DenyOom, Flag::Write])
         .keys(&[KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Access, KeyFlag::Update, KeyFlag::VariableFlags])])
         .key_finder(find_bitfield_keys)
@@ -160,7 +160,7 @@ pub const COMMANDS: &[Command] = &[
         .summary("Returns a bit of a string.")
         .arguments(&[KEY, Argument::integer("offset")]),
     bitmap("setbit", 4, setbit)
-        .sending(Sending::Within(Part::Patch))
+        .footprint(Footprint::Within(Part::Bit))
         .flags(&[Flag::DenyOom, Flag::Write])
         .keys(READ_UPDATE)
         .since("2.2.0")

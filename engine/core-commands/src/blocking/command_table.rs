@@ -1,8 +1,7 @@
 //! The commands that block until a list or a sorted set has an element, as data.
 
-use squall_dataset::sites::{Part, Sending};
 use squall_dataset::table::{
-    Argument, BeginSearch, Category, Command, FindKeys, Flag, Group, KeyFlag, KeySpec,
+    Argument, BeginSearch, Category, Command, FindKeys, Flag, Footprint, Group, KeyFlag, KeySpec, Part,
 };
 
 use super::pop_commands::*;
@@ -113,7 +112,7 @@ pub const COMMANDS: &[Command] = &[
             TIMEOUT,
             Argument::integer("count").token("COUNT").optional(),
         ]),
-    sorted_set("bzmpop", -5, bzmpop, BLOCKING).sending(Sending::Within(Part::Chosen))
+    sorted_set("bzmpop", -5, bzmpop, BLOCKING).footprint(Footprint::Within(Part::Chosen))
         .keys(NUMKEYS)
         .since("7.0.0")
         .complexity("O(K) + O(M*log(N)) with K the keys and M the members that are removed")
@@ -128,13 +127,13 @@ pub const COMMANDS: &[Command] = &[
             ),
             Argument::integer("count").token("COUNT").optional(),
         ]),
-    sorted_set("bzpopmax", -3, bzpopmax, BLOCKING_FAST).sending(Sending::Within(Part::Chosen))
+    sorted_set("bzpopmax", -3, bzpopmax, BLOCKING_FAST).footprint(Footprint::Within(Part::Chosen))
         .keys(ALL_BUT_LAST)
         .since("5.0.0")
         .complexity("O(log(N))")
         .summary("Removes and returns the highest member of the first sorted set that is not empty. Blocks until there is one.")
         .arguments(KEYS),
-    sorted_set("bzpopmin", -3, bzpopmin, BLOCKING_FAST).sending(Sending::Within(Part::Chosen))
+    sorted_set("bzpopmin", -3, bzpopmin, BLOCKING_FAST).footprint(Footprint::Within(Part::Chosen))
         .keys(ALL_BUT_LAST)
         .since("5.0.0")
         .complexity("O(log(N))")

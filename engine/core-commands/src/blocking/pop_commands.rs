@@ -3,17 +3,16 @@
 //! on the first of its keys that has data, like its non-blocking form, and is propagated as that form.
 
 use squall_clock::Mono;
-use squall_config::EventClass;
 use squall_dataset::blocked_clients::KeyWait;
-use squall_dataset::collections::{parse_mpop, reply_item};
+use squall_dataset::collections::parse_mpop;
 use squall_dataset::{CommandResult, DataContext};
-use squall_resp::{Args, OwnedArgs};
-use squall_store::{DataType, End, List};
+use squall_resp::{Args, OwnedArgs, Reply};
+use squall_store::{DataType, End};
 
 use crate::lists::list_move::move_element;
 use crate::lists::move_many::{MoveMany, move_elements};
 use crate::lists::push_pop::pop_from_first;
-use crate::lists::{parse_end, pop_command, pop_event};
+use crate::lists::{parse_end, pop_command, pop_element};
 use crate::sorted_sets::move_members;
 use crate::sorted_sets::pop::{ScoreEnd, pop_members, pop_members_from_first};
 
@@ -27,17 +26,12 @@ pub(super) fn brpop(context: &mut DataContext<'_>) -> CommandResult {
 
 fn pop_first(context: &mut DataContext<'_>, end: End) -> CommandResult {
     let (keys, deadline) = keys_and_deadline(context)?;
-    let db = context.db;
     for key in keys {
-        let reply = &mut context.reply;
-        let popped = context.data.edit(db, key, |list: &mut List, limits| {
+        let before = |reply: &mut Reply<'_>| {
             reply.array(2);
             reply.bulk(key);
-            reply_item(reply, list.end(end).expect("no list is empty"));
-            list.drop_end(end, 1, limits);
-        })?;
-        if popped.is_some() {
-            context.data.record_write(db, key, 1, EventClass::List, pop_event(end));
+        };
+        if pop_element(context, key, end, before)? {
             context.data.propagation.replace(&[pop_command(end), key]);
             return Ok(());
         }

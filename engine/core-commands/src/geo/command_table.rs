@@ -1,9 +1,9 @@
 //! The commands of the geo family, as data.
 
-use squall_dataset::sites::{Part, Sending};
 use squall_dataset::table::common::*;
 use squall_dataset::table::{
-    Argument, BeginSearch, Category, Command, DataHandler, FindKeys, Flag, Group, KeyFlag, KeySpec,
+    Argument, BeginSearch, Category, Command, DataHandler, FindKeys, Flag, Footprint, Group, KeyFlag,
+    KeySpec, Part,
 };
 
 use super::add::*;
@@ -85,7 +85,7 @@ const SEARCH_COMPLEXITY: &str =
 
 pub const COMMANDS: &[Command] = &[
     geo("geoadd", -5, geoadd)
-        .sending(Sending::Within(Part::Named))
+        .footprint(Footprint::Within(Part::Named))
         .flags(&[Flag::DenyOom, Flag::Write])
         .keys(UPDATE)
         .complexity("O(log(N)) for each member")

@@ -1,8 +1,9 @@
 //! The commands of the hash family, as data. Arity, flags, key positions and tips equal those of Redis.
 
-use squall_dataset::sites::{Part, Sending};
 use squall_dataset::table::common::*;
-use squall_dataset::table::{Argument, Category, Command, DataHandler, Flag, Group, KeyFlag, KeySpec};
+use squall_dataset::table::{
+    Argument, Category, Command, DataHandler, Flag, Footprint, Group, KeyFlag, KeySpec, Part,
+};
 use squall_store::Hash;
 
 use super::fields::*;
@@ -26,7 +27,7 @@ const fn hash(name: &'static str, arity: i32, handler: DataHandler) -> Command {
 
 pub const COMMANDS: &[Command] = &[
     hash("hdel", -3, hdel)
-        .sending(Sending::Within(Part::Named))
+        .footprint(Footprint::Within(Part::Named))
         .flags(&[Flag::Fast, Flag::Write])
         .keys(DELETE)
         .since("2.0.0")
@@ -40,7 +41,7 @@ pub const COMMANDS: &[Command] = &[
         .summary("Returns whether a field exists.")
         .arguments(&[KEY, Argument::string("field")]),
     hash("hexpire", -6, hexpire)
-        .sending(Sending::Within(Part::Named))
+        .footprint(Footprint::Within(Part::Named))
         .flags(&[Flag::Fast, Flag::Write])
         .keys(UPDATE)
         .since("7.4.0")
@@ -48,7 +49,7 @@ pub const COMMANDS: &[Command] = &[
         .summary("Sets the time to live of fields in seconds.")
         .arguments(&[KEY, Argument::integer("seconds"), EXPIRY_CONDITION.optional(), FIELDS]),
     hash("hexpireat", -6, hexpireat)
-        .sending(Sending::Within(Part::Named))
+        .footprint(Footprint::Within(Part::Named))
         .flags(&[Flag::Fast, Flag::Write])
         .keys(UPDATE)
         .since("7.4.0")
@@ -77,7 +78,7 @@ pub const COMMANDS: &[Command] = &[
         .summary("Returns all fields and their values.")
         .arguments(&[KEY]),
     hash("hgetdel", -5, hgetdel)
-        .sending(Sending::Within(Part::Named))
+        .footprint(Footprint::Within(Part::Named))
         .flags(&[Flag::Fast, Flag::Write])
         .keys(&[KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Access, KeyFlag::Delete])])
         .since("8.0.0")
@@ -85,7 +86,7 @@ pub const COMMANDS: &[Command] = &[
         .summary("Returns the values of fields and removes them.")
         .arguments(KEY_AND_FIELDS),
     hash("hgetex", -5, hgetex)
-        .sending(Sending::Within(Part::Named))
+        .footprint(Footprint::Within(Part::Named))
         .flags(&[Flag::Fast, Flag::Write])
         .keys(READ_UPDATE)
         .since("8.0.0")
@@ -93,14 +94,14 @@ pub const COMMANDS: &[Command] = &[
         .summary("Returns the values of fields and sets or removes their expiry times.")
         .arguments(&[KEY, EXPIRY_OR_PERSIST, FIELDS]),
     hash("hincrby", 4, hincrby)
-        .sending(Sending::Within(Part::Number(Some(2))))
+        .footprint(Footprint::Within(Part::Counter(Some(2), 1)))
         .flags(&[Flag::DenyOom, Flag::Fast, Flag::Write])
         .keys(READ_UPDATE)
         .since("2.0.0")
         .summary("Increments the integer in a field; a missing field counts as zero.")
         .arguments(&[KEY, Argument::string("field"), Argument::integer("increment")]),
     hash("hincrbyfloat", 4, hincrbyfloat)
-        .sending(Sending::Within(Part::Float(Some(2))))
+        .footprint(Footprint::Within(Part::Float(Some(2))))
         .flags(&[Flag::DenyOom, Flag::Fast, Flag::Write])
         .keys(READ_UPDATE)
         .since("2.6.0")
@@ -128,7 +129,7 @@ pub const COMMANDS: &[Command] = &[
         .summary("Returns the values of several fields.")
         .arguments(&[KEY, Argument::string("field").multiple()]),
     hash("hmset", -4, hmset)
-        .sending(Sending::Within(Part::Pairs))
+        .footprint(Footprint::Within(Part::Pairs))
         .flags(&[Flag::DenyOom, Flag::Fast, Flag::Write])
         .keys(UPDATE)
         .deprecated("4.0.0", "`HSET` with multiple field-value pairs")
@@ -137,7 +138,7 @@ pub const COMMANDS: &[Command] = &[
         .summary("Sets fields to values.")
         .arguments(KEY_AND_PAIRS),
     hash("hpersist", -5, persist::<Hash>)
-        .sending(Sending::Within(Part::Named))
+        .footprint(Footprint::Within(Part::Named))
         .flags(&[Flag::Fast, Flag::Write])
         .keys(UPDATE)
         .since("7.4.0")
@@ -145,7 +146,7 @@ pub const COMMANDS: &[Command] = &[
         .summary("Removes the expiry times of fields.")
         .arguments(KEY_AND_FIELDS),
     hash("hpexpire", -6, hpexpire)
-        .sending(Sending::Within(Part::Named))
+        .footprint(Footprint::Within(Part::Named))
         .flags(&[Flag::Fast, Flag::Write])
         .keys(UPDATE)
         .since("7.4.0")
@@ -153,7 +154,7 @@ pub const COMMANDS: &[Command] = &[
         .summary("Sets the time to live of fields in milliseconds.")
         .arguments(&[KEY, Argument::integer("milliseconds"), EXPIRY_CONDITION.optional(), FIELDS]),
     hash("hpexpireat", -6, hpexpireat)
-        .sending(Sending::Within(Part::Named))
+        .footprint(Footprint::Within(Part::Named))
         .flags(&[Flag::Fast, Flag::Write])
         .keys(UPDATE)
         .since("7.4.0")
@@ -210,7 +211,7 @@ pub const COMMANDS: &[Command] = &[
             Argument::keyword("NOVALUES").optional(),
         ]),
     hash("hset", -4, hset)
-        .sending(Sending::Within(Part::Pairs))
+        .footprint(Footprint::Within(Part::Pairs))
         .flags(&[Flag::DenyOom, Flag::Fast, Flag::Write])
         .keys(UPDATE)
         .since("2.0.0")
@@ -218,7 +219,7 @@ pub const COMMANDS: &[Command] = &[
         .summary("Sets fields to values.")
         .arguments(KEY_AND_PAIRS),
     hash("hsetex", -6, hsetex)
-        .sending(Sending::Within(Part::Named))
+        .footprint(Footprint::Within(Part::Named))
         .flags(&[Flag::DenyOom, Flag::Fast, Flag::Write])
         .keys(UPDATE)
         .since("8.0.0")
@@ -240,7 +241,7 @@ pub const COMMANDS: &[Command] = &[
             .token("FIELDS"),
         ]),
     hash("hsetnx", 4, hsetnx)
-        .sending(Sending::Within(Part::Named))
+        .footprint(Footprint::Within(Part::Named))
         .flags(&[Flag::DenyOom, Flag::Fast, Flag::Write])
         .keys(&[KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Insert])])
         .since("2.0.0")

@@ -1,5 +1,7 @@
 //! HRANDFIELD.
 
+use crate::sorted_sets::begin_members;
+
 use rand_chacha::ChaCha8Rng;
 use rand_core::Rng;
 use squall_dataset::arguments::counts::{RandomCount, parse_random_count};
@@ -44,7 +46,7 @@ pub(super) fn hrandfield(context: &mut DataContext<'_>) -> CommandResult {
         },
         Some(RandomCount::Repeated(count)) => {
             let count = if draw(&mut rng).is_some() { count } else { 0 };
-            begin_pairs(reply, count, with_values);
+            begin_members(reply, count, with_values);
             reply_draws(context.budget, reply, count, |reply| {
                 reply_pair(reply, draw(&mut rng).expect("the set is not empty"), with_values)
             })?;
@@ -54,7 +56,7 @@ pub(super) fn hrandfield(context: &mut DataContext<'_>) -> CommandResult {
                 None => hash.hash.sample(count, &mut rng),
                 Some(live) => choose(live, count, &mut rng),
             };
-            begin_pairs(reply, sample.len(), with_values);
+            begin_members(reply, sample.len(), with_values);
             sample.into_iter().for_each(|pair| reply_pair(reply, pair, with_values));
         }
     }
@@ -71,11 +73,6 @@ fn choose<T>(mut items: Vec<T>, count: usize, rng: &mut impl Rng) -> Vec<T> {
     }
     items.truncate(count);
     items
-}
-
-/// Begins a reply with fields, or with pairs of fields and values: nested in RESP3, flat in RESP2.
-fn begin_pairs(reply: &mut Reply<'_>, len: usize, with_values: bool) {
-    reply.array(if with_values && !reply.is_resp3() { len * 2 } else { len });
 }
 
 fn reply_pair(reply: &mut Reply<'_>, (field, value): (Item<'_>, Item<'_>), with_values: bool) {

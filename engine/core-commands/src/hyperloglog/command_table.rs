@@ -1,7 +1,6 @@
 //! The commands of the HyperLogLog family, as data.
 
-use squall_dataset::sites::{Merging, Part, Sending};
-use squall_dataset::table::{Argument, Category, Command, Flag, Group, KeyFlag, KeySpec};
+use squall_dataset::table::{Argument, Category, Command, Flag, Footprint, Group, KeyFlag, KeySpec, Part};
 
 use super::commands::*;
 
@@ -14,7 +13,7 @@ const fn hyperloglog(name: &'static str, arity: i32, handler: squall_dataset::ta
 
 pub const COMMANDS: &[Command] = &[
     hyperloglog("pfadd", -2, pfadd)
-        .sending(Sending::Within(Part::Value(Merging::Sketch)))
+        .footprint(Footprint::Within(Part::Registers))
         .flags(&[Flag::DenyOom, Flag::Fast, Flag::Write])
         .keys(&[KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Insert])])
         .complexity("O(1) for each element")
@@ -34,7 +33,7 @@ pub const COMMANDS: &[Command] = &[
         .summary("Inspects a HyperLogLog, for tests.")
         .arguments(&[Argument::string("subcommand"), Argument::key("key", 0)]),
     hyperloglog("pfmerge", -2, pfmerge)
-        .sending(Sending::Within(Part::Value(Merging::Sketch)))
+        .footprint(Footprint::Within(Part::Registers))
         .flags(&[Flag::DenyOom, Flag::Write])
         .keys(&[
             KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Access, KeyFlag::Insert]),

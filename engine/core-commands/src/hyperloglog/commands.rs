@@ -67,10 +67,10 @@ pub(super) fn pfcount(context: &mut DataContext<'_>) -> CommandResult {
     let cardinality = estimate::cardinality(&registers);
     context.reply.integer(cardinality as i64);
     // Caches the result in the string. That is a write, which a replica makes only when its primary has.
-    // At a site, a read must not outlast a delete.
+    // Where keys are shared, a read must not outlast a concurrent delete.
     let data = &*context.data;
     let may_write = data.role == Role::Primary && data.may_change(Writer::CachingRead).is_ok();
-    if (may_write || data.caller.is_primary_link) && data.site.is_none() {
+    if (may_write || data.caller.is_primary_link) && !data.is_shared {
         let mut entry = context.data.lookup_write(db, key).expect("the key was just read");
         cache_cardinality(entry.string_bytes_mut(0), cardinality);
         drop(entry);

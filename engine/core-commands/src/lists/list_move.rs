@@ -1,7 +1,7 @@
 //! LMOVE, RPOPLPUSH.
 
 use squall_config::EventClass;
-use squall_dataset::{CommandError, CommandResult, DataContext};
+use squall_dataset::{CommandError, CommandResult, DataContext, ElementChange};
 use squall_store::{End, List};
 
 use super::{parse_end, pop_event, push_event};
@@ -49,6 +49,10 @@ pub(crate) fn move_element(context: &mut DataContext<'_>, from: End, to: End) ->
     if source != destination {
         context.data.edit(db, source, |list: &mut List, limits| list.drop_end(from, 1, limits))?;
         context.data.signal_modified(db, source);
+        context.data.record_elements(db, source, || ElementChange::AtEnd(from));
+        context.data.record_elements(db, destination, || ElementChange::AtEnd(to));
+    } else {
+        context.data.record_elements(db, source, || ElementChange::Rotated(1, from, to));
     }
     context.data.notify_edited(db, source, EventClass::List, pop_event(from));
     context.reply.bulk(&element);

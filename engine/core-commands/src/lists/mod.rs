@@ -15,7 +15,7 @@ pub use command_table::COMMANDS;
 pub(crate) use command_table::HOW_MANY;
 
 use squall_config::EventClass;
-use squall_dataset::{CommandError, DataContext};
+use squall_dataset::{CommandError, DataContext, ElementChange};
 use squall_resp::{Reply, one_of};
 use squall_store::{End, List};
 
@@ -67,9 +67,31 @@ pub(crate) fn pop_elements(
         count
     })?;
     if let Some(count) = popped {
-        context.data.record_write(db, key, count as u64, EventClass::List, pop_event(end));
+        record_pop(context, key, end, count);
     }
     Ok(popped)
+}
+
+/// Pops one element, and replies with it after `before`. Returns false without a reply if the list does not exist.
+#[inline(always)]
+pub(crate) fn pop_element(
+    context: &mut DataContext<'_>,
+    key: &[u8],
+    end: End,
+    before: impl FnOnce(&mut Reply<'_>),
+) -> Result<bool, CommandError> {
+    let popped = context.data.edit(context.db, key, |list: &mut List, limits| {
+        before(&mut context.reply);
+        reply_item(&mut context.reply, list.end(end).expect("no list is empty"));
+        list.drop_end(end, 1, limits);
+    })?;
+    Ok(popped.map(|()| record_pop(context, key, end, 1)).is_some())
+}
+
+#[inline(always)]
+fn record_pop(context: &mut DataContext<'_>, key: &[u8], end: End, count: usize) {
+    context.data.record_write(context.db, key, count as u64, EventClass::List, pop_event(end));
+    context.data.record_elements(context.db, key, || ElementChange::AtEnd(end));
 }
 
 /// Converts an index, which may count from the end. `None` if it is out of range.

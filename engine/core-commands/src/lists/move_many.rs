@@ -2,7 +2,7 @@
 
 use squall_config::EventClass;
 use squall_dataset::arguments::counts::positive;
-use squall_dataset::{CommandError, CommandResult, DataContext};
+use squall_dataset::{CommandError, CommandResult, DataContext, ElementChange};
 use squall_resp::{Args, one_of};
 use squall_store::{End, List};
 
@@ -89,12 +89,15 @@ pub(crate) fn move_elements(context: &mut DataContext<'_>, request: MoveMany) ->
     if source == destination {
         context.data.record_write(db, source, count as u64, EventClass::List, pop_event(from));
         context.data.notify(EventClass::List, push_event(to), db, source);
+        context.data.record_elements(db, source, || ElementChange::Rotated(count, from, to));
     } else {
         context.data.edit_or_create(db, destination, |list: &mut List, limits| {
             push_in_order(list, to, &moved, limits);
         })?;
         context.data.record_write(db, destination, count as u64, EventClass::List, push_event(to));
         context.data.signal_modified(db, source);
+        context.data.record_elements(db, source, || ElementChange::AtEnd(from));
+        context.data.record_elements(db, destination, || ElementChange::AtEnd(to));
         context.data.notify_edited(db, source, EventClass::List, pop_event(from));
     }
     propagate_move(context, request, &moved, source == destination && count == len);

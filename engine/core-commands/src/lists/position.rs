@@ -3,7 +3,7 @@
 use squall_config::EventClass;
 use squall_dataset::arguments::counts::{count_or, integer, out_of_i64_range};
 use squall_dataset::collections::reply_item;
-use squall_dataset::{CommandError, CommandResult, DataContext};
+use squall_dataset::{CommandError, CommandResult, DataContext, ElementChange};
 use squall_resp::{Args, one_of};
 use squall_store::{End, List};
 
@@ -27,10 +27,11 @@ pub(super) fn lset(context: &mut DataContext<'_>) -> CommandResult {
     let replaced = context.data.edit(db, key, |list: &mut List, limits| {
         let index = index_within(index?, list.len()).ok_or(CommandError::OutOfRange)?;
         list.set(index, element, limits);
-        Ok::<_, CommandError>(())
+        Ok::<_, CommandError>(index)
     })?;
-    replaced.ok_or(CommandError::NoSuchKey)??;
+    let index = replaced.ok_or(CommandError::NoSuchKey)??;
     context.data.record_write(db, key, 1, EventClass::List, "lset");
+    context.data.record_elements(db, key, || ElementChange::Replaced(index, element.to_vec()));
     context.reply.ok();
     Ok(())
 }
@@ -41,13 +42,14 @@ pub(super) fn linsert(context: &mut DataContext<'_>) -> CommandResult {
     let len = context.data.edit(db, key, |list: &mut List, limits| {
         let pivot = list.iter().position(|item| item.is(pivot))?;
         list.insert(pivot + after, element, limits);
-        Some(list.len())
+        Some((pivot + after, list.len()))
     })?;
     context.reply.integer(match len {
         None => 0,
         Some(None) => -1,
-        Some(Some(len)) => {
+        Some(Some((index, len))) => {
             context.data.record_write(db, key, 1, EventClass::List, "linsert");
+            context.data.record_elements(db, key, || ElementChange::Inserted(index, element.to_vec()));
             len as i64
         }
     });
@@ -62,11 +64,17 @@ pub(super) fn lrem(context: &mut DataContext<'_>) -> CommandResult {
         1.. => (End::Head, count as usize),
         _ => (End::Tail, count.unsigned_abs() as usize),
     };
-    let removed = context
-        .data
-        .edit(db, key, |list: &mut List, limits| list.remove_equal(element, count, end, limits))?
-        .unwrap_or(0);
+    let (is_observed, mut indexes) = (context.data.observer.keeps_changes, None);
+    let remove = |list: &mut List, limits: &_| {
+        if is_observed {
+            let search = LposOptions { end, skipped: 0, count: Some(count), compared_max: usize::MAX };
+            indexes = Some(search.find(list, element));
+        }
+        list.remove_equal(element, count, end, limits)
+    };
+    let removed = context.data.edit(db, key, remove)?.unwrap_or(0);
     context.data.record_write(db, key, removed as u64, EventClass::List, "lrem");
+    context.data.record_elements(db, key, || ElementChange::RemovedAt(indexes.unwrap_or_default()));
     context.reply.integer(removed as i64);
     Ok(())
 }

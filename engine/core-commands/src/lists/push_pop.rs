@@ -2,13 +2,12 @@
 
 use squall_config::EventClass;
 use squall_dataset::arguments::counts::parse_count;
-use squall_dataset::collections::{parse_mpop, reply_item};
-use squall_dataset::{CommandError, CommandResult, DataContext};
+use squall_dataset::collections::parse_mpop;
+use squall_dataset::{CommandError, CommandResult, DataContext, ElementChange};
 use squall_resp::{Args, Reply};
 use squall_store::{End, List};
 
-use super::{parse_end, pop_command, pop_event, push_event};
-use crate::lists::pop_elements;
+use super::{parse_end, pop_command, pop_element, pop_elements, push_event};
 
 pub(super) fn lpush(context: &mut DataContext<'_>) -> CommandResult {
     push(context, End::Head, false)
@@ -38,6 +37,7 @@ fn push(context: &mut DataContext<'_>, end: End, only_existing: bool) -> Command
     };
     if len.is_some() {
         context.data.record_write(db, key, elements.len() as u64, EventClass::List, push_event(end));
+        context.data.record_elements(db, key, || ElementChange::AtEnd(end));
     }
     context.reply.integer(len.unwrap_or(0) as i64);
     Ok(())
@@ -54,7 +54,12 @@ pub(super) fn rpop(context: &mut DataContext<'_>) -> CommandResult {
 fn pop(context: &mut DataContext<'_>, end: End, command: &str) -> CommandResult {
     let key = context.arg(1);
     match context.args.len() {
-        2 => pop_one(context, key, end),
+        2 => {
+            if !pop_element(context, key, end, |_| ())? {
+                context.reply.null();
+            }
+            Ok(())
+        }
         3 => {
             let count = parse_count(context.arg(2))?;
             if pop_elements(context, key, end, count, |_| ())?.is_none() {
@@ -64,19 +69,6 @@ fn pop(context: &mut DataContext<'_>, end: End, command: &str) -> CommandResult 
         }
         _ => Err(CommandError::Arity { command: command.into() }),
     }
-}
-
-fn pop_one(context: &mut DataContext<'_>, key: &[u8], end: End) -> CommandResult {
-    let (db, reply) = (context.db, &mut context.reply);
-    let popped = context.data.edit(db, key, |list: &mut List, limits| {
-        reply_item(reply, list.end(end).expect("no list is empty"));
-        list.drop_end(end, 1, limits);
-    })?;
-    match popped {
-        Some(()) => context.data.record_write(db, key, 1, EventClass::List, pop_event(end)),
-        None => context.reply.null(),
-    }
-    Ok(())
 }
 
 pub(super) fn lmpop(context: &mut DataContext<'_>) -> CommandResult {

@@ -2,7 +2,7 @@
 
 use squall_config::EventClass;
 use squall_dataset::collections::reply_item;
-use squall_dataset::{CommandResult, DataContext};
+use squall_dataset::{CommandResult, DataContext, ElementChange};
 use squall_resp::Reply;
 use squall_store::List;
 
@@ -46,6 +46,7 @@ pub(super) fn ltrim(context: &mut DataContext<'_>) -> CommandResult {
         Some(removed) => context.data.record_write(db, key, removed as u64, EventClass::List, "ltrim"),
         None => {}
     }
+    context.data.record_elements(db, key, || ElementChange::Trimmed(start));
     context.reply.ok();
     Ok(())
 }

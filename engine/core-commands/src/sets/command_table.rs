@@ -1,8 +1,9 @@
 //! The commands of the set family, as data. Arity, flags, key positions and tips equal those of Redis.
 
-use squall_dataset::sites::{Part, Sending};
 use squall_dataset::table::common::*;
-use squall_dataset::table::{Argument, Category, Command, DataHandler, Flag, Group, KeyFlag, KeySpec};
+use squall_dataset::table::{
+    Argument, Category, Command, DataHandler, Flag, Footprint, Group, KeyFlag, KeySpec, Part,
+};
 use squall_store::Set;
 
 use super::add_with_expiry::*;
@@ -48,7 +49,7 @@ const fn set_command(name: &'static str, arity: i32, handler: DataHandler) -> Co
 
 pub const COMMANDS: &[Command] = &[
     set_command("sadd", -3, sadd)
-        .sending(Sending::Within(Part::Named))
+        .footprint(Footprint::Within(Part::Named))
         .flags(&[Flag::DenyOom, Flag::Fast, Flag::Write])
         .keys(&[KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Insert])])
         .since("1.0.0")
@@ -135,7 +136,7 @@ pub const COMMANDS: &[Command] = &[
         .summary("Returns which of the members a set has.")
         .arguments(&[KEY, Argument::string("member").multiple()]),
     set_command("smove", 4, smove)
-        .sending(Sending::Within(Part::Named))
+        .footprint(Footprint::Within(Part::Named))
         .flags(&[Flag::Fast, Flag::Write])
         .keys(&[
             KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Access, KeyFlag::Delete]),
@@ -150,7 +151,7 @@ pub const COMMANDS: &[Command] = &[
             Argument::string("member"),
         ]),
     set_command("spop", -2, spop)
-        .sending(Sending::Within(Part::Chosen))
+        .footprint(Footprint::Within(Part::Chosen))
         .flags(&[Flag::Fast, Flag::Write])
         .keys(&[KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Access, KeyFlag::Delete])])
         .tips(&["nondeterministic_output"])
@@ -167,7 +168,7 @@ pub const COMMANDS: &[Command] = &[
         .summary("Returns random members.")
         .arguments(&[KEY, Argument::integer("count").optional()]),
     set_command("srem", -3, srem)
-        .sending(Sending::Within(Part::Named))
+        .footprint(Footprint::Within(Part::Named))
         .flags(&[Flag::Fast, Flag::Write])
         .keys(DELETE)
         .since("1.0.0")
@@ -218,19 +219,19 @@ pub const COMMANDS: &[Command] = &[
         .summary("Stores the union of sets.")
         .arguments(&[Argument::key("destination", 0), Argument::key("key", 1).multiple()]),
     changing_expiry("sexpire", -6, sexpire)
-        .sending(Sending::UNKNOWN_TO_SITES)
+        .footprint(Footprint::Retention)
         .summary("Sets the time to live of members in seconds.")
         .arguments(&[KEY, Argument::integer("seconds"), CONDITION, MEMBERS]),
     changing_expiry("spexpire", -6, spexpire)
-        .sending(Sending::UNKNOWN_TO_SITES)
+        .footprint(Footprint::Retention)
         .summary("Sets the time to live of members in milliseconds.")
         .arguments(&[KEY, Argument::integer("milliseconds"), CONDITION, MEMBERS]),
     changing_expiry("sexpireat", -6, sexpireat)
-        .sending(Sending::UNKNOWN_TO_SITES)
+        .footprint(Footprint::Retention)
         .summary("Sets the expiry time of members as a Unix time in seconds.")
         .arguments(&[KEY, Argument::unix_time("unix-time-seconds"), CONDITION, MEMBERS]),
     changing_expiry("spexpireat", -6, spexpireat)
-        .sending(Sending::UNKNOWN_TO_SITES)
+        .footprint(Footprint::Retention)
         .summary("Sets the expiry time of members as a Unix time in milliseconds.")
         .arguments(&[KEY, Argument::unix_time("unix-time-milliseconds"), CONDITION, MEMBERS]),
     reading_expiry("sttl", ttl::<Set>)
@@ -244,10 +245,10 @@ pub const COMMANDS: &[Command] = &[
     reading_expiry("spexpiretime", pexpiretime::<Set>)
         .summary("Returns the expiry time of members as a Unix time in milliseconds."),
     changing_expiry("spersist", -5, persist::<Set>)
-        .sending(Sending::UNKNOWN_TO_SITES)
+        .footprint(Footprint::Retention)
         .summary("Removes the expiry time of members."),
     changing_expiry("saddex", -5, saddex)
-        .sending(Sending::UNKNOWN_TO_SITES)
+        .footprint(Footprint::Retention)
         .flags(&[Flag::DenyOom, Flag::Fast, Flag::Write])
         .summary("Adds members and sets their expiry times.")
         .arguments(&[

@@ -4,7 +4,7 @@ use squall_config::EventClass;
 use squall_dataset::arguments::counts::{RandomCount, parse_count, parse_random_count};
 use squall_dataset::budgets::reply_draws;
 use squall_dataset::collections::reply_item;
-use squall_dataset::{CommandError, CommandResult, DataContext};
+use squall_dataset::{CommandError, CommandResult, DataContext, ElementChange};
 use squall_store::Set;
 use squall_store::listpack::Item;
 
@@ -35,6 +35,7 @@ fn spop_one(context: &mut DataContext<'_>, key: &[u8]) -> CommandResult {
     context.data.propagation.replace(&[b"SREM", key, &member]);
     context.data.record_write(db, key, 1, EventClass::Set, "spop");
     context.reply.bulk(&member);
+    context.data.record_elements(db, key, || ElementChange::RemovedMembers(vec![member]));
     Ok(())
 }
 
@@ -58,11 +59,17 @@ fn spop_several(context: &mut DataContext<'_>, key: &[u8]) -> CommandResult {
         context.reply.set(0);
         return Ok(());
     };
-    match all {
-        true => propagate_deletion(context, key),
-        false => propagate_members(context, b"SREM", key, &popped),
-    }
     context.data.record_write(db, key, popped.len() as u64, EventClass::Set, "spop");
+    if all {
+        propagate_deletion(context, key);
+    } else {
+        let members: Vec<Vec<u8>> = popped.iter().map(|member| member.to_vec()).collect();
+        for part in members.chunks(PROPAGATED_MEMBERS_MAX) {
+            let args: Vec<&[u8]> = [b"SREM", key].into_iter().chain(part.iter().map(Vec::as_slice)).collect();
+            context.data.propagation.replace(&args);
+        }
+        context.data.record_elements(db, key, || ElementChange::RemovedMembers(members));
+    }
     context.reply.set(popped.len());
     popped.iter().for_each(|member| reply_item(&mut context.reply, member));
     Ok(())
@@ -72,15 +79,6 @@ fn spop_several(context: &mut DataContext<'_>, key: &[u8]) -> CommandResult {
 pub(crate) fn propagate_deletion(context: &mut DataContext<'_>, key: &[u8]) {
     let verb: &[u8] = if context.data.config.lazyfree_lazy_server_del { b"UNLINK" } else { b"DEL" };
     context.data.propagation.replace(&[verb, key]);
-}
-
-/// Propagates `verb key member ...` for all members, in several commands if necessary.
-fn propagate_members(context: &mut DataContext<'_>, verb: &[u8], key: &[u8], members: &Set) {
-    let texts: Vec<Vec<u8>> = members.iter().map(|member| member.to_vec()).collect();
-    for part in texts.chunks(PROPAGATED_MEMBERS_MAX) {
-        let args: Vec<&[u8]> = [verb, key].into_iter().chain(part.iter().map(Vec::as_slice)).collect();
-        context.data.propagation.replace(&args);
-    }
 }
 
 pub(super) fn srandmember(context: &mut DataContext<'_>) -> CommandResult {

@@ -2,6 +2,7 @@
 
 use squall_config::EventClass;
 use squall_dataset::arguments::float::float_argument;
+use squall_dataset::table::{Footprint, Part};
 use squall_dataset::{CommandError, CommandResult, DataContext};
 use squall_resp::Args;
 use squall_store::{EncodingLimits, ZSet};
@@ -37,6 +38,13 @@ pub(super) fn zadd(context: &mut DataContext<'_>) -> CommandResult {
     }
     options.check(pairs.len() / 2)?;
     add(context, options, pairs)
+}
+
+/// With INCR, ZADD changes what ZINCRBY does.
+pub(super) fn footprint(args: Args<'_>) -> Option<Footprint> {
+    let has_options = args.at(2).first().is_some_and(u8::is_ascii_alphabetic);
+    (has_options && AddOptions::parse(args).0.increment)
+        .then_some(Footprint::Within(Part::Number(Some(args.len() - 1))))
 }
 
 pub(super) fn zincrby(context: &mut DataContext<'_>) -> CommandResult {

@@ -1,8 +1,9 @@
 //! The commands of the sorted set family, as data. The blocking commands are in `blocking/command_table.rs`.
 
-use squall_dataset::sites::{Part, Sending};
 use squall_dataset::table::common::*;
-use squall_dataset::table::{Argument, Category, Command, DataHandler, Flag, Group, KeyFlag, KeySpec};
+use squall_dataset::table::{
+    Argument, Category, Command, DataHandler, Flag, Footprint, Group, KeyFlag, KeySpec, Part,
+};
 
 use super::add::*;
 use super::combine::*;
@@ -68,7 +69,8 @@ const fn looking_up(name: &'static str, arity: i32, handler: DataHandler) -> Com
 
 pub const COMMANDS: &[Command] = &[
     sorted_set("zadd", -4, zadd)
-        .sending(Sending::Within(Part::Named))
+        .footprint(Footprint::Within(Part::Named))
+        .footprint_finder(super::add::footprint)
         .flags(&[Flag::DenyOom, Flag::Fast, Flag::Write])
         .keys(UPDATE)
         .since("1.2.0")
@@ -110,7 +112,7 @@ pub const COMMANDS: &[Command] = &[
         .summary("Stores the difference of sorted sets.")
         .arguments(&[Argument::key("destination", 0), NUMKEYS, Argument::key("key", 1).multiple()]),
     sorted_set("zincrby", 4, zincrby)
-        .sending(Sending::Within(Part::Number(Some(3))))
+        .footprint(Footprint::Within(Part::Number(Some(3))))
         .flags(&[Flag::DenyOom, Flag::Fast, Flag::Write])
         .keys(READ_UPDATE)
         .since("1.2.0")
@@ -194,7 +196,7 @@ pub const COMMANDS: &[Command] = &[
             .token("MEMBERS"),
         ]),
     sorted_set("zmpop", -4, zmpop)
-        .sending(Sending::Within(Part::Chosen))
+        .footprint(Footprint::Within(Part::Chosen))
         .flags(&[Flag::Write])
         .keys(&[KeySpec::keynum(1, &[KeyFlag::Rw, KeyFlag::Access, KeyFlag::Delete])])
         .since("7.0.0")
@@ -209,7 +211,7 @@ pub const COMMANDS: &[Command] = &[
         .summary("Returns the scores of members.")
         .arguments(&[KEY, MEMBER.multiple()]),
     sorted_set("zpopmax", -2, zpopmax)
-        .sending(Sending::Within(Part::Chosen))
+        .footprint(Footprint::Within(Part::Chosen))
         .flags(&[Flag::Fast, Flag::Write])
         .keys(POP)
         .since("5.0.0")
@@ -217,7 +219,7 @@ pub const COMMANDS: &[Command] = &[
         .summary("Removes and returns the members with the highest scores.")
         .arguments(&[KEY, Argument::integer("count").optional()]),
     sorted_set("zpopmin", -2, zpopmin)
-        .sending(Sending::Within(Part::Chosen))
+        .footprint(Footprint::Within(Part::Chosen))
         .flags(&[Flag::Fast, Flag::Write])
         .keys(POP)
         .since("5.0.0")
@@ -288,7 +290,7 @@ pub const COMMANDS: &[Command] = &[
         .history(&[("7.2.0", "WITHSCORE.")])
         .arguments(&[KEY, MEMBER, Argument::keyword("WITHSCORE").optional()]),
     sorted_set("zrem", -3, zrem)
-        .sending(Sending::Within(Part::Named))
+        .footprint(Footprint::Within(Part::Named))
         .flags(&[Flag::Fast, Flag::Write])
         .keys(DELETE)
         .since("1.2.0")
@@ -297,7 +299,7 @@ pub const COMMANDS: &[Command] = &[
         .history(&[("2.4.0", "Several members.")])
         .arguments(&[KEY, MEMBER.multiple()]),
     sorted_set("zremrangebylex", 4, zremrangebylex)
-        .sending(Sending::Within(Part::Chosen))
+        .footprint(Footprint::Within(Part::Chosen))
         .flags(&[Flag::Write])
         .keys(DELETE)
         .since("2.8.9")
@@ -305,7 +307,7 @@ pub const COMMANDS: &[Command] = &[
         .summary("Removes the members in a lexicographical range.")
         .arguments(TEXTS),
     sorted_set("zremrangebyrank", 4, zremrangebyrank)
-        .sending(Sending::Within(Part::Chosen))
+        .footprint(Footprint::Within(Part::Chosen))
         .flags(&[Flag::Write])
         .keys(DELETE)
         .since("2.0.0")
@@ -313,7 +315,7 @@ pub const COMMANDS: &[Command] = &[
         .summary("Removes the members in a range of ranks.")
         .arguments(&[KEY, Argument::integer("start"), Argument::integer("stop")]),
     sorted_set("zremrangebyscore", 4, zremrangebyscore)
-        .sending(Sending::Within(Part::Chosen))
+        .footprint(Footprint::Within(Part::Chosen))
         .flags(&[Flag::Write])
         .keys(DELETE)
         .since("1.2.0")

@@ -38,8 +38,9 @@ fn reply_members<'a>(
     members.for_each(|member| reply_member(reply, member, with_scores));
 }
 
+/// Also for the fields of a hash, with their values.
 #[inline]
-fn begin_members(reply: &mut Reply<'_>, len: usize, with_scores: bool) {
+pub(crate) fn begin_members(reply: &mut Reply<'_>, len: usize, with_scores: bool) {
     reply.array(if with_scores && !reply.is_resp3() { 2 * len } else { len });
 }
 

@@ -1,10 +1,10 @@
-//! ZPOPMIN, ZPOPMAX, ZMPOP, and [`Dataset::pop_members`], which the blocking commands use as well.
+//! ZPOPMIN, ZPOPMAX, ZMPOP, and [`pop_members`], which the blocking commands use as well.
 
 use std::ops::Range;
 
 use squall_config::EventClass;
 use squall_dataset::collections::parse_mpop;
-use squall_dataset::{CommandError, CommandResult, DataContext, Dataset};
+use squall_dataset::{CommandError, CommandResult, DataContext, Dataset, ElementChange};
 use squall_resp::Args;
 use squall_store::listpack::Item;
 use squall_store::{ZSet, parse_i64};
@@ -75,11 +75,10 @@ pub(crate) fn pop_members(
     count: usize,
 ) -> Result<Option<Popped>, CommandError> {
     let popped = data.edit(db, key, |zset: &mut ZSet, _| end.pop(zset, count))?;
-    if let Some(site) = data.site.as_mut().filter(|site| site.may_write()) {
-        site.removed_members.extend(popped.iter().flatten().map(|(member, _)| member.clone()));
-    }
     let count_popped = popped.as_ref().map_or(0, Vec::len);
     data.record_write(db, key, count_popped as u64, EventClass::ZSet, end.command());
+    let members = || popped.iter().flatten().map(|(member, _)| member.clone()).collect();
+    data.record_elements(db, key, || ElementChange::RemovedMembers(members()));
     Ok(popped)
 }
 

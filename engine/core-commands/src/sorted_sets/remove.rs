@@ -1,7 +1,7 @@
 //! ZREM, and the commands that remove ranges.
 
 use squall_config::EventClass;
-use squall_dataset::{CommandResult, DataContext};
+use squall_dataset::{CommandResult, DataContext, ElementChange};
 use squall_store::ZSet;
 
 use super::bounds::{Bounds, RangeBy};
@@ -32,20 +32,18 @@ pub(super) fn zremrangebylex(context: &mut DataContext<'_>) -> CommandResult {
 fn remove_range(context: &mut DataContext<'_>, by: RangeBy, event: &'static str) -> CommandResult {
     let bounds = Bounds::parse(by, context.arg(2), context.arg(3))?;
     let (db, key) = (context.db, context.arg(1));
-    let (is_site, mut members) = (context.data.site.is_some(), Vec::new());
+    let (is_observed, mut members) = (context.data.observer.keeps_changes, Vec::new());
     let removed = context.data.edit(db, key, |zset: &mut ZSet, _| {
         let ranks = bounds.ranks(zset, false);
-        if is_site {
+        if is_observed {
             members.extend(zset.range(ranks.clone(), false).map(|(member, _)| member.to_vec()));
         }
         zset.remove_range(ranks.clone());
         ranks.len()
     })?;
-    if let Some(site) = &mut context.data.site {
-        site.removed_members = members;
-    }
     let removed = removed.unwrap_or(0);
     context.data.record_write(db, key, removed as u64, EventClass::ZSet, event);
+    context.data.record_elements(db, key, || ElementChange::RemovedMembers(members));
     context.reply.integer(removed as i64);
     Ok(())
 }

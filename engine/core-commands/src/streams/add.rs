@@ -4,8 +4,7 @@ use squall_config::EventClass;
 use squall_dataset::arguments::counts::unsigned;
 use squall_dataset::arguments::stream_ids as ids;
 use squall_dataset::arguments::stream_ids::RequestedId;
-use squall_dataset::{CommandError, CommandResult, DataContext};
-use squall_resp::encode_command;
+use squall_dataset::{CommandError, CommandResult, DataContext, ElementChange};
 use squall_store::stream::{Stream, StreamId};
 
 use super::producers::{NamedMessage, is_repeated, new_limits, reply_to_repeated};
@@ -69,7 +68,7 @@ pub(super) fn xadd(context: &mut DataContext<'_>) -> CommandResult {
         }
     }
     let limits_of_new = new_limits(context, key);
-    let mark = context.data.site_mark().filter(|_| !matches!(wanted, RequestedId::Explicit(_)));
+    let mark = context.data.id_mark.filter(|_| !matches!(wanted, RequestedId::Explicit(_)));
     let is_propagated = context.data.propagation.has_consumers();
     let mut arguments: Vec<Vec<u8>> = Vec::new();
     let added = context.data.edit_or_create(db, key, |stream: &mut Stream, limits| {
@@ -94,8 +93,11 @@ pub(super) fn xadd(context: &mut DataContext<'_>) -> CommandResult {
         Ok::<_, CommandError>((id, trimmed))
     });
     let (id, trimmed) = added??;
-    message.iter().for_each(|(producer, name)| tell_own_site(context, producer, name, id));
     context.data.record_write(db, key, 1, EventClass::Stream, "xadd");
+    if let Some((producer, message)) = message {
+        let produced = || ElementChange::Produced { producer: producer.to_vec(), message, id };
+        context.data.record_elements(db, key, produced);
+    }
     if trimmed > 0 {
         context.data.notify(EventClass::Stream, "xtrim", db, key);
     }
@@ -189,7 +191,7 @@ fn choose_id(last: StreamId, wanted: RequestedId, now_ms: u64) -> Result<StreamI
     }
 }
 
-/// The first id from `id` on whose last five digits are the mark of this site, so that no other site chooses it.
+/// The first id from `id` on whose last five digits are the mark of this server, so that no other one chooses it.
 fn marked(id: StreamId, mark: Option<u16>) -> StreamId {
     const MARKS: u64 = 100_000;
     let ahead = mark.map_or(0, |mark| (u64::from(mark) + MARKS - id.seq % MARKS) % MARKS);
@@ -206,15 +208,4 @@ fn propagate(context: &mut DataContext<'_>, args: &[Vec<u8>]) {
 
 fn arity() -> CommandError {
     CommandError::Arity { command: "xadd".into() }
-}
-
-/// The servers of this site learn which entry a message has become. Effects do not say it.
-fn tell_own_site(context: &mut DataContext<'_>, producer: &[u8], name: &[u8], id: StreamId) {
-    if let Some(site) = context.data.site.as_mut().filter(|site| site.may_write()) {
-        let id = id.to_string();
-        encode_command(
-            &mut site.own_commands,
-            [b"XIDMPRECORD", context.args.at(1), producer, name, id.as_bytes()].into_iter(),
-        );
-    }
 }

@@ -1,9 +1,8 @@
 //! The commands of the stream family, as data. Arity, flags, key positions and tips equal those of Redis.
 
-use squall_dataset::sites::Sending;
 use squall_dataset::table::common::*;
 use squall_dataset::table::{
-    Argument, BeginSearch, Category, Command, FindKeys, Flag, Group, KeyFlag, KeySpec,
+    Argument, BeginSearch, Category, Command, FindKeys, Flag, Footprint, Group, KeyFlag, KeySpec, Part,
 };
 
 use super::add::*;
@@ -71,12 +70,13 @@ const HELP: Command = Command::help()
 
 pub const COMMANDS: &[Command] = &[
     stream("xack", -4, xack, FAST_WRITE)
-        .sending(Sending::WithinSite)
+        .footprint(Footprint::StreamClients)
         .keys(UPDATE)
         .complexity("O(1) for each ID.")
         .summary("Acknowledges entries.")
         .arguments(&[KEY, Argument::string("group"), ID.multiple()]),
     stream("xackdel", -6, xackdel, FAST_WRITE)
+        .footprint(Footprint::Within(Part::Entries))
         .keys(&[KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Delete, KeyFlag::Update])])
         .since("8.2.0")
         .complexity("O(1) for each ID.")
@@ -97,7 +97,7 @@ pub const COMMANDS: &[Command] = &[
             Argument::block("data", &[Argument::string("field"), Argument::string("value")]).multiple(),
         ]),
     stream("xautoclaim", -6, xautoclaim, FAST_WRITE)
-        .sending(Sending::WithinSite)
+        .footprint(Footprint::StreamClients)
         .keys(DELETE)
         .tips(VARIES)
         .since("6.2.0")
@@ -113,7 +113,7 @@ pub const COMMANDS: &[Command] = &[
             Argument::keyword("JUSTID").optional(),
         ]),
     stream("xcfgset", -2, xcfgset, FAST_WRITE)
-        .sending(Sending::WithinSite)
+        .footprint(Footprint::StreamClients)
         .keys(UPDATE)
         .since("8.6.0")
         .summary("Sets for how long a stream knows the messages of its producers, and how many.")
@@ -123,7 +123,7 @@ pub const COMMANDS: &[Command] = &[
             Argument::integer("maxsize").token("IDMP-MAXSIZE").optional(),
         ]),
     stream("xclaim", -6, xclaim, FAST_WRITE)
-        .sending(Sending::WithinSite)
+        .footprint(Footprint::StreamClients)
         .keys(UPDATE)
         .tips(VARIES)
         .complexity("O(log N) for each ID, where N is the number of pending entries.")
@@ -142,11 +142,13 @@ pub const COMMANDS: &[Command] = &[
             Argument::string("lastid").token("LASTID").optional(),
         ]),
     stream("xdel", -3, xdel, FAST_WRITE)
+        .footprint(Footprint::Within(Part::Entries))
         .keys(DELETE)
         .complexity("O(1) for each ID.")
         .summary("Deletes entries.")
         .arguments(&[KEY, ID.multiple()]),
     stream("xdelex", -5, xdelex, FAST_WRITE)
+        .footprint(Footprint::Within(Part::Entries))
         .keys(DELETE)
         .since("8.2.0")
         .complexity("O(1) for each ID.")
@@ -154,7 +156,7 @@ pub const COMMANDS: &[Command] = &[
         .arguments(&[KEY, REFERENCES, IDS]),
     Command::container("xgroup", XGROUP).group(Group::Stream).since("5.0.0").summary("Consumer groups."),
     stream("xidmprecord", 5, xidmprecord, &[Flag::DenyOom, Flag::Fast, Flag::Write])
-        .sending(Sending::WithinSite)
+        .footprint(Footprint::StreamClients)
         .keys(UPDATE)
         .since("8.6.2")
         .summary("States which entry a producer's message has added; for append-only files.")
@@ -168,7 +170,7 @@ pub const COMMANDS: &[Command] = &[
         .summary("Returns the number of entries.")
         .arguments(&[KEY]),
     stream("xnack", -7, xnack, FAST_WRITE)
-        .sending(Sending::WithinSite)
+        .footprint(Footprint::StreamClients)
         .keys(UPDATE)
         .since("8.8.0")
         .complexity("O(1) for each ID.")
@@ -215,7 +217,7 @@ pub const COMMANDS: &[Command] = &[
         .summary("Returns the new entries of streams. May block until there are some.")
         .arguments(&[COUNT, BLOCK, MAXCOUNT, MAXSIZE, STREAMS]),
     stream("xreadgroup", -7, xreadgroup, &[Flag::Blocking, Flag::Write])
-        .sending(Sending::WithinSite)
+        .footprint(Footprint::StreamClients)
         .keys(&[keyword_keys(4)])
         .complexity("O(N) where N is the number of entries returned.")
         .summary(
@@ -238,6 +240,7 @@ pub const COMMANDS: &[Command] = &[
         .summary("Returns the entries in a range of IDs, in descending order.")
         .arguments(&[KEY, Argument::string("end"), Argument::string("start"), COUNT]),
     stream("xsetid", -3, xsetid, &[Flag::DenyOom, Flag::Fast, Flag::Write])
+        .footprint(Footprint::Within(Part::LastId))
         .keys(UPDATE)
         .summary("Sets the last ID of a stream; for replication.")
         .arguments(&[
@@ -277,13 +280,13 @@ const XGROUP: &[Command] = &[
             Argument::integer("entries-read").token("ENTRIESREAD").since("7.0.0").optional(),
         ]),
     stream("createconsumer", 5, group::createconsumer, &[Flag::DenyOom, Flag::Write])
-        .sending(Sending::WithinSite)
+        .footprint(Footprint::StreamClients)
         .keys(SUB_INSERTS)
         .since("6.2.0")
         .summary("Adds a consumer to a group.")
         .arguments(&[KEY, Argument::string("group"), Argument::string("consumer")]),
     stream("delconsumer", 5, group::delconsumer, &[Flag::Write])
-        .sending(Sending::WithinSite)
+        .footprint(Footprint::StreamClients)
         .keys(SUB_DELETES)
         .summary("Removes a consumer and its pending entries.")
         .arguments(&[KEY, Argument::string("group"), Argument::string("consumer")]),
@@ -294,7 +297,7 @@ const XGROUP: &[Command] = &[
         .arguments(&[KEY, Argument::string("group")]),
     HELP,
     stream("setid", -5, group::setid, &[Flag::Write])
-        .sending(Sending::WithinSite)
+        .footprint(Footprint::StreamClients)
         .keys(SUB_UPDATES)
         .summary("Sets the last delivered ID of a group.")
         .arguments(&[

@@ -120,7 +120,7 @@ fn deliver(
     let group = stream.group(reader.name).expect("the group was looked up");
     let consumer = group.consumer_id(reader.consumer).expect("the consumer was created above");
     let idle = reader.claims_idle_ms.into_iter().flat_map(|idle_ms| group.idle_for(idle_ms, now_ms));
-    let takes_late = context.data.site.is_some() && reader.claims_idle_ms.is_none();
+    let takes_late = context.data.is_shared && reader.claims_idle_ms.is_none();
     let idle = idle.chain(takes_late.then(|| group.late()).into_iter().flatten());
     let mut idle = idle.filter_map(|(id, pending)| Some((stream.find(id)?, pending))).take(count).peekable();
     let from = group.last_id.next().filter(|from| *from <= stream.last_id);

@@ -1,9 +1,9 @@
 //! The commands of the string family, as data. Arity, flags, key positions and tips equal those of Redis.
 
-use squall_dataset::sites::{Part, Sending};
 use squall_dataset::table::common::*;
 use squall_dataset::table::{
-    Argument, BeginSearch, Category, Command, DataHandler, FindKeys, Flag, Group, KeyFlag, KeySpec,
+    Argument, BeginSearch, Category, Command, DataHandler, FindKeys, Flag, Footprint, Group, KeyFlag,
+    KeySpec, Part,
 };
 
 use super::condition::*;
@@ -22,7 +22,7 @@ const fn string(name: &'static str, arity: i32, handler: DataHandler) -> Command
 
 pub const COMMANDS: &[Command] = &[
     string("append", 3, append)
-        .sending(Sending::Within(Part::Patch))
+        .footprint(Footprint::Within(Part::Suffix))
         .flags(&[Flag::DenyOom, Flag::Fast, Flag::Write])
         .keys(&[KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Insert])])
         .since("2.0.0")
@@ -30,13 +30,13 @@ pub const COMMANDS: &[Command] = &[
         .summary("Appends bytes to a string, or creates it.")
         .arguments(&[KEY, Argument::string("value")]),
     string("decr", 2, decr)
-        .sending(Sending::Within(Part::Number(None)))
+        .footprint(Footprint::Within(Part::Counter(None, -1)))
         .flags(&[Flag::DenyOom, Flag::Fast, Flag::Write])
         .keys(READ_UPDATE)
         .summary("Decrements an integer by one; a missing key counts as zero.")
         .arguments(&[KEY]),
     string("decrby", 3, decrby)
-        .sending(Sending::Within(Part::Number(None)))
+        .footprint(Footprint::Within(Part::Counter(None, -1)))
         .flags(&[Flag::DenyOom, Flag::Fast, Flag::Write])
         .keys(READ_UPDATE)
         .summary("Decrements an integer by a number; a missing key counts as zero.")
@@ -81,13 +81,14 @@ pub const COMMANDS: &[Command] = &[
         .summary("Returns a string.")
         .arguments(&[KEY]),
     string("getdel", 2, getdel)
+        .footprint(Footprint::Delete)
         .flags(&[Flag::Fast, Flag::Write])
         .keys(&[KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Access, KeyFlag::Delete])])
         .since("6.2.0")
         .summary("Returns a string and deletes its key.")
         .arguments(&[KEY]),
     string("getex", -2, getex)
-        .sending(Sending::Within(Part::Expiry))
+        .footprint(Footprint::Within(Part::Expiry))
         .flags(&[Flag::Fast, Flag::Write])
         .keys(READ_UPDATE)
         .since("6.2.0")
@@ -107,26 +108,26 @@ pub const COMMANDS: &[Command] = &[
         .deprecated("6.2.0", "`SET` with `GET`")
         .arguments(&[KEY, Argument::string("value")]),
     string("incr", 2, incr)
-        .sending(Sending::Within(Part::Number(None)))
+        .footprint(Footprint::Within(Part::Counter(None, 1)))
         .flags(&[Flag::DenyOom, Flag::Fast, Flag::Write])
         .keys(READ_UPDATE)
         .summary("Increments an integer by one; a missing key counts as zero.")
         .arguments(&[KEY]),
     string("incrby", 3, incrby)
-        .sending(Sending::Within(Part::Number(None)))
+        .footprint(Footprint::Within(Part::Counter(None, 1)))
         .flags(&[Flag::DenyOom, Flag::Fast, Flag::Write])
         .keys(READ_UPDATE)
         .summary("Increments an integer by a number; a missing key counts as zero.")
         .arguments(&[KEY, Argument::integer("increment")]),
     string("incrbyfloat", 3, incrbyfloat)
-        .sending(Sending::Within(Part::Float(None)))
+        .footprint(Footprint::Within(Part::Float(None)))
         .flags(&[Flag::DenyOom, Flag::Fast, Flag::Write])
         .keys(READ_UPDATE)
         .since("2.6.0")
         .summary("Increments a floating-point number; a missing key counts as zero.")
         .arguments(&[KEY, Argument::double("increment")]),
     string("increx", -2, increx)
-        .sending(Sending::Within(Part::Number(None)))
+        .footprint(Footprint::Within(Part::Number(None)))
         .flags(&[Flag::DenyOom, Flag::Fast, Flag::Write])
         .keys(READ_UPDATE)
         .since("8.8.0")
@@ -209,7 +210,7 @@ pub const COMMANDS: &[Command] = &[
         .deprecated("2.6.12", "`SET` with `PX`")
         .arguments(&[KEY, Argument::integer("milliseconds"), Argument::string("value")]),
     string("set", -3, set)
-        .sending(Sending::Set)
+        .footprint(Footprint::Set)
         .flags(&[Flag::DenyOom, Flag::Write])
         .keys(&[KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Access, KeyFlag::Update, KeyFlag::VariableFlags])])
         .key_finder(keys_of_set)
@@ -264,7 +265,7 @@ pub const COMMANDS: &[Command] = &[
         .deprecated("2.6.12", "`SET` with `NX`")
         .arguments(&[KEY, Argument::string("value")]),
     string("setrange", 4, setrange)
-        .sending(Sending::Within(Part::Patch))
+        .footprint(Footprint::Within(Part::Bytes))
         .flags(&[Flag::DenyOom, Flag::Write])
         .keys(UPDATE)
         .since("2.2.0")

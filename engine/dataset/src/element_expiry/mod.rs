@@ -86,7 +86,7 @@ impl Dataset {
 
     /// Removes up to `count` expired elements of a key, and propagates that. Returns their names.
     #[cold]
-    pub(crate) fn remove_expired_elements(
+    pub fn remove_expired_elements(
         &mut self,
         db: usize,
         key: &[u8],

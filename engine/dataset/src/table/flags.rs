@@ -59,6 +59,8 @@ pub enum Flag {
     WholeDatabase,
     /// The command accesses every database.
     AllDatabases,
+    /// A read that is answered also at a site without a dataset.
+    WithoutDataset,
 }
 
 impl Flag {

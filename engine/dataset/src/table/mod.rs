@@ -3,11 +3,13 @@
 mod argument;
 pub mod common;
 mod flags;
+mod footprint;
 mod key_spec;
 mod row;
 
 pub use argument::{Argument, ArgumentKind};
 pub use flags::{Categories, Category, Flag, Flags};
+pub use footprint::{Footprint, Part};
 pub use key_spec::{BeginSearch, FindKeys, FoundKey, KeyFlag, KeyFlags, KeySpec};
 pub use row::{Command, DataHandler, Group, Handler, KeyFinder, Operands};
 

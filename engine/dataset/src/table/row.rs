@@ -19,8 +19,8 @@ use std::convert::Infallible;
 
 use squall_resp::Args;
 
+use super::footprint::{Footprint, FootprintFinder};
 use super::{Argument, Categories, Category, Flag, Flags, FoundKey, KeySpec};
-use crate::sites::Sending;
 use crate::{CommandError, CommandResult, DataContext};
 
 /// The section of the documentation that contains the command.
@@ -160,8 +160,9 @@ pub struct Command<S: 'static = Infallible> {
     pub deprecated: Option<(&'static str, &'static str)>,
     pub arguments: &'static [Argument],
     pub subcommands: &'static [Command<S>],
-    /// How other sites learn of it, if that does not follow from its flags and its group.
-    pub sending: Option<Sending>,
+    /// What it may change, if that does not follow from its flags and its group.
+    pub footprint: Option<Footprint>,
+    pub footprint_finder: Option<FootprintFinder>,
 }
 
 impl<S: Copy> Command<S> {
@@ -192,7 +193,8 @@ impl<S: Copy> Command<S> {
             subcommands: Vec::leak(
                 self.subcommands.iter().map(|command| command.map_handlers(map)).collect(),
             ),
-            sending: self.sending,
+            footprint: self.footprint,
+            footprint_finder: self.footprint_finder,
         }
     }
 
@@ -233,7 +235,8 @@ impl<S: Copy> Command<S> {
             deprecated: None,
             arguments: &[],
             subcommands: &[],
-            sending: None,
+            footprint: None,
+            footprint_finder: None,
         }
     }
 
@@ -327,8 +330,13 @@ impl<S: Copy> Command<S> {
         self
     }
 
-    pub const fn sending(mut self, sending: Sending) -> Self {
-        self.sending = Some(sending);
+    pub const fn footprint(mut self, footprint: Footprint) -> Self {
+        self.footprint = Some(footprint);
+        self
+    }
+
+    pub const fn footprint_finder(mut self, finder: FootprintFinder) -> Self {
+        self.footprint_finder = Some(finder);
         self
     }
 

@@ -2,6 +2,7 @@
 
 use squall_config::EventClass;
 use squall_dataset::collections::reply_item;
+use squall_dataset::edits::Edit;
 use squall_dataset::{CommandError, CommandResult, DataContext};
 use squall_store::Array;
 use squall_store::array::{INDEX_MAX, block};
@@ -38,11 +39,11 @@ fn set_all<'v>(
 ) -> CommandResult {
     let (db, key, changes) = (context.db, context.arg(1), elements.len() as u64);
     let mut edits = context.data.edits();
-    let elements = elements.inspect(|(index, value)| edits.put_in_array(*index, value));
+    let elements = elements.inspect(|(index, value)| edits.report(Edit::PutInArray(*index, value)));
     let new = context.data.edit_or_create(db, key, |array: &mut Array, _| {
         elements.map(|(index, value)| u64::from(array.set(index, value))).sum::<u64>()
     })?;
-    context.data.send_edits(db, key, edits);
+    context.data.record_edits(db, key, edits);
     context.data.record_write(db, key, changes, EventClass::Array, event);
     context.reply.integer(new as i64);
     Ok(())
@@ -149,12 +150,12 @@ fn delete_ranges(
     let mut edits = context.data.edits();
     let deleted = context.data.edit(db, key, |array: &mut Array, _| {
         let remove = |(from, to)| {
-            edits.remove_from_array(array, from, to);
+            edits.report(Edit::RemoveFromArray(array, from, to));
             array.remove(from, to)
         };
         ranges.map(remove).sum::<u64>()
     })?;
-    context.data.send_edits(db, key, edits);
+    context.data.record_edits(db, key, edits);
     let deleted = deleted.unwrap_or(0);
     context.data.record_write(db, key, deleted, EventClass::Array, event);
     context.reply.integer(deleted as i64);

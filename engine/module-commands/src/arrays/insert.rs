@@ -3,6 +3,7 @@
 use squall_config::EventClass;
 use squall_dataset::arguments::counts::parse_u64;
 use squall_dataset::collections::reply_item;
+use squall_dataset::edits::Edit;
 use squall_dataset::{CommandError, CommandResult, DataContext};
 use squall_store::{Array, parse_i64};
 
@@ -17,14 +18,14 @@ pub(super) fn arinsert(context: &mut DataContext<'_>) -> CommandResult {
         let last = first.checked_add(values.len() as u64 - 1).filter(|last| *last < u64::MAX)?;
         for (index, value) in (first..=last).zip(values) {
             array.set(index, value);
-            edits.put_in_array(index, value);
+            edits.report(Edit::PutInArray(index, value));
         }
         array.last_inserted = Some(last);
-        edits.put_last_inserted(array);
+        edits.report(Edit::PutLastInserted(array));
         Some(last)
     })?;
     let last = last.ok_or(CommandError::line("ERR insert index overflow"))?;
-    context.data.send_edits(db, key, edits);
+    context.data.record_edits(db, key, edits);
     context.data.record_write(db, key, values.len() as u64, EventClass::Array, "arinsert");
     reply_index(&mut context.reply, last);
     Ok(())
@@ -44,13 +45,13 @@ pub(super) fn arring(context: &mut DataContext<'_>) -> CommandResult {
         for value in values {
             let index = array.last_inserted.map_or(0, |last| last.wrapping_add(1)) % size;
             array.set(index, value);
-            edits.put_in_array(index, value);
+            edits.report(Edit::PutInArray(index, value));
             array.last_inserted = Some(index);
         }
-        edits.put_last_inserted(array);
+        edits.report(Edit::PutLastInserted(array));
         array.last_inserted.expect("there is at least one value")
     })?;
-    context.data.send_edits(db, key, edits);
+    context.data.record_edits(db, key, edits);
     context.data.record_write(db, key, values.len() as u64, EventClass::Array, "arring");
     reply_index(&mut context.reply, last);
     Ok(())
@@ -72,9 +73,9 @@ pub(super) fn arseek(context: &mut DataContext<'_>) -> CommandResult {
     let mut edits = context.data.edits();
     let found = context.data.edit(db, key, |array: &mut Array, _| {
         array.last_inserted = index.checked_sub(1);
-        edits.put_last_inserted(array);
+        edits.report(Edit::PutLastInserted(array));
     })?;
-    context.data.send_edits(db, key, edits);
+    context.data.record_edits(db, key, edits);
     context.data.record_write(db, key, u64::from(found.is_some()), EventClass::Array, "arseek");
     context.reply.integer(i64::from(found.is_some()));
     Ok(())

@@ -2,12 +2,11 @@
 
 use std::borrow::Cow;
 
-use squall_dataset::sites::Editor;
 use squall_dataset::{CommandError, CommandResult, DataContext};
 use squall_store::document::{Document, View};
 use squall_store::parse_i64;
 
-use super::edit::{Refusal, edit_matches, edit_some_matches, value_at};
+use super::edit::{Editor, Refusal, edit_matches, edit_some_matches, value_at};
 use super::expanded::Format;
 use super::{ARITY, PathArgument, parse_value};
 

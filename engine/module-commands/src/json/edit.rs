@@ -1,11 +1,13 @@
 //! What all changes of documents have in common: finding the matches, changing them in an order in which none moves
 //! another, and telling others.
 
+use std::ops::{Deref, Range};
+
 use squall_config::EventClass;
-use squall_dataset::sites::{Editor, Edits};
+use squall_dataset::edits::{DocumentEdit, Edit, Edits};
 use squall_dataset::{CommandError, DataContext};
-use squall_store::document::path::Locations;
-use squall_store::document::{DEPTH_MAX, Document, JsonValue};
+use squall_store::document::{DEPTH_MAX, Document, JsonValue, Number};
+use squall_store::document::{path::Locations};
 
 use super::{NO_KEY, PathArgument, wrong_type};
 
@@ -20,6 +22,51 @@ pub(super) struct Refusal {
     pub is_plain: bool,
 }
 
+/// A document that a command changes, and the edits that tell how.
+pub(super) struct Editor<'a> {
+    document: &'a mut Document,
+    edits: &'a mut Edits,
+}
+
+impl Deref for Editor<'_> {
+    type Target = Document;
+
+    fn deref(&self) -> &Document {
+        self.document
+    }
+}
+
+impl<'a> Editor<'a> {
+    pub fn new(document: &'a mut Document, edits: &'a mut Edits) -> Editor<'a> {
+        Editor { document, edits }
+    }
+
+    /// Returns the old document.
+    pub fn replace_root(&mut self, value: Document) -> Document {
+        self.edits.give_up();
+        std::mem::replace(self.document, value)
+    }
+
+    /// As [`Document::replace`].
+    pub fn replace(&mut self, location: &[u32], value: Document) {
+        self.edits.report(Edit::Document(self.document, location, DocumentEdit::Replace(&value)));
+        self.document.replace(location, value);
+    }
+
+    /// Replaces a number by `sum`, which is `amount` more.
+    pub fn increment(&mut self, location: &[u32], amount: Number, sum: Number) {
+        self.edits.report(Edit::Document(self.document, location, DocumentEdit::Increment { amount, sum }));
+        self.document.replace(location, Document::number(sum));
+    }
+
+    /// As [`Document::splice`]. New members go to the end of their object.
+    pub fn splice(&mut self, location: &[u32], replaced: Range<usize>, children: Vec<(&[u8], Document)>) {
+        let splice = DocumentEdit::Splice(replaced.clone(), &children);
+        self.edits.report(Edit::Document(self.document, location, splice));
+        self.document.splice(location, replaced, children);
+    }
+}
+
 /// Changes the document under the command's key. `change` also returns whether it has changed anything. An error means
 /// that it has not.
 pub(super) fn edit<R>(
@@ -30,7 +77,7 @@ pub(super) fn edit<R>(
     let (db, key) = (context.db, context.arg(1));
     let mut edits = context.data.edits();
     let edited = context.data.edit(db, key, |document, _| change(&mut Editor::new(document, &mut edits)));
-    context.data.send_edits(db, key, edits);
+    context.data.record_edits(db, key, edits);
     let Some((result, is_changed)) = edited.map_err(wrong_type)?.transpose()? else { return Ok(None) };
     if is_changed {
         context.data.record_write(db, key, 1, EventClass::Module, event);
@@ -126,7 +173,9 @@ fn change_together(
         return false;
     };
     let range = first as usize..last as usize + 1;
-    if siblings.len() < MANY || range.len() > MANY * siblings.len() || document.needs_each_of(siblings.len())
+    if siblings.len() < MANY
+        || range.len() > MANY * siblings.len()
+        || document.edits.need_each_of(siblings.len())
     {
         return false;
     }

@@ -1,10 +1,10 @@
 //! JSON.MERGE: a value is merged into those that a path means (RFC 7396). A `null` removes a member.
 
-use squall_dataset::sites::{Editor, Edits};
+use squall_dataset::edits::Edits;
 use squall_dataset::{CommandError, CommandResult, DataContext};
 use squall_store::document::{Document, JsonValue, View};
 
-use super::edit::{change_each, check_depth, edit, last_to_first, value_at};
+use super::edit::{Editor, change_each, check_depth, edit, last_to_first, value_at};
 use super::set::{add_member, create};
 use super::{ARITY, Parsed, PathArgument, exists, parse_value, utf8};
 

@@ -1,14 +1,13 @@
 //! JSON.SET, JSON.MSET, JSON.DEL and JSON.CLEAR.
 
 use squall_config::EventClass;
-use squall_dataset::sites::Editor;
 use squall_dataset::{CommandError, CommandResult, DataContext, Dataset};
 use squall_resp::one_of;
 use squall_store::document::path::{Missing, Path};
 use squall_store::document::{Document, Number, Precision, View};
 use squall_store::{Collection, LazyFreeQueue};
 
-use super::edit::{change_each, check_depth, edit, outermost, remove_each, value_at};
+use super::edit::{Editor, change_each, check_depth, edit, outermost, remove_each, value_at};
 use super::{ARITY, NO_KEY, Parsed, PathArgument, exists, parse_value, utf8, wrong_type};
 
 const NOT_ROOT: &str = "ERR new objects must be created at the root";
@@ -220,7 +219,7 @@ pub(super) fn mset(context: &mut DataContext<'_>) -> CommandResult {
                 set_at(&mut Editor::new(document, &mut edits), &path, parsed, Condition::Always)
             };
             let replaced = context.data.edit(db, key, set).map_err(wrong_type)?;
-            context.data.send_edits(db, key, edits);
+            context.data.record_edits(db, key, edits);
             if free_later(context.data, replaced.and_then(Result::ok).flatten()) {
                 context.data.record_write(db, key, 1, EventClass::Module, "json.mset");
             } else {

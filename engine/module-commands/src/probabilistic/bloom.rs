@@ -3,6 +3,7 @@
 use squall_base::number_format::format_g;
 use squall_config::Config;
 use squall_dataset::arguments::float::parse_float;
+use squall_dataset::edits::Edit;
 use squall_dataset::error::OUT_OF_MEMORY;
 use squall_dataset::{CommandError, CommandResult, DataContext};
 use squall_resp::{Args, Reply};
@@ -164,7 +165,7 @@ fn add_items(
         for item in items.iter() {
             results.push(filter.add(item));
             match results.last() {
-                Some(Ok(true)) => edits.add_to_filter(filter, item),
+                Some(Ok(true)) => edits.report(Edit::AddToFilter(filter, item)),
                 Some(Ok(false)) => {}
                 _ => break,
             }
@@ -172,7 +173,7 @@ fn add_items(
         // RedisBloom replicates also what was refused.
         Ok((results, true))
     })?;
-    context.data.send_edits(context.db, context.arg(1), edits);
+    context.data.record_edits(context.db, context.arg(1), edits);
     if is_new {
         propagate_verbatim(context);
     }

@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 
 use squall_dataset::arguments::float::parse_float;
+use squall_dataset::edits::Edit;
 use squall_dataset::{CommandError, CommandResult, DataContext};
 use squall_resp::Args;
 use squall_store::probabilistic::{CountMinSketch, MergeOverflow, TooLarge};
@@ -72,14 +73,14 @@ pub(super) fn incrby(context: &mut DataContext<'_>) -> CommandResult {
         increments.push((pairs.at(at), by));
     }
     let mut edits = context.data.edits();
-    increments.iter().for_each(|(item, by)| edits.count(item, *by));
+    increments.iter().for_each(|(item, by)| edits.report(Edit::Count(item, *by)));
     let increment = |sketch: &mut CountMinSketch, _: &_| {
         charge_rows(context.budget, increments.len(), sketch.depth() as usize).map(|()| {
             increments.into_iter().map(|(item, by)| sketch.increment(item, by)).collect::<Vec<u32>>()
         })
     };
     let estimates = context.data.edit(db, key, increment)?.expect("the key exists")?;
-    context.data.send_edits(db, key, edits);
+    context.data.record_edits(db, key, edits);
     context.data.record_change(db, key);
     context.reply.array(estimates.len());
     for estimate in estimates {

@@ -1,6 +1,7 @@
 //! TS.ADD, MADD, INCRBY and DECRBY.
 
 use squall_config::EventClass;
+use squall_dataset::edits::Edit;
 use squall_dataset::{CommandError, CommandResult, DataContext};
 use squall_store::time_series::{Added, DuplicatePolicy, Refused, Sample, TimeSeries};
 
@@ -146,10 +147,10 @@ fn add_sample(
         let adopts = may_adopt && series.options.duplicates.is_none() && matches!(added, Added::Done(_));
         if adopts {
             series.options.duplicates = Some(configured);
-            edits.put_settings(series);
+            edits.report(Edit::PutSettings(series));
         }
         if matches!(added, Added::Done(_)) {
-            edits.put_sample(series, sample.time);
+            edits.report(Edit::PutSample(series, sample.time));
         }
         Ok::<_, CommandError>((added, is_last, adopts))
     };
@@ -164,7 +165,7 @@ fn add_sample(
             if !compacted.is_empty() {
                 compaction::apply(data, db, key, compacted, is_last);
             }
-            data.send_edits(db, key, edits);
+            data.record_edits(db, key, edits);
             data.record_change(db, key);
             Ok(Some(sample.time))
         }

@@ -2,6 +2,7 @@
 //! source, so that deleting, copying or replacing either key ends it.
 
 use squall_config::EventClass;
+use squall_dataset::edits::{Edit, Edits};
 use squall_dataset::{CommandError, Dataset};
 use squall_store::time_series::{Added, Compacted, CompactedTargets, DuplicatePolicy, Rule, TimeSeries};
 
@@ -30,20 +31,33 @@ pub(super) fn apply(data: &mut Dataset, db: usize, key: &[u8], compacted: Compac
             // Nobody else's samples are expected here, and a target has no rules of its own.
             Compacted::Sample(sample) => {
                 if let Ok(Added::Done(_)) = series.add(sample, DuplicatePolicy::Last) {
-                    edits.put_sample(series, sample.time);
+                    edits.report(Edit::PutSample(series, sample.time));
                 }
             }
-            Compacted::Deleted(from, to) => drop(edits.delete_samples(series, from, to)),
+            Compacted::Deleted(from, to) => drop(delete_samples(&mut edits, series, from, to)),
         };
         let changed = data.edit(db, &target, change);
         if changed.is_ok_and(|changed| changed.is_some()) {
-            data.send_edits(db, &target, edits);
+            data.record_edits(db, &target, edits);
             data.signal_modified(db, &target);
         }
         if is_end {
             data.notify(EventClass::Module, "ts.add:dest", db, &target);
         }
     }
+}
+
+/// As [`TimeSeries::delete`].
+pub(super) fn delete_samples(
+    edits: &mut Edits,
+    series: &mut TimeSeries,
+    from: u64,
+    to: u64,
+) -> (usize, CompactedTargets) {
+    edits.report(Edit::RemoveSamples(series, from, to));
+    let deleted = series.delete(from, to);
+    edits.report(Edit::RemovedSamples(series, deleted.0));
+    deleted
 }
 
 /// Changes anything of a series but its samples.
@@ -58,11 +72,11 @@ pub(super) fn alter(
         let retention = series.options.retention;
         change(series);
         match series.options.retention == retention {
-            true => edits.put_settings(series),
+            true => edits.report(Edit::PutSettings(series)),
             false => edits.give_up(),
         }
     })?;
-    data.send_edits(db, key, edits);
+    data.record_edits(db, key, edits);
     Ok(())
 }
 

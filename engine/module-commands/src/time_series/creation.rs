@@ -2,7 +2,7 @@
 //! option, so their own parameters do not matter.
 
 use squall_config::{Config, DefaultRule, SeriesEncoding};
-use squall_dataset::sites::Edits;
+use squall_dataset::edits::Edits;
 use squall_dataset::{CommandError, CommandResult, DataContext, Dataset};
 use squall_resp::Args;
 use squall_store::Collection;
@@ -44,7 +44,7 @@ pub(super) fn store(data: &mut Dataset, db: usize, key: &[u8], series: TimeSerie
     command.extend(series.labels().iter().flat_map(|(name, value)| [name, value]));
     data.propagation.replace(&command);
     data.insert(db, key, series.into_value(), None);
-    data.send_edits(db, key, Edits::default());
+    data.record_edits(db, key, Edits::default());
 }
 
 /// Creates the series that a sample is added to, and the compactions of `ts-compaction-policy`.

@@ -70,10 +70,10 @@ pub(super) fn del(context: &mut DataContext<'_>) -> CommandResult {
     }
     let mut edits = context.data.edits();
     let delete = |series: &mut TimeSeries, _: &_| {
-        if from <= to { edits.delete_samples(series, from, to) } else { (0, Vec::new()) }
+        if from <= to { compaction::delete_samples(&mut edits, series, from, to) } else { (0, Vec::new()) }
     };
     let (deleted, compacted) = context.data.edit(db, key, delete)?.ok_or(NO_KEY)?;
-    context.data.send_edits(db, key, edits);
+    context.data.record_edits(db, key, edits);
     compaction::apply(context.data, db, key, compacted, false);
     context.data.record_write(db, key, 1, EventClass::Module, "ts.del");
     context.reply.integer(deleted as i64);

@@ -1,6 +1,7 @@
 //! VADD.
 
 use squall_dataset::arguments::counts::positive;
+use squall_dataset::edits::Edit;
 use squall_dataset::{CommandError, CommandResult, DataContext};
 use squall_resp::Args;
 use squall_store::{
@@ -70,13 +71,13 @@ pub(super) fn vadd(context: &mut DataContext<'_>) -> CommandResult {
             *set = VectorSet::empty(options, &limits.hasher);
         }
         let added = set.insert(name, &vector, options.attributes, options.candidates);
-        edits.put_vector(set, name, options.candidates);
+        edits.report(Edit::PutVector(set, name, options.candidates));
         added
     };
     let added = context.data.edit_or_create(db, key, add)?;
     // Redis neither replicates nor logs a change of an element that exists, and so loses it.
     if added != Added::Same {
-        context.data.send_edits(db, key, edits);
+        context.data.record_edits(db, key, edits);
         context.data.record_change(db, key);
         if !options.cas_positions.is_empty() {
             propagate_without_cas(context, at + 1, &options.cas_positions);

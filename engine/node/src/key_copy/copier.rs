@@ -27,16 +27,16 @@ impl KeyCopier {
 
     /// For the keys that have changed since a replication offset.
     pub fn since(engine: &Engine, offset: u64) -> Result<KeyCopier, &'static str> {
-        if engine.data.site.is_some() {
+        if engine.site.is_some() {
             return Err("a site keeps versions beside its keys");
         }
-        let read = engine.data.journal.position_at(offset).ok_or(TOO_OLD)?;
+        let read = engine.data.observer.journal.position_at(offset).ok_or(TOO_OLD)?;
         Ok(KeyCopier { read, ..KeyCopier::new(Form::Dumps) })
     }
 
     /// Queues the keys of up to `count` changes, and returns whether no more are left. The error says why keys are not enough.
     pub fn read(&mut self, engine: &Engine, count: usize) -> Result<bool, &'static str> {
-        let journal = &engine.data.journal;
+        let journal = &engine.data.observer.journal;
         for (change, next) in journal.since(self.read).ok_or(TOO_OLD)?.take(count) {
             let Change::Key(db, key) = change else { return Err("more than keys has changed") };
             self.keys.insert((db, key.to_vec()));

@@ -39,7 +39,7 @@ impl Cron {
     /// Frees a slice of discarded entries.
     pub fn free_slice(&mut self, engine: &mut Engine) {
         self.next_free_slice = engine.data.now.mono + FREE_PERIOD;
-        engine.measure_delay("lazyfree-cycle", |engine| engine.data.free_step(slice::ENTRIES));
+        engine.measure_delay("lazyfree-cycle", |engine| engine.free_step(slice::ENTRIES));
     }
 }
 

@@ -38,9 +38,10 @@ impl Subsystems {
         self.cluster_state.check_readiness(engine)?;
         check_group_readiness(engine)?;
         if self.site.is_some()
-            && engine.data.site.as_ref().is_some_and(|site| {
-                site.ranges.iter().any(|range| range.writer.is_some() && !range.may_write())
-            })
+            && engine
+                .site
+                .as_ref()
+                .is_some_and(|site| site.ranges.iter().any(|range| range.has_writer() && !range.may_write()))
         {
             return Err("this site takes no writes yet: SITES says why");
         }

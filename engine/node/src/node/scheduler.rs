@@ -34,7 +34,7 @@ pub(crate) enum CursorUser {
 
 deadlines! { Job(engine, node)
     Expiry: at_once_if(node.cron.is_expiry_due) => node.cron.expire_slice(engine),
-    LazyFree: engine.data.has_lazy_free_work().then_some(node.cron.next_free_slice) => node.cron.free_slice(engine),
+    LazyFree: engine.has_lazy_free_work().then_some(node.cron.next_free_slice) => node.cron.free_slice(engine),
     Indexing: at_once_if(engine.data.has_index_work()) => node.index_slice(engine),
     /// Queries, and other commands that take several turns.
     Task: engine.tasks.next_timeout() => {

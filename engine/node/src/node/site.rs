@@ -20,12 +20,11 @@ impl Subsystems {
             && engine.data.role == Role::Primary
             && !engine.data.loading
             && self.log_reload.is_none();
-        let Some(site) = engine.data.site.as_ref().filter(|_| is_primary) else {
+        let Some(site) = engine.site.as_ref().filter(|_| is_primary) else {
             if let Some(mut primary) = self.site.take() {
                 primary.end_writers(engine, &mut self.effects, |_, _| true);
                 primary.requests.abort(engine, &mut self.effects);
                 engine
-                    .data
                     .site
                     .iter_mut()
                     .flat_map(|site| &mut site.ranges)
@@ -54,7 +53,7 @@ impl Subsystems {
 
     /// Applies what has come from other sites.
     pub fn merge(&mut self, engine: &mut Engine) {
-        if engine.data.site.as_mut().is_some_and(|site| std::mem::take(&mut site.has_flushed)) {
+        if engine.site.as_mut().is_some_and(|site| std::mem::take(&mut site.has_flushed)) {
             self.tell_cluster(engine, |cluster, now| cluster.dataset_replaced(now));
         }
         let Some(site) = &mut self.site else { return };

@@ -87,7 +87,7 @@ impl Subsystems {
         if self.group_state.is_configured() {
             self.due.mark(Phase::Commit);
         }
-        if engine.data.site.is_some() {
+        if engine.site.is_some() {
             self.due = self.due.and(Phase::SiteRole).and(Phase::Merge).and(Phase::Send);
         }
         if self.due.0 != 0 {
@@ -140,9 +140,7 @@ impl Subsystems {
     /// has sent them.
     pub fn flush_writes(&mut self, engine: &mut Engine, session: Option<&mut Session>) {
         engine.notify_clients(self);
-        if engine.data.site.is_some() {
-            engine.data.seal_batch();
-        }
+        engine.seal_batch();
         let has_written = !engine.data.propagation.is_empty();
         if has_written || engine.data.propagation.feeds_slot_migration {
             self.distribute_writes(engine);

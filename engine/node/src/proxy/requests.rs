@@ -5,7 +5,6 @@ use squall_clock::Nanos;
 use squall_commands::proxy::forwarded::{ANYWHERE, DO, PATTERNS, RECEIVERS, SLOT, TRUSTED};
 use squall_commands::proxy::scan::slot_of_cursor;
 use squall_commands::proxy::{Merge, Placement};
-use squall_commands::sites::Sending;
 use squall_commands::table::{BeginSearch, FindKeys, KeySpec, Row};
 use squall_commands::{BlockedOn, CommandError, Dispatched, Engine, Flag, Frontend, ReplyMode, Session};
 use squall_resp::{Args, Output, OwnedArgs, encode_command};
@@ -129,7 +128,7 @@ impl<N: Surroundings> Request<'_, N> {
             Placement::Shards(merge) if is_cluster => self.ask_shards(row, args, merge),
             // Each shard of a site merges libraries with the other sites by itself.
             Placement::Primary
-                if is_cluster && row.sending == Sending::Libraries && self.engine.data.site.is_some() =>
+                if is_cluster && row.footprint.has_libraries() && self.engine.site.is_some() =>
             {
                 self.ask_shards(row, args, Merge::First)
             }

@@ -147,7 +147,7 @@ impl Replication {
         };
         let (host, port) = UNKNOWN_PRIMARY;
         let of_group = (!engine.config.group_members.is_empty()).then(|| (host.to_owned(), port));
-        engine.data.journal.reach_bytes = options::primary_options(&engine.config).backlog_bytes;
+        engine.data.observer.journal.reach_bytes = options::primary_options(&engine.config).backlog_bytes;
         let primary = engine.config.replicaof.clone().or(of_group);
         replication.will_follow(engine, primary.map(|(host, port)| Address { host, port }));
         replication
@@ -240,7 +240,7 @@ impl Replication {
     pub fn config_changed(&mut self, engine: &mut Engine) {
         self.count_good_replicas(engine);
         let options = options::primary_options(&engine.config);
-        engine.data.journal.reach_bytes = options.backlog_bytes;
+        engine.data.observer.journal.reach_bytes = options.backlog_bytes;
         self.primary.set_options(options);
         if let Some(primary_link) = self.upstream.link_mut() {
             primary_link.set_options(&engine.config);
@@ -498,7 +498,7 @@ impl Replication {
         self.abort_full_sync(engine, effects);
         self.serve(engine, effects);
         (self.dataset_id, self.has_streamed) = (None, false);
-        engine.data.journal.forget_history();
+        engine.data.observer.journal.forget_history();
     }
 
     fn become_primary(&mut self, engine: &mut Engine, effects: &mut Effects) {

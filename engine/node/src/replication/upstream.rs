@@ -267,8 +267,8 @@ impl Replication {
         if let Err(reason) = engine.adopt(&loaded.aux.attachments) {
             effects.warning(format!("a library of functions cannot be loaded and is left out: {reason}"));
         }
-        engine.data.journal.forget_history();
-        engine.data.journal.reached(position.offset.0);
+        engine.data.observer.journal.forget_history();
+        engine.data.observer.journal.reached(position.offset.0);
         self.stream_db = stream_db.min(engine.data.keyspace.databases() - 1);
         self.has_new_dataset = true;
         self.new_group_records = Some(loaded.aux.attachments.group_records);

@@ -102,9 +102,9 @@ impl Checks {
                 .values_mut()
                 .map(|(_, scan)| scan)
                 .chain([scan])
-                .for_each(|it| it.note_writes(&engine.data));
+                .for_each(|it| it.note_writes(engine.site.as_deref()));
         }
-        self.asked.values_mut().for_each(|question| question.scan.note_writes(&engine.data));
+        self.asked.values_mut().for_each(|question| question.scan.note_writes(engine.site.as_deref()));
         if self.is_paused {
             return messages;
         }
@@ -167,7 +167,7 @@ impl Check {
         }
         let compared = self.answers.extract_if(.., |_, (_, scan)| scan.step(data));
         for (site, (theirs, scan)) in compared {
-            let has_evicted = data.site.as_ref().is_some_and(|site| site.has_any_evicted());
+            let has_evicted = engine.site.as_ref().is_some_and(|site| site.has_any_evicted());
             self.lines.insert(site.clone(), describe(&site, &scan.into_comparison(), &theirs, has_evicted));
         }
         !self.answers.is_empty()

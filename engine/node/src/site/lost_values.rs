@@ -25,7 +25,7 @@ pub(crate) struct LostValues {
 impl LostValues {
     /// Tells of new losses, and begins to add their values to the file.
     pub fn keep(&mut self, engine: &mut Engine, effects: &mut Effects) {
-        let Some(losses) = engine.data.site.as_mut().map(|site| &mut site.losses) else { return };
+        let Some(losses) = engine.site.as_mut().map(|site| &mut site.losses) else { return };
         if self.work.is_some() || losses.commands.is_empty() {
             return;
         }
@@ -50,7 +50,7 @@ impl LostValues {
 
     pub fn disk_done(&mut self, engine: &mut Engine, effects: &mut Effects, done: DiskDone) {
         let Some(work) = self.work.as_mut().filter(|work| work.owns(done.ticket)) else { return };
-        let mut losses = engine.data.site.as_mut().map(|site| &mut site.losses);
+        let mut losses = engine.site.as_mut().map(|site| &mut site.losses);
         let result = match work {
             FileWork::Replacing(replacement) => replacement.advance(effects, done),
             FileWork::Reading(reading) => {

@@ -51,11 +51,11 @@ pub(crate) struct SitePrimary {
 }
 
 fn range(engine: &Engine, slots: SlotRange) -> Option<&SiteRange> {
-    engine.data.site.as_ref()?.range(slots)
+    engine.site.as_ref()?.range(slots)
 }
 
 fn all_ranges(engine: &Engine) -> &[SiteRange] {
-    engine.data.site.as_ref().map_or(&[], |site| &site.ranges)
+    engine.site.as_ref().map_or(&[], |site| &site.ranges)
 }
 
 pub(crate) fn ledger(engine: &Engine, slots: SlotRange) -> Option<&Ledger> {
@@ -124,13 +124,13 @@ impl SitePrimary {
         if let Some(horizon) = horizon.filter(|_| may_change) {
             engine.expire_shared(UnixMs(horizon), slice::ENTRIES);
             engine.share_libraries();
-            engine.data.seal_batch();
+            engine.seal_batch();
         }
     }
 
     /// Sends all that is ready, and answers the clients that waited for other sites.
     pub fn send(&mut self, engine: &mut Engine, effects: &mut Effects) {
-        let published = engine.data.site.as_mut().map(|site| std::mem::take(&mut site.published));
+        let published = engine.site.as_mut().map(|site| std::mem::take(&mut site.published));
         if let Some(writer) = self.writers.first_mut() {
             published
                 .iter()

@@ -47,7 +47,7 @@ fn fit_ranges(engine: &mut Engine) {
         && all_ranges(engine).iter().all(|range| range.ledger().is_none() && !range.is_being_replaced());
     for slots in &own {
         engine.split_site_around(*slots);
-        let Some(site) = &mut engine.data.site else { return };
+        let Some(site) = &mut engine.site else { return };
         let missing: Vec<Slot> = slots.slots().filter(|slot| site.range_with(*slot).is_none()).collect();
         for run in missing.chunk_by(|one, next| one.index() + 1 == next.index()) {
             site.insert(SiteRange::new(SlotRange { first: run[0], last: run[run.len() - 1] }));
@@ -63,7 +63,7 @@ impl SitePrimary {
     /// Follows a change of the ranges or of the cluster. `may_change`: nothing holds writes back.
     pub fn fit_writers(&mut self, engine: &mut Engine, effects: &mut Effects, routes: u64, may_change: bool) {
         let has_lost_range =
-            |writer: &RangeWriter| range(engine, writer.slots).is_none_or(|it| it.writer.is_none());
+            |writer: &RangeWriter| range(engine, writer.slots).is_none_or(|it| !it.has_writer());
         if self.fitted == Some(routes) && !self.writers.iter().any(has_lost_range) {
             return;
         }
@@ -73,13 +73,13 @@ impl SitePrimary {
             fit_ranges(engine);
         }
         self.end_writers(engine, effects, |engine, writer| {
-            range(engine, writer.slots).is_none_or(|range| range.writer.is_none())
+            range(engine, writer.slots).is_none_or(|range| !range.has_writer())
                 || !serves(engine, writer.slots)
         });
-        for slots in slots_of_ranges(engine, |range| range.writer.is_none()) {
+        for slots in slots_of_ranges(engine, |range| !range.has_writer()) {
             if serves(engine, slots) && range(engine, slots).is_some_and(|range| !range.is_being_replaced()) {
                 self.writers.push(RangeWriter::begin(engine, slots, None));
-            } else if let Some(range) = engine.data.site.as_mut().and_then(|site| site.range_mut(slots)) {
+            } else if let Some(range) = engine.site.as_mut().and_then(|site| site.range_mut(slots)) {
                 range.refusal = Some(BETWEEN_WRITERS.to_owned());
             }
         }
@@ -89,7 +89,7 @@ impl SitePrimary {
     /// Installs some more keys of a dataset that has been received, here or by an earlier primary.
     pub fn install_slots(&mut self, engine: &mut Engine, effects: &mut Effects) {
         let Some(range) = all_ranges(engine).iter().find(|range| range.is_being_replaced()) else { return };
-        let (slots, record) = (range.slots, engine.data.next_installing_record(range.slots));
+        let (slots, record) = (range.slots, range.next_installing_record(&engine.data));
         if let Err(reason) = engine.write_site_record(slots, &record) {
             effects.warning(format!(
                 "The dataset of another site for the slots {slots} cannot be used: {reason}"

@@ -23,7 +23,6 @@ fn figures(engine: &Engine) -> Figures {
     Figures {
         log_bytes: sum(|state| state.ledger.log_bytes()),
         version_bytes: engine
-            .data
             .site
             .as_ref()
             .map_or(0, |site| site.version_bytes(engine.config.site_log_bytes_max)),
@@ -97,7 +96,7 @@ pub(crate) fn lines(engine: &Engine, primary: Option<&SitePrimary>) -> Vec<Strin
     lines.push(format!(
         "log and versions {used:.1} of {limit:.1} MB; keys with versions {versions}; conflicts {conflicts}"
     ));
-    let Some(site) = &engine.data.site else { return lines };
+    let Some(site) = &engine.site else { return lines };
     if site.losses.total() > 0 {
         lines.push(format!(
             "writes of {} keys may be lost; {} were counted here, and {LOST_VALUES_FILE} has the newest values",
@@ -109,7 +108,7 @@ pub(crate) fn lines(engine: &Engine, primary: Option<&SitePrimary>) -> Vec<Strin
 }
 
 pub(crate) fn info(engine: &Engine, primary: Option<&SitePrimary>, text: &mut String) {
-    let Some(site) = engine.data.site.as_ref().filter(|_| !engine.config.site_id.is_empty()) else { return };
+    let Some(site) = engine.site.as_ref().filter(|_| !engine.config.site_id.is_empty()) else { return };
     let Figures { log_bytes, version_bytes, versions, changed_keys, conflicts } = figures(engine);
     let _ = write!(
         text,

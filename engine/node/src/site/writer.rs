@@ -95,9 +95,7 @@ impl RangeWriter {
             has_batches: false,
             untold_bytes: 0,
         };
-        if let Some(range) = engine.data.site.as_mut().and_then(|site| site.range_mut(slots)) {
-            range.writer = Some(writer);
-        }
+        engine.own_site().set_writer(slots, Some(writer));
         // The backlog stays until the first tick gives this range its share.
         begun.exchange.set_backlog(u64::MAX);
         begun.inform(engine);
@@ -107,8 +105,9 @@ impl RangeWriter {
     pub fn end(mut self, engine: &mut Engine, effects: &mut Effects) {
         self.abort_full_sync(engine);
         self.links.close_all(engine, effects);
-        if let Some(range) = engine.data.site.as_mut().and_then(|site| site.range_mut(self.slots)) {
-            (range.writer, range.refusal, range.holds_writes) = (None, None, false);
+        if let Some(range) = engine.site.as_mut().and_then(|site| site.range_mut(self.slots)) {
+            (range.refusal, range.holds_writes) = (None, false);
+            engine.own_site().set_writer(self.slots, None);
         }
     }
 
@@ -137,7 +136,7 @@ impl RangeWriter {
             }
             false => Some(format!("MASTERDOWN This site {}.", self.exchange.standing(own))),
         };
-        if let Some(range) = engine.data.site.as_mut().and_then(|site| site.range_mut(self.slots)) {
+        if let Some(range) = engine.site.as_mut().and_then(|site| site.range_mut(self.slots)) {
             range.refusal = refusal;
         }
     }
@@ -175,7 +174,7 @@ impl RangeWriter {
 
     /// A reconciliation at one site may lose writes of any, so all of them count it.
     fn share_losses(&mut self, engine: &mut Engine, effects: &mut Effects) {
-        let Some(losses) = engine.data.site.as_mut().map(|site| &mut site.losses) else { return };
+        let Some(losses) = engine.site.as_mut().map(|site| &mut site.losses) else { return };
         self.exchange.losses = if losses.id == 0 { (0, 0) } else { (losses.id, losses.keys) };
         for (site, (id, keys)) in self.exchange.losses_elsewhere().filter(|(_, (_, keys))| *keys > 0) {
             let known = losses.elsewhere.entry(id).or_default();
@@ -254,9 +253,9 @@ impl RangeWriter {
 
     /// Adds a slice of this site's writes to a dataset that has arrived. True once that replaces this one.
     fn recover(&mut self, engine: &mut Engine, effects: &mut Effects) -> bool {
-        let are_losses_kept = engine.data.site.as_ref().is_none_or(|site| site.losses.are_kept());
+        let are_losses_kept = engine.site.as_ref().is_none_or(|site| site.losses.are_kept());
         let Some(recovery) = self.exchange.recovery().filter(|_| are_losses_kept) else { return false };
-        let has_evicted = |engine: &Engine| engine.data.site.as_ref().is_some_and(|site| site.has_evicted());
+        let has_evicted = |engine: &Engine| engine.site.as_ref().is_some_and(|site| site.has_evicted());
         let had_evicted = has_evicted(engine);
         match engine.recover_site(self.slots, recovery, &mut self.recovery) {
             Ok(false) => {
@@ -302,7 +301,7 @@ impl RangeWriter {
             self.inform(engine);
         }
         let holds_writes = self.exchange.holds_writes(ledger(engine, self.slots));
-        if let Some(range) = engine.data.site.as_mut().and_then(|site| site.range_mut(self.slots)) {
+        if let Some(range) = engine.site.as_mut().and_then(|site| site.range_mut(self.slots)) {
             range.holds_writes = holds_writes;
         }
         self.has_batches = self.exchange.send_batches(ledger(engine, self.slots));

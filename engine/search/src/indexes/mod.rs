@@ -61,6 +61,14 @@ pub struct HeldIndex {
     idle_since: Option<Mono>,
 }
 
+pub enum Defined {
+    Index,
+    Alias,
+    Dictionary,
+}
+
+type Words = Vec<Vec<u8>>;
+
 impl Indexes {
     pub fn new(settings: TextSettings) -> Indexes {
         Indexes { settings, ..Indexes::default() }
@@ -252,23 +260,30 @@ impl Indexes {
 
     /// The commands that make all of this again, without documents.
     pub fn commands(&self) -> Vec<Vec<Vec<u8>>> {
+        self.definitions().into_iter().map(|(.., command)| command).collect()
+    }
+
+    /// The same, each after the sort and the name of what it defines.
+    pub fn definitions(&self) -> Vec<(Defined, &[u8], Words)> {
         let words = |words: &[&[u8]]| words.iter().map(|word| word.to_vec()).collect::<Vec<_>>();
         let mut commands = Vec::new();
         for held in self.by_name.values() {
-            let definition = &held.index.definition;
-            commands.extend(definition.commands.iter().cloned());
+            let (definition, name) = (&held.index.definition, &held.index.definition.name[..]);
+            commands
+                .extend(definition.commands.iter().map(|command| (Defined::Index, name, command.clone())));
             for (group, members) in held.index.synonyms.groups() {
-                let mut command = words(&[b"FT.SYNUPDATE", &definition.name, group]);
+                let mut command = words(&[b"FT.SYNUPDATE", name, group]);
                 command.extend(members.iter().cloned());
-                commands.push(command);
+                commands.push((Defined::Index, name, command));
             }
         }
-        let aliases = self.aliases.iter();
-        commands.extend(aliases.map(|(alias, name)| words(&[b"FT.ALIASADD", alias, name])));
+        for (alias, name) in &self.aliases {
+            commands.push((Defined::Alias, alias, words(&[b"FT.ALIASADD", alias, name])));
+        }
         for (name, members) in self.dictionaries.iter() {
             let mut command = words(&[b"FT.DICTADD", name]);
             command.extend(members.iter().cloned());
-            commands.push(command);
+            commands.push((Defined::Dictionary, name, command));
         }
         commands
     }

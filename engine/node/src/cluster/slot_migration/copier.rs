@@ -150,7 +150,7 @@ impl Copier {
     }
 
     fn site_ranges<'a>(&self, engine: &'a Engine) -> impl Iterator<Item = &'a SiteRange> {
-        let ranges = engine.data.site.iter().flat_map(|site| &site.ranges);
+        let ranges = engine.site.iter().flat_map(|site| &site.ranges);
         ranges.filter(|range| range.slots.slots().any(|slot| self.place_of(slot).is_some()))
     }
 
@@ -286,7 +286,7 @@ impl Copier {
                 _ => {}
             }
         }
-        if engine.data.site.is_some() {
+        if engine.site.is_some() {
             return self.stale.extend(missed.into_iter().map(|(db, key)| (db, key.to_vec())));
         }
         for (db, key) in missed {

@@ -140,7 +140,7 @@ impl SlotMigrator {
         let engine = &*cx.engine;
         let mut whole =
             engine.config.cluster_whole_databases.iter().filter_map(|db| engine.data.slot_of_database(*db));
-        let only_squall_takes = match engine.data.site {
+        let only_squall_takes = match engine.site {
             Some(_) => Some("the slots of a site"),
             None => whole.any(|slot| slots.contains(slot)).then_some("a whole database"),
         };

@@ -125,8 +125,8 @@ impl SlotMigrator {
     pub fn forward_writes(&mut self, cx: &mut Context<'_>, stream: &[u8]) -> Vec<LinkId> {
         let engine = &mut *cx.engine;
         let is_unfinished = engine.data.propagation.has_unfinished_request();
-        let unread = if is_unfinished { None } else { engine.data.journal.take_unread() };
-        let changes = unread.and_then(|position| engine.data.journal.since(position));
+        let unread = if is_unfinished { None } else { engine.data.observer.journal.take_unread() };
+        let changes = unread.and_then(|position| engine.data.observer.journal.since(position));
         let changes = changes.map(|changes| changes.map(|(change, _)| change).collect());
         let mut writes = Writes { commands: Vec::new(), changes };
         let (mut parser, mut rest, mut flushed) = (RequestParser::new(), stream, false);
@@ -160,7 +160,7 @@ impl SlotMigrator {
                 slow.push(*id);
             }
         }
-        engine.data.journal.trim();
+        engine.data.observer.journal.trim();
         if flushed {
             cx.cluster.dataset_replaced(cx.now);
         }

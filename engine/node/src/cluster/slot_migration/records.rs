@@ -28,7 +28,7 @@ pub(crate) fn replay(engine: &mut Engine, session: &Session, args: Args<'_>) -> 
     if !session.is_primary_link() {
         return Err(CommandError::line("ERR Notes are made by a primary for its replicas"));
     }
-    engine.data.journal.record_beyond_keys();
+    engine.data.observer.journal.record_beyond_keys();
     let text = |word: &[u8]| String::from_utf8_lossy(word).into_owned();
     let words: Vec<String> = args.iter().skip(3).map(text).collect();
     let (Some(job), rest) = (words.first(), words.get(1..).unwrap_or_default().join(" ")) else {
@@ -47,7 +47,7 @@ pub(crate) fn replay(engine: &mut Engine, session: &Session, args: Args<'_>) -> 
 
 /// Keeps a record for snapshots; `None` deletes it.
 pub(crate) fn keep(engine: &mut Engine, job: JobId, record: Option<&MigrationRecord>) {
-    engine.data.journal.record_beyond_keys();
+    engine.data.observer.journal.record_beyond_keys();
     match record {
         Some(record) => engine.slot_migration_notes.insert(job.to_string(), text_of(record)),
         None => engine.slot_migration_notes.remove(&job.to_string()),

@@ -30,7 +30,7 @@ impl Subsystems {
             self.with_migrator(engine, |migrator, cx| migrator.carry_out(cx, order));
         }
         engine.data.propagation.feeds_slot_migration = self.slot_migrator.watches_stream();
-        engine.data.journal.keep_unread(self.slot_migrator.watches_stream());
+        engine.data.observer.journal.keep_unread(self.slot_migrator.watches_stream());
     }
 
     fn record_migration(&mut self, engine: &mut Engine, job: JobId, record: Option<&MigrationRecord>) {

@@ -49,8 +49,8 @@ pub(crate) enum Replayed {
 impl Replay {
     pub fn beginning(engine: &mut Engine) -> Replay {
         // A server that is started again after a crash may have writes that the new primary never got.
-        engine.data.journal.forget_history();
-        engine.data.journal.keep_history(true);
+        engine.data.observer.journal.forget_history();
+        engine.data.observer.journal.keep_history(true);
         let id = engine.clients.next_id();
         Replay {
             session: Session::primary_link(id, "append-only file".to_owned(), engine.data.now),
@@ -166,7 +166,7 @@ impl Replay {
             }
         };
         std::mem::swap(&mut engine.stats, &mut self.stats);
-        engine.data.journal.trim();
+        engine.data.observer.journal.trim();
         (passed, result)
     }
 
@@ -194,7 +194,7 @@ impl Replay {
             Item::Command => {
                 let begins = self.scanner.offset();
                 if let Some(position) = self.position.filter(|_| self.unit.is_none()) {
-                    engine.data.journal.reached(position.offset.0);
+                    engine.data.observer.journal.reached(position.offset.0);
                 }
                 self.execute_one(engine, control, rest)?;
                 match self.session.transaction {

@@ -22,14 +22,14 @@ impl Replication {
     pub(super) fn mark_journal(&self, engine: &mut Engine) {
         let data = &mut engine.data;
         if !data.loading {
-            data.journal.keep_history(self.primary.has_backlog());
+            data.observer.journal.keep_history(self.primary.has_backlog());
             let is_ahead = !data.propagation.is_empty()
                 || data.propagation.has_unfinished_request()
                 || self.upstream.link().is_some_and(PrimaryLink::is_executing);
             if !is_ahead {
-                data.journal.reached(self.offset());
+                data.observer.journal.reached(self.offset());
             }
         }
-        data.journal.trim();
+        data.observer.journal.trim();
     }
 }

@@ -147,8 +147,8 @@ impl Replication {
         let Changes { position, commands, stream_db, group_records } = changes;
         let now = engine.data.now.mono;
         self.primary.adopt_history(position, now);
-        engine.data.journal.forget_history();
-        engine.data.journal.reached(position.offset.0);
+        engine.data.observer.journal.forget_history();
+        engine.data.observer.journal.reached(position.offset.0);
         self.advance_full_sync(engine, effects);
         self.stream_db = stream_db;
         self.has_new_dataset = true;

@@ -1,0 +1,180 @@
+//! Writes effects of this site into the open batch. The keyspace shows them already.
+
+use squall_config::Config;
+use squall_dataset::Dataset;
+use squall_site::{
+    Batch, Change, Content, Edit, Effect, Key, Kind, Merging, Operation, Protocol, Step, Writer,
+};
+use squall_store::{End, Entry, Keyspace, List, Stream, ZSet};
+
+use crate::elements::{content_of, expiry_of, kind_of, try_each_name};
+use crate::eviction::begins_anew;
+use crate::site::{Shared, SiteData};
+
+pub(crate) struct Author<'a> {
+    pub keyspace: &'a Keyspace,
+    pub shared: &'a mut Shared,
+    pub now_ms: u64,
+    pub whole_bytes: &'a mut u64,
+    minus_zeros: &'a mut Vec<(usize, Vec<u8>, Vec<u8>)>,
+    config: &'a Config,
+    writer: Writer,
+}
+
+impl SiteData<'_> {
+    /// `None` unless this server is the primary of the selected range, and that has a dataset.
+    #[inline]
+    pub(crate) fn author(&mut self) -> Option<Author<'_>> {
+        let site = &mut *self.site;
+        let range = site.ranges.get_mut(site.selected)?;
+        Some(Author {
+            keyspace: &self.data.keyspace,
+            shared: range.shared.as_mut()?,
+            now_ms: self.data.now.unix_ms().0,
+            whole_bytes: &mut site.whole_bytes,
+            minus_zeros: &mut site.minus_zeros,
+            config: &self.data.config,
+            writer: range.writer?,
+        })
+    }
+
+    /// Only a large sorted set can hold minus zero, and the same set may be small at another site. So no site keeps it.
+    pub(crate) fn replace_minus_zeros(&mut self) {
+        for (db, key, member) in std::mem::take(&mut self.site.minus_zeros) {
+            let (database, limits) = self.data.keyspace.db_and_limits(db);
+            if let Some(mut entry) = database.lookup_mut(&key) {
+                entry.edit(|zset: &mut ZSet| zset.remove(&member).map(|_| zset.insert(&member, 0.0, limits)));
+            }
+        }
+    }
+}
+
+impl<'a> Author<'a> {
+    /// The effects that `write` writes, which go into no dataset but `scratch`. There has to be one.
+    pub fn describe(
+        data: &Dataset,
+        scratch: &mut Shared,
+        writer: Writer,
+        write: impl FnOnce(&mut Author<'_>),
+    ) -> Batch {
+        write(&mut Author {
+            keyspace: &data.keyspace,
+            shared: scratch,
+            now_ms: data.now.unix_ms().0,
+            whole_bytes: &mut 0,
+            minus_zeros: &mut Vec::new(),
+            config: &data.config,
+            writer,
+        });
+        scratch.state.seal().expect("an effect was written")
+    }
+
+    /// The rank of the site's name tells sites apart, and the rest the writers of one site.
+    pub fn mark(&self) -> u16 {
+        let rank = self.config.site_peers.iter().filter(|peer| peer.site < self.config.site_id).count();
+        (self.writer.0 as u16) << 3 | rank as u16
+    }
+
+    /// Whether every site reads the effects that the first release of sites did not have.
+    pub fn is_upgraded(&self) -> bool {
+        self.shared.state.ledger.is_upgraded()
+    }
+
+    pub fn entry(&self, key: Key<'_>) -> Option<&'a Entry> {
+        self.keyspace.db(key.db).lookup(key.name)
+    }
+
+    #[inline]
+    pub fn note(&mut self, key: Key<'_>, change: Change<'_>) {
+        let Shared { state, beside, .. } = &mut *self.shared;
+        match change {
+            _ if begins_anew(change) => beside.lists.forget(key),
+            Change::Flush => beside.lists.flush(key.db),
+            _ => {}
+        }
+        beside.evictions.note(&Effect { key, change });
+        state.open(self.writer, &self.config.site_id, self.now_ms);
+        state.note(&Effect { key, change });
+    }
+
+    /// Says that the key begins. False unless every site reads that.
+    pub fn begin(&mut self, key: Key<'_>) -> bool {
+        let is_read = self.shared.state.ledger.protocol >= Protocol::Third;
+        if is_read {
+            self.note(key, Change::Begin);
+        }
+        is_read
+    }
+
+    pub fn put(&mut self, key: Key<'_>, kind: Kind, element: &[u8], content: &Content, merging: Merging) {
+        if kind == Kind::SortedSet
+            && content.score().is_some_and(|score| score == 0.0 && score.is_sign_negative())
+        {
+            self.minus_zeros.push((key.db, key.name.to_vec(), element.to_vec()));
+            return self.put(key, kind, element, &Content::of("0"), merging);
+        }
+        self.note(
+            key,
+            Change::Put { kind, element, bytes: &content.bytes, expires: content.expires, merging },
+        );
+    }
+
+    /// False if the result has to be sent in its place.
+    pub fn step(&mut self, key: Key<'_>, kind: Kind, element: &[u8], step: Step) -> bool {
+        let on = self.shared.state.versions.base_of(key, kind, element, step);
+        on.inspect(|&on| self.note(key, Change::Step { kind, element, on, step })).is_some()
+    }
+
+    /// Whether the changes of a key of [`Kind::Whole`] may be sent as edits.
+    pub fn is_editable(&self, key: Key<'_>) -> bool {
+        self.shared.state.versions.is_editable(key, Kind::Whole, b"")
+    }
+
+    /// Whether an edit of this site can only ever be shown in the value that the key has now.
+    pub fn has_one_value(&self, key: Key<'_>) -> bool {
+        match &self.shared.state.versions.values(key)[..] {
+            [(.., only)] => only.merging != Merging::First,
+            values => values.is_empty(),
+        }
+    }
+
+    pub fn edit(&mut self, key: Key<'_>, kind: Kind, element: &[u8], edit: &[u8]) {
+        let stamp = self.shared.state.clock.next(self.now_ms);
+        self.note(key, Change::Edit { kind, element, stamp, edit });
+    }
+
+    /// An edit of an element that has no places within it.
+    pub fn edit_element(&mut self, key: Key<'_>, kind: Kind, element: &[u8], operation: Operation<'_>) {
+        self.edit(key, kind, element, &Edit { path: Vec::new(), operation }.to_bytes());
+    }
+
+    /// Deletes what this site has seen of the key, and puts what it holds now.
+    pub fn replace(&mut self, key: Key<'_>) {
+        self.replace_as(key, Merging::Newest);
+    }
+
+    pub fn replace_as(&mut self, key: Key<'_>, merging: Merging) {
+        let entry = self.entry(key);
+        let expires = entry.and_then(expiry_of);
+        if let Some(string) = entry.and_then(Entry::string).filter(|_| merging == Merging::Newest) {
+            return self.note(key, Change::Set { bytes: string.as_bytes(&mut itoa::Buffer::new()), expires });
+        }
+        self.note(key, Change::DELETE);
+        let Some(entry) = entry else { return };
+        self.begin(key);
+        if let Some(list) = entry.collection::<List>() {
+            self.pushed(key, &list, End::Tail, list.len());
+        } else if let Some(stream) = entry.collection::<Stream>() {
+            self.stream_created(key, stream);
+        } else {
+            try_each_name(entry, |name| {
+                self.put(key, kind_of(entry), name, &content_of(entry, name)?, merging);
+                Some(())
+            })
+            .expect("each name has a content");
+        }
+        if expires.is_some() {
+            self.note(key, Change::Expire(expires));
+        }
+    }
+}

@@ -1,0 +1,490 @@
+//! Finds the effects of a command: notes beforehand what its footprint needs of the keys, and afterwards takes the
+//! changes that the observer has kept.
+
+use std::ops::Range;
+
+use bytes::BytesMut;
+use squall_dataset::table::{Command, Flag, Footprint, Group, Handler, Part};
+use squall_dataset::{CommandError, CommandResult, ElementChange, KeyChange};
+use squall_resp::{Args, encode_command};
+use squall_site::{Change, Content, Key, Kind, Merging, Operation, Patch, Protocol, Step, Undo};
+use squall_store::{Entry, Stream, parse_i64, rdb};
+
+use crate::author::Author;
+use crate::definitions::{Definitions, in_force};
+use crate::deletes::Named;
+use crate::edits;
+use crate::elements::{content_of, expiry_of, kind_of, len_of};
+use crate::expiry::{EXPIRY_AT_RISK, guards_expired_keys};
+use crate::numbers::COUNTER_MAX;
+use crate::site::{SiteData, site_slot};
+
+/// A batch that is longer ends with its request.
+const BATCH_BYTES: usize = 64 << 10;
+
+/// A command that changes a part of its keys.
+#[derive(Clone, Copy)]
+struct Call<'a> {
+    args: Args<'a>,
+    part: Part,
+}
+
+/// A key before the command.
+struct Before<'a> {
+    name: &'a [u8],
+    /// `None` if it was missing or had expired.
+    kind: Option<Kind>,
+    has_expired: bool,
+    expires: Option<u64>,
+    /// The number of elements; for a string that of bytes.
+    len: usize,
+    /// The bytes that a patch replaces.
+    overwritten: Vec<u8>,
+    named: Vec<(&'a [u8], Option<Content>)>,
+    stream: Option<Box<Stream>>,
+    /// The edit that says that its last member is gone.
+    emptying: Option<Vec<u8>>,
+}
+
+/// A command that is to run at a site.
+#[derive(Clone, Copy)]
+pub struct SiteCommand<'a, H: 'static> {
+    pub command: &'a Command<H>,
+    pub full_name: &'a str,
+    pub footprint: Footprint,
+    pub db: usize,
+    pub args: Args<'a>,
+}
+
+/// A write whose handler runs.
+pub struct Capture<'a> {
+    known: Known<'a>,
+    dirty: u64,
+    was_muted: bool,
+    /// Making room for a large value may select the ranges of other keys.
+    selected: usize,
+}
+
+/// What the effects of a write need of the time before it.
+enum Known<'a> {
+    Nothing,
+    Keys(Part, Vec<Before<'a>>),
+    Elements(Vec<Named<'a>>),
+    Definitions(Definitions),
+    Propagated((usize, usize)),
+}
+
+impl SiteData<'_> {
+    /// Before any handler runs. True for a write, which has to be captured.
+    #[inline]
+    pub fn admit<H: Copy>(&mut self, request: &SiteCommand<'_, H>) -> Result<bool, CommandError> {
+        let SiteCommand { command, full_name, footprint, db, args } = *request;
+        if !matches!(command.handler, Handler::Data(_)) || self.open_bytes() > BATCH_BYTES {
+            // Earlier requests must not wait for the end of a script, and a snapshot needs whole batches.
+            self.seal_batch();
+            self.report_memory();
+        } else if !self.data.observer.changes.is_empty() {
+            self.send_changes();
+        }
+        let refuse = |reason: &str| {
+            let name = full_name.to_uppercase();
+            Err(CommandError::line(format!("ERR {name} is not allowed with site-id: {reason}")))
+        };
+        match footprint {
+            Footprint::Snapshot if self.open_bytes() > 0 => Err(CommandError::line(
+                "ERR A site takes no snapshot in the middle of a transaction that has written",
+            )),
+            Footprint::Nothing | Footprint::Snapshot => Ok(false),
+            // Sentinels find each other by it, and each site has its own.
+            Footprint::Message if args.at(1) == b"__sentinel__:hello" => Ok(false),
+            Footprint::Message => {
+                let is_primary = self.site.ranges.iter().any(|range| range.has_writer());
+                self.site.published.extend(is_primary.then(|| (args.at(1).to_vec(), args.at(2).to_vec())));
+                Ok(false)
+            }
+            Footprint::SwapDatabases => refuse("other sites' writes may be on their way"),
+            Footprint::Retention => refuse("other sites would not learn of it"),
+            Footprint::ItemFlags => refuse("other sites would not learn the flags of items"),
+            _ => {
+                let first_key = || command.find_keys(args)?.first().map(|it| args.at(it.index));
+                let key = self.data.config.cluster_enabled.then(first_key).flatten();
+                let slot = key.map(|name| self.data.slot_of_key(db, name));
+                self.select_range(slot);
+                match self.site.refusal(slot, true) {
+                    Some(refusal) => Err(CommandError::line(refusal.to_owned())),
+                    // A node without slots has only its replicas to tell.
+                    None => Ok(!self.site.ranges.is_empty()),
+                }
+            }
+        }
+    }
+
+    fn open_bytes(&self) -> usize {
+        self.site.all_shared().map(|shared| shared.state.open_bytes()).sum()
+    }
+
+    /// For a handler that asks how much room is left.
+    #[inline]
+    fn report_memory(&mut self) {
+        if self.data.config.maxmemory_bytes > 0 {
+            self.data.observer.consumer_bytes = self.site.memory_bytes(self.data.config.site_log_bytes_max);
+        }
+    }
+
+    /// Before the handler of a write.
+    #[inline]
+    pub fn begin_write<'a, H: Copy>(
+        &mut self,
+        request: &SiteCommand<'a, H>,
+    ) -> Result<Capture<'a>, CommandError> {
+        let SiteCommand { command, footprint, db, args, .. } = *request;
+        self.invalidate_evicted(request);
+        let known = match footprint {
+            Footprint::Within(part) => {
+                let befores = self.look_before(command, db, Call { args, part });
+                let befores = befores.inspect_err(|_| self.data.propagation.leave_to_batch())?;
+                match part {
+                    Part::Value if self.site.is_upgraded() => {
+                        self.data.observer.edit_encoder = Some(edits::encode)
+                    }
+                    Part::Stream => self.data.id_mark = self.author().map(|author| author.mark()),
+                    _ => {}
+                }
+                Known::Keys(part, befores)
+            }
+            Footprint::Delete => {
+                self.delete_expired_among(db, args.iter().skip(1));
+                Known::Elements(self.name_elements(args.iter().skip(1).map(|name| Key { db, name })))
+            }
+            Footprint::Definitions => Known::Definitions(in_force(self.data)),
+            Footprint::StreamClients => Known::Propagated(self.data.propagation.mark()),
+            _ => Known::Nothing,
+        };
+        match footprint {
+            // Its arguments say which key changes.
+            Footprint::Set => self.data.observer.keeps_changes = false,
+            _ => self.report_memory(),
+        }
+        let was_muted = self.data.propagation.pause_recording(!matches!(known, Known::Propagated(_)));
+        Ok(Capture { known, dirty: self.data.dirty, was_muted, selected: self.site.selected })
+    }
+
+    /// After the handler: writes the effects into the open batch.
+    #[inline]
+    pub fn end_write<H>(&mut self, request: &SiteCommand<'_, H>, capture: Capture<'_>, is_ok: bool) {
+        let SiteCommand { footprint, db, args, .. } = *request;
+        let has_changed = self.data.dirty != capture.dirty;
+        self.site.selected = capture.selected;
+        self.data.propagation.resume_recording(capture.was_muted);
+        match capture.known {
+            Known::Keys(part, befores) => self.send_parts(db, Call { args, part }, &befores),
+            Known::Elements(named) => self.send_named_deletes(named),
+            Known::Definitions(before) => self.send_definitions(&before),
+            Known::Propagated(mark) => self.send_within_site(db, mark, has_changed.then_some(args)),
+            Known::Nothing => match footprint {
+                Footprint::Set => {
+                    self.data.observer.keeps_changes = true;
+                    let key = Key { db, name: args.at(1) };
+                    match self.author().filter(|_| has_changed) {
+                        Some(mut author) if args.len() == 3 => {
+                            author.note(key, Change::Set { bytes: args.at(2), expires: None })
+                        }
+                        Some(mut author) => author.replace(key),
+                        None => {}
+                    }
+                    return self.data.propagation.leave_to_batch();
+                }
+                Footprint::Flush if is_ok => self.send_flush(db..db + 1),
+                Footprint::FlushAll if is_ok => self.send_flush(0..self.data.keyspace.databases()),
+                _ => {}
+            },
+        }
+        self.send_changes();
+        self.data.propagation.leave_to_batch();
+    }
+
+    /// A consumer group has its own place at each site. So only this site's replicas get what the handler has propagated,
+    /// or else the request, if it has changed anything.
+    fn send_within_site(&mut self, db: usize, mark: (usize, usize), request: Option<Args<'_>>) {
+        self.data.observer.changes.clear();
+        let commands = self.data.propagation.take_since(mark).unwrap_or_else(|| {
+            let mut command = BytesMut::new();
+            request.into_iter().for_each(|args| encode_command(&mut command, args.iter()));
+            command
+        });
+        if let Some(mut author) = self.author().filter(|_| !commands.is_empty()) {
+            author.note(Key { db, name: b"" }, Change::WithinSite(&commands));
+        }
+    }
+}
+
+impl<'a> Call<'a> {
+    /// The arguments that may name an element which the command changes.
+    fn names(self) -> Vec<&'a [u8]> {
+        let mut names = match self.part {
+            Part::Number(at) | Part::Counter(at, _) | Part::Float(at) => {
+                vec![at.map_or(&[][..], |at| self.args.at(at))]
+            }
+            Part::Named => self.args.iter().skip(2).collect(),
+            _ => Vec::new(),
+        };
+        names.sort_unstable();
+        names.dedup();
+        names
+    }
+
+    fn patch(self) -> Option<Patch<'a>> {
+        let offset = || u32::try_from(parse_i64(self.args.at(2))?).ok();
+        match self.part {
+            Part::Suffix => Some(Patch::Append(self.args.at(2))),
+            Part::Bytes => {
+                Some(Patch::Range(offset().filter(|it| *it <= Patch::OFFSET_MAX)?, self.args.at(3)))
+            }
+            Part::Bit => Some(Patch::Bit(offset()?, self.args.at(3) == b"1")),
+            _ => None,
+        }
+    }
+
+    fn check_counter(self, before: &Before<'_>) -> CommandResult {
+        let Part::Counter(_, sign) = self.part else { return Ok(()) };
+        let amount = if self.args.len() > 2 { parse_i64(self.args.at(self.args.len() - 1)) } else { Some(1) };
+        let amount = amount.map(|amount| i128::from(amount) * i128::from(sign));
+        let old = before.named[0].1.as_ref().map_or(Some(0), Content::number);
+        match old
+            .zip(amount)
+            .is_some_and(|(old, amount)| (i128::from(old) + amount).unsigned_abs() > COUNTER_MAX)
+        {
+            true => Err(CommandError::line(
+                "ERR increment or decrement would overflow: with site-id, counters end at 2^59",
+            )),
+            false => Ok(()),
+        }
+    }
+}
+
+impl SiteData<'_> {
+    /// Sends the keys that have changed by their result.
+    pub(crate) fn send_changes(&mut self) {
+        let selected = self.site.selected;
+        for KeyChange { db, key: name, .. } in self.data.observer.take_changes() {
+            self.select_range(site_slot(self.data, db, &name));
+            self.author().into_iter().for_each(|mut author| author.replace(Key { db, name: &name }));
+        }
+        self.site.selected = selected;
+        self.replace_minus_zeros();
+    }
+
+    fn send_flush(&mut self, databases: Range<usize>) {
+        self.site.has_flushed = true;
+        self.in_each_range(|data| {
+            let Some(mut author) = data.author() else { return };
+            author.flush_definitions();
+            databases.clone().for_each(|db| author.note(Key { db, name: b"" }, Change::Flush));
+        });
+    }
+
+    fn look_before<'a, H: Copy>(
+        &mut self,
+        command: &Command<H>,
+        db: usize,
+        call: Call<'a>,
+    ) -> Result<Vec<Before<'a>>, CommandError> {
+        let (now, mut befores) = (self.data.now.unix_ms(), Vec::with_capacity(1));
+        for found in command.find_keys(call.args).unwrap_or_default() {
+            let name = call.args.at(found.index);
+            // Admission does not know all keys of a script.
+            if guards_expired_keys(self.data)
+                && command.flags.has(Flag::DenyOom)
+                && self.site.unconfirmed_expiry(self.data, db, name).is_some()
+            {
+                return Err(CommandError::line(EXPIRY_AT_RISK));
+            }
+            if matches!(command.group, Group::Hash | Group::Set) {
+                self.expire_shared_fields(Key { db, name }, now, usize::MAX);
+            }
+            let stored = self.data.keyspace.db(db).lookup(name);
+            let live = stored.filter(|entry| !entry.is_expired(now) || self.data.caller.sees_expired);
+            let content = |name| {
+                live.filter(|entry| kind_of(entry) != Kind::Whole).and_then(|entry| content_of(entry, name))
+            };
+            let before = Before {
+                name,
+                kind: live.map(kind_of),
+                has_expired: stored.is_some() && live.is_none(),
+                expires: live.and_then(expiry_of),
+                len: live
+                    .map_or(0, |entry| entry.string().map_or_else(|| len_of(entry), |string| string.len())),
+                overwritten: call.patch().zip(live.and_then(Entry::string)).map_or(
+                    Vec::new(),
+                    |(patch, string)| {
+                        patch.undo_for(string.as_bytes(&mut itoa::Buffer::new())).overwritten.to_vec()
+                    },
+                ),
+                named: call.names().into_iter().map(|name| (name, content(name))).collect(),
+                stream: live.and_then(Entry::collection::<Stream>).cloned().map(Box::new),
+                emptying: live.and_then(edits::emptying),
+            };
+            call.check_counter(&before)?;
+            befores.push(before);
+        }
+        Ok(befores)
+    }
+
+    fn send_parts(&mut self, db: usize, call: Call<'_>, befores: &[Before<'_>]) {
+        (self.data.observer.edit_encoder, self.data.id_mark) = (None, None);
+        let (changes, mut edits) =
+            (self.data.observer.take_changes(), std::mem::take(&mut self.data.observer.edits));
+        let Some(mut author) = self.author() else { return };
+        for KeyChange { db: changed_db, key: name, mut elements } in changes {
+            let place = (changed_db, name);
+            let key = Key { db: changed_db, name: &place.1 };
+            let before = befores.iter().find(|before| key == Key { db, name: before.name });
+            let edits = edits.remove(&place).and_then(|edits| edits::to_send(edits, &author, key));
+            let is_sent = match (before, edits) {
+                (None | Some(Before { kind: Some(_), .. }), Some(edits)) if author.entry(key).is_some() => {
+                    edits.iter().for_each(|edit| author.edit(key, Kind::Whole, b"", edit));
+                    true
+                }
+                // Members that another site adds meanwhile stay.
+                (Some(Before { emptying: Some(emptying), .. }), Some(edits))
+                    if !edits.is_empty() && author.shared.state.ledger.protocol >= Protocol::Third =>
+                {
+                    edits.iter().chain([emptying]).for_each(|edit| author.edit(key, Kind::Whole, b"", edit));
+                    author.note(key, Change::DropExpiry);
+                    true
+                }
+                (Some(before), edits) => {
+                    author.key_changed(key, call, before, (&mut elements, edits)).is_some()
+                }
+                // The target of a default rule begins with its series.
+                (None, _) if author.is_upgraded() && author.entry(key).is_some_and(edits::has_edits) => {
+                    author.replace_as(key, Merging::First);
+                    true
+                }
+                (None, _) => false,
+            };
+            if !is_sent {
+                author.replace(key);
+            }
+            // Effects do not tell this site's replicas which entry a message has become.
+            if let Some(ElementChange::Produced { producer, message, id }) = elements {
+                let (id, nowhere) = (id.to_string(), Key { db, name: b"" });
+                author.within_site(nowhere, &[b"XIDMPRECORD", key.name, &producer, &message, id.as_bytes()]);
+            }
+        }
+    }
+}
+
+impl Author<'_> {
+    /// `None` if the key has to be sent by its result.
+    fn key_changed(
+        &mut self,
+        key: Key<'_>,
+        call: Call<'_>,
+        before: &Before<'_>,
+        (elements, edits): (&mut Option<ElementChange>, Option<Vec<Vec<u8>>>),
+    ) -> Option<()> {
+        let entry = self.entry(key);
+        let kind = before
+            .kind
+            .or(entry.map(kind_of))
+            .filter(|kind| entry.is_none_or(|entry| kind_of(entry) == *kind))?;
+        if before.has_expired {
+            self.note(key, Change::DELETE_EXPIRED);
+        }
+        if before.kind.is_none() && !self.begin(key) && !before.has_expired {
+            self.note(key, Change::DropExpiry);
+        }
+        match call.part {
+            Part::Expiry => _ = entry?,
+            Part::Value if before.kind.is_none() && self.is_upgraded() && edits::has_edits(entry?) => {
+                self.value_begun(key, entry?, edits)
+            }
+            Part::Value => self.value_changed(key, Merging::Newest)?,
+            Part::Registers => self.value_changed(key, Merging::Sketch)?,
+            Part::Suffix | Part::Bytes | Part::Bit => self.patched(key, call.patch()?, before)?,
+            Part::Number(_) | Part::Counter(..) => {
+                let (element, old) = before.named.first()?;
+                let amount = call.args.at(call.args.len() - 2);
+                self.number_changed(key, kind, element, (old.as_ref(), &content_of(entry?, element)?), amount)
+            }
+            Part::Float(_) => {
+                let (element, old) = before.named.first()?;
+                self.decimal_changed(key, kind, element, (old.as_ref(), &content_of(entry?, element)?))
+            }
+            Part::Pairs => {
+                for (element, bytes) in call.args.iter().skip(2).zip(call.args.iter().skip(3)).step_by(2) {
+                    self.note(
+                        key,
+                        Change::Put { kind, element, bytes, expires: None, merging: Merging::Newest },
+                    );
+                }
+            }
+            Part::Named => {
+                for (element, old) in &before.named {
+                    match entry.and_then(|entry| content_of(entry, element)) {
+                        same if same == *old => {}
+                        Some(content) if self.time_changed(key, element, (old.as_ref(), &content)) => {}
+                        Some(content) => self.put(key, kind, element, &content, Merging::Newest),
+                        None => self.note(key, Change::Remove { kind, element }),
+                    }
+                }
+            }
+            Part::Chosen => match elements.take()? {
+                ElementChange::RemovedMembers(members)
+                    if entry.map_or(0, len_of) + members.len() == before.len =>
+                {
+                    members.iter().for_each(|element| self.note(key, Change::Remove { kind, element }))
+                }
+                ElementChange::RemovedMembers(_) => return None,
+                change => self.list_changed(key, change)?,
+            },
+            Part::Stream | Part::Entries | Part::LastId => match &before.stream {
+                Some(old) => {
+                    self.stream_changed(key, old, entry?.collection::<Stream>()?, call.part, call.args)
+                }
+                None => self.stream_created(key, entry?.collection::<Stream>()?),
+            },
+        }
+        match entry.map(expiry_of) {
+            None => self.note(key, Change::DropExpiry),
+            Some(expires) if expires != before.expires || call.part == Part::Expiry => {
+                self.note(key, Change::Expire(expires))
+            }
+            Some(_) => {}
+        }
+        Some(())
+    }
+
+    /// A short string is sent whole, since it may be a number.
+    fn patched(&mut self, key: Key<'_>, patch: Patch<'_>, before: &Before<'_>) -> Option<()> {
+        let is_long = before.len > Step::NUMBER_BYTES_MAX;
+        match patch {
+            Patch::Bit(bit, true) if is_long && self.step(key, Kind::String, b"", Step::SetBit(bit)) => {}
+            _ if is_long && self.is_upgraded() => {
+                let undo = Undo { len: before.len, overwritten: &before.overwritten };
+                self.edit_element(key, Kind::String, b"", Operation::Patch(patch, undo));
+            }
+            Patch::Bit(..) => self.value_changed(key, Merging::Bits)?,
+            _ => self.value_changed(key, Merging::Newest)?,
+        }
+        Some(())
+    }
+
+    fn value_begun(&mut self, key: Key<'_>, entry: &Entry, edits: Option<Vec<Vec<u8>>>) {
+        let (first, edits) = match edits.and_then(|edits| Some((edits::blank_of(entry)?, edits))) {
+            Some(blank) => blank,
+            None => (rdb::dump(entry), Vec::new()),
+        };
+        self.put(key, Kind::Whole, b"", &Content::of(first), Merging::First);
+        edits.iter().for_each(|edit| self.edit(key, Kind::Whole, b"", edit));
+    }
+
+    fn value_changed(&mut self, key: Key<'_>, merging: Merging) -> Option<()> {
+        let entry = self.entry(key).filter(|entry| matches!(kind_of(entry), Kind::String | Kind::Whole))?;
+        let content = content_of(entry, b"")?;
+        *self.whole_bytes += content.bytes.len() as u64;
+        self.put(key, kind_of(entry), b"", &content, merging);
+        Some(())
+    }
+}

@@ -1,0 +1,61 @@
+//! DEL and UNLINK name the elements of small collections. If the write has to be rebased, it removes only those, and
+//! leaves what other sites have added meanwhile.
+
+use squall_site::codec::Put;
+use squall_site::{Change, Elements, Key, Kind};
+
+use crate::author::Author;
+use crate::elements::{kind_of, try_each_name};
+use crate::site::SiteData;
+
+/// What the elements of one request may take as separate removals.
+const REMOVAL_BYTES_MAX: usize = 32 << 10;
+/// What a removal takes besides the names of its key and its element.
+const REMOVAL_HEAD_BYTES: usize = 8;
+
+/// A key that is about to be deleted, its kind, and the names of its elements.
+pub(crate) type Named<'a> = (Key<'a>, Kind, Vec<u8>);
+
+impl SiteData<'_> {
+    pub(crate) fn name_elements<'a>(&mut self, keys: impl Iterator<Item = Key<'a>>) -> Vec<Named<'a>> {
+        let Some(author) = self.author().filter(Author::is_upgraded) else { return Vec::new() };
+        let mut room = REMOVAL_BYTES_MAX;
+        keys.filter_map(|key| author.name_elements(key, &mut room)).collect()
+    }
+
+    /// Sends the deletes of those keys that the command has deleted.
+    pub(crate) fn send_named_deletes(&mut self, mut named: Vec<Named<'_>>) {
+        if named.is_empty() {
+            return;
+        }
+        named.sort_unstable_by_key(|(key, ..)| key.name);
+        for change in self.data.observer.take_changes() {
+            match (named.binary_search_by_key(&&change.key[..], |(key, ..)| key.name), self.author()) {
+                (Ok(at), Some(mut author)) if named[at].0.db == change.db => {
+                    let (key, kind, names) = &named[at];
+                    let elements = Some(Elements { kind: *kind, names });
+                    author.note(*key, Change::Delete { has_expired: false, elements });
+                }
+                _ => self.data.observer.changes.push(change),
+            }
+        }
+    }
+}
+
+impl Author<'_> {
+    fn name_elements<'a>(&self, key: Key<'a>, room: &mut usize) -> Option<Named<'a>> {
+        let (entry, mut names) = (self.entry(key)?, Vec::new());
+        let add = |name: &[u8]| {
+            *room = room.checked_sub(key.name.len() + name.len() + REMOVAL_HEAD_BYTES)?;
+            names.string(name);
+            Some(())
+        };
+        let kind = kind_of(entry);
+        match kind {
+            Kind::Hash | Kind::Set | Kind::SortedSet => try_each_name(entry, add)?,
+            Kind::List => self.shared.beside.lists.ids(key)?.iter().try_for_each(add)?,
+            Kind::String | Kind::Whole | Kind::Stream => return None,
+        }
+        Some((key, kind, names))
+    }
+}

@@ -1,0 +1,125 @@
+//! Expiry at a site. A key is hidden when its time has come here. It is deleted when no site can have prolonged it: all
+//! have its newest time, and a clock beyond it. The deletion is an effect, so no clock can make two sites differ.
+
+use squall_clock::UnixMs;
+use squall_dataset::Dataset;
+use squall_dataset::removal::Removal;
+use squall_site::{Change, Key};
+use squall_store::{Entry, SweepProgress};
+
+use crate::elements::kind_of;
+use crate::eviction::is_cache;
+use crate::site::{Site, SiteData, SiteRange, site_slot};
+
+const EVICTION_SWEEP_ENTRIES: usize = 64;
+pub const EXPIRY_AT_RISK: &str = "MASTERDOWN This key has expired here, but another site may have prolonged it, and this site has site-refuse-writes-at-risk.";
+
+impl SiteData<'_> {
+    /// Deletes what had expired at `horizon`, examining about `budget` entries in each database.
+    pub fn expire_shared(&mut self, horizon: UnixMs, budget: usize) {
+        self.site.expiry_horizon_ms = horizon.0;
+        if !self.data.active_expire || !self.site.ranges.iter().any(SiteRange::may_write) {
+            return;
+        }
+        let horizon = horizon.min(self.data.now.unix_ms());
+        self.send_changes();
+        for db in 0..self.data.keyspace.databases() {
+            let mut expired = Vec::new();
+            self.data
+                .keyspace
+                .db_mut(db)
+                .sweep_expired_step(horizon, budget, |entry| expired.push(entry.key().to_vec()));
+            for name in &expired {
+                let key = Key { db, name };
+                if self.select_range_of(key)
+                    && self.author().is_some_and(|it| !it.shared.state.versions.has(key))
+                {
+                    self.delete_expired(key, Change::DELETE_EXPIRED);
+                }
+            }
+            self.data.observer.changes.clear();
+            let mut left = budget;
+            while left > 0
+                && let Some(name) = self.key_with_expired_fields(db, horizon)
+            {
+                let count = self.expire_shared_fields(Key { db, name: &name }, horizon, left);
+                self.data.stats.expired_fields_active += count as u64;
+                left -= count.max(1);
+            }
+        }
+    }
+
+    /// Deletes some keys that have expired here, although another site may have prolonged them: memory is short. False if
+    /// there are none, or if the site refuses writes in place of losing them.
+    pub fn evict_expired(&mut self) -> bool {
+        if guards_expired_keys(self.data) || !self.site.may_write_everywhere() {
+            return false;
+        }
+        self.send_changes();
+        let (now, mut expired) = (self.data.now.unix_ms(), Vec::new());
+        for db in 0..self.data.keyspace.databases() {
+            // A sweep that began earlier may end before it has seen any.
+            let mut ends = 0;
+            while expired.is_empty() && ends < 2 {
+                let found = |entry: &Entry| expired.push(entry.key().to_vec());
+                let progress =
+                    self.data.keyspace.db_mut(db).sweep_expired_step(now, EVICTION_SWEEP_ENTRIES, found);
+                ends += usize::from(progress == SweepProgress::Complete);
+            }
+            expired.iter().for_each(|name| self.evict_expired_key(Key { db, name }));
+            if !expired.is_empty() {
+                self.data.observer.changes.clear();
+                return true;
+            }
+        }
+        false
+    }
+
+    pub(crate) fn delete_expired(&mut self, key: Key<'_>, delete: Change<'_>) {
+        self.select_range_of(key);
+        self.author().into_iter().for_each(|mut author| author.note(key, delete));
+        self.data.remove(key.db, key.name, Removal::Expired);
+        self.data.stats.expired_keys_active += 1;
+    }
+
+    fn key_with_expired_fields(&self, db: usize, time: UnixMs) -> Option<Vec<u8>> {
+        self.data.keyspace.db(db).keys_with_expired_fields(time).next().map(<[u8]>::to_vec)
+    }
+
+    /// Removes up to `count` fields that had expired at `time`, and returns how many. A field that another site has
+    /// prolonged meanwhile comes back, since that put its value anew.
+    pub(crate) fn expire_shared_fields(&mut self, key: Key<'_>, time: UnixMs, count: usize) -> usize {
+        if self.key_with_expired_fields(key.db, time).is_none() || !self.select_range_of(key) {
+            return 0;
+        }
+        let Some(kind) = self.data.keyspace.db(key.db).lookup(key.name).map(kind_of) else { return 0 };
+        let muted = self.data.propagation.pause_recording(true);
+        let fields = self.data.remove_expired_elements(key.db, key.name, time, count);
+        self.data.propagation.resume_recording(muted);
+        self.data.observer.changes.clear();
+        if let Some(mut author) = self.author().filter(|_| !fields.is_empty()) {
+            fields.iter().for_each(|element| author.note(key, Change::Remove { kind, element }));
+            if author.entry(key).is_none() {
+                author.note(key, Change::DropExpiry);
+            }
+        }
+        fields.len()
+    }
+}
+
+/// A cache may lose any key.
+#[inline]
+pub fn guards_expired_keys(data: &Dataset) -> bool {
+    data.config.site_refuse_writes && !is_cache(data)
+}
+
+impl Site {
+    /// When the key has expired, if another site may have prolonged it. Beginning it anew would drop the value that the
+    /// writes of that site need.
+    pub fn unconfirmed_expiry(&self, data: &Dataset, db: usize, name: &[u8]) -> Option<UnixMs> {
+        let entry = data.keyspace.db(db).lookup(name).filter(|it| it.is_expired(data.now.unix_ms()))?;
+        let range = site_slot(data, db, name).map_or(self.ranges.first(), |slot| self.range_with(slot));
+        let is_stable = !range.filter(|it| it.may_write())?.state()?.versions.has(Key { db, name });
+        entry.expire_at().filter(|at| !is_stable || at.0 >= self.expiry_horizon_ms)
+    }
+}

@@ -1,0 +1,53 @@
+//! A dataset that several sites share. Commands run as ever. What its observer has seen becomes effects, which replicas, the
+//! append-only file and the other sites get in place of the commands. `squall-site` decides how effects merge.
+//!
+//! - `site`: what the dataset keeps for it; `stored`: its form in snapshots; `list_ids`, `sorted_ids`: the names of the elements of lists;
+//! - `capture`: the effects of a command; `author`: those of a key's content;
+//!   `list_effects`, `stream_effects`: those of two types; `expiry`: those of the time;
+//! - `elements`: values as elements with names; `keys`: the keyspace while effects merge into it; `definitions`:
+//!   search indexes;
+//! - `edits`: changes within documents, series and the other types of modules; `numbers`: increments;
+//!   `orphans`: members whose value another site has emptied and created again;
+//! - `eviction`: keys that only this site drops; `expired_keys`: those that must not come back; `prolonged_keys`:
+//!   those that must; `rewrites`: what is remembered of them; `late_writes`: what they lack;
+//! - `copy`: the dataset of another site; `recovery`, `reconciliation`: this site's writes are added to it;
+//!   `losses`: those that may be lost by that;
+//! - `records`: the records of the replication stream; `check`: comparing two sites; `values`: SITES VALUES.
+#![forbid(unsafe_code)]
+
+mod author;
+mod capture;
+mod check;
+mod copy;
+mod definitions;
+mod deletes;
+mod edits;
+mod elements;
+mod eviction;
+mod expired_keys;
+mod expiry;
+mod keys;
+mod late_writes;
+mod list_effects;
+mod list_ids;
+mod losses;
+mod numbers;
+mod orphans;
+mod prolonged_keys;
+mod reconciliation;
+mod records;
+mod recovery;
+mod rewrites;
+mod site;
+mod sorted_ids;
+mod stored;
+mod stream_effects;
+mod values;
+
+pub use capture::SiteCommand;
+pub use check::{SlotScan, different_keys};
+pub use expiry::{EXPIRY_AT_RISK, guards_expired_keys};
+pub use losses::{LOST_NAMES_BYTES, LOST_VALUES_BYTES_MAX, Losses};
+pub use records::{adopt_site, apply_record, parse_record, propagate_record, record_name};
+pub use recovery::RecoveryProgress;
+pub use site::{Site, SiteData, SiteRange, site_slot};

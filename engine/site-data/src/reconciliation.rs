@@ -1,0 +1,255 @@
+//! Reconciliation: this site's changes go into the dataset of another one key by key, since their batches are gone.
+//!
+//! | the key was changed | result |
+//! | --- | --- |
+//! | at one site | that site's value, or none if it has deleted the key |
+//! | at both, and is a hash, a set, a sorted set or a stream | the elements of both; of equal names, that of the later site |
+//! | at both, otherwise | the value of the site that has changed it last. A value outlasts a delete |
+//!
+//! A site knows its changes from its log and its [`ChangedKeys`]. Deletes need no record: a key that the other site has not
+//! changed, and that is missing here, was deleted here. A key that both may have changed counts as a loss.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use squall_dataset::Dataset;
+use squall_site::{
+    Batch, Change, ChangedKeys, Effect, Key, Kind, Loser, Operation, Patch, Record, State, Store, Undo,
+    Version, VersionVector, Writer,
+};
+use squall_store::{Cursor, Entry};
+
+use crate::author::Author;
+use crate::definitions::DEFINITIONS_DB;
+use crate::elements::{content_of, expiry_of, kind_of};
+use crate::recovery::{Changes, SLICE_LOG_BYTES};
+use crate::site::{BesideKeys, Shared, is_in};
+
+/// A slice looks at so many keys.
+const SLICE_KEYS: usize = 500;
+const KEYS_PER_SCAN: usize = 50;
+
+/// A database and a name.
+type OwnedKey = (usize, Vec<u8>);
+
+pub(crate) struct Reconciler {
+    /// Writes the batches that carry keys over.
+    writer: Writer,
+    /// What the other dataset had when it came.
+    their_batches: VersionVector,
+    /// The keys that it had changed, once its log is dropped.
+    their_keys: Option<ChangedKeys>,
+    /// This site's batches whose keys are in `pending`, or have been carried over.
+    read: VersionVector,
+    pending: BTreeMap<OwnedKey, Version>,
+    /// The keys to which those batches have appended.
+    appended: BTreeSet<OwnedKey>,
+    /// The pass over the keys: first this site's databases, then the other's.
+    scan: (usize, Cursor),
+}
+
+impl Reconciler {
+    pub fn new(writer: Writer, own: &Shared, changes: &Changes<'_>) -> Reconciler {
+        let definitions = [own, &changes.received.shared].map(|shared| shared.beside.definitions.keys());
+        Reconciler {
+            writer,
+            their_batches: changes.ledger().seen.clone(),
+            their_keys: None,
+            read: changes.ledger().seen.clone(),
+            pending: definitions
+                .into_iter()
+                .flatten()
+                .map(|name| ((DEFINITIONS_DB, name.clone()), Version::STABLE))
+                .collect(),
+            appended: BTreeSet::new(),
+            scan: (0, Cursor::START),
+        }
+    }
+
+    /// True when the other dataset has all that `data` has changed until now.
+    pub fn step(&mut self, data: &Dataset, own: &Shared, changes: &mut Changes<'_>) -> Result<bool, String> {
+        if changes.ledger().origin != own.state.ledger.origin {
+            return Err("it comes from another dataset".to_owned());
+        }
+        let pending_before = self.pending.len();
+        if !self.read_log(own) || !self.drop_their_log(changes)? {
+            return Ok(false);
+        }
+        let mut budget = SLICE_KEYS + (self.pending.len() - pending_before);
+        let mut scratch = Shared {
+            state: State::new(0, 0),
+            beside: BesideKeys::new(own.beside.slots, 0),
+            home: String::new(),
+        };
+        while budget > 0 && !changes.is_full() {
+            let (keys, looked_at) = match self.scan_keys(data, &changes.received.data) {
+                Some((keys, scanned)) => {
+                    (keys.into_iter().map(|key| (key, Version::STABLE)).collect(), scanned)
+                }
+                None if self.pending.is_empty() && changes.has_losses() => break,
+                None if self.pending.is_empty() => {
+                    return changes.fork(own, self.writer).map(|()| true);
+                }
+                None => (Vec::from_iter(self.pending.pop_first()), 1),
+            };
+            budget = budget.saturating_sub(looked_at.max(1));
+            for ((db, name), version) in
+                keys.iter().filter(|((db, name), _)| is_in(data, own.beside.slots, Key { db: *db, name }))
+            {
+                self.carry(Key { db: *db, name }, *version, (data, own, &mut scratch), changes)?;
+            }
+        }
+        // The batches so far need neither versions nor a log.
+        let seen = changes.ledger().seen.clone();
+        if seen != changes.ledger().dropped {
+            changes.make(Record::Stable { stable: VersionVector::default(), dropped: seen.clone() })?;
+            changes.make(Record::ForcedStable(seen))?;
+        }
+        Ok(false)
+    }
+
+    /// Notes the keys of a slice of this site's log. True at its end.
+    fn read_log(&mut self, own: &Shared) -> bool {
+        let ledger = &own.state.ledger;
+        if !self.read.covers(&ledger.dropped) {
+            // These batches have become changed keys, maybe behind the pass.
+            self.read.unite(&ledger.dropped);
+            self.scan = (0, Cursor::START);
+        }
+        let (read, mut bytes) = (self.read.clone(), 0);
+        for batch in ledger.batches_beyond(&read).into_iter().flatten() {
+            for Effect { key, change } in batch.effects() {
+                self.appended.extend(change.is_append().then(|| (key.db, key.name.to_vec())));
+                match change {
+                    Change::WithinSite(_) => {}
+                    Change::Flush => self.scan = (0, Cursor::START),
+                    _ => {
+                        let version =
+                            self.pending.entry((key.db, key.name.to_vec())).or_insert(batch.version);
+                        *version = batch.version.max(*version);
+                    }
+                }
+            }
+            self.read.raise(batch.version.writer, batch.version.number);
+            bytes += batch.bytes.len();
+            if bytes >= SLICE_LOG_BYTES {
+                break;
+            }
+        }
+        self.read.covers(&ledger.seen)
+    }
+
+    /// Turns a slice of the other dataset's log into changed keys. True at its end.
+    fn drop_their_log(&mut self, changes: &mut Changes<'_>) -> Result<bool, String> {
+        if self.their_keys.is_none() && !changes.drop_log()? {
+            return Ok(false);
+        }
+        self.their_keys.get_or_insert_with(|| changes.received.shared.state.changed.clone());
+        Ok(true)
+    }
+
+    /// The next keys of the pass, and how many it has looked at. `None` at its end.
+    fn scan_keys(&mut self, own: &Dataset, theirs: &Dataset) -> Option<(Vec<OwnedKey>, usize)> {
+        let ((at, cursor), databases, mut keys) = (&mut self.scan, own.keyspace.databases(), Vec::new());
+        let (data, db) = ([own, theirs].get(*at / databases).copied()?, *at % databases);
+        let mut scanned = 0;
+        *cursor = data.keyspace.db(db).scan(*cursor, KEYS_PER_SCAN, |entry| {
+            scanned += 1;
+            if *at < databases || !own.keyspace.db(db).contains(entry.key()) {
+                keys.push((db, entry.key().to_vec()));
+            }
+        });
+        *at += usize::from(*cursor == Cursor::START);
+        Some((keys, scanned))
+    }
+
+    /// `logged` is the newest batch in this site's log that has changed the key, if one is known.
+    fn carry(
+        &self,
+        key: Key<'_>,
+        logged: Version,
+        (data, own, scratch): (&Dataset, &Shared, &mut Shared),
+        changes: &mut Changes<'_>,
+    ) -> Result<(), String> {
+        let is_new_there = |version| !self.their_batches.has(version);
+        let own_change =
+            own.state.changed.newest(key, is_new_there).max(Some(logged).filter(|it| is_new_there(*it)));
+        let is_new_here = |version| !own.state.ledger.seen.has(version);
+        let their_change = self.their_keys.as_ref().and_then(|keys| keys.newest(key, is_new_here));
+        let (definition, entry) = match key.db {
+            DEFINITIONS_DB => (own.beside.definitions.get(key.name), None),
+            db => (None, data.keyspace.db(db).lookup(key.name)),
+        };
+        let have_evicted = changes.received.shared.beside.evictions.has_evicted();
+        let (their_state, theirs) = changes.received.state_and_keys();
+        // A key may also be missing because this site has lost or evicted it.
+        let is_current = own.state.ledger.seen.covers(&their_state.ledger.agreed);
+        let has_all = is_current && (have_evicted || !own.beside.evictions.has_evicted());
+        let (their_kind, is_newer) = (theirs.head(key).map(|(kind, _)| kind), own_change > their_change);
+        let unites = their_change.is_some()
+            && entry.map(kind_of) == their_kind
+            && matches!(their_kind, Some(Kind::Hash | Kind::Set | Kind::SortedSet | Kind::Stream));
+        let exists = definition.is_some() || entry.is_some();
+        let is_carried = match exists {
+            true => own_change.is_some() && (is_newer || unites || their_kind.is_none()),
+            false => their_kind.is_some() && (is_newer || their_change.is_none() && has_all),
+        };
+        let has_changed =
+            own_change.is_some() || !exists && own.state.changed.may_have_deleted(key, is_new_there);
+        let have_deleted =
+            || self.their_keys.as_ref().is_some_and(|keys| keys.may_have_deleted(key, is_new_here));
+        let have_changed = their_change.is_some() || !is_current || their_kind.is_none() && have_deleted();
+        let has_appended = own.state.changed.has_appended(key, is_new_there)
+            || !self.appended.is_empty() && self.appended.contains(&(key.db, key.name.to_vec()));
+        let have_appended = || {
+            !is_current || self.their_keys.as_ref().is_some_and(|keys| keys.has_appended(key, is_new_here))
+        };
+        let is_same = match (entry, their_kind) {
+            (Some(_), _) if has_appended && have_appended() => false,
+            (Some(entry), Some(Kind::String)) => is_same_text(entry, key, &theirs),
+            _ => !exists && their_kind.is_none(),
+        };
+        if has_changed && have_changed && !is_same {
+            let wins = is_carried && (is_newer || !unites);
+            changes.lose(key, if wins { Loser::OtherSite } else { Loser::ThisSite }, data);
+        }
+        if !is_carried {
+            return Ok(());
+        }
+        let (their_state, theirs) = changes.received.state_and_keys();
+        let whole = Author::describe(data, scratch, self.writer, |author| match definition {
+            Some(bytes) => author.note(key, Change::Set { bytes, expires: None }),
+            None if entry.is_none() => author.note(key, Change::DELETE),
+            None => {
+                author.replace(key);
+                // An empty append marks the key for a third site that has made the same one.
+                if let Some(string) = entry.and_then(Entry::string).filter(|_| has_appended) {
+                    let undo = Undo { len: string.len(), overwritten: b"" };
+                    author.edit_element(key, Kind::String, b"", Operation::Patch(Patch::Append(b""), undo));
+                }
+            }
+        });
+        let effects = whole.effects().filter(|effect| match effect.change {
+            _ if !unites => true,
+            Change::Delete { .. } | Change::Begin => false,
+            Change::Put { element, .. } => is_newer || theirs.get(key, element).is_none(),
+            _ => is_newer,
+        });
+        // It keeps its time, for a third site that has changed it too.
+        let (seen, unix_ms) =
+            (&their_state.ledger.seen, own_change.max(their_change).map_or(0, |it| it.unix_ms));
+        let version = Version { unix_ms, writer: self.writer, number: seen.of(self.writer) + 1 };
+        let batch = match version.number {
+            1 => Batch::new(version, &own.home, seen, effects),
+            _ => Batch::new(version, "", &VersionVector::default(), effects),
+        };
+        changes.make(Record::Batch(batch))
+    }
+}
+
+/// Equal numbers may be the results of different increments.
+fn is_same_text(entry: &Entry, key: Key<'_>, theirs: &impl Store) -> bool {
+    let text = entry.string().and_then(|_| content_of(entry, b"")).filter(|it| it.decimal().is_none());
+    text.is_some()
+        && text == theirs.get(key, b"")
+        && theirs.head(key) == Some((Kind::String, expiry_of(entry)))
+}

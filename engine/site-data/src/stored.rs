@@ -1,0 +1,252 @@
+//! A site in snapshots: auxiliary fields, which are made and read one by one.
+//!
+//! ```text
+//! range:  head | parts of a received dataset | its changes | the rest, in pieces
+//! head:   format | number of parts | first and last slot | number of changes | the slots that are installed
+//! rest:   first part of the state | ids of lists | definitions | name of the site | second part | evictions | rewrites
+//! ```
+//!
+//! An empty field divides two ranges. The first release has ended the head after two numbers, and the rest after the name.
+
+use std::sync::Arc;
+
+use bytes::{Buf, Bytes, BytesMut};
+use squall_site::codec::{Put, Reader, piece};
+use squall_site::{FORMAT, Protocol, SlotRange, StateReader};
+use squall_store::Slot;
+use squall_store::rdb::{FieldSource, Fields, LongFields};
+
+use crate::copy::IncomingCopy;
+use crate::site::{BesideKeys, Shared, Site, SiteRange};
+
+/// The size of one field.
+const FIELD_BYTES: usize = 64 << 10;
+
+impl Shared {
+    pub(crate) fn into_pieces(self) -> impl Iterator<Item = Vec<u8>> + Send + Sync {
+        let Shared { state, beside: BesideKeys { lists, definitions, evictions, rewrites, .. }, home } = self;
+        // An older release could not read them.
+        let rewrites = if state.ledger.protocol >= Protocol::Third { rewrites } else { Default::default() };
+        let last = evictions.into_pieces().chain(rewrites.into_pieces());
+        let (first, second) = state.into_pieces();
+        let middle = piece(|out| {
+            out.list(&definitions, |out, (name, commands)| {
+                out.string(name);
+                out.string(commands);
+            });
+            out.string(home.as_bytes());
+        });
+        first.chain(lists.into_pieces()).chain(middle).chain(second).chain(last)
+    }
+}
+
+/// A range at one moment. It shares nearly all its memory with the one that goes on.
+#[derive(Clone)]
+struct StoredRange {
+    /// The head, and what a received dataset has.
+    fields: Vec<Bytes>,
+    shared: Option<Shared>,
+}
+
+impl StoredRange {
+    fn of(range: &SiteRange, copy: &IncomingCopy) -> StoredRange {
+        let mut head = vec![FORMAT];
+        head.number(copy.parts.len() as u64);
+        [range.slots.first, range.slots.last].iter().for_each(|slot| head.number(slot.number().into()));
+        head.number(copy.changes.len() as u64);
+        head.list(copy.installed_until, |out, slot| out.number(slot.number().into()));
+        let fields = [head.into()].into_iter().chain(copy.parts.iter().chain(&copy.changes).cloned());
+        StoredRange { fields: fields.collect(), shared: range.shared.clone() }
+    }
+
+    fn into_fields(self) -> impl Iterator<Item = Bytes> + Send + Sync {
+        let has_dataset = piece(|out| out.flag(self.shared.is_some()));
+        let mut pieces = has_dataset.chain(self.shared.into_iter().flat_map(Shared::into_pieces)).fuse();
+        self.fields.into_iter().chain(std::iter::from_fn(move || {
+            let mut field = pieces.next()?;
+            while let Some(next) = (field.len() < FIELD_BYTES).then(|| pieces.next()).flatten() {
+                field.extend(next);
+            }
+            (!field.is_empty()).then(|| field.into())
+        }))
+    }
+}
+
+struct StoredSite(Vec<StoredRange>);
+
+impl FieldSource for StoredSite {
+    fn fields(&self) -> Fields {
+        let ranges = self.0.clone().into_iter();
+        Box::new(ranges.flat_map(|range| [Bytes::new()].into_iter().chain(range.into_fields())).skip(1))
+    }
+}
+
+impl SiteRange {
+    /// For a full sync. The backlog takes the place of the other site's own, if its release has one.
+    pub fn to_fields_with_backlog(&self) -> LongFields {
+        if self.ledger().is_none_or(|ledger| ledger.protocol < Protocol::Third) {
+            return self.to_fields();
+        }
+        LongFields::of(Arc::new(StoredSite(vec![StoredRange::of(self, &IncomingCopy::default())])))
+    }
+
+    /// For another shard: without the backlog, and without a dataset that this one is receiving.
+    pub fn to_fields(&self) -> LongFields {
+        let mut stored = StoredRange::of(self, &IncomingCopy::default());
+        stored.shared.iter_mut().for_each(|shared| shared.state.ledger.drop_backlog());
+        LongFields::of(Arc::new(StoredSite(vec![stored])))
+    }
+}
+
+impl Site {
+    pub fn to_fields(&self) -> LongFields {
+        let ranges = self.ranges.iter().map(|range| StoredRange::of(range, &range.copy));
+        LongFields::of(Arc::new(StoredSite(ranges.collect())))
+    }
+}
+
+/// `None` if the fields are damaged, or of another version.
+pub(crate) fn read_ranges(fields: impl Iterator<Item = Bytes>, seed: u64) -> Option<Vec<SiteRange>> {
+    let (mut fields, mut ranges) = (fields.peekable(), Vec::<SiteRange>::new());
+    while fields.peek().is_some() {
+        let mut reader = RangeReader::new(seed);
+        fields.by_ref().take_while(|field| !field.is_empty()).try_for_each(|field| reader.feed(&field))?;
+        let follows =
+            |range: &SiteRange| ranges.last().is_none_or(|last| last.slots.last < range.slots.first);
+        ranges.push(reader.finish().filter(follows)?);
+    }
+    Some(ranges)
+}
+
+pub(crate) struct RangeReader {
+    next: Item,
+    copy: IncomingCopy,
+    state: StateReader,
+    beside: BesideKeys,
+    home: String,
+    input: BytesMut,
+    /// An item that is longer than the input is tried again when that has doubled.
+    awaited_bytes: usize,
+}
+
+/// What comes next. The numbers say how many are left.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Item {
+    Head,
+    Copy {
+        parts: u64,
+        changes: u64,
+    },
+    FirstPart,
+    Lists(u64),
+    /// The end of what the first release has written.
+    SecondPart,
+    RestOfSecondPart,
+    /// After the last one, rewrites follow up to the end.
+    Evictions(u64),
+    NoDataset,
+}
+
+impl RangeReader {
+    pub fn new(seed: u64) -> RangeReader {
+        RangeReader {
+            next: Item::Head,
+            copy: IncomingCopy::default(),
+            state: StateReader::new(seed),
+            beside: BesideKeys::new(SlotRange::all(), seed),
+            home: String::new(),
+            input: BytesMut::new(),
+            awaited_bytes: 0,
+        }
+    }
+
+    pub fn feed(&mut self, field: &Bytes) -> Option<()> {
+        match &mut self.next {
+            Item::Head => self.next = self.read_head(&mut Reader(field.strip_prefix(&[FORMAT])?))?,
+            Item::Copy { parts: left @ 1.., .. } => {
+                *left -= 1;
+                self.copy.parts.push(field.clone());
+            }
+            Item::Copy { changes: left @ 1.., .. } => {
+                *left -= 1;
+                self.copy.changes.push(field.clone());
+            }
+            _ => {
+                self.input.extend_from_slice(field);
+                if self.input.len() >= self.awaited_bytes {
+                    self.read_items();
+                }
+            }
+        }
+        Some(())
+    }
+
+    pub fn finish(mut self) -> Option<SiteRange> {
+        self.read_items();
+        let RangeReader { next, copy, state: StateReader { mut state, .. }, beside, home, input, .. } = self;
+        let has_dataset = match next {
+            _ if !input.is_empty() => return None,
+            Item::NoDataset => false,
+            Item::Evictions(0) => true,
+            Item::SecondPart => {
+                state.recover_changed_keys();
+                true
+            }
+            _ => return None,
+        };
+        let range = SiteRange::new(beside.slots);
+        Some(SiteRange { shared: has_dataset.then_some(Shared { state, beside, home }), copy, ..range })
+    }
+
+    fn read_head(&mut self, from: &mut Reader<'_>) -> Option<Item> {
+        let parts = from.number()?;
+        if from.0.is_empty() {
+            return Some(Item::Copy { parts, changes: 0 });
+        }
+        self.beside.slots = SlotRange::of(from.number()?, from.number()?)?;
+        let changes = from.number()?;
+        self.copy.installed_until = from.option(|from| Slot::checked(from.number()?))?;
+        Some(Item::Copy { parts, changes })
+    }
+
+    fn read_items(&mut self) {
+        let mut input = std::mem::take(&mut self.input);
+        let mut rest = Reader(&input);
+        while let mut from = rest
+            && let Some(next) = self.read_item(&mut from)
+        {
+            (self.next, rest) = (next, from);
+        }
+        self.awaited_bytes = 2 * rest.0.len();
+        input.advance(input.len() - self.awaited_bytes / 2);
+        self.input = input;
+    }
+
+    /// `None`, and nothing has changed, if the item is incomplete or damaged.
+    fn read_item(&mut self, from: &mut Reader<'_>) -> Option<Item> {
+        Some(match self.next {
+            Item::Head | Item::NoDataset => return None,
+            Item::Copy { .. } if from.flag()? => Item::FirstPart,
+            Item::Copy { .. } => Item::NoDataset,
+            Item::FirstPart if self.state.is_at_end_of_part() => Item::Lists(from.number()?),
+            Item::FirstPart => self.state.step(from).map(|()| Item::FirstPart)?,
+            Item::Lists(0) => {
+                let definitions =
+                    from.list(|from| Some((from.string()?.to_vec(), from.string()?.to_vec())))?;
+                (self.home, self.beside.definitions) = (from.text()?, definitions);
+                Item::SecondPart
+            }
+            Item::Lists(left) => self.beside.lists.read_row(from).map(|()| Item::Lists(left - 1))?,
+            Item::RestOfSecondPart if self.state.is_at_end_of_part() => {
+                Item::Evictions(self.beside.evictions.read_head(from)?)
+            }
+            Item::Evictions(0) => self.beside.rewrites.read_row(from).map(|()| self.next)?,
+            Item::Evictions(left) => {
+                self.beside.evictions.read_row(from).map(|()| Item::Evictions(left - 1))?
+            }
+            Item::SecondPart | Item::RestOfSecondPart => {
+                self.state.step(from).map(|()| Item::RestOfSecondPart)?
+            }
+        })
+    }
+}
